@@ -1,11 +1,11 @@
-/** What comes and goes leaves nothing behind: a node that runs for months must not keep something of each client, channel and peer. */
+/** Checks for leaks: a node must not retain state for clients, channels or peers that are gone. */
 import t from 'tap';
 import { PROFILES } from '../../src/core/membership/timing-profiles.js';
 import { patternName } from '../../src/core/pattern.js';
 import { KeptStage } from '../sim/kept-stage.js';
 import { Flock } from './membership/flock.js';
 
-/** How many things each collection under `root` has, by the way to it; what belongs to the world outside is not looked at. */
+/** Returns the size of each collection reachable from `root`, by path, ignoring the objects in `outside`. */
 function sizes(root: object, outside: readonly unknown[]): Map<string, number> {
   const seen = new Set<unknown>(outside);
   const found = new Map<string, number>();
@@ -33,12 +33,12 @@ const TUNING = {
   historyMetaTtlMs: 1000,
 } as const;
 
-/** Whom a node probes next, what it works out of a view when it is asked, and what waits for the next stream. */
+/** Caches and pools whose size may vary between rounds. */
 const USED_UP = /prober\.round|view|presence\.living|streams\.tired|blocks\.(pages|roomy)/;
-/** Names that do not come again are known for a day, and no more than so many of them. */
+/** Bounded records of departed members, which are retained for a day. */
 const ENDED = /tombstones|changedAt|absences/;
 
-t.test('nodes, clients, channels and questions that come and go leave nothing behind', async (t) => {
+t.test('Mesh: retains no state after nodes, clients, channels and requests are gone', async (t) => {
   const stage = new KeptStage({ nodes: 4, tuning: TUNING }).ready();
   const { cluster } = stage.sim;
   const { mesh } = stage.node(0);
@@ -64,7 +64,7 @@ t.test('nodes, clients, channels and questions that come and go leave nothing be
         stage.sim.time.turn(stage.node(node), () => stage.node(node).mesh.unsubscribeAll(client));
     }
     cluster.start(stage.site(3), [stage.site(0)]);
-    // Others come once, under names that nobody had.
+    // Nodes with new IDs join once and then leave or crash.
     for (const polite of [true, false]) {
       const guest = cluster.addSite();
       const { mesh } = cluster.start(guest, [stage.site(0)]);
@@ -73,7 +73,7 @@ t.test('nodes, clients, channels and questions that come and go leave nothing be
       if (polite) stage.left(guest.index);
       else cluster.crash(guest, false);
     }
-    // For a while two nodes reach each other through the third.
+    // Two nodes temporarily relay through the third.
     cluster.hold(stage.site(0), stage.site(2));
     cluster.reset(stage.site(0), stage.site(2));
     stage.until('it is relayed', () => mesh.members().some(({ relayedBy }) => relayedBy !== null));
@@ -94,20 +94,20 @@ t.test('nodes, clients, channels and questions that come and go leave nothing be
   for (const [node, { sizes, counts }] of rest().entries()) {
     for (const [what, count] of Object.entries(counts)) t.equal(count, what === 'tombstones' ? 2 * rounds : 0, what);
     const known = before[node].sizes;
-    // A probe, by its number, is under way or not.
+    // A probe may be in flight.
     known.set('.membership.prober.probes', 2);
     // The current view caches one crew for each list of keepers, and a node of four leads at most six. No other crew may remain.
     known.set('.history.streams.sleepers.present', 6);
     known.set('.history.streams.sleepers.crews', sizes.get('.history.streams.sleepers.present') ?? 0);
     const grown = [...sizes].filter(([path, size]) => size > (known.get(path) ?? 0));
-    t.same(
+    t.strictSame(
       grown.filter(([path]) => !USED_UP.test(path) && !ENDED.test(path)),
       [],
     );
   }
 });
 
-t.test('of members under ever new names as few are remembered as there are tombstones', async (t) => {
+t.test('Membership: remembers no more departed members than the tombstone limit', async (t) => {
   const flock = new Flock({ ...PROFILES.lan, tombstones: 10 });
   const [a] = flock.addAll(2);
   const { deps } = a as unknown as { deps: object };
@@ -124,7 +124,7 @@ t.test('of members under ever new names as few are remembered as there are tombs
   };
   const before = round();
   for (let i = 0; i < 4; i++) round();
-  t.same(
+  t.strictSame(
     [...round()].filter(([path, size]) => size > before.get(path)! && !USED_UP.test(path)),
     [],
   );

@@ -5,7 +5,7 @@ t.test('METRICS: only histograms have buckets, and their bounds are ascending', 
   for (const [name, row] of Object.entries<MetricRow>(METRICS)) {
     const buckets = row.buckets ?? [];
     t.equal(buckets.length > 0, row.type === 'histogram', name);
-    t.same(
+    t.strictSame(
       buckets,
       [...new Set(buckets)].sort((a, b) => a - b),
       name,

@@ -6,18 +6,18 @@ import fc from '../property.js';
 t.test('Pattern: * matches any sequence of characters, and no other character is special', async (t) => {
   const matches = (pattern: string, ...names: string[]): boolean[] =>
     names.map((name) => new Pattern(pattern).matches(name));
-  t.same(matches('room.*', 'room.1', 'room.', 'room.1.chat', 'room', 'Room.1', 'xroom.1'), [
+  t.strictSame(matches('room.*', 'room.1', 'room.', 'room.1.chat', 'room', 'Room.1', 'xroom.1'), [
     ...[true, true, true],
     ...[false, false, false],
   ]);
-  t.same(matches('*', 'a', 'room.1', '*'), [true, true, true]);
-  t.same(matches('*.chat', 'room.chat', '.chat', 'room.chat.1'), [true, true, false]);
-  t.same(matches('a*b*c', 'abc', 'a-b-c', 'a-c-b-c', 'ac', 'acb'), [true, true, true, false, false]);
-  t.same(matches('ab*ba', 'abba', 'aba', 'ab-ba'), [true, false, true], 'the prefix and suffix do not overlap');
-  t.same(matches('*a*aa', 'aa', 'aaa', 'abaa'), [false, true, true]);
-  t.same(matches('news', 'news', 'news.1', ''), [true, false, false], 'a pattern without * matches one name');
-  t.same(matches('a?[b-c]\\+.', 'a?[b-c]\\+.', 'axb+.'), [true, false]);
-  t.same(matches('é*😀', 'éx😀', 'é😀', 'e😀'), [true, true, false]);
+  t.strictSame(matches('*', 'a', 'room.1', '*'), [true, true, true]);
+  t.strictSame(matches('*.chat', 'room.chat', '.chat', 'room.chat.1'), [true, true, false]);
+  t.strictSame(matches('a*b*c', 'abc', 'a-b-c', 'a-c-b-c', 'ac', 'acb'), [true, true, true, false, false]);
+  t.strictSame(matches('ab*ba', 'abba', 'aba', 'ab-ba'), [true, false, true], 'the prefix and suffix do not overlap');
+  t.strictSame(matches('*a*aa', 'aa', 'aaa', 'abaa'), [false, true, true]);
+  t.strictSame(matches('news', 'news', 'news.1', ''), [true, false, false], 'a pattern without * matches one name');
+  t.strictSame(matches('a?[b-c]\\+.', 'a?[b-c]\\+.', 'axb+.'), [true, false]);
+  t.strictSame(matches('é*😀', 'éx😀', 'é😀', 'e😀'), [true, true, false]);
 });
 
 const letters = fc.string({ unit: fc.constantFrom('a', 'b', '.', '*'), maxLength: 12 });

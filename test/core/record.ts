@@ -1,6 +1,6 @@
 import type { MemberRecord } from '../../src/core/frames/index.js';
 
-/** A member that lives and owns its part, with what a test says of it. */
+/** Returns the record of a live, full member with optional overrides. */
 export const record = (nodeId: string, more: Partial<MemberRecord> = {}): MemberRecord => ({
   nodeId,
   boot: 1,

@@ -1,4 +1,4 @@
-/** The time of one part of the core: it passes when a test says so, and each event is a turn that ends. */
+/** Returns a virtual clock for unit tests. Time advances only through `pass`, and each event is its own iteration. */
 import { SkewedClock } from '../../src/sim/world/skewed-clock.js';
 import { type Host, VirtualTime } from '../../src/sim/world/time.js';
 

@@ -71,11 +71,11 @@ export class MeshComponents {
   readonly canaries: Canaries;
   readonly neighbours: PeerLifecycle;
   readonly incoming: FrameDispatcher;
-  /** This node's rules have channels with presence. */
+  /** True if this node's history policies enable presence on any channel. */
   readonly tellsPresence: boolean;
-  /** There whenever there is a history: what tells of presence is kept as one. */
+  /** Exists whenever `history` does, because presence changes are stored as history streams. */
   presence: Presence | null = null;
-  /** Null while neither this node nor a peer has rules of history: then nothing here costs more than asking that. */
+  /** Null until this node or a peer has history policies, so that unused history costs only a null check. */
   history: History | null = null;
 
   constructor(
@@ -271,7 +271,7 @@ export class MeshComponents {
     return (this.options.node.features ?? FEATURES).includes(feature);
   }
 
-  /** A peer has rules of history: this node keeps what it is told to. */
+  /** Creates the history on demand. A node without policies still stores replicas for peers that have them. */
   needHistory(): History {
     this.history ??= this.makeHistory();
     return this.history;
@@ -316,7 +316,7 @@ export class MeshComponents {
     return this.tellsPresence && this.history!.has(presenceStreamOf(channel));
   }
 
-  /** What is told before SYNC, in small steps: of histories, and of clients on channels with presence. */
+  /** Iterates in small steps over the replica state reports and presence digests that must precede SYNC. */
   private besides(only: Peer | null): Iterator<null> | null {
     if (this.history === null) return null;
     const haves = this.history.reportReplicaState(only);
@@ -340,7 +340,7 @@ export class MeshComponents {
     return delivered;
   }
 
-  /** Rules 3 and 5. */
+  /** Returns true if the view and the channel's registration are both acknowledged (rules 3 and 5). */
   isAcknowledged(channel: ChannelState): boolean {
     return this.peers.isViewAcked() && this.interests.acknowledged(channel);
   }
@@ -352,12 +352,12 @@ export class MeshComponents {
     return true;
   }
 
-  /** Addresses that may lead to another part of a split mesh. */
+  /** Returns the addresses that may lead to another part of a partitioned cluster. */
   private strays(): string[] {
     return this.membership.candidates(this.seeds.addresses()).filter((one) => one !== this.options.node.address);
   }
 
-  /** A member is missing there, or reached by a detour only; or a seed is still needed. */
+  /** Returns true if the address has a member without a direct session, or a seed that is still needed. */
   private isWanted(address: string): boolean {
     if (this.mesh.phase === 'left') return false;
     const missing = ({ record, session }: Peer): boolean =>

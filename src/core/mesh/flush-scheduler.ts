@@ -1,8 +1,9 @@
 /**
- * The end of an event-loop turn: what was decided in it leaves, in the order in which it must be heard. A new view is
- * announced before the acknowledgement of somebody else's, acknowledgements before what they allow.
- * Counts leave one turn later, when the sockets have been written: sent before, they wake the publisher's node while this one
- * still writes, and on a busy machine the clients wait for both.
+ * Flushes outgoing frames at the end of an event-loop iteration in the required order. This node announces its view
+ * before it acknowledges a peer's, and acknowledgements precede the frames that depend on them.
+ *
+ * Delivery counts are sent one iteration later, after the sockets are written. Sent earlier, they would wake the
+ * publisher's node, which competes for the CPU on a shared machine and delays the clients.
  */
 
 import type { Membership } from '../membership/membership.js';
@@ -13,7 +14,7 @@ import type { Directory } from '../routing/directory.js';
 
 export class FlushScheduler {
   private awake: Peer[] = [];
-  /** Peers that counts are owed to. */
+  /** The peers that are owed delivery counts. */
   private delivered: Peer[] = [];
   private ending = false;
   private checking = false;
@@ -24,13 +25,16 @@ export class FlushScheduler {
     private readonly membership: Pick<Membership, 'reportNow'>,
     private readonly announcer: Pick<ViewAnnouncer, 'acknowledge'>,
     private readonly directory: Pick<Directory, 'takeAcks'>,
-    /** Looks at what waits for this node to be settled: the gate, subscribes, a leave. */
+    /**
+     * Re-evaluates everything that waits for the view to be acknowledged: the join gate, subscribes and a graceful
+     * leave.
+     */
     private readonly check: () => void,
-    /** Hands over what was held back so that it leaves together. */
+    /** Queues the history frames that were held back for batching. */
     private readonly gather: () => void,
   ) {}
 
-  /** That peer has something to be sent. */
+  /** Schedules a flush of the peer's outbox. */
   wake(peer: Peer): void {
     if (peer.due.awake) return;
     peer.due.awake = true;
@@ -38,7 +42,7 @@ export class FlushScheduler {
     this.endSoon();
   }
 
-  /** Messages of that peer were delivered here. */
+  /** Schedules sending the delivery counts for the peer's messages. */
   countSoon(peer: Peer): void {
     if (peer.due.counts) return;
     peer.due.counts = true;
@@ -56,7 +60,7 @@ export class FlushScheduler {
     this.flushAll(delivered);
   };
 
-  /** That peer said goodbye. */
+  /** Schedules the response to the peer's GOODBYE. */
   answerGoodbye(peer: Peer): void {
     peer.due.goodbye = true;
     this.wake(peer);
@@ -99,12 +103,12 @@ export class FlushScheduler {
     const now = this.clock.now();
     for (const peer of peers) {
       if (peer.session !== null) this.flush(peer, now);
-      // Only now: what its flush adds leaves with it and needs no turn of its own.
+      // Clear the flag last, so that frames added during the flush do not schedule another one.
       peer.due.awake = false;
     }
   }
 
-  /** Nothing comes after this turn. */
+  /** Flushes everything, including delivery counts, before the node stops. */
   last(): void {
     this.end();
     this.sendCounts();
@@ -117,7 +121,7 @@ export class FlushScheduler {
     }
     const runs = this.directory.takeAcks(peer);
     if (runs.length > 0) peer.outbox.sendControl({ kind: 'registerAck', runs });
-    // While the lane is full, counts go on gathering in one frame.
+    // While the lane is full, counts accumulate in one frame.
     const counts = peer.outbox.takesData && !peer.due.counts ? peer.inbox.takeCounts() : null;
     if (counts !== null) peer.outbox.sendUnsequenced(counts);
     peer.outbox.flush(peer.session!.link, now);

@@ -1,4 +1,4 @@
-/** Hands each frame of an open session to the part that it is for. */
+/** Dispatches each frame of an open session to the component that handles it. */
 
 import type { DataFrame, Frame, SequenceStart } from '../frames/index.js';
 import type { History } from '../history/history.js';
@@ -41,13 +41,13 @@ export interface IncomingParts {
 
 export interface IncomingDeps {
   now(): number;
-  /** The leave under way. */
+  /** Returns the graceful leave in progress, if any. */
   leave(): GracefulLeave | null;
-  /** Messages from that peer may have been missed, on that channel or on any. */
+  /** Reports that messages from the peer may have been lost. A null channel means any channel. */
   gap(channel: string | null, peer: Peer, why: string): void;
 }
 
-/** To what went over the data lane. */
+/** The frames that respond to something sent on the data lane. */
 const ANSWERS: ReadonlySet<DataFrame['kind']> = new Set<DataFrame['kind']>([
   'publishAck',
   'rpcResponse',
@@ -65,7 +65,7 @@ export class FrameDispatcher {
     private readonly deps: IncomingDeps,
   ) {}
 
-  /** Frames after one that ended the session are of a session that is no more. */
+  /** Handles a batch of control frames. If one of them ends the session, the rest are discarded. */
   control(peer: Peer, frames: readonly Frame[]): void {
     const { session } = peer;
     for (const frame of frames) {
@@ -199,7 +199,7 @@ export class FrameDispatcher {
     }
   }
 
-  /** Where the peer's numbers go on tells whether anything was lost between the sessions (rules 12 and 16). */
+  /** Raises a gap if the peer's sequence numbers show that messages were lost between sessions (rules 12 and 16). */
   private numbering(peer: Peer, { epoch, first }: SequenceStart): void {
     const start = peer.inbox.numbering(epoch, first);
     if (start === 'hole') this.deps.gap(null, peer, 'the peer dropped messages while it was disconnected');
@@ -208,7 +208,7 @@ export class FrameDispatcher {
     }
   }
 
-  /** A frame that cannot be at this place: the two sides do not agree on the session, so it begins anew. */
+  /** Resets the session, because an unexpected frame means that the two sides disagree about its state. */
   private misfit(peer: Peer, frame: Frame): void {
     this.to.sessions.close(peer, `unexpected ${frame.kind}`, 'reset');
   }

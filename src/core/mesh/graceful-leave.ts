@@ -1,7 +1,7 @@
 /**
- * Leaving politely (rule 18): role leaving → settled → own leases revoked → clients drained → interest withdrawn → goodbye,
- * answered by everybody with the last number it sent → all of that received and acknowledged → gone. Each step has an end
- * of its own, so that a node that does not answer cannot hold this one.
+ * Implements the graceful leave (rule 18). The node takes the role `leaving`, waits for the view to be acknowledged,
+ * revokes its leases, transfers history, drains clients, withdraws its interest, sends GOODBYE and waits for in-flight
+ * frames. Each wait has a timeout, so an unresponsive peer cannot block shutdown.
  */
 
 import type { GoodbyeAck } from '../frames/index.js';
@@ -17,7 +17,7 @@ import type { Interests } from '../routing/interest.js';
 import type { LeaseGrants } from '../routing/lease-grants.js';
 import type { Lookups } from '../routing/lookup.js';
 
-/** A step that waits: what for, in words, and whether it has come. */
+/** A waiting step. `what` describes the condition for the log. */
 interface Step {
   readonly what: string;
   readonly isDone: () => boolean;
@@ -37,21 +37,21 @@ export interface LeaveParts {
 }
 
 export class GracefulLeave {
-  /** The clients are being closed: nobody new may subscribe. */
+  /** True once clients are being closed. New subscribes are rejected. */
   draining = false;
-  /** They are closed: nothing new is published either. */
+  /** True once all clients are closed. New publishes are rejected too. */
   drained = false;
-  /** From here on nobody sends to this node. */
+  /** True once GOODBYE is sent. Peers then stop sending to this node. */
   saidGoodbye = false;
   private step: Step | null = null;
-  /** The last number that each has sent, from its answer to the goodbye. */
+  /** The last sequence number that each peer sent, from its GOODBYE acknowledgement. */
   private readonly lastSent = new Map<Peer, number>();
 
   constructor(
     private readonly parts: LeaveParts,
     private readonly ports: Pick<Ports, 'clock' | 'log'>,
     private readonly stepMs: number,
-    /** `drain` closes the clients and calls back; `gone` follows the last step. */
+    /** `drain` closes the clients and then calls back. `gone` is called after the last step. */
     private readonly drain: (drained: () => void) => void,
     private readonly gone: () => void,
   ) {}
@@ -74,7 +74,7 @@ export class GracefulLeave {
     );
   }
 
-  /** The histories of channels go to those that keep them from now on, while the clients are still here. */
+  /** Transfers history to the new replicas while the clients are still connected. */
   private handOver(): void {
     const { history } = this.parts;
     if (history === null) return this.drainClients();
@@ -124,7 +124,7 @@ export class GracefulLeave {
     this.lastSent.set(peer, lastSent);
   }
 
-  /** Called at the end of each turn. */
+  /** Advances if the current step is complete. Called at the end of an event-loop iteration. */
   check(): void {
     const { step } = this;
     if (step === null || !step.isDone()) return;

@@ -1,6 +1,6 @@
 /**
- * One node of the mesh, as the process (src/node/) and the simulator hold it. Its parts are listed in components.ts. The way of a
- * publish is router.ts, of a subscribe subscription-registry.ts and interest.ts, of a member membership.ts.
+ * One cluster node, as used by the process (src/node/) and the simulator. components.ts lists its components. To follow
+ * a publish, start at routing/router.ts; for a subscribe, start at routing/subscription-registry.ts.
  */
 
 import { ClientIds } from '../client-id.js';
@@ -38,12 +38,12 @@ import { countsOf, departedMembers, membersOf } from './status.js';
 
 const NO_HISTORY: RecoveryResult = { position: null, recovered: false, reason: 'no_history', replay: [] };
 
-/** A node that is ready looks at its lanes less often than one that joins or leaves: each look wakes an idle process. */
+/** A ready node runs its periodic checks this many times less often, because each one wakes an idle process. */
 const READY_WATCH = 4;
 
 export class Mesh implements LinkEvents {
   readonly nodeId: string;
-  /** Random number of this process, 1 .. 2^31-1. */
+  /** The instance ID: a random number from 1 to 2^31-1. */
   readonly boot: number;
   phase: Phase = 'joining';
 
@@ -51,17 +51,17 @@ export class Mesh implements LinkEvents {
   /** The graceful leave, once it has begun. */
   leaving: GracefulLeave | null = null;
   private onReady: () => void = () => {};
-  /** The living process that has taken this node's name; null while none has. */
+  /** The running process that took this node's ID, or null. */
   replacedBy: MemberRecord | null = null;
   private onReplaced: () => void = () => {};
   private reportGap: (channel: string | null, peer: string, why: string) => void = () => {};
   private readonly clientIds: ClientIds;
-  /** The state of the peers (`Peers.changes`) for which every waiting subscribe was looked at. */
+  /** The value of `PeerTable.changes` when all waiting subscribes were last re-evaluated. */
   private lookedAt = -1;
   private reminder: NotReadyLogger | null = null;
   /**
-   * A message came back from each peer: this node can be reached, and clients may come. They stay when one link breaks later: the
-   * nodes at both of its ends would else go, and with the way between two sites all nodes of both.
+   * True once every peer has echoed a canary. It stays true if a link breaks later. Otherwise both ends would report
+   * not ready, and a failed link between two sites would take every node out of service.
    */
   private hasHeardAll = false;
 
@@ -78,14 +78,14 @@ export class Mesh implements LinkEvents {
     this.parts = new MeshComponents(options, ports, this);
   }
 
-  // ── life ──
+  // ── Lifecycle ──
 
-  /** Says where the HTTP API listens (host:port, for people and tools), where it was not known yet; before `start`. */
+  /** Sets the advertised host:port of the HTTP API. Call it before `start`. */
   setApiAddress(address: string): void {
     this.parts.membership.apiAt(address);
   }
 
-  /** Joins through the seeds (host:port); none: begins a mesh of its own. `onReady` is called once, however this node becomes ready. */
+  /** Joins through the seeds (host:port), or starts a new cluster if there are none. Calls `onReady` once. */
   start(seeds: readonly string[], onReady: () => void): void {
     this.onReady = onReady;
     this.reminder = new NotReadyLogger(this.ports.clock, this.ports.log, () => this.parts.gate.reasons());
@@ -97,13 +97,13 @@ export class Mesh implements LinkEvents {
     this.watch();
   }
 
-  /** Those that may still bring something: also again, when everybody whom a joining node had met is gone. */
+  /** Dials the seeds that are still needed, including again if all nodes that this joining node had met are gone. */
   private dialSeeds(): void {
     for (const address of this.parts.seeds.addresses())
       if (this.parts.gate.needs(address)) this.parts.dialer.want(address);
   }
 
-  /** Leaves politely (rule 18). `drain` is called when clients should be closed, and calls its argument when they are. */
+  /** Leaves gracefully (rule 18). `drain` must close the clients and then call its argument. */
   leave(drain: (drained: () => void) => void, done: () => void): void {
     if (this.phase === 'leaving' || this.phase === 'left') return;
     this.phase = 'leaving';
@@ -114,7 +114,7 @@ export class Mesh implements LinkEvents {
     this.leaving.begin();
   }
 
-  /** Ends at once, without a word to the others (a crash, for the simulator; the last step of a process). */
+  /** Stops immediately without notifying peers. This is the last step of a shutdown, and a crash in the simulator. */
   stop(): void {
     if (this.phase === 'left') return;
     this.phase = 'left';
@@ -128,7 +128,9 @@ export class Mesh implements LinkEvents {
     sessions.stop();
   }
 
-  /** Calls `fn` when another living process turns out to have this node's name: this one has stopped, and its process is to end. */
+  /**
+   * Calls `fn` after this node has stopped because another running process has its ID. The process should then exit.
+   */
   onNameTaken(fn: () => void): void {
     this.onReplaced = fn;
   }
@@ -143,7 +145,7 @@ export class Mesh implements LinkEvents {
     });
   }
 
-  /** Why this node is not ready, in words; empty when it is. */
+  /** Returns the reasons why this node is not ready, or an empty array if it is ready. */
   notReadyReasons(): string[] {
     if (this.replacedBy !== null) return [`another process at ${this.replacedBy.address} uses this node ID`];
     if (this.phase === 'joining') {
@@ -159,17 +161,17 @@ export class Mesh implements LinkEvents {
     return linked.map((peer) => `waiting for the first response from ${peer.nodeId} on the data link`);
   }
 
-  /** A client id for a new subscriber. */
+  /** Returns a client ID for a new subscriber. */
   newClientId(): string {
     return this.clientIds.next();
   }
 
-  // ── subscribe and publish ──
+  // ── Subscribe and publish ──
 
   /**
-   * The subscriber gets what is published on the channel from now on, or on all channels of a pattern (`patternName`); `done` says
-   * when the whole mesh knows (rule 5), perhaps before this returns; or why not: it has all the subscriptions that it may have
-   * (Subscriber.maxSubscriptions; one that it has already counts once), the node is full, or the mesh did not answer in time.
+   * Subscribes to a channel or a pattern (`patternName`). Calls `done`, possibly synchronously, once the cluster has
+   * confirmed the subscription (rule 5), or with the reason for failure. Repeating a subscription does not count toward
+   * `maxSubscriptions`.
    */
   subscribe(
     subscriber: Subscriber,
@@ -188,17 +190,17 @@ export class Mesh implements LinkEvents {
       done(outcome.ok ? { ...outcome, history: NO_HISTORY } : outcome),
     );
   }
-  /** False when it was not subscribed. A subscribe that still waits ends with `closed`. */
+  /** Returns false if the subscriber was not subscribed. A pending subscribe fails with `closed`. */
   unsubscribe(subscriber: Subscriber, channel: string): boolean {
     if (this.parts.history?.cancel(subscriber, channel)) return true;
     return this.parts.subscribers.unsubscribe(subscriber, channel);
   }
-  /** From all channels, from all patterns, or from both. */
+  /** Unsubscribes from all channels, all patterns, or both if `kind` is omitted. */
   unsubscribeAll(subscriber: Subscriber, kind?: 'channel' | 'pattern'): void {
     if (kind !== 'pattern') for (const name of this.recovering(subscriber)) this.unsubscribe(subscriber, name);
     this.parts.subscribers.unsubscribeAll(subscriber, kind);
   }
-  /** Channels, and patterns under their names (`patternName`). */
+  /** Returns the subscriber's channels and pattern names (`patternName`). */
   channelsOf(subscriber: Subscriber): string[] {
     return [...this.parts.subscribers.channelsOf(subscriber), ...this.recovering(subscriber)];
   }
@@ -206,11 +208,11 @@ export class Mesh implements LinkEvents {
     return [...(this.parts.history?.recovering(subscriber) ?? [])];
   }
 
-  /** Channels and patterns (under their names) that have subscribers here, and how many each has. */
+  /** Returns each channel and pattern name that has local subscribers, with their number. */
   subscriberCounts(): Iterable<readonly [name: string, subscribers: number]> {
     return this.parts.channels.subscriberCounts();
   }
-  /** On this node, of that channel or pattern; those that the mesh has not acknowledged do not count. */
+  /** Returns the number of confirmed local subscribers of a channel or pattern. */
   subscribersOf(name: string): number {
     const audience = this.parts.channels.find(name)?.audience;
     if (!audience) return 0;
@@ -218,19 +220,25 @@ export class Mesh implements LinkEvents {
     return audience.subscribers.size - waits.filter(({ fresh }) => fresh).length;
   }
 
-  /** Whom a message of that channel would be handed to on this node, by the channel itself or by a pattern. */
+  /** Returns the local subscribers that would receive a message on the channel, directly or through a pattern. */
   subscribersTo(channel: string): ReadonlySet<Subscriber> {
     return this.parts.subscribers.matching(channel);
   }
 
-  /** Tells the subscribers that want to know (`Subscriber.gap`). `isFilled`: from its history, but not for those who hear the channel by a pattern. */
+  /**
+   * Calls `Subscriber.gap` on the affected subscribers. If history backfills the gap (`isFilled`), only pattern
+   * subscribers are notified.
+   */
   notifyGap(channel: string | null, isFilled = false): void {
     const { subscribers } = this.parts;
     if (channel !== null) for (const one of subscribers.matching(channel, isFilled)) one.gap?.(channel);
     else for (const one of subscribers.toldOfGaps((name) => !this.hasHistory(name))) one.gap!(null);
   }
 
-  /** Null when accepted, then `done` is called once, perhaps before this returns; else why not. `data` belongs to the mesh from here on. */
+  /**
+   * Publishes a message and takes ownership of `data`. Returns an error message if it is rejected. Otherwise it returns
+   * null and calls `done` once, possibly synchronously.
+   */
   publish(
     channel: string,
     data: Uint8Array,
@@ -276,11 +284,11 @@ export class Mesh implements LinkEvents {
     return this.parts.gate.open && this.phase !== 'left' && this.replacedBy === null && !this.leaving?.drained;
   }
 
-  // ── history ──
+  // ── History ──
 
   /**
-   * What is kept of a channel with history: the newest messages (100 unless `limit` says otherwise, 10,000 at most), or those
-   * after `since`; oldest first, or newest first with `reverse`. `done` is called once.
+   * Reads the latest messages (`limit`: default 100, at most 10,000), or those after `since`. They are oldest first
+   * unless `reverse` is set. Calls `done` once.
    */
   history(channel: string, question: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
     if (!this.isServing()) return done({ ok: false, reason: 'not_ready' });
@@ -288,23 +296,26 @@ export class Mesh implements LinkEvents {
     this.parts.history.read(channel, question, done);
   }
   /**
-   * Nothing that was published on the channel until now is kept any more, on any node; positions and live messages go on. `done` is
-   * called once: with null, or why that is not known to have happened.
+   * Purges the channel's history on all replicas. Offsets and live delivery continue. Calls `done` once, with null or
+   * the reason that the purge was not confirmed.
    */
   removeHistory(channel: string, done: (problem: NotAnswered | null) => void): void {
     if (!this.isServing()) return done('not_ready');
     if (!this.parts.history?.has(channel)) return done('no_history');
     this.parts.history.remove(channel, (isGone) => done(isGone ? null : 'unavailable'));
   }
-  /** Up to where the channel's subscribers here have its messages; null: it has no history, no subscriber here, or nobody knows yet. */
+  /**
+   * Returns the position delivered to local subscribers. Null if the channel has no history, no local subscriber or no
+   * known position yet.
+   */
   positionOf(channel: string): Position | null {
     return this.parts.history?.positionOf(channel) ?? null;
   }
-  /** Whether messages of that channel are kept. */
+  /** Returns true if the channel has a history policy. */
   hasHistory(channel: string): boolean {
     return this.parts.history?.has(channel) ?? false;
   }
-  /** This node's copy of a channel with history; null without any history here. */
+  /** Describes this node's replica of the channel. Returns null if history is not in use. */
   explainHistory(channel: string): StreamReport | null {
     return this.parts.history?.explain(channel) ?? null;
   }
@@ -312,23 +323,26 @@ export class Mesh implements LinkEvents {
     return this.parts.history?.counts() ?? null;
   }
 
-  // ── presence (docs/history.md) ──
+  // ── Presence ──
 
-  /** Whether the mesh knows who is on that channel. */
+  /** Returns true if presence is enabled on the channel. */
   hasPresence(channel: string): boolean {
     return this.parts.hasPresence(channel);
   }
-  /** As whom a subscriber is shown from now on: on one channel that it is subscribed to, or on all, also later ones; null: not at all. */
+  /**
+   * Sets a subscriber's presence identity on one subscribed channel, or on all current and future ones. Null hides the
+   * subscriber.
+   */
   setPresence(subscriber: Subscriber, who: PresenceIdentity | null, channel?: string): void {
     this.parts.presence?.set(subscriber, who, channel);
   }
-  /** Who is on the channel: at most `limit` of them (10,000), with 0 none but the counts. `done` is called once. */
+  /** Lists up to `limit` members (default 10,000). With 0, it returns only the counts. Calls `done` once. */
   presence(channel: string, { limit }: { readonly limit?: number }, done: (outcome: PresenceOutcome) => void): void {
     const reason = this.noPresence(channel);
     if (reason === null) this.parts.presence!.list(channel, limit, done);
     else done({ ok: false, reason });
   }
-  /** The same, and each change after it, until the returned function is called. */
+  /** Lists the members and then reports each change until the returned function is called. */
   followPresence(
     channel: string,
     changed: (change: PresenceChangeEntry) => void,
@@ -343,8 +357,8 @@ export class Mesh implements LinkEvents {
     return !this.isServing() ? 'not_ready' : this.hasPresence(channel) ? null : 'no_presence';
   }
   /**
-   * Hands over who came and who went on the channels that this node records; before `start`. Each event once in the whole mesh, and once
-   * more under the same id where a sequencer ended before `done`.
+   * Sets the sink for the presence events of channels that this node leads. Call it before `start`. Each event is
+   * reported once in the cluster, but is repeated with the same ID if the leader fails before `done`.
    */
   onPresence(outside: PresenceSink): void {
     if (this.parts.presence !== null) this.parts.presence.herald.outside = outside;
@@ -353,9 +367,12 @@ export class Mesh implements LinkEvents {
     return this.parts.presence?.counts() ?? null;
   }
 
-  // ── requests to other nodes ──
+  // ── Requests to other nodes ──
 
-  /** Asks another node (by id or boot; also itself), answered by its `answer` of that op. `done` is called once, later. */
+  /**
+   * Sends a request to the `op` handler of a node (possibly this one), given its node ID or instance ID. Calls `done`
+   * once, asynchronously.
+   */
   request(target: string | number, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
     if (target === this.nodeId || target === this.boot) return this.parts.asks.requestSelf(op, body, done);
     const nodeId = typeof target === 'string' ? target : this.parts.membership.memberByBoot(target)?.nodeId;
@@ -367,14 +384,16 @@ export class Mesh implements LinkEvents {
     this.parts.asks.handle(op, fn);
   }
 
-  /** Tells how late the event loop was, in milliseconds: a node that is slow itself suspects others more slowly (Lifeguard). */
+  /** Reports the event-loop delay in milliseconds. A slow node takes longer to suspect others (Lifeguard). */
   loopDelay(ms: number): void {
     this.parts.membership.loopDelay(ms);
   }
 
-  // ── what is known ──
+  // ── Status ──
 
-  /** Calls `fn` when messages from `peer` (empty: from anybody) may have been missed: on that channel, or on any (null). */
+  /**
+   * Calls `fn` when messages may have been lost. An empty `peer` means any publisher, and a null `channel` any channel.
+   */
   onGap(fn: (channel: string | null, peer: string, why: string) => void): void {
     this.reportGap = fn;
   }
@@ -382,7 +401,7 @@ export class Mesh implements LinkEvents {
   raiseGap(channel: string | null, peer: Peer | null, why: string): void {
     if (peer !== null) {
       this.parts.history?.missed(channel, peer);
-      // It was for nobody here.
+      // No local subscriber is affected.
       if (channel !== null && this.subscribersTo(channel).size === 0) return;
     }
     const nodeId = peer?.nodeId ?? '';
@@ -410,7 +429,7 @@ export class Mesh implements LinkEvents {
   members(): PeerReport[] {
     return membersOf(this.parts);
   }
-  /** Members that ended lately, the last one first. */
+  /** Returns the members that recently died or left, most recent first. */
   departedMembers(): DepartedMember[] {
     return departedMembers(this.parts);
   }
@@ -419,7 +438,9 @@ export class Mesh implements LinkEvents {
     const leased = channel ? this.parts.lookups.leased(channel) : null;
     return explain(name, channel, this.parts.channels.matching(name), this.parts.peers, leased);
   }
-  /** This node's busiest channels; counted from the first look on, and as long as somebody looks. */
+  /**
+   * Returns this node's busiest channels. Counting starts with the first call and continues while calls keep coming.
+   */
   traffic(): readonly ChannelTraffic[] {
     return this.parts.traffic.look();
   }
@@ -427,7 +448,7 @@ export class Mesh implements LinkEvents {
     return countsOf(this.parts);
   }
 
-  // ── links ──
+  // ── Link events ──
 
   opened(link: LinkId, dialed: string | null, peer: string): void {
     this.parts.sessions.opened(link, dialed, peer);
@@ -442,12 +463,15 @@ export class Mesh implements LinkEvents {
     this.parts.sessions.closed(link, end, text);
   }
 
-  // ── inside ──
+  // ── Internal ──
 
-  /** Rule 12. An owner is in another view, which all are to acknowledge as well; nobody waits for who owns nothing yet. */
+  /**
+   * Advances the join (rule 12). Becoming an owner changes the view, which all members must acknowledge again. Until
+   * then, no subscribe waits for this node.
+   */
   private join(): void {
     const { gate, membership, peers } = this.parts;
-    // The last owner is leaving: it has nobody else to hand over to.
+    // The last owner is leaving and has no other node to transfer its channels to.
     const isWanted = gate.knowsMesh() && peers.view.ring.owners('').length === 0;
     const isThrough = gate.open || gate.mayOpen();
     if ((isWanted || isThrough) && membership.turnInto('full')) return;
@@ -464,12 +488,12 @@ export class Mesh implements LinkEvents {
     this.onReady();
   }
 
-  /** At the end of a turn in which something was heard of views and acknowledgements. */
+  /** Runs at the end of an event-loop iteration in which views or acknowledgements changed. */
   check(): void {
     const { peers, subscribers, history } = this.parts;
     if (this.phase === 'joining') this.join();
     if (peers.isViewAcked()) {
-      // An owner's acknowledgement is looked at when it comes, for its channel only.
+      // Registration acknowledgements are handled per channel on arrival, so only peer changes need a full pass.
       if (this.lookedAt !== peers.changes) subscribers.reevaluateAll();
       this.lookedAt = peers.changes;
     }
@@ -477,7 +501,7 @@ export class Mesh implements LinkEvents {
     this.leaving?.check();
   }
 
-  /** Now and then: the gate's patience with silent seeds, and lanes that take nothing any more (rule 14). */
+  /** Periodically checks the join gate's timeouts, stalled lanes (rule 14) and links that need a relay. */
   private watch(): void {
     if (this.phase === 'left') return;
     const { watchMs } = this.parts.tuning;

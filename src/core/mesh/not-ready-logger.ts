@@ -1,4 +1,4 @@
-/** Says in the log, seldom, why this node is not ready: the same words as in /readyz and in `lumesh members`. */
+/** Logs why this node is not ready, at growing intervals. The reasons are the same as in /readyz. */
 import type { Clock, Log } from '../ports.js';
 
 const FIRST_MS = 2000;
@@ -16,12 +16,12 @@ export class NotReadyLogger {
     this.at = clock.now() + FIRST_MS;
   }
 
-  /** To be called now and then. */
+  /** Logs the reasons if the interval has passed. Call it periodically. */
   tick(): void {
     const now = this.clock.now();
     if (now < this.at) return;
     const reasons = this.reasons();
-    // It is ready, and finds out at the end of this turn.
+    // The node becomes ready at the end of this iteration.
     if (reasons.length === 0) return;
     this.at = now + this.pauseMs;
     this.pauseMs = Math.min(2 * this.pauseMs, SELDOM_MS);

@@ -1,4 +1,4 @@
-/** When a session or a member comes or goes, each part of the node is told here, in the right order. */
+/** Notifies the components, in the required order, when sessions and members are added or removed. */
 
 import type { MemberRecord } from '../frames/index.js';
 import type { History } from '../history/history.js';
@@ -57,11 +57,11 @@ export class PeerLifecycle {
     private readonly parts: NeighbourParts,
     private readonly ports: Pick<Ports, 'clock' | 'random' | 'links' | 'log'>,
     private readonly limits: NeighbourLimits,
-    /** Messages from that peer may have been missed, on that channel or on any. */
+    /** Reports that messages from the peer may have been lost. A null channel means any channel. */
     private readonly gap: (channel: string | null, peer: Peer, why: string) => void,
   ) {}
 
-  /** The Peer of that process; what belonged to an earlier process of its name is over. */
+  /** Returns the Peer for this process, replacing that of an earlier process with the same node ID. */
   adopt(record: MemberRecord): Peer {
     const known = this.parts.peers.find(record.nodeId);
     if (known?.is(record)) {
@@ -81,11 +81,12 @@ export class PeerLifecycle {
     const before = new Map(gone.map(({ member }) => [member, peers.find(member.nodeId)]));
     for (const record of view.members) if (record.nodeId !== peers.selfId) this.adopt(record);
     peers.installView(view, returned);
-    // Only now: a publish that waits for them decides at once, and must do so in the new view.
+    // Install the view first, because publishes that wait for a removed member are routed immediately and must use the
+    // new view.
     for (const { member, how } of gone) {
-      // Who left had stopped publishing before: nothing of it was owed to a node that was not ready by then.
+      // A member that left had already stopped publishing, so a node that was not yet ready missed nothing.
       if (how !== 'left' || gate.open) absences.ended(member);
-      // Its successor was faster than the news of its end.
+      // The member's new process connected before the old one's removal was known.
       const successor = peers.find(member.nodeId);
       if (successor?.session && successor.record.boot !== member.boot) this.gapOfEarlier(successor);
       const peer = before.get(member);
@@ -104,13 +105,13 @@ export class PeerLifecycle {
     this.announceSoon();
   }
 
-  /** The members are to acknowledge this view anew, as if it were another one. */
+  /** Makes all members acknowledge the current view again. */
   askAgain(): void {
     this.parts.peers.forgetAcks();
     this.announceSoon();
   }
 
-  /** At once, or when the last announcement is long enough ago for so many members. */
+  /** Announces the view now, or after a pause that grows with the number of members. */
   private announceSoon(): void {
     if (this.announcing) return;
     const { peers, announcer, interests } = this.parts;
@@ -141,13 +142,13 @@ export class PeerLifecycle {
     if (peer.session?.relayedBy) this.tellDetour(peer, peer.session.relayedBy);
   }
 
-  /** All works, more slowly; but somebody has to mend that network, or a firewall. */
+  /** Logs a relayed session. It works, but more slowly, and points to a network or firewall fault. */
   private tellDetour({ nodeId: member, record: { address } }: Peer, through: string): void {
     const why = this.parts.dialer.failureAt(address) ?? 'the connection was lost';
     this.ports.log.warn('member is reachable only through a relay', { event: 'detour', member, address, through, why });
   }
 
-  /** Linked with a process whose name another one had that was lost: that one's last messages cannot be asked for any more. */
+  /** Raises a gap if the peer replaces a lost process, whose last messages can no longer be requested. */
   private gapOfEarlier(peer: Peer): void {
     if (!this.parts.absences.follows(peer.record) || !this.parts.gate.open) return;
     const why = 'the peer restarted without a graceful leave, and its previous process may have published messages';
@@ -166,7 +167,7 @@ export class PeerLifecycle {
     canaries.sessionLost(peer);
     turn.checkSoon();
     this.parts.relays.sessionLost(peer);
-    // In the turn in which it became a member it is not in the view yet, but will be as this very Peer.
+    // A peer that became a member in this iteration is not in the view yet, but will enter it as this Peer object.
     if (!peer.inView && membership.memberByBoot(peer.record.boot) === undefined) return peers.remove(peer);
     membership.linkLost(peer.nodeId, end);
     this.callAgain(peer);
@@ -185,7 +186,7 @@ export class PeerLifecycle {
     turn.checkSoon();
   }
 
-  /** A name stands for these addresses as well now: each is tried at once, and from then on as `strays` are. */
+  /** Dials newly resolved seed addresses immediately. From then on they are reconnect candidates. */
   seedsFound(addresses: readonly string[]): void {
     const { dialer, peers, turn } = this.parts;
     const members = new Set(peers.inView.map(({ record }) => record.address));
@@ -193,16 +194,22 @@ export class PeerLifecycle {
     turn.checkSoon();
   }
 
-  /** The lower node id dials at once, the higher one a little later in case the other did not notice. */
+  /**
+   * Redials a peer. The lower node ID dials immediately, and the higher one later in case the other missed the
+   * disconnect.
+   */
   private callAgain(peer: Peer): void {
     const { peers, dialer } = this.parts;
     dialer.want(peer.record.address, peers.selfId < peer.nodeId ? 0 : this.limits.redialMinMs);
   }
 
-  /** Members that could not be reached for a while are reached through somebody else; the lower node id sees to it (rule 15). */
+  /**
+   * Relays through a third node to members that have been unreachable for `relayAfterMs`. The lower node ID initiates
+   * (rule 15).
+   */
   relayAround(): void {
     const { dialer, peers, sessions } = this.parts;
-    // A detour is for as long as there is no direct way.
+    // Keep dialing relayed members, to restore the direct link.
     for (const { session, record } of peers.inView) {
       if (session !== null && session.relayedBy !== null) dialer.want(record.address);
     }
@@ -217,14 +224,14 @@ export class PeerLifecycle {
     }
   }
 
-  /** There was none since the one with that number. */
+  /** Drops the peer's queued messages if no session has opened since session number `lost`. */
   private giveUpResume(peer: Peer, lost: number): void {
     if (peer.session !== null || peer.latestSession !== lost) return;
     this.parts.peers.resumeEnds(peer);
     peer.outbox.giveUp();
   }
 
-  /** Death closes the session (rule 11); what waited for that process is given up. */
+  /** Closes a dead member's session and drops its queued messages (rule 11). */
   private bury(peer: Peer): void {
     const { peers, sessions } = this.parts;
     sessions.close(peer, 'declared dead', 'ended');
@@ -232,7 +239,7 @@ export class PeerLifecycle {
     peers.remove(peer);
   }
 
-  /** Somebody who left has had time to close its link itself. */
+  /** Removes a member that left, after it has had time to close its link. */
   private part(peer: Peer): void {
     if (peer.inView) return;
     this.parts.sessions.close(peer, 'left', 'ended');
@@ -240,8 +247,8 @@ export class PeerLifecycle {
   }
 
   /**
-   * Lanes that take nothing any more end their session, and so does what cannot be refused when it piles up (rule 14). Who did not get
-   * something hears of it also where nothing else is to be sent.
+   * Closes sessions whose lanes are stalled or have too many undroppable frames queued (rule 14). Also reports dropped
+   * messages to peers that have no other traffic.
    */
   lookAfterLanes(): void {
     const limit = this.ports.clock.now() - this.limits.stalledMs;

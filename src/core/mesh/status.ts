@@ -1,4 +1,4 @@
-/** What a mesh tells people and tools about itself, read from its parts; the shapes are mesh-status.ts. */
+/** Builds the status reports defined in mesh-status.ts. */
 
 import type { MemberRecord } from '../frames/index.js';
 import type { DepartedMember, MeshCounts, PeerReport } from '../mesh-status.js';
@@ -6,7 +6,7 @@ import type { Echo } from '../peers/canary.js';
 import type { Peer } from '../peers/peer.js';
 import type { MeshComponents } from './components.js';
 
-/** All other members, as this node sees them. */
+/** Returns this node's view of all other members. */
 export function membersOf({ peers, membership, canaries, ports }: MeshComponents): PeerReport[] {
   const now = ports.clock.now();
   return peers.inView.map((peer) => {
@@ -15,7 +15,9 @@ export function membersOf({ peers, membership, canaries, ports }: MeshComponents
   });
 }
 
-/** `record` is the newest about it; the view's is older while it is suspected. `digest`: of this node's view. */
+/**
+ * `record` is the latest record, which is newer than the view's while the member is suspected. `digest` is this node's.
+ */
 function reportOf(peer: Peer, record: MemberRecord, echo: Echo | null, digest: string, now: number): PeerReport {
   const { session, outbox } = peer;
   return {
@@ -40,11 +42,11 @@ function reportOf(peer: Peer, record: MemberRecord, echo: Echo | null, digest: s
   };
 }
 
-/** Members that ended are told for so long, and at most so many. */
+/** The maximum age and number of departed members that are reported. */
 const GONE_MS = 3_600_000;
 const GONE = 64;
 
-/** Members that ended lately, the last one first. */
+/** Returns the members that recently died or left, most recent first. */
 export function departedMembers({ membership, ports }: MeshComponents): DepartedMember[] {
   const now = ports.clock.now();
   return membership

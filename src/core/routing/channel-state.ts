@@ -1,7 +1,4 @@
-/**
- * What this node keeps of one channel, or of one pattern: a record with a part for each file of this folder that has
- * something to remember of it. Shapes only; each part is written by the file that is named beside it.
- */
+/** The types of a node's state for one channel or pattern. Only the file named with each field writes it. */
 
 import type { Message, SubscribeOutcome } from '../message.js';
 import type { Pattern } from '../pattern.js';
@@ -12,26 +9,26 @@ import type { ChannelSubscribers, Subscriber } from '../ports.js';
 import { SmallSet } from '../util/small-set.js';
 
 export class ChannelState {
-  /** Owners in the view `ownersDigest`, and whether this node is one (owners.ts). */
+  /** The owners in the view `ownersDigest`, and whether this node is one (owners.ts). */
   owners: readonly string[] = [];
   ownersDigest = '';
   owned = false;
-  /** Local subscribers (subscription-registry.ts), and what the owners know of them (interest.ts). */
+  /** The local subscribers (subscription-registry.ts) and their registration with the owners (interest.ts). */
   audience: LocalSubscribers | null = null;
   interest: Interest | null = null;
-  /** Interested peers, when this node answers for the channel, and who keeps a copy of that answer (directory.ts, lease-grants.ts). */
+  /** On an owner, the interested peers (directory.ts) and the leases granted on that list (lease-grants.ts). */
   rows: readonly RouteEntry[] = NO_ROWS;
   granted: GrantedLeases | null = null;
-  /** Look-ups, leases and waiting publishes of this node (lookup.ts). */
+  /** This node's lookup, lease and waiting publishes (lookup.ts). */
   publisher: LookupState | null = null;
 
   constructor(
     readonly name: string,
-    /** Set where the record stands for all channels that match (pattern.ts). */
+    /** Set if this state belongs to a pattern (pattern.ts). */
     readonly pattern: Pattern | null = null,
   ) {}
 
-  /** No part is left: the record may be forgotten. */
+  /** True if no component has state here, so the entry can be deleted. */
   get isEmpty(): boolean {
     const { audience, interest, rows, granted, publisher } = this;
     return audience === null && interest === null && rows.length === 0 && granted === null && publisher === null;
@@ -50,22 +47,30 @@ export const NO_ROWS: readonly RouteEntry[] = [];
 export class LocalSubscribers implements ChannelSubscribers {
   readonly subscribers = new SmallSet<Subscriber>();
   fanoutState: unknown = null;
-  /** By who waits; null while nobody does. Tens of thousands may, where a node is lost and its clients come here. */
+  /**
+   * The pending subscribes, or null if there are none. They are keyed by subscriber because a reconnect storm can
+   * create tens of thousands.
+   */
   waits: Map<Subscriber, PendingSubscribe[]> | null = null;
-  /** Those that hold the interest without getting messages yet (history/client/recovery.ts). */
+  /**
+   * The number of placeholders, which hold the interest but do not receive messages yet (history/client/recovery.ts).
+   */
   guests = 0;
 
   constructor(readonly channel: string) {}
 }
 
-/** A subscribe that the mesh has not acknowledged. */
+/** A subscribe that the cluster has not confirmed yet. */
 export interface PendingSubscribe {
   readonly subscriber: Subscriber;
   readonly channel: ChannelState;
-  /** Where it is kept: the channel may have another one by now. */
+  /** The set that holds this subscribe. The channel may have replaced it since. */
   readonly audience: LocalSubscribers;
   readonly deadline: number;
-  /** It made the subscription, so it takes it back when it fails; an earlier one that was acknowledged stays (rule 5). */
+  /**
+   * True if this call created the subscription, so a failure removes it. An earlier confirmed subscription stays (rule
+   * 5).
+   */
   readonly fresh: boolean;
   readonly allowDegraded: boolean;
   readonly done: (outcome: SubscribeOutcome) => void;
@@ -74,18 +79,18 @@ export interface PendingSubscribe {
 
 // ── interest.ts ──
 
-/** This node's interest in a channel: there is a subscriber, or there was one until shortly ago. */
+/** This node's interest in a channel that has, or recently had, a local subscriber. */
 export interface Interest {
   readonly registrations: Registration[];
-  /** This node as an owner of the channel: whoever leased its answer must know of its own interest as well. */
+  /** If this node owns the channel, whether its lease holders know of this interest. */
   own: { told: boolean } | null;
-  /** Waits for the next batch of registrations. */
+  /** True while the channel waits for the next registration batch. */
   dirty: boolean;
-  /** When it ends, ms; null while there is a subscriber. */
+  /** When the interest expires, in milliseconds. Null while there is a subscriber. */
   lingerUntil: number | null;
 }
 
-/** What one owner was told about one channel, in one session. */
+/** The registration of one channel with one owner in one session. */
 export interface Registration {
   readonly channel: ChannelState;
   readonly peer: Peer;
@@ -95,38 +100,38 @@ export interface Registration {
 
 // ── lease-grants.ts ──
 
-/** One holder's copy of the answer for one channel. */
+/** A lease granted to one holder for one channel. */
 export interface Grant {
   readonly channel: ChannelState;
   readonly holder: string;
-  /** The holder's copy has ended by then on any clock that drifts less than 10 %, ms. */
+  /** The time by which the lease has expired on any clock that drifts less than 10%, in milliseconds. */
   readonly until: number;
-  /** Grants are numbered, so that a revocation says which it means. */
+  /** A serial number, so that a revocation does not affect later grants. */
   readonly number: number;
 }
-/** By the holder's node id. */
+/** Keyed by the holder's node ID. */
 export type GrantedLeases = Map<string, Grant>;
 
 // ── lookup.ts ──
 
-/** What a channel's record keeps for publishes of this node. */
+/** The publisher's state for one channel. */
 export interface LookupState {
   lease: HeldLease | null;
   readonly queue: Waiting[];
-  /** Publishes that went through the queue and left it. */
+  /** The total number of publishes that have left the queue. */
   left: number;
-  /** The look-up under way: when its first question left, and what ends it. */
+  /** When the current lookup started, or null if there is none. */
   startedAt: number | null;
-  /** Number of the latest look-up, never used twice: what is late for one does not meddle with the next, though this record may have been made anew. */
+  /** The ID of the latest lookup. IDs are never reused, so a late response or timer cannot affect a later lookup. */
   look: number;
-  /** Owners asked since then. */
+  /** The owners that the current lookup has been sent to. */
   readonly asked: Set<string>;
-  /** Publishes in the second that began at `since`. */
+  /** The number of publishes in the second that began at `since`. */
   count: number;
   since: number;
 }
 
-/** A publish on its way to other nodes. */
+/** A publish that is being routed. */
 export interface Queued {
   readonly message: Message;
   readonly pending: PublishTracker | null;
@@ -134,12 +139,12 @@ export interface Queued {
   readonly allNodes?: boolean;
 }
 
-/** One that waits for the channel's look-up, since `at`. */
+/** A publish that has waited for the channel's lookup since `at`. */
 export interface Waiting extends Queued {
   readonly at: number;
 }
 
-/** An owner's answer that may be used until `until`. */
+/** A cached lookup response that is valid until `until`. */
 export interface HeldLease {
   readonly owner: Peer;
   readonly session: Session;

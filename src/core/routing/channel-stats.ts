@@ -1,23 +1,23 @@
 /**
- * The busiest channels of this node. Counting each message by its channel would cost every publish, so it is done only while
- * somebody looks, and for some seconds after.
+ * Tracks this node's busiest channels. Counting slows every publish, so it runs only while the stats are being read,
+ * and for a few seconds after.
  */
 import type { Cancel, Clock } from '../ports.js';
 
 export interface ChannelTraffic {
   readonly channel: string;
-  /** Publishes that entered the mesh here, and deliveries to subscribers here, per second. */
+  /** Local publishes and deliveries per second. */
   readonly publishes: number;
   readonly deliveries: number;
 }
 
-/** Rates are those of the last whole window. */
+/** Rates refer to the last complete window. */
 const WINDOW_MS = 2000;
-/** Counting goes on for so many windows after the last look. */
+/** Counting stops this many windows after the last read. */
 const WINDOWS = 5;
-/** Channels counted in one window. Busy ones are among the first to come; later names are left out. */
+/** The maximum number of channels counted per window. Busy channels tend to appear first, so later ones are ignored. */
 const COUNTED = 20_000;
-/** Channels told, the busiest first. */
+/** The number of channels reported. */
 const TOLD = 200;
 
 interface Count {
@@ -26,7 +26,7 @@ interface Count {
 }
 
 export class ChannelStats {
-  /** Null while nobody looks. */
+  /** Null while counting is off. */
   private counts: Map<string, Count> | null = null;
   private last: readonly ChannelTraffic[] = [];
   private since = 0;
@@ -35,7 +35,7 @@ export class ChannelStats {
 
   constructor(private readonly clock: Clock) {}
 
-  /** The busiest channels of the last window; none at the first look. */
+  /** Returns the busiest channels of the last window and keeps counting on. The first call returns none. */
   look(): readonly ChannelTraffic[] {
     this.windowsLeft = WINDOWS;
     if (this.counts === null) this.begin();
@@ -70,7 +70,7 @@ export class ChannelStats {
     this.cancel = this.clock.after(WINDOW_MS, () => this.turn());
   }
 
-  /** One window ends, and the next begins if somebody has looked lately. */
+  /** Ends the window, and starts another if the stats were read recently. */
   private turn(): void {
     const seconds = (this.clock.now() - this.since) / 1000;
     const all = [...(this.counts ?? [])].map(([channel, { publishes, deliveries }]) => ({
@@ -84,7 +84,7 @@ export class ChannelStats {
   }
 }
 
-/** What a channel costs is its messages in and out. */
+/** Orders channels by publishes plus deliveries, descending. */
 export function busier(a: ChannelTraffic, b: ChannelTraffic): number {
   return b.publishes + b.deliveries - a.publishes - a.deliveries || (a.channel < b.channel ? -1 : 1);
 }

@@ -1,4 +1,4 @@
-/** The channels that this node has anything to do with: one record each, so that a publish needs one look-up by name. */
+/** Holds one ChannelState per channel, so that a publish needs only one map lookup. */
 import { patternOf } from '../pattern.js';
 import { channelOfPresenceStream } from '../presence-stream-name.js';
 import { ChannelState } from './channel-state.js';
@@ -16,7 +16,7 @@ export class ChannelTable {
   find(name: string): ChannelState | undefined {
     return this.byName.get(name);
   }
-  /** The record, made when there is none. Whoever takes a part out of it calls `release`. */
+  /** Returns the channel's state, creating it if needed. Call `release` after clearing any part of it. */
   get(name: string): ChannelState {
     let channel = this.byName.get(name);
     if (channel === undefined) {
@@ -26,16 +26,16 @@ export class ChannelTable {
     }
     return channel;
   }
-  /** What has subscribers on this node, and how many. */
+  /** Yields each channel and pattern that has local subscribers, with their number. */
   *subscriberCounts(): Iterable<readonly [name: string, subscribers: number]> {
     for (const { name, audience } of this.byName.values())
       if (audience !== null && channelOfPresenceStream(name) === null) yield [name, audience.subscribers.size];
   }
-  /** Records of the patterns, of any node, that the channel of that name matches. */
+  /** Returns the patterns of all nodes that match the channel. */
   matching(name: string): readonly ChannelState[] {
     return this.patterns.isEmpty ? NO_CHANNELS : this.patterns.matching(name);
   }
-  /** Forgets the record when nothing is in it any more. */
+  /** Deletes the channel's state if it is empty. */
   release(channel: ChannelState): void {
     if (!channel.isEmpty || !this.byName.delete(channel.name)) return;
     if (channel.pattern !== null) this.patterns.delete(channel);

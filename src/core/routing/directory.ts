@@ -1,6 +1,6 @@
 /**
- * What this node answers for as an owner: which peers are interested in which channel (rule 6). Rows end with the session they came by:
- * there may be a million, so by and by, and those that the next session brings again stay.
+ * An owner's record of which peers are interested in which channels (rule 6). Entries end with their session. There can
+ * be millions, so they are removed in steps, and those that the next session registers again are retained.
  */
 
 import type { Lookup, Register } from '../frames/index.js';
@@ -13,20 +13,19 @@ import type { ChannelTable } from './channel-table.js';
 import type { LeaseGrants } from './lease-grants.js';
 import type { Owners } from './owners.js';
 
-/** Of one peer: the channels of its rows, and what is to be acknowledged to it, as in frames/index.ts RegisterAck. */
+/** One peer's registered channels, and its pending acknowledgements in the format of RegisterAck. */
 interface Registered {
   readonly channels: Set<ChannelState>;
   runs: number[];
-  /** Of sessions that are over; those that this one brings again are taken out. */
+  /** The entries from earlier sessions that this session has not registered again. */
   readonly old: Set<ChannelState>;
-  /** It has registered all that it wants. */
+  /** True once the peer has sent all its registrations. */
   isWhole: boolean;
 }
 
 export class Directory {
-  /** (channel, node) rows. */
+  /** The number of (channel, node) entries. */
   size = 0;
-  /** What each peer registered. */
   private readonly registered = new Map<Peer, Registered>();
   private ending = false;
 
@@ -35,7 +34,7 @@ export class Directory {
     private readonly peers: PeerTable,
     private readonly owners: Owners,
     private readonly leases: Pick<LeaseGrants, 'added' | 'removed' | 'grant'>,
-    /** Something is to be acknowledged to that peer at the end of the turn (`takeAcks`). */
+    /** Schedules a call to `takeAcks` for the peer at the end of the iteration. */
     private readonly acksDue: (peer: Peer) => void,
     private readonly clock: Pick<Clock, 'after'>,
     private readonly limits: Pick<Tuning, 'walkChannels'>,
@@ -57,7 +56,7 @@ export class Directory {
     const channel = this.channels.find(name);
     if (channel === undefined || !this.registered.get(peer)?.channels.delete(channel)) return;
     this.removeRow(peer, channel);
-    // Only then: who is without the sync mark may just be moving its interest to other owners.
+    // A peer that has not synced this view may only be moving its interest to other owners, so leases must keep it.
     if (peer.synced === this.peers.digest) this.leases.removed(channel, peer.nodeId);
   }
 
@@ -88,8 +87,8 @@ export class Directory {
   }
 
   /**
-   * Until it has registered everything again it counts as interested in everything, so a row more does no harm. Nor is anything taken
-   * out of the copies: there, its rows are still right.
+   * Marks the peer's entries as stale. They are harmless, because the peer counts as interested in everything until it
+   * syncs again. Leases are not updated, because the entries are still correct there.
    */
   sessionLost(peer: Peer): void {
     const registered = this.registered.get(peer);
@@ -100,7 +99,7 @@ export class Directory {
     if (!this.ending) this.endOld();
   }
 
-  /** What it did not register again is over. */
+  /** Removes the stale entries that the peer did not register again. */
   onSync(peer: Peer): void {
     const registered = this.registered.get(peer);
     if (!registered?.old.size) return;
@@ -134,7 +133,7 @@ export class Directory {
     this.acksDue(peer);
   }
 
-  /** What to acknowledge to that peer now; each is handed out once. */
+  /** Returns and clears the pending acknowledgements for the peer. */
   takeAcks(peer: Peer): readonly number[] {
     const registered = this.registered.get(peer);
     if (registered === undefined || registered.runs.length === 0) return NO_RUNS;
@@ -152,7 +151,7 @@ export class Directory {
     return registered;
   }
 
-  /** Answers who is interested, or that the asker's view is another one (rule 6). */
+  /** Responds with the interested nodes, or with an invalid result if the views differ (rule 6). */
   onLookup(peer: Peer, { id, channel: name, digest, lease }: Lookup): void {
     const channel = this.channels.get(name);
     const valid = this.mayAnswer(channel, digest);

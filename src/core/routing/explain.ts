@@ -1,11 +1,11 @@
-/** What this node tells people about where a publish would go; shapes are mesh-status.ts. */
+/** Explains to operators how a publish would be routed. The types are in mesh-status.ts. */
 
 import type { ChannelExplanation, Route, RouteReason } from '../mesh-status.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import { type ChannelState, NO_ROWS, type RouteEntry } from './channel-state.js';
 import { planAsOwner, planFromLookup, recipients } from './recipients.js';
 
-/** `patterns`: those that the channel matches; `leased`: rows of the channel's lease, when there is a valid one. */
+/** `patterns` are those that match the channel. `leased` holds the entries of a valid lease, or is null. */
 export function explain(
   name: string,
   channel: ChannelState | undefined,
@@ -33,9 +33,9 @@ export function explain(
 }
 
 /**
- * The route of a publish that has to ask: what the first owner with an answer in the same view says, and who has to be sent to
- * whatever it says; without an answer the whole view (rules 6, 7 and 17). `answers` are the owners' own explanations, `owed` the
- * members that a publish here may have to go to: to others it does not go, whatever is said.
+ * Explains the route of a publish that needs a lookup (rules 6, 7 and 17). It combines the local route with that of the
+ * first owner in the same view, or uses the whole view if no owner responded. `answers` are the owners' explanations.
+ * Only the routable members in `owed` are included.
  */
 export function explainLookup(
   here: ChannelExplanation,

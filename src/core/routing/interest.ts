@@ -1,7 +1,7 @@
 /**
- * Tells the owners of each channel that there are subscribers here, and knows whether they know it (rules 4 and 5). Patterns
- * are told to everybody. Each registration says how things are now, under a number of its own, and only the acknowledgement of
- * the latest one counts.
+ * Registers this node's interest with each channel's owners and tracks their acknowledgements (rules 4 and 5). Patterns
+ * are registered with all peers. Each registration carries the current state and its own number, and only the
+ * acknowledgement of the latest one counts.
  */
 
 import type { Tuning } from '../mesh-options.js';
@@ -15,19 +15,25 @@ import type { LeaseGrants } from './lease-grants.js';
 import type { Owners } from './owners.js';
 import { Registrations } from './registrations.js';
 
-/** Interest that outlives its subscribers: the oldest ends sooner. Who makes up names of channels would else fill memory with them. */
+/**
+ * The maximum number of lingering channels. Above it the oldest expires early, so that unique channel names cannot
+ * exhaust memory.
+ */
 const MOST_LINGERING = 100_000;
 
 export class Interests {
-  /** Channels with an Interest. */
+  /** The channels with registered interest. */
   private readonly wanted = new Set<ChannelState>();
-  /** And patterns with one. */
+  /** The patterns with registered interest. */
   private readonly patterns = new Set<ChannelState>();
   private readonly dirty: ChannelState[] = [];
   private readonly lingering = new Fifo<{ readonly channel: ChannelState; readonly until: number }>();
-  /** What each peer is told in its present session. */
+  /** The registrations sent to each peer in its current session. */
   private readonly told = new Map<Peer, Registrations>();
-  /** Walks that are not done: through all interest once a view is announced (for all peers) or a session has begun (for one). */
+  /**
+   * The unfinished passes over all interest: for all peers after a view announcement, or for one peer after its session
+   * opens.
+   */
   private readonly walks = new Set<Walk>();
 
   constructor(
@@ -37,9 +43,9 @@ export class Interests {
     private readonly leases: Pick<LeaseGrants, 'added' | 'removed'>,
     private readonly clock: Clock,
     private readonly limits: Pick<Tuning, 'registerBatchMs' | 'lingerMs' | 'walkChannels'>,
-    /** An owner acknowledged a registration of this channel. */
+    /** Called when an owner acknowledges a registration of the channel. */
     private readonly progressed: (channel: ChannelState) => void,
-    /** What is to be told before SYNC beside the interest, in small steps, to all peers or to one; null: nothing. */
+    /** Returns the steps of any other work that must precede SYNC, for one peer or for all (null). */
     private readonly besides: (only: Peer | null) => Iterator<null> | null,
   ) {}
 
@@ -47,26 +53,26 @@ export class Interests {
     return this.wanted.size + this.patterns.size;
   }
 
-  /** The channel has a subscriber here. */
+  /** Registers interest in a channel that has gained a local subscriber. */
   want(channel: ChannelState): void {
     if (channel.pattern !== null) return this.wantPattern(channel);
     if (channel.interest !== null) {
       channel.interest.lingerUntil = null;
       return;
     }
-    // Whoever reads the answer from here on finds this node in it; those who keep an older one are told.
+    // Lookups include this node from now on. Holders of older leases are updated.
     channel.interest = { registrations: [], own: null, dirty: true, lingerUntil: null };
     this.wanted.add(channel);
     if (this.owners.owns(channel)) this.tellOwn(channel);
     if (this.dirty.push(channel) === 1) this.clock.after(this.limits.registerBatchMs, () => this.sendDirty());
   }
 
-  /** The last subscriber has gone: the interest outlives it a little, so that churn costs nothing. */
+  /** Lets the interest linger after the last subscriber leaves, so that a quick resubscribe needs no round trip. */
   unwant(channel: ChannelState): void {
-    // A leaving node has withdrawn it already (rule 18); back ends go after that.
+    // A leaving node withdraws its interest before its backends unsubscribe (rule 18).
     if (channel.interest === null) return;
     if (channel.pattern !== null) {
-      // Not so a pattern, which every publisher compares its channels with.
+      // Patterns do not linger, because every publisher has to match against them.
       this.withdraw(channel);
       return this.flush();
     }
@@ -77,7 +83,7 @@ export class Interests {
     if (this.lingering.length > MOST_LINGERING) this.endFirstLingering();
   }
 
-  /** All owners in the present view acknowledged the latest registration (rule 5). */
+  /** Returns true if the latest registration is acknowledged by all nodes that need it (rule 5). */
   acknowledged(channel: ChannelState): boolean {
     if (channel.pattern !== null) return this.knownToAll(channel);
     return this.knownToOwners(channel);
@@ -103,12 +109,12 @@ export class Interests {
     this.progressed(registration.channel);
   }
 
-  /** Walks for the view before would promise too much. */
+  /** Cancels the passes for the previous view, which would otherwise send an incorrect SYNC. */
   viewChanged(): void {
     this.walks.clear();
   }
 
-  /** Everybody gets what it lacks for the announced view, and then SYNC (rule 2). */
+  /** Sends each peer the registrations that it lacks for the announced view, followed by SYNC (rule 2). */
   registerAll(): void {
     this.walks.clear();
     this.begin({ only: null, rest: this.wanted.values(), besides: null });
@@ -118,28 +124,28 @@ export class Interests {
     this.begin({ only: peer, rest: this.wanted.values(), besides: null });
   }
 
-  /** What it was told is forgotten there; its registrations here end with their session object. */
+  /** Discards the peer's state. Its Registration objects become invalid because they refer to the old session. */
   sessionLost(peer: Peer): void {
     this.told.delete(peer);
     for (const walk of this.walks) if (walk.only === peer) this.walks.delete(walk);
   }
 
-  /** Ends all interest at once (rule 18). */
+  /** Unregisters all interest immediately (rule 18). */
   withdrawAll(): void {
     for (const channel of [...this.wanted, ...this.patterns]) this.withdraw(channel);
     this.flush();
   }
 
-  /** Everything that was said is acknowledged. */
+  /** Returns true if all registrations are acknowledged. */
   quiet(): boolean {
     return this.peers.inView.every((peer) => this.told.get(peer)?.quiet ?? true);
   }
 
-  // ── patterns: every member is told, whatever the view, and evaluates them itself when it publishes ──
+  // ── Patterns: registered with every peer and evaluated by the publisher ──
 
   /**
-   * To be called when a session begins, before the view is announced in it, so that a publisher that has heard which view this
-   * node is in has all its patterns: rule 7's proof is theirs, too, and they need no sync mark.
+   * Registers all patterns in a new session. Call it before announcing the view, so that a publisher that knows this
+   * node's view also has its patterns. Rule 7 then covers patterns without a sync barrier.
    */
   tellPatterns(peer: Peer): void {
     for (const channel of this.patterns) {
@@ -149,7 +155,7 @@ export class Interests {
     this.flush();
   }
 
-  /** It is told at once, lest an announcement overtakes it. */
+  /** Registers a pattern without batching, so that no announcement can overtake it. */
   private wantPattern(channel: ChannelState): void {
     const registrations: Registration[] = [];
     channel.interest = { registrations, own: null, dirty: false, lingerUntil: null };
@@ -173,7 +179,7 @@ export class Interests {
     return known;
   }
 
-  // ── channels: their owners in the present view are told ──
+  // ── Channels: registered with their owners in the current view ──
 
   find(channel: ChannelState, peer: Peer | undefined): Registration | undefined {
     return channel.interest?.registrations.find((one) => one.peer === peer && one.session === peer.session);
@@ -184,7 +190,7 @@ export class Interests {
     this.flush();
   }
 
-  /** Registers the channel where it lacks: at `only`, or at every owner. */
+  /** Registers the channel with each owner that lacks it, or just with `only`. */
   private place(channel: ChannelState, only: Peer | null): void {
     const interest = channel.interest!;
     if (only === null) interest.dirty = false;
@@ -197,13 +203,13 @@ export class Interests {
       if (peer === undefined || peer.session === null || (only !== null && peer !== only)) continue;
       if (!registrations.some((one) => one.peer === peer)) registrations.push(this.tell(channel, peer, true));
     }
-    // Last: subscribes may end with it.
+    // This comes last because it can complete subscribes synchronously.
     if (channel.owned && interest.own === null) this.tellOwn(channel);
   }
 
   /**
-   * From who owns it no more. Only once the view that says so is announced: until then the peer answers for the view before,
-   * and takes this node's sync mark of it for the proof that no row is missing.
+   * Unregisters the channel from former owners. Call it only after announcing the new view: until then, a former owner
+   * answers lookups for the old view and trusts this node's sync barrier.
    */
   private takeBack(channel: ChannelState): void {
     const owners = this.owners.of(channel);
@@ -248,7 +254,7 @@ export class Interests {
 
   private step(walk: Walk): void {
     if (!this.walks.has(walk)) return;
-    // Probes travel on the same lane, and would wait behind a million names.
+    // Wait while the control lane is full, so that probes are not stuck behind registrations.
     if (walk.only?.outbox.takesControl === false) {
       this.clock.after(this.limits.registerBatchMs, () => this.step(walk));
       return;
@@ -270,7 +276,7 @@ export class Interests {
     this.clock.after(0, () => this.step(walk));
   }
 
-  /** Peers with a walk of their own get their SYNC at its end. */
+  /** Sends SYNC. A peer with its own pass in progress gets SYNC when that pass ends. */
   sync({ only }: Walk): void {
     const later = new Set([...this.walks].map((walk) => (walk.only === only ? null : walk.only)));
     for (const peer of only ? [only] : this.peers.inView) {
@@ -307,7 +313,7 @@ export class Interests {
 interface Walk {
   readonly only: Peer | null;
   readonly rest: Iterator<ChannelState>;
-  /** Comes after it. */
+  /** The steps that run after `rest`. */
   besides: Iterator<null> | null;
 }
 

@@ -1,7 +1,7 @@
 /**
- * The owner's side of leases (rules 9 and 10): who keeps a copy of this node's answers, until when, and that new interest is
- * not acknowledged before every copy has it or has ended. A record outlives views, sessions and even the holder's death,
- * because the holder may still be using its copy. The holder's side is lookup.ts.
+ * The owner's side of leases (rules 9 and 10); lookup.ts is the holder's side. New interest is acknowledged only after
+ * every lease is updated or has expired. A grant outlives views, sessions and even the holder's removal, because the
+ * holder may still be using it.
  */
 
 import type { Tuning } from '../mesh-options.js';
@@ -11,15 +11,15 @@ import type { Clock } from '../ports.js';
 import type { ChannelState, Grant } from './channel-state.js';
 import type { ChannelTable } from './channel-table.js';
 
-/** Grants that have ended are looked for no more often than this: thousands may end in a second. */
+/** The minimum interval between sweeps, because thousands of grants can expire per second. */
 const SWEEP_MS = 50;
-/** The owner waits that much longer than the holder keeps. */
+/** The owner honors a lease this much longer than the holder uses it. */
 const CLOCK_DRIFT = 1.1;
 
 export class LeaseGrants {
-  /** All grants in the order of their ends; some are replaced by later ones. */
+  /** All grants in order of expiry, including superseded ones. */
   private grants: Grant[] = [];
-  /** What runs when the holder has acknowledged the update or revocation of that number. */
+  /** The callbacks that wait for a holder to acknowledge an update or revocation, by ID. */
   private readonly waiting = new Map<number, () => void>();
   private lastId = 0;
   private lastGrant = 0;
@@ -36,7 +36,10 @@ export class LeaseGrants {
     return this.grants.length;
   }
 
-  /** The peer may keep the answer that it is about to get; returns for how long, ms, 0 when not. */
+  /**
+   * Grants a lease on the response that the peer is about to receive. Returns its duration in milliseconds, or 0 if
+   * none is granted.
+   */
   grant(channel: ChannelState, peer: Peer): number {
     if (this.grants.length >= this.limits.maxLeases) return 0;
     const until = this.clock.now() + this.limits.leaseMs * CLOCK_DRIFT + this.limits.leaseGraceMs;
@@ -48,7 +51,7 @@ export class LeaseGrants {
     return this.limits.leaseMs;
   }
 
-  /** A node became interested: `done` once every copy has it or has ended, perhaps at once. */
+  /** Adds a node to all leases. Calls `done`, possibly synchronously, once each is updated or has expired. */
   added(channel: ChannelState, nodeId: string, done: () => void): void {
     if (channel.granted === null) return done();
     const now = this.clock.now();
@@ -61,7 +64,7 @@ export class LeaseGrants {
     one();
   }
 
-  /** A node is no longer interested: the copies learn of it when they do. */
+  /** Removes a node from all leases without waiting for acknowledgements. */
   removed(channel: ChannelState, nodeId: string): void {
     if (channel.granted === null) return;
     const now = this.clock.now();
@@ -70,7 +73,7 @@ export class LeaseGrants {
     }
   }
 
-  /** `then` runs when the holder has acknowledged, or its copy has ended. */
+  /** Sends a lease update. Calls `then` when the holder acknowledges it or the lease expires. */
   private tell(
     channel: ChannelState,
     nodeId: string,
@@ -94,7 +97,7 @@ export class LeaseGrants {
     then();
   }
 
-  /** Asks every holder to drop its copies; the records stay until it says so, or end. */
+  /** Asks every holder to drop its leases. The grants remain until the holder acknowledges or they expire. */
   revokeAll(): void {
     const upTo = this.lastGrant;
     for (const holder of new Set(this.grants.map((grant) => grant.holder))) {

@@ -1,7 +1,7 @@
 /**
- * A publisher that does not own the channel: asks an owner who is interested, keeps the publishes in order while it waits,
- * and keeps the answer for a while when the channel is busy (rules 7, 8, 9 and 17). The owner's side is directory.ts for the
- * answer and lease-grants.ts for who holds one.
+ * Routes publishes on channels that this node does not own. It asks an owner for the interested nodes, queues publishes
+ * in order meanwhile, and caches the response as a lease if the channel is busy (rules 7, 8, 9 and 17). The owner's
+ * side is in directory.ts and lease-grants.ts.
  */
 
 import type { LeaseRevoke, LeaseUpdate, LookupAnswer } from '../frames/index.js';
@@ -14,7 +14,10 @@ import type { ChannelState, HeldLease, LookupState, Queued, RouteEntry, Waiting 
 import type { ChannelTable } from './channel-table.js';
 import type { Owners } from './owners.js';
 
-/** One question to one owner. The answer is good for the publishes that had begun when it left: the first `covers` since the channel's record was made. */
+/**
+ * A request to one owner. Its response applies only to publishes that began before it was sent: the first `covers` that
+ * were ever queued on this channel state.
+ */
 interface Question {
   readonly channel: ChannelState;
   readonly owner: Peer;
@@ -35,23 +38,26 @@ type LookupLimits = Pick<
   | 'maxLeases'
 >;
 
-/** What a look-up ends in (router.ts). A send that would go to most of the view needs budget; false: not sent, for want of it. */
+/**
+ * The ways in which a lookup can end (router.ts). A method returns false if it sent nothing because the flood budget is
+ * spent.
+ */
 export interface Forwarding {
-  /** Sends to those rows, and to whoever has to be sent to whatever the answer says. */
+  /** Sends to these entries and to every member with a different view. */
   forwardTo(rows: readonly RouteEntry[], queued: Queued): boolean;
   forwardToAll(queued: Queued): boolean;
-  /** This node owns the channel now: its own directory decides. */
+  /** Routes from the local directory, because this node has become an owner. */
   forwardAsOwner(channel: ChannelState, queued: Queued): boolean;
-  /** It is too late: every member is unconfirmed. */
+  /** Fails a publish that timed out, with every member unconfirmed. */
   giveUp(queued: Queued): void;
 }
 
 export class Lookups {
-  /** Publishes that wait, look-ups under way, leases held. */
+  /** The number of publishes waiting for lookups. */
   queued = 0;
   private readonly looking = new Set<ChannelState>();
   private readonly sides = new Set<ChannelState>();
-  /** Channels with a lease, perhaps one that has ended. */
+  /** The channels with a lease, which may have expired. */
   private readonly held = new Set<ChannelState>();
   private readonly questions = new Map<number, Question>();
   private lastQuestion = 0;
@@ -75,7 +81,7 @@ export class Lookups {
     return this.held.size;
   }
 
-  /** Sends by the lease, or after a look-up. Null, or why it cannot wait. */
+  /** Sends using the lease, or queues the publish for a lookup. Returns an error message if the queue is full. */
   publish(channel: ChannelState, queued: Queued): string | null {
     const now = this.ports.clock.now();
     const side = this.sideOf(channel, now);
@@ -93,7 +99,7 @@ export class Lookups {
     return null;
   }
 
-  /** Rows of a lease that is valid now: its owner still has a session with this node, and the view is the same. */
+  /** Returns the entries of the channel's lease if it is unexpired and its session and view are unchanged. */
   leased(channel: ChannelState): readonly RouteEntry[] | null {
     const lease = channel.publisher?.lease ?? null;
     if (lease === null) return null;
@@ -148,7 +154,7 @@ export class Lookups {
     return side;
   }
 
-  // ── one look-up at a time per channel (rule 8) ──
+  // ── One lookup at a time per channel (rule 8) ──
 
   private begin(channel: ChannelState, side: LookupState): void {
     this.ports.meter.count('lookups_total');
@@ -173,7 +179,7 @@ export class Lookups {
     this.ask(channel, side);
   }
 
-  /** Asks the first owner in the present view that was not asked, or decides here when this node is one. */
+  /** Asks the next owner in the current view, or routes locally if this node is an owner. */
   private ask(channel: ChannelState, side: LookupState): void {
     if (this.owners.owns(channel)) {
       this.serve(channel, side, side.queue.length, (queued) => this.forwarding.forwardAsOwner(channel, queued));
@@ -219,7 +225,7 @@ export class Lookups {
     }
     const leased = this.leased(channel);
     const served = leased === null ? covers - side.left : side.queue.length;
-    // A lease of another owner, that the publishes were too many for, has been kept up to date; this answer may be older.
+    // Prefer a lease from another owner, which is kept up to date, to this response, which may be older.
     this.serve(channel, side, served, (queued) => this.forwarding.forwardTo(leased ?? rows, queued));
   }
 
@@ -232,7 +238,7 @@ export class Lookups {
     return rows;
   }
 
-  /** Sends the first `count` that wait. Those that began after the answer's question need one of their own. */
+  /** Sends the first `count` queued publishes, and starts another lookup for any that remain. */
   private serve(channel: ChannelState, side: LookupState, count: number, send: (queued: Waiting) => boolean): void {
     let sent = 0;
     while (sent < count && send(side.queue[sent])) side.queue[sent++].pending?.settle(0, 0, null);
@@ -245,7 +251,10 @@ export class Lookups {
     if (side.queue.length > 0) this.begin(channel, side);
   }
 
-  /** No owner answered in time: to the whole view, as far as the budget goes; the rest waits for the next try (rule 17). */
+  /**
+   * Handles a lookup timeout by sending to the whole view. Publishes over the flood budget wait for the next attempt
+   * (rule 17).
+   */
   private flood(channel: ChannelState, side: LookupState): void {
     const tooOld = this.ports.clock.now() - this.limits.publishTimeoutMs;
     const { look } = side;
@@ -263,7 +272,7 @@ export class Lookups {
     });
   }
 
-  // ── what ends or changes a lease before its time (rules 9 and 10) ──
+  // ── Lease updates and revocation (rules 9 and 10) ──
 
   onLeaseUpdate(peer: Peer, { id, channel: name, nodeId, on }: LeaseUpdate): void {
     peer.outbox.sendControl({ kind: 'leaseAck', id });
@@ -279,7 +288,7 @@ export class Lookups {
     for (const channel of this.held) if (channel.publisher?.lease?.owner === peer) this.drop(channel);
   }
 
-  /** Leases of the view before are over; look-ups under way ask the owners of the new one. */
+  /** Drops all leases and resends pending lookups to the new owners. */
   viewChanged(): void {
     this.dropLeases();
     for (const channel of [...this.looking]) this.again(channel);
@@ -289,7 +298,7 @@ export class Lookups {
     for (const channel of this.held) this.drop(channel);
   }
 
-  /** A look-up that waits for that owner goes on to the next. */
+  /** Moves the lookups that wait for this peer to the next owner. */
   sessionLost(peer: Peer): void {
     for (const [id, question] of this.questions) {
       if (question.owner !== peer) continue;
@@ -299,7 +308,7 @@ export class Lookups {
     }
   }
 
-  /** The node ends: whoever waits is told so. */
+  /** Fails all queued publishes. */
   stop(): void {
     for (const channel of [...this.looking]) {
       const side = channel.publisher!;
@@ -316,7 +325,7 @@ export class Lookups {
     this.ask(channel, side);
   }
 
-  /** Forgets channels that nobody here published to for a while. */
+  /** Schedules the removal of state for channels without recent publishes. */
   private sweepLater(): void {
     if (this.sweeping) return;
     this.sweeping = true;

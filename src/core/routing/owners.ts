@@ -1,4 +1,4 @@
-/** Which nodes answer for a channel in the present view (docs/routing.md "The ring"), kept with the channel's record. */
+/** Computes a channel's owners in the current view and caches them in its ChannelState. */
 import type { PeerTable } from '../peers/peer-table.js';
 import type { View } from '../peers/view.js';
 import type { ChannelState } from './channel-state.js';
@@ -9,7 +9,7 @@ export class Owners {
 
   constructor(private readonly peers: PeerTable) {}
 
-  /** Ids of the channel's owners, in the order in which they are asked. */
+  /** Returns the owners' node IDs in the order in which lookups try them. */
   of(channel: ChannelState): readonly string[] {
     const { view } = this.peers;
     if (channel.ownersDigest !== view.digest) {
@@ -20,13 +20,13 @@ export class Owners {
     return channel.owners;
   }
 
-  /** This node is one of them. */
+  /** Returns true if this node owns the channel. */
   owns(channel: ChannelState): boolean {
     this.of(channel);
     return channel.owned;
   }
 
-  /** Every member owns every channel, this node among them. */
+  /** Returns true if every full member, including this node, owns every channel. */
   ownsAll(): boolean {
     const { view, selfId } = this.peers;
     if (this.view !== view) {

@@ -1,11 +1,14 @@
-/** The patterns that anybody in the mesh subscribes to, by what they begin with: a name is compared with few of them. */
+/** Indexes the cluster's patterns by prefix, so that a channel name is compared with only a few. */
 import { channelOfPresenceStream } from '../presence-stream-name.js';
 import type { ChannelState } from './channel-state.js';
 
 export class PatternIndex {
-  /** Records by the length of their pattern's prefix, then by the prefix. */
+  /** The patterns by prefix length, then by prefix. */
   private readonly byLength = new Map<number, Map<string, Set<ChannelState>>>();
-  /** The last answer: a publish asks when it is routed and when it is delivered, and the next one is often of the same channel. */
+  /**
+   * Caches the last result. A publish matches once for routing and once for delivery, and the next often uses the same
+   * channel.
+   */
   private lastName: string | null = null;
   private lastFound: readonly ChannelState[] = [];
 

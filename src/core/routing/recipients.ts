@@ -1,6 +1,6 @@
 /**
- * Whom a publish goes to, and why (rules 1, 6 and 7). Pure: router.ts sends by it, explain.ts tells of it. The default is to send
- * to a member; it is skipped only on a proof that it has no interest.
+ * Pure functions that compute the recipients of a publish for router.ts and explain.ts (rules 1, 6 and 7). A member is
+ * skipped only if there is proof that it has no interest.
  */
 
 import type { RouteReason } from '../mesh-status.js';
@@ -8,32 +8,32 @@ import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import { type ChannelState, NO_ROWS, type RouteEntry } from './channel-state.js';
 
-/** What a route rests on: nodes known to be interested, and members about which nothing is proved. */
+/** The nodes known to be interested, and the members whose interest is unknown. */
 export interface RoutePlan {
   readonly rows: readonly RouteEntry[];
-  /** Why those of `rows` are sent to. */
+  /** The reason reported for the nodes in `rows`. */
   readonly why: RouteReason;
   readonly doubtful: readonly Peer[];
-  /** Of the view in which that holds. */
+  /** The view that this plan is valid in. */
   readonly digest: string;
 }
 
-/** An owner's: its directory's rows, and every member whose sync mark is not this view (rule 6). */
+/** An owner's plan: its directory entries and every member that has not synced this view (rule 6). */
 export function planAsOwner(channel: ChannelState | undefined, peers: PeerTable): RoutePlan {
   return { rows: channel?.rows ?? NO_ROWS, why: 'interest', doubtful: peers.unsynced(), digest: peers.digest };
 }
 
-/** Of who asked an owner: the rows of its answer, and every member that announced another view (rule 7). */
+/** The plan after a lookup: the response's entries and every member that announced another view (rule 7). */
 export function planFromLookup(rows: readonly RouteEntry[], peers: PeerTable): RoutePlan {
   return { rows, why: 'lease', doubtful: peers.mismatched(), digest: peers.digest };
 }
 
-/** Without an answer: everybody (rule 17). */
+/** The plan without a response: all members (rule 17). */
 export function planFlood(peers: PeerTable): RoutePlan {
   return { rows: NO_ROWS, why: 'no owner answered', doubtful: peers.inView, digest: peers.digest };
 }
 
-/** Calls `each` once for every node that the publish goes to. `patterns`: those that its channel matches. */
+/** Calls `each` once per recipient. `patterns` are those that match the channel. */
 export function recipients(
   { rows, why, doubtful, digest }: RoutePlan,
   patterns: readonly ChannelState[],
@@ -49,8 +49,8 @@ export function recipients(
 }
 
 /**
- * Nodes with a matching pattern that are not in `rows`. What is known of patterns here is valid for every member that announced
- * this node's view (interest.ts `tellPatterns`), and the others are sent to anyway.
+ * Returns the nodes with a matching pattern that are not in `rows`. Patterns are complete for every member that
+ * announced this node's view (see interest.ts), and other members are recipients anyway.
  */
 function rowsOfPatterns(rows: readonly RouteEntry[], patterns: readonly ChannelState[]): readonly RouteEntry[] {
   const seen = new Set(rows.map(({ peer }) => peer));

@@ -1,29 +1,32 @@
 /**
- * What one peer is told of this node's interest in one session (rule 4): registrations under consecutive numbers, so that a frame
- * holds the first one, and an acknowledgement a run of them.
+ * The registrations sent to one peer in one session (rule 4). They are numbered consecutively, so a frame needs only
+ * the first number and an acknowledgement covers a range.
  */
 import type { Peer } from '../peers/peer.js';
 import type { ChannelState, Registration } from './channel-state.js';
 
-/** Registrations of one REGISTER frame. */
+/** The maximum number of registrations per REGISTER frame. */
 const FRAME_ENTRIES = 1000;
 
 export class Registrations {
-  /** Not acknowledged, in order; undefined where one that was told later was faster. The first has the number `first`. */
+  /**
+   * The unacknowledged registrations, starting at number `first`. A slot is undefined if it was acknowledged out of
+   * order.
+   */
   private readonly waiting: (Registration | undefined)[] = [];
   private first = 1;
-  /** Told with the next `flush`. */
+  /** The contents of the next frame. */
   private channels: string[] = [];
   private off: number[] = [];
 
   constructor(private readonly peer: Peer) {}
 
-  /** Everything that was said is acknowledged. */
+  /** True if all registrations are acknowledged. */
   get quiet(): boolean {
     return this.waiting.length === 0;
   }
 
-  /** That this node wants the channel, or no longer does. */
+  /** Queues a registration, or an unregistration if `on` is false. */
   tell(channel: ChannelState, on: boolean): Registration {
     const { peer } = this;
     const told = { channel, peer, session: peer.session!, acked: false };
@@ -42,7 +45,7 @@ export class Registrations {
     this.peer.outbox.sendControl({ kind: 'register', first, channels, off });
   }
 
-  /** `runs`: as in frames/index.ts RegisterAck. Calls `acked` for each that was not acknowledged before. */
+  /** Applies `runs` (see RegisterAck) and calls `acked` for each newly acknowledged registration. */
   acknowledge(runs: readonly number[], acked: (told: Registration) => void): void {
     const { waiting, first } = this;
     for (let i = 0; i < runs.length; i += 2) {

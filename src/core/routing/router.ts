@@ -1,6 +1,6 @@
 /**
- * The way of a publish: publish → route → forward → deliver → counts. Read from top to bottom.
- * A message from a peer is delivered here and goes no further. Rules 1, 6, 7, 13, 14 and 17.
+ * The path of a publish, in order: publish, route, forward, deliver and count (rules 1, 6, 7, 13, 14 and 17). A message
+ * from a peer is delivered locally and never forwarded.
  */
 
 import { recordDrop } from '../drop-reasons.js';
@@ -21,16 +21,16 @@ import type { Forwarding } from './lookup.js';
 import type { Owners } from './owners.js';
 import { planAsOwner, planFlood, planFromLookup, type RoutePlan, recipients } from './recipients.js';
 
-/** How often publishes are looked at for being over their time, as a share of that time. */
+/** The number of timeout checks per `publishTimeoutMs`. */
 const EXPIRY_STEPS = 20;
-/** One in so many publishes is timed for the histogram. */
+/** One in this many publishes is timed for the histogram. */
 const TIMED = 16;
 
 export class Router implements Forwarding {
   private published = 0;
   private accepted = 0;
   private readonly floods: TokenBucket;
-  /** Ends the watch for publishes over their time, which goes on as long as there are any. */
+  /** Cancels the timeout check, which repeats while publishes are in flight. */
   stop: Cancel = () => {};
   private watching = false;
 
@@ -45,11 +45,11 @@ export class Router implements Forwarding {
     this.floods = new TokenBucket(limits.floodsPerSecond, limits.floodBurst, ports.clock.now());
   }
 
-  // ── publish: enter the mesh ──
+  // ── Publish ──
 
   /**
-   * `done` gets the counts, once, perhaps before this returns; null when nobody wants them. `steps`: where the message's way is written
-   * down. Returns why it is not accepted, or null.
+   * Returns an error message if the publish is rejected, and null otherwise. `done` receives the counts once, possibly
+   * synchronously. `steps` receives a trace.
    */
   publish(
     message: Message,
@@ -67,15 +67,18 @@ export class Router implements Forwarding {
     return null;
   }
 
-  /** One came in here and takes another way: to its sequencer (history/client/producer.ts). */
+  /** Counts a publish that entered at this node, including one that goes to a history leader instead of this router. */
   entered(): void {
     this.published++;
     this.watch();
   }
 
-  // ── route: decide the nodes (rules 6 and 7) ──
+  // ── Route: choose the recipients (rules 6 and 7) ──
 
-  /** An owner asks nobody; everybody else goes by a lease or a look-up, and so does who waits behind one. */
+  /**
+   * An owner routes from its own directory. Other nodes use a lease or a lookup. An owner also uses the lookup queue if
+   * earlier publishes are still in it (to preserve order) or if its flood budget is spent.
+   */
   private route(channel: ChannelState | undefined, queued: Queued): string | null {
     if (!channel?.publisher?.queue.length) {
       if (this.peers.inView.length === 0) return null;
@@ -90,7 +93,7 @@ export class Router implements Forwarding {
     return this.forwardInBudget(planAsOwner(channel, this.peers), queued);
   }
 
-  /** What a look-up ends in: an owner's answer, or none in time. */
+  /** Forwards according to a lookup response or a lease. */
   forwardTo(rows: readonly RouteEntry[], queued: Queued): boolean {
     return this.forwardInBudget(planFromLookup(rows, this.peers), queued);
   }
@@ -101,7 +104,7 @@ export class Router implements Forwarding {
     return true;
   }
 
-  /** It has waited for too long. */
+  /** Fails a publish that waited too long. Every routable member is unconfirmed and is notified of the drop. */
   giveUp({ message, pending }: Queued): void {
     for (const { nodeId, outbox, isRoutable: mayBeOwed } of this.peers.inView) {
       if (!mayBeOwed) continue;
@@ -117,19 +120,19 @@ export class Router implements Forwarding {
     return true;
   }
 
-  /** Most of a large view: such sends are floods, as those to all of it. */
+  /** Returns true if `peers` are most of a large view, in which case the send counts as a flood. */
   private isWide(peers: readonly Peer[]): boolean {
     return peers.length > this.limits.replicateAllUpTo && peers.length * 2 > this.peers.inView.length;
   }
 
-  /** Floods are budgeted (rule 17); each that may be sent is sent. */
+  /** Takes a token from the flood budget (rule 17). Returns false if there is none. */
   private mayFlood(): boolean {
     const may = this.floods.take(this.ports.clock.now()) === 0;
     if (may) this.ports.meter.count('floods_total');
     return may;
   }
 
-  // ── forward: one frame per node, sent at the end of the turn ──
+  // ── Forward: one frame per node, sent at the end of the iteration ──
 
   private forwardBy(grounds: RoutePlan, { message, pending, allNodes }: Queued): void {
     const patterns = this.channels.matching(message.channel);
@@ -150,7 +153,8 @@ export class Router implements Forwarding {
   private forward(peer: Peer, row: Counted | null, message: Message, pending: PublishTracker | null): void {
     const open = peer.session !== null;
     if (open || peer.resumable) {
-      // Without a session it waits for the session's return, but its counts are not waited for (rules 13 and 16).
+      // Without a session, the message is queued for a resume, but the publisher does not wait for its counts (rules 13
+      // and 16).
       const taken = peer.outbox.publish(message, open ? pending : null, row);
       if (!taken) recordDrop(this.ports, 'peer_queue_full', { peer: peer.nodeId });
       if (taken && open) return;
@@ -159,9 +163,9 @@ export class Router implements Forwarding {
     pending?.unconfirm(peer.nodeId, row?.lastCount ?? 1);
   }
 
-  // ── deliver: hand to the local subscribers ──
+  // ── Deliver to local subscribers ──
 
-  /** A publish that came from a peer. */
+  /** Delivers a message from a peer and records its counts. */
   onPublish(peer: Peer, frame: Publish): void {
     const { channel, binary, data, epoch, offset, headers } = frame;
     const message = epoch === '' ? frame : { channel, binary, data, position: { epoch, offset }, headers };
@@ -169,7 +173,7 @@ export class Router implements Forwarding {
     peer.inbox.count(success, fail);
   }
 
-  // ── counts: summed by publish-tracker.ts as the peers' acknowledgements come in (outbox.ts), or given up here ──
+  // ── Count: publish-tracker.ts sums the peers' acknowledgements, and timeouts are checked here ──
 
   private countsFor(done: (result: PublishResult) => void, steps: TraceStep[] | undefined): PublishTracker {
     if (steps !== undefined) return new TracingPublishTracker(done, steps, () => this.ports.clock.now());

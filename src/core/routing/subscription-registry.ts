@@ -1,6 +1,4 @@
-/**
- * The local subscribers: who is on which channel or pattern, and which of them still wait for the mesh to know (rule 5).
- */
+/** Tracks the local subscribers of each channel and pattern, and the subscribes that wait for confirmation (rule 5). */
 
 import { recordDrop } from '../drop-reasons.js';
 import type { Tuning } from '../mesh-options.js';
@@ -20,22 +18,22 @@ export interface Placeholder extends Subscriber {
   presenceOn?(channel: string): PresenceIdentity | undefined;
 }
 
-/** What the owners know of this node's interest (interest.ts), and whether this node is settled (rule 3). */
+/** Connects the registry to interest registration (interest.ts), history and presence. */
 export interface Registrar {
   want(channel: ChannelState): void;
   unwant(channel: ChannelState): void;
-  /** A subscribe of that channel may be acknowledged now. */
+  /** Returns true if a subscribe to the channel can be confirmed now. */
   acknowledged(channel: ChannelState): boolean;
-  /** Channels that the subscriber will be on when it has what it missed there (history/client/recovery.ts): they count as well. */
+  /** Returns the number of channels that the subscriber is recovering, which count toward its limit. */
   recovering(subscriber: Subscriber): number;
-  /** The subscriber is on the channel now, or no more. */
+  /** Called when the subscriber joins or leaves the channel. */
   joined(channel: ChannelState, subscriber: Subscriber): void;
   left(channel: ChannelState, subscriber: Subscriber): void;
   /** Returns false while a presence query could miss the subscriber. `reevaluate` is called when that changes. */
   isListed(channel: ChannelState, subscriber: Subscriber): boolean;
 }
 
-/** What a channel and a subscription take, about: measured with names of 20 bytes and of 1,000. */
+/** The approximate memory use of a channel and of a subscription. */
 const CHANNEL_BYTES = 750;
 const SUBSCRIPTION_BYTES = 250;
 
@@ -45,17 +43,17 @@ const CLOSED: SubscribeOutcome = { ok: false, reason: 'closed' };
 const TIMEOUT: SubscribeOutcome = { ok: false, reason: 'timeout' };
 
 export class SubscriptionRegistry {
-  /** Channels and patterns with a subscriber, and subscriptions of both. */
+  /** The numbers of channels and patterns with a subscriber, and of their subscriptions. */
   channelCount = 0;
   patternCount = 0;
   subscriptionCount = 0;
-  /** Channels and patterns of each subscriber. */
+  /** The channels and patterns of each subscriber. */
   private readonly joined = new Map<Subscriber, SmallSet<ChannelState>>();
-  /** Those that want to be told of gaps: few beside the clients. */
+  /** The few subscribers that have a `gap` callback. */
   private readonly gapListeners = new Set<Subscriber>();
-  /** Those that are not over, by deadline, which is also the order in which they began. */
+  /** The pending subscribes in insertion order, which is also deadline order. */
   private readonly waits = new Set<PendingSubscribe>();
-  /** `endWaits` will look at them. */
+  /** True while the timeout timer is running. */
   private watching = false;
 
   constructor(
@@ -94,7 +92,7 @@ export class SubscriptionRegistry {
     this.wait(subscriber, channel, this.add(subscriber, channel), fresh, allowDegraded, done);
   }
 
-  /** At once, or when the mesh knows. */
+  /** Calls `done` now if the subscription is already confirmed, and otherwise queues it. */
   private wait(
     subscriber: Subscriber,
     channel: ChannelState,
@@ -125,7 +123,7 @@ export class SubscriptionRegistry {
     done({ ok: false, reason });
   }
 
-  /** False, and `done` is told so: it has as many channels and patterns as it may have. */
+  /** Returns false, and calls `done` with the failure, if the subscriber has reached `maxSubscriptions`. */
   mayHaveMore(subscriber: Subscriber, done: (outcome: SubscribeOutcome) => void): boolean {
     const { maxSubscriptions = Number.POSITIVE_INFINITY } = subscriber;
     const mine = (this.joined.get(subscriber)?.size ?? 0) + this.registrar.recovering(subscriber);
@@ -140,7 +138,10 @@ export class SubscriptionRegistry {
     return patterns;
   }
 
-  /** Interest in the channel for a subscriber that gets nothing yet, until the returned function is called; `done` as of a subscribe. */
+  /**
+   * Holds interest in the channel for a subscriber that does not receive messages yet, until the returned function is
+   * called. `done` behaves as in `subscribe`.
+   */
   holdInterest(
     subscriber: Placeholder,
     name: string,
@@ -172,7 +173,10 @@ export class SubscriptionRegistry {
     this.endIfEmpty(channel, audience);
   }
 
-  /** Who would get a message of that channel; `byPattern`: without those who are on the channel itself. */
+  /**
+   * Returns the subscribers that would receive a message on the channel. With `byPattern`, it returns only pattern
+   * subscribers.
+   */
   matching(name: string, byPattern = false): ReadonlySet<Subscriber> {
     const all = new Set(byPattern ? null : this.channels.find(name)?.audience?.subscribers);
     for (const { audience } of this.channels.matching(name))
@@ -180,12 +184,12 @@ export class SubscriptionRegistry {
     return all;
   }
 
-  /** Who wants to be told of gaps and has such a channel or pattern. */
+  /** Returns the gap listeners with a subscription that satisfies `concerns`. */
   toldOfGaps(concerns: (name: string) => boolean): Subscriber[] {
     return [...this.gapListeners].filter((one) => this.channelsOf(one).some(concerns));
   }
 
-  /** Of everybody who is subscribed to anything. */
+  /** Yields the client IDs of all subscribers. */
   *ids(): Iterable<string> {
     for (const { id } of this.joined.keys()) yield id;
   }
@@ -230,7 +234,10 @@ export class SubscriptionRegistry {
     return channel.audience;
   }
 
-  /** `why`: what a subscribe that still waits ends with. Its place is free by then: whoever hears of it may try again at once. */
+  /**
+   * Removes a subscription. A pending subscribe ends with `why` after the removal, so its callback can retry
+   * immediately.
+   */
   unsubscribe(subscriber: Subscriber, name: string, why = CLOSED): boolean {
     const channel = this.channels.find(name);
     const mine = this.joined.get(subscriber);
@@ -270,12 +277,12 @@ export class SubscriptionRegistry {
     this.registrar.unwant(channel);
   }
 
-  /** The node ends: whoever waits is told so. */
+  /** Fails all pending subscribes. */
   stop(): void {
     for (const wait of this.waits) this.end(wait, CLOSED);
   }
 
-  /** Hands a message to this node's subscribers, once for each of their subscriptions; it goes no further. */
+  /** Delivers a message locally, once per matching subscription. */
   deliver(channel: ChannelState | undefined, message: Message): Delivered {
     const delivered = this.deliverToChannel(channel, message);
     return this.deliverToPatterns(message, delivered);
@@ -286,7 +293,7 @@ export class SubscriptionRegistry {
     return audience === null || audience.subscribers.size === 0 ? NOBODY : this.sockets.deliver(audience, message);
   }
 
-  /** `before`: who got it already. */
+  /** Delivers to pattern subscribers and adds their counts to `before`. */
   deliverToPatterns(message: Message, before: Delivered): Delivered {
     const patterns = this.channels.matching(message.channel);
     if (patterns.length === 0) return before;
@@ -300,7 +307,7 @@ export class SubscriptionRegistry {
     return { success, fail };
   }
 
-  /** What the owners know of that channel has changed. */
+  /** Confirms the channel's pending subscribes if its registration is now acknowledged. */
   reevaluate(channel: ChannelState): void {
     const audience = channel.audience;
     if (!audience?.waits || !this.registrar.acknowledged(channel)) return;
@@ -308,7 +315,7 @@ export class SubscriptionRegistry {
       if (this.registrar.isListed(channel, subscriber)) this.endWaitsOf(subscriber, audience, KNOWN);
   }
 
-  /** This node is settled again, or the owners have changed. */
+  /** Re-evaluates all pending subscribes after the view is acknowledged or the owners change. */
   reevaluateAll(): void {
     for (const wait of [...this.waits]) if (!wait.over) this.reevaluate(wait.channel);
   }

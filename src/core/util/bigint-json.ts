@@ -1,15 +1,15 @@
 /**
- * JSON whose integers keep their digits. JSON.parse rounds those beyond 2^53, and ids of users are often longer: the next one would be
- * somebody else's. Here they are bigints.
+ * JSON that preserves large integers as bigints. JSON.parse rounds integers above 2^53, which could turn one user's ID
+ * into another's.
  */
 
 /**
- * What begins or ends a string, an escape within one, and integers of at least 16 digits, which JSON.parse may round. (One expression for
- * a whole string takes a place on the stack for each of its characters: some megabytes are too many.)
+ * Matches a quote, an escape, or an integer of 16 or more digits. Matching whole strings instead would overflow the
+ * stack on strings of several megabytes.
  */
 const QUOTE_ESCAPE_OR_LONG_INTEGER = /"|\\.|(?<![\w.+-])-?\d{16,}(?![\d.eE])/g;
 
-/** The same JSON text with long integers as strings, so that no digit is lost. `text` is known to be valid JSON. */
+/** Returns the JSON text with long integers quoted. `text` must be valid JSON. */
 export function withLongIntegersAsText(text: string): string {
   let inString = false;
   return text.replace(QUOTE_ESCAPE_OR_LONG_INTEGER, (match) => {
@@ -45,13 +45,13 @@ function countUpToLimit(text: string, char: string): number {
   return count;
 }
 
-/** What JSON.parse gives, but for integers that it would round. */
+/** Like JSON.parse, but returns unsafe integers as bigints. */
 export function parseBigIntJson(text: string): unknown {
   const value: unknown = JSON.parse(text);
   return /\d{16}/.test(text) ? exact(value, JSON.parse(withLongIntegersAsText(text))) : value;
 }
 
-/** `digits`: the same value with long integers as text. */
+/** Restores the unsafe integers in `value` from `digits`, the same value parsed with long integers as strings. */
 function exact(value: unknown, digits: unknown): unknown {
   if (typeof value === 'number')
     return typeof digits === 'string' && !Number.isSafeInteger(value) ? BigInt(digits) : value;
@@ -64,7 +64,7 @@ function exact(value: unknown, digits: unknown): unknown {
   return Object.fromEntries(members);
 }
 
-/** As JSON.stringify, also for bigints. */
+/** Like JSON.stringify, but supports bigints. */
 export function stringifyBigIntJson(value: unknown): string {
   if (typeof value === 'bigint') return String(value);
   if (typeof value !== 'object' || value === null) return JSON.stringify(value) ?? 'null';

@@ -1,4 +1,4 @@
-/** Keeps so many in a map and no more: what is put in comes last, and what came first goes when there are too many. */
+/** Inserts an entry as the newest, and evicts the oldest if the map then exceeds its limit. */
 export function setBounded<Key, Value>(into: Map<Key, Value>, key: Key, value: Value, most: number): void {
   into.delete(key);
   into.set(key, value);

@@ -1,13 +1,10 @@
-/**
- * A first-in-first-out list: a ring of slots. A node has thousands of them with an item or two each, and so they are as small as what is
- * in them, and used again and again.
- */
+/** A FIFO queue on a ring buffer that grows and shrinks. A node has thousands of these, most with one or two items. */
 
 const LEAST = 4;
 
 export class Fifo<T> {
   length = 0;
-  /** As many as a power of two, so that places go round by `& (slots.length - 1)`. */
+  /** The length is a power of two, so indexes wrap with `& (slots.length - 1)`. */
   private slots: (T | undefined)[] = new Array(LEAST);
   private head = 0;
 
@@ -24,7 +21,7 @@ export class Fifo<T> {
     return this.at(this.length - 1);
   }
 
-  /** The one after so many others. */
+  /** Returns the item at this index from the front. */
   at(place: number): T | undefined {
     return place >= 0 && place < this.length ? this.slots[(this.head + place) & (this.slots.length - 1)] : undefined;
   }
@@ -39,7 +36,7 @@ export class Fifo<T> {
     return item;
   }
 
-  /** Puts an item before all others. */
+  /** Inserts an item at the front. */
   unshift(item: T): void {
     if (this.length === this.slots.length) this.resize(this.length * 2);
     this.head = (this.head - 1) & (this.slots.length - 1);

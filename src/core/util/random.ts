@@ -1,12 +1,12 @@
-/** Random choices from lists, through the Random port. */
+/** Random selection using the Random port. */
 import type { Random } from '../ports.js';
 
-/** The items in random order; the list itself is left alone. */
+/** Returns a shuffled copy of `items`. */
 export function shuffled<T>(items: readonly T[], random: Random): T[] {
   return sample(items, items.length, random);
 }
 
-/** Up to `count` distinct items in random order (the first steps of a Fisher-Yates shuffle). */
+/** Returns up to `count` distinct items in random order, using a partial Fisher-Yates shuffle. */
 export function sample<T>(items: readonly T[], count: number, random: Random): T[] {
   const rest = [...items];
   const size = Math.min(count, rest.length);

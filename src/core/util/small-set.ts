@@ -1,6 +1,6 @@
-/** A set that takes no table of its own as long as one is in it, as in nearly all: a hundred thousand channels have one subscriber each. */
+/** A set that allocates no hash table for a single element. Most channels have only one subscriber. */
 export class SmallSet<T extends object> implements Iterable<T> {
-  /** Null while there is none, and from the second on until all are gone. */
+  /** The single element. Null if the set is empty or `more` is in use. */
   private only: T | null = null;
   private more: Set<T> | null = null;
 
@@ -22,7 +22,7 @@ export class SmallSet<T extends object> implements Iterable<T> {
     }
   }
 
-  /** False when it was not in it. */
+  /** Returns false if the element was not in the set. */
   delete(one: T): boolean {
     if (!this.has(one)) return false;
     this.only = null;

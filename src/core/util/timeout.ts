@@ -1,12 +1,12 @@
-/** Waiting for answers, in a process that may be busy or stand still for a while. */
+/** A timeout that tolerates event-loop stalls. */
 import type { Cancel, Clock } from '../ports.js';
 
-/** A timer is late by less than this where nothing holds up the event loop. */
+/** A timer that fires later than this indicates a blocked event loop. */
 const LATE_MS = 5;
 
 /**
- * Calls `fn` in `ms`, or a moment after it where this process was held up: its late timers run first, and an answer that has arrived in time
- * lies unread behind them.
+ * Calls `fn` after `ms`. If the timer fires late because the event loop was blocked, waits one more iteration. Timers
+ * run before I/O, so a response that arrived in time could otherwise be reported as a timeout.
  */
 export function timeoutAfterIo(clock: Pick<Clock, 'now' | 'after'>, ms: number, fn: () => void): Cancel {
   const due = clock.now() + ms;

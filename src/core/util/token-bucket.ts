@@ -1,9 +1,9 @@
-/** A token bucket: so many per second, and so many at once after a quiet time. */
+/** A token bucket with a rate per second and a burst size. */
 export class TokenBucket {
   private tokens: number;
   private at: number;
 
-  /** `now` in milliseconds, like all times here. */
+  /** All times are in milliseconds. */
   constructor(
     private readonly perSecond: number,
     private readonly burst: number,
@@ -13,7 +13,7 @@ export class TokenBucket {
     this.at = now;
   }
 
-  /** Takes one token. 0 when there was one, else the seconds until there will be. */
+  /** Takes a token and returns 0, or returns the seconds until one is available. */
   take(now: number): number {
     this.tokens = this.tokensAt(now);
     this.at = now;

@@ -1,10 +1,10 @@
-/** In which order things leave at the end of a turn. */
+/** Tests the order in which frames are sent at the end of an event-loop iteration. */
 import t from 'tap';
 import type { Frame } from '../../../src/core/frames/index.js';
 import { FlushScheduler } from '../../../src/core/mesh/flush-scheduler.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
 
-/** The turns of a node with two peers; `end` ends one, and has what happened in that. */
+/** Creates a scheduler with stub peers. `end` finishes an iteration and returns its actions. */
 function turning() {
   const log: string[] = [];
   const say = (text: string) => () => void log.push(text);
@@ -35,43 +35,43 @@ function turning() {
   return { turn, acks, peer, did, end };
 }
 
-t.test('a new view comes before all that follows from it, and each peer is written to once', async (t) => {
+t.test('FlushScheduler: reports the view first and flushes each peer once', async (t) => {
   const { turn, acks, peer, end } = turning();
   const [a, b] = [peer('a'), peer('b')];
   acks.push(1, 1);
   for (const one of [a, b, a]) turn.wake(one);
   turn.gatherSoon();
   turn.checkSoon();
-  t.same(end(), ['view', 'acks of views', 'check', 'gather', 'a registerAck', 'a flushed', 'b flushed']);
-  t.same(end(), []);
+  t.strictSame(end(), ['view', 'acks of views', 'check', 'gather', 'a registerAck', 'a flushed', 'b flushed']);
+  t.strictSame(end(), []);
   turn.wake(a);
-  t.same(end(), ['view', 'acks of views', 'a flushed']);
+  t.strictSame(end(), ['view', 'acks of views', 'a flushed']);
 });
 
-t.test('counts leave a turn after the messages, whatever else is sent to that peer meanwhile', async (t) => {
+t.test('FlushScheduler: sends counts one iteration after delivery, even if the peer is flushed earlier', async (t) => {
   const { turn, peer, end } = turning();
   const a = peer('a', 1);
   turn.countSoon(a);
   turn.countSoon(a);
   turn.wake(a);
-  t.same(end(), ['view', 'acks of views', 'a flushed']);
-  t.same(end(), ['a publishAck', 'a flushed']);
-  t.same(end(), []);
+  t.strictSame(end(), ['view', 'acks of views', 'a flushed']);
+  t.strictSame(end(), ['a publishAck', 'a flushed']);
+  t.strictSame(end(), []);
   const full = peer('full', 1);
   (full.outbox as { takesData: boolean }).takesData = false;
   turn.countSoon(full);
   end();
-  t.same(end(), ['full flushed'], 'they go on gathering');
+  t.strictSame(end(), ['full flushed'], 'counts accumulate while the lane is full');
 });
 
-t.test('a goodbye is answered once, and the last turn sends everything at once', async (t) => {
+t.test('FlushScheduler: answers GOODBYE once, and sends everything in the last flush', async (t) => {
   const { turn, peer, did, end } = turning();
   const [a, b] = [peer('a'), peer('b', 1)];
   turn.answerGoodbye(a);
   turn.countSoon(b);
   turn.last();
-  t.same(did(), ['view', 'acks of views', 'a goodbyeAck', 'a flushed', 'b publishAck', 'b flushed']);
+  t.strictSame(did(), ['view', 'acks of views', 'a goodbyeAck', 'a flushed', 'b publishAck', 'b flushed']);
   end();
   turn.wake(a);
-  t.same(end().slice(2), ['a flushed']);
+  t.strictSame(end().slice(2), ['a flushed']);
 });

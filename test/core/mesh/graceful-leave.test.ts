@@ -1,4 +1,4 @@
-/** A node that leaves politely (rule 18): what it still does, what it waits for, and for how long. */
+/** Tests the steps and timeouts of a graceful leave (rule 18). */
 import t from 'tap';
 import type { SubscribeOutcome } from '../../../src/core/message.js';
 import { patternName } from '../../../src/core/pattern.js';
@@ -7,7 +7,7 @@ import { Stage } from '../../sim/stage.js';
 
 const complete = (success: number) => ({ success, fail: 0, unconfirmed: [] });
 
-/** Asks a node to leave. Its clients are closed when `drain` is called; `leftAt` is when it had gone. */
+/** Starts a graceful leave. Call `drain` to finish closing the clients. `leftAt` records when the node stopped. */
 function leaving(stage: Stage, index: number) {
   const node = stage.node(index);
   const state = { drain: () => {}, leftAt: Number.POSITIVE_INFINITY };
@@ -24,7 +24,7 @@ function leaving(stage: Stage, index: number) {
   return state;
 }
 
-t.test('a node alone leaves in the moment in which its clients are closed', async (t) => {
+t.test('GracefulLeave: a single node stops as soon as its clients are closed', async (t) => {
   const stage = new Stage({ nodes: 1 }).ready();
   const began = stage.now;
   const state = leaving(stage, 0);
@@ -33,7 +33,7 @@ t.test('a node alone leaves in the moment in which its clients are closed', asyn
   t.equal(state.leftAt, began);
 });
 
-t.test('what a node publishes last still arrives, and then it is gone at once', async (t) => {
+t.test('GracefulLeave: delivers the node\'s last publish and then stops promptly', async (t) => {
   const stage = new Stage({ nodes: 12 }).ready();
   const owners = stage.owners('c');
   const [leaver, other] = [0, 1, 2, 3, 4].filter((node) => !owners.includes(node));
@@ -47,11 +47,11 @@ t.test('what a node publishes last still arrives, and then it is gone at once', 
   });
   const drainedAt = stage.now;
   stage.run(1000);
-  t.same(stage.sim.ledger.publications.at(-1)!.result, complete(1));
+  t.strictSame(stage.sim.ledger.publications.at(-1)!.result, complete(1));
   t.ok(state.leftAt - drainedAt < 20, `${state.leftAt - drainedAt} ms`);
 });
 
-t.test('a node that said goodbye waits for what was sent to it before, and opens no link any more', async (t) => {
+t.test('GracefulLeave: after GOODBYE, waits for in-flight messages and opens no new links', async (t) => {
   const stage = new Stage({ nodes: 3 }).ready();
   stage.subscribed(0, 'c');
   const state = leaving(stage, 0);
@@ -61,28 +61,28 @@ t.test('a node that said goodbye waits for what was sent to it before, and opens
   stage.unsubscribe(0, 'c');
   state.drain();
   stage.until('its interest is forgotten', () => stage.node(1).mesh.counts().directory === 0);
-  t.equal(stage.node(1).mesh.members().length, 2, 'it is still a member');
+  t.equal(stage.node(1).mesh.members().length, 2, 'the leaving node is still a member');
   const { cluster } = stage.sim;
   const joining = cluster.start(cluster.addSite(), [stage.site(0)]);
   stage.run(100).sim.cluster.reset(stage.site(0), stage.site(2));
   stage.run(1000);
   const { mesh } = stage.node(0);
-  t.same([mesh.phase, mesh.self().state], ['leaving', 'left']);
-  t.same(
+  t.strictSame([mesh.phase, mesh.self().state], ['leaving', 'left']);
+  t.strictSame(
     mesh.members().map(({ connected }) => connected),
     [true, false],
   );
-  t.same(joining.mesh.members(), []);
+  t.strictSame(joining.mesh.members(), []);
   const sent = stage.frames('publish');
   stage.published(1, 'c');
-  t.same(sent, [], 'nobody sends to it any more');
+  t.strictSame(sent, [], 'peers no longer send to the leaving node');
   stage.release(1, 0).run(300);
   t.equal(mesh.phase, 'left');
-  t.same(publication.result, complete(0));
+  t.strictSame(publication.result, complete(0));
 });
 
 t.test(
-  'a leaving node takes publishes until its clients are closed, and subscribes until it closes them',
+  'GracefulLeave: accepts subscribes until draining starts and publishes until it ends',
   async (t) => {
     const stage = new KeptStage({ nodes: 2 }).ready();
     const { mesh } = stage.node(0);
@@ -99,24 +99,24 @@ t.test(
       ];
     };
     stage.join(0, client, 'c');
-    t.same(said(), [true, null, 'ready', []]);
+    t.strictSame(said(), [true, null, 'ready', []]);
     const state = leaving(stage, 0);
-    t.same(said(), ['waits', null, 'leaving', ['this node is leaving']]);
-    const again = (): void => void t.fail('it is leaving already');
+    t.strictSame(said(), ['waits', null, 'leaving', ['this node is leaving']]);
+    const again = (): void => void t.fail('a second leave must be ignored');
     stage.sim.time.turn(stage.node(0), () => mesh.leave(again, again));
     stage.run(1000);
-    t.same(said(), ['leaving', null, 'leaving', ['this node is leaving']]);
+    t.strictSame(said(), ['leaving', null, 'leaving', ['this node is leaving']]);
     t.match(stage.node(1).mesh.members(), [{ role: 'leaving' }]);
     state.drain();
-    t.same(said(), ['leaving', 'not ready: this node is leaving', 'leaving', ['this node is leaving']]);
+    t.strictSame(said(), ['leaving', 'not ready: this node is leaving', 'leaving', ['this node is leaving']]);
     t.equal(state.leftAt, Number.POSITIVE_INFINITY);
     stage.run(1000);
     t.ok(state.leftAt < stage.now);
-    t.same(said(), ['leaving', 'not ready: this node has left the cluster', 'left', ['this node has left the cluster']]);
+    t.strictSame(said(), ['leaving', 'not ready: this node has left the cluster', 'left', ['this node has left the cluster']]);
   },
 );
 
-t.test('a leaving node takes a lost link up again as long as it has clients', async (t) => {
+t.test('GracefulLeave: reconnects a lost link while clients remain', async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();
   const { mesh } = stage.node(0);
   const isLinked = (): boolean => mesh.members()[0].connected;
@@ -126,7 +126,7 @@ t.test('a leaving node takes a lost link up again as long as it has clients', as
   t.equal(mesh.phase, 'leaving');
 });
 
-t.test('a member that answers nothing holds a leaving node for the time of each step, and no longer', async (t) => {
+t.test('GracefulLeave: an unresponsive member delays each step only until its timeout', async (t) => {
   const stage = new KeptStage({ nodes: 2, tuning: { leaveStepMs: 300, profile: 'wan' } }).ready();
   const { mesh } = stage.node(0);
   stage.join(0, stage.client(0), 'c');
@@ -145,7 +145,7 @@ t.test('a member that answers nothing holds a leaving node for the time of each 
 });
 
 t.test(
-  'an owner that leaves does not wait for the end of its leases, also of a holder that had lost its link',
+  'GracefulLeave: an owner does not wait for its leases to expire, even if a holder lost its link',
   async (t) => {
     for (const isLost of [false, true]) {
       const stage = new Stage({ nodes: 12, tuning: { leaseMs: 60_000, leaveStepMs: 10_000 } }).ready();
@@ -161,12 +161,12 @@ t.test(
       );
       if (isLost) stage.sim.cluster.reset(stage.site(owner), stage.site(publisher));
       stage.until('it has left', () => isGone, 2000);
-      t.same(stage.end(), []);
+      t.strictSame(stage.end(), []);
     }
   },
 );
 
-t.test('a back end that is still subscribed when its node has left goes without breaking anything', async (t) => {
+t.test('GracefulLeave: a backend can unsubscribe after its node has left', async (t) => {
   const stage = new Stage({ nodes: 2 }).ready();
   const leaving = stage.node(1);
   const backEnd = { id: 'back end', onMessage: () => true };
@@ -183,5 +183,5 @@ t.test('a back end that is still subscribed when its node has left goes without 
   });
   stage.until('it has left', () => left);
   leaving.mesh.unsubscribeAll(backEnd);
-  t.same(leaving.mesh.channelsOf(backEnd), []);
+  t.strictSame(leaving.mesh.channelsOf(backEnd), []);
 });

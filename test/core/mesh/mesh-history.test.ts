@@ -1,4 +1,4 @@
-/** What any node can say of channels with history or presence, whoever keeps them. */
+/** Tests history and presence through the Mesh interface, on replicas and on other nodes. */
 import t from 'tap';
 import { HistoryPolicies } from '../../../src/core/history/policy.js';
 import type { HistoryOutcome, PresenceOutcome, PublishResult, SubscribeOutcome } from '../../../src/core/message.js';
@@ -10,14 +10,14 @@ import { bytes, KeptStage, textOf } from '../../sim/kept-stage.js';
 const ALL = [0, 1, 2, 3];
 
 t.test(
-  'what was published on a channel with history is known to each node, and kept by its keepers alone',
+  'Mesh history: every node can read a history that only the replicas store',
   async (t) => {
     const stage = new KeptStage({ nodes: 4, tuning: { replicas: 2 } }).ready();
     stage.say(0, 'h', 'one', 'two').say(1, 'h', 'three').run(100);
     for (const node of ALL) {
       const outcome = stage.answer<HistoryOutcome>(node, (mesh, done) => mesh.history('h', {}, done));
       t.match(outcome, { ok: true, position: { offset: 3 }, recovered: true, reason: null });
-      t.same(outcome.ok && outcome.messages.map(textOf), ['one', 'two', 'three']);
+      t.strictSame(outcome.ok && outcome.messages.map(textOf), ['one', 'two', 'three']);
     }
     const reports = ALL.map((node) => stage.node(node).mesh.explainHistory('h')!);
     const { keepers } = reports[0];
@@ -26,7 +26,7 @@ t.test(
       const { nodeId, mesh } = stage.node(node);
       const report = reports[node];
       t.equal(report.leads, nodeId === keepers[0]);
-      t.same(report.keepers, keepers);
+      t.strictSame(report.keepers, keepers);
       if (keepers.includes(nodeId)) {
         t.match(report, { channel: 'h', position: { offset: 3 }, entries: 3, copy: { top: 3, first: 1 } });
         t.match(mesh.historyCounts(), { streams: 1, entries: 3, leading: report.leads ? 1 : 0 });
@@ -39,33 +39,33 @@ t.test(
 );
 
 t.test(
-  'who comes back with a position has what it missed, then what is new; without one it is told where it is',
+  'Mesh history: replays missed messages after a position, then delivers live ones',
   async (t) => {
     const stage = new KeptStage({ nodes: 4 }).ready();
     const first = stage.client(1);
     const joined = stage.join(1, first, 'h');
     t.match(joined, { ok: true, degraded: false, history: { recovered: null, replay: [] } });
     stage.say(0, 'h', 'one', 'two', 'three');
-    t.same(first.got, ['one', 'two', 'three']);
+    t.strictSame(first.got, ['one', 'two', 'three']);
     const position = stage.node(1).mesh.positionOf('h')!;
     t.equal(position.offset, 3);
     t.equal(stage.node(2).mesh.positionOf('h'), null);
     const back = stage.client(2, { hasRoom: () => true });
     const outcome = stage.join(2, back, 'h', { since: { ...position, offset: 1 } });
     t.match(outcome, { ok: true, history: { position, recovered: true, reason: null } });
-    t.same(outcome.ok && outcome.history!.replay.map(textOf), ['two', 'three']);
+    t.strictSame(outcome.ok && outcome.history!.replay.map(textOf), ['two', 'three']);
     stage.say(3, 'h', 'four');
-    t.same(back.got, ['four']);
+    t.strictSame(back.got, ['four']);
     const again = stage.join(2, back, 'h', { since: { ...position, offset: 1 } });
-    t.match(again, { ok: true, history: { recovered: false, reason: 'subscribed', replay: [] } }, 'it has them');
-    t.same(stage.node(2).mesh.channelsOf(back), ['h']);
+    t.match(again, { ok: true, history: { recovered: false, reason: 'subscribed', replay: [] } }, 'an existing subscriber gets no replay');
+    t.strictSame(stage.node(2).mesh.channelsOf(back), ['h']);
     t.ok(stage.node(2).mesh.unsubscribe(back, 'h'));
     stage.say(3, 'h', 'five');
-    t.same(back.got, ['four']);
+    t.strictSame(back.got, ['four']);
   },
 );
 
-t.test('a channel goes on after lost sessions, and when its sequencer dies', async (t) => {
+t.test('Mesh history: continues after lost sessions and a leader crash', async (t) => {
   const stage = new KeptStage({ nodes: 4, tuning: { redialMinMs: 1 } }).ready();
   const { cluster } = stage.sim;
   const reader = stage.client(0);
@@ -75,7 +75,7 @@ t.test('a channel goes on after lost sessions, and when its sequencer dies', asy
   const texts = ['first'];
   const say = (text: string): void => {
     texts.push(text);
-    // It is under way when the sessions are lost.
+    // The publish is in flight when the sessions are lost.
     const counts: PublishResult[] = [];
     const data = bytes(text);
     stage.sim.time.turn(stage.node(0), () => {
@@ -94,22 +94,22 @@ t.test('a channel goes on after lost sessions, and when its sequencer dies', asy
   say('third');
   stage.until('three are left', () => stage.node(0).mesh.members().length === 2).run(3000);
   say('fourth');
-  t.same(reader.got, texts);
+  t.strictSame(reader.got, texts);
   const back = stage.join(0, stage.client(0), 'h', { since });
-  t.same(back.ok && back.history!.replay.map(textOf), texts.slice(1));
+  t.strictSame(back.ok && back.history!.replay.map(textOf), texts.slice(1));
 });
 
-t.test('nobody who stays on a silent channel is told of a gap when there is a message again', async (t) => {
+t.test('Mesh history: raises no gap when a long-idle channel gets a message', async (t) => {
   const stage = new KeptStage({ nodes: 4, tuning: { historyMetaTtlMs: 3000 } }).ready();
   const gaps: unknown[] = [];
   for (const { mesh } of stage.sim.cluster.nodes) mesh.onGap((...gap) => void gaps.push(gap));
   const client = stage.client(0);
   stage.join(0, client, 'h');
   stage.run(10_000).say(1, 'h', 'one').run(10_000).say(2, 'h', 'two').run(1000);
-  t.same([client.got, gaps], [['one', 'two'], []]);
+  t.strictSame([client.got, gaps], [['one', 'two'], []]);
 });
 
-t.test('a position on a channel without history is answered with that', async (t) => {
+t.test('Mesh history: reports no_history for a channel without history', async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();
   const since = { epoch: 'a-1', offset: 1 };
   t.match(stage.join(1, stage.client(1), 'c', { since }), {
@@ -117,27 +117,27 @@ t.test('a position on a channel without history is answered with that', async (t
     history: { position: null, reason: 'no_history' },
   });
   const { mesh } = stage.node(1);
-  t.same(
+  t.strictSame(
     [mesh.hasHistory('h'), mesh.hasHistory('c'), mesh.hasPresence('p'), mesh.hasPresence('h')],
     [true, false, true, false],
   );
   const history = (channel: string) => stage.answer(1, (_, done) => mesh.history(channel, {}, done));
-  t.same(history('c'), { ok: false, reason: 'no_history' });
-  t.same(
+  t.strictSame(history('c'), { ok: false, reason: 'no_history' });
+  t.strictSame(
     stage.answer(1, (_, done) => mesh.presence('c', {}, done)),
     { ok: false, reason: 'no_presence' },
   );
 });
 
-t.test('what is no channel has neither history nor presence', async (t) => {
+t.test('HistoryPolicies: invalid channel names have neither history nor presence', async (t) => {
   const rules = new HistoryPolicies([{ channels: ['*'], size: 1, ttlMs: 1, presence: true }]);
   const kept = (name: string) => [rules.of(name), rules.of(presenceStreamOf(name))].map((rule) => rule !== null);
-  t.same(kept('é'), [true, true]);
+  t.strictSame(kept('é'), [true, true]);
   for (const name of ['', 'a b', 'a\n', '\ud800', 'x'.repeat(1025)])
-    t.same(kept(name), [false, false], name.slice(0, 9));
+    t.strictSame(kept(name), [false, false], name.slice(0, 9));
 });
 
-t.test('every node can list who is on a channel with presence, and follow who comes, changes and goes', async (t) => {
+t.test('Mesh presence: any node can list members and watch joins, updates and leaves', async (t) => {
   const stage = new KeptStage({ nodes: 3 }).ready();
   const list = (limit?: number) =>
     stage.answer<PresenceOutcome>(2, (mesh, done) => mesh.presence('p', { limit }, done));
@@ -166,17 +166,17 @@ t.test('every node can list who is on a channel with presence, and follow who co
   };
   turn(1, () => stage.node(1).mesh.setPresence(bob, { user: 'bob', info: 'away' }, 'p'));
   turn(0, () => void stage.node(0).mesh.unsubscribe(ann, 'p'));
-  t.same(
+  t.strictSame(
     changes.map(({ event, user, info, clients, users }) => [event, user, info, clients, users].join(' ')),
     ['join bob  2 2', 'update bob away 2 2', 'leave ann x 1 1'],
   );
   turn(2, end);
   turn(1, () => stage.node(1).mesh.setPresence(bob, null));
-  t.equal(changes.length, 3, 'nobody follows any more');
+  t.equal(changes.length, 3, 'no changes arrive after the watch is cancelled');
   t.match(list(), { clients: 0, users: 0, members: [], complete: true });
 });
 
-t.test('a user who comes back in time was never gone, one who does not is gone after the grace', async (t) => {
+t.test('Mesh presence: delays a user\'s leave event by the grace period, or until the user reconnects', async (t) => {
   const stage = new KeptStage({ nodes: 3, tuning: { presenceGraceMs: 1000 } }).ready();
   const changes: string[] = [];
   stage.answer(2, (mesh, done) => {
@@ -197,24 +197,24 @@ t.test('a user who comes back in time was never gone, one who does not is gone a
   };
   const annGoes = come(0, 'ann');
   const guestGoes = come(0, '');
-  t.same(changes.splice(0), ['join ann 1', 'join  2']);
+  t.strictSame(changes.splice(0), ['join ann 1', 'join  2']);
   guestGoes();
-  t.same(changes.splice(0), ['leave  1'], 'nobody in particular can come back');
+  t.strictSame(changes.splice(0), ['leave  1'], 'anonymous clients get no grace period');
   annGoes();
   stage.run(700);
-  t.same(changes.splice(0), []);
+  t.strictSame(changes.splice(0), []);
   const annGoesAgain = come(1, 'ann', '!');
-  t.same(changes.splice(0), ['join ann! 2', 'leave ann 1'], 'her other client takes the place of the first');
+  t.strictSame(changes.splice(0), ['join ann! 2', 'leave ann 1'], 'the user\'s new client replaces the old one');
   stage.run(2000);
-  t.same(changes.splice(0), []);
+  t.strictSame(changes.splice(0), []);
   annGoesAgain();
-  t.same(changes.splice(0), []);
+  t.strictSame(changes.splice(0), []);
   stage.run(1000);
-  t.same(changes.splice(0), ['leave ann! 0']);
+  t.strictSame(changes.splice(0), ['leave ann! 0']);
 });
 
 t.test(
-  'who is on a channel is known again after lost sessions and a dead node, to who follows it as well',
+  'Mesh presence: lists and watchers converge after lost sessions and a crash',
   async (t) => {
     const stage = new KeptStage({ nodes: 4, tuning: { redialMinMs: 1 } }).ready();
     const there = new Set<string>();
@@ -228,7 +228,7 @@ t.test(
     const clients = ALL.map((node) => stage.client(node, { presence: { user: `${node}`, info: '' } }));
     for (const node of ALL) stage.join(node, clients[node], 'p');
     for (const node of ALL) {
-      // What it says of this gets lost on the way.
+      // The presence update for these changes is lost in transit.
       const { mesh } = stage.node(node);
       stage.sim.time.turn(stage.node(node), () => {
         mesh.unsubscribe(clients[node], 'p');
@@ -237,17 +237,17 @@ t.test(
       for (const other of ALL) if (other !== node) stage.sim.cluster.reset(stage.site(node), stage.site(other));
       stage.run(3000);
     }
-    t.same(users(0), ['0!', '1!', '2!', '3!']);
-    t.same([...there].sort(), users(0));
+    t.strictSame(users(0), ['0!', '1!', '2!', '3!']);
+    t.strictSame([...there].sort(), users(0));
     stage.sim.cluster.crash(stage.site(0), false);
     stage.until('three are left', () => stage.node(3).mesh.members().length === 2).run(3000);
-    t.same(users(1), ['1!', '2!', '3!']);
-    t.same([...there].sort(), users(1));
+    t.strictSame(users(1), ['1!', '2!', '3!']);
+    t.strictSame([...there].sort(), users(1));
   },
 );
 
 t.test(
-  'above so many members single changes are told to nobody, and a list has no more than may be listed',
+  'Mesh presence: suppresses events and truncates lists above their limits',
   async (t) => {
     const stage = new KeptStage({ nodes: 2, tuning: { presenceChangesUpTo: 3, presenceListed: 4 } }).ready();
     const heard: number[] = [];
@@ -257,14 +257,14 @@ t.test(
     const clients = Array.from({ length: 6 }, (_, i) => stage.client(0, { presence: { user: `u${i % 2}`, info: '' } }));
     for (const client of clients) stage.join(0, client, 'p');
     stage.run(1000);
-    t.same(heard, [1, 2, 3, 4], 'the one that is too many says so');
+    t.strictSame(heard, [1, 2, 3, 4], 'the join that exceeds the limit is the last event');
     const outcome = stage.answer<PresenceOutcome>(1, (mesh, done) => mesh.presence('p', {}, done));
     t.match(outcome, { clients: 6, users: 2, complete: false });
     t.equal(outcome.ok && outcome.members.length, 4);
   },
 );
 
-t.test('while members have different rules of history, messages are delivered and nothing is recovered', async (t) => {
+t.test('Mesh history: delivers messages but refuses recovery while history settings differ', async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();
   const { cluster } = stage.sim;
   const world = cluster.world as { history?: World['history'] };
@@ -279,23 +279,23 @@ t.test('while members have different rules of history, messages are delivered an
   world.history = history;
   stage.until('three are ready', () => cluster.nodes.every(({ mesh }) => mesh.phase === 'ready' && mesh.isViewAcked()));
   stage.run(500).say(1, 'h', 'meanwhile');
-  t.same(first.got, ['before', 'meanwhile']);
+  t.strictSame(first.got, ['before', 'meanwhile']);
   const back = () => {
     const outcome = stage.join(1, stage.client(1), 'h', { since: before });
     return outcome.ok && [outcome.history!.recovered, outcome.history!.reason];
   };
-  t.same(back(), [false, 'rules_differ']);
+  t.strictSame(back(), [false, 'rules_differ']);
   cluster.crash(other, false);
   stage.until('two are left', () => stage.node(0).mesh.members().length === 1);
   stage.run(1000).say(1, 'h', 'after');
-  t.same(first.got, ['before', 'meanwhile', 'after']);
+  t.strictSame(first.got, ['before', 'meanwhile', 'after']);
   const after = stage.node(0).mesh.positionOf('h')!;
   stage.say(1, 'h', 'last');
   t.match(stage.join(1, stage.client(1), 'h', { since: after }), { ok: true, history: { recovered: true } });
-  t.equal(back() && (back() as unknown[])[0], false, 'what was written meanwhile proves nothing');
+  t.equal(back() && (back() as unknown[])[0], false, 'recovery across the period of differing settings fails');
 });
 
-t.test('who leaves while it recovers is told so, and is on the channel no more', async (t) => {
+t.test('Mesh history: unsubscribing during recovery fails the subscribe with closed', async (t) => {
   const stage = new KeptStage({ nodes: 3 }).ready();
   stage.say(0, 'h', 'one');
   const node = stage.node(1);
@@ -304,19 +304,19 @@ t.test('who leaves while it recovers is told so, and is on the channel no more',
     const client = stage.client(1, more);
     const since = { epoch: '', offset: 0 };
     stage.sim.time.turn(node, () => node.mesh.subscribe(client, 'h', (outcome) => outcomes.push(outcome), { since }));
-    t.same(node.mesh.channelsOf(client), ['h']);
+    t.strictSame(node.mesh.channelsOf(client), ['h']);
     t.equal(node.mesh.historyCounts()!.recoveriesWaiting, 1);
     t.ok(node.mesh.unsubscribe(client, 'h'));
-    t.same(node.mesh.channelsOf(client), []);
+    t.strictSame(node.mesh.channelsOf(client), []);
     stage.run(1000);
   }
-  t.same(outcomes, [
+  t.strictSame(outcomes, [
     { ok: false, reason: 'closed' },
     { ok: false, reason: 'closed' },
   ]);
 });
 
-t.test('what is published twice under one key is one message, and whoever published it again is told so', async (t) => {
+t.test('Mesh history: stores a repeated idempotency key once and reports the duplicate', async (t) => {
   const stage = new KeptStage({ nodes: 3 }).ready();
   const publish = (node: number, key?: string) =>
     stage.answer<PublishResult>(node, (mesh, done) => {
@@ -331,14 +331,14 @@ t.test('what is published twice under one key is one message, and whoever publis
   t.match(publish(1), { position: { offset: 3 } });
   t.match(publish(1), { position: { offset: 4 } });
   stage.run(1000);
-  t.same(
+  t.strictSame(
     [0, 1].map((node) => stage.node(node).counters.get('publishes_total')),
     [2, 4],
-    'but each try counts as a publish',
+    'every attempt counts as a publish',
   );
 });
 
-t.test('a position that cannot be gone on from is answered with why', async (t) => {
+t.test('Mesh history: reports why a position cannot be recovered', async (t) => {
   const stage = new KeptStage({ nodes: 3 }).ready();
   for (let i = 0; i < 103; i++) stage.say(0, 'h', `${i}`);
   const position = stage.node(0).mesh.explainHistory('h')!.position!;
@@ -349,22 +349,22 @@ t.test('a position that cannot be gone on from is answered with why', async (t) 
     return outcome.ok && (outcome.reason ?? outcome.messages.length);
   };
   t.equal(position.offset, 103);
-  t.same([since(2), since(3), since(103), since(104)], ['too_old', 100, 0, 'future']);
-  t.same([since(50, 'x-1'), since(0, ''), since(-7, '')], ['unknown_epoch', 'too_old', 7]);
+  t.strictSame([since(2), since(3), since(103), since(104)], ['too_old', 100, 0, 'future']);
+  t.strictSame([since(50, 'x-1'), since(0, ''), since(-7, '')], ['unknown_epoch', 'too_old', 7]);
   stage.say(0, 'h2', 'one', 'two');
   const all = stage.answer<HistoryOutcome>(1, (mesh, done) =>
     mesh.history('h2', { since: { epoch: '', offset: 0 } }, done),
   );
-  t.same(all.ok && all.messages.map(textOf), ['one', 'two'], 'from the beginning');
+  t.strictSame(all.ok && all.messages.map(textOf), ['one', 'two'], 'offset 0 without an epoch reads from the start');
 });
 
-t.test('a node that cannot know who is there, or what was said, says so', async (t) => {
+t.test('Mesh: history and presence queries fail if the leader is unreachable or the node is not ready', async (t) => {
   const stage = new KeptStage({ nodes: 2, tuning: { subscribeTimeoutMs: 300 } }).ready();
   const channel = Array.from({ length: 50 }, (_, i) => `p${i}`).find(
     (name) => stage.node(0).mesh.explainHistory(`presence ${name}`)!.keepers[0] === 'n2',
   )!;
   stage.hold(1, 0);
-  t.same(
+  t.strictSame(
     stage.answer(0, (mesh, done) => mesh.presence(channel, {}, done)),
     { ok: false, reason: 'unavailable' },
   );
@@ -377,10 +377,10 @@ t.test('a node that cannot know who is there, or what was said, says so', async 
     () => {},
     (outcome) => outcomes.push(outcome),
   )();
-  t.same(outcomes, Array(3).fill({ ok: false, reason: 'not_ready' }));
+  t.strictSame(outcomes, Array(3).fill({ ok: false, reason: 'not_ready' }));
   const plain = new KeptStage({ nodes: 1, history: null, presence: null }).ready().node(0).mesh;
   plain.onPresence({ isThere: () => true, tell: () => {} });
-  t.same([plain.hasHistory('h'), plain.hasPresence('p'), plain.presenceCounts()], [false, false, null]);
+  t.strictSame([plain.hasHistory('h'), plain.hasPresence('p'), plain.presenceCounts()], [false, false, null]);
 });
 
 const kept = (stage: KeptStage, node: number, channel: string): string[] | string => {
@@ -390,7 +390,7 @@ const kept = (stage: KeptStage, node: number, channel: string): string[] | strin
 const remove = (stage: KeptStage, node: number, channel: string): string | null =>
   stage.answer<string | null>(node, (mesh, done) => mesh.removeHistory(channel, done));
 
-t.test('what is removed is kept by no node, while positions and live messages go on', async (t) => {
+t.test('Mesh history: a purge clears all replicas while offsets and live delivery continue', async (t) => {
   const stage = new KeptStage({ nodes: 4 }).ready();
   const live = stage.client(1);
   stage.join(1, live, 'h');
@@ -403,12 +403,12 @@ t.test('what is removed is kept by no node, while positions and live messages go
     { top: 2, first: 3 },
     { top: 2, first: 3 },
   ]);
-  t.same(kept(stage, 3, 'h'), []);
+  t.strictSame(kept(stage, 3, 'h'), []);
   const recovered = (offset: number): unknown => {
     const outcome = stage.join(3, stage.client(3), 'h', { since: { ...two, offset } });
     return outcome.ok && [outcome.history!.recovered, outcome.history!.reason, outcome.history!.replay.length];
   };
-  t.same(
+  t.strictSame(
     [recovered(1), recovered(2)],
     [
       [false, 'too_old', 0],
@@ -416,22 +416,22 @@ t.test('what is removed is kept by no node, while positions and live messages go
     ],
   );
   stage.say(0, 'h', 'three');
-  t.same(live.got, ['one', 'two', 'three']);
-  t.same(stage.node(1).mesh.positionOf('h'), { ...two, offset: 3 });
-  t.same(kept(stage, 3, 'h'), ['three']);
+  t.strictSame(live.got, ['one', 'two', 'three']);
+  t.strictSame(stage.node(1).mesh.positionOf('h'), { ...two, offset: 3 });
+  t.strictSame(kept(stage, 3, 'h'), ['three']);
   t.equal(remove(stage, 0, 'h'), null);
   t.equal(remove(stage, 0, 'plain'), 'no_history');
-  // Whoever leads it next knows as well.
+  // The purge survives a leader crash.
   const { keepers } = stage.node(0).mesh.explainHistory('h')!;
   const [first, ...others] = ALL.map((node) => stage.site(node)).sort(
     (a, b) => Number(keepers[0] === b.nodeId) - Number(keepers[0] === a.nodeId),
   );
   stage.sim.cluster.crash(first, false);
-  t.same(kept(stage, others[0].index, 'h'), []);
+  t.strictSame(kept(stage, others[0].index, 'h'), []);
 });
 
 for (const place of [0, 1]) {
-  t.test(`what was removed does not come back with keeper ${place + 1}, which was away`, async (t) => {
+  t.test(`Mesh history: purged messages do not return when partitioned replica ${place + 1} rejoins`, async (t) => {
     const stage = new KeptStage({ nodes: 3 }).ready();
     const { cluster } = stage.sim;
     stage.say(0, 'h', 'one', 'two').run(100);
@@ -447,7 +447,7 @@ for (const place of [0, 1]) {
       sites.every(({ node }) => node!.mesh.members().length === count && node!.mesh.isViewAcked());
     stage.until('it is held for dead', members(1));
     t.equal(remove(stage, sites[0].index, 'h'), null);
-    t.match(away.node!.mesh.explainHistory('h'), { entries: 2 }, 'it knows nothing of that');
+    t.match(away.node!.mesh.explainHistory('h'), { entries: 2 }, 'the partitioned replica still has the entries');
     for (const site of sites) {
       cluster.unwall(away, site);
       cluster.unwall(site, away);
@@ -455,7 +455,7 @@ for (const place of [0, 1]) {
     stage.until('it is back', members(2)).run(1000);
     for (const node of [0, 1, 2]) {
       t.match(stage.node(node).mesh.explainHistory('h'), { entries: 0, copy: { top: 2, first: 3 } });
-      t.same(kept(stage, node, 'h'), []);
+      t.strictSame(kept(stage, node, 'h'), []);
     }
   });
 }

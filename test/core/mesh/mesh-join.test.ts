@@ -1,22 +1,22 @@
-/** How a node joins, and what it takes to be ready. What the gate weighs: membership/join-gate.test.ts; stories: test/sim/meeting.test.ts. */
+/** Tests joining and readiness. See also membership/join-gate.test.ts and test/sim/meeting.test.ts. */
 import t from 'tap';
 import type { SubscribeOutcome } from '../../../src/core/message.js';
 import { quietSwarm } from '../../../src/sim/scenario/baseline.js';
 import { bytes, KeptStage } from '../../sim/kept-stage.js';
 
-t.test('a node that joins takes neither publishes nor subscribers, and says why', async (t) => {
+t.test('Mesh join: rejects publishes and subscribes with a reason until the node is ready', async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();
   const { cluster } = stage.sim;
   const { mesh } = cluster.start(cluster.addSite(), [stage.site(0)]);
   t.match(mesh.publish('c', bytes('x'), false, null), /^not ready: .*n1:6788/);
   const outcomes: SubscribeOutcome[] = [];
   mesh.subscribe(stage.client(2), 'c', (outcome) => outcomes.push(outcome));
-  t.same(outcomes, [{ ok: false, reason: 'not_ready' }]);
+  t.strictSame(outcomes, [{ ok: false, reason: 'not_ready' }]);
   stage.until('it has joined', () => mesh.phase === 'ready');
   t.equal(mesh.publish('c', bytes('x'), false, null), null);
 });
 
-t.test('who is ready is known to all as an owner, and knows where each has its HTTP API', async (t) => {
+t.test('Mesh join: a ready node is an owner on all members and knows their API addresses', async (t) => {
   const stage = new KeptStage({ nodes: 1 }).ready();
   const { cluster } = stage.sim;
   stage.node(0).mesh.setApiAddress('n1:80');
@@ -26,7 +26,7 @@ t.test('who is ready is known to all as an owner, and knows where each has its H
   t.match(stage.node(0).mesh.members(), [{ role: 'full' }]);
 });
 
-t.test('who has not reached every member owns no channels yet', async (t) => {
+t.test('Mesh join: a node owns no channels until it has reached every member', async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();
   const { cluster } = stage.sim;
   const site = cluster.addSite();
@@ -34,7 +34,7 @@ t.test('who has not reached every member owns no channels yet', async (t) => {
   const { mesh } = cluster.start(site, [stage.site(1)]);
   const role = () => stage.node(1).mesh.members().at(-1)?.role;
   stage.until('it is known', () => stage.node(1).mesh.members().length === 2).run(500);
-  t.same([mesh.phase, role()], ['joining', 'leaving']);
+  t.strictSame([mesh.phase, role()], ['joining', 'leaving']);
   stage
     .heal()
     .until('it has joined', () => mesh.phase === 'ready')
@@ -42,7 +42,7 @@ t.test('who has not reached every member owns no channels yet', async (t) => {
   t.equal(role(), 'full');
 });
 
-t.test('a node whose seed refuses it for two seconds begins alone', async (t) => {
+t.test('Mesh join: starts a new cluster after the seed refuses connections for two seconds', async (t) => {
   const stage = new KeptStage({ nodes: 1 }).ready();
   const { cluster } = stage.sim;
   cluster.crash(stage.site(0), false);
@@ -50,10 +50,10 @@ t.test('a node whose seed refuses it for two seconds begins alone', async (t) =>
   const { mesh } = cluster.start(cluster.addSite(), [stage.site(0)]);
   stage.until('it is ready', () => mesh.phase === 'ready');
   t.ok(stage.now - began >= 2000 && stage.now - began < 3000, `after ${stage.now - began} ms`);
-  t.same(mesh.members(), []);
+  t.strictSame(mesh.members(), []);
 });
 
-t.test('a joining node looks for its seed again when all whom it had met are gone', async (t) => {
+t.test('Mesh join: dials the seed again after all known nodes are gone', async (t) => {
   const stage = new KeptStage({ nodes: 1, tuning: { seedsRefusedMs: 20_000, healMs: 1e9 } }).ready();
   const { cluster } = stage.sim;
   const seed = stage.site(0);
@@ -69,7 +69,7 @@ t.test('a joining node looks for its seed again when all whom it had met are gon
   stage.until('it has found its seed', () => mesh.phase === 'ready', 10_000);
 });
 
-t.test('a subscribe waits until all know the view of its node, and not a moment longer', async (t) => {
+t.test('Mesh join: confirms a subscribe as soon as all members acknowledge the view', async (t) => {
   const stage = new KeptStage({ nodes: 3, tuning: { replicateAllUpTo: 0, replicas: 1 } }).ready();
   const channel = stage.channelOwnedBy(1);
   stage.hold(2, 0);
@@ -80,12 +80,12 @@ t.test('a subscribe waits until all know the view of its node, and not a moment 
   const { mesh } = stage.node(0);
   stage.sim.time.turn(stage.node(0), () => mesh.subscribe(stage.client(0), channel, (one) => outcomes.push(one)));
   stage.run(500);
-  t.same(outcomes, []);
+  t.strictSame(outcomes, []);
   stage.release(2, 0).until('all know it', () => mesh.isViewAcked());
-  t.same(outcomes, [{ ok: true, degraded: false }]);
+  t.strictSame(outcomes, [{ ok: true, degraded: false }]);
 });
 
-t.test('a name is looked up every second while a node joins, every five alone, and seldom in a mesh', async (t) => {
+t.test('Mesh join: resolves seeds every second while joining, every five when alone, and rarely in a cluster', async (t) => {
   const stage = new KeptStage({ nodes: 1, faults: { ...quietSwarm().faults, names: 1 }, tuning: { lookUpMs: 60_000 } });
   const { cluster, names } = stage.ready().sim;
   const site = cluster.addSite();
@@ -111,7 +111,7 @@ t.test('a name is looked up every second while a node joins, every five alone, a
   stage.until('they have met', () => mesh.members().length === 1);
   stage.run(10_000);
   const together = lookUps(180_000);
-  // Each pause is up to a quarter longer or shorter.
+  // Each interval has up to 25% jitter.
   for (const [count, least, most] of [
     [joining, 16, 27],
     [alone, 3, 6],

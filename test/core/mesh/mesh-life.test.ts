@@ -1,10 +1,10 @@
-/** What a mesh says of itself and of others, from its first moment to its last. */
+/** Tests what a Mesh reports about itself and its peers over its lifetime. */
 import t from 'tap';
 import type { RpcOutcome, SubscribeOutcome } from '../../../src/core/message.js';
 import { patternName } from '../../../src/core/pattern.js';
 import { bytes, KeptStage } from '../../sim/kept-stage.js';
 
-t.test('a node knows of each other one where it is, how it is, and what waits for it', async (t) => {
+t.test('Mesh: reports each member\'s address, state and queue', async (t) => {
   const stage = new KeptStage({ nodes: 3 }).ready();
   stage.run(60_000);
   const [peer] = stage.node(0).mesh.members();
@@ -20,7 +20,7 @@ t.test('a node knows of each other one where it is, how it is, and what waits fo
   };
   t.match(peer, { nodeId: 'n2', boot, address: 'n2:6788', ...calm, queueBytes: 0, queueFrames: 0, dropped: 0 });
   t.equal(Math.round(peer.roundTripMs!), 2);
-  t.ok(peer.lastCanaryMs! > 0 && peer.lastCanaryMs! < 10_000, 'each of the two in turn, every 5 s');
+  t.ok(peer.lastCanaryMs! > 0 && peer.lastCanaryMs! < 10_000, 'the two peers get canaries in turn, 5 s apart');
   t.equal(peer.announcedDigest, stage.node(0).mesh.digest());
   stage.join(1, stage.client(1), 'c');
   stage.hold(1, 0);
@@ -28,15 +28,15 @@ t.test('a node knows of each other one where it is, how it is, and what waits fo
   t.match(stage.node(0).mesh.members()[0], { queueBytes: 66, queueFrames: 1 });
 });
 
-t.test('members that ended are told of, the last one first, and why each is gone', async (t) => {
+t.test('Mesh: lists departed members with a cause, most recent first', async (t) => {
   const stage = new KeptStage({ nodes: 4 }).ready();
   const { cluster } = stage.sim;
-  t.same(stage.node(0).mesh.departedMembers(), []);
+  t.strictSame(stage.node(0).mesh.departedMembers(), []);
   cluster.crash(stage.site(2), true);
   stage.until('it is dead', () => stage.node(0).mesh.members().length === 2).run(1000);
   stage.left(3).run(500);
   const gone = stage.node(0).mesh.departedMembers();
-  t.same(
+  t.strictSame(
     gone.map(({ member }) => `${member.nodeId} ${member.state}`),
     ['n4 left', 'n3 dead'],
   );
@@ -45,7 +45,7 @@ t.test('members that ended are told of, the last one first, and why each is gone
   for (const { why } of gone) t.match(why, /\w/);
 });
 
-t.test('a node is asked by its name or its boot, also by itself, and says what it has no answer to', async (t) => {
+t.test('Mesh: routes requests by node ID or instance ID, and rejects unknown nodes and operations', async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();
   const other = stage.node(1).mesh;
   for (const { mesh } of stage.sim.cluster.nodes)
@@ -58,25 +58,25 @@ t.test('a node is asked by its name or its boot, also by itself, and says what i
     return outcome.ok ? new TextDecoder().decode(outcome.body) : `${outcome.reason}: ${outcome.text}`;
   };
   const { mesh } = stage.node(0);
-  t.same(
+  t.strictSame(
     ['n1', mesh.boot, 'n2', other.boot].map((target) => ask(target)),
     ['n1', 'n1', 'n2', 'n2'],
   );
-  t.same(
+  t.strictSame(
     ['n3', 5].map((target) => ask(target)),
     ['no_such_node: no node n3 in this cluster', 'no_such_node: no node 5 in this cluster'],
   );
-  t.same(
+  t.strictSame(
     ['n1', 'n2'].map((target) => ask(target, 'why')),
     Array(2).fill('refused: this node has no answer to "why"'),
   );
 });
 
-t.test('a node knows who would hear of a channel here', async (t) => {
+t.test('Mesh: reports the local subscribers of channels and patterns', async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();
   const { mesh } = stage.node(0);
   for (const name of ['chat', patternName('ch*'), 'h', 'chat']) stage.join(0, stage.client(0), name);
-  t.same(
+  t.strictSame(
     [...mesh.subscriberCounts()],
     [
       ['chat', 2],
@@ -84,7 +84,7 @@ t.test('a node knows who would hear of a channel here', async (t) => {
       ['h', 1],
     ],
   );
-  t.same(
+  t.strictSame(
     ['chat', patternName('ch*'), 'none'].map((name) => mesh.subscribersOf(name)),
     [2, 1, 0],
   );
@@ -93,7 +93,7 @@ t.test('a node knows who would hear of a channel here', async (t) => {
   t.match(mesh.counts(), { channels: 2, patterns: 1, subscriptions: 4 });
 });
 
-t.test('who wants to know of gaps is told of those that no history fills', async (t) => {
+t.test('Mesh: notifies subscribers of gaps that history does not backfill', async (t) => {
   const stage = new KeptStage({ nodes: 2, tuning: { queueFrames: 2, replicas: 1 } }).ready();
   const { mesh } = stage.node(0);
   const kept = Array.from({ length: 100 }, (_, i) => `h${i}`).find(
@@ -105,7 +105,7 @@ t.test('who wants to know of gaps is told of those that no history fills', async
   stage.join(0, onChat, 'chat');
   stage.join(0, onKept, kept);
   stage.join(0, onAll, patternName('*'));
-  /** The other node publishes more in one turn than may wait for this one. */
+  /** Publishes a burst on the other node that overflows its queue for this one. */
   const flood = (channel: string, count: number): string[] => {
     stage.sim.time.turn(stage.node(1), () => {
       for (let i = 0; i < count; i++) stage.node(1).mesh.publish(channel, bytes(`${i}`), false, null);
@@ -113,16 +113,16 @@ t.test('who wants to know of gaps is told of those that no history fills', async
     stage.run(1000);
     return gaps.splice(0);
   };
-  t.same(flood('chat', 5), ['chat chat', 'all chat']);
-  t.same(flood(kept, 5), [`all ${kept}`], 'who is on the channel itself');
-  t.same(onKept.got, ['0', '1', '2', '3', '4'], 'has it all');
-  t.same(flood('chat', 100), ['chat null', 'all null'], 'so many, that it may have been any channel');
+  t.strictSame(flood('chat', 5), ['chat chat', 'all chat']);
+  t.strictSame(flood(kept, 5), [`all ${kept}`], 'only the pattern subscriber sees a gap');
+  t.strictSame(onKept.got, ['0', '1', '2', '3', '4'], 'the channel subscriber is backfilled');
+  t.strictSame(flood('chat', 100), ['chat null', 'all null'], 'a large overflow raises a gap for all channels');
   mesh.unsubscribeAll(onAll, 'pattern');
   mesh.unsubscribeAll(onChat, 'pattern');
-  t.same(flood('chat', 100), ['chat null']);
+  t.strictSame(flood('chat', 100), ['chat null']);
 });
 
-t.test('what a full queue refused is a gap of its channel at the other end', async (t) => {
+t.test('Mesh: a queue overflow raises a gap for the affected channel on the receiver', async (t) => {
   const stage = new KeptStage({ nodes: 2, tuning: { queueFrames: 2 } }).ready();
   const gaps: string[] = [];
   stage.node(1).mesh.onGap((channel, peer) => void gaps.push(`${channel} of ${peer}`));
@@ -132,7 +132,7 @@ t.test('what a full queue refused is a gap of its channel at the other end', asy
     for (const channel of ['a', 'a', 'b', 'b', 'b']) mesh.publish(channel, bytes('x'), false, null);
   });
   stage.run(1000);
-  t.same(gaps, ['b of n1'], 'and of no other');
+  t.strictSame(gaps, ['b of n1'], 'other channels get no gap');
   t.equal(stage.node(1).counters.get('gaps_total'), 1);
   t.equal(counters.get('drops_total peer_queue_full'), 3);
   t.equal(mesh.members()[0].dropped, 3);
@@ -140,7 +140,7 @@ t.test('what a full queue refused is a gap of its channel at the other end', asy
   t.equal(gaps.length, 1);
 });
 
-t.test('a node whose name a living process has taken ends, and says where that one is', async (t) => {
+t.test('Mesh: stops and reports the address when another process takes its node ID', async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();
   const { mesh, endpoint } = stage.node(0);
   let ends = 0;
@@ -150,14 +150,14 @@ t.test('a node whose name a living process has taken ends, and says where that o
     for (const gen of [5000, 5001])
       mesh.received(endpoint.openLinks()[0].link, 'control', [{ kind: 'gossip', updates: [{ ...other, gen }] }]);
     const reason = 'another process at other:1 uses this node ID';
-    t.same(mesh.notReadyReasons(), [reason]);
+    t.strictSame(mesh.notReadyReasons(), [reason]);
     t.equal(mesh.publish('c', bytes('x'), false, null), `not ready: ${reason}`);
-    t.equal(mesh.phase, 'ready', 'until the end of the turn');
+    t.equal(mesh.phase, 'ready', 'the phase changes only at the end of the iteration');
   });
-  t.same([mesh.phase, ends], ['left', 1]);
+  t.strictSame([mesh.phase, ends], ['left', 1]);
 });
 
-t.test('a peer that sends what cannot come now loses its session, and gets another one', async (t) => {
+t.test('Mesh: resets the session after an out-of-sequence frame, then reconnects', async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();
   const { mesh, endpoint } = stage.node(0);
   const isLinked = (): boolean => mesh.members()[0].connected;
@@ -173,12 +173,12 @@ t.test('a peer that sends what cannot come now loses its session, and gets anoth
   } as const;
   stage.sim.time.turn(stage.node(0), () => {
     mesh.received(endpoint.openLinks()[0].link, 'data', [publish]);
-    t.notOk(isLinked(), 'eight others must have come before');
+    t.notOk(isLinked(), 'sequence number 9 is rejected as the first frame');
   });
   stage.until('there is another one', isLinked);
 });
 
-t.test('a node is ready when a message has come back from each peer, and stays so when a link is lost', async (t) => {
+t.test('Mesh: becomes ready after a canary echo from each peer, and stays ready if a link is lost', async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();
   const { mesh } = stage.node(0);
   const isLinked = (): boolean => mesh.members()[0].connected;
@@ -188,13 +188,13 @@ t.test('a node is ready when a message has come back from each peer, and stays s
     t.equal(mesh.members()[0].roundTripMs, null);
     return mesh.notReadyReasons();
   };
-  t.same(newLink(), ['waiting for the first response from n2 on the data link']);
+  t.strictSame(newLink(), ['waiting for the first response from n2 on the data link']);
   stage.run(1000);
-  t.same(mesh.notReadyReasons(), []);
-  t.same(newLink(), []);
+  t.strictSame(mesh.notReadyReasons(), []);
+  t.strictSame(newLink(), []);
 });
 
-t.test('a subscriber counts when the mesh knows of it, and its channel is among the busy ones', async (t) => {
+t.test('Mesh: counts confirmed subscribers and reports channel traffic', async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();
   const { mesh } = stage.node(0);
   const counts: number[] = [];
@@ -204,14 +204,14 @@ t.test('a subscriber counts when the mesh knows of it, and its channel is among 
     counts.push(mesh.subscribersOf('c'));
   });
   stage.run(100);
-  t.same([...counts, mesh.subscribersOf('c')], [0, 2]);
-  t.same(mesh.traffic(), []);
+  t.strictSame([...counts, mesh.subscribersOf('c')], [0, 2]);
+  t.strictSame(mesh.traffic(), []);
   stage.say(0, 'c', 'x');
   stage.run(10_000);
-  t.same(
+  t.strictSame(
     mesh.traffic().map(({ channel }) => channel),
     [],
-    'nothing was said lately',
+    'an idle channel is not reported',
   );
   stage.say(0, 'c', 'x').say(1, 'c', 'x');
   stage.until('the next look', () => mesh.traffic().length > 0);
@@ -219,7 +219,7 @@ t.test('a subscriber counts when the mesh knows of it, and its channel is among 
   t.equal(deliveries, 4 * publishes);
 });
 
-t.test('who stops sends what it said in that turn, and closes its links', async (t) => {
+t.test('Mesh: stop flushes pending messages and closes the links', async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();
   const { mesh } = stage.node(0);
   const client = stage.client(1);
@@ -229,11 +229,11 @@ t.test('who stops sends what it said in that turn, and closes its links', async 
     mesh.stop();
   });
   stage.run(10);
-  t.same(client.got, ['last']);
+  t.strictSame(client.got, ['last']);
   t.match(stage.node(1).mesh.members(), [{ connected: false }]);
 });
 
-t.test('a node that was slow itself takes longer to hold another one for dead', async (t) => {
+t.test('Mesh: a slow node takes longer to declare a peer dead', async (t) => {
   const [usual, slow] = [0, 10_000].map((late) => {
     const stage = new KeptStage({ nodes: 2, tuning: { profile: 'local' } }).ready();
     const { mesh } = stage.node(0);
@@ -245,7 +245,7 @@ t.test('a node that was slow itself takes longer to hold another one for dead', 
   t.ok(slow > 2 * usual, `${usual} ms and ${slow} ms`);
 });
 
-t.test('who unsubscribes from all patterns goes on recovering, and from everything does not', async (t) => {
+t.test('Mesh: unsubscribeAll cancels a recovery unless it is limited to patterns', async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();
   const { mesh } = stage.node(0);
   const client = stage.client(0);
@@ -253,14 +253,14 @@ t.test('who unsubscribes from all patterns goes on recovering, and from everythi
   stage.sim.time.turn(stage.node(0), () => {
     mesh.subscribe(client, 'h', (one) => outcomes.push(one), { since: { epoch: '', offset: -5 } });
     mesh.unsubscribeAll(client, 'pattern');
-    t.same(mesh.channelsOf(client), ['h']);
+    t.strictSame(mesh.channelsOf(client), ['h']);
     mesh.unsubscribeAll(client);
   });
-  t.same([mesh.channelsOf(client), outcomes], [[], [{ ok: false, reason: 'closed' }]]);
+  t.strictSame([mesh.channelsOf(client), outcomes], [[], [{ ok: false, reason: 'closed' }]]);
 });
 
 t.test(
-  'a member that was held for dead stays one in touch, and comes back into all views as another one',
+  'Mesh: a member falsely declared dead stays connected and rejoins with a new generation',
   async (t) => {
     const stage = new KeptStage({ nodes: 3 }).ready();
     const { cluster } = stage.sim;
@@ -270,6 +270,6 @@ t.test(
     stage.run(2000);
     t.equal(digests().length, 1);
     t.not(digests()[0], before);
-    for (const { mesh } of cluster.nodes) t.same([mesh.members().length, mesh.departedMembers()], [2, []]);
+    for (const { mesh } of cluster.nodes) t.strictSame([mesh.members().length, mesh.departedMembers()], [2, []]);
   },
 );

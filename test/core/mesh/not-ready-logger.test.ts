@@ -2,16 +2,16 @@ import t from 'tap';
 import { NotReadyLogger } from '../../../src/core/mesh/not-ready-logger.js';
 import type { Log } from '../../../src/core/ports.js';
 
-t.test('a node that does not become ready says so after two seconds, and then more and more seldom', async (t) => {
+t.test('NotReadyLogger: logs after two seconds and then at growing intervals', async (t) => {
   let now = 5000;
   const said: number[] = [];
   const log = { warn: () => void said.push(now - 5000) } as unknown as Log;
   const reminder = new NotReadyLogger({ now: () => now }, log, () => ['why']);
   for (; now < 305_000; now += 250) reminder.tick();
-  t.same(said, [2000, 4000, 8000, 16_000, 32_000, 64_000, 124_000, 184_000, 244_000]);
+  t.strictSame(said, [2000, 4000, 8000, 16_000, 32_000, 64_000, 124_000, 184_000, 244_000]);
 });
 
-t.test('it says nothing where nothing is missing any more', async (t) => {
+t.test('NotReadyLogger: logs nothing if there are no reasons', async (t) => {
   let now = 0;
   const said: object[] = [];
   const log = { warn: (_: string, about: object) => void said.push(about) } as unknown as Log;
@@ -19,8 +19,8 @@ t.test('it says nothing where nothing is missing any more', async (t) => {
   const reminder = new NotReadyLogger({ now: () => now }, log, () => missing);
   now = 2000;
   reminder.tick();
-  t.same(said, []);
+  t.strictSame(said, []);
   missing.push('a seed does not answer');
   reminder.tick();
-  t.same(said, [{ reasons: ['a seed does not answer'] }]);
+  t.strictSame(said, [{ reasons: ['a seed does not answer'] }]);
 });

@@ -1,4 +1,4 @@
-/** What a node does about its neighbours as they come, go and keep silent. What a mesh makes of it: mesh.test.ts and test/sim. */
+/** Tests PeerLifecycle with stub components. mesh.test.ts and test/sim cover it in a cluster. */
 import t from 'tap';
 import type { MemberRecord } from '../../../src/core/frames/index.js';
 import { type NeighbourParts, PeerLifecycle } from '../../../src/core/mesh/peer-lifecycle.js';
@@ -25,7 +25,7 @@ const SHAPE = { replicateAllUpTo: 8, replicas: 3 };
 const QUIET = { debug: () => {}, info: () => {}, error: () => {} };
 const record = (nodeId: string, boot = 1): MemberRecord => recordOf(nodeId, { boot });
 
-/** Node `m` in a view with these, and in a session with each. `did` has what it dialed, closed, told and noticed since the last look. */
+/** Creates node `m` with a session to each named peer. `did` returns the actions recorded since its last call. */
 function among(...names: string[]) {
   const { clock, pass } = testClock();
   const log: string[] = [];
@@ -35,7 +35,7 @@ function among(...names: string[]) {
   const joined = new Set<number>();
   const lane = { takes: true };
   let links = 0;
-  /** The parts that are only told of it. */
+  /** A stub for the components that are only notified. */
   const told = new Proxy({}, { get: () => () => {} });
   const parts = {
     keyReplicas: { rebalance: () => {} },
@@ -110,13 +110,13 @@ function among(...names: string[]) {
   return { neighbours, peers, gate, joined, lane, see, find, link, lose, run, did, now: () => clock.now() };
 }
 
-t.test('of two that lost each other the lower name dials at once, and the other one a little later', async (t) => {
+t.test('PeerLifecycle: after a disconnect, the lower node ID redials immediately and the higher one later', async (t) => {
   const { lose } = among('a', 'z');
-  t.same(lose('z'), ['z is doubted: reset', 'dials z:1 in 0']);
-  t.same(lose('a'), ['a is doubted: reset', 'dials a:1 in 100']);
+  t.strictSame(lose('z'), ['z is doubted: reset', 'dials z:1 in 0']);
+  t.strictSame(lose('a'), ['a is doubted: reset', 'dials a:1 in 100']);
 });
 
-t.test('what waits for a lost peer is kept for its return for a while, which begins anew with each loss', async (t) => {
+t.test('PeerLifecycle: retains a lost peer\'s queue for resumeMs, restarting the timer on each disconnect', async (t) => {
   const { find, link, lose, run } = among('z');
   const peer = find('z');
   const message = { channel: 'c', binary: false, data: new Uint8Array(1) };
@@ -125,54 +125,54 @@ t.test('what waits for a lost peer is kept for its return for a while, which beg
   run(500);
   link('z');
   run(500);
-  t.equal(peer.outbox.frames, 1, 'it is back');
+  t.equal(peer.outbox.frames, 1, 'the queue survives the reconnect');
   lose('z');
   run(500);
   link('z');
   lose('z');
   run(999);
-  t.same([peer.outbox.frames, peer.resumable], [1, true]);
+  t.strictSame([peer.outbox.frames, peer.resumable], [1, true]);
   run(1);
-  t.same([peer.outbox.frames, peer.resumable], [0, false]);
+  t.strictSame([peer.outbox.frames, peer.resumable], [0, false]);
 });
 
-t.test('what waits for a lost peer is kept no longer where a way around is looked for', async (t) => {
+t.test('PeerLifecycle: a relay attempt does not extend the resume timeout', async (t) => {
   const { neighbours, find, lose, run } = among('a', 'z');
   const peer = find('z');
   peer.outbox.publish({ channel: 'c', binary: false, data: new Uint8Array(1) }, null, null);
   lose('z');
   run(600);
   neighbours.relayAround();
-  t.same(run(0), ['dials via/a/z']);
+  t.strictSame(run(0), ['dials via/a/z']);
   run(400);
-  t.same([peer.outbox.frames, peer.resumable], [0, false]);
+  t.strictSame([peer.outbox.frames, peer.resumable], [0, false]);
 });
 
-t.test('who is dead is let go at once; who has left may close its link itself', async (t) => {
+t.test('PeerLifecycle: closes a dead member\'s link immediately, but lets a leaving member close its own', async (t) => {
   const { see, find, peers, run } = among('a', 'b', 'c');
   const [b, c] = [find('b'), find('c')];
   c.outbox.publish({ channel: 'c', binary: false, data: new Uint8Array(1) }, null, null);
-  t.same(see([record('a'), record('b')], { ...record('c'), state: 'dead' }), ['closed c: declared dead', 'announced']);
-  t.same([c.outbox.frames, peers.find('c')], [0, undefined]);
+  t.strictSame(see([record('a'), record('b')], { ...record('c'), state: 'dead' }), ['closed c: declared dead', 'announced']);
+  t.strictSame([c.outbox.frames, peers.find('c')], [0, undefined]);
   see([record('a')], { ...record('b'), state: 'left' });
-  t.same(run(299), ['announced'], 'no link was closed');
+  t.strictSame(run(299), ['announced'], 'no link was closed');
   t.equal(peers.find('b'), b);
-  t.same(run(1), ['closed b: left']);
+  t.strictSame(run(1), ['closed b: left']);
   t.equal(peers.find('b'), undefined);
 });
 
-t.test('who follows a lost process of its name may have been missed, and only it', async (t) => {
+t.test('PeerLifecycle: raises a gap only when a new process replaces a lost one', async (t) => {
   const { see, link, lose } = among('a', 'b');
-  t.same(lose('a').length, 2);
-  t.same(link('a'), ['canary to a'], 'it is the same process');
+  t.strictSame(lose('a').length, 2);
+  t.strictSame(link('a'), ['canary to a'], 'the same process causes no gap');
   see([record('b')], { ...record('a'), state: 'dead' });
   see([record('a', 2), record('b')]);
-  t.same(link('a'), ['gap of a', 'canary to a']);
+  t.strictSame(link('a'), ['gap of a', 'canary to a']);
   lose('a');
-  t.same(link('a'), ['canary to a'], 'told once');
+  t.strictSame(link('a'), ['canary to a'], 'the gap is raised once');
 });
 
-t.test('who left a node that was not ready by then owed it nothing', async (t) => {
+t.test('PeerLifecycle: raises no gap for a peer that left gracefully before this node was ready', async (t) => {
   for (const [open, gaps] of [
     [true, ['gap of a']],
     [false, []],
@@ -182,22 +182,22 @@ t.test('who left a node that was not ready by then owed it nothing', async (t) =
     see([record('b')], { ...record('a'), state: 'left' });
     gate.open = true;
     see([record('a', 2), record('b')]);
-    t.same(link('a'), [...gaps, 'canary to a']);
+    t.strictSame(link('a'), [...gaps, 'canary to a']);
   }
 });
 
-t.test('who was lost before it came into the view is forgotten, unless it is about to', async (t) => {
+t.test('PeerLifecycle: removes a disconnected peer outside the view unless it has just become a member', async (t) => {
   const { neighbours, peers, joined, link, lose } = among('a');
   for (const boot of [5, 6]) {
     neighbours.adopt(record('new', boot));
     link('new');
     if (boot === 6) joined.add(6);
-    t.same(lose('new'), boot === 6 ? ['new is doubted: reset', 'dials new:1 in 0'] : []);
+    t.strictSame(lose('new'), boot === 6 ? ['new is doubted: reset', 'dials new:1 in 0'] : []);
     t.equal(peers.find('new') !== undefined, boot === 6);
   }
 });
 
-t.test('a peer that takes nothing for too long is closed, and so is one for which too much piles up', async (t) => {
+t.test('PeerLifecycle: closes a session whose lane is stalled or whose queue overflows', async (t) => {
   const { neighbours, find, lane, run, now } = among('a', 'b');
   lane.takes = false;
   const [a, b] = [find('a'), find('b')];
@@ -207,15 +207,15 @@ t.test('a peer that takes nothing for too long is closed, and so is one for whic
   for (let i = 0; i < 3; i++) queue();
   run(1999);
   neighbours.lookAfterLanes();
-  t.same(run(1), []);
+  t.strictSame(run(1), []);
   neighbours.lookAfterLanes();
-  t.same(run(0), ['closed a: the peer stopped reading']);
+  t.strictSame(run(0), ['closed a: the peer stopped reading']);
   queue();
   neighbours.lookAfterLanes();
-  t.same(run(0), ['closed b: the peer stopped reading']);
+  t.strictSame(run(0), ['closed b: the peer stopped reading']);
 });
 
-t.test('members without a direct way are reached through one that has it, tried by the lower name', async (t) => {
+t.test('PeerLifecycle: the lower node ID relays through a directly connected member', async (t) => {
   const { neighbours, link, lose, run } = among('a', 'b', 'y', 'z');
   const around = (ms: number): string[] => {
     run(ms);
@@ -224,25 +224,25 @@ t.test('members without a direct way are reached through one that has it, tried 
   };
   lose('a');
   lose('z');
-  t.same(around(499), []);
-  t.same(around(1), ['dials via/y/z']);
-  t.same(around(499), [], 'it has as long for that');
+  t.strictSame(around(499), []);
+  t.strictSame(around(1), ['dials via/y/z']);
+  t.strictSame(around(499), [], 'the relay attempt gets a full interval');
   lose('y');
-  t.same(around(1), ['dials via/b/z']);
+  t.strictSame(around(1), ['dials via/b/z']);
   const told = 'member is reachable only through a relay: b, connect ETIMEDOUT';
-  t.same(link('z', 'b'), ['canary to z', told], 'and people are told why');
-  t.same(around(499), ['dials z:1 in 0', 'dials via/b/y'], 'the direct way is looked for all the time');
+  t.strictSame(link('z', 'b'), ['canary to z', told], 'the relay is logged with its cause');
+  t.strictSame(around(499), ['dials z:1 in 0', 'dials via/b/y'], 'the direct link is still dialed');
   lose('b');
-  t.same(around(1000), ['dials z:1 in 0'], 'who is reached by a detour is none');
+  t.strictSame(around(1000), ['dials z:1 in 0'], 'a relayed member is not used as a relay');
 });
 
-t.test('a dial that fails speaks against the member there, unless it was refused by somebody', async (t) => {
+t.test('PeerLifecycle: reports a failed dial to the membership unless the peer itself rejected it', async (t) => {
   const { neighbours, lose, did } = among('a', 'b');
   const ends = (end: DialEnd, address = 'a:1'): string => {
     neighbours.dialEnded(address, end, '');
     return did().join(', ');
   };
-  t.equal(ends('refused'), 'dials again', 'there is a session with it');
+  t.equal(ends('refused'), 'dials again', 'a connected member is not suspected');
   lose('a');
   for (const end of ['refused', 'unreachable', 'reset'] as const)
     t.equal(ends(end), `dials again, a is doubted: ${end}`);
@@ -250,11 +250,11 @@ t.test('a dial that fails speaks against the member there, unless it was refused
   for (const end of ['open', 'self'] as const) t.equal(ends(end), 'content');
   t.equal(ends('refused', 'x:1'), 'dials again');
   neighbours.seedsFound(['a:1', 'x:1', 'b:1', 'y:1']);
-  t.same(did(), ['tries x:1', 'tries y:1'], 'who is a member is dialed as one');
+  t.strictSame(did(), ['tries x:1', 'tries y:1'], 'member addresses are not dialed as seeds');
 });
 
 t.test(
-  'a new view is announced at once, and the next ones together after a pause as long as the mesh is large',
+  'PeerLifecycle: announces a view immediately, then batches changes for a pause that grows with cluster size',
   async (t) => {
     const names = Array.from({ length: 20 }, (_, i) => record(`n${i}`));
     const { neighbours, peers, see, run } = among('a');
@@ -270,11 +270,11 @@ t.test(
     for (const peer of peers.inView) peers.acked(peer, peers.digest);
     neighbours.askAgain();
     t.equal(announced(run(0)), 1);
-    t.notOk(peers.isViewAcked(), 'all are to answer once more');
+    t.notOk(peers.isViewAcked(), 'all members must acknowledge again');
   },
 );
 
-t.test('every part that wants to know of new views, or of sessions that begin or end, is told', async (t) => {
+t.test('PeerLifecycle: calls every component\'s view and session handlers', async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();
   const { parts } = stage.node(0).mesh as unknown as { parts: Record<string, Record<string, unknown> | null> };
   const untold = new Set<string>();
@@ -294,5 +294,5 @@ t.test('every part that wants to know of new views, or of sessions that begin or
   stage.run(1000);
   stage.sim.cluster.crash(stage.site(1), false);
   stage.run(2000);
-  t.same([...untold], []);
+  t.strictSame([...untold], []);
 });

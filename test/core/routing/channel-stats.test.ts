@@ -2,7 +2,7 @@ import t from 'tap';
 import { ChannelStats } from '../../../src/core/routing/channel-stats.js';
 import { testClock } from '../test-clock.js';
 
-t.test('channels are counted only while somebody looks, and the busiest are told', async (t) => {
+t.test('ChannelStats: counts only while being read and reports the busiest channels', async (t) => {
   const { clock, pass: run } = testClock();
   const traffic = new ChannelStats(clock);
   const load = (): void => {
@@ -20,16 +20,16 @@ t.test('channels are counted only while somebody looks, and the busiest are told
     }
   };
   load();
-  t.same(traffic.look(), [], 'nothing was counted before the first look');
+  t.strictSame(traffic.look(), [], 'nothing is counted before the first read');
   load();
   run(2000);
   const [first, second, third, ...others] = traffic.look();
-  t.same(first, { channel: 'wide', publishes: 1, deliveries: 500 });
-  t.same(second, { channel: 'busy', publishes: 20, deliveries: 20 });
-  t.match([third.channel, others.length], ['quiet', 197], 'not the one that came after 20,000 others');
+  t.strictSame(first, { channel: 'wide', publishes: 1, deliveries: 500 });
+  t.strictSame(second, { channel: 'busy', publishes: 20, deliveries: 20 });
+  t.match([third.channel, others.length], ['quiet', 197], 'channels after the first 20,000 are ignored');
   run(2000);
-  t.same(traffic.look(), [], 'a quiet window has no channels');
+  t.strictSame(traffic.look(), [], 'an idle window reports no channels');
   load();
   run(10_000);
-  t.same(traffic.look(), [], 'it had ended: nobody had looked for five windows');
+  t.strictSame(traffic.look(), [], 'counting stops after five windows without a read');
 });

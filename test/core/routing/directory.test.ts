@@ -1,4 +1,4 @@
-/** What an owner knows of who is interested, and what it answers. */
+/** Tests an owner's directory and its lookup responses. */
 import t from 'tap';
 import type { Frame, LookupAnswer } from '../../../src/core/frames/index.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
@@ -7,7 +7,7 @@ import { ChannelTable } from '../../../src/core/routing/channel-table.js';
 import { Directory } from '../../../src/core/routing/directory.js';
 import type { Owners } from '../../../src/core/routing/owners.js';
 
-/** An owner of all channels but `theirs`, in the view `d`, that has the sync marks of `a` and `b`. */
+/** Creates an owner of every channel except `theirs`. Peers `a` and `b` have synced its view `d`. */
 function owning() {
   const answers: LookupAnswer[] = [];
   const nodes = ['a', 'b'].map((nodeId) => {
@@ -58,26 +58,26 @@ function owning() {
   return { directory, channels, nodes, a, b, copied, waiting, due, later, register, lose, ask };
 }
 
-t.test('registrations become rows, each is acknowledged once, and their ends take them away', async (t) => {
+t.test('Directory: adds and removes entries and acknowledges each registration once', async (t) => {
   const { directory, channels, a, b, copied, due, register, lose } = owning();
   register(a, 1, 'c', 'd', 'c', 'e');
   register(b, 1, 'c');
-  t.same([directory.size, due.length], [4, 5]);
-  t.same([directory.takeAcks(a), directory.takeAcks(a), directory.takeAcks(b)], [[1, 4], [], [1, 1]]);
+  t.strictSame([directory.size, due.length], [4, 5]);
+  t.strictSame([directory.takeAcks(a), directory.takeAcks(a), directory.takeAcks(b)], [[1, 4], [], [1, 1]]);
   copied.length = 0;
   register(a, 5, '-d', 'f', '-c', '-unknown');
-  t.same(copied, ['d -a', 'f +a', 'c -a']);
-  t.same(directory.takeAcks(a), [5, 4]);
+  t.strictSame(copied, ['d -a', 'f +a', 'c -a']);
+  t.strictSame(directory.takeAcks(a), [5, 4]);
   register(b, 2, '-e');
-  t.equal(copied.length, 3, 'b had not registered that');
+  t.equal(copied.length, 3, 'unregistering another peer\'s channel changes nothing');
   t.equal(directory.size, 3);
-  t.equal(channels.size, 3, 'nobody else wanted d');
+  t.equal(channels.size, 3, 'the state of d is released');
   lose(0);
-  t.same([directory.size, channels.size, directory.takeAcks(a)], [1, 1, []]);
-  t.equal(copied.length, 3, 'copies keep what is still right');
+  t.strictSame([directory.size, channels.size, directory.takeAcks(a)], [1, 1, []]);
+  t.equal(copied.length, 3, 'a lost session does not update leases');
 });
 
-t.test('many rows of a session that is over end in steps, and those that the next one brings again stay', async (t) => {
+t.test('Directory: removes a lost session\'s entries in steps and retains those that are registered again', async (t) => {
   const { directory, channels, nodes, a, later, register, lose } = owning();
   const step = (): number => {
     for (const fn of later.splice(0)) fn();
@@ -87,42 +87,42 @@ t.test('many rows of a session that is over end in steps, and those that the nex
   lose(0);
   t.equal(directory.size, 5);
   nodes[0].session = {};
-  t.equal(step(), 5, 'it is back');
+  t.equal(step(), 5, 'removal pauses when the peer reconnects');
   const { rows } = channels.find('f')!;
   register(a, 1, 'f', 'x');
-  t.same([directory.size, channels.find('f')!.rows], [6, rows]);
+  t.strictSame([directory.size, channels.find('f')!.rows], [6, rows]);
   directory.onSync(a);
-  t.same([directory.size, step()], [3, 2]);
-  t.same([channels.size, later.length], [2, 0]);
+  t.strictSame([directory.size, step()], [3, 2]);
+  t.strictSame([channels.size, later.length], [2, 0]);
   register(a, 3, '-f');
   lose(0);
   t.equal(directory.size, 0);
 });
 
-t.test('an acknowledgement waits for the copies, and is none of the next session’s', async (t) => {
+t.test('Directory: acknowledges after leases are updated, and only in the same session', async (t) => {
   const { directory, nodes, a, waiting, register } = owning();
   register(a, 1, 'slow', 'c', 'slow', 'd');
-  t.same(directory.takeAcks(a), [2, 1, 4, 1]);
+  t.strictSame(directory.takeAcks(a), [2, 1, 4, 1]);
   waiting[0]();
-  t.same(directory.takeAcks(a), [1, 1]);
+  t.strictSame(directory.takeAcks(a), [1, 1]);
   nodes[0].session = {};
   waiting[1]();
-  t.same(directory.takeAcks(a), []);
+  t.strictSame(directory.takeAcks(a), []);
 });
 
-t.test('an owner names whom it has rows of, whom it knows nothing of, and itself', async (t) => {
+t.test('Directory: a lookup returns registered peers, unsynced peers and the owner\'s own interest', async (t) => {
   const { channels, nodes, b, copied, register, ask } = owning();
-  t.same(ask('c'), { kind: 'lookupAnswer', id: 7, digest: 'd', valid: true, nodes: [], leaseMs: 0 });
+  t.strictSame(ask('c'), { kind: 'lookupAnswer', id: 7, digest: 'd', valid: true, nodes: [], leaseMs: 0 });
   t.equal(channels.size, 0);
   register(b, 1, 'c');
   t.match(ask('c', true), { nodes: ['b'], leaseMs: 500 });
   channels.get('c').interest = { registrations: [], own: null, dirty: false, lingerUntil: null };
   nodes[0].synced = '';
-  t.same(ask('c').nodes, ['b', 'me', 'a']);
+  t.strictSame(ask('c').nodes, ['b', 'me', 'a']);
   t.match(ask('c', true, 'other'), { valid: false, nodes: [], leaseMs: 0 });
   t.match(ask('theirs', true), { valid: false, nodes: [], leaseMs: 0 });
   nodes[1].synced = '';
   copied.length = 0;
   register(b, 2, '-c');
-  t.same(copied, [], 'it may just be moving its interest');
+  t.strictSame(copied, [], 'an unsynced peer stays in the leases');
 });

@@ -1,4 +1,4 @@
-/** The owner's side: who keeps a copy of its answers, and what waits until all copies are right. */
+/** Tests the owner's side of leases. */
 import t from 'tap';
 import type { Frame } from '../../../src/core/frames/index.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
@@ -7,7 +7,7 @@ import { ChannelTable } from '../../../src/core/routing/channel-table.js';
 import { LeaseGrants } from '../../../src/core/routing/lease-grants.js';
 import { testClock } from '../test-clock.js';
 
-/** An owner that grants for a second, which it counts as 1,300 ms, to at most three. */
+/** Creates an owner that grants up to three leases of 1,000 ms and honors each for 1,300 ms. */
 function granting() {
   const { clock, pass } = testClock();
   const sent: (Frame & { id: number })[] = [];
@@ -43,52 +43,52 @@ function granting() {
   return { leases, channels, nodes, sent, grant, add, run, told };
 }
 
-t.test('new interest counts once every copy has it, or has ended', async (t) => {
+t.test('LeaseGrants: confirms new interest once every lease is updated or expired', async (t) => {
   const { leases, nodes, sent, grant, add, run, told } = granting();
   add('x');
-  t.same(run(0), ['x'], 'nobody has a copy');
-  t.same([grant('a'), grant('b')], [1000, 1000]);
+  t.strictSame(run(0), ['x'], 'confirmed immediately without leases');
+  t.strictSame([grant('a'), grant('b')], [1000, 1000]);
   add('x');
-  t.same(told(), ['a: c +x', 'b: c +x']);
+  t.strictSame(told(), ['a: c +x', 'b: c +x']);
   leases.onAck(sent[0].id);
   leases.onAck(sent[0].id);
-  t.same(run(0), []);
+  t.strictSame(run(0), []);
   leases.onAck(sent[1].id);
-  t.same(run(0), ['x']);
+  t.strictSame(run(0), ['x']);
   add('a');
-  t.same(told(), ['b: c +a'], 'who is interested itself knows');
+  t.strictSame(told(), ['b: c +a'], 'the interested node itself gets no update');
   leases.onAck(sent[2].id);
-  t.same(run(500), ['a']);
+  t.strictSame(run(500), ['a']);
   nodes.get('b')!.session = null;
   add('y');
-  t.same(told(), ['a: c +y']);
+  t.strictSame(told(), ['a: c +y']);
   leases.onAck(sent[3].id);
-  t.same(run(799), []);
-  t.same(run(1), ['y'], 'the copy of whom it cannot tell has ended');
+  t.strictSame(run(799), []);
+  t.strictSame(run(1), ['y'], 'confirmed when the unreachable holder\'s lease expires');
   add('z');
-  t.same([told(), run(0)], [[], ['z']]);
+  t.strictSame([told(), run(0)], [[], ['z']]);
 });
 
-t.test('who lost its interest is taken from the copies, and nobody waits for that', async (t) => {
+t.test('LeaseGrants: removes a node from unexpired leases without waiting', async (t) => {
   const { leases, channels, grant, run, told } = granting();
   leases.removed(channels.get('c'), 'x');
   grant('a');
   grant('b');
   leases.removed(channels.get('c'), 'a');
-  t.same(told(), ['b: c -a']);
+  t.strictSame(told(), ['b: c -a']);
   run(1300);
   leases.removed(channels.get('c'), 'x');
-  t.same(told(), []);
+  t.strictSame(told(), []);
 });
 
-t.test('there are no more grants than there may be, and each ends in its time, or is replaced', async (t) => {
+t.test('LeaseGrants: enforces maxLeases, and grants expire or are superseded', async (t) => {
   const { leases, channels, grant, run } = granting();
-  t.same([grant('a'), grant('b'), grant('a', 'd'), grant('b', 'd')], [1000, 1000, 1000, 0]);
+  t.strictSame([grant('a'), grant('b'), grant('a', 'd'), grant('b', 'd')], [1000, 1000, 1000, 0]);
   run(1299);
   t.equal(leases.size, 3);
   run(1);
   t.equal(leases.size, 0);
-  t.equal(channels.size, 0, 'nothing else kept them');
+  t.equal(channels.size, 0, 'the channel states are released');
   grant('a');
   run(1000);
   grant('a');
@@ -96,10 +96,10 @@ t.test('there are no more grants than there may be, and each ends in its time, o
   t.equal(leases.size, 1);
   t.equal(channels.size, 1);
   run(1000);
-  t.same([leases.size, channels.size], [0, 0]);
+  t.strictSame([leases.size, channels.size], [0, 0]);
 });
 
-t.test('a revocation ends what the holder had by then, when it says so', async (t) => {
+t.test('LeaseGrants: an acknowledged revocation ends only the grants made before it', async (t) => {
   const { leases, nodes, sent, grant, add, told } = granting();
   grant('a');
   grant('a', 'd');
@@ -107,18 +107,18 @@ t.test('a revocation ends what the holder had by then, when it says so', async (
   const b = nodes.get('b')!;
   b.session = null;
   leases.revokeAll();
-  t.same(told(), ['a: leaseRevoke']);
-  t.equal(leases.size, 3, 'the holder may use its copy without a session');
+  t.strictSame(told(), ['a: leaseRevoke']);
+  t.equal(leases.size, 3, 'grants remain until the holder acknowledges');
   leases.onAck(sent[0].id);
   t.equal(leases.size, 1);
   b.session = {};
   add('x');
-  t.same(told(), ['b: c +x']);
+  t.strictSame(told(), ['b: c +x']);
   grant('a', 'e');
   leases.onAck(sent[0].id);
   t.equal(leases.size, 2);
   leases.viewChanged();
   grant('a', 'f');
   leases.onAck(sent.at(-1)!.id);
-  t.equal(leases.size, 2, 'the later one stays');
+  t.equal(leases.size, 2, 'a grant made after the revocation remains');
 });

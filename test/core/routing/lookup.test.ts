@@ -1,4 +1,4 @@
-/** A publisher that asks owners, one step at a time. What comes of it in a mesh: mesh-lookup.test.ts, and the simulator. */
+/** Tests Lookups with stub owners. mesh-lookup.test.ts and the simulator cover it in a cluster. */
 import t from 'tap';
 import type { Frame, LookupAnswer } from '../../../src/core/frames/index.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
@@ -19,7 +19,10 @@ const LIMITS = {
   maxLeases: 10,
 };
 
-/** A publisher of channels that `x` owns, and after it `y`; `z` is interested. `did` has what became of each publish. */
+/**
+ * Creates a publisher whose channels are owned by `x` and then `y`, with `z` interested. `run` returns the outcome of
+ * each publish.
+ */
 function looking() {
   const { clock, pass } = testClock();
   const did: string[] = [];
@@ -76,82 +79,82 @@ function looking() {
   return { lookups, channels, peers, nodes, peer, budget, sent, ended, publish, answer, run, asked };
 }
 
-t.test('the first owner is asked, after a pause the second, and whoever answers first counts', async (t) => {
+t.test('Lookups: asks the second owner after the hedge delay and uses the first response', async (t) => {
   const { lookups, sent, ended, publish, answer, run } = looking();
   publish(1);
-  t.same([lookups.size, lookups.queued], [1, 1]);
+  t.strictSame([lookups.size, lookups.queued], [1, 1]);
   run(49);
-  t.same(
+  t.strictSame(
     sent.map(({ to }) => to),
     ['x'],
   );
   run(1);
-  t.same(
+  t.strictSame(
     sent.map(({ to }) => to),
     ['x', 'y'],
   );
   answer({}, 1);
   answer({}, 0);
-  t.same(run(0), ['1 to z']);
-  t.same(ended, [1]);
-  t.same([lookups.size, lookups.queued], [0, 0]);
-  t.same(run(1000), [], 'it is over');
+  t.strictSame(run(0), ['1 to z']);
+  t.strictSame(ended, [1]);
+  t.strictSame([lookups.size, lookups.queued], [0, 0]);
+  t.strictSame(run(1000), [], 'nothing is sent after the lookup ends');
 });
 
-t.test('an answer is good for what was published before its question, and the rest asks again', async (t) => {
+t.test('Lookups: a response applies only to publishes that began before the request', async (t) => {
   const { sent, publish, answer, run, asked } = looking();
   publish(1);
   publish(2);
   t.equal(sent.length, 1);
   answer({ nodes: ['z', 'unknown', 'y'] });
-  t.same(run(0), ['1 to z y']);
-  t.same(asked(), ['x', 'x for a lease']);
+  t.strictSame(run(0), ['1 to z y']);
+  t.strictSame(asked(), ['x', 'x for a lease']);
   publish(3);
   run(50);
-  t.same(
+  t.strictSame(
     sent.map(({ to }) => to),
     ['y'],
   );
   answer();
-  t.same(run(0), ['2 to z', '3 to z'], 'the second question came after both');
+  t.strictSame(run(0), ['2 to z', '3 to z'], 'the second request covers both publishes');
 });
 
-t.test('an owner in another view, or that is none, is no answer', async (t) => {
+t.test('Lookups: ignores a response that is invalid or from another view', async (t) => {
   const { sent, publish, answer, run } = looking();
   publish(1);
   answer({ valid: false });
-  t.same(
+  t.strictSame(
     sent.map(({ to }) => to),
     ['x', 'y'],
   );
   answer({ digest: 'other' }, 1);
-  t.same(run(149), []);
-  t.same(run(1), ['1 to all'], 'nobody else is left to ask');
+  t.strictSame(run(149), []);
+  t.strictSame(run(1), ['1 to all'], 'the publish floods after all owners fail');
 });
 
-t.test('without budget for floods a publish waits for the next try, and no longer than its time', async (t) => {
+t.test('Lookups: retries without flood budget until the publish times out', async (t) => {
   const { budget, publish, run, asked } = looking();
   budget.floods = 1;
   publish(1);
   publish(2);
-  t.same(run(150), ['1 to all']);
-  t.same(asked(), ['x', 'y for a lease', 'x for a lease']);
+  t.strictSame(run(150), ['1 to all']);
+  t.strictSame(asked(), ['x', 'y for a lease', 'x for a lease']);
   run(50);
-  t.same(asked(), ['x for a lease'], 'all are asked anew');
+  t.strictSame(asked(), ['x for a lease'], 'the owners are asked again');
   budget.floods = 1;
-  t.same(run(50), ['2 to all']);
+  t.strictSame(run(50), ['2 to all']);
   budget.floods = 0;
   publish(3);
-  t.same(run(1999), []);
-  t.same(run(1), ['3 given up']);
+  t.strictSame(run(1999), []);
+  t.strictSame(run(1), ['3 given up']);
 });
 
-t.test('a lease counts from when its question left, and saves the next questions', async (t) => {
+t.test('Lookups: a lease is timed from its request and avoids further lookups', async (t) => {
   const { lookups, sent, publish, answer, run, asked } = looking();
   publish(1);
   answer();
   publish(2);
-  t.same(asked(), ['x', 'x for a lease']);
+  t.strictSame(asked(), ['x', 'x for a lease']);
   publish(3);
   run(20);
   publish(4);
@@ -159,28 +162,28 @@ t.test('a lease counts from when its question left, and saves the next questions
   run(30);
   asked();
   run(100);
-  t.same(lookups.queued, 0);
+  t.strictSame(lookups.queued, 0);
   run(1000);
   publish(5);
   publish(6);
   answer();
   run(40);
-  t.same(sent.at(-1)!.to, 'x');
+  t.strictSame(sent.at(-1)!.to, 'x');
   answer({ leaseMs: 300 }, sent.length - 1);
   publish(7);
-  t.same(run(0), ['6 to z', '7 to z']);
+  t.strictSame(run(0), ['6 to z', '7 to z']);
   t.equal(lookups.leases, 1);
   run(259);
   publish(8);
-  t.same(run(0), ['8 to z']);
+  t.strictSame(run(0), ['8 to z']);
   run(1);
   t.equal(lookups.leases, 0);
   asked();
   publish(9);
-  t.same([run(0), asked()], [[], ['x for a lease']]);
+  t.strictSame([run(0), asked()], [[], ['x for a lease']]);
 });
 
-/** The same, with a lease of `x` for the channel `c`. */
+/** Creates a publisher that holds a lease from `x` for channel `c`. */
 function leasing() {
   const all = looking();
   all.publish(1);
@@ -190,23 +193,23 @@ function leasing() {
   return all;
 }
 
-t.test('an owner adds to its lease and takes from it, and each time hears that this was done', async (t) => {
+t.test('Lookups: applies and acknowledges lease updates', async (t) => {
   const { lookups, peer, publish, run, asked } = leasing();
   const update = (owner: string, nodeId: string, on: boolean): string[] => {
     lookups.onLeaseUpdate(peer(owner), { kind: 'leaseUpdate', id: 1, channel: 'c', nodeId, on });
     publish(2);
     return [...asked(), ...run(0)];
   };
-  t.same(update('x', 'z', true), ['x leaseAck', '2 to z']);
-  t.same(update('x', 'y', true), ['x leaseAck', '2 to z y']);
-  t.same(update('x', 'y', true), ['x leaseAck', '2 to z y']);
-  t.same(update('y', 'x', true), ['y leaseAck', '2 to z y'], 'it is not the one that granted it');
-  t.same(update('x', 'z', false), ['x leaseAck', '2 to y']);
-  t.same(update('x', 'z', false), ['x leaseAck', '2 to y']);
+  t.strictSame(update('x', 'z', true), ['x leaseAck', '2 to z']);
+  t.strictSame(update('x', 'y', true), ['x leaseAck', '2 to z y']);
+  t.strictSame(update('x', 'y', true), ['x leaseAck', '2 to z y']);
+  t.strictSame(update('y', 'x', true), ['y leaseAck', '2 to z y'], 'an update from another owner is ignored');
+  t.strictSame(update('x', 'z', false), ['x leaseAck', '2 to y']);
+  t.strictSame(update('x', 'z', false), ['x leaseAck', '2 to y']);
 });
 
 t.test(
-  'what waited for the budget goes by the lease, which knows more than another owner that was asked',
+  'Lookups: queued publishes prefer an updated lease to another owner\'s response',
   async (t) => {
     const { lookups, peer, budget, publish, answer, run } = leasing();
     budget.sends = false;
@@ -216,20 +219,20 @@ t.test(
     publish(3);
     budget.sends = true;
     answer({}, 1);
-    t.same(run(0), ['2 to z y', '3 to z y']);
+    t.strictSame(run(0), ['2 to z y', '3 to z y']);
   },
 );
 
-t.test('a lease ends with a revocation, with its session, and with the view', async (t) => {
+t.test('Lookups: a lease ends on revocation, session loss or view change', async (t) => {
   const revoked = (owner: string): number => {
     const { lookups, peer, publish, asked } = leasing();
     lookups.onLeaseRevoke(peer(owner), { kind: 'leaseRevoke', id: 1 });
-    t.same(asked(), [`${owner} leaseAck`]);
+    t.strictSame(asked(), [`${owner} leaseAck`]);
     publish(2);
-    t.equal(asked().length, 1 - lookups.leases, 'without a lease it asks');
+    t.equal(asked().length, 1 - lookups.leases, 'a publish without a lease sends a lookup');
     return lookups.leases;
   };
-  t.same([revoked('x'), revoked('y')], [0, 1]);
+  t.strictSame([revoked('x'), revoked('y')], [0, 1]);
   const { lookups, nodes } = leasing();
   t.equal(lookups.leases, 1);
   nodes.get('x')!.session = {};
@@ -243,34 +246,34 @@ t.test('a lease ends with a revocation, with its session, and with the view', as
 });
 
 t.test(
-  'a look-up whose owner is lost asks the next one, in a new view all again, and ends with the node',
+  'Lookups: retries after a lost session or view change, and fails queued publishes on stop',
   async (t) => {
     const { lookups, peer, peers, nodes, budget, ended, publish, answer, run, asked } = looking();
     publish(1);
     lookups.sessionLost(peer('y'));
-    t.same(asked(), ['x']);
+    t.strictSame(asked(), ['x']);
     nodes.get('x')!.session = null;
     lookups.sessionLost(peer('x'));
     lookups.sessionLost(peer('x'));
-    t.same(asked(), ['y']);
+    t.strictSame(asked(), ['y']);
     nodes.get('x')!.session = {};
     peers.digest = 'next';
     lookups.viewChanged();
     answer({ digest: 'next' });
-    t.same([asked(), run(0)], [['x'], ['1 to z']]);
+    t.strictSame([asked(), run(0)], [['x'], ['1 to z']]);
     publish(2);
     budget.owns = true;
     lookups.viewChanged();
-    t.same(run(0), ['2 as owner']);
+    t.strictSame(run(0), ['2 as owner']);
     budget.owns = false;
     publish(3);
     lookups.stop();
-    t.same([run(0), ended], [['3 given up'], [1, 2, 3]]);
+    t.strictSame([run(0), ended], [['3 given up'], [1, 2, 3]]);
     t.equal(lookups.queued, 0);
   },
 );
 
-t.test('a channel that nobody publishes to any more is forgotten after a second', async (t) => {
+t.test('Lookups: releases an idle channel\'s state once it has no lease', async (t) => {
   const { lookups, channels, publish, answer, run } = looking();
   publish(1);
   answer();
@@ -284,7 +287,7 @@ t.test('a channel that nobody publishes to any more is forgotten after a second'
   t.equal(lookups.leases, 0);
 });
 
-t.test('one is forgotten while another is still in use', async (t) => {
+t.test('Lookups: releases an idle channel while another is still in use', async (t) => {
   const { channels, publish, answer, run } = looking();
   publish(1);
   answer();
@@ -294,33 +297,33 @@ t.test('one is forgotten while another is still in use', async (t) => {
   run(499);
   t.equal(channels.size, 2);
   run(1);
-  t.same([channels.size, channels.find('c')], [1, undefined]);
+  t.strictSame([channels.size, channels.find('c')], [1, undefined]);
   run(1000);
   t.equal(channels.size, 0);
 });
 
-t.test('an answer that is late is none for the next look-up, nor for what came after its question', async (t) => {
+t.test('Lookups: a late response applies neither to the next lookup nor to later publishes', async (t) => {
   const { budget, sent, publish, answer, run, asked } = looking();
   publish(1);
   run(50);
   answer();
-  t.same(run(0), ['1 to z']);
+  t.strictSame(run(0), ['1 to z']);
   publish(2);
   answer({ leaseMs: 500 }, 1);
-  t.same([run(0), sent.length], [[], 3]);
+  t.strictSame([run(0), sent.length], [[], 3]);
   answer({}, 2);
-  t.same(run(2000), ['2 to z']);
+  t.strictSame(run(2000), ['2 to z']);
   asked();
   budget.floods = 1;
   publish(3);
   publish(4);
-  t.same(run(150), ['3 to all']);
+  t.strictSame(run(150), ['3 to all']);
   publish(5);
   answer({}, 1);
-  t.same(run(0), ['4 to z']);
+  t.strictSame(run(0), ['4 to z']);
 });
 
-t.test('there are no more leases than there may be; those that have ended make room', async (t) => {
+t.test('Lookups: holds at most maxLeases, and expired leases free their slots', async (t) => {
   const { lookups, publish, answer, run, asked } = looking();
   const lease = (name: string): void => {
     publish(1, name);

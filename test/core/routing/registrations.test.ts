@@ -4,7 +4,7 @@ import type { Peer } from '../../../src/core/peers/peer.js';
 import { ChannelState, type Registration } from '../../../src/core/routing/channel-state.js';
 import { Registrations } from '../../../src/core/routing/registrations.js';
 
-/** What one peer is told, as `first: channels`, with a minus before those that end. */
+/** Records the frames sent to one peer as `first: channels`, with a minus sign before unregistrations. */
 function told() {
   const frames: string[] = [];
   const sendControl = (frame: Frame): void => {
@@ -26,32 +26,32 @@ function told() {
   };
 }
 
-t.test('registrations have consecutive numbers, whatever was acknowledged between, and each counts once', async (t) => {
+t.test('Registrations: numbers entries consecutively and acknowledges each once, in any order', async (t) => {
   const { frames, registrations, acknowledge, tell } = told();
   t.ok(registrations.quiet);
   for (const name of ['a', 'b', 'c']) tell(name);
   registrations.flush();
   registrations.flush();
-  t.same(acknowledge(2, 1), ['b']);
+  t.strictSame(acknowledge(2, 1), ['b']);
   t.notOk(registrations.quiet);
   tell('d');
   tell('a', false);
   registrations.flush();
-  t.same(frames, ['1: a b c', '4: d -a']);
-  t.same(acknowledge(1, 2), ['a'], 'b was acknowledged before');
+  t.strictSame(frames, ['1: a b c', '4: d -a']);
+  t.strictSame(acknowledge(1, 2), ['a'], 'b is not acknowledged twice');
   tell('e');
   registrations.flush();
   t.equal(frames.at(-1), '6: e');
-  t.same(acknowledge(1, 1, 3, 1, 5, 9), ['c', 'a', 'e']);
+  t.strictSame(acknowledge(1, 1, 3, 1, 5, 9), ['c', 'a', 'e']);
   t.notOk(registrations.quiet);
-  t.same(acknowledge(4, 1), ['d']);
+  t.strictSame(acknowledge(4, 1), ['d']);
   t.ok(registrations.quiet);
 });
 
-t.test('a thousand registrations leave at once, as one frame', async (t) => {
+t.test('Registrations: sends a frame as soon as it has 1,000 entries', async (t) => {
   const { frames, registrations, tell } = told();
   for (let i = 0; i < 1100; i++) tell(`c${i}`);
-  t.same(frames, ['1: 1000']);
+  t.strictSame(frames, ['1: 1000']);
   registrations.flush();
-  t.same(frames, ['1: 1000', '1001: 100']);
+  t.strictSame(frames, ['1: 1000', '1001: 100']);
 });

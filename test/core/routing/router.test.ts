@@ -1,4 +1,4 @@
-/** Whom a publish goes to, and what its publisher hears. */
+/** Tests the recipients and results of a publish. */
 
 import t from 'tap';
 import type { Message, PublishResult, TraceStep } from '../../../src/core/message.js';
@@ -19,7 +19,7 @@ interface Node {
   announced: string;
 }
 
-/** An owner of all channels among `count` others, n1 and so on, of which n1 has a subscriber of `c`. */
+/** Creates an owner of all channels with `count` peers named n1, n2 and so on. n1 is interested in `c`. */
 function routing(count = 3, limits: object = {}) {
   const { clock, pass: run } = testClock();
   const sent: string[] = [];
@@ -84,62 +84,62 @@ function routing(count = 3, limits: object = {}) {
 }
 
 t.test(
-  'an owner sends to whoever is interested and to whom it has no sync mark of, and counts its own subscribers',
+  'Router: an owner sends to interested and unsynced peers and adds its local counts',
   async (t) => {
     const { inView, waiting, results, publish } = routing();
-    t.same(publish(), ['n1 c']);
-    t.same(results, []);
+    t.strictSame(publish(), ['n1 c']);
+    t.strictSame(results, []);
     waiting[0].settle(5, 0, 'n1');
-    t.same(results, [{ success: 7, fail: 1, unconfirmed: [] }]);
+    t.strictSame(results, [{ success: 7, fail: 1, unconfirmed: [] }]);
     inView[1].synced = '';
     inView[0].synced = '';
-    t.same(publish(), ['n1 c', 'n2 c'], 'to each once');
+    t.strictSame(publish(), ['n1 c', 'n2 c'], 'each peer gets one copy');
     inView[0].isRoutable = false;
-    t.same(publish(), ['n2 c']);
-    t.same(publish('other'), ['n2 other']);
+    t.strictSame(publish(), ['n2 c']);
+    t.strictSame(publish('other'), ['n2 other']);
   },
 );
 
 t.test(
-  'who cannot be reached is unconfirmed at once, and has the message when its session comes back in time',
+  'Router: reports an unreachable peer as unconfirmed immediately, and queues the message if the session can resume',
   async (t) => {
     const { inView, state, refused, results, counted, publish } = routing();
     inView[0].session = null;
-    t.same(publish(), ['n1 c']);
+    t.strictSame(publish(), ['n1 c']);
     inView[0].resumable = false;
-    t.same([publish(), refused], [[], ['n1 c']]);
+    t.strictSame([publish(), refused], [[], ['n1 c']]);
     inView[0].session = {};
     state.takes = false;
-    t.same(publish(), []);
-    t.same(results, Array(3).fill({ success: 2, fail: 5, unconfirmed: ['n1'] }));
+    t.strictSame(publish(), []);
+    t.strictSame(results, Array(3).fill({ success: 2, fail: 5, unconfirmed: ['n1'] }));
     t.equal(counted.get('drops_totalpeer_queue_full'), 1);
   },
 );
 
-t.test('a send to most of a large view needs budget, and waits for it like a look-up', async (t) => {
+t.test('Router: a send to most of a large view uses the flood budget and is queued when that is spent', async (t) => {
   const { inView, counted, asked, publish, run } = routing(6);
   for (const node of inView.slice(0, 3)) node.synced = '';
-  for (let i = 0; i < 5; i++) t.equal(publish().length, 3, 'half of them is not most');
+  for (let i = 0; i < 5; i++) t.equal(publish().length, 3, 'half of the view is not a flood');
   t.equal(counted.get('floods_total'), undefined);
   inView[3].synced = '';
-  t.same(
+  t.strictSame(
     [1, 2, 3].map(() => publish().length),
     [4, 4, 0],
   );
-  t.same([asked, counted.get('floods_total')], [['c'], 2]);
+  t.strictSame([asked, counted.get('floods_total')], [['c'], 2]);
   run(1000);
   t.equal(publish().length, 4);
   const small = routing(2);
   for (const node of small.inView) node.synced = '';
-  for (let i = 0; i < 5; i++) t.equal(small.publish().length, 2, 'a small view gets everything');
+  for (let i = 0; i < 5; i++) t.equal(small.publish().length, 2, 'a small view has no flood limit');
 });
 
-t.test('who owns nothing asks, alone it delivers to itself, and what cannot wait is refused', async (t) => {
+t.test('Router: a non-owner uses lookups and reports overload, and a single node delivers locally', async (t) => {
   const { channels, state, inView, asked, results, publish } = routing();
   state.owns = false;
-  for (let i = 0; i < 3; i++) t.same(publish(), []);
-  t.same(publish(), ['overloaded']);
-  t.same(asked, ['c', 'c', 'c', 'c']);
+  for (let i = 0; i < 3; i++) t.strictSame(publish(), []);
+  t.strictSame(publish(), ['overloaded']);
+  t.strictSame(asked, ['c', 'c', 'c', 'c']);
   t.equal(results.length, 3);
   state.owns = true;
   const side = { lease: null, left: 0, startedAt: 0, look: 1, asked: new Set<string>(), count: 0, since: 0 };
@@ -147,27 +147,27 @@ t.test('who owns nothing asks, alone it delivers to itself, and what cannot wait
     ...side,
     queue: [{ message: { channel: 'c', binary: false, data: new Uint8Array() }, pending: null, at: 0 }],
   };
-  t.same(publish(), ['overloaded'], 'behind those that wait');
+  t.strictSame(publish(), ['overloaded'], 'an owner queues behind waiting publishes');
   channels.get('c').publisher = null;
   inView.length = 0;
-  t.same([publish(), results.at(-1)], [[], { success: 2, fail: 1, unconfirmed: [] }]);
+  t.strictSame([publish(), results.at(-1)], [[], { success: 2, fail: 1, unconfirmed: [] }]);
 });
 
-t.test('what no owner could be asked about was missed by all but those that are joining', async (t) => {
+t.test('Router: reports an abandoned publish as dropped to every routable peer', async (t) => {
   const { router, inView, refused } = routing();
   inView[1].isRoutable = false;
   router.giveUp({ message: { channel: 'c', binary: false, data: new Uint8Array() }, pending: null });
-  t.same(refused, ['n1 c', 'n3 c']);
+  t.strictSame(refused, ['n1 c', 'n3 c']);
 });
 
-t.test('publishes are counted together now and then, and one in sixteen is timed', async (t) => {
+t.test('Router: updates the publish counter in batches and times one publish in 16', async (t) => {
   const { router, waiting, counted, observed, publish, run } = routing();
   run(10);
   for (let i = 0; i < 17; i++) publish();
   router.entered();
   run(20);
   for (const one of waiting) one.settle(1, 0, 'n1');
-  t.same(observed, Array(2).fill('publish_seconds 0.02'));
+  t.strictSame(observed, Array(2).fill('publish_seconds 0.02'));
   t.equal(counted.get('publishes_total'), undefined);
   run(29);
   t.equal(counted.get('publishes_total'), undefined);
@@ -178,7 +178,7 @@ t.test('publishes are counted together now and then, and one in sixteen is timed
   const steps: TraceStep[] = [];
   publish('c', steps);
   waiting.at(-1)!.settle(1, 0, 'n1');
-  t.same(
+  t.strictSame(
     steps.map(({ what, node }) => `${what} ${node}`),
     ['sent n1', 'delivered me', 'delivered n1'],
   );

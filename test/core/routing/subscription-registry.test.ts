@@ -13,7 +13,7 @@ const one = (maxSubscriptions?: number): Subscriber => ({ id: '1', maxSubscripti
 
 const limits = { subscribeTimeoutMs: 5000, subscriptionBytes: 9700, maxPatterns: 2 };
 
-/** Subscribers of a node whose owners acknowledge while `known.is` says so. */
+/** Creates a registry whose subscribes are confirmed while `known.is` is true. */
 function subscribers() {
   const { clock, pass: run } = testClock();
   const known = { is: true, recovering: 0 };
@@ -54,45 +54,45 @@ function subscribers() {
   return { all, channels, run, known, counted, named, subscribe, heard };
 }
 
-t.test('a subscribe that the mesh does not acknowledge in time leaves no subscription', (t) => {
+t.test('SubscriptionRegistry: a subscribe that times out leaves no subscription', (t) => {
   const { all, run, known, subscribe } = subscribers();
   known.is = false;
   const outcomes = subscribe(one());
   run(5000);
-  t.same(outcomes, [{ ok: false, reason: 'timeout' }]);
+  t.strictSame(outcomes, [{ ok: false, reason: 'timeout' }]);
   t.equal(all.subscriptionCount, 0);
   t.end();
 });
 
-t.test('subscribing once more, in vain, does not end the subscription that was acknowledged', (t) => {
+t.test('SubscriptionRegistry: a repeated subscribe that times out keeps the confirmed subscription', (t) => {
   const { all, run, known, subscribe } = subscribers();
   const subscriber = one();
-  t.same(subscribe(subscriber), [{ ok: true, degraded: false }]);
+  t.strictSame(subscribe(subscriber), [{ ok: true, degraded: false }]);
   known.is = false;
   const again = subscribe(subscriber);
   run(5000);
-  t.same(again, [{ ok: false, reason: 'timeout' }]);
-  t.same(all.channelsOf(subscriber), ['c']);
+  t.strictSame(again, [{ ok: false, reason: 'timeout' }]);
+  t.strictSame(all.channelsOf(subscriber), ['c']);
   t.end();
 });
 
-t.test('a subscriber gets no more subscriptions than it may have; one that it has already is none more', (t) => {
+t.test('SubscriptionRegistry: enforces maxSubscriptions and counts a repeated subscription once', (t) => {
   const { all, counted, named, subscribe } = subscribers();
   const subscriber = one(2);
   for (const channel of ['a', patternName('a.*'), 'a']) {
-    t.same(subscribe(subscriber, channel), [{ ok: true, degraded: false }]);
+    t.strictSame(subscribe(subscriber, channel), [{ ok: true, degraded: false }]);
   }
-  t.same(subscribe(subscriber, 'b'), [{ ok: false, reason: 'limit' }]);
-  t.same(counted, ['drops_total/too_many_subscriptions']);
-  t.same(named, ['1'], 'the log says who wanted them');
-  t.same(all.channelsOf(subscriber), ['a', patternName('a.*')]);
+  t.strictSame(subscribe(subscriber, 'b'), [{ ok: false, reason: 'limit' }]);
+  t.strictSame(counted, ['drops_total/too_many_subscriptions']);
+  t.strictSame(named, ['1'], 'the log identifies the client');
+  t.strictSame(all.channelsOf(subscriber), ['a', patternName('a.*')]);
   all.unsubscribe(subscriber, 'a');
-  t.same(subscribe(subscriber, 'b'), [{ ok: true, degraded: false }]);
+  t.strictSame(subscribe(subscriber, 'b'), [{ ok: true, degraded: false }]);
   t.end();
 });
 
 t.test(
-  'channels on which a subscriber recovers count as its own, and channels that somebody attends as the node’s',
+  'SubscriptionRegistry: recoveries count toward the subscriber\'s limit and held interest toward the node\'s',
   (t) => {
     const { all, known, counted, subscribe } = subscribers();
     const outcomes: SubscribeOutcome[] = [];
@@ -100,24 +100,24 @@ t.test(
     const subscriber = one(2);
     subscribe(subscriber, 'a');
     known.recovering = 1;
-    t.same(subscribe(subscriber, 'b'), [{ ok: false, reason: 'limit' }]);
-    t.same(subscribe(subscriber, 'a'), [{ ok: true, degraded: false }], 'it has that one');
+    t.strictSame(subscribe(subscriber, 'b'), [{ ok: false, reason: 'limit' }]);
+    t.strictSame(subscribe(subscriber, 'a'), [{ ok: true, degraded: false }], 'an existing subscription is accepted');
     const leave = attend('b');
     for (let i = 0; i < 8; i++) subscribe(one(), `more-${i}`);
     attend('one too many');
     leave();
     attend('one too many');
-    t.same(outcomes, [
+    t.strictSame(outcomes, [
       { ok: true, degraded: false },
       { ok: false, reason: 'node_limit' },
       { ok: true, degraded: false },
     ]);
-    t.same(counted, ['drops_total/too_many_subscriptions', 'drops_total/too_many_channels']);
+    t.strictSame(counted, ['drops_total/too_many_subscriptions', 'drops_total/too_many_channels']);
     t.end();
   },
 );
 
-t.test('a subscriber may have fewer patterns than channels, and a node no more of each than its bounds', (t) => {
+t.test('SubscriptionRegistry: enforces the subscriber\'s pattern limit and the node\'s pattern and memory limits', (t) => {
   const { all, counted, subscribe } = subscribers();
   const refusals = (subscriber: Subscriber, ...names: string[]) =>
     names.map((name) => {
@@ -125,23 +125,23 @@ t.test('a subscriber may have fewer patterns than channels, and a node no more o
       return outcome.ok || outcome.reason;
     });
   const [a, b, c] = ['a*', 'b*', 'c*'].map(patternName);
-  t.same(refusals({ ...one(), maxPatterns: 1 }, a, 'x', b, a), [true, true, 'pattern_limit', true]);
-  t.same(refusals(one(), b, c, a), [true, 'node_limit', true]);
-  t.same([all.channelCount, all.patternCount, all.subscriptionCount], [1, 2, 4]);
+  t.strictSame(refusals({ ...one(), maxPatterns: 1 }, a, 'x', b, a), [true, true, 'pattern_limit', true]);
+  t.strictSame(refusals(one(), b, c, a), [true, 'node_limit', true]);
+  t.strictSame([all.channelCount, all.patternCount, all.subscriptionCount], [1, 2, 4]);
   const many = one();
-  t.same(refusals(many, ...Array.from({ length: 9 }, (_, i) => `c${i}`)), [...Array(8).fill(true), 'node_limit']);
-  t.same(refusals(many, 'c0'), [true], 'it has that one');
-  t.same(refusals(one(), 'x'), ['node_limit'], 'a subscription to a channel that is there takes memory, too');
+  t.strictSame(refusals(many, ...Array.from({ length: 9 }, (_, i) => `c${i}`)), [...Array(8).fill(true), 'node_limit']);
+  t.strictSame(refusals(many, 'c0'), [true], 'an existing subscription is accepted');
+  t.strictSame(refusals(one(), 'x'), ['node_limit'], 'a subscription to an existing channel also needs memory');
   all.unsubscribe(many, 'c7');
-  t.same(refusals({ ...one(), maxPatterns: 1 }, 'x', 'c0', a), [true, true, true], 'channels are no patterns');
-  t.same(counted, [
+  t.strictSame(refusals({ ...one(), maxPatterns: 1 }, 'x', 'c0', a), [true, true, true], 'channels do not count toward maxPatterns');
+  t.strictSame(counted, [
     ...Array(2).fill('drops_total/too_many_patterns'),
     ...Array(2).fill('drops_total/too_many_channels'),
   ]);
   t.end();
 });
 
-t.test('a subscribe that waits ends when its subscriber leaves, when the mesh knows, or with the node', (t) => {
+t.test('SubscriptionRegistry: a pending subscribe fails with closed on unsubscribe or stop', (t) => {
   const { all, run, known, subscribe } = subscribers();
   known.is = false;
   const [a, b, c] = [one(), one(), one()];
@@ -149,20 +149,20 @@ t.test('a subscribe that waits ends when its subscriber leaves, when the mesh kn
   t.equal(all.waiting, 3);
   t.ok(all.unsubscribe(a, 'c'));
   t.notOk(all.unsubscribe(a, 'c'));
-  t.same(outcomes, [[{ ok: false, reason: 'closed' }], [], []]);
+  t.strictSame(outcomes, [[{ ok: false, reason: 'closed' }], [], []]);
   const guests: SubscribeOutcome[] = [];
   const leave = all.holdInterest(one(), 'c', false, (outcome) => guests.push(outcome));
   t.equal(all.waiting, 3);
   leave();
-  t.same([guests, all.waiting], [[{ ok: false, reason: 'closed' }], 2]);
+  t.strictSame([guests, all.waiting], [[{ ok: false, reason: 'closed' }], 2]);
   run(1000);
   all.stop();
-  t.same(outcomes.slice(1), [[{ ok: false, reason: 'closed' }], [{ ok: false, reason: 'closed' }]]);
+  t.strictSame(outcomes.slice(1), [[{ ok: false, reason: 'closed' }], [{ ok: false, reason: 'closed' }]]);
   t.equal(all.waiting, 0);
   t.end();
 });
 
-t.test('a waiting subscribe ends with the acknowledgement, or in its time, degraded where that will do', (t) => {
+t.test('SubscriptionRegistry: a pending subscribe is confirmed, times out, or is degraded if allowed', (t) => {
   const { all, run, known, subscribe } = subscribers();
   const [a, b, c, d] = [one(), one(), one(), one()];
   known.is = false;
@@ -170,26 +170,26 @@ t.test('a waiting subscribe ends with the acknowledgement, or in its time, degra
   run(1000);
   outcomes.push(subscribe(b, 'b', true), subscribe(c, 'c'));
   all.reevaluateAll();
-  t.same(outcomes, [[], [], []]);
+  t.strictSame(outcomes, [[], [], []]);
   known.is = true;
   all.reevaluateAll();
-  t.same(outcomes, Array(3).fill([{ ok: true, degraded: false }]));
+  t.strictSame(outcomes, Array(3).fill([{ ok: true, degraded: false }]));
   known.is = false;
   outcomes.splice(0, 3, subscribe(d, 'd', true));
   run(1000);
   outcomes.push(subscribe(d, 'e'));
   run(4000);
-  t.same(outcomes, [[{ ok: true, degraded: true }], []]);
+  t.strictSame(outcomes, [[{ ok: true, degraded: true }], []]);
   run(1000);
-  t.same(outcomes[1], [{ ok: false, reason: 'timeout' }]);
-  t.same([all.channelsOf(d), all.waiting], [['d'], 0]);
+  t.strictSame(outcomes[1], [{ ok: false, reason: 'timeout' }]);
+  t.strictSame([all.channelsOf(d), all.waiting], [['d'], 0]);
   outcomes.push(subscribe(d, 'f'));
   run(5000);
-  t.same(outcomes[2], [{ ok: false, reason: 'timeout' }], 'the next one is watched, too');
+  t.strictSame(outcomes[2], [{ ok: false, reason: 'timeout' }], 'a later subscribe also times out');
   t.end();
 });
 
-t.test('who waits twice and comes again while it hears so waits once', (t) => {
+t.test('SubscriptionRegistry: a subscribe made from a timeout callback does not time out with the earlier ones', (t) => {
   const { all, run, known } = subscribers();
   const [subscriber, outcomes] = [one(), [] as string[]];
   const subscribe = (name: string, then = () => {}): void =>
@@ -201,15 +201,15 @@ t.test('who waits twice and comes again while it hears so waits once', (t) => {
   subscribe('first', () => subscribe('third'));
   subscribe('second');
   run(5000);
-  t.same(outcomes.splice(0), ['first: timeout', 'second: timeout']);
+  t.strictSame(outcomes.splice(0), ['first: timeout', 'second: timeout']);
   t.equal(all.waiting, 1);
   known.is = true;
   all.reevaluateAll();
-  t.same(outcomes, ['third: true']);
+  t.strictSame(outcomes, ['third: true']);
   t.end();
 });
 
-t.test('who hears that its subscribe took too long may try again at once', (t) => {
+t.test('SubscriptionRegistry: a subscriber can retry from its timeout callback', (t) => {
   const { all, run, known } = subscribers();
   const [subscriber, outcomes] = [one(), [] as SubscribeOutcome[]];
   known.is = false;
@@ -218,38 +218,38 @@ t.test('who hears that its subscribe took too long may try again at once', (t) =
     all.subscribe(subscriber, 'c', false, (next) => outcomes.push(next));
   });
   run(5000);
-  t.same(outcomes, [{ ok: false, reason: 'timeout' }]);
+  t.strictSame(outcomes, [{ ok: false, reason: 'timeout' }]);
   known.is = true;
   all.reevaluateAll();
-  t.same(outcomes[1], { ok: true, degraded: false });
+  t.strictSame(outcomes[1], { ok: true, degraded: false });
   t.ok(all.isSubscribed(subscriber, 'c'));
   t.end();
 });
 
 t.test(
-  'sockets and mesh hear of each who comes and goes, and the mesh when a channel gets or loses its only one',
+  'SubscriptionRegistry: reports each join and leave, and each channel\'s first and last subscriber',
   (t) => {
     const { all, subscribe, heard } = subscribers();
     const [a, b] = ['a', 'b'].map((id) => ({ ...one(), id }));
     subscribe(a);
     subscribe(a);
     subscribe(b);
-    t.same(heard(), ['c wanted', 'socket a on c', 'c has a', 'socket b on c', 'c has b']);
+    t.strictSame(heard(), ['c wanted', 'socket a on c', 'c has a', 'socket b on c', 'c has b']);
     const first = all.holdInterest(one(), 'c', false, () => {});
     for (let i = 0; i < 2; i++) first();
     const leave = all.holdInterest(one(), 'c', false, () => {});
     all.unsubscribe(a, 'c');
     all.unsubscribe(b, 'c');
-    t.same(heard(), ['c has 1', 'c lost 1', 'c has 1', 'socket a off c', 'c lost a', 'socket b off c', 'c lost b']);
+    t.strictSame(heard(), ['c has 1', 'c lost 1', 'c has 1', 'socket a off c', 'c lost a', 'socket b off c', 'c lost b']);
     leave();
     leave();
-    t.same([heard(), all.channelCount, all.subscriptionCount], [['c lost 1', 'c unwanted'], 0, 0]);
+    t.strictSame([heard(), all.channelCount, all.subscriptionCount], [['c lost 1', 'c unwanted'], 0, 0]);
     t.end();
   },
 );
 
 t.test(
-  'a message is delivered to its channel and to each pattern that it matches, and who hears it can be asked',
+  'SubscriptionRegistry: delivers to a channel and all matching patterns, and lists the recipients',
   (t) => {
     const { all, channels, subscribe } = subscribers();
     const [a, b, c] = ['a', 'b', 'c'].map((id) => ({ ...one(), id, gap: id === 'a' ? undefined : () => {} }));
@@ -258,7 +258,7 @@ t.test(
       all.deliver(channels.find(channel), { channel, binary: false, data: new Uint8Array() });
     const hear = (channel: string): string => [...all.matching(channel)].map(({ id }) => id).join('');
     subscribe(a, 'news.1');
-    t.same(
+    t.strictSame(
       [deliver('news.1'), deliver('news.2')],
       [
         { success: 1, fail: 1 },
@@ -267,30 +267,30 @@ t.test(
     );
     for (const name of ['news.1', news, 'other']) subscribe(b, name);
     for (const name of [news, all1]) subscribe(c, name);
-    t.same(
+    t.strictSame(
       [deliver('news.1'), deliver('news.2')],
       [
         { success: 5, fail: 3 },
         { success: 2, fail: 1 },
       ],
     );
-    t.same(['news.1', 'news.2', 'other', 'none'].map(hear), ['abc', 'bc', 'b', '']);
+    t.strictSame(['news.1', 'news.2', 'other', 'none'].map(hear), ['abc', 'bc', 'b', '']);
     const told = (name: string): string[] => all.toldOfGaps((one) => one === name).map(({ id }) => id);
-    t.same([told('news.1'), told(news)], [['b'], ['b', 'c']], 'a does not want to know');
+    t.strictSame([told('news.1'), told(news)], [['b'], ['b', 'c']], 'a has no gap callback');
     t.ok(all.isSubscribed(a, 'news.1'));
     t.notOk(all.isSubscribed(c, 'news.1'));
     all.unsubscribeAll(b, 'pattern');
-    t.same(all.channelsOf(b), ['news.1', 'other']);
+    t.strictSame(all.channelsOf(b), ['news.1', 'other']);
     subscribe(b, news);
     all.unsubscribeAll(b, 'channel');
-    t.same(all.channelsOf(b), [news]);
+    t.strictSame(all.channelsOf(b), [news]);
     all.unsubscribeAll(b);
-    t.same([all.channelsOf(b), told(news)], [[], ['c']]);
+    t.strictSame([all.channelsOf(b), told(news)], [[], ['c']]);
     t.end();
   },
 );
 
-t.test('those on a channel are what a set would have, in its order', async () => {
+t.test('SmallSet: behaves like a Set, including iteration order', async () => {
   const ones = Array.from({ length: 4 }, (_, id) => ({ id }));
   const step = fc.tuple(fc.constantFrom('add' as const, 'delete' as const), fc.constantFrom(...ones));
   fc.assert(

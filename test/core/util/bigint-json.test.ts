@@ -1,7 +1,7 @@
 import t from 'tap';
 import { withLongIntegersAsText } from '../../../src/core/util/bigint-json.js';
 
-t.test('long integers become text wherever they stand, but not inside of text, however long that is', async (t) => {
+t.test('withLongIntegersAsText: quotes long integers but leaves strings of any length unchanged', async (t) => {
   const long = 'x'.repeat(20_000_000);
   const text = `{"c":12345678901234567891,"d":"\\\\\\" -12345678901234567891","l":[-9007199254740993,1.5],"x":"${long}"}`;
   const result = withLongIntegersAsText(text);

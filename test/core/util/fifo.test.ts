@@ -2,7 +2,7 @@ import t from 'tap';
 import { Fifo } from '../../../src/core/util/fifo.js';
 import fc from '../../property.js';
 
-t.test('whatever is put in and taken out, it is what an array would have, and keeps no room for long', async () => {
+t.test('Fifo: behaves like an array and shrinks as it empties', async () => {
   const step = fc.oneof(
     fc.tuple(fc.constant('push' as const), fc.nat(3000)),
     fc.tuple(fc.constant('shift' as const), fc.nat(3000)),

@@ -1,10 +1,10 @@
 import t from 'tap';
 import { TokenBucket } from '../../../src/core/util/token-bucket.js';
 
-t.test('a bucket allows its burst at once, then its rate, and says how long to wait', async (t) => {
+t.test('TokenBucket: allows a burst, then its rate, and reports the wait time', async (t) => {
   const bucket = new TokenBucket(10, 3, 0);
   t.ok(bucket.isFull(0));
-  t.same(
+  t.strictSame(
     [0, 0, 0, 0].map((now) => bucket.take(now)),
     [0, 0, 0, 0.1],
   );
@@ -13,7 +13,7 @@ t.test('a bucket allows its burst at once, then its rate, and says how long to w
   t.ok(bucket.take(160) > 0);
   t.notOk(bucket.isFull(390));
   t.ok(bucket.isFull(500));
-  t.same(
+  t.strictSame(
     [9000, 9000, 9000, 9000].map((now) => bucket.take(now)),
     [0, 0, 0, 0.1],
   );
