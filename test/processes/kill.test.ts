@@ -62,7 +62,7 @@ t.test(
     t.equal(await listener.closed, 1012);
     t.equal(await third.exited(), 4);
     const { address } = successor.breaker;
-    t.match(third.lines.join('\n'), new RegExp(`the name ${third.id} is taken by another process, at ${address}`));
+    t.match(third.lines.join('\n'), new RegExp(`another process at ${address} uses the node ID ${third.id}`));
     await cluster.agrees([first, second, successor]);
     t.ok(await successor.isReady(), 'the replacement stays ready');
   },
