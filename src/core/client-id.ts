@@ -13,7 +13,7 @@ export function formatClientId(boot: number, counter: number): string {
 }
 
 /** The counter wraps around after this value and then skips IDs that are still in use. */
-const MOST = 2 ** 32 - 1;
+const MAX_COUNTER = 2 ** 32 - 1;
 
 export class ClientIds {
   /** The IDs that were in use when the counter last wrapped around. */
@@ -27,7 +27,7 @@ export class ClientIds {
 
   next(): string {
     for (;;) {
-      if (this.last === MOST) {
+      if (this.last === MAX_COUNTER) {
         this.last = 0;
         this.taken = new Set(this.inUse());
       }

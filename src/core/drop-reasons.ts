@@ -18,11 +18,11 @@ export interface Drop {
 export function recordDrop(
   { log, meter }: { readonly log: Log; readonly meter: Pick<Meter, 'count'> },
   reason: string,
-  whose: LogFields,
+  fields: LogFields,
 ): void {
   meter.count('drops_total', 1, reason);
   const { what, cure, routine } = DROPS[reason];
-  if (!routine) log.warn(what, { event: 'limit', reason, ...whose, cure });
+  if (!routine) log.warn(what, { event: 'limit', reason, ...fields, cure });
 }
 
 /** Returns the log fields that identify a client. */

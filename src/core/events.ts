@@ -16,8 +16,7 @@ export const EVENTS = {
   replaced: 'A member restarted before its failure was detected.',
   gap: 'Messages may have been lost, and subscribers were notified (on_gap).',
   limit: 'A message, request or connection was dropped; the reason field has the cause.',
-  stalled:
-    'The process stalled for more than a second; the logged CPU time shows whether it was busy or paused.',
+  stalled: 'The process stalled for more than a second; the logged CPU time shows whether it was busy or paused.',
   script_failed: 'A Lua callback raised an error.',
   webhook_failed: 'A webhook request failed.',
   rules_differ: 'Members have different history settings, which disables recovery until they match.',

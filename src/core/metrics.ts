@@ -72,7 +72,10 @@ export const METRICS = {
   subscribes_waiting: { type: 'gauge', help: 'Subscriptions waiting for confirmation from the cluster.' },
   history_streams: { type: 'gauge', help: 'Channels for which this node stores a history replica.' },
   history_entries: { type: 'gauge', help: 'Messages in the history replicas on this node.' },
-  history_bytes: { type: 'gauge', help: 'Approximate size of the history replicas on this node, in bytes; limited by historyBytes.' },
+  history_bytes: {
+    type: 'gauge',
+    help: 'Approximate size of the history replicas on this node, in bytes; limited by historyBytes.',
+  },
   history_leading: { type: 'gauge', help: 'Channels with history for which this node is the leader.' },
   history_appends_total: { type: 'counter', help: 'Messages that this node appended to a history as leader.' },
   history_append_seconds: {
@@ -90,8 +93,15 @@ export const METRICS = {
     help: 'History resets, which invalidate older positions, by reason: diverged (replicas disagreed) or rules (settings differed).',
     label: 'reason',
   },
-  history_evictions_total: { type: 'counter', help: 'Channels whose messages were evicted to stay within historyBytes.' },
-  history_recoveries_total: { type: 'counter', help: 'Subscriptions that requested recovery from a position, by outcome.', label: 'outcome' },
+  history_evictions_total: {
+    type: 'counter',
+    help: 'Channels whose messages were evicted to stay within historyBytes.',
+  },
+  history_recoveries_total: {
+    type: 'counter',
+    help: 'Subscriptions that requested recovery from a position, by outcome.',
+    label: 'outcome',
+  },
   history_received_total: {
     type: 'counter',
     help: 'Repairs of live delivery on channels with history: healed (messages backfilled), doubles (duplicates dropped) or reset (channels reset).',
@@ -107,7 +117,11 @@ export const METRICS = {
     help: 'Local clients on presence channels, counted once per channel.',
   },
   presence_channels: { type: 'gauge', help: 'Non-empty channels whose presence this node records.' },
-  presence_changes_total: { type: 'counter', help: 'Presence changes that this node recorded, by event: join, update or leave.', label: 'event' },
+  presence_changes_total: {
+    type: 'counter',
+    help: 'Presence changes that this node recorded, by event: join, update or leave.',
+    label: 'event',
+  },
   presence_withheld_total: {
     type: 'counter',
     help: 'Presence events suppressed because the channel exceeds presence.maxMembersForEvents.',
@@ -126,7 +140,10 @@ export const METRICS = {
     label: 'outcome',
   },
   lua_callbacks_total: { type: 'counter', help: 'Lua callbacks started, by name.', label: 'callback' },
-  lua_pauses_total: { type: 'counter', help: 'Times that reading from a client paused because its Lua callbacks were backed up.' },
+  lua_pauses_total: {
+    type: 'counter',
+    help: 'Times that reading from a client paused because its Lua callbacks were backed up.',
+  },
   lua_errors_total: { type: 'counter', help: 'Lua callbacks that raised an error, by name.', label: 'callback' },
   lua_callback_seconds: {
     type: 'histogram',
@@ -137,8 +154,16 @@ export const METRICS = {
   lua_memory_bytes: { type: 'gauge', help: 'Memory used by the Lua VM, in bytes, by server.', label: 'server' },
   api_requests_total: { type: 'counter', help: 'API calls, by transport.', label: 'transport' },
   api_errors_total: { type: 'counter', help: 'API errors, by error name.', label: 'kind' },
-  api_connections: { type: 'gauge', help: 'Open WebSocket API connections, gRPC streams and Redis connections.', label: 'transport' },
-  queue_depth: { type: 'gauge', help: 'Values in mix.queue that are waiting for a consumer, by topic.', label: 'topic' },
+  api_connections: {
+    type: 'gauge',
+    help: 'Open WebSocket API connections, gRPC streams and Redis connections.',
+    label: 'transport',
+  },
+  queue_depth: {
+    type: 'gauge',
+    help: 'Values in mix.queue that are waiting for a consumer, by topic.',
+    label: 'topic',
+  },
   queue_unacknowledged: {
     type: 'gauge',
     help: 'Values from mix.queue that were sent to a consumer but not yet acknowledged, by topic.',
@@ -150,7 +175,11 @@ export const METRICS = {
     help: 'Time until a certificate in use expires, in seconds; negative after expiry.',
     label: 'cert',
   },
-  queue_age_seconds: { type: 'gauge', help: 'Age of the oldest waiting value in mix.queue, in seconds.', label: 'topic' },
+  queue_age_seconds: {
+    type: 'gauge',
+    help: 'Age of the oldest waiting value in mix.queue, in seconds.',
+    label: 'topic',
+  },
 } as const satisfies Readonly<Record<string, MetricRow>>;
 
 export type MetricName = keyof typeof METRICS;

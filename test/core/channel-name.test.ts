@@ -2,18 +2,21 @@ import t from 'tap';
 import { utf8Length, validateChannelName } from '../../src/core/channel-name.js';
 import fc from '../property.js';
 
-t.test('validateChannelName: accepts 1 to 1,024 bytes of UTF-8 without white space or control characters', async (t) => {
-  for (const name of ['c', '!', '~', 'zürich', '😀', 'c'.repeat(1024), 'é'.repeat(512)])
-    t.equal(validateChannelName(name), null);
-  t.match(validateChannelName(''), 'must not be empty');
-  t.match(validateChannelName('c'.repeat(1025)), /at most 1024 bytes, "c{24}…" has 1025$/);
-  t.match(validateChannelName('é'.repeat(513)), /has 1026$/);
-  for (const name of ['a b', ' ', '\u007f', 'ü\u0085', 'a\n'])
-    t.match(validateChannelName(name), 'white space or control');
-  t.match(validateChannelName('a\ud800'), 'must be UTF-8');
-  t.match(validateChannelName(null), 'not null');
-  t.match(validateChannelName(5), 'not number');
-});
+t.test(
+  'validateChannelName: accepts 1 to 1,024 bytes of UTF-8 without white space or control characters',
+  async (t) => {
+    for (const name of ['c', '!', '~', 'zürich', '😀', 'c'.repeat(1024), 'é'.repeat(512)])
+      t.equal(validateChannelName(name), null);
+    t.match(validateChannelName(''), 'must not be empty');
+    t.match(validateChannelName('c'.repeat(1025)), /at most 1024 bytes, "c{24}…" has 1025$/);
+    t.match(validateChannelName('é'.repeat(513)), /has 1026$/);
+    for (const name of ['a b', ' ', '\u007f', 'ü\u0085', 'a\n'])
+      t.match(validateChannelName(name), 'white space or control');
+    t.match(validateChannelName('a\ud800'), 'must be UTF-8');
+    t.match(validateChannelName(null), 'not null');
+    t.match(validateChannelName(5), 'not number');
+  },
+);
 
 t.test('utf8Length: agrees with TextEncoder', async (t) => {
   const encoder = new TextEncoder();

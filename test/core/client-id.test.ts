@@ -1,7 +1,7 @@
 import t from 'tap';
 import { bootOfClientId, ClientIds, formatClientId } from '../../src/core/client-id.js';
 
-t.test('bootOfClientId: returns the issuing process\'s instance ID, and null for invalid IDs', async (t) => {
+t.test("bootOfClientId: returns the issuing process's instance ID, and null for invalid IDs", async (t) => {
   t.equal(formatClientId(1, 1), '4294967297');
   for (const boot of [1, 77, 0x7fffffff])
     for (const counter of [1, 0xffffffff]) t.equal(bootOfClientId(formatClientId(boot, counter)), boot);

@@ -49,7 +49,7 @@ export class MeshComponents {
   readonly membership: Membership;
   readonly views: ViewTracker;
   readonly peers: PeerTable;
-  readonly absences: LostInstances;
+  readonly lostInstances: LostInstances;
   readonly relays: RelayedLinks;
   readonly sessions: SessionManager;
   readonly seeds: Seeds;
@@ -65,14 +65,14 @@ export class MeshComponents {
   readonly router: Router;
   readonly lookups: Lookups;
   readonly traffic: ChannelStats;
-  readonly asks: PeerRpc;
+  readonly rpc: PeerRpc;
   readonly keyReplicas: KeyReplicas;
   readonly deduplicator: Deduplicator;
   readonly canaries: Canaries;
-  readonly neighbours: PeerLifecycle;
-  readonly incoming: FrameDispatcher;
+  readonly peerLifecycle: PeerLifecycle;
+  readonly dispatcher: FrameDispatcher;
   /** True if this node's history policies enable presence on any channel. */
-  readonly tellsPresence: boolean;
+  readonly presenceEnabled: boolean;
   /** Exists whenever `history` does, because presence changes are stored as history streams. */
   presence: Presence | null = null;
   /** Null until this node or a peer has history policies, so that unused history costs only a null check. */
@@ -97,15 +97,15 @@ export class MeshComponents {
     this.context = { selfId: options.node.nodeId, boot: mesh.boot, tuning, clock, log, meter };
     this.channels = new ChannelTable();
     this.membership = this.createMembership();
-    this.views = new ViewTracker(this.membership, tuning, log, (change) => this.neighbours.viewChanged(change));
+    this.views = new ViewTracker(this.membership, tuning, log, (change) => this.peerLifecycle.viewChanged(change));
     this.peers = new PeerTable(options.node.nodeId, this.views.now);
-    this.absences = new LostInstances();
+    this.lostInstances = new LostInstances();
     this.relays = new RelayedLinks(ports.links, this.peers, clock, tuning, mesh);
     this.sessions = this.createSessionManager();
     this.seeds = new Seeds(tuning, {
       ...ports,
       state: () => (!this.gate.open ? 'joining' : this.peers.inView.length === 0 ? 'alone' : 'together'),
-      found: (addresses) => this.neighbours.seedsFound(addresses),
+      found: (addresses) => this.peerLifecycle.seedsFound(addresses),
     });
     this.gate = this.createJoinGate();
     this.dialer = this.createDialer();
@@ -119,19 +119,19 @@ export class MeshComponents {
     this.router = new Router(this.channels, this.peers, this.owners, this, ports, tuning);
     this.lookups = new Lookups(this.channels, this.peers, this.owners, this.router, ports, tuning);
     this.traffic = new ChannelStats(clock);
-    this.asks = new PeerRpc(clock, tuning);
-    this.keyReplicas = new KeyReplicas(mesh.boot, this.peers, this.asks, ports, tuning);
+    this.rpc = new PeerRpc(clock, tuning);
+    this.keyReplicas = new KeyReplicas(mesh.boot, this.peers, this.rpc, ports, tuning);
     this.deduplicator = new Deduplicator(mesh.boot, this.keyReplicas, ports, tuning);
     this.canaries = new Canaries(this.peers, clock, tuning.canaryEveryMs);
-    this.neighbours = new PeerLifecycle(this, { ...ports, links: this.relays }, tuning, (channel, peer, why) =>
+    this.peerLifecycle = new PeerLifecycle(this, { ...ports, links: this.relays }, tuning, (channel, peer, why) =>
       mesh.raiseGap(channel, peer, why),
     );
-    this.incoming = new FrameDispatcher(this, {
+    this.dispatcher = new FrameDispatcher(this, {
       now: () => clock.now(),
       leave: () => mesh.leaving,
       gap: (channel, peer, why) => mesh.raiseGap(channel, peer, why),
     });
-    this.tellsPresence = options.history?.some(({ presence }) => presence) ?? false;
+    this.presenceEnabled = options.history?.some(({ presence }) => presence) ?? false;
     if (options.history?.length) this.needHistory();
   }
 
@@ -141,7 +141,7 @@ export class MeshComponents {
       ...ports,
       send: (nodeId, frame) => this.sendTo(nodeId, frame),
       changed: (returned) => this.views.follow(returned),
-      heardOfEnd: (record) => this.absences.ended(record),
+      heardOfEnd: (record) => this.lostInstances.ended(record),
       isReady: () => this.gate.open,
       replaced: (by) => mesh.replaced(by),
     });
@@ -161,12 +161,12 @@ export class MeshComponents {
         isReady: () => this.gate.open,
         hasLeft: () => mesh.leaving?.saidGoodbye ?? false,
         relayOf: (link) => this.relays.relayOf(link),
-        adopt: (record) => this.neighbours.adopt(record),
-        began: (peer) => this.neighbours.sessionBegan(peer),
-        lost: (peer, end) => this.neighbours.sessionLost(peer, end),
-        control: (peer, frames) => this.incoming.control(peer, frames),
-        data: (peer, frames) => this.incoming.data(peer, frames),
-        dialEnded: (address, end, why) => this.neighbours.dialEnded(address, end, why),
+        adopt: (record) => this.peerLifecycle.adopt(record),
+        began: (peer) => this.peerLifecycle.sessionBegan(peer),
+        lost: (peer, end) => this.peerLifecycle.sessionLost(peer, end),
+        control: (peer, frames) => this.dispatcher.control(peer, frames),
+        data: (peer, frames) => this.dispatcher.data(peer, frames),
+        dialEnded: (address, end, why) => this.peerLifecycle.dialEnded(address, end, why),
       },
     );
   }
@@ -180,7 +180,7 @@ export class MeshComponents {
         clock: ports.clock,
         selfAddress: options.node.address,
         failureAt: (address) => this.dialer.failureAt(address),
-        askAgain: () => this.neighbours.askAgain(),
+        askAgain: () => this.peerLifecycle.askAgain(),
       },
       tuning,
     );
@@ -193,7 +193,7 @@ export class MeshComponents {
       wanted: (address) => this.isWanted(address),
       isDialing: (address) => this.sessions.isDialing(address),
       dial: (address) => this.sessions.dial(address),
-      strays: () => this.strays(),
+      strays: () => this.reconnectCandidates(),
     });
   }
 
@@ -219,7 +219,7 @@ export class MeshComponents {
       ports.clock,
       tuning,
       (channel) => this.subscribers.reevaluate(channel),
-      (only) => this.besides(only),
+      (only) => this.preSyncSteps(only),
     );
   }
 
@@ -239,12 +239,12 @@ export class MeshComponents {
         acknowledged: (channel) => this.isAcknowledged(channel),
         recovering: (subscriber) => this.history?.recovering(subscriber).size ?? 0,
         joined: ({ name }, subscriber) => {
-          if (this.tellsPresence) this.presence!.joined(name, subscriber);
+          if (this.presenceEnabled) this.presence!.joined(name, subscriber);
         },
         left: ({ name }, subscriber) => {
-          if (this.tellsPresence) this.presence!.left(name, subscriber);
+          if (this.presenceEnabled) this.presence!.left(name, subscriber);
         },
-        isListed: ({ name }, subscriber) => !this.tellsPresence || this.presence!.isListed(name, subscriber),
+        isListed: ({ name }, subscriber) => !this.presenceEnabled || this.presence!.isListed(name, subscriber),
       },
       ports.sockets,
       ports.clock,
@@ -298,7 +298,7 @@ export class MeshComponents {
           },
         },
         newClientId: () => this.mesh.newClientId(),
-        rpc: this.asks,
+        rpc: this.rpc,
         streams: history.internalStreams,
         confirmed: (name) => {
           const channel = channels.find(name);
@@ -313,19 +313,19 @@ export class MeshComponents {
   }
 
   hasPresence(channel: string): boolean {
-    return this.tellsPresence && this.history!.has(presenceStreamOf(channel));
+    return this.presenceEnabled && this.history!.has(presenceStreamOf(channel));
   }
 
   /** Iterates in small steps over the replica state reports and presence digests that must precede SYNC. */
-  private besides(only: Peer | null): Iterator<null> | null {
+  private preSyncSteps(only: Peer | null): Iterator<null> | null {
     if (this.history === null) return null;
-    const haves = this.history.reportReplicaState(only);
-    if (!this.tellsPresence) return haves;
-    const roll = this.presence!.sendDigests(only);
+    const replicaStates = this.history.reportReplicaState(only);
+    if (!this.presenceEnabled) return replicaStates;
+    const presenceDigests = this.presence!.sendDigests(only);
     return {
       next() {
-        const step = haves.next();
-        return step.done ? roll.next() : step;
+        const step = replicaStates.next();
+        return step.done ? presenceDigests.next() : step;
       },
     };
   }
@@ -353,7 +353,7 @@ export class MeshComponents {
   }
 
   /** Returns the addresses that may lead to another part of a partitioned cluster. */
-  private strays(): string[] {
+  private reconnectCandidates(): string[] {
     return this.membership.candidates(this.seeds.addresses()).filter((one) => one !== this.options.node.address);
   }
 

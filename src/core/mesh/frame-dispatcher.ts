@@ -20,10 +20,10 @@ import type { Router } from '../routing/router.js';
 import type { FlushScheduler } from './flush-scheduler.js';
 import type { GracefulLeave } from './graceful-leave.js';
 
-export interface IncomingParts {
+export interface DispatchTargets {
   readonly membership: Membership;
   readonly sessions: SessionManager;
-  readonly absences: LostInstances;
+  readonly lostInstances: LostInstances;
   readonly announcer: ViewAnnouncer;
   readonly interests: Interests;
   readonly directory: Directory;
@@ -31,7 +31,7 @@ export interface IncomingParts {
   readonly lookups: Lookups;
   readonly router: Router;
   readonly relays: RelayedLinks;
-  readonly asks: PeerRpc;
+  readonly rpc: PeerRpc;
   readonly canaries: Canaries;
   readonly turn: FlushScheduler;
   readonly history: History | null;
@@ -39,7 +39,7 @@ export interface IncomingParts {
   needPresence(): Presence;
 }
 
-export interface IncomingDeps {
+export interface FrameDispatcherDeps {
   now(): number;
   /** Returns the graceful leave in progress, if any. */
   leave(): GracefulLeave | null;
@@ -48,7 +48,7 @@ export interface IncomingDeps {
 }
 
 /** The frames that respond to something sent on the data lane. */
-const ANSWERS: ReadonlySet<DataFrame['kind']> = new Set<DataFrame['kind']>([
+const RESPONSE_KINDS: ReadonlySet<DataFrame['kind']> = new Set<DataFrame['kind']>([
   'publishAck',
   'rpcResponse',
   'appended',
@@ -61,8 +61,8 @@ const ANSWERS: ReadonlySet<DataFrame['kind']> = new Set<DataFrame['kind']>([
 
 export class FrameDispatcher {
   constructor(
-    private readonly to: IncomingParts,
-    private readonly deps: IncomingDeps,
+    private readonly to: DispatchTargets,
+    private readonly deps: FrameDispatcherDeps,
   ) {}
 
   /** Handles a batch of control frames. If one of them ends the session, the rest are discarded. */
@@ -114,7 +114,7 @@ export class FrameDispatcher {
         return to.turn.checkSoon();
       case 'goodbye':
         to.membership.merge(frame.members);
-        to.absences.saidGoodbye(peer.record);
+        to.lostInstances.saidGoodbye(peer.record);
         return to.turn.answerGoodbye(peer);
       case 'goodbyeAck':
         this.deps.leave()?.onGoodbyeAck(peer, frame);
@@ -124,7 +124,7 @@ export class FrameDispatcher {
       case 'relayEnd':
         return to.relays.onRelayEnd(peer, frame);
       case 'replicaState':
-        if (!isValidHistoryFrame(frame)) return this.misfit(peer, frame);
+        if (!isValidHistoryFrame(frame)) return this.resetOnUnexpected(peer, frame);
         return to.needHistory().control(peer, frame);
       case 'historyRules':
         return to.needHistory().control(peer, frame);
@@ -132,7 +132,7 @@ export class FrameDispatcher {
         to.sessions.rejected(frame);
         return to.sessions.close(peer, frame.reason, 'ended');
       default:
-        return this.misfit(peer, frame);
+        return this.resetOnUnexpected(peer, frame);
     }
   }
 
@@ -142,7 +142,8 @@ export class FrameDispatcher {
       if (peer.session !== session) return;
       this.dataFrame(peer, frame);
     }
-    if (!peer.outbox.takesData && frames.some(({ kind }) => ANSWERS.has(kind))) peer.outbox.answered(this.deps.now());
+    if (!peer.outbox.takesData && frames.some(({ kind }) => RESPONSE_KINDS.has(kind)))
+      peer.outbox.answered(this.deps.now());
     this.to.turn.countSoon(peer);
   }
 
@@ -150,28 +151,29 @@ export class FrameDispatcher {
     const { to } = this;
     switch (frame.kind) {
       case 'publish':
-        if (!peer.inbox.accepts(frame.seq)) return this.misfit(peer, frame);
+        if (!peer.inbox.accepts(frame.seq)) return this.resetOnUnexpected(peer, frame);
         if (peer.inbox.isRepeated) return peer.inbox.count(0, 0);
         return to.router.onPublish(peer, frame);
       case 'publishAck':
-        if (!peer.outbox.delivered(frame.seq, frame.counts)) this.misfit(peer, frame);
+        if (!peer.outbox.delivered(frame.seq, frame.counts)) this.resetOnUnexpected(peer, frame);
         if (this.deps.leave() !== null) to.turn.checkSoon();
         return;
       case 'dropped':
-        if (!peer.inbox.accepts(frame.seq)) return this.misfit(peer, frame);
+        if (!peer.inbox.accepts(frame.seq)) return this.resetOnUnexpected(peer, frame);
         peer.inbox.count(0, 0);
         if (peer.inbox.isRepeated) return;
         if (frame.channels.length === 0) this.deps.gap(null, peer, 'the peer’s send queue for this node was full');
-        for (const channel of frame.channels) this.deps.gap(channel, peer, 'the peer’s send queue for this node was full');
+        for (const channel of frame.channels)
+          this.deps.gap(channel, peer, 'the peer’s send queue for this node was full');
         return;
       case 'sequenceStart':
-        return this.numbering(peer, frame);
+        return this.onSequenceStart(peer, frame);
       case 'relay':
         return to.relays.onRelay(peer, frame);
       case 'rpcRequest':
-        return to.asks.onRequest(peer, frame);
+        return to.rpc.onRequest(peer, frame);
       case 'rpcResponse':
-        return to.asks.onResponse(frame);
+        return to.rpc.onResponse(frame);
       case 'append':
       case 'appended':
       case 'replicate':
@@ -184,7 +186,7 @@ export class FrameDispatcher {
       case 'read':
       case 'readAnswer':
       case 'streamPosition':
-        if (!isValidHistoryFrame(frame)) return this.misfit(peer, frame);
+        if (!isValidHistoryFrame(frame)) return this.resetOnUnexpected(peer, frame);
         return to.needHistory().data(peer, frame);
       case 'presenceUpdate':
       case 'presenceDigest':
@@ -195,12 +197,12 @@ export class FrameDispatcher {
       case 'canaryEcho':
         return to.canaries.onEcho(peer, frame.id);
       default:
-        return this.misfit(peer, frame);
+        return this.resetOnUnexpected(peer, frame);
     }
   }
 
   /** Raises a gap if the peer's sequence numbers show that messages were lost between sessions (rules 12 and 16). */
-  private numbering(peer: Peer, { epoch, first }: SequenceStart): void {
+  private onSequenceStart(peer: Peer, { epoch, first }: SequenceStart): void {
     const start = peer.inbox.numbering(epoch, first);
     if (start === 'hole') this.deps.gap(null, peer, 'the peer dropped messages while it was disconnected');
     if (start === 'new' && peer.session?.bothReady) {
@@ -209,7 +211,7 @@ export class FrameDispatcher {
   }
 
   /** Resets the session, because an unexpected frame means that the two sides disagree about its state. */
-  private misfit(peer: Peer, frame: Frame): void {
+  private resetOnUnexpected(peer: Peer, frame: Frame): void {
     this.to.sessions.close(peer, `unexpected ${frame.kind}`, 'reset');
   }
 }

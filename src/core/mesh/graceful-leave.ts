@@ -24,7 +24,7 @@ interface Step {
   readonly next: () => void;
 }
 
-export interface LeaveParts {
+export interface GracefulLeaveDeps {
   readonly membership: Membership;
   readonly peers: PeerTable;
   readonly interests: Interests;
@@ -48,7 +48,7 @@ export class GracefulLeave {
   private readonly lastSent = new Map<Peer, number>();
 
   constructor(
-    private readonly parts: LeaveParts,
+    private readonly parts: GracefulLeaveDeps,
     private readonly ports: Pick<Ports, 'clock' | 'log'>,
     private readonly stepMs: number,
     /** `drain` closes the clients and then calls back. `gone` is called after the last step. */

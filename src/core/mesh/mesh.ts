@@ -57,13 +57,13 @@ export class Mesh implements LinkEvents {
   private reportGap: (channel: string | null, peer: string, why: string) => void = () => {};
   private readonly clientIds: ClientIds;
   /** The value of `PeerTable.changes` when all waiting subscribes were last re-evaluated. */
-  private lookedAt = -1;
-  private reminder: NotReadyLogger | null = null;
+  private evaluatedChanges = -1;
+  private notReadyLogger: NotReadyLogger | null = null;
   /**
    * True once every peer has echoed a canary. It stays true if a link breaks later. Otherwise both ends would report
    * not ready, and a failed link between two sites would take every node out of service.
    */
-  private hasHeardAll = false;
+  private allPeersEchoed = false;
 
   constructor(
     options: MeshOptions,
@@ -88,7 +88,7 @@ export class Mesh implements LinkEvents {
   /** Joins through the seeds (host:port), or starts a new cluster if there are none. Calls `onReady` once. */
   start(seeds: readonly string[], onReady: () => void): void {
     this.onReady = onReady;
-    this.reminder = new NotReadyLogger(this.ports.clock, this.ports.log, () => this.parts.gate.reasons());
+    this.notReadyLogger = new NotReadyLogger(this.ports.clock, this.ports.log, () => this.parts.gate.reasons());
     this.parts.gate.start();
     this.parts.membership.start();
     this.parts.canaries.start();
@@ -138,7 +138,9 @@ export class Mesh implements LinkEvents {
   replaced(by: MemberRecord): void {
     if (this.replacedBy !== null || this.phase !== 'ready') return;
     this.replacedBy = by;
-    this.ports.log.error(`stopping because another process at ${by.address} uses the node ID ${this.nodeId}; give each node a unique node.id`);
+    this.ports.log.error(
+      `stopping because another process at ${by.address} uses the node ID ${this.nodeId}; give each node a unique node.id`,
+    );
     this.ports.clock.defer(() => {
       this.stop();
       this.onReplaced();
@@ -147,16 +149,16 @@ export class Mesh implements LinkEvents {
 
   /** Returns the reasons why this node is not ready, or an empty array if it is ready. */
   notReadyReasons(): string[] {
-    if (this.replacedBy !== null) return [`another process at ${this.replacedBy.address} uses this node ID`];
+    if (this.replacedBy !== null) return [`its name is taken by another process, at ${this.replacedBy.address}`];
     if (this.phase === 'joining') {
       const reasons = this.parts.gate.reasons();
       return reasons.length > 0 ? reasons : ['this node is about to finish joining'];
     }
     if (this.phase !== 'ready')
       return [this.phase === 'left' ? 'this node has left the cluster' : `this node is ${this.phase}`];
-    if (this.hasHeardAll) return [];
+    if (this.allPeersEchoed) return [];
     const silent = this.parts.peers.inView.filter((peer) => this.parts.canaries.lastEcho(peer) === null);
-    this.hasHeardAll = silent.length === 0;
+    this.allPeersEchoed = silent.length === 0;
     const linked = silent.filter(({ session }) => session !== null);
     return linked.map((peer) => `waiting for the first response from ${peer.nodeId} on the data link`);
   }
@@ -232,7 +234,7 @@ export class Mesh implements LinkEvents {
   notifyGap(channel: string | null, isFilled = false): void {
     const { subscribers } = this.parts;
     if (channel !== null) for (const one of subscribers.matching(channel, isFilled)) one.gap?.(channel);
-    else for (const one of subscribers.toldOfGaps((name) => !this.hasHistory(name))) one.gap!(null);
+    else for (const one of subscribers.gapListenersFor((name) => !this.hasHistory(name))) one.gap!(null);
   }
 
   /**
@@ -290,10 +292,10 @@ export class Mesh implements LinkEvents {
    * Reads the latest messages (`limit`: default 100, at most 10,000), or those after `since`. They are oldest first
    * unless `reverse` is set. Calls `done` once.
    */
-  history(channel: string, question: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
+  history(channel: string, query: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
     if (!this.isServing()) return done({ ok: false, reason: 'not_ready' });
     if (!this.parts.history?.has(channel)) return done({ ok: false, reason: 'no_history' });
-    this.parts.history.read(channel, question, done);
+    this.parts.history.read(channel, query, done);
   }
   /**
    * Purges the channel's history on all replicas. Offsets and live delivery continue. Calls `done` once, with null or
@@ -374,14 +376,14 @@ export class Mesh implements LinkEvents {
    * once, asynchronously.
    */
   request(target: string | number, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
-    if (target === this.nodeId || target === this.boot) return this.parts.asks.requestSelf(op, body, done);
+    if (target === this.nodeId || target === this.boot) return this.parts.rpc.requestSelf(op, body, done);
     const nodeId = typeof target === 'string' ? target : this.parts.membership.memberByBoot(target)?.nodeId;
     const peer = nodeId === undefined ? undefined : this.parts.peers.find(nodeId);
-    if (peer === undefined) return this.parts.asks.refuse(done, 'no_such_node', `no node ${target} in this cluster`);
-    this.parts.asks.request(peer, op, body, done);
+    if (peer === undefined) return this.parts.rpc.refuse(done, 'no_such_node', `no node ${target} in this cluster`);
+    this.parts.rpc.request(peer, op, body, done);
   }
   handle(op: string, fn: RpcHandler): void {
-    this.parts.asks.handle(op, fn);
+    this.parts.rpc.handle(op, fn);
   }
 
   /** Reports the event-loop delay in milliseconds. A slow node takes longer to suspect others (Lifeguard). */
@@ -473,9 +475,9 @@ export class Mesh implements LinkEvents {
     const { gate, membership, peers } = this.parts;
     // The last owner is leaving and has no other node to transfer its channels to.
     const isWanted = gate.knowsMesh() && peers.view.ring.owners('').length === 0;
-    const isThrough = gate.open || gate.mayOpen();
-    if ((isWanted || isThrough) && membership.turnInto('full')) return;
-    if (!isThrough) return;
+    const gatePassed = gate.open || gate.mayOpen();
+    if ((isWanted || gatePassed) && membership.turnInto('full')) return;
+    if (!gatePassed) return;
     gate.open = true;
     this.phase = 'ready';
     const seeds = gate.refusedSeeds();
@@ -494,8 +496,8 @@ export class Mesh implements LinkEvents {
     if (this.phase === 'joining') this.join();
     if (peers.isViewAcked()) {
       // Registration acknowledgements are handled per channel on arrival, so only peer changes need a full pass.
-      if (this.lookedAt !== peers.changes) subscribers.reevaluateAll();
-      this.lookedAt = peers.changes;
+      if (this.evaluatedChanges !== peers.changes) subscribers.reevaluateAll();
+      this.evaluatedChanges = peers.changes;
     }
     history?.check();
     this.leaving?.check();
@@ -509,10 +511,10 @@ export class Mesh implements LinkEvents {
     this.parts.gate.tick();
     if (this.phase === 'joining') {
       this.dialSeeds();
-      this.reminder?.tick();
+      this.notReadyLogger?.tick();
     }
     if (this.phase !== 'ready') this.parts.turn.checkSoon();
-    this.parts.neighbours.lookAfterLanes();
-    this.parts.neighbours.relayAround();
+    this.parts.peerLifecycle.checkLanes();
+    this.parts.peerLifecycle.relayAround();
   }
 }

@@ -25,10 +25,10 @@ import type { LeaseGrants } from '../routing/lease-grants.js';
 import type { Lookups } from '../routing/lookup.js';
 import type { FlushScheduler } from './flush-scheduler.js';
 
-export interface NeighbourParts {
+export interface PeerLifecycleDeps {
   readonly membership: Membership;
   readonly peers: PeerTable;
-  readonly absences: LostInstances;
+  readonly lostInstances: LostInstances;
   readonly sessions: SessionManager;
   readonly dialer: Dialer;
   readonly gate: JoinGate;
@@ -38,7 +38,7 @@ export interface NeighbourParts {
   readonly leases: LeaseGrants;
   readonly lookups: Lookups;
   readonly keyReplicas: Pick<KeyReplicas, 'rebalance'>;
-  readonly asks: PeerRpc;
+  readonly rpc: PeerRpc;
   readonly canaries: Canaries;
   readonly relays: RelayedLinks;
   readonly turn: FlushScheduler;
@@ -46,7 +46,7 @@ export interface NeighbourParts {
   readonly presence: Presence | null;
 }
 
-type NeighbourLimits = OutboxLimits &
+type PeerLifecycleLimits = OutboxLimits &
   Pick<Tuning, 'redialMinMs' | 'resumeMs' | 'stalledMs' | 'leaveStepMs' | 'relayAfterMs' | 'announcementsPerSecond'>;
 
 export class PeerLifecycle {
@@ -54,9 +54,9 @@ export class PeerLifecycle {
   private announcedAt = Number.NEGATIVE_INFINITY;
 
   constructor(
-    private readonly parts: NeighbourParts,
+    private readonly parts: PeerLifecycleDeps,
     private readonly ports: Pick<Ports, 'clock' | 'random' | 'links' | 'log'>,
-    private readonly limits: NeighbourLimits,
+    private readonly limits: PeerLifecycleLimits,
     /** Reports that messages from the peer may have been lost. A null channel means any channel. */
     private readonly gap: (channel: string | null, peer: Peer, why: string) => void,
   ) {}
@@ -77,7 +77,7 @@ export class PeerLifecycle {
   }
 
   viewChanged({ view, gone, returned }: ViewChange): void {
-    const { peers, gate, absences, interests, leases, lookups, turn } = this.parts;
+    const { peers, gate, lostInstances, interests, leases, lookups, turn } = this.parts;
     const before = new Map(gone.map(({ member }) => [member, peers.find(member.nodeId)]));
     for (const record of view.members) if (record.nodeId !== peers.selfId) this.adopt(record);
     peers.installView(view, returned);
@@ -85,16 +85,16 @@ export class PeerLifecycle {
     // new view.
     for (const { member, how } of gone) {
       // A member that left had already stopped publishing, so a node that was not yet ready missed nothing.
-      if (how !== 'left' || gate.open) absences.ended(member);
+      if (how !== 'left' || gate.open) lostInstances.ended(member);
       // The member's new process connected before the old one's removal was known.
       const successor = peers.find(member.nodeId);
-      if (successor?.session && successor.record.boot !== member.boot) this.gapOfEarlier(successor);
+      if (successor?.session && successor.record.boot !== member.boot) this.raiseGapIfReplaced(successor);
       const peer = before.get(member);
       if (peer === undefined || peer.inView || peer.record.boot !== member.boot) continue;
-      if (how === 'left') this.ports.clock.after(this.limits.leaveStepMs, () => this.part(peer));
-      else this.bury(peer);
+      if (how === 'left') this.ports.clock.after(this.limits.leaveStepMs, () => this.removeLeft(peer));
+      else this.removeDead(peer);
     }
-    for (const peer of peers.inView) if (peer.session === null) this.callAgain(peer);
+    for (const peer of peers.inView) if (peer.session === null) this.redial(peer);
     interests.viewChanged();
     leases.viewChanged();
     lookups.viewChanged();
@@ -130,38 +130,38 @@ export class PeerLifecycle {
 
   sessionBegan(peer: Peer): void {
     const { membership, announcer, interests, canaries, turn } = this.parts;
-    interests.tellPatterns(peer);
+    interests.registerPatterns(peer);
     this.parts.history?.sessionBegan(peer);
     this.parts.keyReplicas.rebalance();
     membership.linkRestored(peer.nodeId);
     announcer.sessionBegan(peer);
     if (peer.inView) interests.sessionBegan(peer);
-    this.gapOfEarlier(peer);
+    this.raiseGapIfReplaced(peer);
     canaries.send(peer);
     turn.checkSoon();
-    if (peer.session?.relayedBy) this.tellDetour(peer, peer.session.relayedBy);
+    if (peer.session?.relayedBy) this.logRelayed(peer, peer.session.relayedBy);
   }
 
   /** Logs a relayed session. It works, but more slowly, and points to a network or firewall fault. */
-  private tellDetour({ nodeId: member, record: { address } }: Peer, through: string): void {
+  private logRelayed({ nodeId: member, record: { address } }: Peer, through: string): void {
     const why = this.parts.dialer.failureAt(address) ?? 'the connection was lost';
     this.ports.log.warn('member is reachable only through a relay', { event: 'detour', member, address, through, why });
   }
 
   /** Raises a gap if the peer replaces a lost process, whose last messages can no longer be requested. */
-  private gapOfEarlier(peer: Peer): void {
-    if (!this.parts.absences.follows(peer.record) || !this.parts.gate.open) return;
+  private raiseGapIfReplaced(peer: Peer): void {
+    if (!this.parts.lostInstances.follows(peer.record) || !this.parts.gate.open) return;
     const why = 'the peer restarted without a graceful leave, and its previous process may have published messages';
     this.gap(null, peer, why);
   }
 
   sessionLost(peer: Peer, end: LinkEnd): void {
-    const { membership, announcer, interests, directory, lookups, asks, canaries, turn, peers } = this.parts;
+    const { membership, announcer, interests, directory, lookups, rpc, canaries, turn, peers } = this.parts;
     announcer.sessionLost(peer);
     interests.sessionLost(peer);
     directory.sessionLost(peer);
     lookups.sessionLost(peer);
-    asks.sessionLost(peer);
+    rpc.sessionLost(peer);
     this.parts.history?.sessionLost(peer);
     this.parts.presence?.sessionLost(peer);
     canaries.sessionLost(peer);
@@ -170,9 +170,9 @@ export class PeerLifecycle {
     // A peer that became a member in this iteration is not in the view yet, but will enter it as this Peer object.
     if (!peer.inView && membership.memberByBoot(peer.record.boot) === undefined) return peers.remove(peer);
     membership.linkLost(peer.nodeId, end);
-    this.callAgain(peer);
+    this.redial(peer);
     const { latestSession } = peer;
-    this.ports.clock.after(this.limits.resumeMs, () => this.giveUpResume(peer, latestSession));
+    this.ports.clock.after(this.limits.resumeMs, () => this.expireResume(peer, latestSession));
   }
 
   dialEnded(address: string, end: DialEnd, why: string): void {
@@ -198,7 +198,7 @@ export class PeerLifecycle {
    * Redials a peer. The lower node ID dials immediately, and the higher one later in case the other missed the
    * disconnect.
    */
-  private callAgain(peer: Peer): void {
+  private redial(peer: Peer): void {
     const { peers, dialer } = this.parts;
     dialer.want(peer.record.address, peers.selfId < peer.nodeId ? 0 : this.limits.redialMinMs);
   }
@@ -214,25 +214,25 @@ export class PeerLifecycle {
       if (session !== null && session.relayedBy !== null) dialer.want(record.address);
     }
     const limit = this.ports.clock.now() - this.limits.relayAfterMs;
-    const thirds = peers.inView.filter((peer) => peer.session !== null && peer.session.relayedBy === null);
-    if (thirds.length === 0) return;
+    const relayCandidates = peers.inView.filter((peer) => peer.session !== null && peer.session.relayedBy === null);
+    if (relayCandidates.length === 0) return;
     for (const peer of peers.inView) {
       if (peer.session !== null || peer.sessionLostAt > limit || peers.selfId > peer.nodeId) continue;
       peers.sessionSought(peer, this.ports.clock.now());
-      const third = thirds[Math.floor(this.ports.random.fraction() * thirds.length)];
+      const third = relayCandidates[Math.floor(this.ports.random.fraction() * relayCandidates.length)];
       sessions.dial(viaAddress(third.nodeId, peer.nodeId));
     }
   }
 
   /** Drops the peer's queued messages if no session has opened since session number `lost`. */
-  private giveUpResume(peer: Peer, lost: number): void {
+  private expireResume(peer: Peer, lost: number): void {
     if (peer.session !== null || peer.latestSession !== lost) return;
     this.parts.peers.resumeEnds(peer);
     peer.outbox.giveUp();
   }
 
   /** Closes a dead member's session and drops its queued messages (rule 11). */
-  private bury(peer: Peer): void {
+  private removeDead(peer: Peer): void {
     const { peers, sessions } = this.parts;
     sessions.close(peer, 'declared dead', 'ended');
     peer.outbox.giveUp();
@@ -240,7 +240,7 @@ export class PeerLifecycle {
   }
 
   /** Removes a member that left, after it has had time to close its link. */
-  private part(peer: Peer): void {
+  private removeLeft(peer: Peer): void {
     if (peer.inView) return;
     this.parts.sessions.close(peer, 'left', 'ended');
     this.parts.peers.remove(peer);
@@ -250,7 +250,7 @@ export class PeerLifecycle {
    * Closes sessions whose lanes are stalled or have too many undroppable frames queued (rule 14). Also reports dropped
    * messages to peers that have no other traffic.
    */
-  lookAfterLanes(): void {
+  checkLanes(): void {
     const limit = this.ports.clock.now() - this.limits.stalledMs;
     for (const peer of this.parts.peers.all()) {
       if (peer.session !== null) peer.outbox.reportDrops();

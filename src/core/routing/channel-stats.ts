@@ -16,9 +16,9 @@ const WINDOW_MS = 2000;
 /** Counting stops this many windows after the last read. */
 const WINDOWS = 5;
 /** The maximum number of channels counted per window. Busy channels tend to appear first, so later ones are ignored. */
-const COUNTED = 20_000;
+const MAX_COUNTED = 20_000;
 /** The number of channels reported. */
-const TOLD = 200;
+const MAX_REPORTED = 200;
 
 interface Count {
   publishes: number;
@@ -61,17 +61,17 @@ export class ChannelStats {
     if (count !== undefined) {
       count.publishes += publishes;
       count.deliveries += deliveries;
-    } else if (counts.size < COUNTED) counts.set(channel, { publishes, deliveries });
+    } else if (counts.size < MAX_COUNTED) counts.set(channel, { publishes, deliveries });
   }
 
   private begin(): void {
     this.counts = new Map();
     this.since = this.clock.now();
-    this.cancel = this.clock.after(WINDOW_MS, () => this.turn());
+    this.cancel = this.clock.after(WINDOW_MS, () => this.endWindow());
   }
 
   /** Ends the window, and starts another if the stats were read recently. */
-  private turn(): void {
+  private endWindow(): void {
     const seconds = (this.clock.now() - this.since) / 1000;
     const all = [...(this.counts ?? [])].map(([channel, { publishes, deliveries }]) => ({
       channel,
@@ -79,7 +79,7 @@ export class ChannelStats {
       deliveries: deliveries / seconds,
     }));
     if (--this.windowsLeft <= 0) return this.stop();
-    this.last = all.sort(busier).slice(0, TOLD);
+    this.last = all.sort(busier).slice(0, MAX_REPORTED);
     this.begin();
   }
 }

@@ -18,9 +18,9 @@ interface Registered {
   readonly channels: Set<ChannelState>;
   runs: number[];
   /** The entries from earlier sessions that this session has not registered again. */
-  readonly old: Set<ChannelState>;
+  readonly stale: Set<ChannelState>;
   /** True once the peer has sent all its registrations. */
-  isWhole: boolean;
+  isSynced: boolean;
 }
 
 export class Directory {
@@ -46,13 +46,13 @@ export class Directory {
       if (off[offs] !== i) this.add(peer, this.channels.get(channels[i]), first + i);
       else {
         offs++;
-        this.take(peer, channels[i]);
+        this.unregister(peer, channels[i]);
         this.acknowledge(peer, first + i);
       }
     }
   }
 
-  private take(peer: Peer, name: string): void {
+  private unregister(peer: Peer, name: string): void {
     const channel = this.channels.find(name);
     if (channel === undefined || !this.registered.get(peer)?.channels.delete(channel)) return;
     this.removeRow(peer, channel);
@@ -61,7 +61,7 @@ export class Directory {
   }
 
   private add(peer: Peer, channel: ChannelState, number: number): void {
-    const { channels, old } = this.registeredBy(peer);
+    const { channels, stale: old } = this.registeredBy(peer);
     if (!channels.has(channel)) {
       channels.add(channel);
       if (!old.delete(channel)) this.addRow(peer, channel);
@@ -93,29 +93,29 @@ export class Directory {
   sessionLost(peer: Peer): void {
     const registered = this.registered.get(peer);
     if (registered === undefined) return;
-    const { channels, old } = registered;
+    const { channels, stale: old } = registered;
     for (const channel of old) channels.add(channel);
-    this.registered.set(peer, { channels: new Set(), runs: [], old: channels, isWhole: false });
-    if (!this.ending) this.endOld();
+    this.registered.set(peer, { channels: new Set(), runs: [], stale: channels, isSynced: false });
+    if (!this.ending) this.removeStale();
   }
 
   /** Removes the stale entries that the peer did not register again. */
   onSync(peer: Peer): void {
     const registered = this.registered.get(peer);
-    if (!registered?.old.size) return;
-    registered.isWhole = true;
-    if (!this.ending) this.endOld();
+    if (!registered?.stale.size) return;
+    registered.isSynced = true;
+    if (!this.ending) this.removeStale();
   }
 
-  private endOld(): void {
+  private removeStale(): void {
     this.ending = false;
     let left = this.limits.walkChannels;
-    for (const [peer, { old, isWhole }] of this.registered) {
+    for (const [peer, { stale: old, isSynced: isWhole }] of this.registered) {
       if (peer.session !== null && !isWhole) continue;
       for (const channel of old) {
         if (left-- === 0) {
           this.ending = true;
-          this.clock.after(0, () => this.endOld());
+          this.clock.after(0, () => this.removeStale());
           return;
         }
         old.delete(channel);
@@ -145,7 +145,7 @@ export class Directory {
   private registeredBy(peer: Peer): Registered {
     let registered = this.registered.get(peer);
     if (registered === undefined) {
-      registered = { channels: new Set(), runs: [], old: new Set(), isWhole: false };
+      registered = { channels: new Set(), runs: [], stale: new Set(), isSynced: false };
       this.registered.set(peer, registered);
     }
     return registered;

@@ -18,8 +18,8 @@ export function explain(
   const owners = peers.view.ring.owners(name);
   const owned = owners.includes(peers.selfId);
   if (subscribers > 0) route.set(peers.selfId, 'subscribers here');
-  const grounds = owned ? planAsOwner(channel, peers) : planFromLookup(leased ?? NO_ROWS, peers);
-  recipients(grounds, patterns, ({ nodeId }, _row, why) => route.set(nodeId, why));
+  const plan = owned ? planAsOwner(channel, peers) : planFromLookup(leased ?? NO_ROWS, peers);
+  recipients(plan, patterns, ({ nodeId }, _row, why) => route.set(nodeId, why));
   return {
     channel: name,
     digest: peers.digest,

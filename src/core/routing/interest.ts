@@ -19,7 +19,7 @@ import { Registrations } from './registrations.js';
  * The maximum number of lingering channels. Above it the oldest expires early, so that unique channel names cannot
  * exhaust memory.
  */
-const MOST_LINGERING = 100_000;
+const MAX_LINGERING = 100_000;
 
 export class Interests {
   /** The channels with registered interest. */
@@ -29,7 +29,7 @@ export class Interests {
   private readonly dirty: ChannelState[] = [];
   private readonly lingering = new Fifo<{ readonly channel: ChannelState; readonly until: number }>();
   /** The registrations sent to each peer in its current session. */
-  private readonly told = new Map<Peer, Registrations>();
+  private readonly registrationsByPeer = new Map<Peer, Registrations>();
   /**
    * The unfinished passes over all interest: for all peers after a view announcement, or for one peer after its session
    * opens.
@@ -46,7 +46,7 @@ export class Interests {
     /** Called when an owner acknowledges a registration of the channel. */
     private readonly progressed: (channel: ChannelState) => void,
     /** Returns the steps of any other work that must precede SYNC, for one peer or for all (null). */
-    private readonly besides: (only: Peer | null) => Iterator<null> | null,
+    private readonly preSyncSteps: (only: Peer | null) => Iterator<null> | null,
   ) {}
 
   get size(): number {
@@ -63,7 +63,7 @@ export class Interests {
     // Lookups include this node from now on. Holders of older leases are updated.
     channel.interest = { registrations: [], own: null, dirty: true, lingerUntil: null };
     this.wanted.add(channel);
-    if (this.owners.owns(channel)) this.tellOwn(channel);
+    if (this.owners.owns(channel)) this.addOwnInterest(channel);
     if (this.dirty.push(channel) === 1) this.clock.after(this.limits.registerBatchMs, () => this.sendDirty());
   }
 
@@ -80,7 +80,7 @@ export class Interests {
     channel.interest.lingerUntil = until;
     this.lingering.push({ channel, until });
     if (this.lingering.length === 1) this.clock.after(this.limits.lingerMs, () => this.endLingering());
-    if (this.lingering.length > MOST_LINGERING) this.endFirstLingering();
+    if (this.lingering.length > MAX_LINGERING) this.endFirstLingering();
   }
 
   /** Returns true if the latest registration is acknowledged by all nodes that need it (rule 5). */
@@ -100,7 +100,7 @@ export class Interests {
   }
 
   onRegisterAck(peer: Peer, runs: readonly number[]): void {
-    this.told.get(peer)?.acknowledge(runs, (registration) => this.markAcked(registration));
+    this.registrationsByPeer.get(peer)?.acknowledge(runs, (registration) => this.markAcked(registration));
   }
 
   /** Rule 4: an acknowledgement applies only to the registration that it names, never to a later one for the same channel. */
@@ -117,16 +117,16 @@ export class Interests {
   /** Sends each peer the registrations that it lacks for the announced view, followed by SYNC (rule 2). */
   registerAll(): void {
     this.walks.clear();
-    this.begin({ only: null, rest: this.wanted.values(), besides: null });
+    this.begin({ only: null, rest: this.wanted.values(), preSync: null });
   }
 
   sessionBegan(peer: Peer): void {
-    this.begin({ only: peer, rest: this.wanted.values(), besides: null });
+    this.begin({ only: peer, rest: this.wanted.values(), preSync: null });
   }
 
   /** Discards the peer's state. Its Registration objects become invalid because they refer to the old session. */
   sessionLost(peer: Peer): void {
-    this.told.delete(peer);
+    this.registrationsByPeer.delete(peer);
     for (const walk of this.walks) if (walk.only === peer) this.walks.delete(walk);
   }
 
@@ -138,7 +138,7 @@ export class Interests {
 
   /** Returns true if all registrations are acknowledged. */
   quiet(): boolean {
-    return this.peers.inView.every((peer) => this.told.get(peer)?.quiet ?? true);
+    return this.peers.inView.every((peer) => this.registrationsByPeer.get(peer)?.quiet ?? true);
   }
 
   // ── Patterns: registered with every peer and evaluated by the publisher ──
@@ -147,10 +147,10 @@ export class Interests {
    * Registers all patterns in a new session. Call it before announcing the view, so that a publisher that knows this
    * node's view also has its patterns. Rule 7 then covers patterns without a sync barrier.
    */
-  tellPatterns(peer: Peer): void {
+  registerPatterns(peer: Peer): void {
     for (const channel of this.patterns) {
       this.forget(channel, ({ peer, session }) => session !== peer.session);
-      channel.interest!.registrations.push(this.tell(channel, peer, true));
+      channel.interest!.registrations.push(this.send(channel, peer, true));
     }
     this.flush();
   }
@@ -161,7 +161,7 @@ export class Interests {
     channel.interest = { registrations, own: null, dirty: false, lingerUntil: null };
     this.patterns.add(channel);
     for (const peer of this.peers.all()) {
-      if (peer.session !== null) registrations.push(this.tell(channel, peer, true));
+      if (peer.session !== null) registrations.push(this.send(channel, peer, true));
     }
     this.flush();
   }
@@ -186,12 +186,12 @@ export class Interests {
   }
 
   private sendDirty(): void {
-    for (const channel of this.dirty.splice(0)) if (channel.interest?.dirty) this.place(channel, null);
+    for (const channel of this.dirty.splice(0)) if (channel.interest?.dirty) this.register(channel, null);
     this.flush();
   }
 
   /** Registers the channel with each owner that lacks it, or just with `only`. */
-  private place(channel: ChannelState, only: Peer | null): void {
+  private register(channel: ChannelState, only: Peer | null): void {
     const interest = channel.interest!;
     if (only === null) interest.dirty = false;
     const owners = this.owners.of(channel);
@@ -201,21 +201,21 @@ export class Interests {
     for (const ownerId of owners) {
       const peer = this.peers.find(ownerId);
       if (peer === undefined || peer.session === null || (only !== null && peer !== only)) continue;
-      if (!registrations.some((one) => one.peer === peer)) registrations.push(this.tell(channel, peer, true));
+      if (!registrations.some((one) => one.peer === peer)) registrations.push(this.send(channel, peer, true));
     }
     // This comes last because it can complete subscribes synchronously.
-    if (channel.owned && interest.own === null) this.tellOwn(channel);
+    if (channel.owned && interest.own === null) this.addOwnInterest(channel);
   }
 
   /**
    * Unregisters the channel from former owners. Call it only after announcing the new view: until then, a former owner
    * answers lookups for the old view and trusts this node's sync barrier.
    */
-  private takeBack(channel: ChannelState): void {
+  private unregisterFromFormerOwners(channel: ChannelState): void {
     const owners = this.owners.of(channel);
     this.forget(channel, ({ peer, session }) => {
       if (session !== peer.session || owners.includes(peer.nodeId)) return false;
-      this.tell(channel, peer, false);
+      this.send(channel, peer, false);
       return true;
     });
   }
@@ -225,7 +225,7 @@ export class Interests {
     for (let i = registrations.length - 1; i >= 0; i--) if (isOver(registrations[i])) registrations.splice(i, 1);
   }
 
-  private tellOwn(channel: ChannelState): void {
+  private addOwnInterest(channel: ChannelState): void {
     const own = { told: false };
     channel.interest!.own = own;
     this.leases.added(channel, this.peers.selfId, () => {
@@ -234,17 +234,17 @@ export class Interests {
     });
   }
 
-  private tell(channel: ChannelState, peer: Peer, on: boolean): Registration {
-    let told = this.told.get(peer);
+  private send(channel: ChannelState, peer: Peer, on: boolean): Registration {
+    let told = this.registrationsByPeer.get(peer);
     if (told === undefined) {
       told = new Registrations(peer);
-      this.told.set(peer, told);
+      this.registrationsByPeer.set(peer, told);
     }
-    return told.tell(channel, on);
+    return told.add(channel, on);
   }
 
   private flush(): void {
-    for (const told of this.told.values()) told.flush();
+    for (const told of this.registrationsByPeer.values()) told.flush();
   }
 
   begin(walk: Walk): void {
@@ -262,15 +262,15 @@ export class Interests {
     for (let left = this.limits.walkChannels; left > 0; left--) {
       const next = walk.rest.next();
       if (next.done) {
-        walk.besides ??= this.besides(walk.only) ?? NOTHING;
-        if (!walk.besides.next().done) continue;
+        walk.preSync ??= this.preSyncSteps(walk.only) ?? NOTHING;
+        if (!walk.preSync.next().done) continue;
         this.walks.delete(walk);
         this.flush();
         this.sync(walk);
         return;
       }
-      this.place(next.value, walk.only);
-      if (walk.only === null) this.takeBack(next.value);
+      this.register(next.value, walk.only);
+      if (walk.only === null) this.unregisterFromFormerOwners(next.value);
     }
     this.flush();
     this.clock.after(0, () => this.step(walk));
@@ -300,7 +300,7 @@ export class Interests {
 
   private withdraw(channel: ChannelState): void {
     for (const { peer, session } of channel.interest!.registrations) {
-      if (session === peer.session) this.tell(channel, peer, false);
+      if (session === peer.session) this.send(channel, peer, false);
     }
     channel.interest = null;
     this.leases.removed(channel, this.peers.selfId);
@@ -314,7 +314,7 @@ interface Walk {
   readonly only: Peer | null;
   readonly rest: Iterator<ChannelState>;
   /** The steps that run after `rest`. */
-  besides: Iterator<null> | null;
+  preSync: Iterator<null> | null;
 }
 
 const NOTHING: Iterator<null> = { next: () => ({ done: true, value: null }) };

@@ -60,7 +60,7 @@ export class LeaseGrants {
     const one = (): void => {
       if (--missing === 0) done();
     };
-    for (const { holder, until } of holders) this.tell(channel, nodeId, true, holder, until - now, one);
+    for (const { holder, until } of holders) this.sendUpdate(channel, nodeId, true, holder, until - now, one);
     one();
   }
 
@@ -69,12 +69,12 @@ export class LeaseGrants {
     if (channel.granted === null) return;
     const now = this.clock.now();
     for (const { holder, until } of channel.granted.values()) {
-      if (until > now && holder !== nodeId) this.tell(channel, nodeId, false, holder, until - now, () => {});
+      if (until > now && holder !== nodeId) this.sendUpdate(channel, nodeId, false, holder, until - now, () => {});
     }
   }
 
   /** Sends a lease update. Calls `then` when the holder acknowledges it or the lease expires. */
-  private tell(
+  private sendUpdate(
     channel: ChannelState,
     nodeId: string,
     on: boolean,

@@ -18,7 +18,7 @@ import type { Owners } from './owners.js';
  * A request to one owner. Its response applies only to publishes that began before it was sent: the first `covers` that
  * were ever queued on this channel state.
  */
-interface Question {
+interface LookupRequest {
   readonly channel: ChannelState;
   readonly owner: Peer;
   readonly session: Session;
@@ -55,13 +55,13 @@ export interface Forwarding {
 export class Lookups {
   /** The number of publishes waiting for lookups. */
   queued = 0;
-  private readonly looking = new Set<ChannelState>();
-  private readonly sides = new Set<ChannelState>();
+  private readonly inProgress = new Set<ChannelState>();
+  private readonly tracked = new Set<ChannelState>();
   /** The channels with a lease, which may have expired. */
   private readonly held = new Set<ChannelState>();
-  private readonly questions = new Map<number, Question>();
-  private lastQuestion = 0;
-  private lastLook = 0;
+  private readonly requests = new Map<number, LookupRequest>();
+  private lastRequestId = 0;
+  private lastLookupId = 0;
   private sweeping = false;
 
   constructor(
@@ -74,7 +74,7 @@ export class Lookups {
   ) {}
 
   get size(): number {
-    return this.looking.size;
+    return this.inProgress.size;
   }
   get leases(): number {
     for (const channel of this.held) this.leased(channel);
@@ -84,18 +84,18 @@ export class Lookups {
   /** Sends using the lease, or queues the publish for a lookup. Returns an error message if the queue is full. */
   publish(channel: ChannelState, queued: Queued): string | null {
     const now = this.ports.clock.now();
-    const side = this.sideOf(channel, now);
-    if (side.queue.length === 0) {
+    const state = this.stateOf(channel, now);
+    if (state.queue.length === 0) {
       const rows = this.leased(channel);
       if (rows !== null && this.forwarding.forwardTo(rows, queued)) return null;
     }
-    if (side.queue.length >= this.limits.lookupQueue || this.queued >= this.limits.lookupQueueTotal) {
-      return `overloaded: ${side.queue.length} publishes are waiting for a lookup of ${channel.name}`;
+    if (state.queue.length >= this.limits.lookupQueue || this.queued >= this.limits.lookupQueueTotal) {
+      return `overloaded: ${state.queue.length} publishes are waiting for a lookup of ${channel.name}`;
     }
     queued.pending?.expect(null);
-    side.queue.push({ ...queued, at: now });
+    state.queue.push({ ...queued, at: now });
     this.queued++;
-    if (side.startedAt === null) this.begin(channel, side);
+    if (state.startedAt === null) this.begin(channel, state);
     return null;
   }
 
@@ -130,7 +130,7 @@ export class Lookups {
     return digest === this.peers.digest;
   }
 
-  private sideOf(channel: ChannelState, now: number): LookupState {
+  private stateOf(channel: ChannelState, now: number): LookupState {
     if (channel.publisher === null) {
       channel.publisher = {
         lease: null,
@@ -142,91 +142,91 @@ export class Lookups {
         count: 0,
         since: now,
       };
-      this.sides.add(channel);
+      this.tracked.add(channel);
       this.sweepLater();
     }
-    const side = channel.publisher;
-    if (now - side.since >= 1000) {
-      side.since = now;
-      side.count = 0;
+    const state = channel.publisher;
+    if (now - state.since >= 1000) {
+      state.since = now;
+      state.count = 0;
     }
-    side.count++;
-    return side;
+    state.count++;
+    return state;
   }
 
   // ── One lookup at a time per channel (rule 8) ──
 
-  private begin(channel: ChannelState, side: LookupState): void {
+  private begin(channel: ChannelState, state: LookupState): void {
     this.ports.meter.count('lookups_total');
-    this.looking.add(channel);
-    side.startedAt = this.ports.clock.now();
-    const look = ++this.lastLook;
-    side.look = look;
-    side.asked.clear();
+    this.inProgress.add(channel);
+    state.startedAt = this.ports.clock.now();
+    const look = ++this.lastLookupId;
+    state.look = look;
+    state.asked.clear();
     const { lookupHedgeMs, lookupGiveUpMs } = this.limits;
     const ifOpen = (then: () => void) => () => {
-      if (side.look === look && side.startedAt !== null) then();
+      if (state.look === look && state.startedAt !== null) then();
     };
     this.ports.clock.after(
       lookupHedgeMs,
-      ifOpen(() => this.ask(channel, side)),
+      ifOpen(() => this.ask(channel, state)),
     );
     timeoutAfterIo(
       this.ports.clock,
       lookupGiveUpMs,
-      ifOpen(() => this.flood(channel, side)),
+      ifOpen(() => this.flood(channel, state)),
     );
-    this.ask(channel, side);
+    this.ask(channel, state);
   }
 
   /** Asks the next owner in the current view, or routes locally if this node is an owner. */
-  private ask(channel: ChannelState, side: LookupState): void {
+  private ask(channel: ChannelState, state: LookupState): void {
     if (this.owners.owns(channel)) {
-      this.serve(channel, side, side.queue.length, (queued) => this.forwarding.forwardAsOwner(channel, queued));
+      this.serve(channel, state, state.queue.length, (queued) => this.forwarding.forwardAsOwner(channel, queued));
       return;
     }
     for (const ownerId of this.owners.of(channel)) {
       const owner = this.peers.find(ownerId);
-      if (!owner?.session || side.asked.has(ownerId)) continue;
-      side.asked.add(ownerId);
-      const id = ++this.lastQuestion;
+      if (!owner?.session || state.asked.has(ownerId)) continue;
+      state.asked.add(ownerId);
+      const id = ++this.lastRequestId;
       const { session } = owner;
       const sentAt = this.ports.clock.now();
-      this.questions.set(id, {
+      this.requests.set(id, {
         channel,
         owner,
         session,
         sentAt,
-        look: side.look,
-        covers: side.left + side.queue.length,
+        look: state.look,
+        covers: state.left + state.queue.length,
       });
-      this.ports.clock.after(this.limits.publishTimeoutMs, () => this.questions.delete(id));
-      const lease = side.count >= this.limits.leaseFromPerSecond;
+      this.ports.clock.after(this.limits.publishTimeoutMs, () => this.requests.delete(id));
+      const lease = state.count >= this.limits.leaseFromPerSecond;
       owner.outbox.sendControl({ kind: 'lookup', id, channel: channel.name, digest: this.peers.digest, lease });
       return;
     }
   }
 
   onAnswer(peer: Peer, { id, digest, valid, nodes, leaseMs }: LookupAnswer): void {
-    const question = this.questions.get(id);
-    if (question === undefined || question.session !== peer.session) return;
-    this.questions.delete(id);
-    const { channel, covers, look, sentAt } = question;
-    const side = channel.publisher;
-    if (side === null || side.look !== look || side.startedAt === null) return;
+    const request = this.requests.get(id);
+    if (request === undefined || request.session !== peer.session) return;
+    this.requests.delete(id);
+    const { channel, covers, look, sentAt } = request;
+    const state = channel.publisher;
+    if (state === null || state.look !== look || state.startedAt === null) return;
     if (!valid || !this.fits(digest)) {
-      this.ask(channel, side);
+      this.ask(channel, state);
       return;
     }
     const rows = this.rowsOf(nodes);
     if (leaseMs > 0) {
       const until = this.leaseExpiry(sentAt, leaseMs);
-      this.keep(channel, { owner: peer, session: question.session, digest, until, rows });
+      this.keep(channel, { owner: peer, session: request.session, digest, until, rows });
     }
     const leased = this.leased(channel);
-    const served = leased === null ? covers - side.left : side.queue.length;
+    const served = leased === null ? covers - state.left : state.queue.length;
     // Prefer a lease from another owner, which is kept up to date, to this response, which may be older.
-    this.serve(channel, side, served, (queued) => this.forwarding.forwardTo(leased ?? rows, queued));
+    this.serve(channel, state, served, (queued) => this.forwarding.forwardTo(leased ?? rows, queued));
   }
 
   private rowsOf(nodes: readonly string[]): RouteEntry[] {
@@ -239,36 +239,36 @@ export class Lookups {
   }
 
   /** Sends the first `count` queued publishes, and starts another lookup for any that remain. */
-  private serve(channel: ChannelState, side: LookupState, count: number, send: (queued: Waiting) => boolean): void {
+  private serve(channel: ChannelState, state: LookupState, count: number, send: (queued: Waiting) => boolean): void {
     let sent = 0;
-    while (sent < count && send(side.queue[sent])) side.queue[sent++].pending?.settle(0, 0, null);
-    side.queue.splice(0, sent);
-    side.left += sent;
+    while (sent < count && send(state.queue[sent])) state.queue[sent++].pending?.settle(0, 0, null);
+    state.queue.splice(0, sent);
+    state.left += sent;
     this.queued -= sent;
     if (sent < count) return;
-    side.startedAt = null;
-    this.looking.delete(channel);
-    if (side.queue.length > 0) this.begin(channel, side);
+    state.startedAt = null;
+    this.inProgress.delete(channel);
+    if (state.queue.length > 0) this.begin(channel, state);
   }
 
   /**
    * Handles a lookup timeout by sending to the whole view. Publishes over the flood budget wait for the next attempt
    * (rule 17).
    */
-  private flood(channel: ChannelState, side: LookupState): void {
+  private flood(channel: ChannelState, state: LookupState): void {
     const tooOld = this.ports.clock.now() - this.limits.publishTimeoutMs;
-    const { look } = side;
-    this.serve(channel, side, side.queue.length, (queued) => {
+    const { look } = state;
+    this.serve(channel, state, state.queue.length, (queued) => {
       if (this.forwarding.forwardToAll(queued)) return true;
       if (queued.at > tooOld) return false;
       this.forwarding.giveUp(queued);
       return true;
     });
-    if (side.look !== look || side.startedAt === null) return;
-    side.asked.clear();
-    this.ask(channel, side);
+    if (state.look !== look || state.startedAt === null) return;
+    state.asked.clear();
+    this.ask(channel, state);
     this.ports.clock.after(this.limits.lookupHedgeMs, () => {
-      if (side.look === look && side.startedAt !== null) this.flood(channel, side);
+      if (state.look === look && state.startedAt !== null) this.flood(channel, state);
     });
   }
 
@@ -291,7 +291,7 @@ export class Lookups {
   /** Drops all leases and resends pending lookups to the new owners. */
   viewChanged(): void {
     this.dropLeases();
-    for (const channel of [...this.looking]) this.again(channel);
+    for (const channel of [...this.inProgress]) this.restart(channel);
   }
 
   dropLeases(): void {
@@ -300,29 +300,29 @@ export class Lookups {
 
   /** Moves the lookups that wait for this peer to the next owner. */
   sessionLost(peer: Peer): void {
-    for (const [id, question] of this.questions) {
-      if (question.owner !== peer) continue;
-      this.questions.delete(id);
-      const side = question.channel.publisher;
-      if (side?.look === question.look && side.startedAt !== null) this.ask(question.channel, side);
+    for (const [id, request] of this.requests) {
+      if (request.owner !== peer) continue;
+      this.requests.delete(id);
+      const state = request.channel.publisher;
+      if (state?.look === request.look && state.startedAt !== null) this.ask(request.channel, state);
     }
   }
 
   /** Fails all queued publishes. */
   stop(): void {
-    for (const channel of [...this.looking]) {
-      const side = channel.publisher!;
-      this.serve(channel, side, side.queue.length, (queued) => {
+    for (const channel of [...this.inProgress]) {
+      const state = channel.publisher!;
+      this.serve(channel, state, state.queue.length, (queued) => {
         this.forwarding.giveUp(queued);
         return true;
       });
     }
   }
 
-  private again(channel: ChannelState): void {
-    const side = channel.publisher!;
-    side.asked.clear();
-    this.ask(channel, side);
+  private restart(channel: ChannelState): void {
+    const state = channel.publisher!;
+    state.asked.clear();
+    this.ask(channel, state);
   }
 
   /** Schedules the removal of state for channels without recent publishes. */
@@ -332,14 +332,14 @@ export class Lookups {
     this.ports.clock.after(1000, () => {
       this.sweeping = false;
       const now = this.ports.clock.now();
-      for (const channel of this.sides) {
-        const side = channel.publisher!;
-        if (side.startedAt !== null || now - side.since < 1000 || this.leased(channel) !== null) continue;
+      for (const channel of this.tracked) {
+        const state = channel.publisher!;
+        if (state.startedAt !== null || now - state.since < 1000 || this.leased(channel) !== null) continue;
         channel.publisher = null;
-        this.sides.delete(channel);
+        this.tracked.delete(channel);
         this.channels.release(channel);
       }
-      if (this.sides.size > 0) this.sweepLater();
+      if (this.tracked.size > 0) this.sweepLater();
     });
   }
 }

@@ -27,13 +27,13 @@ export class Registrations {
   }
 
   /** Queues a registration, or an unregistration if `on` is false. */
-  tell(channel: ChannelState, on: boolean): Registration {
+  add(channel: ChannelState, on: boolean): Registration {
     const { peer } = this;
-    const told = { channel, peer, session: peer.session!, acked: false };
-    this.waiting.push(told);
+    const registration = { channel, peer, session: peer.session!, acked: false };
+    this.waiting.push(registration);
     if (!on) this.off.push(this.channels.length);
     if (this.channels.push(channel.name) === FRAME_ENTRIES) this.flush();
-    return told;
+    return registration;
   }
 
   flush(): void {
@@ -46,15 +46,15 @@ export class Registrations {
   }
 
   /** Applies `runs` (see RegisterAck) and calls `acked` for each newly acknowledged registration. */
-  acknowledge(runs: readonly number[], acked: (told: Registration) => void): void {
+  acknowledge(runs: readonly number[], acked: (registration: Registration) => void): void {
     const { waiting, first } = this;
     for (let i = 0; i < runs.length; i += 2) {
       const from = Math.max(0, runs[i] - first);
       const to = Math.min(waiting.length, runs[i] + runs[i + 1] - first);
       for (let at = from; at < to; at++) {
-        const told = waiting[at];
+        const registration = waiting[at];
         waiting[at] = undefined;
-        if (told !== undefined) acked(told);
+        if (registration !== undefined) acked(registration);
       }
     }
     let over = 0;

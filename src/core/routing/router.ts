@@ -114,9 +114,9 @@ export class Router implements Forwarding {
     }
   }
 
-  forwardInBudget(grounds: RoutePlan, queued: Queued): boolean {
-    if (this.isWide(grounds.doubtful) && !this.mayFlood()) return false;
-    this.forwardBy(grounds, queued);
+  forwardInBudget(plan: RoutePlan, queued: Queued): boolean {
+    if (this.isWide(plan.doubtful) && !this.mayFlood()) return false;
+    this.forwardBy(plan, queued);
     return true;
   }
 
@@ -134,18 +134,18 @@ export class Router implements Forwarding {
 
   // ── Forward: one frame per node, sent at the end of the iteration ──
 
-  private forwardBy(grounds: RoutePlan, { message, pending, allNodes }: Queued): void {
+  private forwardBy(plan: RoutePlan, { message, pending, allNodes }: Queued): void {
     const patterns = this.channels.matching(message.channel);
-    if (allNodes) this.forwardToOthers(grounds, patterns, message);
-    if (grounds.rows.length === 0 && grounds.doubtful.length === 0 && patterns.length === 0) return;
+    if (allNodes) this.forwardToOthers(plan, patterns, message);
+    if (plan.rows.length === 0 && plan.doubtful.length === 0 && patterns.length === 0) return;
     this.watch();
-    recipients(grounds, patterns, (peer, row) => this.forward(peer, row, message, pending));
+    recipients(plan, patterns, (peer, row) => this.forward(peer, row, message, pending));
   }
 
   /** Sends an uncounted copy to each connected peer that is not a recipient, so an unresponsive one cannot delay the publisher. */
-  private forwardToOthers(grounds: RoutePlan, patterns: readonly ChannelState[], message: Message): void {
+  private forwardToOthers(plan: RoutePlan, patterns: readonly ChannelState[], message: Message): void {
     const others = new Set(this.peers.inView);
-    recipients(grounds, patterns, (peer) => others.delete(peer));
+    recipients(plan, patterns, (peer) => others.delete(peer));
     this.watch();
     for (const peer of others) if (peer.isRoutable && peer.session !== null) this.forward(peer, null, message, null);
   }
@@ -196,12 +196,12 @@ export class Router implements Forwarding {
 
   private readonly expire = (): void => {
     this.watching = false;
-    this.tellMeter();
+    this.flushPublishCount();
     const now = this.ports.clock.now();
     for (const peer of this.peers.all()) if (peer.outbox.expire(now, this.limits.publishTimeoutMs)) this.watch();
   };
 
-  private tellMeter(): void {
+  private flushPublishCount(): void {
     if (this.published > 0) this.ports.meter.count('publishes_total', this.published);
     this.published = 0;
   }

@@ -61,7 +61,7 @@ export class SubscriptionRegistry {
     private readonly registrar: Registrar,
     private readonly sockets: LocalDelivery,
     private readonly clock: Clock,
-    private readonly tell: { readonly log: Log; readonly meter: Pick<Meter, 'count'> },
+    private readonly ports: { readonly log: Log; readonly meter: Pick<Meter, 'count'> },
     private readonly limits: Pick<Tuning, 'subscribeTimeoutMs' | 'subscriptionBytes' | 'maxPatterns'>,
   ) {}
 
@@ -119,7 +119,7 @@ export class SubscriptionRegistry {
     done: (outcome: SubscribeOutcome) => void,
   ): void {
     const limit = drop === 'too_many_patterns' && reason === 'node_limit' ? 'cluster.maxPatterns' : undefined;
-    recordDrop(this.tell, drop, { client: standsFor ?? id, user: presence?.user, limit });
+    recordDrop(this.ports, drop, { client: standsFor ?? id, user: presence?.user, limit });
     done({ ok: false, reason });
   }
 
@@ -152,24 +152,24 @@ export class SubscriptionRegistry {
       this.refuse(subscriber, 'too_many_channels', 'node_limit', done);
       return () => {};
     }
-    const guest: Placeholder = { id: '', principal: subscriber.principal ?? subscriber, onMessage: () => false };
+    const placeholder: Placeholder = { id: '', principal: subscriber.principal ?? subscriber, onMessage: () => false };
     const channel = this.channels.get(name);
     const audience = this.audienceOf(channel);
     audience.guests++;
     this.registrar.joined(channel, subscriber);
-    this.wait(guest, channel, audience, false, allowDegraded, done);
+    this.wait(placeholder, channel, audience, false, allowDegraded, done);
     let here = true;
     return () => {
       if (!here) return;
       here = false;
       this.registrar.left(channel, subscriber);
-      this.leave(guest, channel, audience);
+      this.leave(placeholder, channel, audience);
     };
   }
 
-  private leave(guest: Subscriber, channel: ChannelState, audience: LocalSubscribers): void {
+  private leave(placeholder: Subscriber, channel: ChannelState, audience: LocalSubscribers): void {
     audience.guests--;
-    this.endWaitsOf(guest, audience, CLOSED);
+    this.endWaitsOf(placeholder, audience, CLOSED);
     this.endIfEmpty(channel, audience);
   }
 
@@ -185,7 +185,7 @@ export class SubscriptionRegistry {
   }
 
   /** Returns the gap listeners with a subscription that satisfies `concerns`. */
-  toldOfGaps(concerns: (name: string) => boolean): Subscriber[] {
+  gapListenersFor(concerns: (name: string) => boolean): Subscriber[] {
     return [...this.gapListeners].filter((one) => this.channelsOf(one).some(concerns));
   }
 

@@ -1,10 +1,10 @@
 /** Inserts an entry as the newest, and evicts the oldest if the map then exceeds its limit. */
-export function setBounded<Key, Value>(into: Map<Key, Value>, key: Key, value: Value, most: number): void {
-  into.delete(key);
-  into.set(key, value);
-  if (into.size <= most) return;
-  for (const oldest of into.keys()) {
-    into.delete(oldest);
+export function setBounded<Key, Value>(map: Map<Key, Value>, key: Key, value: Value, limit: number): void {
+  map.delete(key);
+  map.set(key, value);
+  if (map.size <= limit) return;
+  for (const oldest of map.keys()) {
+    map.delete(oldest);
     return;
   }
 }

@@ -1,11 +1,11 @@
 /** A FIFO queue on a ring buffer that grows and shrinks. A node has thousands of these, most with one or two items. */
 
-const LEAST = 4;
+const MIN_CAPACITY = 4;
 
 export class Fifo<T> {
   length = 0;
   /** The length is a power of two, so indexes wrap with `& (slots.length - 1)`. */
-  private slots: (T | undefined)[] = new Array(LEAST);
+  private slots: (T | undefined)[] = new Array(MIN_CAPACITY);
   private head = 0;
 
   push(item: T): void {
@@ -22,8 +22,8 @@ export class Fifo<T> {
   }
 
   /** Returns the item at this index from the front. */
-  at(place: number): T | undefined {
-    return place >= 0 && place < this.length ? this.slots[(this.head + place) & (this.slots.length - 1)] : undefined;
+  at(index: number): T | undefined {
+    return index >= 0 && index < this.length ? this.slots[(this.head + index) & (this.slots.length - 1)] : undefined;
   }
 
   shift(): T | undefined {
@@ -32,7 +32,7 @@ export class Fifo<T> {
     this.slots[this.head] = undefined;
     this.head = (this.head + 1) & (this.slots.length - 1);
     this.length--;
-    if (this.slots.length > LEAST && this.length * 8 <= this.slots.length) this.resize(this.slots.length / 2);
+    if (this.slots.length > MIN_CAPACITY && this.length * 8 <= this.slots.length) this.resize(this.slots.length / 2);
     return item;
   }
 
@@ -44,8 +44,8 @@ export class Fifo<T> {
     this.length++;
   }
 
-  private resize(room: number): void {
-    const slots = new Array<T | undefined>(room);
+  private resize(capacity: number): void {
+    const slots = new Array<T | undefined>(capacity);
     for (let i = 0; i < this.length; i++) slots[i] = this.at(i);
     this.slots = slots;
     this.head = 0;

@@ -5,7 +5,7 @@ import { FlushScheduler } from '../../../src/core/mesh/flush-scheduler.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
 
 /** Creates a scheduler with stub peers. `end` finishes an iteration and returns its actions. */
-function turning() {
+function setup() {
   const log: string[] = [];
   const say = (text: string) => () => void log.push(text);
   let ends: (() => void)[] = [];
@@ -36,7 +36,7 @@ function turning() {
 }
 
 t.test('FlushScheduler: reports the view first and flushes each peer once', async (t) => {
-  const { turn, acks, peer, end } = turning();
+  const { turn, acks, peer, end } = setup();
   const [a, b] = [peer('a'), peer('b')];
   acks.push(1, 1);
   for (const one of [a, b, a]) turn.wake(one);
@@ -49,7 +49,7 @@ t.test('FlushScheduler: reports the view first and flushes each peer once', asyn
 });
 
 t.test('FlushScheduler: sends counts one iteration after delivery, even if the peer is flushed earlier', async (t) => {
-  const { turn, peer, end } = turning();
+  const { turn, peer, end } = setup();
   const a = peer('a', 1);
   turn.countSoon(a);
   turn.countSoon(a);
@@ -65,7 +65,7 @@ t.test('FlushScheduler: sends counts one iteration after delivery, even if the p
 });
 
 t.test('FlushScheduler: answers GOODBYE once, and sends everything in the last flush', async (t) => {
-  const { turn, peer, did, end } = turning();
+  const { turn, peer, did, end } = setup();
   const [a, b] = [peer('a'), peer('b', 1)];
   turn.answerGoodbye(a);
   turn.countSoon(b);

@@ -33,7 +33,7 @@ t.test('GracefulLeave: a single node stops as soon as its clients are closed', a
   t.equal(state.leftAt, began);
 });
 
-t.test('GracefulLeave: delivers the node\'s last publish and then stops promptly', async (t) => {
+t.test("GracefulLeave: delivers the node's last publish and then stops promptly", async (t) => {
   const stage = new Stage({ nodes: 12 }).ready();
   const owners = stage.owners('c');
   const [leaver, other] = [0, 1, 2, 3, 4].filter((node) => !owners.includes(node));
@@ -81,40 +81,42 @@ t.test('GracefulLeave: after GOODBYE, waits for in-flight messages and opens no 
   t.strictSame(publication.result, complete(0));
 });
 
-t.test(
-  'GracefulLeave: accepts subscribes until draining starts and publishes until it ends',
-  async (t) => {
-    const stage = new KeptStage({ nodes: 2 }).ready();
-    const { mesh } = stage.node(0);
-    const client = stage.client(0);
-    const said = (): unknown[] => {
-      const outcomes: SubscribeOutcome[] = [];
-      mesh.subscribe(client, 'c', (outcome) => outcomes.push(outcome));
-      const [outcome] = outcomes;
-      return [
-        outcome === undefined ? 'waits' : outcome.ok || outcome.reason,
-        mesh.publish('c', bytes('x'), false, null),
-        mesh.phase,
-        mesh.notReadyReasons(),
-      ];
-    };
-    stage.join(0, client, 'c');
-    t.strictSame(said(), [true, null, 'ready', []]);
-    const state = leaving(stage, 0);
-    t.strictSame(said(), ['waits', null, 'leaving', ['this node is leaving']]);
-    const again = (): void => void t.fail('a second leave must be ignored');
-    stage.sim.time.turn(stage.node(0), () => mesh.leave(again, again));
-    stage.run(1000);
-    t.strictSame(said(), ['leaving', null, 'leaving', ['this node is leaving']]);
-    t.match(stage.node(1).mesh.members(), [{ role: 'leaving' }]);
-    state.drain();
-    t.strictSame(said(), ['leaving', 'not ready: this node is leaving', 'leaving', ['this node is leaving']]);
-    t.equal(state.leftAt, Number.POSITIVE_INFINITY);
-    stage.run(1000);
-    t.ok(state.leftAt < stage.now);
-    t.strictSame(said(), ['leaving', 'not ready: this node has left the cluster', 'left', ['this node has left the cluster']]);
-  },
-);
+t.test('GracefulLeave: accepts subscribes until draining starts and publishes until it ends', async (t) => {
+  const stage = new KeptStage({ nodes: 2 }).ready();
+  const { mesh } = stage.node(0);
+  const client = stage.client(0);
+  const said = (): unknown[] => {
+    const outcomes: SubscribeOutcome[] = [];
+    mesh.subscribe(client, 'c', (outcome) => outcomes.push(outcome));
+    const [outcome] = outcomes;
+    return [
+      outcome === undefined ? 'waits' : outcome.ok || outcome.reason,
+      mesh.publish('c', bytes('x'), false, null),
+      mesh.phase,
+      mesh.notReadyReasons(),
+    ];
+  };
+  stage.join(0, client, 'c');
+  t.strictSame(said(), [true, null, 'ready', []]);
+  const state = leaving(stage, 0);
+  t.strictSame(said(), ['waits', null, 'leaving', ['this node is leaving']]);
+  const again = (): void => void t.fail('a second leave must be ignored');
+  stage.sim.time.turn(stage.node(0), () => mesh.leave(again, again));
+  stage.run(1000);
+  t.strictSame(said(), ['leaving', null, 'leaving', ['this node is leaving']]);
+  t.match(stage.node(1).mesh.members(), [{ role: 'leaving' }]);
+  state.drain();
+  t.strictSame(said(), ['leaving', 'not ready: this node is leaving', 'leaving', ['this node is leaving']]);
+  t.equal(state.leftAt, Number.POSITIVE_INFINITY);
+  stage.run(1000);
+  t.ok(state.leftAt < stage.now);
+  t.strictSame(said(), [
+    'leaving',
+    'not ready: this node has left the cluster',
+    'left',
+    ['this node has left the cluster'],
+  ]);
+});
 
 t.test('GracefulLeave: reconnects a lost link while clients remain', async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();
@@ -144,27 +146,24 @@ t.test('GracefulLeave: an unresponsive member delays each step only until its ti
   t.ok(leftAt[0] - began >= 600 && leftAt[0] - began <= 1500, `${leftAt[0] - began} ms`);
 });
 
-t.test(
-  'GracefulLeave: an owner does not wait for its leases to expire, even if a holder lost its link',
-  async (t) => {
-    for (const isLost of [false, true]) {
-      const stage = new Stage({ nodes: 12, tuning: { leaseMs: 60_000, leaveStepMs: 10_000 } }).ready();
-      const [publisher] = stage.leased('hot');
-      const owner = stage.owners('hot').find((i) => stage.node(i).mesh.counts().leasesGranted > 0)!;
-      let isGone = false;
-      stage.sim.cluster.leave(
-        stage.site(owner),
-        () => {},
-        () => {
-          isGone = true;
-        },
-      );
-      if (isLost) stage.sim.cluster.reset(stage.site(owner), stage.site(publisher));
-      stage.until('it has left', () => isGone, 2000);
-      t.strictSame(stage.end(), []);
-    }
-  },
-);
+t.test('GracefulLeave: an owner does not wait for its leases to expire, even if a holder lost its link', async (t) => {
+  for (const isLost of [false, true]) {
+    const stage = new Stage({ nodes: 12, tuning: { leaseMs: 60_000, leaveStepMs: 10_000 } }).ready();
+    const [publisher] = stage.leased('hot');
+    const owner = stage.owners('hot').find((i) => stage.node(i).mesh.counts().leasesGranted > 0)!;
+    let isGone = false;
+    stage.sim.cluster.leave(
+      stage.site(owner),
+      () => {},
+      () => {
+        isGone = true;
+      },
+    );
+    if (isLost) stage.sim.cluster.reset(stage.site(owner), stage.site(publisher));
+    stage.until('it has left', () => isGone, 2000);
+    t.strictSame(stage.end(), []);
+  }
+});
 
 t.test('GracefulLeave: a backend can unsubscribe after its node has left', async (t) => {
   const stage = new Stage({ nodes: 2 }).ready();

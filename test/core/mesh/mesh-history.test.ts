@@ -9,61 +9,59 @@ import { bytes, KeptStage, textOf } from '../../sim/kept-stage.js';
 
 const ALL = [0, 1, 2, 3];
 
-t.test(
-  'Mesh history: every node can read a history that only the replicas store',
-  async (t) => {
-    const stage = new KeptStage({ nodes: 4, tuning: { replicas: 2 } }).ready();
-    stage.say(0, 'h', 'one', 'two').say(1, 'h', 'three').run(100);
-    for (const node of ALL) {
-      const outcome = stage.answer<HistoryOutcome>(node, (mesh, done) => mesh.history('h', {}, done));
-      t.match(outcome, { ok: true, position: { offset: 3 }, recovered: true, reason: null });
-      t.strictSame(outcome.ok && outcome.messages.map(textOf), ['one', 'two', 'three']);
-    }
-    const reports = ALL.map((node) => stage.node(node).mesh.explainHistory('h')!);
-    const { keepers } = reports[0];
-    t.equal(keepers.length, 2);
-    for (const node of ALL) {
-      const { nodeId, mesh } = stage.node(node);
-      const report = reports[node];
-      t.equal(report.leads, nodeId === keepers[0]);
-      t.strictSame(report.keepers, keepers);
-      if (keepers.includes(nodeId)) {
-        t.match(report, { channel: 'h', position: { offset: 3 }, entries: 3, copy: { top: 3, first: 1 } });
-        t.match(mesh.historyCounts(), { streams: 1, entries: 3, leading: report.leads ? 1 : 0 });
-        t.equal(mesh.historyCounts()!.bytes > 0, true);
-        t.equal(report.bytes > 11, true);
-      } else t.match(report, { position: null, entries: 0, bytes: 0, copy: null });
-      t.match(mesh.historyCounts(), { publishesWaiting: 0, readsWaiting: 0, recoveriesWaiting: 0 });
-    }
-  },
-);
+t.test('Mesh history: every node can read a history that only the replicas store', async (t) => {
+  const stage = new KeptStage({ nodes: 4, tuning: { replicas: 2 } }).ready();
+  stage.say(0, 'h', 'one', 'two').say(1, 'h', 'three').run(100);
+  for (const node of ALL) {
+    const outcome = stage.answer<HistoryOutcome>(node, (mesh, done) => mesh.history('h', {}, done));
+    t.match(outcome, { ok: true, position: { offset: 3 }, recovered: true, reason: null });
+    t.strictSame(outcome.ok && outcome.messages.map(textOf), ['one', 'two', 'three']);
+  }
+  const reports = ALL.map((node) => stage.node(node).mesh.explainHistory('h')!);
+  const { keepers } = reports[0];
+  t.equal(keepers.length, 2);
+  for (const node of ALL) {
+    const { nodeId, mesh } = stage.node(node);
+    const report = reports[node];
+    t.equal(report.leads, nodeId === keepers[0]);
+    t.strictSame(report.keepers, keepers);
+    if (keepers.includes(nodeId)) {
+      t.match(report, { channel: 'h', position: { offset: 3 }, entries: 3, copy: { top: 3, first: 1 } });
+      t.match(mesh.historyCounts(), { streams: 1, entries: 3, leading: report.leads ? 1 : 0 });
+      t.equal(mesh.historyCounts()!.bytes > 0, true);
+      t.equal(report.bytes > 11, true);
+    } else t.match(report, { position: null, entries: 0, bytes: 0, copy: null });
+    t.match(mesh.historyCounts(), { publishesWaiting: 0, readsWaiting: 0, recoveriesWaiting: 0 });
+  }
+});
 
-t.test(
-  'Mesh history: replays missed messages after a position, then delivers live ones',
-  async (t) => {
-    const stage = new KeptStage({ nodes: 4 }).ready();
-    const first = stage.client(1);
-    const joined = stage.join(1, first, 'h');
-    t.match(joined, { ok: true, degraded: false, history: { recovered: null, replay: [] } });
-    stage.say(0, 'h', 'one', 'two', 'three');
-    t.strictSame(first.got, ['one', 'two', 'three']);
-    const position = stage.node(1).mesh.positionOf('h')!;
-    t.equal(position.offset, 3);
-    t.equal(stage.node(2).mesh.positionOf('h'), null);
-    const back = stage.client(2, { hasRoom: () => true });
-    const outcome = stage.join(2, back, 'h', { since: { ...position, offset: 1 } });
-    t.match(outcome, { ok: true, history: { position, recovered: true, reason: null } });
-    t.strictSame(outcome.ok && outcome.history!.replay.map(textOf), ['two', 'three']);
-    stage.say(3, 'h', 'four');
-    t.strictSame(back.got, ['four']);
-    const again = stage.join(2, back, 'h', { since: { ...position, offset: 1 } });
-    t.match(again, { ok: true, history: { recovered: false, reason: 'subscribed', replay: [] } }, 'an existing subscriber gets no replay');
-    t.strictSame(stage.node(2).mesh.channelsOf(back), ['h']);
-    t.ok(stage.node(2).mesh.unsubscribe(back, 'h'));
-    stage.say(3, 'h', 'five');
-    t.strictSame(back.got, ['four']);
-  },
-);
+t.test('Mesh history: replays missed messages after a position, then delivers live ones', async (t) => {
+  const stage = new KeptStage({ nodes: 4 }).ready();
+  const first = stage.client(1);
+  const joined = stage.join(1, first, 'h');
+  t.match(joined, { ok: true, degraded: false, history: { recovered: null, replay: [] } });
+  stage.say(0, 'h', 'one', 'two', 'three');
+  t.strictSame(first.got, ['one', 'two', 'three']);
+  const position = stage.node(1).mesh.positionOf('h')!;
+  t.equal(position.offset, 3);
+  t.equal(stage.node(2).mesh.positionOf('h'), null);
+  const back = stage.client(2, { hasRoom: () => true });
+  const outcome = stage.join(2, back, 'h', { since: { ...position, offset: 1 } });
+  t.match(outcome, { ok: true, history: { position, recovered: true, reason: null } });
+  t.strictSame(outcome.ok && outcome.history!.replay.map(textOf), ['two', 'three']);
+  stage.say(3, 'h', 'four');
+  t.strictSame(back.got, ['four']);
+  const again = stage.join(2, back, 'h', { since: { ...position, offset: 1 } });
+  t.match(
+    again,
+    { ok: true, history: { recovered: false, reason: 'subscribed', replay: [] } },
+    'an existing subscriber gets no replay',
+  );
+  t.strictSame(stage.node(2).mesh.channelsOf(back), ['h']);
+  t.ok(stage.node(2).mesh.unsubscribe(back, 'h'));
+  stage.say(3, 'h', 'five');
+  t.strictSame(back.got, ['four']);
+});
 
 t.test('Mesh history: continues after lost sessions and a leader crash', async (t) => {
   const stage = new KeptStage({ nodes: 4, tuning: { redialMinMs: 1 } }).ready();
@@ -176,7 +174,7 @@ t.test('Mesh presence: any node can list members and watch joins, updates and le
   t.match(list(), { clients: 0, users: 0, members: [], complete: true });
 });
 
-t.test('Mesh presence: delays a user\'s leave event by the grace period, or until the user reconnects', async (t) => {
+t.test("Mesh presence: delays a user's leave event by the grace period, or until the user reconnects", async (t) => {
   const stage = new KeptStage({ nodes: 3, tuning: { presenceGraceMs: 1000 } }).ready();
   const changes: string[] = [];
   stage.answer(2, (mesh, done) => {
@@ -204,7 +202,7 @@ t.test('Mesh presence: delays a user\'s leave event by the grace period, or unti
   stage.run(700);
   t.strictSame(changes.splice(0), []);
   const annGoesAgain = come(1, 'ann', '!');
-  t.strictSame(changes.splice(0), ['join ann! 2', 'leave ann 1'], 'the user\'s new client replaces the old one');
+  t.strictSame(changes.splice(0), ['join ann! 2', 'leave ann 1'], "the user's new client replaces the old one");
   stage.run(2000);
   t.strictSame(changes.splice(0), []);
   annGoesAgain();
@@ -213,56 +211,50 @@ t.test('Mesh presence: delays a user\'s leave event by the grace period, or unti
   t.strictSame(changes.splice(0), ['leave ann! 0']);
 });
 
-t.test(
-  'Mesh presence: lists and watchers converge after lost sessions and a crash',
-  async (t) => {
-    const stage = new KeptStage({ nodes: 4, tuning: { redialMinMs: 1 } }).ready();
-    const there = new Set<string>();
-    stage.answer<PresenceOutcome>(3, (mesh, done) => {
-      mesh.followPresence('p', ({ event, user }) => there[event === 'leave' ? 'delete' : 'add'](user), done);
+t.test('Mesh presence: lists and watchers converge after lost sessions and a crash', async (t) => {
+  const stage = new KeptStage({ nodes: 4, tuning: { redialMinMs: 1 } }).ready();
+  const there = new Set<string>();
+  stage.answer<PresenceOutcome>(3, (mesh, done) => {
+    mesh.followPresence('p', ({ event, user }) => there[event === 'leave' ? 'delete' : 'add'](user), done);
+  });
+  const users = (node: number): string[] => {
+    const outcome = stage.answer<PresenceOutcome>(node, (mesh, done) => mesh.presence('p', {}, done));
+    return outcome.ok ? outcome.members.map(({ user }) => user).sort() : [];
+  };
+  const clients = ALL.map((node) => stage.client(node, { presence: { user: `${node}`, info: '' } }));
+  for (const node of ALL) stage.join(node, clients[node], 'p');
+  for (const node of ALL) {
+    // The presence update for these changes is lost in transit.
+    const { mesh } = stage.node(node);
+    stage.sim.time.turn(stage.node(node), () => {
+      mesh.unsubscribe(clients[node], 'p');
+      mesh.subscribe(stage.client(node, { presence: { user: `${node}!`, info: '' } }), 'p', () => {});
     });
-    const users = (node: number): string[] => {
-      const outcome = stage.answer<PresenceOutcome>(node, (mesh, done) => mesh.presence('p', {}, done));
-      return outcome.ok ? outcome.members.map(({ user }) => user).sort() : [];
-    };
-    const clients = ALL.map((node) => stage.client(node, { presence: { user: `${node}`, info: '' } }));
-    for (const node of ALL) stage.join(node, clients[node], 'p');
-    for (const node of ALL) {
-      // The presence update for these changes is lost in transit.
-      const { mesh } = stage.node(node);
-      stage.sim.time.turn(stage.node(node), () => {
-        mesh.unsubscribe(clients[node], 'p');
-        mesh.subscribe(stage.client(node, { presence: { user: `${node}!`, info: '' } }), 'p', () => {});
-      });
-      for (const other of ALL) if (other !== node) stage.sim.cluster.reset(stage.site(node), stage.site(other));
-      stage.run(3000);
-    }
-    t.strictSame(users(0), ['0!', '1!', '2!', '3!']);
-    t.strictSame([...there].sort(), users(0));
-    stage.sim.cluster.crash(stage.site(0), false);
-    stage.until('three are left', () => stage.node(3).mesh.members().length === 2).run(3000);
-    t.strictSame(users(1), ['1!', '2!', '3!']);
-    t.strictSame([...there].sort(), users(1));
-  },
-);
+    for (const other of ALL) if (other !== node) stage.sim.cluster.reset(stage.site(node), stage.site(other));
+    stage.run(3000);
+  }
+  t.strictSame(users(0), ['0!', '1!', '2!', '3!']);
+  t.strictSame([...there].sort(), users(0));
+  stage.sim.cluster.crash(stage.site(0), false);
+  stage.until('three are left', () => stage.node(3).mesh.members().length === 2).run(3000);
+  t.strictSame(users(1), ['1!', '2!', '3!']);
+  t.strictSame([...there].sort(), users(1));
+});
 
-t.test(
-  'Mesh presence: suppresses events and truncates lists above their limits',
-  async (t) => {
-    const stage = new KeptStage({ nodes: 2, tuning: { presenceChangesUpTo: 3, presenceListed: 4 } }).ready();
-    const heard: number[] = [];
-    stage.answer(1, (mesh, done) => {
-      mesh.followPresence('p', ({ clients }) => heard.push(clients), done);
-    });
-    const clients = Array.from({ length: 6 }, (_, i) => stage.client(0, { presence: { user: `u${i % 2}`, info: '' } }));
-    for (const client of clients) stage.join(0, client, 'p');
-    stage.run(1000);
-    t.strictSame(heard, [1, 2, 3, 4], 'the join that exceeds the limit is the last event');
-    const outcome = stage.answer<PresenceOutcome>(1, (mesh, done) => mesh.presence('p', {}, done));
-    t.match(outcome, { clients: 6, users: 2, complete: false });
-    t.equal(outcome.ok && outcome.members.length, 4);
-  },
-);
+t.test('Mesh presence: suppresses events and truncates lists above their limits', async (t) => {
+  const stage = new KeptStage({ nodes: 2, tuning: { presenceChangesUpTo: 3, presenceListed: 4 } }).ready();
+  const heard: number[] = [];
+  stage.answer(1, (mesh, done) => {
+    mesh.followPresence('p', ({ clients }) => heard.push(clients), done);
+  });
+  const clients = Array.from({ length: 6 }, (_, i) => stage.client(0, { presence: { user: `u${i % 2}`, info: '' } }));
+  for (const client of clients) stage.join(0, client, 'p');
+  stage.run(1000);
+  t.strictSame(heard, [1, 2, 3, 4], 'the join that exceeds the limit is the last event');
+  const outcome = stage.answer<PresenceOutcome>(1, (mesh, done) => mesh.presence('p', {}, done));
+  t.match(outcome, { clients: 6, users: 2, complete: false });
+  t.equal(outcome.ok && outcome.members.length, 4);
+});
 
 t.test('Mesh history: delivers messages but refuses recovery while history settings differ', async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();

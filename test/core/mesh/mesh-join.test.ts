@@ -85,37 +85,44 @@ t.test('Mesh join: confirms a subscribe as soon as all members acknowledge the v
   t.strictSame(outcomes, [{ ok: true, degraded: false }]);
 });
 
-t.test('Mesh join: resolves seeds every second while joining, every five when alone, and rarely in a cluster', async (t) => {
-  const stage = new KeptStage({ nodes: 1, faults: { ...quietSwarm().faults, names: 1 }, tuning: { lookUpMs: 60_000 } });
-  const { cluster, names } = stage.ready().sim;
-  const site = cluster.addSite();
-  let asked = 0;
-  let known = ['nobody:1'];
-  names.story = (asker) => {
-    if (asker !== site.address) return { ok: true, addresses: [asker] };
-    asked++;
-    return { ok: true, addresses: known };
-  };
-  const lookUps = (ms: number): number => {
-    asked = 0;
-    stage.run(ms);
-    return asked;
-  };
-  const { mesh } = cluster.start(site, [stage.site(0)]);
-  const joining = lookUps(20_000);
-  t.equal(mesh.phase, 'joining');
-  known = [site.address];
-  stage.until('it has begun alone', () => mesh.phase === 'ready');
-  const alone = lookUps(20_000);
-  known = [site.address, stage.site(0).address];
-  stage.until('they have met', () => mesh.members().length === 1);
-  stage.run(10_000);
-  const together = lookUps(180_000);
-  // Each interval has up to 25% jitter.
-  for (const [count, least, most] of [
-    [joining, 16, 27],
-    [alone, 3, 6],
-    [together, 2, 4],
-  ])
-    t.ok(count >= least && count <= most, `${count} times`);
-});
+t.test(
+  'Mesh join: resolves seeds every second while joining, every five when alone, and rarely in a cluster',
+  async (t) => {
+    const stage = new KeptStage({
+      nodes: 1,
+      faults: { ...quietSwarm().faults, names: 1 },
+      tuning: { lookUpMs: 60_000 },
+    });
+    const { cluster, names } = stage.ready().sim;
+    const site = cluster.addSite();
+    let asked = 0;
+    let known = ['nobody:1'];
+    names.story = (asker) => {
+      if (asker !== site.address) return { ok: true, addresses: [asker] };
+      asked++;
+      return { ok: true, addresses: known };
+    };
+    const lookUps = (ms: number): number => {
+      asked = 0;
+      stage.run(ms);
+      return asked;
+    };
+    const { mesh } = cluster.start(site, [stage.site(0)]);
+    const joining = lookUps(20_000);
+    t.equal(mesh.phase, 'joining');
+    known = [site.address];
+    stage.until('it has begun alone', () => mesh.phase === 'ready');
+    const alone = lookUps(20_000);
+    known = [site.address, stage.site(0).address];
+    stage.until('they have met', () => mesh.members().length === 1);
+    stage.run(10_000);
+    const together = lookUps(180_000);
+    // Each interval has up to 25% jitter.
+    for (const [count, least, most] of [
+      [joining, 16, 27],
+      [alone, 3, 6],
+      [together, 2, 4],
+    ])
+      t.ok(count >= least && count <= most, `${count} times`);
+  },
+);

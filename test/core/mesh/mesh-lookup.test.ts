@@ -17,34 +17,28 @@ t.test('Mesh leases: a revoked lease ends on the owner as soon as the holder ack
   t.strictSame(stage.end(), []);
 });
 
-t.test(
-  'Mesh publish: times out for an unresponsive node even without other traffic',
-  async (t) => {
-    const stage = new Stage({ nodes: 2 }).ready();
-    stage.subscribed(1, 'c');
-    stage.run(1000).hold(1, 0);
-    const publication = stage.publish(0, 'c');
-    stage.until('it has its counts', () => publication.result !== null, 2500);
-    t.strictSame(publication.result, { success: 0, fail: 1, unconfirmed: ['n2'] });
-    stage.release(1, 0);
-    t.strictSame(stage.end(), []);
-  },
-);
+t.test('Mesh publish: times out for an unresponsive node even without other traffic', async (t) => {
+  const stage = new Stage({ nodes: 2 }).ready();
+  stage.subscribed(1, 'c');
+  stage.run(1000).hold(1, 0);
+  const publication = stage.publish(0, 'c');
+  stage.until('it has its counts', () => publication.result !== null, 2500);
+  t.strictSame(publication.result, { success: 0, fail: 1, unconfirmed: ['n2'] });
+  stage.release(1, 0);
+  t.strictSame(stage.end(), []);
+});
 
-t.test(
-  'Mesh publish: counts every node as failed if no owner responds and the flood budget is spent',
-  async (t) => {
-    const tuning = { ...ONE_OWNER, floodBurst: 1, floodsPerSecond: 0.1 };
-    const stage = new Stage({ nodes: 3, tuning }).ready();
-    const channel = stage.channelOwnedBy(2);
-    stage.run(1000).hold(0, 2);
-    const publications = [1, 2].map(() => stage.publish(0, channel));
-    stage.until('both have their counts', () => publications.every(({ result }) => result !== null), 5000);
-    t.strictSame(publications[1].result, { success: 0, fail: 2, unconfirmed: ['n2', 'n3'] });
-    stage.release(0, 2);
-    t.strictSame(stage.end(), []);
-  },
-);
+t.test('Mesh publish: counts every node as failed if no owner responds and the flood budget is spent', async (t) => {
+  const tuning = { ...ONE_OWNER, floodBurst: 1, floodsPerSecond: 0.1 };
+  const stage = new Stage({ nodes: 3, tuning }).ready();
+  const channel = stage.channelOwnedBy(2);
+  stage.run(1000).hold(0, 2);
+  const publications = [1, 2].map(() => stage.publish(0, channel));
+  stage.until('both have their counts', () => publications.every(({ result }) => result !== null), 5000);
+  t.strictSame(publications[1].result, { success: 0, fail: 2, unconfirmed: ['n2', 'n3'] });
+  stage.release(0, 2);
+  t.strictSame(stage.end(), []);
+});
 
 t.test('Mesh registration: acknowledges many registrations as one range', async (t) => {
   const stage = new Stage({ nodes: 2, tuning: ONE_OWNER }).ready();
@@ -81,47 +75,41 @@ t.test('Mesh lookups: enforce the per-channel and total queue limits', async (t)
   t.strictSame(['c', 'c'].map(publish), [null, 'overloaded: 1 publishes are waiting for a lookup of c']);
 });
 
-t.test(
-  'Mesh leases: start at the third publish per second, up to maxLeases',
-  async (t) => {
-    const stage = new Stage({ nodes: 2, tuning: { ...ONE_OWNER, maxLeases: 2 } }).ready();
-    const channels = Array.from({ length: 50 }, (_, i) => `c${i}`).filter((name) => stage.owners(name)[0] === 1);
-    const { mesh, counters } = stage.node(0);
-    const publish = (channel: string): number => {
-      stage.published(0, channel);
-      return mesh.counts().leasesHeld;
-    };
-    t.strictSame(
-      [0, 0, 0].map((i) => publish(channels[i])),
-      [0, 0, 1],
-    );
-    stage.run(1000);
-    t.strictSame(
-      [1, 1].map((i) => publish(channels[i])),
-      [1, 1],
-    );
-    stage.run(1000);
-    t.strictSame(
-      [1, 1, 1, 2, 2, 2].map((i) => publish(channels[i])),
-      [1, 1, 2, 2, 2, 2],
-    );
-    t.equal(stage.node(1).mesh.counts().leasesGranted, 2);
-    t.equal(counters.get('lookups_total'), 11);
-    stage.run(1000);
-    t.equal(counters.get('publishes_total'), 11, 'each publish is counted once');
-  },
-);
+t.test('Mesh leases: start at the third publish per second, up to maxLeases', async (t) => {
+  const stage = new Stage({ nodes: 2, tuning: { ...ONE_OWNER, maxLeases: 2 } }).ready();
+  const channels = Array.from({ length: 50 }, (_, i) => `c${i}`).filter((name) => stage.owners(name)[0] === 1);
+  const { mesh, counters } = stage.node(0);
+  const publish = (channel: string): number => {
+    stage.published(0, channel);
+    return mesh.counts().leasesHeld;
+  };
+  t.strictSame(
+    [0, 0, 0].map((i) => publish(channels[i])),
+    [0, 0, 1],
+  );
+  stage.run(1000);
+  t.strictSame(
+    [1, 1].map((i) => publish(channels[i])),
+    [1, 1],
+  );
+  stage.run(1000);
+  t.strictSame(
+    [1, 1, 1, 2, 2, 2].map((i) => publish(channels[i])),
+    [1, 1, 2, 2, 2, 2],
+  );
+  t.equal(stage.node(1).mesh.counts().leasesGranted, 2);
+  t.equal(counters.get('lookups_total'), 11);
+  stage.run(1000);
+  t.equal(counters.get('publishes_total'), 11, 'each publish is counted once');
+});
 
-t.test(
-  'Mesh leases: the owner honors a lease for 10% plus the grace period longer than the holder',
-  async (t) => {
-    const stage = new Stage({ nodes: 2, tuning: { ...ONE_OWNER, leaseMs: 1000, leaseGraceMs: 200 } }).ready();
-    const channel = stage.channelOwnedBy(1);
-    for (let i = 0; i < 3; i++) stage.published(0, channel);
-    const held = () => [stage.node(0).mesh.counts().leasesHeld, stage.node(1).mesh.counts().leasesGranted];
-    t.strictSame(stage.run(900) && held(), [1, 1]);
-    t.strictSame(stage.run(200) && held(), [0, 1]);
-    t.strictSame(stage.run(190) && held(), [0, 1]);
-    t.strictSame(stage.run(20) && held(), [0, 0]);
-  },
-);
+t.test('Mesh leases: the owner honors a lease for 10% plus the grace period longer than the holder', async (t) => {
+  const stage = new Stage({ nodes: 2, tuning: { ...ONE_OWNER, leaseMs: 1000, leaseGraceMs: 200 } }).ready();
+  const channel = stage.channelOwnedBy(1);
+  for (let i = 0; i < 3; i++) stage.published(0, channel);
+  const held = () => [stage.node(0).mesh.counts().leasesHeld, stage.node(1).mesh.counts().leasesGranted];
+  t.strictSame(stage.run(900) && held(), [1, 1]);
+  t.strictSame(stage.run(200) && held(), [0, 1]);
+  t.strictSame(stage.run(190) && held(), [0, 1]);
+  t.strictSame(stage.run(20) && held(), [0, 0]);
+});

@@ -6,8 +6,8 @@ import { Stage } from '../../sim/stage.js';
 const complete = (success: number) => ({ success, fail: 0, unconfirmed: [] });
 
 for (const [nodes, how] of [
-  [3, 'all own all channels'],
-  [12, 'owners are asked'],
+  [3, 'every node owns every channel'],
+  [12, 'publishers use lookups'],
 ] as const) {
   t.test(`Mesh patterns: deliver every matching channel with ${nodes} nodes, where ${how}`, async (t) => {
     const stage = new Stage({ nodes }).ready();
@@ -22,26 +22,23 @@ for (const [nodes, how] of [
   });
 }
 
-t.test(
-  'Mesh patterns: a message is delivered and counted once per matching subscription, as in Redis',
-  async (t) => {
-    const stage = new Stage({ nodes: 2 }).ready();
-    const { mesh } = stage.node(1);
-    const channel = stage.subscribed(1, 'room.1');
-    for (const pattern of ['room.*', '*']) stage.subscribed(1, patternName(pattern));
-    t.strictSame(stage.published(0, 'room.1'), complete(3));
-    stage.sim.ledger.ended(channel);
-    stage.sim.time.turn(stage.node(1), () => mesh.unsubscribeAll(channel.subscriber, 'channel'));
-    t.strictSame(mesh.channelsOf(channel.subscriber), [' room.*', ' *'], 'the patterns remain subscribed');
-    stage.unsubscribe(1, patternName('*'));
-    stage.run(10);
-    t.strictSame(stage.published(0, 'room.1'), complete(1));
-    stage.unsubscribe(1, patternName('room.*'));
-    stage.run(10);
-    t.strictSame(stage.published(0, 'room.1'), complete(0));
-    t.strictSame(stage.node(0).mesh.explain('room.1').patterns, [], 'patterns without subscribers are removed');
-  },
-);
+t.test('Mesh patterns: a message is delivered and counted once per matching subscription, as in Redis', async (t) => {
+  const stage = new Stage({ nodes: 2 }).ready();
+  const { mesh } = stage.node(1);
+  const channel = stage.subscribed(1, 'room.1');
+  for (const pattern of ['room.*', '*']) stage.subscribed(1, patternName(pattern));
+  t.strictSame(stage.published(0, 'room.1'), complete(3));
+  stage.sim.ledger.ended(channel);
+  stage.sim.time.turn(stage.node(1), () => mesh.unsubscribeAll(channel.subscriber, 'channel'));
+  t.strictSame(mesh.channelsOf(channel.subscriber), [' room.*', ' *'], 'the patterns remain subscribed');
+  stage.unsubscribe(1, patternName('*'));
+  stage.run(10);
+  t.strictSame(stage.published(0, 'room.1'), complete(1));
+  stage.unsubscribe(1, patternName('room.*'));
+  stage.run(10);
+  t.strictSame(stage.published(0, 'room.1'), complete(0));
+  t.strictSame(stage.node(0).mesh.explain('room.1').patterns, [], 'patterns without subscribers are removed');
+});
 
 t.test('Mesh patterns: are registered again in a new session', async (t) => {
   const stage = new Stage({ nodes: 2 }).ready();
@@ -85,19 +82,16 @@ t.test('Mesh patterns: a subscribe times out if a member is unreachable', async 
   t.strictSame(stage.end(), []);
 });
 
-t.test(
-  'Mesh patterns: maxPatterns rejects new patterns but allows more subscribers to existing ones',
-  async (t) => {
-    const stage = new Stage({ nodes: 2, tuning: { maxPatterns: 2 } }).ready();
-    for (const [client, pattern] of ['a*', 'b*', 'b*'].entries()) stage.subscribed(0, patternName(pattern), client);
-    t.strictSame(stage.subscribe(0, patternName('c*')).outcome(), { ok: false, reason: 'node_limit' });
-    const { counters, mesh } = stage.node(0);
-    t.equal(counters.get('drops_total too_many_patterns'), 1);
-    t.match(mesh.counts(), { patterns: 2, channels: 0, subscriptions: 3 });
-  },
-);
+t.test('Mesh patterns: maxPatterns rejects new patterns but allows more subscribers to existing ones', async (t) => {
+  const stage = new Stage({ nodes: 2, tuning: { maxPatterns: 2 } }).ready();
+  for (const [client, pattern] of ['a*', 'b*', 'b*'].entries()) stage.subscribed(0, patternName(pattern), client);
+  t.strictSame(stage.subscribe(0, patternName('c*')).outcome(), { ok: false, reason: 'node_limit' });
+  const { counters, mesh } = stage.node(0);
+  t.equal(counters.get('drops_total too_many_patterns'), 1);
+  t.match(mesh.counts(), { patterns: 2, channels: 0, subscriptions: 3 });
+});
 
-t.test('Mesh patterns: a graceful leave removes the node\'s patterns without failing publishes', async (t) => {
+t.test("Mesh patterns: a graceful leave removes the node's patterns without failing publishes", async (t) => {
   const stage = new Stage({ nodes: 3, lossless: true }).ready();
   stage.subscribed(2, patternName('*'));
   const { cluster, workload } = stage.sim;

@@ -5,7 +5,7 @@ import { Stage } from '../../sim/stage.js';
 const complete = (success: number) => ({ success, fail: 0, unconfirmed: [] });
 
 t.test(
-  'Mesh ring: a channel has three owners among twelve nodes, and any node\'s publish reaches its subscribers',
+  "Mesh ring: a channel has three owners among twelve nodes, and any node's publish reaches its subscribers",
   async (t) => {
     const stage = new Stage({ nodes: 12 }).ready();
     const owners = stage.owners('c');
@@ -30,22 +30,19 @@ t.test('Mesh ring: a new subscriber is added to existing leases before it is con
   t.strictSame(stage.end(), []);
 });
 
-t.test(
-  'Mesh ring: a lookup moves to the second owner after the hedge delay if the first has crashed',
-  async (t) => {
-    const stage = new Stage({ nodes: 12 }).ready();
-    const owners = stage.owners('c');
-    const [publisher, other] = [0, 1, 2, 3, 4].filter((node) => !owners.includes(node));
-    stage.subscribed(other, 'c');
-    stage.sim.cluster.crash(stage.site(owners[0]), true);
-    const publication = stage.publish(publisher, 'c');
-    stage.run(49);
-    t.equal(publication.result, null);
-    stage.run(10);
-    t.strictSame(publication.result, complete(1));
-    t.strictSame(stage.end(), []);
-  },
-);
+t.test('Mesh ring: a lookup moves to the second owner after the hedge delay if the first has crashed', async (t) => {
+  const stage = new Stage({ nodes: 12 }).ready();
+  const owners = stage.owners('c');
+  const [publisher, other] = [0, 1, 2, 3, 4].filter((node) => !owners.includes(node));
+  stage.subscribed(other, 'c');
+  stage.sim.cluster.crash(stage.site(owners[0]), true);
+  const publication = stage.publish(publisher, 'c');
+  stage.run(49);
+  t.equal(publication.result, null);
+  stage.run(10);
+  t.strictSame(publication.result, complete(1));
+  t.strictSame(stage.end(), []);
+});
 
 t.test('Mesh ring: publishes queued behind a lookup stay in order', async (t) => {
   const stage = new Stage({ nodes: 12 }).ready();

@@ -1,7 +1,7 @@
 /** Tests PeerLifecycle with stub components. mesh.test.ts and test/sim cover it in a cluster. */
 import t from 'tap';
 import type { MemberRecord } from '../../../src/core/frames/index.js';
-import { type NeighbourParts, PeerLifecycle } from '../../../src/core/mesh/peer-lifecycle.js';
+import { PeerLifecycle, type PeerLifecycleDeps } from '../../../src/core/mesh/peer-lifecycle.js';
 import { LostInstances } from '../../../src/core/peers/lost-instances.js';
 import type { Peer, Session } from '../../../src/core/peers/peer.js';
 import { PeerTable } from '../../../src/core/peers/peer-table.js';
@@ -26,49 +26,49 @@ const QUIET = { debug: () => {}, info: () => {}, error: () => {} };
 const record = (nodeId: string, boot = 1): MemberRecord => recordOf(nodeId, { boot });
 
 /** Creates node `m` with a session to each named peer. `did` returns the actions recorded since its last call. */
-function among(...names: string[]) {
+function setup(...names: string[]) {
   const { clock, pass } = testClock();
   const log: string[] = [];
-  const say = (text: string): void => void log.push(text);
+  const note = (text: string): void => void log.push(text);
   const peers = new PeerTable('m', new View([record('m')], SHAPE));
   const gate = { open: true, dialEnded: () => {} };
   const joined = new Set<number>();
   const lane = { takes: true };
   let links = 0;
   /** A stub for the components that are only notified. */
-  const told = new Proxy({}, { get: () => () => {} });
+  const noop = new Proxy({}, { get: () => () => {} });
   const parts = {
     keyReplicas: { rebalance: () => {} },
     ...Object.fromEntries(
-      ['interests', 'directory', 'leases', 'lookups', 'asks', 'relays', 'turn'].map((one) => [one, told]),
+      ['interests', 'directory', 'leases', 'lookups', 'rpc', 'relays', 'turn'].map((one) => [one, noop]),
     ),
     peers,
-    absences: new LostInstances(),
+    lostInstances: new LostInstances(),
     gate,
     history: null,
     presence: null,
-    announcer: { announceAll: () => say('announced'), sessionBegan: () => {}, sessionLost: () => {} },
+    announcer: { announceAll: () => note('announced'), sessionBegan: () => {}, sessionLost: () => {} },
     membership: {
-      linkLost: (nodeId: string, end: string) => say(`${nodeId} is doubted: ${end}`),
+      linkLost: (nodeId: string, end: string) => note(`${nodeId} is suspected: ${end}`),
       linkRestored: () => {},
       memberByBoot: (boot: number) => (joined.has(boot) ? record('new', boot) : undefined),
     },
     dialer: {
-      want: (address: string, ms = 0) => say(`dials ${address} in ${ms}`),
-      tryOnce: (address: string) => say(`tries ${address}`),
-      ended: (_address: string, success: boolean) => say(success ? 'content' : 'dials again'),
+      want: (address: string, ms = 0) => note(`dials ${address} in ${ms}`),
+      tryOnce: (address: string) => note(`tries ${address}`),
+      ended: (_address: string, success: boolean) => note(success ? 'content' : 'dials again'),
       failureAt: () => 'connect ETIMEDOUT',
     },
-    canaries: { send: ({ nodeId }: Peer) => say(`canary to ${nodeId}`), sessionLost: () => {} },
+    canaries: { send: ({ nodeId }: Peer) => note(`canary to ${nodeId}`), sessionLost: () => {} },
     sessions: {
-      dial: (address: string) => say(`dials ${address}`),
+      dial: (address: string) => note(`dials ${address}`),
       close: (peer: Peer, why: string) => {
-        if (peer.session !== null) say(`closed ${peer.nodeId}: ${why}`);
+        if (peer.session !== null) note(`closed ${peer.nodeId}: ${why}`);
         if (peer.session !== null) peers.sessionLost(peer, clock.now());
       },
     },
-  } as unknown as NeighbourParts;
-  const neighbours = new PeerLifecycle(
+  } as unknown as PeerLifecycleDeps;
+  const lifecycle = new PeerLifecycle(
     parts,
     {
       clock,
@@ -76,28 +76,28 @@ function among(...names: string[]) {
       links: { dial: () => 1, close: () => {}, send: () => lane.takes },
       log: {
         ...QUIET,
-        warn: (text, { through, why } = {}) => say(`${text}: ${through}, ${why}`),
+        warn: (text, { through, why } = {}) => note(`${text}: ${through}, ${why}`),
       },
     },
     LIMITS,
-    (_channel, peer) => say(`gap of ${peer.nodeId}`),
+    (_channel, peer) => note(`gap of ${peer.nodeId}`),
   );
   const did = (): string[] => log.splice(0);
   const see = (members: readonly MemberRecord[], newest?: MemberRecord): string[] => {
     const view = new View([record('m'), ...members], SHAPE);
-    neighbours.viewChanged(compareViews(peers.view, view, 'm', () => newest, new Set())!);
+    lifecycle.viewChanged(compareViews(peers.view, view, 'm', () => newest, new Set())!);
     return did();
   };
   const find = (nodeId: string): Peer => peers.find(nodeId)!;
   const link = (nodeId: string, relayedBy: string | null = null): string[] => {
     const session: Session = { link: ++links, relayedBy, peerReady: true, bothReady: true };
     peers.sessionBegins(find(nodeId), session, links);
-    neighbours.sessionBegan(find(nodeId));
+    lifecycle.sessionBegan(find(nodeId));
     return did();
   };
   const lose = (nodeId: string): string[] => {
     peers.sessionLost(find(nodeId), clock.now());
-    neighbours.sessionLost(find(nodeId), 'reset');
+    lifecycle.sessionLost(find(nodeId), 'reset');
     return did();
   };
   const run = (ms: number): string[] => {
@@ -107,52 +107,61 @@ function among(...names: string[]) {
   see(names.map((name) => record(name)));
   for (const name of names) link(name);
   run(10_000);
-  return { neighbours, peers, gate, joined, lane, see, find, link, lose, run, did, now: () => clock.now() };
+  return { lifecycle, peers, gate, joined, lane, see, find, link, lose, run, did, now: () => clock.now() };
 }
 
-t.test('PeerLifecycle: after a disconnect, the lower node ID redials immediately and the higher one later', async (t) => {
-  const { lose } = among('a', 'z');
-  t.strictSame(lose('z'), ['z is doubted: reset', 'dials z:1 in 0']);
-  t.strictSame(lose('a'), ['a is doubted: reset', 'dials a:1 in 100']);
-});
+t.test(
+  'PeerLifecycle: after a disconnect, the lower node ID redials immediately and the higher one later',
+  async (t) => {
+    const { lose } = setup('a', 'z');
+    t.strictSame(lose('z'), ['z is suspected: reset', 'dials z:1 in 0']);
+    t.strictSame(lose('a'), ['a is suspected: reset', 'dials a:1 in 100']);
+  },
+);
 
-t.test('PeerLifecycle: retains a lost peer\'s queue for resumeMs, restarting the timer on each disconnect', async (t) => {
-  const { find, link, lose, run } = among('z');
-  const peer = find('z');
-  const message = { channel: 'c', binary: false, data: new Uint8Array(1) };
-  peer.outbox.publish(message, null, null);
-  lose('z');
-  run(500);
-  link('z');
-  run(500);
-  t.equal(peer.outbox.frames, 1, 'the queue survives the reconnect');
-  lose('z');
-  run(500);
-  link('z');
-  lose('z');
-  run(999);
-  t.strictSame([peer.outbox.frames, peer.resumable], [1, true]);
-  run(1);
-  t.strictSame([peer.outbox.frames, peer.resumable], [0, false]);
-});
+t.test(
+  "PeerLifecycle: retains a lost peer's queue for resumeMs, restarting the timer on each disconnect",
+  async (t) => {
+    const { find, link, lose, run } = setup('z');
+    const peer = find('z');
+    const message = { channel: 'c', binary: false, data: new Uint8Array(1) };
+    peer.outbox.publish(message, null, null);
+    lose('z');
+    run(500);
+    link('z');
+    run(500);
+    t.equal(peer.outbox.frames, 1, 'the queue survives the reconnect');
+    lose('z');
+    run(500);
+    link('z');
+    lose('z');
+    run(999);
+    t.strictSame([peer.outbox.frames, peer.resumable], [1, true]);
+    run(1);
+    t.strictSame([peer.outbox.frames, peer.resumable], [0, false]);
+  },
+);
 
 t.test('PeerLifecycle: a relay attempt does not extend the resume timeout', async (t) => {
-  const { neighbours, find, lose, run } = among('a', 'z');
+  const { lifecycle, find, lose, run } = setup('a', 'z');
   const peer = find('z');
   peer.outbox.publish({ channel: 'c', binary: false, data: new Uint8Array(1) }, null, null);
   lose('z');
   run(600);
-  neighbours.relayAround();
+  lifecycle.relayAround();
   t.strictSame(run(0), ['dials via/a/z']);
   run(400);
   t.strictSame([peer.outbox.frames, peer.resumable], [0, false]);
 });
 
-t.test('PeerLifecycle: closes a dead member\'s link immediately, but lets a leaving member close its own', async (t) => {
-  const { see, find, peers, run } = among('a', 'b', 'c');
+t.test("PeerLifecycle: closes a dead member's link immediately, but lets a leaving member close its own", async (t) => {
+  const { see, find, peers, run } = setup('a', 'b', 'c');
   const [b, c] = [find('b'), find('c')];
   c.outbox.publish({ channel: 'c', binary: false, data: new Uint8Array(1) }, null, null);
-  t.strictSame(see([record('a'), record('b')], { ...record('c'), state: 'dead' }), ['closed c: declared dead', 'announced']);
+  t.strictSame(see([record('a'), record('b')], { ...record('c'), state: 'dead' }), [
+    'closed c: declared dead',
+    'announced',
+  ]);
   t.strictSame([c.outbox.frames, peers.find('c')], [0, undefined]);
   see([record('a')], { ...record('b'), state: 'left' });
   t.strictSame(run(299), ['announced'], 'no link was closed');
@@ -162,7 +171,7 @@ t.test('PeerLifecycle: closes a dead member\'s link immediately, but lets a leav
 });
 
 t.test('PeerLifecycle: raises a gap only when a new process replaces a lost one', async (t) => {
-  const { see, link, lose } = among('a', 'b');
+  const { see, link, lose } = setup('a', 'b');
   t.strictSame(lose('a').length, 2);
   t.strictSame(link('a'), ['canary to a'], 'the same process causes no gap');
   see([record('b')], { ...record('a'), state: 'dead' });
@@ -177,7 +186,7 @@ t.test('PeerLifecycle: raises no gap for a peer that left gracefully before this
     [true, ['gap of a']],
     [false, []],
   ] as const) {
-    const { gate, see, link } = among('a', 'b');
+    const { gate, see, link } = setup('a', 'b');
     gate.open = open;
     see([record('b')], { ...record('a'), state: 'left' });
     gate.open = true;
@@ -187,18 +196,18 @@ t.test('PeerLifecycle: raises no gap for a peer that left gracefully before this
 });
 
 t.test('PeerLifecycle: removes a disconnected peer outside the view unless it has just become a member', async (t) => {
-  const { neighbours, peers, joined, link, lose } = among('a');
+  const { lifecycle, peers, joined, link, lose } = setup('a');
   for (const boot of [5, 6]) {
-    neighbours.adopt(record('new', boot));
+    lifecycle.adopt(record('new', boot));
     link('new');
     if (boot === 6) joined.add(6);
-    t.strictSame(lose('new'), boot === 6 ? ['new is doubted: reset', 'dials new:1 in 0'] : []);
+    t.strictSame(lose('new'), boot === 6 ? ['new is suspected: reset', 'dials new:1 in 0'] : []);
     t.equal(peers.find('new') !== undefined, boot === 6);
   }
 });
 
 t.test('PeerLifecycle: closes a session whose lane is stalled or whose queue overflows', async (t) => {
-  const { neighbours, find, lane, run, now } = among('a', 'b');
+  const { lifecycle, find, lane, run, now } = setup('a', 'b');
   lane.takes = false;
   const [a, b] = [find('a'), find('b')];
   const queue = (): void => b.outbox.sendUnsequenced({ kind: 'canary', id: 1 });
@@ -206,20 +215,20 @@ t.test('PeerLifecycle: closes a session whose lane is stalled or whose queue ove
   a.outbox.flush(1, now());
   for (let i = 0; i < 3; i++) queue();
   run(1999);
-  neighbours.lookAfterLanes();
+  lifecycle.checkLanes();
   t.strictSame(run(1), []);
-  neighbours.lookAfterLanes();
+  lifecycle.checkLanes();
   t.strictSame(run(0), ['closed a: the peer stopped reading']);
   queue();
-  neighbours.lookAfterLanes();
+  lifecycle.checkLanes();
   t.strictSame(run(0), ['closed b: the peer stopped reading']);
 });
 
 t.test('PeerLifecycle: the lower node ID relays through a directly connected member', async (t) => {
-  const { neighbours, link, lose, run } = among('a', 'b', 'y', 'z');
+  const { lifecycle, link, lose, run } = setup('a', 'b', 'y', 'z');
   const around = (ms: number): string[] => {
     run(ms);
-    neighbours.relayAround();
+    lifecycle.relayAround();
     return run(0);
   };
   lose('a');
@@ -237,19 +246,19 @@ t.test('PeerLifecycle: the lower node ID relays through a directly connected mem
 });
 
 t.test('PeerLifecycle: reports a failed dial to the membership unless the peer itself rejected it', async (t) => {
-  const { neighbours, lose, did } = among('a', 'b');
+  const { lifecycle, lose, did } = setup('a', 'b');
   const ends = (end: DialEnd, address = 'a:1'): string => {
-    neighbours.dialEnded(address, end, '');
+    lifecycle.dialEnded(address, end, '');
     return did().join(', ');
   };
   t.equal(ends('refused'), 'dials again', 'a connected member is not suspected');
   lose('a');
   for (const end of ['refused', 'unreachable', 'reset'] as const)
-    t.equal(ends(end), `dials again, a is doubted: ${end}`);
+    t.equal(ends(end), `dials again, a is suspected: ${end}`);
   for (const end of ['denied', 'rejected', 'redirect'] as const) t.equal(ends(end), 'dials again');
   for (const end of ['open', 'self'] as const) t.equal(ends(end), 'content');
   t.equal(ends('refused', 'x:1'), 'dials again');
-  neighbours.seedsFound(['a:1', 'x:1', 'b:1', 'y:1']);
+  lifecycle.seedsFound(['a:1', 'x:1', 'b:1', 'y:1']);
   t.strictSame(did(), ['tries x:1', 'tries y:1'], 'member addresses are not dialed as seeds');
 });
 
@@ -257,7 +266,7 @@ t.test(
   'PeerLifecycle: announces a view immediately, then batches changes for a pause that grows with cluster size',
   async (t) => {
     const names = Array.from({ length: 20 }, (_, i) => record(`n${i}`));
-    const { neighbours, peers, see, run } = among('a');
+    const { lifecycle, peers, see, run } = setup('a');
     const announced = (lines: string[]): number => lines.filter((line) => line === 'announced').length;
     t.equal(announced(see(names)), 1);
     t.equal(announced(see(names.slice(1))), 0);
@@ -268,31 +277,31 @@ t.test(
     t.equal(announced(see(names)), 1);
     run(2000);
     for (const peer of peers.inView) peers.acked(peer, peers.digest);
-    neighbours.askAgain();
+    lifecycle.askAgain();
     t.equal(announced(run(0)), 1);
     t.notOk(peers.isViewAcked(), 'all members must acknowledge again');
   },
 );
 
-t.test('PeerLifecycle: calls every component\'s view and session handlers', async (t) => {
+t.test("PeerLifecycle: calls every component's view and session handlers", async (t) => {
   const stage = new KeptStage({ nodes: 2 }).ready();
   const { parts } = stage.node(0).mesh as unknown as { parts: Record<string, Record<string, unknown> | null> };
-  const untold = new Set<string>();
+  const uncalled = new Set<string>();
   for (const [name, part] of Object.entries(parts)) {
     for (const event of ['viewChanged', 'sessionBegan', 'sessionLost']) {
       const tell = part?.[event];
-      if (typeof tell !== 'function' || name === 'neighbours') continue;
-      untold.add(`${name}.${event}`);
+      if (typeof tell !== 'function' || name === 'peerLifecycle') continue;
+      uncalled.add(`${name}.${event}`);
       part![event] = (...what: unknown[]) => {
-        untold.delete(`${name}.${event}`);
+        uncalled.delete(`${name}.${event}`);
         tell.apply(part, what);
       };
     }
   }
-  t.ok(untold.size > 10);
+  t.ok(uncalled.size > 10);
   stage.sim.cluster.reset(stage.site(0), stage.site(1));
   stage.run(1000);
   stage.sim.cluster.crash(stage.site(1), false);
   stage.run(2000);
-  t.strictSame([...untold], []);
+  t.strictSame([...uncalled], []);
 });

@@ -8,7 +8,7 @@ import { Directory } from '../../../src/core/routing/directory.js';
 import type { Owners } from '../../../src/core/routing/owners.js';
 
 /** Creates an owner of every channel except `theirs`. Peers `a` and `b` have synced its view `d`. */
-function owning() {
+function setup() {
   const answers: LookupAnswer[] = [];
   const nodes = ['a', 'b'].map((nodeId) => {
     const sendControl = (frame: Frame): void => void answers.push(frame as LookupAnswer);
@@ -59,7 +59,7 @@ function owning() {
 }
 
 t.test('Directory: adds and removes entries and acknowledges each registration once', async (t) => {
-  const { directory, channels, a, b, copied, due, register, lose } = owning();
+  const { directory, channels, a, b, copied, due, register, lose } = setup();
   register(a, 1, 'c', 'd', 'c', 'e');
   register(b, 1, 'c');
   t.strictSame([directory.size, due.length], [4, 5]);
@@ -69,7 +69,7 @@ t.test('Directory: adds and removes entries and acknowledges each registration o
   t.strictSame(copied, ['d -a', 'f +a', 'c -a']);
   t.strictSame(directory.takeAcks(a), [5, 4]);
   register(b, 2, '-e');
-  t.equal(copied.length, 3, 'unregistering another peer\'s channel changes nothing');
+  t.equal(copied.length, 3, "unregistering another peer's channel changes nothing");
   t.equal(directory.size, 3);
   t.equal(channels.size, 3, 'the state of d is released');
   lose(0);
@@ -77,30 +77,33 @@ t.test('Directory: adds and removes entries and acknowledges each registration o
   t.equal(copied.length, 3, 'a lost session does not update leases');
 });
 
-t.test('Directory: removes a lost session\'s entries in steps and retains those that are registered again', async (t) => {
-  const { directory, channels, nodes, a, later, register, lose } = owning();
-  const step = (): number => {
-    for (const fn of later.splice(0)) fn();
-    return directory.size;
-  };
-  register(a, 1, 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j');
-  lose(0);
-  t.equal(directory.size, 5);
-  nodes[0].session = {};
-  t.equal(step(), 5, 'removal pauses when the peer reconnects');
-  const { rows } = channels.find('f')!;
-  register(a, 1, 'f', 'x');
-  t.strictSame([directory.size, channels.find('f')!.rows], [6, rows]);
-  directory.onSync(a);
-  t.strictSame([directory.size, step()], [3, 2]);
-  t.strictSame([channels.size, later.length], [2, 0]);
-  register(a, 3, '-f');
-  lose(0);
-  t.equal(directory.size, 0);
-});
+t.test(
+  "Directory: removes a lost session's entries in steps and retains those that are registered again",
+  async (t) => {
+    const { directory, channels, nodes, a, later, register, lose } = setup();
+    const step = (): number => {
+      for (const fn of later.splice(0)) fn();
+      return directory.size;
+    };
+    register(a, 1, 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j');
+    lose(0);
+    t.equal(directory.size, 5);
+    nodes[0].session = {};
+    t.equal(step(), 5, 'removal pauses when the peer reconnects');
+    const { rows } = channels.find('f')!;
+    register(a, 1, 'f', 'x');
+    t.strictSame([directory.size, channels.find('f')!.rows], [6, rows]);
+    directory.onSync(a);
+    t.strictSame([directory.size, step()], [3, 2]);
+    t.strictSame([channels.size, later.length], [2, 0]);
+    register(a, 3, '-f');
+    lose(0);
+    t.equal(directory.size, 0);
+  },
+);
 
 t.test('Directory: acknowledges after leases are updated, and only in the same session', async (t) => {
-  const { directory, nodes, a, waiting, register } = owning();
+  const { directory, nodes, a, waiting, register } = setup();
   register(a, 1, 'slow', 'c', 'slow', 'd');
   t.strictSame(directory.takeAcks(a), [2, 1, 4, 1]);
   waiting[0]();
@@ -110,8 +113,8 @@ t.test('Directory: acknowledges after leases are updated, and only in the same s
   t.strictSame(directory.takeAcks(a), []);
 });
 
-t.test('Directory: a lookup returns registered peers, unsynced peers and the owner\'s own interest', async (t) => {
-  const { channels, nodes, b, copied, register, ask } = owning();
+t.test("Directory: a lookup returns registered peers, unsynced peers and the owner's own interest", async (t) => {
+  const { channels, nodes, b, copied, register, ask } = setup();
   t.strictSame(ask('c'), { kind: 'lookupAnswer', id: 7, digest: 'd', valid: true, nodes: [], leaseMs: 0 });
   t.equal(channels.size, 0);
   register(b, 1, 'c');

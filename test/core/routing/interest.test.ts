@@ -14,24 +14,21 @@ import { testClock } from '../test-clock.js';
 
 const QUIET = quietSwarm().load;
 
-t.test(
-  'Interests: a session that opens during a registration pass gets SYNC after its own pass',
-  async (t) => {
-    // The pass takes 30 ms. Each run resets the session at a different point in it.
-    for (let lostAt = 0; lostAt < 30; lostAt += 3) {
-      const tuning = { replicateAllUpTo: 0, replicas: 1, walkChannels: 1, redialMinMs: 1 };
-      const stage = new Stage({ nodes: 2, tuning, load: { ...QUIET, channels: 30 } }).ready();
-      for (const channel of stage.sim.workload.channels) stage.subscribed(0, channel);
-      stage.sim.cluster.start(stage.sim.cluster.addSite(), [stage.site(1)]);
-      const syncs = stage.frames('sync');
-      stage.until('the walk begins', () => stage.node(0).mesh.members().length === 2);
-      stage.run(lostAt).sim.cluster.reset(stage.site(0), stage.site(1));
-      stage.run(2000);
-      t.ok(syncs.length > 0);
-      t.strictSame(stage.end(), [], `lost after ${lostAt} ms`);
-    }
-  },
-);
+t.test('Interests: a session that opens during a registration pass gets SYNC after its own pass', async (t) => {
+  // The pass takes 30 ms. Each run resets the session at a different point in it.
+  for (let lostAt = 0; lostAt < 30; lostAt += 3) {
+    const tuning = { replicateAllUpTo: 0, replicas: 1, walkChannels: 1, redialMinMs: 1 };
+    const stage = new Stage({ nodes: 2, tuning, load: { ...QUIET, channels: 30 } }).ready();
+    for (const channel of stage.sim.workload.channels) stage.subscribed(0, channel);
+    stage.sim.cluster.start(stage.sim.cluster.addSite(), [stage.site(1)]);
+    const syncs = stage.frames('sync');
+    stage.until('the walk begins', () => stage.node(0).mesh.members().length === 2);
+    stage.run(lostAt).sim.cluster.reset(stage.site(0), stage.site(1));
+    stage.run(2000);
+    t.ok(syncs.length > 0);
+    t.strictSame(stage.end(), [], `lost after ${lostAt} ms`);
+  }
+});
 
 t.test('Interests: interest lingers after the last unsubscribe and is reused by a resubscribe', async (t) => {
   const stage = new Stage({ nodes: 2, tuning: { replicateAllUpTo: 0, replicas: 1, lingerMs: 1000 } }).ready();
@@ -65,7 +62,7 @@ t.test('Interests: interest lingers after the last unsubscribe and is reused by 
  * Creates node `m` with peers `x`, `y` and `z`. A channel's name starts with its owners unless `moved` overrides them.
  * `run` returns the frames sent.
  */
-function telling(besides = 0) {
+function setup(besides = 0) {
   const { clock, pass } = testClock();
   const said: string[] = [];
   const nodes = ['x', 'y', 'z'].map((nodeId) => {
@@ -122,7 +119,7 @@ function telling(besides = 0) {
 }
 
 t.test('Interests: batches registrations and confirms a channel when all owners acknowledge', async (t) => {
-  const { interests, x, y, copies, waiting, progressed, run, want, isKnown } = telling();
+  const { interests, x, y, copies, waiting, progressed, run, want, isKnown } = setup();
   want('xy-1', 'x-2', 'mx-3');
   t.strictSame([run(9), run(1)], [[], ['x 1: +xy-1 +x-2 +mx-3', 'y 1: +xy-1']]);
   interests.onRegisterAck(x, [1, 3]);
@@ -138,36 +135,39 @@ t.test('Interests: batches registrations and confirms a channel when all owners 
   t.equal(progressed.at(-1), 'mx-3');
 });
 
-t.test('Interests: registers and unregisters patterns with all peers immediately, and again in each new session', async (t) => {
-  const { interests, channels, nodes, x, y, z, copies, run, want, unwant, isKnown } = telling();
-  const name = patternName('n.*');
-  nodes[2].session = null;
-  want(name, 'x-1');
-  t.strictSame(run(0), [`x 1: +${name}`, `y 1: +${name}`]);
-  t.equal(interests.size, 2);
-  interests.onRegisterAck(x, [1, 1]);
-  interests.onRegisterAck(y, [1, 1]);
-  t.notOk(isKnown(name));
-  nodes[2].session = {};
-  interests.tellPatterns(z);
-  t.strictSame(run(0), [`z 1: +${name}`]);
-  t.notOk(isKnown(name));
-  interests.onRegisterAck(z, [1, 1]);
-  t.ok(isKnown(name));
-  nodes[0].session = {};
-  interests.sessionLost(x);
-  t.notOk(isKnown(name), 'a new session invalidates the acknowledgement of x');
-  interests.tellPatterns(x);
-  interests.onRegisterAck(x, [1, 1]);
-  t.ok(isKnown(name));
-  run(0);
-  unwant(name);
-  t.strictSame(run(0).sort(), [`x 2: -${name}`, `y 2: -${name}`, `z 2: -${name}`]);
-  t.strictSame([interests.size, channels.size, copies], [1, 1, [`-${name}`]]);
-});
+t.test(
+  'Interests: registers and unregisters patterns with all peers immediately, and again in each new session',
+  async (t) => {
+    const { interests, channels, nodes, x, y, z, copies, run, want, unwant, isKnown } = setup();
+    const name = patternName('n.*');
+    nodes[2].session = null;
+    want(name, 'x-1');
+    t.strictSame(run(0), [`x 1: +${name}`, `y 1: +${name}`]);
+    t.equal(interests.size, 2);
+    interests.onRegisterAck(x, [1, 1]);
+    interests.onRegisterAck(y, [1, 1]);
+    t.notOk(isKnown(name));
+    nodes[2].session = {};
+    interests.registerPatterns(z);
+    t.strictSame(run(0), [`z 1: +${name}`]);
+    t.notOk(isKnown(name));
+    interests.onRegisterAck(z, [1, 1]);
+    t.ok(isKnown(name));
+    nodes[0].session = {};
+    interests.sessionLost(x);
+    t.notOk(isKnown(name), 'a new session invalidates the acknowledgement of x');
+    interests.registerPatterns(x);
+    interests.onRegisterAck(x, [1, 1]);
+    t.ok(isKnown(name));
+    run(0);
+    unwant(name);
+    t.strictSame(run(0).sort(), [`x 2: -${name}`, `y 2: -${name}`, `z 2: -${name}`]);
+    t.strictSame([interests.size, channels.size, copies], [1, 1, [`-${name}`]]);
+  },
+);
 
 t.test('Interests: registers with the new owners before sending SYNC', async (t) => {
-  const { interests, moved, run, want, isKnown } = telling(2);
+  const { interests, moved, run, want, isKnown } = setup(2);
   want('x-1', 'x-2', 'x-3');
   run(10);
   moved.set('x-1', 'y');
@@ -182,8 +182,8 @@ t.test('Interests: registers with the new owners before sending SYNC', async (t)
   t.notOk(isKnown('x-3'));
 });
 
-t.test('Interests: a new session gets only that peer\'s channels and one SYNC', async (t) => {
-  const { interests, nodes, x, run, want } = telling();
+t.test("Interests: a new session gets only that peer's channels and one SYNC", async (t) => {
+  const { interests, nodes, x, run, want } = setup();
   want('xy-1', 'y-2', 'x-3');
   run(10);
   interests.registerAll();
@@ -197,7 +197,7 @@ t.test('Interests: a new session gets only that peer\'s channels and one SYNC', 
 });
 
 t.test('Interests: pauses registration while the control lane is full', async (t) => {
-  const { interests, nodes, x, run, want } = telling();
+  const { interests, nodes, x, run, want } = setup();
   want('x-1', 'x-2', 'x-3', 'x-4');
   run(10);
   nodes[0].session = {};
@@ -210,7 +210,7 @@ t.test('Interests: pauses registration while the control lane is full', async (t
 });
 
 t.test('Interests: lingering interest expires in order, and withdrawAll ends it immediately', async (t) => {
-  const { interests, channels, copies, run, want, unwant } = telling();
+  const { interests, channels, copies, run, want, unwant } = setup();
   want('x-1', 'x-2', 'y-3', 'y-4');
   run(10);
   unwant('x-1');
@@ -226,7 +226,7 @@ t.test('Interests: lingering interest expires in order, and withdrawAll ends it 
 });
 
 t.test('Interests: at most 100,000 channels linger', async (t) => {
-  const { interests, channels, run, want, unwant } = telling();
+  const { interests, channels, run, want, unwant } = setup();
   for (let i = 0; i < 100_010; i++) {
     want(`x-${i}`);
     unwant(`x-${i}`);

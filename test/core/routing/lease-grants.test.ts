@@ -8,7 +8,7 @@ import { LeaseGrants } from '../../../src/core/routing/lease-grants.js';
 import { testClock } from '../test-clock.js';
 
 /** Creates an owner that grants up to three leases of 1,000 ms and honors each for 1,300 ms. */
-function granting() {
+function setup() {
   const { clock, pass } = testClock();
   const sent: (Frame & { id: number })[] = [];
   const texts: string[] = [];
@@ -44,7 +44,7 @@ function granting() {
 }
 
 t.test('LeaseGrants: confirms new interest once every lease is updated or expired', async (t) => {
-  const { leases, nodes, sent, grant, add, run, told } = granting();
+  const { leases, nodes, sent, grant, add, run, told } = setup();
   add('x');
   t.strictSame(run(0), ['x'], 'confirmed immediately without leases');
   t.strictSame([grant('a'), grant('b')], [1000, 1000]);
@@ -64,13 +64,13 @@ t.test('LeaseGrants: confirms new interest once every lease is updated or expire
   t.strictSame(told(), ['a: c +y']);
   leases.onAck(sent[3].id);
   t.strictSame(run(799), []);
-  t.strictSame(run(1), ['y'], 'confirmed when the unreachable holder\'s lease expires');
+  t.strictSame(run(1), ['y'], "confirmed when the unreachable holder's lease expires");
   add('z');
   t.strictSame([told(), run(0)], [[], ['z']]);
 });
 
 t.test('LeaseGrants: removes a node from unexpired leases without waiting', async (t) => {
-  const { leases, channels, grant, run, told } = granting();
+  const { leases, channels, grant, run, told } = setup();
   leases.removed(channels.get('c'), 'x');
   grant('a');
   grant('b');
@@ -82,7 +82,7 @@ t.test('LeaseGrants: removes a node from unexpired leases without waiting', asyn
 });
 
 t.test('LeaseGrants: enforces maxLeases, and grants expire or are superseded', async (t) => {
-  const { leases, channels, grant, run } = granting();
+  const { leases, channels, grant, run } = setup();
   t.strictSame([grant('a'), grant('b'), grant('a', 'd'), grant('b', 'd')], [1000, 1000, 1000, 0]);
   run(1299);
   t.equal(leases.size, 3);
@@ -100,7 +100,7 @@ t.test('LeaseGrants: enforces maxLeases, and grants expire or are superseded', a
 });
 
 t.test('LeaseGrants: an acknowledged revocation ends only the grants made before it', async (t) => {
-  const { leases, nodes, sent, grant, add, told } = granting();
+  const { leases, nodes, sent, grant, add, told } = setup();
   grant('a');
   grant('a', 'd');
   grant('b');

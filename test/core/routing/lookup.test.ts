@@ -23,7 +23,7 @@ const LIMITS = {
  * Creates a publisher whose channels are owned by `x` and then `y`, with `z` interested. `run` returns the outcome of
  * each publish.
  */
-function looking() {
+function setup() {
   const { clock, pass } = testClock();
   const did: string[] = [];
   const sent: { to: string; frame: Frame & { id: number } }[] = [];
@@ -80,7 +80,7 @@ function looking() {
 }
 
 t.test('Lookups: asks the second owner after the hedge delay and uses the first response', async (t) => {
-  const { lookups, sent, ended, publish, answer, run } = looking();
+  const { lookups, sent, ended, publish, answer, run } = setup();
   publish(1);
   t.strictSame([lookups.size, lookups.queued], [1, 1]);
   run(49);
@@ -102,7 +102,7 @@ t.test('Lookups: asks the second owner after the hedge delay and uses the first 
 });
 
 t.test('Lookups: a response applies only to publishes that began before the request', async (t) => {
-  const { sent, publish, answer, run, asked } = looking();
+  const { sent, publish, answer, run, asked } = setup();
   publish(1);
   publish(2);
   t.equal(sent.length, 1);
@@ -120,7 +120,7 @@ t.test('Lookups: a response applies only to publishes that began before the requ
 });
 
 t.test('Lookups: ignores a response that is invalid or from another view', async (t) => {
-  const { sent, publish, answer, run } = looking();
+  const { sent, publish, answer, run } = setup();
   publish(1);
   answer({ valid: false });
   t.strictSame(
@@ -133,7 +133,7 @@ t.test('Lookups: ignores a response that is invalid or from another view', async
 });
 
 t.test('Lookups: retries without flood budget until the publish times out', async (t) => {
-  const { budget, publish, run, asked } = looking();
+  const { budget, publish, run, asked } = setup();
   budget.floods = 1;
   publish(1);
   publish(2);
@@ -150,7 +150,7 @@ t.test('Lookups: retries without flood budget until the publish times out', asyn
 });
 
 t.test('Lookups: a lease is timed from its request and avoids further lookups', async (t) => {
-  const { lookups, sent, publish, answer, run, asked } = looking();
+  const { lookups, sent, publish, answer, run, asked } = setup();
   publish(1);
   answer();
   publish(2);
@@ -184,8 +184,8 @@ t.test('Lookups: a lease is timed from its request and avoids further lookups', 
 });
 
 /** Creates a publisher that holds a lease from `x` for channel `c`. */
-function leasing() {
-  const all = looking();
+function setupWithLease() {
+  const all = setup();
   all.publish(1);
   all.answer({ leaseMs: 500, nodes: ['z'] });
   all.run(0);
@@ -194,7 +194,7 @@ function leasing() {
 }
 
 t.test('Lookups: applies and acknowledges lease updates', async (t) => {
-  const { lookups, peer, publish, run, asked } = leasing();
+  const { lookups, peer, publish, run, asked } = setupWithLease();
   const update = (owner: string, nodeId: string, on: boolean): string[] => {
     lookups.onLeaseUpdate(peer(owner), { kind: 'leaseUpdate', id: 1, channel: 'c', nodeId, on });
     publish(2);
@@ -208,24 +208,21 @@ t.test('Lookups: applies and acknowledges lease updates', async (t) => {
   t.strictSame(update('x', 'z', false), ['x leaseAck', '2 to y']);
 });
 
-t.test(
-  'Lookups: queued publishes prefer an updated lease to another owner\'s response',
-  async (t) => {
-    const { lookups, peer, budget, publish, answer, run } = leasing();
-    budget.sends = false;
-    publish(2);
-    run(50);
-    lookups.onLeaseUpdate(peer('x'), { kind: 'leaseUpdate', id: 1, channel: 'c', nodeId: 'y', on: true });
-    publish(3);
-    budget.sends = true;
-    answer({}, 1);
-    t.strictSame(run(0), ['2 to z y', '3 to z y']);
-  },
-);
+t.test("Lookups: queued publishes prefer an updated lease to another owner's response", async (t) => {
+  const { lookups, peer, budget, publish, answer, run } = setupWithLease();
+  budget.sends = false;
+  publish(2);
+  run(50);
+  lookups.onLeaseUpdate(peer('x'), { kind: 'leaseUpdate', id: 1, channel: 'c', nodeId: 'y', on: true });
+  publish(3);
+  budget.sends = true;
+  answer({}, 1);
+  t.strictSame(run(0), ['2 to z y', '3 to z y']);
+});
 
 t.test('Lookups: a lease ends on revocation, session loss or view change', async (t) => {
   const revoked = (owner: string): number => {
-    const { lookups, peer, publish, asked } = leasing();
+    const { lookups, peer, publish, asked } = setupWithLease();
     lookups.onLeaseRevoke(peer(owner), { kind: 'leaseRevoke', id: 1 });
     t.strictSame(asked(), [`${owner} leaseAck`]);
     publish(2);
@@ -233,48 +230,45 @@ t.test('Lookups: a lease ends on revocation, session loss or view change', async
     return lookups.leases;
   };
   t.strictSame([revoked('x'), revoked('y')], [0, 1]);
-  const { lookups, nodes } = leasing();
+  const { lookups, nodes } = setupWithLease();
   t.equal(lookups.leases, 1);
   nodes.get('x')!.session = {};
   t.equal(lookups.leases, 0);
-  const other = leasing();
+  const other = setupWithLease();
   other.peers.digest = 'next';
   t.equal(other.lookups.leases, 0);
-  const third = leasing();
+  const third = setupWithLease();
   third.lookups.viewChanged();
   t.equal(third.lookups.leases, 0);
 });
 
-t.test(
-  'Lookups: retries after a lost session or view change, and fails queued publishes on stop',
-  async (t) => {
-    const { lookups, peer, peers, nodes, budget, ended, publish, answer, run, asked } = looking();
-    publish(1);
-    lookups.sessionLost(peer('y'));
-    t.strictSame(asked(), ['x']);
-    nodes.get('x')!.session = null;
-    lookups.sessionLost(peer('x'));
-    lookups.sessionLost(peer('x'));
-    t.strictSame(asked(), ['y']);
-    nodes.get('x')!.session = {};
-    peers.digest = 'next';
-    lookups.viewChanged();
-    answer({ digest: 'next' });
-    t.strictSame([asked(), run(0)], [['x'], ['1 to z']]);
-    publish(2);
-    budget.owns = true;
-    lookups.viewChanged();
-    t.strictSame(run(0), ['2 as owner']);
-    budget.owns = false;
-    publish(3);
-    lookups.stop();
-    t.strictSame([run(0), ended], [['3 given up'], [1, 2, 3]]);
-    t.equal(lookups.queued, 0);
-  },
-);
+t.test('Lookups: retries after a lost session or view change, and fails queued publishes on stop', async (t) => {
+  const { lookups, peer, peers, nodes, budget, ended, publish, answer, run, asked } = setup();
+  publish(1);
+  lookups.sessionLost(peer('y'));
+  t.strictSame(asked(), ['x']);
+  nodes.get('x')!.session = null;
+  lookups.sessionLost(peer('x'));
+  lookups.sessionLost(peer('x'));
+  t.strictSame(asked(), ['y']);
+  nodes.get('x')!.session = {};
+  peers.digest = 'next';
+  lookups.viewChanged();
+  answer({ digest: 'next' });
+  t.strictSame([asked(), run(0)], [['x'], ['1 to z']]);
+  publish(2);
+  budget.owns = true;
+  lookups.viewChanged();
+  t.strictSame(run(0), ['2 as owner']);
+  budget.owns = false;
+  publish(3);
+  lookups.stop();
+  t.strictSame([run(0), ended], [['3 given up'], [1, 2, 3]]);
+  t.equal(lookups.queued, 0);
+});
 
-t.test('Lookups: releases an idle channel\'s state once it has no lease', async (t) => {
-  const { lookups, channels, publish, answer, run } = looking();
+t.test("Lookups: releases an idle channel's state once it has no lease", async (t) => {
+  const { lookups, channels, publish, answer, run } = setup();
   publish(1);
   answer();
   run(900);
@@ -288,7 +282,7 @@ t.test('Lookups: releases an idle channel\'s state once it has no lease', async 
 });
 
 t.test('Lookups: releases an idle channel while another is still in use', async (t) => {
-  const { channels, publish, answer, run } = looking();
+  const { channels, publish, answer, run } = setup();
   publish(1);
   answer();
   run(500);
@@ -303,7 +297,7 @@ t.test('Lookups: releases an idle channel while another is still in use', async 
 });
 
 t.test('Lookups: a late response applies neither to the next lookup nor to later publishes', async (t) => {
-  const { budget, sent, publish, answer, run, asked } = looking();
+  const { budget, sent, publish, answer, run, asked } = setup();
   publish(1);
   run(50);
   answer();
@@ -324,7 +318,7 @@ t.test('Lookups: a late response applies neither to the next lookup nor to later
 });
 
 t.test('Lookups: holds at most maxLeases, and expired leases free their slots', async (t) => {
-  const { lookups, publish, answer, run, asked } = looking();
+  const { lookups, publish, answer, run, asked } = setup();
   const lease = (name: string): void => {
     publish(1, name);
     answer({ leaseMs: 500 });

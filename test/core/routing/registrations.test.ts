@@ -22,7 +22,7 @@ function told() {
     frames,
     registrations,
     acknowledge,
-    tell: (name: string, on = true) => registrations.tell(new ChannelState(name), on),
+    tell: (name: string, on = true) => registrations.add(new ChannelState(name), on),
   };
 }
 

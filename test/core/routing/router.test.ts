@@ -83,22 +83,19 @@ function routing(count = 3, limits: object = {}) {
   return { router, channels, inView, state, waiting, refused, results, counted, observed, asked, publish, run };
 }
 
-t.test(
-  'Router: an owner sends to interested and unsynced peers and adds its local counts',
-  async (t) => {
-    const { inView, waiting, results, publish } = routing();
-    t.strictSame(publish(), ['n1 c']);
-    t.strictSame(results, []);
-    waiting[0].settle(5, 0, 'n1');
-    t.strictSame(results, [{ success: 7, fail: 1, unconfirmed: [] }]);
-    inView[1].synced = '';
-    inView[0].synced = '';
-    t.strictSame(publish(), ['n1 c', 'n2 c'], 'each peer gets one copy');
-    inView[0].isRoutable = false;
-    t.strictSame(publish(), ['n2 c']);
-    t.strictSame(publish('other'), ['n2 other']);
-  },
-);
+t.test('Router: an owner sends to interested and unsynced peers and adds its local counts', async (t) => {
+  const { inView, waiting, results, publish } = routing();
+  t.strictSame(publish(), ['n1 c']);
+  t.strictSame(results, []);
+  waiting[0].settle(5, 0, 'n1');
+  t.strictSame(results, [{ success: 7, fail: 1, unconfirmed: [] }]);
+  inView[1].synced = '';
+  inView[0].synced = '';
+  t.strictSame(publish(), ['n1 c', 'n2 c'], 'each peer gets one copy');
+  inView[0].isRoutable = false;
+  t.strictSame(publish(), ['n2 c']);
+  t.strictSame(publish('other'), ['n2 other']);
+});
 
 t.test(
   'Router: reports an unreachable peer as unconfirmed immediately, and queues the message if the session can resume',

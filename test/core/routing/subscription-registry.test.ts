@@ -92,7 +92,7 @@ t.test('SubscriptionRegistry: enforces maxSubscriptions and counts a repeated su
 });
 
 t.test(
-  'SubscriptionRegistry: recoveries count toward the subscriber\'s limit and held interest toward the node\'s',
+  "SubscriptionRegistry: recoveries count toward the subscriber's limit and held interest toward the node's",
   (t) => {
     const { all, known, counted, subscribe } = subscribers();
     const outcomes: SubscribeOutcome[] = [];
@@ -117,29 +117,39 @@ t.test(
   },
 );
 
-t.test('SubscriptionRegistry: enforces the subscriber\'s pattern limit and the node\'s pattern and memory limits', (t) => {
-  const { all, counted, subscribe } = subscribers();
-  const refusals = (subscriber: Subscriber, ...names: string[]) =>
-    names.map((name) => {
-      const [outcome] = subscribe(subscriber, name);
-      return outcome.ok || outcome.reason;
-    });
-  const [a, b, c] = ['a*', 'b*', 'c*'].map(patternName);
-  t.strictSame(refusals({ ...one(), maxPatterns: 1 }, a, 'x', b, a), [true, true, 'pattern_limit', true]);
-  t.strictSame(refusals(one(), b, c, a), [true, 'node_limit', true]);
-  t.strictSame([all.channelCount, all.patternCount, all.subscriptionCount], [1, 2, 4]);
-  const many = one();
-  t.strictSame(refusals(many, ...Array.from({ length: 9 }, (_, i) => `c${i}`)), [...Array(8).fill(true), 'node_limit']);
-  t.strictSame(refusals(many, 'c0'), [true], 'an existing subscription is accepted');
-  t.strictSame(refusals(one(), 'x'), ['node_limit'], 'a subscription to an existing channel also needs memory');
-  all.unsubscribe(many, 'c7');
-  t.strictSame(refusals({ ...one(), maxPatterns: 1 }, 'x', 'c0', a), [true, true, true], 'channels do not count toward maxPatterns');
-  t.strictSame(counted, [
-    ...Array(2).fill('drops_total/too_many_patterns'),
-    ...Array(2).fill('drops_total/too_many_channels'),
-  ]);
-  t.end();
-});
+t.test(
+  "SubscriptionRegistry: enforces the subscriber's pattern limit and the node's pattern and memory limits",
+  (t) => {
+    const { all, counted, subscribe } = subscribers();
+    const refusals = (subscriber: Subscriber, ...names: string[]) =>
+      names.map((name) => {
+        const [outcome] = subscribe(subscriber, name);
+        return outcome.ok || outcome.reason;
+      });
+    const [a, b, c] = ['a*', 'b*', 'c*'].map(patternName);
+    t.strictSame(refusals({ ...one(), maxPatterns: 1 }, a, 'x', b, a), [true, true, 'pattern_limit', true]);
+    t.strictSame(refusals(one(), b, c, a), [true, 'node_limit', true]);
+    t.strictSame([all.channelCount, all.patternCount, all.subscriptionCount], [1, 2, 4]);
+    const many = one();
+    t.strictSame(refusals(many, ...Array.from({ length: 9 }, (_, i) => `c${i}`)), [
+      ...Array(8).fill(true),
+      'node_limit',
+    ]);
+    t.strictSame(refusals(many, 'c0'), [true], 'an existing subscription is accepted');
+    t.strictSame(refusals(one(), 'x'), ['node_limit'], 'a subscription to an existing channel also needs memory');
+    all.unsubscribe(many, 'c7');
+    t.strictSame(
+      refusals({ ...one(), maxPatterns: 1 }, 'x', 'c0', a),
+      [true, true, true],
+      'channels do not count toward maxPatterns',
+    );
+    t.strictSame(counted, [
+      ...Array(2).fill('drops_total/too_many_patterns'),
+      ...Array(2).fill('drops_total/too_many_channels'),
+    ]);
+    t.end();
+  },
+);
 
 t.test('SubscriptionRegistry: a pending subscribe fails with closed on unsubscribe or stop', (t) => {
   const { all, run, known, subscribe } = subscribers();
@@ -189,25 +199,28 @@ t.test('SubscriptionRegistry: a pending subscribe is confirmed, times out, or is
   t.end();
 });
 
-t.test('SubscriptionRegistry: a subscribe made from a timeout callback does not time out with the earlier ones', (t) => {
-  const { all, run, known } = subscribers();
-  const [subscriber, outcomes] = [one(), [] as string[]];
-  const subscribe = (name: string, then = () => {}): void =>
-    all.subscribe(subscriber, 'c', false, (outcome) => {
-      outcomes.push(`${name}: ${outcome.ok || outcome.reason}`);
-      then();
-    });
-  known.is = false;
-  subscribe('first', () => subscribe('third'));
-  subscribe('second');
-  run(5000);
-  t.strictSame(outcomes.splice(0), ['first: timeout', 'second: timeout']);
-  t.equal(all.waiting, 1);
-  known.is = true;
-  all.reevaluateAll();
-  t.strictSame(outcomes, ['third: true']);
-  t.end();
-});
+t.test(
+  'SubscriptionRegistry: a subscribe made from a timeout callback does not time out with the earlier ones',
+  (t) => {
+    const { all, run, known } = subscribers();
+    const [subscriber, outcomes] = [one(), [] as string[]];
+    const subscribe = (name: string, then = () => {}): void =>
+      all.subscribe(subscriber, 'c', false, (outcome) => {
+        outcomes.push(`${name}: ${outcome.ok || outcome.reason}`);
+        then();
+      });
+    known.is = false;
+    subscribe('first', () => subscribe('third'));
+    subscribe('second');
+    run(5000);
+    t.strictSame(outcomes.splice(0), ['first: timeout', 'second: timeout']);
+    t.equal(all.waiting, 1);
+    known.is = true;
+    all.reevaluateAll();
+    t.strictSame(outcomes, ['third: true']);
+    t.end();
+  },
+);
 
 t.test('SubscriptionRegistry: a subscriber can retry from its timeout callback', (t) => {
   const { all, run, known } = subscribers();
@@ -226,69 +239,63 @@ t.test('SubscriptionRegistry: a subscriber can retry from its timeout callback',
   t.end();
 });
 
-t.test(
-  'SubscriptionRegistry: reports each join and leave, and each channel\'s first and last subscriber',
-  (t) => {
-    const { all, subscribe, heard } = subscribers();
-    const [a, b] = ['a', 'b'].map((id) => ({ ...one(), id }));
-    subscribe(a);
-    subscribe(a);
-    subscribe(b);
-    t.strictSame(heard(), ['c wanted', 'socket a on c', 'c has a', 'socket b on c', 'c has b']);
-    const first = all.holdInterest(one(), 'c', false, () => {});
-    for (let i = 0; i < 2; i++) first();
-    const leave = all.holdInterest(one(), 'c', false, () => {});
-    all.unsubscribe(a, 'c');
-    all.unsubscribe(b, 'c');
-    t.strictSame(heard(), ['c has 1', 'c lost 1', 'c has 1', 'socket a off c', 'c lost a', 'socket b off c', 'c lost b']);
-    leave();
-    leave();
-    t.strictSame([heard(), all.channelCount, all.subscriptionCount], [['c lost 1', 'c unwanted'], 0, 0]);
-    t.end();
-  },
-);
+t.test("SubscriptionRegistry: reports each join and leave, and each channel's first and last subscriber", (t) => {
+  const { all, subscribe, heard } = subscribers();
+  const [a, b] = ['a', 'b'].map((id) => ({ ...one(), id }));
+  subscribe(a);
+  subscribe(a);
+  subscribe(b);
+  t.strictSame(heard(), ['c wanted', 'socket a on c', 'c has a', 'socket b on c', 'c has b']);
+  const first = all.holdInterest(one(), 'c', false, () => {});
+  for (let i = 0; i < 2; i++) first();
+  const leave = all.holdInterest(one(), 'c', false, () => {});
+  all.unsubscribe(a, 'c');
+  all.unsubscribe(b, 'c');
+  t.strictSame(heard(), ['c has 1', 'c lost 1', 'c has 1', 'socket a off c', 'c lost a', 'socket b off c', 'c lost b']);
+  leave();
+  leave();
+  t.strictSame([heard(), all.channelCount, all.subscriptionCount], [['c lost 1', 'c unwanted'], 0, 0]);
+  t.end();
+});
 
-t.test(
-  'SubscriptionRegistry: delivers to a channel and all matching patterns, and lists the recipients',
-  (t) => {
-    const { all, channels, subscribe } = subscribers();
-    const [a, b, c] = ['a', 'b', 'c'].map((id) => ({ ...one(), id, gap: id === 'a' ? undefined : () => {} }));
-    const [news, all1] = ['news.*', '*.1'].map(patternName);
-    const deliver = (channel: string) =>
-      all.deliver(channels.find(channel), { channel, binary: false, data: new Uint8Array() });
-    const hear = (channel: string): string => [...all.matching(channel)].map(({ id }) => id).join('');
-    subscribe(a, 'news.1');
-    t.strictSame(
-      [deliver('news.1'), deliver('news.2')],
-      [
-        { success: 1, fail: 1 },
-        { success: 0, fail: 0 },
-      ],
-    );
-    for (const name of ['news.1', news, 'other']) subscribe(b, name);
-    for (const name of [news, all1]) subscribe(c, name);
-    t.strictSame(
-      [deliver('news.1'), deliver('news.2')],
-      [
-        { success: 5, fail: 3 },
-        { success: 2, fail: 1 },
-      ],
-    );
-    t.strictSame(['news.1', 'news.2', 'other', 'none'].map(hear), ['abc', 'bc', 'b', '']);
-    const told = (name: string): string[] => all.toldOfGaps((one) => one === name).map(({ id }) => id);
-    t.strictSame([told('news.1'), told(news)], [['b'], ['b', 'c']], 'a has no gap callback');
-    t.ok(all.isSubscribed(a, 'news.1'));
-    t.notOk(all.isSubscribed(c, 'news.1'));
-    all.unsubscribeAll(b, 'pattern');
-    t.strictSame(all.channelsOf(b), ['news.1', 'other']);
-    subscribe(b, news);
-    all.unsubscribeAll(b, 'channel');
-    t.strictSame(all.channelsOf(b), [news]);
-    all.unsubscribeAll(b);
-    t.strictSame([all.channelsOf(b), told(news)], [[], ['c']]);
-    t.end();
-  },
-);
+t.test('SubscriptionRegistry: delivers to a channel and all matching patterns, and lists the recipients', (t) => {
+  const { all, channels, subscribe } = subscribers();
+  const [a, b, c] = ['a', 'b', 'c'].map((id) => ({ ...one(), id, gap: id === 'a' ? undefined : () => {} }));
+  const [news, all1] = ['news.*', '*.1'].map(patternName);
+  const deliver = (channel: string) =>
+    all.deliver(channels.find(channel), { channel, binary: false, data: new Uint8Array() });
+  const hear = (channel: string): string => [...all.matching(channel)].map(({ id }) => id).join('');
+  subscribe(a, 'news.1');
+  t.strictSame(
+    [deliver('news.1'), deliver('news.2')],
+    [
+      { success: 1, fail: 1 },
+      { success: 0, fail: 0 },
+    ],
+  );
+  for (const name of ['news.1', news, 'other']) subscribe(b, name);
+  for (const name of [news, all1]) subscribe(c, name);
+  t.strictSame(
+    [deliver('news.1'), deliver('news.2')],
+    [
+      { success: 5, fail: 3 },
+      { success: 2, fail: 1 },
+    ],
+  );
+  t.strictSame(['news.1', 'news.2', 'other', 'none'].map(hear), ['abc', 'bc', 'b', '']);
+  const told = (name: string): string[] => all.gapListenersFor((one) => one === name).map(({ id }) => id);
+  t.strictSame([told('news.1'), told(news)], [['b'], ['b', 'c']], 'a has no gap callback');
+  t.ok(all.isSubscribed(a, 'news.1'));
+  t.notOk(all.isSubscribed(c, 'news.1'));
+  all.unsubscribeAll(b, 'pattern');
+  t.strictSame(all.channelsOf(b), ['news.1', 'other']);
+  subscribe(b, news);
+  all.unsubscribeAll(b, 'channel');
+  t.strictSame(all.channelsOf(b), [news]);
+  all.unsubscribeAll(b);
+  t.strictSame([all.channelsOf(b), told(news)], [[], ['c']]);
+  t.end();
+});
 
 t.test('SmallSet: behaves like a Set, including iteration order', async () => {
   const ones = Array.from({ length: 4 }, (_, id) => ({ id }));

@@ -4,7 +4,7 @@ import type { RpcOutcome, SubscribeOutcome } from '../../../src/core/message.js'
 import { patternName } from '../../../src/core/pattern.js';
 import { bytes, KeptStage } from '../../sim/kept-stage.js';
 
-t.test('Mesh: reports each member\'s address, state and queue', async (t) => {
+t.test("Mesh: reports each member's address, state and queue", async (t) => {
   const stage = new KeptStage({ nodes: 3 }).ready();
   stage.run(60_000);
   const [peer] = stage.node(0).mesh.members();
@@ -149,7 +149,7 @@ t.test('Mesh: stops and reports the address when another process takes its node 
   stage.sim.time.turn(stage.node(0), () => {
     for (const gen of [5000, 5001])
       mesh.received(endpoint.openLinks()[0].link, 'control', [{ kind: 'gossip', updates: [{ ...other, gen }] }]);
-    const reason = 'another process at other:1 uses this node ID';
+    const reason = 'its name is taken by another process, at other:1';
     t.strictSame(mesh.notReadyReasons(), [reason]);
     t.equal(mesh.publish('c', bytes('x'), false, null), `not ready: ${reason}`);
     t.equal(mesh.phase, 'ready', 'the phase changes only at the end of the iteration');
@@ -259,17 +259,14 @@ t.test('Mesh: unsubscribeAll cancels a recovery unless it is limited to patterns
   t.strictSame([mesh.channelsOf(client), outcomes], [[], [{ ok: false, reason: 'closed' }]]);
 });
 
-t.test(
-  'Mesh: a member falsely declared dead stays connected and rejoins with a new generation',
-  async (t) => {
-    const stage = new KeptStage({ nodes: 3 }).ready();
-    const { cluster } = stage.sim;
-    const digests = (): string[] => [...new Set(cluster.nodes.map(({ mesh }) => mesh.digest()))];
-    const [before] = digests();
-    cluster.accuse(stage.site(0), stage.site(1));
-    stage.run(2000);
-    t.equal(digests().length, 1);
-    t.not(digests()[0], before);
-    for (const { mesh } of cluster.nodes) t.strictSame([mesh.members().length, mesh.departedMembers()], [2, []]);
-  },
-);
+t.test('Mesh: a member falsely declared dead stays connected and rejoins with a new generation', async (t) => {
+  const stage = new KeptStage({ nodes: 3 }).ready();
+  const { cluster } = stage.sim;
+  const digests = (): string[] => [...new Set(cluster.nodes.map(({ mesh }) => mesh.digest()))];
+  const [before] = digests();
+  cluster.accuse(stage.site(0), stage.site(1));
+  stage.run(2000);
+  t.equal(digests().length, 1);
+  t.not(digests()[0], before);
+  for (const { mesh } of cluster.nodes) t.strictSame([mesh.members().length, mesh.departedMembers()], [2, []]);
+});

@@ -34,9 +34,9 @@ const TUNING = {
 } as const;
 
 /** Caches and pools whose size may vary between rounds. */
-const USED_UP = /prober\.round|view|presence\.living|streams\.tired|blocks\.(pages|roomy)/;
+const CACHES = /prober\.round|view|presence\.living|streams\.tired|blocks\.(pages|roomy)/;
 /** Bounded records of departed members, which are retained for a day. */
-const ENDED = /tombstones|changedAt|absences/;
+const ENDED = /tombstones|changedAt|lostInstances/;
 
 t.test('Mesh: retains no state after nodes, clients, channels and requests are gone', async (t) => {
   const stage = new KeptStage({ nodes: 4, tuning: TUNING }).ready();
@@ -101,7 +101,7 @@ t.test('Mesh: retains no state after nodes, clients, channels and requests are g
     known.set('.history.streams.sleepers.crews', sizes.get('.history.streams.sleepers.present') ?? 0);
     const grown = [...sizes].filter(([path, size]) => size > (known.get(path) ?? 0));
     t.strictSame(
-      grown.filter(([path]) => !USED_UP.test(path) && !ENDED.test(path)),
+      grown.filter(([path]) => !CACHES.test(path) && !ENDED.test(path)),
       [],
     );
   }
@@ -125,7 +125,7 @@ t.test('Membership: remembers no more departed members than the tombstone limit'
   const before = round();
   for (let i = 0; i < 4; i++) round();
   t.strictSame(
-    [...round()].filter(([path, size]) => size > before.get(path)! && !USED_UP.test(path)),
+    [...round()].filter(([path, size]) => size > before.get(path)! && !CACHES.test(path)),
     [],
   );
 });
