@@ -34,7 +34,7 @@ const TUNING = {
 } as const;
 
 /** Caches and pools whose size may vary between rounds. */
-const CACHES = /prober\.round|view|presence\.living|streams\.tired|blocks\.(pages|roomy)/;
+const CACHES = /prober\.round|view|presence\.liveInstances|streams\.packQueue|blocks\.(pages|availablePages)/;
 /** Bounded records of departed members, which are retained for a day. */
 const ENDED = /tombstones|changedAt|lostInstances/;
 
@@ -96,9 +96,9 @@ t.test('Mesh: retains no state after nodes, clients, channels and requests are g
     const known = before[node].sizes;
     // A probe may be in flight.
     known.set('.membership.prober.probes', 2);
-    // The current view caches one crew for each list of keepers, and a node of four leads at most six. No other crew may remain.
-    known.set('.history.streams.sleepers.present', 6);
-    known.set('.history.streams.sleepers.crews', sizes.get('.history.streams.sleepers.present') ?? 0);
+    // The current view caches one replica set per list of replicas, and a node of four leads at most six. No others may remain.
+    known.set('.history.streams.packer.current', 6);
+    known.set('.history.streams.packer.replicaSets', sizes.get('.history.streams.packer.current') ?? 0);
     const grown = [...sizes].filter(([path, size]) => size > (known.get(path) ?? 0));
     t.strictSame(
       grown.filter(([path]) => !CACHES.test(path) && !ENDED.test(path)),
