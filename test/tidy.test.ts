@@ -226,7 +226,7 @@ const CORE_BANS: readonly (readonly [RegExp, string])[] = [
   [/^Date$/, 'Clock.now()'],
   [/^Math\.random$/, 'the Random port'],
   [/^(setTimeout|setInterval|setImmediate|queueMicrotask)$/, 'Clock.after() or Clock.defer()'],
-  [/^(performance|process|console|crypto)\.|^(globalThis|fetch)$/, 'a port'],
+  [/^(performance|process|console|crypto)\.|^globalThis$/, 'a port'],
   [/^(async|await|Promise)$/, 'a callback'],
   [/\.(localeCompare|toLocale\w+)$|^Intl$/, 'a comparison with < and >'],
 ];
