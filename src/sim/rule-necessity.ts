@@ -1,6 +1,6 @@
 /**
- * Shows that every rule is needed (`lumesh sim --rules`, `npm run sim:rules`): for each there is a seed that fails without it,
- * and the same seed passes with it. A rule that can be left out without a failing seed would be tested by nothing.
+ * Shows that every safety rule is necessary (`lumesh sim --rules`, `npm run sim:rules`) by finding a seed that fails
+ * without the rule and passes with it. A rule without such a seed would be untested.
  */
 
 import { flagsOf, type Print, runSeed } from './run-seeds.js';
@@ -8,13 +8,17 @@ import { RULE_NAMES, RULES, type SafetyRule } from './safety-rules.js';
 import type { Profile } from './scenario/fault-plan.js';
 import type { SwarmChoice } from './scenario/swarm.js';
 
-/** The faults that most rules are there for come together most often in `races`. */
+/**
+ * The profile to search for each rule. The default is `races`, which most often produces the faults that the routing
+ * rules guard against.
+ */
 const PROFILE_OF: Partial<Readonly<Record<SafetyRule, Profile>>> = {
-  // Nodes come while others publish.
+  // Nodes join while others publish.
   'join-gate': 'rolling',
-  // News of a death amid a handshake: in `races` one seed in a thousand meets it.
+  // Needs a death notice during a handshake, which is rare in `races`.
   'mismatched-announcements-included': 'flaps',
-  // Without it copies look diverged that are not: seen where nothing but restarts happens.
+  // Without this rule, consistent replicas appear to have diverged. That is detectable only in runs with nothing but
+  // restarts.
   'history-barrier': 'rolling',
   'history-replicate-first': 'history',
   'history-fence': 'history-split',
@@ -31,7 +35,7 @@ const PROFILE_OF: Partial<Readonly<Record<SafetyRule, Profile>>> = {
   'presence-view-repair': 'presence-split',
 };
 
-/** A seed that failed without the rule when it was last looked for, and soon: where a search begins. */
+/** The seed at which the search starts for each rule. It is known to fail quickly without the rule. */
 const LIKELY: Readonly<Record<SafetyRule, number>> = {
   'history-barrier': 15,
   'history-replicate-first': 189,
@@ -65,36 +69,36 @@ const LIKELY: Readonly<Record<SafetyRule, number>> = {
 
 /** The invariant that each rule protects. A seed proves the rule only if this invariant is the first to be violated. */
 export const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
-  'sync-after-registers': 'a sync mark means all rows',
+  'sync-after-registers': 'synced directory is complete',
   settled: 'coverage',
   'versioned-register-ack': 'coverage',
-  'all-owners-acknowledge': 'a sync mark means all rows',
+  'all-owners-acknowledge': 'synced directory is complete',
   'unsynced-members-included': 'coverage',
   'owner-check': 'coverage',
   'digest-equality': 'coverage',
   'mismatched-announcements-included': 'coverage',
   'lease-wait': 'coverage',
-  'holder-clock-from-sending': 'leases end',
+  'holder-clock-from-sending': 'lease expiry',
   'leases-survive': 'coverage',
-  'gen-in-digest': 'a sync mark means all rows',
+  'gen-in-digest': 'synced directory is complete',
   'join-gate': 'coverage',
   'merge-members': 'coverage',
-  'history-barrier': 'what is kept is known',
-  'history-replicate-first': 'true means everything',
-  'history-fence': 'whole again after faults',
-  'history-forget': 'whole again after faults',
-  'history-own-epoch': 'a position one message',
+  'history-barrier': 'stored positions are recoverable',
+  'history-replicate-first': 'recovered clients have every message',
+  'history-fence': 'convergence',
+  'history-forget': 'convergence',
+  'history-own-epoch': 'unique positions',
   // The early read reaches a leader that does not know the position yet. It can also lose a message, but the next message on the
   // channel reveals the gap and repairs it, so the loss needs the scripted scenario in test/sim/history-rules.test.ts.
-  'read-after-acknowledgement': 'what is kept is known',
-  'presence-roll': 'whole again after faults',
-  'presence-of-the-dead': 'a list tells who is there',
-  'list-after-keepers': 'a list can be followed',
-  'told-to-keepers': 'told once',
+  'read-after-acknowledgement': 'stored positions are recoverable',
+  'presence-roll': 'convergence',
+  'presence-of-the-dead': 'presence lists are accurate',
+  'list-after-keepers': 'presence lists can be watched',
+  'told-to-keepers': 'presence hooks are notified once',
   'presence-before-confirmation': 'a confirmed subscriber is listed',
-  'presence-corrections': 'the world outside knows',
-  'presence-view-repair': 'whole again after faults',
-  'hold-while-reading': 'replay first',
+  'presence-corrections': 'presence hooks converge',
+  'presence-view-repair': 'convergence',
+  'hold-while-reading': 'replay precedes live messages',
 };
 
 export interface RuleProof {
@@ -102,17 +106,17 @@ export interface RuleProof {
   readonly choice: SwarmChoice;
   /** Null if none of the seeds caused the expected violation. */
   readonly seed: number | null;
-  /** What broke without it. */
+  /** The violation that occurred without the rule. */
   readonly broken: string;
-  /** The same seed passes when no rule is left out. */
+  /** True if the same seed passes with all rules enabled. */
   readonly passesWithAll: boolean;
 }
 
-/** Tries `tries` seeds from a likely one on. */
+/** Searches up to `tries` seeds for one that violates the expected invariant without the rule. */
 export function findCounterexample(rule: SafetyRule, tries: number): RuleProof {
   const first = LIKELY[rule];
   const profile = PROFILE_OF[rule] ?? 'races';
-  // The likely seeds are older than patterns; test/sim/patterns.test.ts shows which rules those need.
+  // The starting seeds were found without patterns. test/sim/patterns.test.ts covers the rules that patterns need.
   const choice = { profile, patterns: false, ...(rule === 'history-barrier' ? { history: true } : {}) };
   for (let seed = first; seed < first + tries; seed++) {
     const [breach] = runSeed(seed, choice, rule).breaches;
@@ -133,7 +137,7 @@ export function runRules(tries: number, print: Print): 'passed' | 'failed' {
     else {
       print(`  lumesh sim --seed ${seed}${flagsOf(choice)} --without ${rule}`);
       print(`  ${broken}`);
-      if (!passesWithAll) print('  BROKEN: the seed fails with all rules as well');
+      if (!passesWithAll) print('FAILED: the seed also fails with all rules enabled');
     }
   }
   return failed ? 'failed' : 'passed';

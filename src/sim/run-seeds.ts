@@ -1,17 +1,19 @@
-/** `lumesh sim`: runs seeds, and tells the story of the first one that breaks a promise. */
+/** Implements `lumesh sim`: runs seeds and prints a report for the first one that violates an invariant. */
 
-import { formatFailure } from './failure-report.js';
+import type { Violation } from './oracle/delivery-model.js';
 import { RULE_NAMES, RULES, type SafetyRule } from './safety-rules.js';
 import { PROFILES, type Profile } from './scenario/fault-plan.js';
+import type { Swarm } from './scenario/swarm.js';
 import { drawSwarm, type SwarmChoice } from './scenario/swarm.js';
 import { type Outcome, Simulation } from './simulation.js';
+import type { TraceLine } from './trace.js';
 
 export interface SimOptions {
-  /** How many seeds, one after the other. */
+  /** The number of consecutive seeds to run. */
   readonly seeds: number;
-  /** The first of them; else 1. */
+  /** The first seed. Defaults to 1. */
   readonly from?: number;
-  /** Only this one, with its transcript. */
+  /** Runs only this seed and prints its trace. */
   readonly seed?: number;
   readonly nodes?: number;
   readonly profile?: string;
@@ -25,17 +27,17 @@ export type Print = (text: string) => void;
 
 export type SimEnd = 'passed' | 'failed' | 'unknown-rule' | 'unknown-profile';
 
-/** Prints as it goes; of what is unknown, the known ones. */
+/** Runs the seeds and prints progress. If the rule or profile is unknown, prints the valid names. */
 export function runSim(options: SimOptions, print: Print): SimEnd {
   const { without, profile, nodes, patterns, history, presence, from = 1 } = options;
   if (without !== undefined && !isRule(without)) {
-    print('The rules that can be left out:');
+    print('Rules that --without can disable:');
     for (const name of RULE_NAMES) print(`  ${name.padEnd(36)}rule ${RULES[name].rule}: ${RULES[name].without}`);
     return 'unknown-rule';
   }
   const choice: SwarmChoice = { nodes, profile: profile as Profile | undefined, patterns, history, presence };
   if (profile !== undefined && !PROFILES.includes(profile as Profile)) {
-    print(`The profiles: ${PROFILES.join(', ')}`);
+    print(`Available profiles: ${PROFILES.join(', ')}`);
     return 'unknown-profile';
   }
   if (options.seed !== undefined) return replay(options.seed, choice, without, print);
@@ -51,7 +53,7 @@ export function runSim(options: SimOptions, print: Print): SimEnd {
     totals.steps += outcome.steps;
     totals.recovered += outcome.recovered;
     totals.notRecovered += outcome.notRecovered;
-    if (++done % 1000 === 0) print(`${done} seeds, ${totals.pairs} pairs …`);
+    if (++done % 1000 === 0) print(`${done} seeds, ${totals.pairs} expected deliveries …`);
   }
   print(summary(options.seeds, totals));
   return 'passed';
@@ -65,23 +67,23 @@ export function runSeed(seed: number, choice: SwarmChoice = {}, without?: Safety
   return new Simulation(drawSwarm(seed, choice), without).run();
 }
 
-/** Runs the seed with every line kept, and tells its story. */
+/** Runs the seed with trace recording enabled and prints the report. */
 function replay(seed: number, choice: SwarmChoice, without: SafetyRule | undefined, print: Print): 'passed' | 'failed' {
   const swarm = drawSwarm(seed, choice);
   const simulation = new Simulation(swarm, without, true);
   const { breaches, hash } = simulation.run();
-  formatFailure(swarm, simulation.trace.lines, breaches, print);
+  printReport(swarm, simulation.trace.lines, breaches, print);
   print(`seed ${seed}, trace ${hash}`);
   if (breaches.length === 0) {
-    print('every promise was kept');
+    print('no invariant was violated');
     return 'passed';
   }
   const left = without === undefined ? '' : ` --without ${without}`;
-  print(`replay it: lumesh sim --seed ${seed}${flagsOf(choice)}${left}`);
+  print(`to reproduce: lumesh sim --seed ${seed}${flagsOf(choice)}${left}`);
   return 'failed';
 }
 
-/** The choice as the command line takes it. */
+/** Formats the options as command-line flags. */
 export function flagsOf({ nodes, profile, patterns, history, presence }: SwarmChoice): string {
   return [
     nodes === undefined ? '' : ` --nodes ${nodes}`,
@@ -100,9 +102,40 @@ function summary(seeds: number, totals: Totals): string {
   const histories =
     recovered + notRecovered === 0
       ? ''
-      : `; of clients that came back with a position ${recovered} had everything, and ${notRecovered} were told that they had not`;
+      : `; ${recovered} recoveries succeeded and ${notRecovered} were reported as failed`;
   return (
-    `${seeds} seeds passed: ${hours} hours of virtual time, ${steps} events, ${publishes} publishes, ` +
-    `${pairs} pairs of a publish and a subscriber that it was owed to, ${reported} misses, all of them reported${histories}`
+    `${seeds} seeds passed: ${hours} hours of virtual time, ${steps} events, ${publishes} publishes, ${pairs} ` +
+    `expected deliveries, ${reported} missed deliveries (all reported)${histories}`
   );
+}
+
+/** The maximum number of trace lines in a report. */
+const MAX_LINES = 300;
+
+/** Prints the scenario, the trace lines that relate to the first violation, and the violations. */
+function printReport(swarm: Swarm, lines: readonly TraceLine[], breaches: readonly Violation[], print: Print): void {
+  const channel = breaches[0]?.channel ?? null;
+  const about = lines.filter((line) => channel === null || line.channel === null || line.channel === channel);
+  const shown = about.slice(-MAX_LINES);
+  for (const text of describeSwarm(swarm)) print(text);
+  print('');
+  if (about.length > shown.length) print(`… ${about.length - shown.length} earlier lines`);
+  for (const { at, who, text } of shown) print(`${at.toFixed(1).padStart(9)}  ${who.padEnd(8)} ${text}`);
+  print('');
+  for (const { promise, text, at } of breaches) print(`VIOLATION at ${at.toFixed(1)} ms: ${promise}: ${text}`);
+}
+
+function describeSwarm({ profile, nodes, spare, together, latency, faults, load, tuning }: Swarm): string[] {
+  const named = (values: object): string =>
+    Object.entries(values)
+      .filter(([, value]) => value !== 0)
+      .map(([name, value]) => `${name} ${typeof value === 'number' ? Number(value.toPrecision(3)) : value}`)
+      .join(', ');
+  return [
+    `profile ${profile}: ${nodes} nodes${spare > 0 ? `, up to ${spare} more` : ''}, started ${together ? 'together' : 'one by one'}`,
+    `  latency: ${named(latency)}`,
+    `faults (mean interval in ms): ${named(faults) || 'none'}`,
+    `  load: ${named(load)}`,
+    `  settings: ${named(tuning)}`,
+  ];
 }

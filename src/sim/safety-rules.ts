@@ -1,46 +1,52 @@
 /**
- * The names of the rules that the simulator can switch off one at a time, to show that each is needed (`lumesh sim --without`).
- * world/sim-mesh.ts implements each disabled variant.
+ * The safety rules that the simulator can disable one at a time to show that each is necessary (`lumesh sim
+ * --without`). world/sim-mesh.ts implements the disabled variants.
  */
 
-/** Rule name → its number in docs/routing.md and what the node does when it is left out. */
+/** For each rule, its number in the design documents and the node's behavior without it. */
 export const RULES = {
-  'sync-after-registers': { rule: 2, without: 'the sync mark is promised before the registrations were sent' },
-  settled: { rule: 3, without: 'a subscribe is acknowledged before all members know this view' },
+  'sync-after-registers': { rule: 2, without: 'the sync barrier is sent before the registrations' },
+  settled: { rule: 3, without: 'a subscribe is acknowledged before all members have acknowledged the view' },
   'versioned-register-ack': {
     rule: 4,
-    without: 'any acknowledgement of a channel counts, not only the latest version',
+    without: 'an acknowledgment of an older registration version is accepted',
   },
-  'all-owners-acknowledge': { rule: 5, without: 'one owner is enough to acknowledge a subscribe' },
-  'unsynced-members-included': { rule: 6, without: 'an owner answers with its directory alone' },
-  'owner-check': { rule: 6, without: 'a node answers whatever it owns and whatever the asker takes for the view' },
-  'digest-equality': { rule: 7, without: 'an answer counts whatever view it comes from' },
-  'mismatched-announcements-included': { rule: 7, without: 'members that announced another view are not sent to' },
+  'all-owners-acknowledge': { rule: 5, without: 'a subscribe is acknowledged after only one owner has confirmed it' },
+  'unsynced-members-included': { rule: 6, without: 'an owner omits unsynced members from lookup responses' },
+  'owner-check': { rule: 6, without: "a node answers lookups without checking ownership or the requester's view" },
+  'digest-equality': { rule: 7, without: 'a lookup response from a different view is accepted' },
+  'mismatched-announcements-included': { rule: 7, without: 'publishes skip members that announced a different view' },
   'lease-wait': { rule: 9, without: 'an owner acknowledges new interest without waiting for lease holders' },
-  'holder-clock-from-sending': { rule: 9, without: 'a lease counts from the arrival of the answer' },
-  'leases-survive': { rule: 10, without: 'lease records are forgotten on view changes and session loss' },
-  'gen-in-digest': { rule: 11, without: 'a member that refuted its death looks like the one that died' },
-  'join-gate': { rule: 12, without: 'a node is ready before it met everybody' },
+  'holder-clock-from-sending': {
+    rule: 9,
+    without: 'a lease starts when the response arrives instead of when the lookup was sent',
+  },
+  'leases-survive': { rule: 10, without: 'lease records are dropped on view changes and session loss' },
+  'gen-in-digest': { rule: 11, without: 'the view digest does not change when a member refutes its death' },
+  'join-gate': { rule: 12, without: 'a node becomes ready before it has connected to all members' },
   'merge-members': { rule: 12, without: 'members named in HELLO, ACCEPT, ANN and ANN_ACK are not merged' },
-  'history-barrier': { rule: 'H1', without: 'a new sequencer starts before it knows every copy' },
-  'history-replicate-first': { rule: 'H2', without: 'a message is delivered before all keepers have it' },
-  'history-fence': { rule: 'H3', without: 'a keeper takes entries from anybody' },
-  'history-forget': { rule: 'H4', without: 'copies of nodes that are no keepers are left where they are' },
-  'history-own-epoch': { rule: 'H5', without: 'who takes a stream over goes on under the epoch of the one before' },
+  'history-barrier': { rule: 'H1', without: 'a new leader starts before it has the state of every replica' },
+  'history-replicate-first': { rule: 'H2', without: 'a message is delivered before all replicas have it' },
+  'history-fence': { rule: 'H3', without: 'a replica accepts entries from any node' },
+  'history-forget': { rule: 'H4', without: 'former replicas keep their logs' },
+  'history-own-epoch': { rule: 'H5', without: "a new leader continues the previous leader's epoch" },
   'read-after-acknowledgement': {
     rule: 'recover 2',
-    without: 'what was missed is read before the mesh knows of the subscriber',
+    without: 'missed messages are read before the subscription is acknowledged',
   },
   'presence-roll': {
     rule: 'presence 1',
-    without: 'nobody compares what the sequencer has with what each node says in each session and view',
+    without: 'the leader does not compare presence digests with each node after a session or view change',
   },
-  'presence-of-the-dead': { rule: 'presence 2', without: 'the clients of a dead node stay' },
-  'list-after-keepers': { rule: 'presence 3', without: 'a list is answered before all keepers have what it tells' },
-  'told-to-keepers': { rule: 'presence 4', without: 'the keepers do not know how far the world outside was told' },
+  'presence-of-the-dead': { rule: 'presence 2', without: 'the clients of a dead node stay in the member list' },
+  'list-after-keepers': {
+    rule: 'presence 3',
+    without: 'a member list is returned before all replicas have its changes',
+  },
+  'told-to-keepers': { rule: 'presence 4', without: 'the notification offset is not replicated' },
   'presence-before-confirmation': {
     rule: 'presence 5',
-    without: 'a subscribe is confirmed before the sequencer has recorded the member',
+    without: 'a subscribe is confirmed before the leader has recorded the member',
   },
   'presence-corrections': {
     rule: 'presence 6',
@@ -48,9 +54,9 @@ export const RULES = {
   },
   'presence-view-repair': {
     rule: 'presence 7',
-    without: 'subscribers to join and leave events are not sent what a gap hid',
+    without: 'subscribers to join and leave events are not sent the events that they missed during a gap',
   },
-  'hold-while-reading': { rule: 'recover 3', without: 'live messages are not held back while what was missed is read' },
+  'hold-while-reading': { rule: 'recover 3', without: 'live messages are not buffered while missed messages are read' },
 } as const;
 
 export type SafetyRule = keyof typeof RULES;

@@ -1,6 +1,6 @@
 /**
- * One run: a mesh drawn from a seed lives through its faults under load, is then left in peace until it is whole again,
- * and is judged. Everything it does follows from the seed.
+ * One simulation run. The cluster runs the workload under faults, the faults stop, the cluster converges, and the
+ * oracle checks the invariants. The seed determines everything.
  */
 
 import { PROFILES } from '../core/membership/timing-profiles.js';
@@ -30,10 +30,10 @@ import type { SimNode, World } from './world/sim-node.js';
 import { VirtualTime } from './world/time.js';
 
 const CHECK_MS = 250;
-/** Time in which a mesh that is left in peace must become whole; with the slow timings of `wan` that much more. */
+/** The time allowed for convergence after the faults stop. The `wan` profile has longer timeouts and needs more. */
 const PEACE_MS = 60_000;
 const WAN_PEACE_MS = 240_000;
-/** Time for the last publishes to be counted. */
+/** The time allowed for the final publishes to complete. */
 const LAST_MS = 2500;
 
 export interface Outcome {
@@ -41,13 +41,13 @@ export interface Outcome {
   readonly hash: string;
   readonly steps: number;
   readonly publishes: number;
-  /** Pairs of a publish and a subscription that was owed it. */
+  /** The number of expected deliveries: pairs of a publish and a subscription that must receive it. */
   readonly pairs: number;
-  /** Misses that the publisher was told of. */
+  /** The number of missed deliveries that were reported to the publisher. */
   readonly reported: number;
-  /** Virtual time of the run. */
+  /** The duration of the run in virtual time. */
   readonly ms: number;
-  /** Clients of channels with history that came back: how many had everything, and how many were told that they had not. */
+  /** The number of successful history recoveries. `notRecovered` counts those that were reported as failed. */
   readonly recovered: number;
   readonly notRecovered: number;
 }
@@ -66,10 +66,10 @@ export class Simulation {
   private readonly bounds: Bounds;
   private readonly leases: LeaseWatch;
   private readonly rows: RowWatch;
-  /** Channels with history, where the swarm has any. */
+  /** Null if the scenario has no history workload. */
   private readonly history: HistoryLoad | null = null;
   private readonly histories: HistoryWatch | null = null;
-  /** Channels with presence, where it has any of those. */
+  /** Null if the scenario has no presence workload. */
   private readonly presence: PresenceLoad | null = null;
   private readonly presences: PresenceWatch | null = null;
   private readonly byEndpoint = new Map<unknown, SimNode>();
@@ -89,7 +89,7 @@ export class Simulation {
       () => this.time.now,
       this.trace,
       (publication) => {
-        // The result may come in the very turn in which the view changed.
+        // The result may arrive in the same turn as a view change.
         this.views.observe(publication.node);
         publication.doneAt = this.ledger.moment();
         this.judge.judge(publication);
@@ -112,7 +112,7 @@ export class Simulation {
       this.workload.others.push(this.presence);
     }
     if (history !== null) {
-      // Where bounds are small, keys are forgotten with their entries before their time.
+      // With small limits or purges, deduplication keys are dropped early along with their entries.
       const forgets =
         tuning.historyBytes !== undefined ||
         tuning.historyMetaTtlMs !== undefined ||
@@ -205,7 +205,7 @@ export class Simulation {
     };
   }
 
-  /** The whole life of a seed. */
+  /** Runs the whole scenario and returns the outcome. */
   run(): Outcome {
     try {
       this.begin();
@@ -216,13 +216,13 @@ export class Simulation {
       this.makePeace();
     } catch (error) {
       if (!(error instanceof Error)) throw error;
-      const promise = error instanceof InvariantError ? 'invariant' : 'no exception';
+      const promise = error instanceof InvariantError ? 'internal assertion' : 'no exception';
       this.ledger.breach(promise, error.stack ?? error.message);
     }
     return this.outcome();
   }
 
-  /** All first nodes start. */
+  /** Schedules the start of the initial nodes. */
   begin(): void {
     const { swarm, cluster, time } = this;
     const random = new SeededRandom(swarm.seed, 'begin');
@@ -236,7 +236,7 @@ export class Simulation {
     }
   }
 
-  /** Lets events happen until that moment, or until a promise is broken; checks now and then. */
+  /** Runs events until `end`, checking invariants periodically. Stops and returns false on a violation. */
   runUntil(end: number): boolean {
     const { time, ledger } = this;
     while (time.now < end && ledger.breaches.length === 0) {
@@ -256,13 +256,13 @@ export class Simulation {
     this.histories?.check();
   }
 
-  /** The faults and the load end; the mesh must become whole, and count to the last message. */
+  /** Stops the faults and the workload, waits for convergence, and runs the final checks. */
   makePeace(): void {
     this.nemesis.stop();
     this.workload.stopped = true;
     if (this.history !== null) this.history.stopped = true;
     if (this.presence !== null) this.presence.stopped = true;
-    // What is slowly on its way would hold up what comes behind it.
+    // Frames that are still in flight on a slow route would delay later ones.
     if (this.swarm.faults.slow > 0) this.runUntil(this.time.now + SLOWEST_MS);
     const isWhole = this.becomesWhole(
       () =>
@@ -279,15 +279,15 @@ export class Simulation {
     this.judgePresence();
   }
 
-  /** In the time that it may take; `unsettled` says why it is not yet. */
+  /** Runs until `unsettled` returns null. Reports a violation and returns false if that takes too long. */
   private becomesWhole(unsettled: () => string | null): boolean {
     const deadline = this.time.now + (this.swarm.tuning.profile === 'wan' ? WAN_PEACE_MS : PEACE_MS);
-    let why: string | null = 'the time is not over';
+    let why: string | null = 'convergence was not checked';
     while (why !== null && this.time.now < deadline) {
       if (!this.runUntil(this.time.now + CHECK_MS)) return false;
       why = unsettled();
     }
-    if (why !== null) this.ledger.breach('whole again after faults', why);
+    if (why !== null) this.ledger.breach('convergence', why);
     return why === null;
   }
 
@@ -298,7 +298,7 @@ export class Simulation {
     this.presences.judge((from) => this.views.wasSplit(from, this.ledger.moment()));
   }
 
-  /** Once more to each channel with history, from each node: everybody gets it, and what was promised holds. */
+  /** Publishes from each node to each channel with history, then runs the final history checks. */
   private judgeHistories(): void {
     const { history, histories, cluster, time, ledger } = this;
     if (history === null || histories === null) return;
@@ -309,10 +309,13 @@ export class Simulation {
       });
     }
     if (!this.runUntil(time.now + LAST_MS)) return;
-    // The last of them may still be on its way through a slow network.
+    // The last messages may still be in flight on a slow network.
     if (histories.unsettled() !== null && !this.becomesWhole(() => histories.unsettled())) return;
     if (this.isQuick() && history.book.failed > failed)
-      ledger.breach('accepted in peace', `${history.book.failed - failed} publishes were not accepted`);
+      ledger.breach(
+        'publishes succeed after convergence',
+        `${history.book.failed - failed} publishes were not accepted`,
+      );
     histories.judge();
     histories.judgeDenied(this.views);
     const wasSplit = (from: number, to: number): boolean => this.views.wasSplit(from, to);
@@ -322,19 +325,19 @@ export class Simulation {
     this.runUntil(time.now + LAST_MS);
   }
 
-  /** Nothing but graceful things happened: no past was lost, and everybody recovered who was not away too long. */
+  /** Checks a graceful run: no history was reset, and no position was rejected as unknown. */
   private judgeGraceful(): void {
     this.history?.book.judgePatterns();
     if (this.history?.book.denied.some(({ since, at }) => !this.views.wasDeserted(since, at)))
-      this.ledger.breach('graceful runs never root', 'a position was not recoverable');
+      this.ledger.breach('no history reset in graceful runs', 'a position was not recoverable');
     for (const node of this.cluster.nodes) {
       for (const reason of ['diverged', 'rules'])
         if (node.counters.has(`history_roots_total ${reason}`))
-          this.ledger.breach('graceful runs never root', `${node.name} made a root: ${reason}`);
+          this.ledger.breach('no history reset in graceful runs', `${node.name} reset a history: ${reason}`);
     }
   }
 
-  /** From each node to each channel, once more: everything must be exact now. */
+  /** Publishes from each node to each channel. After convergence, every result must be exact. */
   private publishEverywhere(): void {
     const { cluster, workload, time, ledger } = this;
     this.judge.lossless = this.isQuick();
@@ -349,11 +352,12 @@ export class Simulation {
     if (!this.runUntil(time.now + LAST_MS)) return;
     if (!this.isQuick()) return;
     cluster.nodes.forEach((node, i) => {
-      if (floods(node) > before[i]) ledger.breach('no flood in peace', `${node.name} sent to the whole view`);
+      if (floods(node) > before[i])
+        ledger.breach('no flooding after convergence', `${node.name} sent a publish to all members`);
     });
   }
 
-  /** Neither a look-up nor a probe can take longer than it may for the network's slowness alone: nobody looks dead who is not. */
+  /** Returns true if latency alone cannot make a lookup or a probe time out. */
   private isQuick(): boolean {
     const { latency, tuning } = this.swarm;
     const { lookupGiveUpMs, profile } = { ...DEFAULTS, ...tuning };

@@ -1,6 +1,6 @@
 /**
- * What happened in a run: always as a hash, so that two runs of one seed can be compared, and as lines of text when the run
- * is repeated to be read. Lines carry the channel that they are about, so that a transcript can leave the others out.
+ * Records a run as a hash, so that two runs of a seed can be compared, and optionally as lines of text. Each line names
+ * its channel so that a report can omit unrelated lines.
  */
 import type { Frame } from '../core/frames/index.js';
 
@@ -8,11 +8,11 @@ export interface TraceLine {
   readonly at: number;
   readonly who: string;
   readonly text: string;
-  /** Null: about the whole mesh, always shown. */
+  /** Null for lines about the whole cluster, which are always shown. */
   readonly channel: string | null;
 }
 
-/** Lines kept of one run; older ones go first. */
+/** The maximum number of lines retained. The oldest are dropped first. */
 const MAX_LINES = 200_000;
 
 export class Trace {
@@ -22,7 +22,7 @@ export class Trace {
 
   constructor(readonly recording: boolean) {}
 
-  /** Takes a whole number into the hash. */
+  /** Mixes an integer into the hash. */
   mix(value: number): void {
     this.a = Math.imul(this.a ^ value, 0x01000193);
     this.b = Math.imul(this.b ^ this.a ^ (value >>> 16), 0x85ebca6b);
@@ -33,7 +33,7 @@ export class Trace {
     for (let i = 0; i < text.length; i++) this.mix(text.charCodeAt(i));
   }
 
-  /** 16 hexadecimal digits of everything so far. */
+  /** The current hash as 16 hexadecimal digits. */
   get hash(): string {
     return [this.a, this.b].map((word) => (word >>> 0).toString(16).padStart(8, '0')).join('');
   }
@@ -44,7 +44,7 @@ export class Trace {
     if (this.lines.length > MAX_LINES) this.lines.splice(0, MAX_LINES / 2);
   }
 
-  /** A frame arrived. Probes, gossip and canaries are left out: they would be most of the lines. */
+  /** Records an incoming frame. Omits probes, state exchanges and canaries, which would dominate the trace. */
   frame(at: number, to: string, from: string, frame: Frame): void {
     if (QUIET.has(frame.kind)) return;
     const channel = 'channel' in frame ? frame.channel : null;
@@ -62,7 +62,7 @@ const QUIET: ReadonlySet<string> = new Set([
   'state',
 ]);
 
-/** One line; long lists and payloads as their size. */
+/** Formats a frame on one line, abbreviating member lists, digests and payloads. */
 function describe(frame: Frame): string {
   const { kind, ...fields } = frame;
   const shown = Object.entries(fields).map(([name, value]) => `${name}=${describeValue(name, value)}`);

@@ -2,8 +2,8 @@
 import t from 'tap';
 import type { HistoryQuery } from '../../src/core/history/client/query.js';
 import type { HistoryOutcome, Message, Position, PublishResult, SubscribeOutcome } from '../../src/core/message.js';
-import { drawHistory } from '../../src/sim/scenario/history-swarm.js';
 import type { Swarm } from '../../src/sim/scenario/swarm.js';
+import { drawHistory } from '../../src/sim/scenario/workloads.js';
 import { bytes, KeptStage, textOf } from './kept-stage.js';
 
 const CHANNEL = 'h-room';

@@ -1,4 +1,4 @@
-/** For each rule of docs/history.md a seed that fails without it. */
+/** Shows that each history and presence safety rule is necessary, by finding a seed that fails without it. */
 
 import t from 'tap';
 import type { SubscribeOutcome } from '../../src/core/message.js';
@@ -7,11 +7,11 @@ import { RULE_NAMES, RULES, type SafetyRule } from '../../src/sim/safety-rules.j
 import { KeptStage, textOf } from './kept-stage.js';
 
 for (const rule of RULE_NAMES.filter((name) => typeof RULES[name].rule === 'string')) {
-  t.test(`the rule ${rule} is needed: without it ${RULES[rule].without}`, async (t) => {
+  t.test(`Safety rule ${rule}: an invariant is violated if ${RULES[rule].without}`, async (t) => {
     const { seed, broken, passesWithAll } = findCounterexample(rule, 100);
     t.not(seed, null, `a seed violates "${EXPECTED_VIOLATION[rule]}" without the rule`);
     t.comment(broken);
-    t.ok(passesWithAll, 'and passes with it');
+    t.ok(passesWithAll, 'the same seed passes with the rule');
   });
 }
 

@@ -1,4 +1,4 @@
-/** A stage whose channels `h*` have a history and `p*` presence, for clients that a test makes itself. */
+/** A test cluster with history on channels `h*` and presence on channels `p*`. Tests create their own clients. */
 
 import type { Message, SubscribeOptions, SubscribeOutcome } from '../../src/core/message.js';
 import type { Subscriber } from '../../src/core/ports.js';
@@ -32,21 +32,21 @@ export const textOf = ({ data }: Message): string => decoder.decode(data);
 export class KeptStage extends Stage {
   constructor(overrides: Partial<Swarm> = {}, without?: SafetyRule) {
     super({ history: HISTORY, presence: PRESENCE, ...overrides }, without);
-    // Messages are handed to whoever subscribed: there is no book of them.
+    // Deliver directly to the subscribers, bypassing the oracle.
     this.sim.workload.deliver = (_node, message, { subscribers }) => {
       const taken = [...subscribers].filter((subscriber) => subscriber.onMessage(message)).length;
       return { success: taken, fail: subscribers.size - taken };
     };
   }
 
-  /** A client of that node, and the texts that it got. */
+  /** Creates a client of the node. `got` collects the texts that it receives. */
   client(index: number, more: Partial<Subscriber> = {}): Subscriber & { readonly got: string[] } {
     const got: string[] = [];
     const take = (message: Message): boolean => got.push(textOf(message)) > 0;
     return { id: this.node(index).mesh.newClientId(), onMessage: take, got, ...more };
   }
 
-  /** Does something in a turn of that node, which calls `done` with the answer, and waits for it. */
+  /** Runs `act` on the node, advances time until it calls `done`, and returns the result. */
   answer<Answer>(
     index: number,
     act: (mesh: Stage['sim']['cluster']['nodes'][0]['mesh'], done: (answer: Answer) => void) => void,
@@ -54,7 +54,7 @@ export class KeptStage extends Stage {
     const answers: Answer[] = [];
     const node = this.node(index);
     this.sim.time.turn(node, () => act(node.mesh, (answer) => answers.push(answer)));
-    this.until('there is an answer', () => answers.length > 0);
+    this.until('the operation completes', () => answers.length > 0);
     return answers[0];
   }
 

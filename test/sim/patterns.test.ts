@@ -1,7 +1,6 @@
 /**
- * Patterns: seeds of each kind of trouble in which clients subscribe to them, and the rules that they need, each with the
- * shortest story in which its absence loses something. They need no sync mark (rule 6): whoever announced its view has told
- * its patterns before.
+ * Tests pattern subscriptions with seeds of each profile, and with a minimal scenario for each safety rule that they
+ * depend on. Patterns need no sync barrier (rule 6), because a node sends its patterns before it announces its view.
  */
 import t from 'tap';
 import { patternName } from '../../src/core/pattern.js';
@@ -9,7 +8,7 @@ import { flagsOf, runSeed } from '../../src/sim/run-seeds.js';
 import type { SafetyRule } from '../../src/sim/safety-rules.js';
 import type { Profile } from '../../src/sim/scenario/fault-plan.js';
 import type { Swarm } from '../../src/sim/scenario/swarm.js';
-import { needed } from './needed.js';
+import { needed } from './rule-proof.js';
 import { Stage } from './stage.js';
 
 const SEEDS: readonly (readonly [Profile, number])[] = [
@@ -19,17 +18,17 @@ const SEEDS: readonly (readonly [Profile, number])[] = [
   ['four', 3],
   ['rolling', 4],
 ];
-/** Those below are tried by seeds.test.ts, and many of them have patterns there, too. */
+/** seeds.test.ts runs the lower seeds, many of which also use patterns. */
 const FIRST = 7;
 
 for (const [profile, count] of SEEDS) {
-  t.test(`the guarantee holds for patterns in seeds of the profile ${profile}`, async (t) => {
+  t.test(`Patterns: all invariants hold in profile ${profile}`, async (t) => {
     const choice = { profile, patterns: true };
     for (let seed = FIRST; seed < FIRST + count; seed++) {
       const { breaches, pairs } = runSeed(seed, choice);
       t.not(pairs, 0);
       for (const { promise, text } of breaches.slice(0, 1))
-        t.fail(`${promise}: ${text}; replay it: lumesh sim --seed ${seed}${flagsOf(choice)}`);
+        t.fail(`${promise}: ${text}; to reproduce: lumesh sim --seed ${seed}${flagsOf(choice)}`);
     }
   });
 }
@@ -41,28 +40,24 @@ function mesh(nodes: number, without: SafetyRule | undefined): Stage {
   return new Stage({ nodes, tuning: TUNING }, without).ready().run(100);
 }
 
-needed(
-  'all-owners-acknowledge',
-  'a pattern that one member has not heard of is not acknowledged: that member may publish',
-  (without) => {
-    const stage = mesh(4, without);
-    stage.hold(0, 3);
-    stage.subscribe(0, ROOMS);
-    stage.run(50);
-    stage.publish(3, 'room.1');
-    return stage.run(100).release(0, 3);
-  },
-);
+needed('all-owners-acknowledge', 'a pattern is not acknowledged until every member has registered it', (without) => {
+  const stage = mesh(4, without);
+  stage.hold(0, 3);
+  stage.subscribe(0, ROOMS);
+  stage.run(50);
+  stage.publish(3, 'room.1');
+  return stage.run(100).release(0, 3);
+});
 
 needed(
   'mismatched-announcements-included',
-  'a node that lost its session with a pattern’s node sends to it until that has announced itself again',
+  'after a session loss, a node publishes to the peer until the peer announces its view again',
   (without) => {
     const stage = mesh(4, without);
     const channel = stage.channelOwnedBy(3);
     stage.subscribed(0, patternName('*'));
     stage.sim.cluster.reset(stage.site(0), stage.site(1));
-    // Both have noticed, and n1 has begun to dial.
+    // Both nodes have noticed the reset, and n1 has started to dial.
     stage.run(1.5).hold(0, 1).run(20);
     stage.publish(1, channel);
     return stage.run(100).release(0, 1);
@@ -71,11 +66,11 @@ needed(
 
 needed(
   'versioned-register-ack',
-  'the late acknowledgement of a pattern’s end is not taken for that of the subscribe that followed it',
+  'a late acknowledgment of a pattern unsubscribe does not confirm the next subscribe',
   (without) => {
     const stage = mesh(3, without);
     stage.subscribed(0, ROOMS);
-    // Somebody else has it as well, so n1 goes on knowing the pattern.
+    // Another node also subscribes, so n1 retains its record of the pattern.
     stage.subscribed(1, ROOMS);
     stage.hold(2, 0);
     stage.unsubscribe(0, ROOMS);
@@ -87,7 +82,10 @@ needed(
   },
 );
 
-/** n2 has a pattern; later n3 begins, with n1 as its seed. Nothing excuses a miss here: only graceful things happen. */
+/**
+ * n2 subscribes to a pattern, then n3 starts with n1 as its seed. The run is graceful, so any missed message is a
+ * violation.
+ */
 function third(without: SafetyRule | undefined): Stage {
   const stage = new Stage({ nodes: 2, tuning: { ...TUNING, replicateAllUpTo: 8 }, lossless: true }, without).ready();
   stage.subscribed(1, ROOMS);
@@ -96,19 +94,15 @@ function third(without: SafetyRule | undefined): Stage {
   return stage;
 }
 
-needed(
-  'join-gate',
-  'a node that has not met all members yet knows not all patterns, and does not publish',
-  (without) => {
-    const stage = third(without).run(1);
-    stage.publish(2, 'room.1');
-    return stage.run(50);
-  },
-);
+needed('join-gate', 'a node does not publish before it has the patterns of all members', (without) => {
+  const stage = third(without).run(1);
+  stage.publish(2, 'room.1');
+  return stage.run(50);
+});
 
 needed(
   'merge-members',
-  'a node hears the patterns of the members that its seed names before it is ready',
+  'a node receives the patterns of every member that its seed lists before it becomes ready',
   (without) => {
     const stage = third(without);
     stage.until('n3 is ready', () => stage.sim.ledger.readyAt.size === 3);

@@ -1,11 +1,14 @@
-/** A few seeds of each kind, and every seed that ever failed. `npm run test:long` tries thousands. */
+/** Runs a few seeds of each profile and all regression seeds. `npm run test:long` runs thousands. */
 import t from 'tap';
 import { flagsOf, runSeed } from '../../src/sim/run-seeds.js';
 import type { Profile } from '../../src/sim/scenario/fault-plan.js';
 import { drawSwarm, type SwarmChoice } from '../../src/sim/scenario/swarm.js';
 import { Simulation } from '../../src/sim/simulation.js';
 
-/** So many seeds from the second on (the first has a mesh that takes as long as all others), and those that once failed. */
+/**
+ * Each entry has a profile, the number of consecutive seeds to run, and regression seeds. Seed 1 is skipped because its
+ * cluster is large and slow to simulate.
+ */
 const SEEDS: readonly (readonly [Profile, number, readonly number[]])[] = [
   ['calm', 1, [87]],
   ['mixed', 6, [41, 68, 180, 243, 4330, 4691, 6955, 9606]],
@@ -18,9 +21,9 @@ const SEEDS: readonly (readonly [Profile, number, readonly number[]])[] = [
 ];
 
 for (const [profile, first, more] of SEEDS) {
-  t.test(`the guarantee holds in seeds of the profile ${profile}`, async (t) => {
+  t.test(`Simulation: all invariants hold in profile ${profile}`, async (t) => {
     let pairs = 0;
-    // Those that failed did so before there were patterns, and are what they were without them.
+    // The regression seeds reproduce their failures only without patterns.
     const runs = [
       ...Array.from({ length: first }, (_, i) => ({ seed: i + 2, choice: { profile } })),
       ...more.map((seed) => ({ seed, choice: { profile, patterns: false } })),
@@ -29,46 +32,62 @@ for (const [profile, first, more] of SEEDS) {
       const outcome = runSeed(seed, choice);
       pairs += outcome.pairs;
       for (const { promise, text } of outcome.breaches.slice(0, 1))
-        t.fail(`${promise}: ${text}; replay it: lumesh sim --seed ${seed}${flagsOf(choice)}`);
+        t.fail(`${promise}: ${text}; to reproduce: lumesh sim --seed ${seed}${flagsOf(choice)}`);
     }
-    t.ok(pairs > 0, 'there was something to be kept');
+    t.ok(pairs > 0, 'the seeds had deliveries to check');
   });
 }
 
-t.test('the same seed twice gives the same trace, another seed another', async (t) => {
+t.test('Simulation: the trace hash is equal for the same seed and differs between seeds', async (t) => {
   const [first, again] = [1, 2].map(() => [1, 2, 3].map((seed) => runSeed(seed).hash));
-  t.same(again, first);
+  t.strictSame(again, first);
   t.equal(new Set(first).size, 3);
 });
 
-t.test('the guarantee holds as well where clocks have run for a year', async (t) => {
+t.test('Simulation: all invariants hold after a year of uptime', async (t) => {
   for (const profile of ['mixed', 'races', 'history', 'presence'] as const) {
     const swarm = { ...drawSwarm(4, { profile }), uptimeMs: 31_536_000_000 };
-    t.same(new Simulation(swarm).run().breaches, [], profile);
+    t.strictSame(new Simulation(swarm).run().breaches, [], profile);
   }
 });
 
-/** Each broke the promise that its title names. */
+/** Regression seeds. Each title states the behavior that the seed checks. */
 const ONCE_BROKEN: readonly (readonly [title: string, seed: number, choice?: SwarmChoice])[] = [
-  ['a detour through a third node ends when there is a direct way again', 8255],
-  ['who is accused for a process that its accuser never met gets in', 223, { profile: 'history' }],
-  ['and so it does without a history', 224, { profile: 'history', history: false }],
-  ['a gap is raised also where a lost process is replaced before its end is known', 311, { profile: 'presence' }],
-  ['and so it is where the mesh was split', 182, { profile: 'presence-split' }],
-  ['presence is told once when three nodes die within 250 ms', 111, { profile: 'presence' }],
+  ['Relay: stops when the direct route is restored', 8255],
+  ['Join: succeeds despite a death notice for a process that the accuser never met', 223, { profile: 'history' }],
   [
-    'a gap is raised also of a node that became ready in the middle of its handshake',
-    7300766,
+    'Join: succeeds despite a death notice for an unknown process, without history',
+    224,
+    { profile: 'history', history: false },
+  ],
+  ['Gap: is reported if a lost process is replaced before its death is detected', 311, { profile: 'presence' }],
+  ['Gap: is reported if a lost process is replaced during a partition', 182, { profile: 'presence-split' }],
+  ['Presence: hooks are notified once if three nodes die within 250 ms', 111, { profile: 'presence' }],
+  ['Gap: is reported for a node that became ready during its handshake', 7300766, { profile: 'slow', history: true }],
+  [
+    'History: messages accepted on one side of a partition may be lost with that side',
+    327,
+    { profile: 'history-split' },
+  ],
+  [
+    'History: a publish that waits for one leader and is accepted by another counts once',
+    246,
+    { profile: 'history-split' },
+  ],
+  [
+    'Membership: a member is not declared dead because a node missed its refutation',
+    1090,
+    { profile: 'history-small' },
+  ],
+  [
+    'History: a returning client receives nothing from a history that was lost',
+    11007089,
     { profile: 'slow', history: true },
   ],
-  ['what a side of a split mesh accepted may end with it', 327, { profile: 'history-split' }],
-  ['a publish that waited for a sequencer while another one took it counts once', 246, { profile: 'history-split' }],
-  ['a member whose refutation somebody missed is not held for dead', 1090, { profile: 'history-small' }],
-  ['who comes back gets nothing of a history that was lost since', 11007089, { profile: 'slow', history: true }],
 ];
 
 for (const [title, seed, choice = {}] of ONCE_BROKEN) {
   t.test(`${title} (seed ${seed}${flagsOf(choice)})`, async (t) => {
-    t.same(runSeed(seed, choice).breaches, []);
+    t.strictSame(runSeed(seed, choice).breaches, []);
   });
 }

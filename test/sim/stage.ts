@@ -1,4 +1,7 @@
-/** A simulated mesh in which nothing happens but what a test does to it; everything is judged as in a seeded run. */
+/**
+ * A simulated cluster for scripted tests. It has no faults or workload by default, and the oracle checks the same
+ * invariants as in a seeded run.
+ */
 import type { Frame, FrameKind } from '../../src/core/frames/index.js';
 import type { PublishResult, SubscribeOutcome } from '../../src/core/message.js';
 import type { Publication, Subscription } from '../../src/sim/oracle/delivery-model.js';
@@ -26,7 +29,7 @@ export class Stage {
     return this.sim.ledger.breaches.map(({ promise, text }) => `${promise}: ${text}`);
   }
 
-  /** The process that runs at that site, by its place in the list. */
+  /** Returns the latest process at the site with this index. */
   node(index: number): SimNode {
     return this.sim.cluster.sites[index].node!;
   }
@@ -34,7 +37,7 @@ export class Stage {
     return this.sim.cluster.sites[index];
   }
 
-  /** From now on nothing moves from one site to the other. */
+  /** Blocks traffic from one site to another. */
   hold(from: number, to: number): this {
     this.sim.cluster.hold(this.site(from), this.site(to));
     return this;
@@ -44,18 +47,18 @@ export class Stage {
     return this;
   }
 
-  /** From now on nothing moves between these sites and those, either way. */
+  /** Blocks traffic between two groups of sites in both directions. */
   part(sites: readonly number[], others: readonly number[]): this {
     for (const a of sites) for (const b of others) this.hold(a, b).hold(b, a);
     return this;
   }
-  /** Everything moves again, and what was held arrives. */
+  /** Unblocks all routes and delivers the held traffic. */
   heal(): this {
     this.sim.network.releaseAll();
     return this;
   }
 
-  /** It leaves politely, and has left. */
+  /** Makes the node leave gracefully and waits until it has left. */
   left(index: number): this {
     const { cluster, workload } = this.sim;
     let gone = false;
@@ -77,15 +80,16 @@ export class Stage {
   until(what: string, condition: () => boolean, ms = 30_000): this {
     const end = this.now + ms;
     while (!condition()) {
-      if (this.sim.ledger.breaches.length > 0) throw new Error(`broken before ${what}: ${this.breaches[0]}`);
-      if (!this.sim.time.step(end)) throw new Error(`never: ${what}`);
+      if (this.sim.ledger.breaches.length > 0)
+        throw new Error(`invariant violated while waiting until ${what}: ${this.breaches[0]}`);
+      if (!this.sim.time.step(end)) throw new Error(`timed out waiting until ${what}`);
     }
     return this;
   }
 
   ready(): this {
     const { cluster } = this.sim;
-    return this.until('all are ready', () => {
+    return this.until('all nodes are ready', () => {
       const digest = cluster.nodes[0]?.mesh.digest();
       return (
         cluster.nodes.length === this.sim.swarm.nodes &&
@@ -94,7 +98,7 @@ export class Stage {
     });
   }
 
-  /** All frames of one kind that arrive anywhere from now on. */
+  /** Returns an array that collects all frames of this kind that arrive at any node from now on. */
   frames<Kind extends FrameKind>(kind: Kind): Extract<Frame, { kind: Kind }>[] {
     const { network } = this.sim;
     const { watch } = network;
@@ -125,7 +129,7 @@ export class Stage {
     return { subscription, outcome: () => answer };
   }
 
-  /** Subscribes, and waits until the mesh knows. */
+  /** Subscribes and waits for the acknowledgment. */
   subscribed(index: number, channel: string, client = 0): Subscription {
     const { subscription, outcome } = this.subscribe(index, channel, client);
     this.until(`n${index + 1} is subscribed to ${channel}`, () => outcome() !== null);
@@ -146,20 +150,20 @@ export class Stage {
     return publications[publications.length - 1];
   }
 
-  /** Publishes, and waits for the counts. */
+  /** Publishes and waits for the result. */
   published(index: number, channel: string): PublishResult {
     const publication = this.publish(index, channel);
-    this.until('the counts are there', () => publication.result !== null);
+    this.until('the publish completes', () => publication.result !== null);
     return publication.result!;
   }
 
-  /** Ends the faults and the run as a seed does: the mesh must become whole and everything be accounted for. */
+  /** Stops the faults, waits for convergence, runs the final checks, and returns the violations. */
   end(): string[] {
     this.sim.makePeace();
     return this.breaches;
   }
 
-  /** Two nodes that own nothing of the channel, of which the first has published often enough to hold a lease. */
+  /** Returns two nodes that do not own the channel, after publishing from the first until it holds a lease. */
   leased(channel: string): readonly [number, number] {
     const owners = this.owners(channel);
     const [publisher, other] = this.sim.cluster.sites.map(({ index }) => index).filter((i) => !owners.includes(i));
@@ -171,13 +175,13 @@ export class Stage {
     return [publisher, other];
   }
 
-  /** Owners of a channel, as places in the list of sites. */
+  /** Returns the site indexes of the channel's owners. */
   owners(channel: string): number[] {
     const { owners } = this.node(0).mesh.explain(channel);
     return owners.map((owner) => this.sim.cluster.sites.findIndex((site) => site.nodeId === owner));
   }
 
-  /** A channel that these sites, and no other, own. */
+  /** Returns a channel that exactly these sites own. */
   channelOwnedBy(...sites: number[]): string {
     const wanted = [...sites].sort().join();
     const found = this.sim.workload.channels.find((channel) => [...this.owners(channel)].sort().join() === wanted);
@@ -185,7 +189,7 @@ export class Stage {
       const channel = `made-${i}`;
       if ([...this.owners(channel)].sort().join() === wanted) return channel;
     }
-    if (found === undefined) throw new Error(`no channel of ${wanted}`);
+    if (found === undefined) throw new Error(`no channel is owned by sites ${wanted}`);
     return found;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * What must be so some time after the faults stopped (docs/routing.md "What the simulator checks"): one digest, all settled, all
- * waiting ended, one session per pair, every directory equal to the local tables, and no publish that goes further than it must.
+ * Checks that the cluster converges after the faults stop: all nodes have the same acknowledged view, no operation is
+ * pending, each pair of nodes has one link, and every directory matches the actual subscriptions.
  */
 
 import { isPatternName } from '../../core/pattern.js';
@@ -9,39 +9,39 @@ import type { Cluster } from '../world/cluster.js';
 import type { SimNode } from '../world/sim-node.js';
 import { covers, type DeliveryModel } from './delivery-model.js';
 
-/** Why the mesh is not whole yet; null when it is. */
+/** Returns the reason why the cluster has not converged, or null if it has. */
 export function unsettled(cluster: Cluster, ledger: DeliveryModel, workload: Workload): string | null {
   const { nodes } = cluster;
-  // The last ones were killed or have left.
+  // All nodes have crashed or left.
   if (nodes.length === 0) return null;
   const digest = nodes[0].mesh.digest();
   for (const node of nodes) {
     const { mesh } = node;
-    if (node.stalledUntil > cluster.world.time.now) return `${node.name} is stopped`;
+    if (node.stalledUntil > cluster.world.time.now) return `${node.name} is paused`;
     if (mesh.phase !== 'ready') return `${node.name} is ${mesh.phase}: ${mesh.notReadyReasons().join('; ')}`;
     const members = mesh.members();
     if (members.length !== nodes.length - 1) {
       return `${node.name} has ${members.length + 1} members: ${members.map((peer) => peer.nodeId).join(' ')}`;
     }
-    if (mesh.digest() !== digest) return `${node.name} has another digest than ${nodes[0].name}`;
-    if (!mesh.isViewAcked()) return `${node.name} is not settled`;
+    if (mesh.digest() !== digest) return `${node.name} and ${nodes[0].name} have different view digests`;
+    if (!mesh.isViewAcked()) return `the view of ${node.name} is not acknowledged`;
     for (const peer of members) {
       if (!peer.connected) return `${node.name} has no session with ${peer.nodeId}`;
       if (peer.relayedBy !== null) return `${node.name} still reaches ${peer.nodeId} through ${peer.relayedBy}`;
-      if (!peer.synced) return `${node.name} has no sync mark of ${peer.nodeId}`;
+      if (!peer.synced) return `${node.name} has no sync barrier from ${peer.nodeId}`;
       if (peer.queueFrames > 0) return `${node.name} has ${peer.queueFrames} frames queued for ${peer.nodeId}`;
     }
     const counts = mesh.counts();
     if (counts.subscribesWaiting + counts.lookups + counts.publishesWaiting > 0)
-      return `${node.name} still has subscribes, look-ups or publishes that wait: ${JSON.stringify(counts)}`;
+      return `${node.name} still has pending subscribes, lookups or publishes: ${JSON.stringify(counts)}`;
   }
   for (const { subscriber, channel } of ledger.waiting) {
-    if (subscriber.node.alive) return `${subscriber.id} has no answer to its subscribe to ${channel}`;
+    if (subscriber.node.alive) return `the subscribe of ${subscriber.id} to ${channel} is still pending`;
   }
   return links(cluster) ?? directories(cluster, ledger, workload);
 }
 
-/** One link per pair. */
+/** Checks that each pair of nodes has only one link. */
 function links(cluster: Cluster): string | null {
   for (const node of cluster.nodes) {
     const places = node.endpoint.openLinks().map(({ to }) => to.address);
@@ -52,8 +52,8 @@ function links(cluster: Cluster): string | null {
 }
 
 /**
- * Each owner would send a publish to exactly the nodes with a subscriber, of the channel or of a pattern; interest that lingers
- * has ended by now.
+ * Checks that each owner routes to exactly the nodes that subscribe to the channel or a matching pattern. Lingering
+ * interest must have expired.
  */
 function directories(cluster: Cluster, ledger: DeliveryModel, workload: Workload): string | null {
   const nodesWith = (isWanted: (name: string) => boolean): string[] =>
@@ -66,22 +66,22 @@ function directories(cluster: Cluster, ledger: DeliveryModel, workload: Workload
     for (const owner of owners) rows += subscribed.filter((nodeId) => nodeId !== owner).length;
     for (const node of cluster.nodes) {
       const explained = node.mesh.explain(channel);
-      if (explained.owners.join() !== owners.join()) return `${node.name} has other owners of ${channel}`;
+      if (explained.owners.join() !== owners.join()) return `${node.name} disagrees about the owners of ${channel}`;
       if (!owners.includes(node.nodeId)) continue;
       const route = explained.route.map(({ nodeId }) => nodeId).sort();
       if (route.join() !== [...interested].sort().join())
-        return `owner ${node.name} sends ${channel} to ${route.join(' ') || 'nobody'}, interested are ${interested.join(' ') || 'none'}`;
+        return `owner ${node.name} routes ${channel} to ${route.join(' ') || 'no node'}, expected ${interested.join(' ') || 'no node'}`;
     }
   }
-  // Everybody else keeps a row of each pattern.
+  // Every other node has a route entry for each pattern.
   for (const node of cluster.nodes) {
     rows += new Set(namesOf(workload, node).filter(isPatternName)).size * (cluster.nodes.length - 1);
   }
   const kept = cluster.nodes.reduce((sum, node) => sum + node.mesh.counts().directory, 0);
-  return rows === kept ? null : `directories hold ${kept} rows instead of ${rows}`;
+  return rows === kept ? null : `directories hold ${kept} route entries, expected ${rows}`;
 }
 
-/** Channels and patterns that the node's clients are subscribed to. */
+/** Returns the channels and patterns that the node's clients are subscribed to. */
 function namesOf(workload: Workload, node: SimNode): string[] {
   return workload.subscribersOf(node).flatMap((subscriber) => [...subscriber.subscriptions.keys()]);
 }

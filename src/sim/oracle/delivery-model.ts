@@ -1,6 +1,6 @@
 /**
- * The oracle's book: every subscription, publication and delivery of a run, as seen from outside by somebody who sees
- * everything. What follows from it is judged in delivery-checker.ts; broken promises that show at once are noted here.
+ * The oracle's record of every subscription, publish and delivery in a run. This model reports violations that are
+ * evident immediately; delivery-checker.ts finds the rest.
  */
 import type { PublishResult, SubscribeOutcome } from '../../core/message.js';
 import { isPatternName } from '../../core/pattern.js';
@@ -8,18 +8,18 @@ import type { Subscriber } from '../../core/ports.js';
 import type { Trace } from '../trace.js';
 import type { SimNode } from '../world/sim-node.js';
 
-/** Moments are counted, not measured: nothing happens at the same time. */
+/** A logical timestamp. It comes from a counter, so no two events have the same value. */
 export type Moment = number;
 export const NEVER: Moment = Number.POSITIVE_INFINITY;
 
 export class SimSubscriber implements Subscriber {
-  /** By the name of the channel or pattern (core/pattern.ts). */
+  /** Keyed by channel or pattern name. */
   readonly subscriptions = new Map<string, Subscription>();
 
   constructor(
     readonly id: string,
     readonly node: SimNode,
-    /** It gets nothing: each delivery counts as failed. */
+    /** If true, every delivery to this subscriber fails. */
     readonly broken: boolean,
   ) {}
 
@@ -30,13 +30,13 @@ export class SimSubscriber implements Subscriber {
 
 export interface Subscription {
   readonly subscriber: SimSubscriber;
-  /** Name of the channel or pattern. */
+  /** The channel or pattern name. */
   readonly channel: string;
   readonly askedAt: Moment;
   ackedAt: Moment;
   degraded: boolean;
   endedAt: Moment;
-  /** Last publication that arrived from each node on each channel. */
+  /** The ID of the last publication received, for each publishing node and channel. */
   readonly last: Map<string, number>;
 }
 
@@ -48,7 +48,7 @@ export interface Publication {
   readonly time: number;
   doneAt: Moment;
   result: PublishResult | null;
-  /** Acknowledged, not degraded, when it started. */
+  /** The subscriptions that were acknowledged and not degraded when the publish started. */
   readonly expected: readonly Subscription[];
   readonly got: Subscription[];
   success: number;
@@ -62,18 +62,21 @@ export interface Gap {
   readonly peer: string;
 }
 
-/** Whether a subscription to `name` is owed what is published on the channel; the oracle's own idea of a pattern. */
+/**
+ * Returns true if a subscription to `name` must receive messages on `channel`. Independent of the core's pattern
+ * matcher.
+ */
 export function covers(name: string, channel: string): boolean {
   if (!isPatternName(name)) return name === channel;
-  // A channel has no spaces: this is where its presence is told, which nobody hears by a pattern.
+  // Only presence streams have a space in their name, and patterns never match them.
   if (channel.includes(' ')) return false;
   const pieces = name.slice(1).split('*');
   return new RegExp(`^${pieces.join('.*')}$`).test(channel);
 }
 
-/** A promise that was broken. */
+/** A violation of an invariant. */
 export interface Violation {
-  /** Item of docs/routing.md "What the simulator checks". */
+  /** The name of the invariant. */
   readonly promise: string;
   readonly text: string;
   readonly at: number;
@@ -81,13 +84,13 @@ export interface Violation {
 }
 
 export class DeliveryModel {
-  /** Every channel that anybody subscribed or published to, or is going to. */
+  /** Every channel that the run uses. */
   readonly channels = new Set<string>();
   readonly publications: Publication[] = [];
   readonly gaps: Gap[] = [];
   readonly breaches: Violation[] = [];
   readonly readyAt = new Map<SimNode, Moment>();
-  /** Subscribes that wait for their acknowledgement. */
+  /** The subscribes that are not yet acknowledged. */
   readonly waiting = new Set<Subscription>();
   private readonly acked = new Map<string, Set<Subscription>>();
   private clock: Moment = 0;
@@ -95,7 +98,7 @@ export class DeliveryModel {
   constructor(
     private readonly now: () => number,
     private readonly trace: Trace,
-    /** Judges a publication once its result is known. */
+    /** Checks a publication when its result arrives. */
     private readonly judge: (publication: Publication) => void,
   ) {}
 
@@ -104,12 +107,12 @@ export class DeliveryModel {
   }
 
   breach(promise: string, text: string, channel: string | null = null): void {
-    this.trace.note(this.now(), 'BROKEN', `${promise}: ${text}`, channel);
+    this.trace.note(this.now(), 'VIOLATED', `${promise}: ${text}`, channel);
     if (this.breaches.length < 20) this.breaches.push({ promise, text, at: this.now(), channel });
   }
 
   ready(node: SimNode): void {
-    if (this.readyAt.has(node)) this.breach('ready once', `${node.name} became ready twice`);
+    if (this.readyAt.has(node)) this.breach('nodes become ready once', `${node.name} became ready twice`);
     this.readyAt.set(node, this.moment());
   }
 
@@ -140,9 +143,14 @@ export class DeliveryModel {
       if (subscription.endedAt === NEVER) this.ended(subscription);
       return;
     }
-    if (!this.readyAt.has(node)) this.breach('nothing before ready', `${node.name} acknowledged a subscribe`, channel);
+    if (!this.readyAt.has(node))
+      this.breach('no service before ready', `${node.name} acknowledged a subscribe`, channel);
     if (subscription.endedAt !== NEVER) {
-      this.breach('closed subscribes', `${subscriber.id} was told ok after it had unsubscribed`, channel);
+      this.breach(
+        'canceled subscribes fail',
+        `the subscribe of ${subscriber.id} succeeded after it had unsubscribed`,
+        channel,
+      );
       return;
     }
     subscription.ackedAt = this.moment();
@@ -183,18 +191,19 @@ export class DeliveryModel {
     return [...(this.acked.get(channel) ?? []), ...this.expectedByPattern(channel)];
   }
 
-  /** Subscriptions to patterns that are owed what is published there now. */
+  /** Returns the acknowledged pattern subscriptions that match the channel. */
   expectedByPattern(channel: string): Subscription[] {
     const matching = [...this.acked].filter(([name]) => isPatternName(name) && covers(name, channel));
     return matching.flatMap(([, subscriptions]) => [...subscriptions]);
   }
 
-  /** The node said no, before anything was sent. */
+  /** Records that the node rejected the publish before sending anything. */
   refused(publication: Publication, why: string): void {
     this.trace.note(this.now(), publication.node.name, `refused #${publication.id}: ${why}`, publication.channel);
     publication.doneAt = publication.at;
     publication.result = { success: 0, fail: 0, unconfirmed: ['refused'] };
-    if (publication.got.length > 0) this.breach('refused is refused', `#${publication.id} was delivered all the same`);
+    if (publication.got.length > 0)
+      this.breach('rejected publishes are not delivered', `#${publication.id} was rejected but delivered`);
   }
 
   done(publication: Publication, result: PublishResult): void {
@@ -202,14 +211,14 @@ export class DeliveryModel {
     this.trace.mix(id);
     this.trace.mix(result.success * 1000 + result.fail);
     this.trace.note(this.now(), node.name, `result of #${id}: ${JSON.stringify(result)}`, channel);
-    if (publication.result !== null) return this.breach('one result', `#${id} had two results`, channel);
-    if (!this.readyAt.has(node)) this.breach('nothing before ready', `${node.name} published #${id}`, channel);
+    if (publication.result !== null) return this.breach('one result per publish', `#${id} had two results`, channel);
+    if (!this.readyAt.has(node)) this.breach('no service before ready', `${node.name} published #${id}`, channel);
     publication.doneAt = this.moment();
     publication.result = result;
     this.judge(publication);
   }
 
-  /** To the subscription of that name. Returns whether the subscriber takes it. */
+  /** Records a delivery to the subscription `name`. Returns true if the subscriber accepts the message. */
   delivered(node: SimNode, id: number, name: string, subscriber: SimSubscriber): boolean {
     const publication = this.publications[id];
     const { channel } = publication;
@@ -217,14 +226,18 @@ export class DeliveryModel {
     this.trace.mix(id * 64 + node.index);
     this.trace.note(this.now(), node.name, `delivers #${id} to ${subscriber.id}`, channel);
     if (subscription === undefined) {
-      this.breach('only subscribers', `#${id} was delivered to ${subscriber.id}, who was not subscribed`, channel);
+      this.breach(
+        'delivery only to subscribers',
+        `#${id} was delivered to ${subscriber.id}, which was not subscribed`,
+        channel,
+      );
       return false;
     }
     if (publication.got.includes(subscription))
-      this.breach('at most once', `#${id} was delivered twice to ${subscriber.id}`, channel);
+      this.breach('at-most-once delivery', `#${id} was delivered twice to ${subscriber.id}`, channel);
     const way = `${publication.node.index} ${channel}`;
     const last = subscription.last.get(way) ?? -1;
-    if (last > id) this.breach('order', `#${id} came after #${last} at ${subscriber.id}`, channel);
+    if (last > id) this.breach('order', `${subscriber.id} received #${id} after #${last}`, channel);
     subscription.last.set(way, id);
     publication.got.push(subscription);
     if (subscriber.broken) publication.fail++;
@@ -238,7 +251,7 @@ export class DeliveryModel {
   }
 }
 
-/** Without the messages that were replayed: those are told one by one. */
+/** Formats the outcome with only the number of replayed messages, because each of them has its own trace line. */
 function describe(outcome: SubscribeOutcome): string {
   return JSON.stringify(outcome, (key, value) => (key === 'replay' ? value.length : value));
 }

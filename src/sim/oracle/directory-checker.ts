@@ -1,7 +1,10 @@
 /**
- * Rows seen from outside (docs/routing.md rules 2, 4 and 6): an owner that answers for a channel names every member with an
- * acknowledged subscriber, because it has the member's row or no valid sync mark of it. Looked at whenever a row may have
- * gone or a mark come, and now and then for all. That it names nobody else is looked at when the mesh is whole (convergence.ts).
+ * Checks the owners' directories (routing rules 2, 4 and 6). An owner must route to every member that has an
+ * acknowledged subscriber, either because it has the route entry or because it has no valid sync barrier from that
+ * member.
+ *
+ * The check runs after every frame that may remove an entry or add a barrier, and periodically for all nodes.
+ * convergence.ts checks that owners route to no other nodes.
  */
 import type { Frame } from '../../core/frames/index.js';
 import { isPatternName } from '../../core/pattern.js';
@@ -9,17 +12,17 @@ import type { SimNode } from '../world/sim-node.js';
 import { type DeliveryModel, NEVER, type SimSubscriber } from './delivery-model.js';
 
 export class RowWatch {
-  /** Members whose frame of this turn may have cost a row. */
+  /** For each owner, the members to check at the end of its current turn. */
   private readonly due = new Map<SimNode, Set<SimNode>>();
 
   constructor(
     private readonly ledger: DeliveryModel,
-    /** The process that now has that name; undefined for one that does not run. */
+    /** Returns the running process with this node ID, if there is one. */
     private readonly named: (nodeId: string) => SimNode | undefined,
     private readonly subscribersOf: (node: SimNode) => readonly SimSubscriber[],
   ) {}
 
-  /** A frame arrives. */
+  /** Observes an incoming frame. */
   see(to: SimNode, from: SimNode, frame: Frame): void {
     if (frame.kind === 'relay') {
       const owner = this.named(frame.to);
@@ -33,7 +36,7 @@ export class RowWatch {
     }
   }
 
-  /** After a turn of that node. */
+  /** Runs the scheduled checks after a turn of the owner. */
   look(owner: SimNode): void {
     const members = this.due.get(owner);
     if (members === undefined) return;
@@ -58,7 +61,7 @@ export class RowWatch {
     }
   }
 
-  /** Channels with a subscriber there who was told that the whole mesh knows. */
+  /** Returns the channels that have an acknowledged, non-degraded subscription on the member. */
   private acknowledged(member: SimNode): ReadonlySet<string> {
     const channels = new Set<string>();
     if (!member.alive) return channels;
@@ -69,16 +72,18 @@ export class RowWatch {
     return channels;
   }
 
-  /** Both have each other in their views: else the member may have been acknowledged by other owners. */
+  /**
+   * Requires each node to be in the other's view. Otherwise, different owners may have acknowledged the subscription.
+   */
   private compare(owner: SimNode, member: SimNode, channel: string): void {
     const { owners, route } = owner.mesh.explain(channel);
     if (!owners.includes(owner.nodeId) || route.some(({ nodeId }) => nodeId === member.nodeId)) return;
-    const text = `owner ${owner.name} has a sync mark of ${member.name}, but no row of its acknowledged subscription`;
-    this.ledger.breach('a sync mark means all rows', text, channel);
+    const text = `owner ${owner.name} has a sync barrier from ${member.name} but no route entry for its acknowledged subscription`;
+    this.ledger.breach('synced directory is complete', text, channel);
   }
 }
 
-/** Processes in the view of that node that it has met, by boot. */
+/** Returns the instance IDs of the members in the node's view that it has been connected to. */
 function met(node: SimNode): ReadonlySet<number> {
   return new Set(
     node.mesh

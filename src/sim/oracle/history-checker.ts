@@ -1,6 +1,7 @@
 /**
- * Histories seen from outside: at every moment one sequencer at work among nodes that exchanged SYNC, and bounds; at rest, equal
- * copies at the keepers and nowhere else, every client at the top, and what was accepted where it was said to be.
+ * Checks channel histories. During the run, synced nodes must have at most one leader per channel and stay within their
+ * limits. After convergence, exactly the replicas must hold identical logs, every client must be at the last offset,
+ * and every accepted message must be at its reported position.
  */
 import { positionAt } from '../../core/history/position.js';
 import { DEFAULTS, type Tuning } from '../../core/mesh-options.js';
@@ -15,9 +16,9 @@ export class HistoryWatch {
   private readonly mayForget: boolean;
   /** No message of this run can expire, be removed or be evicted. */
   private readonly retainsAll: boolean;
-  /** The sequencers of each channel that held committed messages at the last check. */
+  /** The leaders of each channel that held committed messages at the last check. */
   private readonly holders = new Map<string, readonly SimNode[]>();
-  /** Processes ended then, and none that is left has a copy of the channel. */
+  /** The moments at which a process exited and left no replica of a channel. */
   private readonly lost: { readonly channel: string; readonly at: Moment }[] = [];
 
   constructor(
@@ -40,7 +41,7 @@ export class HistoryWatch {
       for (const [i, a] of leads.entries()) {
         for (const b of leads.slice(i + 1)) {
           if (synced(a, b) && synced(b, a))
-            this.ledger.breach('one sequencer', `${a.name} and ${b.name} both lead ${channel}`, channel);
+            this.ledger.breach('single leader', `${a.name} and ${b.name} both lead ${channel}`, channel);
         }
       }
     }
@@ -49,12 +50,12 @@ export class HistoryWatch {
       if (counts === null) continue;
       const { historyBytes, historyQueueBytes } = this.tuning;
       this.atMost(node, 'bytes of history', counts.bytes, historyBytes + historyQueueBytes + this.slackBytes);
-      this.atMost(node, 'publishes waiting for sequencers', counts.publishesWaiting, this.tuning.historyQueue);
+      this.atMost(node, 'publishes waiting for a leader', counts.publishesWaiting, this.tuning.historyQueue);
     }
   }
 
   /**
-   * A sequencer that had messages at the last check must still have some, unless they may have expired, been removed or been evicted.
+   * A leader that had messages at the last check must still have some, unless they may have expired, been removed or been evicted.
    * Neither the metadata TTL nor the end of a partition may empty a history.
    */
   private checkRetention(channel: string, leads: readonly SimNode[]): void {
@@ -75,11 +76,10 @@ export class HistoryWatch {
   }
 
   private atMost(node: SimNode, what: string, is: number, limit: number): void {
-    if (is > limit)
-      this.ledger.breach('everything is bounded', `${node.name} has ${is} ${what}, the limit is ${limit}`);
+    if (is > limit) this.ledger.breach('resource limits', `${node.name} has ${is} ${what}, the limit is ${limit}`);
   }
 
-  /** A process runs no more. */
+  /** Records the channels that have no replica left after a process has exited. */
   ended(): void {
     const { nodes } = this.cluster;
     for (const channel of this.load.channels) {
@@ -88,13 +88,13 @@ export class HistoryWatch {
     }
   }
 
-  /** Why the histories are not at rest; null when they are. */
+  /** Returns the reason why the histories have not converged, or null if they have. */
   unsettled(): string | null {
     const { nodes } = this.cluster;
     for (const { name, mesh } of nodes) {
       const counts = mesh.historyCounts();
       const waits = counts === null ? 0 : counts.publishesWaiting + counts.readsWaiting + counts.recoveriesWaiting;
-      if (waits > 0) return `${name} still waits for histories: ${JSON.stringify(counts)}`;
+      if (waits > 0) return `${name} still has pending history operations: ${JSON.stringify(counts)}`;
     }
     for (const channel of this.load.channels) {
       const why = copiesAtRest(nodes, channel, this.mayForget) ?? this.clients(nodes, channel);
@@ -109,29 +109,29 @@ export class HistoryWatch {
     for (const roamer of this.load.book.roamers) {
       if (roamer.channel !== channel || roamer.subscription === null || roamer.position === null) continue;
       if (roamer.position.offset !== position.offset)
-        return `${roamer.name} is at ${roamer.position.offset} of ${channel}, its top is ${position.offset}`;
+        return `${roamer.name} is at offset ${roamer.position.offset} of ${channel}, but the last offset is ${position.offset}`;
     }
     return null;
   }
 
-  /** Nobody is told that his position is not known but where a past was lost, or there were two. */
+  /** Checks that a position was rejected as unknown only after all replicas were lost or the cluster was split. */
   judgeDenied(views: Pick<ViewWatch, 'wasSplit' | 'wereTwo'>): void {
     if (this.mayForget) return;
     for (const { roamer, channel, position, since, at } of this.load.book.denied) {
       if (views.wasSplit(since, at) || views.wereTwo(since)) continue;
       if (this.lost.some((one) => one.channel === channel && one.at >= since && one.at <= at)) continue;
-      const text = `${roamer} was told that ${position.epoch}:${position.offset} is not known, and the past was never lost`;
-      this.ledger.breach('what is kept is known', text, channel);
+      const text = `position ${position.epoch}:${position.offset} of ${roamer} was rejected as unknown, but the history was never lost`;
+      this.ledger.breach('stored positions are recoverable', text, channel);
     }
   }
 
-  /** What the sequencers have is what was accepted. */
+  /** Checks that the leaders' logs match the accepted messages. */
   judge(): void {
     for (const channel of this.load.channels) {
       const lead = this.cluster.nodes.find(({ mesh }) => mesh.explainHistory(channel)?.leads);
       if (lead === undefined) continue;
       lead.mesh.history(channel, { limit: 10_000 }, (outcome) => {
-        if (!outcome.ok) return this.ledger.breach('history can be read', `${channel}: ${outcome.reason}`, channel);
+        if (!outcome.ok) return this.ledger.breach('history is readable', `${channel}: ${outcome.reason}`, channel);
         for (const { data, position } of outcome.messages)
           this.load.book.place(new DataView(data.buffer, data.byteOffset).getUint32(0), channel, position!);
       });
@@ -139,35 +139,42 @@ export class HistoryWatch {
       const { lineage, first } = lead.mesh.explainHistory(channel)!.copy!;
       lead.mesh.history(channel, { since: positionAt(lineage, first - 1), limit: 10_000 }, (outcome) => {
         if (outcome.ok && outcome.messages.length > size)
-          this.ledger.breach('readers see at most size', `${outcome.messages.length} messages, size ${size}`, channel);
+          this.ledger.breach(
+            'reads respect the history size',
+            `${outcome.messages.length} messages, size ${size}`,
+            channel,
+          );
       });
     }
   }
 }
 
-/** `a` has a sync mark of `b` for its present view. */
+/** Returns true if `a` has a sync barrier from `b` for its current view. */
 function synced(a: SimNode, b: SimNode): boolean {
   return a.mesh.members().some(({ boot, synced }) => boot === b.mesh.boot && synced);
 }
 
-/** Why the copies of a stream are not those of its keepers, all alike. `mayForget`: a keeper may have forgotten its own by itself. */
+/**
+ * Returns null if exactly the stream's replicas hold its log and their logs are identical; otherwise returns the
+ * reason. If `mayForget` is true, a replica may have evicted its log.
+ */
 export function copiesAtRest(nodes: readonly SimNode[], channel: string, mayForget: boolean): string | null {
   const reports = nodes.map((node) => ({ node, report: node.mesh.explainHistory(channel) }));
   const lead = reports.find(({ report }) => report?.leads);
   const held = reports.filter(({ report }) => report !== null && report.copy !== null);
-  if (lead === undefined) return held.length === 0 || mayForget ? null : `nobody leads ${channel}`;
+  if (lead === undefined) return held.length === 0 || mayForget ? null : `${channel} has no leader`;
   const { keepers, copy } = lead.report!;
-  if (keepers[0] !== lead.node.nodeId) return `${lead.node.name} leads ${channel}, and is not its first keeper`;
+  if (keepers[0] !== lead.node.nodeId) return `${lead.node.name} leads ${channel} but is not its first replica`;
   for (const { node, report } of reports) {
     const is = keepers.includes(node.nodeId);
-    if (!is && report?.copy) return `${node.name} holds a copy of ${channel} and is no keeper`;
+    if (!is && report?.copy) return `${node.name} holds a log of ${channel} but is not a replica`;
     if (!is) continue;
     const mine = report?.copy;
-    // Where bounds are small, a keeper may have forgotten its copy by itself: the next message brings it back.
+    // With small limits, a replica may have evicted its log. The next message restores it.
     if (!mine && mayForget) continue;
-    if (!mine) return `${node.name} is a keeper of ${channel} and holds no copy`;
+    if (!mine) return `${node.name} is a replica of ${channel} but holds no log`;
     if (mine.top !== copy!.top || JSON.stringify(mine.lineage) !== JSON.stringify(copy!.lineage))
-      return `${node.name} has another copy of ${channel} than ${lead.node.name}: ${JSON.stringify([mine, copy])}`;
+      return `the logs of ${channel} on ${node.name} and ${lead.node.name} differ: ${JSON.stringify([mine, copy])}`;
   }
   return null;
 }

@@ -1,58 +1,67 @@
 /**
- * The oracle's book of channels with history (docs/history.md "What the simulator checks"): which message has which position, which were
- * accepted, and what every client that moves about has got. Broken promises that show at once are noted here, the others at rest.
+ * The oracle's record of channels with history: the message at each position, the accepted publishes, and what each
+ * reconnecting client has received. Some violations are reported immediately and the rest after convergence.
  */
 import type { Message, Position, PublishResult, RecoveryResult } from '../../core/message.js';
 import type { Trace } from '../trace.js';
 import type { SimNode } from '../world/sim-node.js';
 import { type DeliveryModel, type Moment, NEVER, type SimSubscriber, type Subscription } from './delivery-model.js';
 
-/** A message that was accepted: all keepers had it. */
+/** A message that was committed on all replicas. */
 interface Accepted {
   readonly id: number;
   readonly channel: string;
   readonly askedAt: Moment;
   readonly position: Position;
   readonly node: SimNode;
-  /** It was published once. */
+  /** True if the workload published the message only once. */
   readonly once: boolean;
-  /** Clients that got it, as its publisher was told, and when. */
+  /** The delivery count that was reported to the publisher. */
   readonly success: number;
   readonly time: number;
   readonly doneAt: Moment;
-  /** How many of those that were there before had it by then; 0 where the publisher was told that not all is known. */
+  /**
+   * The number of earlier subscribers that had received the message when the result arrived. 0 if the result was
+   * incomplete.
+   */
   readonly awaited: number;
 }
 
-/** Within so many entries nothing comes twice that has the same key, or that was published once. */
+/**
+ * The deduplication windows, in entries, for messages with an idempotency key and for messages that were published
+ * once.
+ */
 export interface Windows {
   readonly key: number;
   readonly once: number;
 }
 
-/** A client was told that nobody knows its position. */
+/** A recovery that failed because the client's epoch was unknown. */
 interface Denied {
   readonly roamer: string;
   readonly channel: string;
   readonly position: Position;
-  /** Since when it got messages without a gap, at the latest since it has that position. */
+  /**
+   * The start of the client's gap-free sequence of messages. No later than the moment at which it reached this
+   * position.
+   */
   readonly since: Moment;
   readonly at: Moment;
 }
 
-/** Messages behind a hole are held for less. */
+/** An upper bound on how long messages are buffered behind an offset gap. */
 const HELD_MS = 1000;
 
-/** A client of one channel that comes back with its position, on any node. */
+/** A client of one channel that reconnects to any node and resumes from its position. */
 export class ReconnectingClient {
-  /** Of the connection that it has now. */
+  /** The subscriber of the current connection. */
   subscriber: SimSubscriber | null = null;
   subscription: Subscription | null = null;
-  /** Of the last message, or of the subscribe; null before the first. */
+  /** The position of the last message or subscribe result. Null before the first. */
   position: Position | null = null;
-  /** Since when it has got everything, as it was told; null: not yet. */
+  /** The moment since which the client has been assured of a gap-free sequence, or null if it has not. */
   since: Moment | null = null;
-  /** Offsets from here on are its own since then. */
+  /** The offset at which that sequence starts. */
   from = 0;
   readonly got = new Map<number, number>();
   recovered = 0;
@@ -71,10 +80,13 @@ function addTo(counts: Map<string, number>, name: string, count: number): void {
 export const nameOf = (channel: string, { epoch, offset }: Position): string => `${channel} ${epoch}:${offset}`;
 
 export class HistoryLedger {
-  /** To how many clients the message at each position was handed, and to how many of them that were there before it was published. */
+  /**
+   * For each position, the number of clients that received the message, and how many of them had subscribed before it
+   * was published.
+   */
   private readonly handed = new Map<string, number>();
   private readonly awaited = new Map<string, number>();
-  /** When clients left or were told of a gap, by channel. */
+  /** For each channel, the times at which clients disconnected or were notified of a gap. */
   private readonly left = new Map<string, number[]>();
   readonly accepted: Accepted[] = [];
   readonly roamers: ReconnectingClient[] = [];
@@ -82,13 +94,13 @@ export class HistoryLedger {
   notRecovered = 0;
   readonly denied: Denied[] = [];
   failed = 0;
-  /** Id at each position, by channel. */
+  /** The message ID for each channel and position. */
   private readonly at = new Map<string, number>();
-  /** By id. */
+  /** Indexed by message ID. */
   private readonly publishedAt: Moment[] = [];
-  /** Those that nobody but the mesh itself tries again. */
+  /** The IDs of the messages that the workload does not retry. */
   private readonly once = new Set<number>();
-  /** And the subscriptions to patterns that were there before and have not got it. */
+  /** For each message ID, the earlier pattern subscriptions that have not received the message. */
   private readonly missing: Set<Subscription>[] = [];
 
   constructor(
@@ -111,7 +123,7 @@ export class HistoryLedger {
     if (this.trace.recording) this.trace.note(this.now(), node.name, text(), channel);
   }
 
-  /** `askedAt`: when its publish began. */
+  /** Records the result of a publish that started at `askedAt`. */
   result(node: SimNode, id: number, channel: string, askedAt: Moment, once: boolean, result: PublishResult): void {
     this.trace.mix(id);
     this.trace.mix(result.position?.offset ?? 0);
@@ -121,7 +133,11 @@ export class HistoryLedger {
       return;
     }
     if (result.position === undefined)
-      return this.ledger.breach('a position or an error', `h#${id} was acknowledged without a position`, channel);
+      return this.ledger.breach(
+        'acknowledged publishes have a position',
+        `h#${id} was acknowledged without a position`,
+        channel,
+      );
     this.place(id, channel, result.position);
     if (result.known) return;
     const { position, success, unconfirmed } = result;
@@ -130,16 +146,15 @@ export class HistoryLedger {
     this.accepted.push({ id, channel, position, node, once, success, awaited, ...when });
   }
 
-  /** A position has one message. */
+  /** Records the message at a position and checks that no other message has the same position. */
   place(id: number, channel: string, position: Position): void {
     const key = nameOf(channel, position);
     const known = this.at.get(key);
     if (known === undefined) this.at.set(key, id);
-    else if (known !== id)
-      this.ledger.breach('a position one message', `${key} is both h#${known} and h#${id}`, channel);
+    else if (known !== id) this.ledger.breach('unique positions', `${key} is both h#${known} and h#${id}`, channel);
   }
 
-  // ── clients ──
+  // ── Clients ──
 
   subscribed(
     roamer: ReconnectingClient,
@@ -156,12 +171,20 @@ export class HistoryLedger {
       roamer.channel,
     );
     if (asked !== null && recovered === null)
-      this.ledger.breach('an answer about the position', `${roamer.name} got none`, roamer.channel);
+      this.ledger.breach(
+        'recovery result is reported',
+        `${roamer.name} subscribed with a position but received no recovery result`,
+        roamer.channel,
+      );
     if (!recovered) {
       if (recovered === false) {
         this.notRecovered++;
         if (reason === 'held_too_much')
-          this.ledger.breach('a replay has no size limit', `${roamer.name} was told held_too_much`, roamer.channel);
+          this.ledger.breach(
+            'replay size is unlimited',
+            `${roamer.name} failed to recover with held_too_much`,
+            roamer.channel,
+          );
         if (reason === 'unknown_epoch') this.deny(roamer, asked!);
       }
       return this.forget(roamer, position);
@@ -170,8 +193,8 @@ export class HistoryLedger {
     this.replayed(roamer, node, replay);
     if (roamer.position!.offset !== position.offset)
       this.ledger.breach(
-        'replay up to the position',
-        `${roamer.name} is at ${roamer.position!.offset} after its replay, the answer said ${position.offset}`,
+        'replay reaches the reported position',
+        `${roamer.name} is at offset ${roamer.position!.offset} after its replay, but the result reported ${position.offset}`,
         roamer.channel,
       );
     roamer.position = position;
@@ -189,7 +212,7 @@ export class HistoryLedger {
     this.denied.push({ roamer: name, channel, position, since: since ?? 0, at: this.ledger.moment() });
   }
 
-  /** It begins anew, from there on. */
+  /** Restarts the client's sequence at `position`. */
   forget(roamer: ReconnectingClient, position: Position | null): void {
     roamer.position = position;
     roamer.since = position === null ? null : this.ledger.moment();
@@ -201,34 +224,41 @@ export class HistoryLedger {
     addTo(this.handed, nameOf(channel, position!), clients);
   }
 
-  /** Its connection is over, or it was told that messages were missed: it does not get what waits for a hole to be filled. */
+  /**
+   * Records that the client disconnected or was notified of a gap. It will not receive messages that are buffered
+   * behind an offset gap.
+   */
   gone({ channel }: ReconnectingClient): void {
     const left = this.left.get(channel);
     if (left) left.push(this.now());
     else this.left.set(channel, [this.now()]);
   }
 
-  /** A message came to that client, live or replayed. */
+  /** Records a live or replayed message that the client received. */
   got(roamer: ReconnectingClient, node: SimNode, message: Message): void {
     const id = new DataView(message.data.buffer, message.data.byteOffset).getUint32(0);
     const position = message.position!;
     const { channel, name } = roamer;
     this.trace.mix(id);
     this.trace.mix(position.offset);
-    this.note(node, () => `${name} gets h#${id} at ${position.epoch}:${position.offset}`, channel);
+    this.note(node, () => `${name} receives h#${id} at ${position.epoch}:${position.offset}`, channel);
     this.place(id, channel, position);
     if ((roamer.subscription?.ackedAt ?? NEVER) < this.publishedAt[id])
       addTo(this.awaited, nameOf(channel, position), 1);
     const before = roamer.position;
     if (before !== null && position.offset !== before.offset + 1)
       this.ledger.breach(
-        'offsets rise without holes',
-        `${name} got ${position.epoch}:${position.offset} after ${before.epoch}:${before.offset}`,
+        'contiguous offsets',
+        `${name} received ${position.epoch}:${position.offset} after ${before.epoch}:${before.offset}`,
         channel,
       );
     const earlier = roamer.got.get(id);
     if (earlier !== undefined && position.offset - earlier < this.windows[this.once.has(id) ? 'once' : 'key'])
-      this.ledger.breach('a key once', `${name} got h#${id} at ${earlier} and at ${position.offset}`, channel);
+      this.ledger.breach(
+        'deduplication',
+        `${name} received h#${id} at offsets ${earlier} and ${position.offset}`,
+        channel,
+      );
     if (before === null) roamer.since = this.ledger.moment();
     roamer.position = position;
     roamer.got.set(id, position.offset);
@@ -238,7 +268,7 @@ export class HistoryLedger {
     this.missing[id]?.delete(subscriber.subscriptions.get(pattern)!);
   }
 
-  /** The node told that messages were missed on that channel: the client must not rely on what it has. */
+  /** Records a gap on the channel, which invalidates the positions of the node's clients. */
   gap(node: SimNode, channel: string): void {
     for (const roamer of this.roamers) {
       if (roamer.subscriber?.node !== node || roamer.channel !== channel || roamer.subscription === null) continue;
@@ -247,48 +277,60 @@ export class HistoryLedger {
     }
   }
 
-  // ── at rest ──
+  // ── Checks after convergence ──
 
-  /** What one node published on one channel stands in that order. */
+  /** Checks that the messages that one node published to one channel are stored in publish order. */
   private judgeOrder(excused: (from: Moment) => boolean): void {
     const last = new Map<string, Accepted>();
     for (const one of this.accepted.filter(({ once }) => once).sort((a, b) => a.id - b.id)) {
-      // Where all keepers died, a stream begins with 1 again, under another epoch.
+      // If all replicas are lost, the stream restarts at offset 1 in a new epoch.
       const way = `${one.node.index} ${one.channel} ${one.position.epoch}`;
       const before = last.get(way);
       last.set(way, one);
       if (before === undefined || before.position.offset < one.position.offset || excused(before.askedAt)) continue;
-      const text = `h#${one.id} is at ${one.position.offset}, h#${before.id} of ${one.node.name} before it at ${before.position.offset}`;
+      const text = `h#${one.id} is at offset ${one.position.offset}, but the earlier h#${before.id} from ${one.node.name} is at ${before.position.offset}`;
       this.ledger.breach('order', text, one.channel);
     }
   }
 
   /**
-   * Who counts as having got a message got it, at the latest as a replay, or left, or was told of a gap, while a hole before it was being filled. Who got it
-   * counts, unless its node was held for dead: that one has read it since.
+   * Checks the reported delivery counts. A counted client must have received the message, live or replayed, unless it
+   * disconnected or saw a gap during a backfill. A client that received the message must be counted, unless its node
+   * was declared dead and read the message later.
    */
   private judgeCounts(excused: (from: Moment, to: Moment) => boolean): void {
     for (const { id, channel, position, success, awaited, askedAt, doneAt, time } of this.accepted) {
       if (success < awaited && !excused(askedAt, doneAt))
-        this.ledger.breach('complete counts are exact', `h#${id} reports ${success}, ${awaited} had it then`, channel);
+        this.ledger.breach(
+          'complete counts are exact',
+          `h#${id} reported ${success} deliveries, but ${awaited} clients had received it`,
+          channel,
+        );
       const got = this.handed.get(nameOf(channel, position)) ?? 0;
       const left = this.left.get(channel)?.filter((at) => Math.abs(at - time) < HELD_MS).length ?? 0;
       if (success > got + left)
-        this.ledger.breach('success is a lower bound', `h#${id} reports ${success}, truth is ${got}`, channel);
+        this.ledger.breach(
+          'success is a lower bound',
+          `h#${id} reported ${success} deliveries, actual count is ${got}`,
+          channel,
+        );
     }
   }
 
-  /** Nothing but graceful things happened: whoever listens by a pattern has got everything that was accepted. */
+  /** Checks that pattern subscribers received every accepted message. Applies only to graceful runs. */
   judgePatterns(): void {
     for (const { id, channel, position } of this.accepted) {
       const missed = [...this.missing[id]].find(({ endedAt }) => endedAt === NEVER);
       if (missed === undefined) continue;
-      const text = `h#${id}, accepted at ${position.epoch}:${position.offset}, never came to ${missed.subscriber.id} by ${missed.channel}`;
-      this.ledger.breach('graceful loses nothing', text, channel);
+      const text = `h#${id}, accepted at ${position.epoch}:${position.offset}, was not delivered to ${missed.subscriber.id} through pattern ${missed.channel}`;
+      this.ledger.breach('no loss in graceful runs', text, channel);
     }
   }
 
-  /** Who was told to have everything has everything. `excused`: between the two moments the mesh was split. */
+  /**
+   * Checks order and counts, and that recovered clients have every message. `excused` returns true if the cluster was
+   * split in an interval.
+   */
   judge(excused: (from: Moment, to: Moment) => boolean): void {
     const now = this.ledger.moment();
     this.judgeOrder((from) => excused(from, now));
@@ -299,8 +341,8 @@ export class HistoryLedger {
         if (channel !== roamer.channel || askedAt < roamer.since || roamer.got.has(id)) continue;
         if (excused(roamer.since, now)) continue;
         this.ledger.breach(
-          'true means everything',
-          `${roamer.name} has everything since moment ${roamer.since}, it was told, but not h#${id}, accepted at ${position.epoch}:${position.offset}`,
+          'recovered clients have every message',
+          `${roamer.name} was reported complete since moment ${roamer.since} but lacks h#${id}, accepted at ${position.epoch}:${position.offset}`,
           channel,
         );
       }

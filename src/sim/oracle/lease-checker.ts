@@ -1,6 +1,6 @@
 /**
- * Leases seen from outside (docs/routing.md rule 9): by when every owner has let go of the copies that it granted, from the
- * answers on the wire, against what their holders still use.
+ * Checks that no node uses a lease after every owner has expired it (routing rule 9). Expiry times are derived from the
+ * lookup responses.
  */
 import type { Frame } from '../../core/frames/index.js';
 import { DEFAULTS, type Tuning } from '../../core/mesh-options.js';
@@ -8,27 +8,27 @@ import type { SimNode } from '../world/sim-node.js';
 import type { VirtualTime } from '../world/time.js';
 import type { DeliveryModel } from './delivery-model.js';
 
-/** An owner keeps its record that much longer than the holder its copy. */
+/** An owner retains its lease record longer than the holder by this factor, to allow for clock drift. */
 const DRIFT = 1.1;
 
 export class LeaseWatch {
-  /** Channel of each question under way, by asker and number. */
+  /** The channel of each pending lookup, by requesting node and lookup ID. */
   private readonly questions = new Map<SimNode, Map<number, string>>();
-  /** When the last owner lets go, in true time, by holder and channel. */
+  /** The virtual time at which the last owner expires a lease, by holder and channel. */
   private readonly ends = new Map<SimNode, Map<string, number>>();
   private readonly graceMs: number;
 
   constructor(
     private readonly time: VirtualTime,
     private readonly ledger: DeliveryModel,
-    /** The process that now has that name. */
+    /** Returns the latest process with this node ID. */
     private readonly named: (nodeId: string) => SimNode,
     tuning: Partial<Tuning>,
   ) {
     this.graceMs = tuning.leaseGraceMs ?? DEFAULTS.leaseGraceMs;
   }
 
-  /** A frame arrives. */
+  /** Observes an incoming frame. */
   see(to: SimNode, from: SimNode, frame: Frame, sentAt: number): void {
     if (frame.kind === 'relay') {
       for (const inner of frame.frames) this.see(this.named(frame.to), this.named(frame.from), inner, sentAt);
@@ -52,7 +52,7 @@ export class LeaseWatch {
       if (!ends.has(channel) || ends.get(channel)! >= this.time.now) continue;
       const { route } = node.mesh.explain(channel);
       if (route.some(({ why }) => why === 'lease'))
-        this.ledger.breach('leases end', `${node.name} uses its lease after every owner let it go`, channel);
+        this.ledger.breach('lease expiry', `${node.name} uses a lease that has expired on every owner`, channel);
     }
   }
 }

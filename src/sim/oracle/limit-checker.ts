@@ -1,4 +1,4 @@
-/** What must hold at every moment of a run: limits are kept, and the flood budget is not overdrawn. */
+/** Checks that every node stays within its configured limits and its flood budget throughout the run. */
 
 import { PROFILES } from '../../core/membership/timing-profiles.js';
 import { DEFAULTS, type Tuning } from '../../core/mesh-options.js';
@@ -14,7 +14,7 @@ export class Bounds {
     private readonly time: VirtualTime,
     private readonly ledger: DeliveryModel,
     tuning: Partial<Tuning>,
-    /** Largest payload, and what a frame may add to it, in bytes. */
+    /** The largest payload plus frame overhead, in bytes. */
     private readonly slackBytes: number,
   ) {
     this.tuning = { ...DEFAULTS, ...tuning };
@@ -29,7 +29,7 @@ export class Bounds {
     const counts = node.mesh.counts();
     this.atMost(node, 'leases granted', counts.leasesGranted, tuning.maxLeases);
     this.atMost(node, 'leases held', counts.leasesHeld, tuning.maxLeases);
-    this.atMost(node, 'publishes waiting for look-ups', counts.publishesWaiting, tuning.lookupQueueTotal);
+    this.atMost(node, 'publishes waiting for lookups', counts.publishesWaiting, tuning.lookupQueueTotal);
     this.atMost(node, 'tombstones', counts.tombstones, PROFILES[tuning.profile].tombstones);
     for (const peer of node.mesh.members()) {
       this.atMost(node, `frames queued for ${peer.nodeId}`, peer.queueFrames, tuning.queueFrames + 1);
@@ -37,11 +37,10 @@ export class Bounds {
     }
     const seconds = ((this.time.now - this.startedAt.get(node)!) * node.site.clockRate) / 1000;
     const budget = tuning.floodBurst + tuning.floodsPerSecond * seconds;
-    this.atMost(node, 'whole-view sends', node.counters.get('floods_total') ?? 0, Math.ceil(budget));
+    this.atMost(node, 'floods', node.counters.get('floods_total') ?? 0, Math.ceil(budget));
   }
 
   private atMost(node: SimNode, what: string, is: number, limit: number): void {
-    if (is > limit)
-      this.ledger.breach('everything is bounded', `${node.name} has ${is} ${what}, the limit is ${limit}`);
+    if (is > limit) this.ledger.breach('resource limits', `${node.name} has ${is} ${what}, the limit is ${limit}`);
   }
 }

@@ -1,4 +1,4 @@
-/** Presence seen from outside at rest: every list, everybody who follows one, and the world outside know who is there. */
+/** Checks after convergence that presence lists, watchers and hooks all agree with the actual members. */
 import { DEFAULTS, type Tuning } from '../../core/mesh-options.js';
 import { presenceStreamOf } from '../../core/presence-stream-name.js';
 import type { PresenceLoad } from '../workloads/presence-load.js';
@@ -10,7 +10,7 @@ import { difference, type Member } from './presence-model.js';
 export class PresenceWatch {
   private readonly changesUpTo: number;
   private readonly replicas: number;
-  /** When all was at rest last, and which answers were wrong after that. */
+  /** The moment of the last convergence. `wrong` holds the incorrect query results since then. */
   private restAt: Moment = 0;
   private readonly wrong: { readonly text: string; readonly channel: string }[] = [];
 
@@ -25,12 +25,12 @@ export class PresenceWatch {
     this.replicas = { ...DEFAULTS, ...tuning }.replicas;
   }
 
-  /** Why it is not at rest; null when it is. */
+  /** Returns the reason why presence has not converged, or null if it has. */
   unsettled(): string | null {
     const { nodes } = this.cluster;
     for (const { name, mesh } of nodes) {
       const counts = mesh.presenceCounts();
-      if (counts !== null && counts.telling > 0) return `${name} is still telling the world of presence`;
+      if (counts !== null && counts.telling > 0) return `${name} still has pending presence notifications`;
     }
     for (const channel of this.load.channels) {
       const why = copiesAtRest(nodes, presenceStreamOf(channel), true) ?? this.heard(channel);
@@ -44,15 +44,15 @@ export class PresenceWatch {
     const truth = this.load.truth(channel);
     for (const { name, members, channel: watched } of this.load.watchers) {
       if (watched !== channel) continue;
-      if (members === null) return `${name} has no list of ${channel}`;
+      if (members === null) return `${name} has no member list of ${channel}`;
       if (truth.size > this.changesUpTo) continue;
       const why = difference(members, truth);
-      if (why !== null) return `${name} is wrong about ${channel}: ${why}`;
+      if (why !== null) return `${name} has an incorrect member list of ${channel}: ${why}`;
     }
     return null;
   }
 
-  /** Asks every node who is there; the answers take their time. */
+  /** Queries presence on every node. The results arrive asynchronously. */
   ask(): void {
     for (const node of this.cluster.nodes) {
       for (const channel of this.load.channels) {
@@ -68,7 +68,7 @@ export class PresenceWatch {
 
   judge(excused: (from: Moment) => boolean): void {
     if (!excused(this.restAt))
-      for (const { text, channel } of this.wrong) this.ledger.breach('a list tells who is there', text, channel);
+      for (const { text, channel } of this.wrong) this.ledger.breach('presence lists are accurate', text, channel);
     const wasSplit = excused(0);
     if (!wasSplit) this.judgeUnsplit();
     // A node that ends during a partition takes along the only record of what it reported.
@@ -80,17 +80,20 @@ export class PresenceWatch {
     for (const { text, channel } of this.load.book.endedCount < this.replicas ? this.load.book.unlisted : [])
       this.ledger.breach('a confirmed subscriber is listed', text, channel);
     for (const who of this.load.book.unreached)
-      this.ledger.breach('a list can be followed', `${who} has a list that the sequencer does not know`);
-    for (const text of this.load.book.again) this.ledger.breach('told once', text);
+      this.ledger.breach(
+        'presence lists can be watched',
+        `${who} has a member list whose position the leader does not know`,
+      );
+    for (const text of this.load.book.again) this.ledger.breach('presence hooks are notified once', text);
   }
 
   private judgeOutside(wasSplit: boolean): void {
     for (const channel of this.load.channels) {
       const reports = this.cluster.nodes.map(({ mesh }) => mesh.explainHistory(presenceStreamOf(channel)));
-      // All keepers were lost at once, and nobody has come since: the mesh does not know that there was a channel.
+      // All replicas were lost at once and no client has joined since, so the cluster has no record of the channel.
       if (!wasSplit && !reports.some((report) => report?.position?.offset)) continue;
       const why = difference(this.load.book.outside.get(channel) ?? new Map(), this.load.truth(channel));
-      if (why !== null) this.ledger.breach('the world outside knows', why, channel);
+      if (why !== null) this.ledger.breach('presence hooks converge', why, channel);
     }
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The oracle's book of presence (docs/history.md "What the simulator checks"): whoever has a list and hears every change knows who is there,
- * and so does the world outside, which is told of each change once.
+ * The oracle's record of presence. A watcher that applies every event to its list must have the actual members. So must
+ * the hooks, which receive each event once.
  */
 import type { PresenceOutcome } from '../../core/message.js';
 import type { PresenceEvent } from '../../core/presence/entry-codec.js';
@@ -15,21 +15,21 @@ export interface Member {
 
 interface Telling {
   readonly node: SimNode;
-  /** Virtual time at which the hook had dealt with it; null before. */
+  /** The virtual time at which the hook finished, or null while it is running. */
   doneAt: number | null;
 }
 
-/** How far a sequencer has told the world is known to its keepers after so long, or it is gone. */
+/** Within this time, a leader has either replicated its notification offset or exited. */
 const KNOWN_MS = 2000;
 
 export class PresenceLedger {
-  /** By id of the event, with the channel. */
+  /** Keyed by channel and event ID. */
   private readonly tellings = new Map<string, Telling>();
-  /** Processes that ended, and until when all others heard what they said. */
+  /** For each exited process, the time up to which all other nodes received its frames. */
   private readonly heardUntil = new Map<SimNode, number>();
-  /** Who is where, as the world outside makes it of what it is told. */
+  /** The members of each channel according to the events that the hooks received. */
   readonly outside = new Map<string, Map<string, Member>>();
-  /** Who could not go on from a list, because the stream had not come to where that was. */
+  /** The watchers that could not resume from a list because its position was ahead of the stream. */
   readonly unreached: string[] = [];
   /** Confirmed subscribers that a query omitted. */
   readonly unlisted: { readonly text: string; readonly channel: string }[] = [];
@@ -37,7 +37,7 @@ export class PresenceLedger {
   get endedCount(): number {
     return this.heardUntil.size;
   }
-  /** What was told again though another node had told it long ago. */
+  /** The events that were delivered to hooks again long after another node had delivered them. */
   readonly again: string[] = [];
 
   constructor(
@@ -48,31 +48,42 @@ export class PresenceLedger {
   listed(who: string, channel: string, { members, clients, users, complete }: PresenceOutcome & { ok: true }): void {
     const different = new Set(members.map(({ user }) => user)).size;
     if (complete && (members.length !== clients || different !== users))
-      this.ledger.breach('counts are true', `${who} got ${members.length} members and was told ${clients}`, channel);
+      this.ledger.breach(
+        'presence counts are accurate',
+        `${who} received ${members.length} members, but the reported count is ${clients}`,
+        channel,
+      );
   }
 
-  /** A change comes to somebody who has a list. */
+  /** Applies an event to a watcher's member list and checks that it is consistent with the list. */
   heard(who: string, members: Map<string, Member>, event: PresenceEvent): void {
     const { channel, id, client, clients } = event;
     if (members.has(client) === (event.event === 'join'))
       this.ledger.breach(
-        'changes neither miss nor double',
-        `${who} hears ${event.event} of ${client} at ${id}`,
+        'no missing or duplicate presence events',
+        `${who} received an unexpected ${event.event} of ${client} at ${id}`,
         channel,
       );
     apply(members, event);
     if (members.size !== clients)
-      this.ledger.breach('counts are true', `${who} knows of ${members.size}, ${id} says ${clients}`, channel);
+      this.ledger.breach(
+        'presence counts are accurate',
+        `${who} has ${members.size} members, but event ${id} reports ${clients}`,
+        channel,
+      );
   }
 
-  /** A process ended. Who stood still just then may never get what it had said meanwhile. */
+  /**
+   * Records that a process exited. A node that is paused at this time may never receive what the process sent during
+   * the pause.
+   */
   ended(node: SimNode, others: readonly SimNode[]): void {
     const now = this.now();
     const heard = others.map(({ stalledFrom, stalledUntil }) => (stalledUntil > now ? stalledFrom : now));
     this.heardUntil.set(node, Math.min(now, ...heard));
   }
 
-  /** Hooks on that node begin to deal with these; the returned function says that they have. */
+  /** Records that the node's hooks received these events. Call the returned function when the hooks finish. */
   told(node: SimNode, events: readonly PresenceEvent[]): () => void {
     const mine: Telling = { node, doneAt: null };
     for (const event of events) {
@@ -81,12 +92,15 @@ export class PresenceLedger {
       const before = this.tellings.get(key);
       this.tellings.set(key, mine);
       if (before === undefined) {
-        // A stream that begins anew knows nothing of those before it.
+        // A new stream does not continue the previous one.
         if (id.endsWith(':1') || !this.outside.has(channel)) this.outside.set(channel, new Map());
         apply(this.outside.get(channel)!, event);
-      } else if (before.node === node) this.ledger.breach('told once', `${node.name} tells ${id} again`, channel);
+      } else if (before.node === node)
+        this.ledger.breach('presence hooks are notified once', `${node.name} delivered event ${id} twice`, channel);
       else if (before.doneAt !== null && before.doneAt < (this.heardUntil.get(before.node) ?? this.now()) - KNOWN_MS)
-        this.again.push(`${node.name} tells ${id} of ${channel}, which ${before.node.name} had told long ago`);
+        this.again.push(
+          `${node.name} delivered event ${id} of ${channel} long after ${before.node.name} had delivered it`,
+        );
     }
     return () => {
       mine.doneAt = this.now();
@@ -99,7 +113,7 @@ export function apply(members: Map<string, Member>, { event, client, user, info 
   else members.set(client, { client, user, info });
 }
 
-/** Null when both are the same. */
+/** Describes the first difference between two member lists, or returns null if they are equal. */
 export function difference(said: ReadonlyMap<string, Member>, truth: ReadonlyMap<string, Member>): string | null {
   for (const [client, { user, info }] of truth) {
     const one = said.get(client);
@@ -107,6 +121,6 @@ export function difference(said: ReadonlyMap<string, Member>, truth: ReadonlyMap
     if (one.user !== user || one.info !== info)
       return `${client} is ${one.user} ${one.info} instead of ${user} ${info}`;
   }
-  for (const client of said.keys()) if (!truth.has(client)) return `${client} is gone`;
+  for (const client of said.keys()) if (!truth.has(client)) return `${client} is listed but has left`;
   return null;
 }

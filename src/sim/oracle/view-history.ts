@@ -1,6 +1,6 @@
 /**
- * What each node's view was and is, watched from outside: who removed whom and when, and who could not have known of whom.
- * The conditions of the guarantee (docs/routing.md "Coverage") are read from here.
+ * Records each node's views: which members it removed and when, and which nodes it could not have known. The checkers
+ * use this to decide whether the delivery guarantee applied (docs/internals/routing.md).
  */
 import type { Frame } from '../../core/frames/index.js';
 import type { Cluster } from '../world/cluster.js';
@@ -18,22 +18,25 @@ interface Removal {
   readonly absence: Absence;
 }
 
-/** One node's sight of the others. */
+/** The view history of one node. */
 interface Sight {
   digest: string;
   view: Set<SimNode>;
-  /** When it first had a process in its view, and from when until when it had removed it. */
+  /** The moment at which each process first entered the view. `away` holds the intervals in which it was removed. */
   readonly first: Map<SimNode, Moment>;
   readonly away: Map<SimNode, Absence[]>;
-  /** Processes that it was told were dead before it became ready. */
+  /** The processes that were reported dead to this node before it became ready. */
   readonly heardDead: Set<SimNode>;
-  /** Ready processes that it could not know when it became ready: no chain of views led to them, or they were held for dead. */
+  /**
+   * The ready processes that this node could not know when it became ready, because no chain of views led to them or
+   * they were declared dead.
+   */
   readonly apart: Set<SimNode>;
 }
 
 export class ViewWatch {
   private readonly sights = new Map<SimNode, Sight>();
-  /** Where a node removed one that lived and was not leaving. */
+  /** The removals of members that were alive and not leaving. */
   private readonly removals: Removal[] = [];
   private readonly ended = new Map<SimNode, Moment>();
 
@@ -42,7 +45,7 @@ export class ViewWatch {
     private readonly ledger: DeliveryModel,
   ) {}
 
-  /** Looks at a node after its turn. */
+  /** Records the node's view after its turn. */
   observe(node: SimNode): void {
     const digest = node.mesh.digest();
     const sight = this.sight(node);
@@ -76,7 +79,7 @@ export class ViewWatch {
     }
   }
 
-  /** A frame arrives: what a joining node hears of the dead. */
+  /** Observes an incoming frame to record which members a joining node is told are dead. */
   see(to: SimNode, frame: Frame): void {
     if (this.ledger.readyAt.has(to)) return;
     const records = 'members' in frame ? frame.members : 'updates' in frame ? frame.updates : [];
@@ -86,7 +89,7 @@ export class ViewWatch {
     }
   }
 
-  /** A node became ready: whom it could not know, it need not. */
+  /** Records the nodes that a newly ready node could not have known. */
   ready(node: SimNode): void {
     const reached = new Set<SimNode>([node]);
     for (const next of reached) for (const other of this.sight(next).view) if (other.alive) reached.add(other);
@@ -98,18 +101,21 @@ export class ViewWatch {
     }
   }
 
-  /** The process of that name that runs now has become ready. */
+  /** Returns true if the running process with this node ID has become ready. */
   isReady(nodeId: string): boolean {
     return this.cluster.nodes.some((node) => node.nodeId === nodeId && this.ledger.readyAt.has(node));
   }
 
-  /** `by` had `lost` in its view, and now has another process of its name. */
+  /** Returns true if `by` had `lost` in its view and now has another process with the same node ID. */
   isBack(by: SimNode, lost: SimNode): boolean {
     const { first, view } = this.sight(by);
     return first.has(lost) && [...view].some((other) => other !== lost && other.nodeId === lost.nodeId);
   }
 
-  /** One of the two had removed the other at some moment in between, or they were of two meshes that had not met by `from`. */
+  /**
+   * Returns true if either node had removed the other during the interval, or if they were still in separate clusters
+   * at `from`.
+   */
   parted(a: SimNode, b: SimNode, from: Moment, to: Moment): boolean {
     return this.away(a, b, from, to) || this.away(b, a, from, to) || this.strangers(a, b, from);
   }
@@ -118,7 +124,7 @@ export class ViewWatch {
     this.ended.set(node, this.ledger.moment());
   }
 
-  /** At some moment in between the mesh was not one: a node had removed another one, and both lived. */
+  /** Returns true if, during the interval, one live node had removed another live node from its view. */
   wasSplit(from: Moment, to: Moment): boolean {
     return this.removals.some(({ by, lost, absence }) => {
       const end = Math.min(absence.to, this.ended.get(by) ?? NEVER, this.ended.get(lost) ?? NEVER);
@@ -126,7 +132,10 @@ export class ViewWatch {
     });
   }
 
-  /** In between the last process that was ready ended: nobody could take over what it kept, however politely it left. */
+  /**
+   * Returns true if the last ready process exited during the interval. No node could take over its data, even after a
+   * graceful leave.
+   */
   wasDeserted(from: Moment, to: Moment): boolean {
     const { readyAt } = this.ledger;
     const isLeft = (at: Moment): boolean =>
@@ -134,7 +143,7 @@ export class ViewWatch {
     return [...this.ended.values()].some((at) => at >= from && at <= to && !isLeft(at));
   }
 
-  /** There were two meshes that had not met by then. */
+  /** Returns true if two separate clusters had not yet merged at that moment. */
   wereTwo(at: Moment): boolean {
     return [...this.sights].some(([node, { apart }]) => [...apart].some((other) => this.strangers(node, other, at)));
   }

@@ -1,9 +1,8 @@
-/** A mesh in which nothing happens by itself: what scenarios and measurements begin with. */
 import { NO_FAULTS } from './fault-plan.js';
 import type { Swarm } from './swarm.js';
-import type { Load } from './workload-types.js';
+import type { Load } from './workloads.js';
 
-/** A mesh without faults and load, on a quick network: for scenarios and measurements. */
+/** Returns a scenario with a fast network and no faults or workload, as a base for scripted tests and benchmarks. */
 export function quietSwarm(overrides: Partial<Swarm> = {}): Swarm {
   return {
     seed: 1,

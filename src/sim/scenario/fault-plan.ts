@@ -1,4 +1,4 @@
-/** The faults of a seed: which kinds of trouble there are, and how often each comes. What they do is faults.ts. */
+/** Defines the fault kinds and draws their frequencies for a seed. world/faults.ts injects the faults. */
 
 import { SeededRandom } from '../world/random.js';
 
@@ -14,20 +14,20 @@ export const PROFILES = [
   'large',
   'strangers',
   'slow',
-  // With channels that have a history: crashes; partitions and false deaths; small bounds; keys and retries;
-  // partitions while messages are removed.
+  // History profiles: crashes; partitions and false death notices; small limits; idempotency keys and retries;
+  // partitions during purges.
   'history',
   'history-split',
   'history-small',
   'history-keys',
   'history-removed',
-  // With channels that know who is on them: crashes; partitions and false deaths.
+  // Presence profiles: crashes; partitions and false death notices.
   'presence',
   'presence-split',
 ] as const;
 export type Profile = (typeof PROFILES)[number];
 
-/** Mean time between faults of each kind in ms; 0: none. */
+/** The mean interval between faults of each kind, in milliseconds. 0 disables the fault. */
 export interface Faults {
   readonly reset: number;
   readonly oneWay: number;
@@ -40,15 +40,15 @@ export interface Faults {
   readonly roll: number;
   readonly partition: number;
   readonly flap: number;
-  /** A firewall that lets dials through one way only. */
+  /** A firewall blocks new connections in one direction. */
   readonly wall: number;
-  /** What a name service says of the nodes changes: it may be old, a part, or nothing at all. 0: seeds are addresses. */
+  /** DNS responses change and may be stale, partial or missing. If 0, seeds are plain addresses. */
   readonly names: number;
-  /** A lane of a way, or both, is slow from then on. */
+  /** One or both lanes of a route become permanently slow. */
   readonly slow: number;
-  /** A node's event loop is busy from then on. */
+  /** A node's event loop becomes permanently busy. */
   readonly busy: number;
-  /** A node gets another address while it runs. */
+  /** A running node's address changes. */
   readonly move: number;
 }
 
@@ -114,10 +114,16 @@ export function drawFaults(
   return drawn;
 }
 
-/** Seldom enough for a mesh to settle in between, and often enough for a rumour to meet a handshake in one of forty seeds. */
+/**
+ * Long enough for the cluster to stabilize between flaps, and short enough that some seeds deliver a death notice
+ * during a handshake.
+ */
 const FLAP_MS = 400;
 
-/** Short one-way breaks, false deaths and joins, so that the same news reaches each node at another time. */
+/**
+ * Short one-way outages, false death notices and joins, so that each membership update reaches the nodes at different
+ * times.
+ */
 function racing(random: SeededRandom): Faults {
   return {
     ...NO_FAULTS,
@@ -141,7 +147,7 @@ export function drawMeeting(seed: number): Pick<Faults, 'wall' | 'names'> {
   return { wall, names: random.chance(0.2) ? random.scaled(300, 4000) : 0 };
 }
 
-/** Names that lie most of the time, and nodes that cannot dial each other both ways: many meshes that are to become one. */
+/** Unreliable DNS and one-way firewalls, which produce several clusters that must merge. */
 function strange(random: SeededRandom): Pick<Faults, 'wall' | 'names' | 'join'> {
   return {
     names: random.scaled(300, 3000),
@@ -150,13 +156,15 @@ function strange(random: SeededRandom): Pick<Faults, 'wall' | 'names' | 'join'> 
   };
 }
 
-/** Only where seeds are other addresses than those that nodes tell: they go on leading there. */
+/**
+ * Draws the interval between address changes. Requires aliased seed addresses, which remain reachable after a change.
+ */
 export function drawMoves(seed: number): number {
   const random = new SeededRandom(seed, 'moves');
   return random.chance(0.5) ? random.scaled(1000, 10_000) : 0;
 }
 
-/** What is slow once stays so. */
+/** Slow routes and busy nodes, which last until the faults stop. */
 function slowness(random: SeededRandom): Faults {
   const [slow, busy] = [random.scaled(300, 4000), random.scaled(1000, 8000)];
   const both = random.chance(0.4);
@@ -170,12 +178,12 @@ export function isHistory(profile: Profile): boolean {
 export function isPresence(profile: Profile): boolean {
   return profile.startsWith('presence');
 }
-/** The load is on channels that are kept. */
+/** Returns true if the profile's workload uses history or presence. */
 export function isKept(profile: Profile): boolean {
   return isHistory(profile) || isPresence(profile);
 }
 
-/** Crashes, joins and lost links; or partitions and false deaths. */
+/** Selects either crashes, joins and link resets, or partitions and false death notices. */
 function historyFaults(profile: Profile, drawn: Faults, often: number): Faults {
   const { crash, reset, oneWay, clog, join, roll, vanish, stall } = drawn;
   const split = { ...NO_FAULTS, partition: 2 * often, accuse: often, oneWay, clog, crash: crash || 2 * often, reset };

@@ -1,6 +1,6 @@
 /**
- * What one seed means: the size of the mesh, its network and clocks, its settings, its faults and its load. Swarm testing:
- * each seed leaves most kinds of trouble out, so that what remains is met in depth (Groce et al., Swarm Testing, 2012).
+ * Draws the scenario for a seed: cluster size, network, clocks, settings, faults and workload. Each seed omits most
+ * fault kinds so that the remaining ones are explored in depth (Groce et al., Swarm Testing, 2012).
  */
 
 import { type ProfileName, PROFILES as SWIM } from '../../core/membership/timing-profiles.js';
@@ -18,16 +18,18 @@ import {
   isPresence,
   type Profile,
 } from './fault-plan.js';
-import { besideHistory, drawHistory, drawHistoryTuning } from './history-swarm.js';
-import { drawPresence, drawPresenceTuning } from './presence-swarm.js';
-import type { HistoryShape, Load, Patterns, PresenceShape } from './workload-types.js';
+import type { HistoryShape, Load, Patterns, PresenceShape } from './workloads.js';
+import { besideHistory, drawHistory, drawHistoryTuning, drawPresence, drawPresenceTuning } from './workloads.js';
 
-/** How the events of one process fall into turns of its event loop. */
+/** How a process's events are grouped into turns (event-loop iterations). */
 export interface TurnShape {
-  /** Share of events after which the turn goes on, for at most `spanMs`: several reads and timers, then one end. */
+  /**
+   * The fraction of events after which the turn continues for up to `spanMs`, so that it covers several reads and
+   * timers.
+   */
   readonly longShare: number;
   readonly spanMs: number;
-  /** After a stall, timers that are due run before what had arrived earlier (else everything in the order of its time). */
+  /** If true, due timers run before buffered input after a stall. Otherwise, events run in time order. */
   readonly timersFirst: boolean;
 }
 
@@ -35,41 +37,43 @@ export interface Swarm {
   readonly seed: number;
   readonly profile: Profile;
   readonly nodes: number;
-  /** Nodes that may join later. */
+  /** The number of nodes that may join later. */
   readonly spare: number;
-  /** All start at once, each with all others as seeds; else one after the other. */
+  /** If true, all nodes start at once with each other as seeds. Otherwise, they start one after another. */
   readonly together: boolean;
   readonly latency: LatencyShape;
   readonly laneBatches: number;
   readonly turns: TurnShape;
-  /** Seeds are other addresses of the nodes than those that they tell each other: names there and numbers here, or two networks. */
+  /** If true, seed addresses differ from the advertised addresses, as with DNS names or a second network. */
   readonly aliases?: boolean;
   /** The IDs of the nodes that announce no protocol features, like release 0.1.0. */
   readonly olderNodes?: readonly string[];
   readonly slowestClock: number;
   readonly fastestClock: number;
-  /** What all clocks are ahead, as where processes have run for a year: few fractions of a millisecond are left then. */
+  /**
+   * An offset added to all clocks. A long uptime leaves less floating-point precision for fractions of a millisecond.
+   */
   readonly uptimeMs?: number;
   readonly tuning: Partial<Tuning>;
   readonly activeMs: number;
   readonly faults: Faults;
   readonly load: Load;
-  /** Null: no channel has a history. */
+  /** Null if no channel has history. */
   readonly history: HistoryShape | null;
-  /** Null: no channel has presence. */
+  /** Null if no channel has presence. */
   readonly presence: PresenceShape | null;
-  /** Nothing but graceful things happens: not one message may be missed, not one result incomplete. */
+  /** True if the run has only graceful events, so no delivery may be missed and every result must be complete. */
   readonly lossless: boolean;
 }
 
 export interface SwarmChoice {
   readonly nodes?: number;
   readonly profile?: Profile;
-  /** Whether clients subscribe to patterns; else as the seed says. */
+  /** Whether clients subscribe to patterns. By default, the seed decides. */
   readonly patterns?: boolean;
-  /** Whether some channels have a history; else only in the profiles for that. */
+  /** Whether some channels have history. By default, only in the history profiles. */
   readonly history?: boolean;
-  /** Whether some channels have presence; else only in the profiles for that. */
+  /** Whether some channels have presence. By default, only in the presence profiles. */
   readonly presence?: boolean;
 }
 
@@ -112,7 +116,7 @@ export function drawSwarm(seed: number, choice: SwarmChoice = {}): Swarm {
   };
 }
 
-/** Short runs with many subscribes, in which a moment's disagreement is met. */
+/** Returns true for profiles with short runs and many subscribes, which expose brief disagreements between views. */
 function isRace(profile: Profile): boolean {
   return profile === 'races' || profile === 'flaps';
 }
@@ -156,27 +160,33 @@ function drawLatency(random: SeededRandom, lossless: boolean): LatencyShape {
   return { minMs, jitterMs, slowShare: slow ? 0.02 : 0, slowMs: slow ? random.scaled(50, 400) : 0, spread };
 }
 
-/** No way is usually slower than this where nothing may be lost: beyond it, healthy members look dead. */
+/** The maximum typical latency in lossless runs. With higher latency, healthy members would be declared dead. */
 const GRACEFUL_SLOWEST_MS = 250;
 
 function usualMs(minMs: number, jitterMs: number): number {
   return minMs + 5 * jitterMs;
 }
 
-/** Settings that fit the network: a slow member must not look dead, nor unreachable, where nothing may be lost. */
+/**
+ * Returns timeouts that suit the latency, so that a slow member is not considered dead or unreachable in a lossless
+ * run.
+ */
 function patience({ minMs, jitterMs, spread }: LatencyShape): Partial<Tuning> {
   const roundTripMs = 2 * spread * usualMs(minMs, jitterMs);
   const fits = (name: ProfileName): boolean => roundTripMs < SWIM[name].probeTimeoutMs;
   return { profile: fits('local') ? 'local' : fits('lan') ? 'lan' : 'wan', relayAfterMs: 3000 };
 }
 
-/** From a stream of its own, like all that was added later: older seeds stay what they were. */
+/**
+ * Occasionally selects the `wan` profile. Uses a separate random stream so that it does not affect a seed's other
+ * draws.
+ */
 function anyProfile(seed: number): Partial<Tuning> {
   const at = new SeededRandom(seed, 'profile').fraction();
   return at < 0.1 ? { profile: 'wan' } : {};
 }
 
-/** They match all channels of a run, some, one, or none. */
+/** These patterns match all, some, one or none of a run's channels. */
 const PATTERNS = ['c*', '*', 'c1*', '*1', 'c*0', '*c*1*', 'c2', 'd*'];
 
 function drawPatterns(seed: number, profile: Profile, nodes: number, chosen?: boolean): Patterns {
@@ -197,7 +207,7 @@ function drawTurns(seed: number): TurnShape {
   };
 }
 
-/** Each within 10 % of true time, and any two within 10 % of each other. */
+/** Draws clock rates that are within 10% of virtual time and within 10% of each other. */
 function drawClocks(random: SeededRandom): Pick<Swarm, 'slowestClock' | 'fastestClock'> {
   const slowestClock = random.between(0.9, 1.0);
   return { slowestClock, fastestClock: slowestClock * (random.chance(0.3) ? 1 : 1.099) };
@@ -257,7 +267,7 @@ function drawLoad(random: SeededRandom, profile: Profile, nodes: number): Omit<L
   };
 }
 
-/** Many channels, each wanted for a moment by somebody. */
+/** Returns a workload with many channels and short-lived subscriptions. */
 function raceLoad(random: SeededRandom): Omit<Load, keyof Patterns> {
   return {
     channels: random.whole(3, 30),

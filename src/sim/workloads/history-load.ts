@@ -1,13 +1,13 @@
 /**
- * What clients of channels with history do: they publish, with keys and again where it failed; they follow a channel, go away for a
- * while and come back with their position on another node.
+ * The history workload. Clients publish, retry failed publishes with idempotency keys, disconnect, and recover from
+ * their position on another node.
  */
 import type { Message, SubscribeOutcome } from '../../core/message.js';
 import { isPatternName } from '../../core/pattern.js';
 import type { ChannelSubscribers, Delivered } from '../../core/ports.js';
 import { type DeliveryModel, type Moment, NEVER, SimSubscriber } from '../oracle/delivery-model.js';
 import { HistoryLedger, ReconnectingClient, type Windows } from '../oracle/history-model.js';
-import type { HistoryShape } from '../scenario/workload-types.js';
+import type { HistoryShape } from '../scenario/workloads.js';
 import type { Trace } from '../trace.js';
 import type { SeededRandom } from '../world/random.js';
 import type { SimNode } from '../world/sim-node.js';
@@ -58,7 +58,7 @@ export class HistoryLoad {
     private readonly ledger: DeliveryModel,
     trace: Trace,
     private readonly random: SeededRandom,
-    /** Processes that run. */
+    /** Returns the running processes. */
     private readonly nodes: () => readonly SimNode[],
   ) {
     this.channels = Array.from({ length: shape.channels }, (_, i) => `h${i}`);
@@ -98,7 +98,7 @@ export class HistoryLoad {
     if (node !== null) this.time.at(this.time.now, node, () => this.removals.remove(node, channel));
   }
 
-  // ── publish ──
+  // ── Publishing ──
 
   /** A node that is shutting down still accepts publishes, so it gets the load when no node is ready. */
   private publishSome(): void {
@@ -110,14 +110,14 @@ export class HistoryLoad {
     });
   }
 
-  /** In a turn of that node. */
+  /** Publishes one message. Must be called in a turn of the node. */
   publish(node: SimNode, channel: string): void {
     const key = this.random.chance(this.shape.keyShare) ? `key${this.keys++}` : undefined;
     const id = this.book.newMessage(channel, key === undefined);
     const data = new Uint8Array(ID_BYTES + this.random.below(this.shape.maxPayload));
     new DataView(data.buffer).setUint32(0, id);
     this.send(node, channel, id, data, key, this.ledger.moment(), 0);
-    // Somebody who does not trust the first answer.
+    // Simulate a publisher that sends a duplicate regardless of the first result.
     if (key !== undefined && this.random.chance(this.shape.twiceShare))
       this.again(channel, id, data, key, this.ledger.moment(), MAX_RETRIES);
   }
@@ -153,7 +153,7 @@ export class HistoryLoad {
     });
   }
 
-  // ── follow ──
+  // ── Subscribing ──
 
   private connectLater(roamer: ReconnectingClient): void {
     this.time.at(this.time.now + this.random.scaled(1, this.shape.awayMs), null, () => {
@@ -198,7 +198,7 @@ export class HistoryLoad {
     if (roamer.subscriber === subscriber) this.disconnected(roamer);
   }
 
-  /** It has no connection: it comes back soon, with its position, also when the load has ended. */
+  /** Records a disconnect and schedules a reconnect, even if the workload has stopped. */
   private disconnected(roamer: ReconnectingClient): void {
     this.book.gone(roamer);
     roamer.subscriber = null;
@@ -206,7 +206,7 @@ export class HistoryLoad {
     this.connectLater(roamer);
   }
 
-  /** The node closes its clients, or is gone with them. */
+  /** Disconnects the node's clients. */
   drain(node: SimNode): void {
     for (const roamer of this.book.roamers) if (roamer.subscriber?.node === node) this.leave(roamer, roamer.subscriber);
   }
@@ -222,15 +222,19 @@ export class HistoryLoad {
     return this.book.roamers.flatMap(({ subscriber }) => (subscriber?.node === node ? [subscriber] : []));
   }
 
-  // ── receive ──
+  // ── Receiving ──
 
   deliver(node: SimNode, message: Message, audience: ChannelSubscribers): Delivered {
     const { size } = audience.subscribers;
     const id = new DataView(message.data.buffer, message.data.byteOffset).getUint32(0);
     if (message.position === undefined)
-      this.ledger.breach('a message has its position', `${node.name} delivers h#${id} without`, message.channel);
+      this.ledger.breach(
+        'messages have a position',
+        `${node.name} delivered h#${id} without a position`,
+        message.channel,
+      );
     if (message.binary !== (id % 2 === 0) || !this.book.isMessage(id))
-      this.ledger.breach('messages arrive as published', `${node.name} delivers something else as h#${id}`);
+      this.ledger.breach('message integrity', `${node.name} delivered h#${id} with different content`);
     this.book.handedTo(message, size);
     for (const subscriber of audience.subscribers as ReadonlySet<SimSubscriber>) {
       if (isPatternName(audience.channel)) this.book.gotByPattern(id, audience.channel, subscriber);
@@ -242,18 +246,26 @@ export class HistoryLoad {
   private hand(node: SimNode, message: Message, subscriber: SimSubscriber): void {
     const roamer = this.book.roamers.find((one) => one.subscriber === subscriber);
     if (roamer === undefined) {
-      this.ledger.breach('only subscribers', `${subscriber.id} is gone, and gets a message`, message.channel);
+      this.ledger.breach(
+        'delivery only to subscribers',
+        `${subscriber.id} received a message after it disconnected`,
+        message.channel,
+      );
       return;
     }
-    // Before its subscribe is answered, it has been promised nothing and counts nothing.
+    // A new client has no guarantee until its subscribe is acknowledged, so ignore the message.
     if (roamer.subscription === null && roamer.position === null) return;
     if (roamer.subscription !== null) return this.book.got(roamer, node, message);
-    this.ledger.breach('replay first', `${roamer.name} gets a live message before its replay`, message.channel);
+    this.ledger.breach(
+      'replay precedes live messages',
+      `${roamer.name} received a live message before its replay`,
+      message.channel,
+    );
   }
 
-  // ── peace ──
+  // ── Convergence ──
 
-  /** Why the clients are not all back yet. */
+  /** Returns null if all clients have resubscribed; otherwise returns the reason. */
   unsettled(): string | null {
     for (const { name, subscription, subscriber } of this.book.roamers) {
       if (subscriber === null) return `${name} is not connected`;

@@ -1,6 +1,6 @@
 /**
- * Who has the messages of a channel removed, and what nobody may get after that: by recovery, by reading, or out of a copy that a node
- * brings back to the mesh.
+ * Purges channel histories and checks that purged messages never reappear in a recovery, a read or the log of a
+ * returning replica.
  */
 import { positionAt } from '../../core/history/position.js';
 import type { Message, Position } from '../../core/message.js';
@@ -16,7 +16,7 @@ interface Removed {
 interface Suspicion extends Removed {
   readonly text: string;
   readonly channel: string;
-  /** When it was asked for. */
+  /** The moment at which the read was requested. */
   readonly from: Moment;
   readonly to: Moment;
 }
@@ -31,13 +31,13 @@ export class Removals {
     private readonly book: HistoryLedger,
   ) {}
 
-  /** In a turn of that node, which reads the channel afterwards. */
+  /** Purges the channel and then reads it. Must be called in a turn of the node. */
   remove(node: SimNode, channel: string): void {
     const askedAt = this.ledger.moment();
     const before = this.book.accepted.filter((one) => one.channel === channel);
-    this.book.note(node, () => 'removes what is kept', channel);
+    this.book.note(node, () => 'purges the history', channel);
     node.mesh.removeHistory(channel, (problem) => {
-      this.book.note(node, () => `removed: ${problem ?? 'all'}`, channel);
+      this.book.note(node, () => `purged: ${problem ?? 'all'}`, channel);
       if (problem !== null) return;
       this.count++;
       const goneAt = this.ledger.moment();
@@ -56,7 +56,7 @@ export class Removals {
     });
   }
 
-  /** Messages that were not live, asked for at that moment. */
+  /** Checks the messages of a read or replay that was requested at `from`. */
   got(who: string, channel: string, messages: readonly Message[], from: Moment): void {
     for (const { position } of messages) this.look(who, channel, position!, from);
   }
@@ -64,22 +64,22 @@ export class Removals {
   private look(who: string, channel: string, position: Position, from: Moment): void {
     const removed = this.removed.get(nameOf(channel, position));
     if (removed === undefined || removed.goneAt > from) return;
-    const text = `${who} ${position.epoch}:${position.offset}, which was removed at moment ${removed.goneAt}`;
+    const text = `${who} ${position.epoch}:${position.offset}, which was purged at moment ${removed.goneAt}`;
     this.suspicions.push({ ...removed, text, channel, from, to: this.ledger.moment() });
   }
 
-  /** At rest. `wasSplit`: between the two moments the mesh was not one. */
+  /** Runs the final check after convergence. `wasSplit` returns true if the cluster was split in an interval. */
   judge(nodes: readonly SimNode[], channels: readonly string[], wasSplit: (from: Moment, to: Moment) => boolean): void {
     for (const node of nodes) {
       for (const channel of channels) {
         const copy = node.mesh.explainHistory(channel)?.copy;
         for (let offset = copy?.first ?? 0; copy && offset <= copy.top; offset++)
-          this.look(`${node.name} keeps`, channel, positionAt(copy.lineage, offset), this.ledger.moment());
+          this.look(`${node.name} stores`, channel, positionAt(copy.lineage, offset), this.ledger.moment());
       }
     }
-    // What one side of a split mesh removes, the other one may go on with, where nobody is left who knows (docs/history.md "The promise").
+    // A purge on one side of a partition may be lost if no node that knows of it survives (docs/internals/history.md).
     for (const { askedAt, goneAt, from, to, text, channel } of this.suspicions)
       if (!wasSplit(askedAt, goneAt) && !wasSplit(from, to))
-        this.ledger.breach('what was removed is gone', text, channel);
+        this.ledger.breach('purged messages stay deleted', text, channel);
   }
 }

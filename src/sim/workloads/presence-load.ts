@@ -1,6 +1,6 @@
 /**
- * What clients of channels with presence do: people come to a channel, change what they are shown with, go, and come back on another
- * node; watchers take the list, follow what changes, and take it anew when they are told that they missed something.
+ * The presence workload. Clients join channels, change their identity, leave, and reconnect to other nodes. Watchers
+ * fetch the member list, apply events, and fetch the list again after a gap.
  */
 import type { Message, PresenceOutcome, SubscribeOutcome } from '../../core/message.js';
 import type { ChannelSubscribers, Delivered, PresenceIdentity } from '../../core/ports.js';
@@ -8,12 +8,12 @@ import { type PresenceEvent, presenceEvent } from '../../core/presence/entry-cod
 import { channelOfPresenceStream, presenceStreamOf } from '../../core/presence-stream-name.js';
 import { type DeliveryModel, SimSubscriber } from '../oracle/delivery-model.js';
 import { apply, type Member, PresenceLedger } from '../oracle/presence-model.js';
-import type { PresenceShape } from '../scenario/workload-types.js';
+import type { PresenceShape } from '../scenario/workloads.js';
 import type { SeededRandom } from '../world/random.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { VirtualTime } from '../world/time.js';
 
-/** A connection of somebody. */
+/** One connection of a presence client. */
 class Visitor extends SimSubscriber {
   constructor(
     node: SimNode,
@@ -46,7 +46,7 @@ interface Watcher {
   /** It is never told of a gap, so the node must repair its view. */
   readonly passive: boolean;
   subscriber: SimSubscriber | null;
-  /** As it has heard; null while it has no list. */
+  /** The watcher's member list, or null while it has none. */
   members: Map<string, Member> | null;
 }
 
@@ -83,7 +83,7 @@ export class PresenceLoad {
     });
   }
 
-  /** Names of hidden streams. */
+  /** Returns true for presence streams. */
   has(channel: string): boolean {
     return channelOfPresenceStream(channel) !== null;
   }
@@ -102,7 +102,7 @@ export class PresenceLoad {
     });
   }
 
-  // ── people ──
+  // ── Clients ──
 
   private comeLater(person: Person): void {
     if (this.stopped) return;
@@ -155,7 +155,7 @@ export class PresenceLoad {
         return this.stay(person, visitor);
       }
       this.leave(visitor);
-      // The same connection comes back, at times before its leave is anywhere.
+      // Rejoin on the same connection, possibly before the leave has been recorded.
       if (what < 0.5) this.enter(person, visitor);
       else this.gone(person);
     });
@@ -171,7 +171,7 @@ export class PresenceLoad {
     this.comeLater(person);
   }
 
-  /** Who is there, as somebody knows who sees everything. */
+  /** Returns the actual members of the channel. */
   truth(channel: string): Map<string, Member> {
     const there = new Map<string, Member>();
     for (const { visitor } of this.people)
@@ -179,7 +179,7 @@ export class PresenceLoad {
     return there;
   }
 
-  // ── watchers ──
+  // ── Watchers ──
 
   private watchLater(watcher: Watcher): void {
     watcher.members = null;
@@ -236,11 +236,11 @@ export class PresenceLoad {
     else this.book.heard(watcher.name, watcher.members, event);
   }
 
-  /** Watchers there may have missed something. */
+  /** Makes the node's watchers fetch the list again after a gap. */
   gap(node: SimNode, name: string): void {
     for (const watcher of this.watchers) {
       if (watcher.passive || watcher.subscriber?.node !== node || presenceStreamOf(watcher.channel) !== name) continue;
-      // Not within the call that says so.
+      // Resubscribe outside the gap callback.
       watcher.members = null;
       this.time.at(this.time.now, node, () => {
         if (watcher.members === null && watcher.subscriber?.subscriptions.has(name)) this.anew(watcher);
@@ -252,14 +252,18 @@ export class PresenceLoad {
     for (const subscriber of subscribers) {
       const watcher = this.watchers.find((one) => one.subscriber === subscriber);
       if (watcher !== undefined) this.hear(watcher, message);
-      else this.ledger.breach('only subscribers', `${node.name} tells ${subscriber.id} of ${message.channel}`);
+      else
+        this.ledger.breach(
+          'delivery only to subscribers',
+          `${node.name} delivered ${message.channel} to ${subscriber.id}`,
+        );
     }
     return { success: subscribers.size, fail: 0 };
   }
 
-  // ── nodes ──
+  // ── Nodes ──
 
-  /** The node closes its clients, or is gone with them. */
+  /** Disconnects the node's clients. */
   drain(node: SimNode): void {
     for (const person of this.people) {
       if (person.visitor?.node !== node) continue;
@@ -281,7 +285,7 @@ export class PresenceLoad {
     return all.filter((one) => one !== null).filter((one) => one.node === node);
   }
 
-  /** Hooks on that node are told; they take their time. */
+  /** Simulates the node's presence hooks, which finish after a random delay. */
   outside(node: SimNode, events: readonly PresenceEvent[], done: () => void): void {
     const finished = this.book.told(node, events);
     this.time.at(this.time.now + this.random.between(0.1, this.shape.hookMs ?? 50), node, () => {

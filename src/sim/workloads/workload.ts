@@ -1,19 +1,19 @@
-/** What clients do: they subscribe, unsubscribe and publish at random, on each node, in the node's own turns. */
+/** The base workload. Clients on every node subscribe, unsubscribe and publish at random. */
 import type { Message } from '../../core/message.js';
 import { patternName } from '../../core/pattern.js';
 import type { ChannelSubscribers, Delivered } from '../../core/ports.js';
 import { type DeliveryModel, NEVER, SimSubscriber } from '../oracle/delivery-model.js';
-import type { Load } from '../scenario/workload-types.js';
+import type { Load } from '../scenario/workloads.js';
 import type { SeededRandom } from '../world/random.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { VirtualTime } from '../world/time.js';
 
-/** Bytes of a payload that number the publication. */
+/** The length of the payload prefix that holds the publication ID. */
 const ID_BYTES = 4;
 
-/** Clients that have a file of their own (history-load.ts, presence-load.ts). */
+/** An additional workload (history-load.ts, presence-load.ts). */
 export interface OtherLoad {
-  /** What is delivered there is theirs. */
+  /** Returns true if this workload handles deliveries on the channel. */
   has(channel: string): boolean;
   deliver(node: SimNode, message: Message, audience: ChannelSubscribers): Delivered;
   drain(node: SimNode): void;
@@ -23,14 +23,14 @@ export interface OtherLoad {
 
 export class Workload {
   stopped = false;
-  /** Clients of channels with history or presence, where there are any. */
+  /** The history and presence workloads, if the scenario has them. */
   readonly others: OtherLoad[] = [];
   readonly channels: readonly string[];
   private readonly random: SeededRandom;
   private readonly patternRandom: SeededRandom;
   private readonly subscribers = new Map<SimNode, SimSubscriber[]>();
   private readonly drained = new Set<SimNode>();
-  /** Sites that publish to one channel all the time, by site index. */
+  /** The sites, by index, that publish continuously to one channel. */
   private readonly hot: { readonly site: number; readonly channel: string }[] = [];
 
   constructor(
@@ -49,7 +49,7 @@ export class Workload {
       this.hot.push({ site: random.below(sites), channel: random.pick(this.channels) });
   }
 
-  /** A process started: its clients begin at once, ready or not. */
+  /** Starts the clients of a new process without waiting for it to become ready. */
   begin(node: SimNode): void {
     const { load, random } = this;
     const subscribers = Array.from(
@@ -90,7 +90,8 @@ export class Workload {
     const name = random.pick(names);
     if (!subscriber.subscriptions.has(name)) return this.subscribe(subscriber, name, random);
     if (random.chance(0.6)) this.unsubscribe(subscriber, name);
-    // At once again, now and then: the registration, its end and the next one are all under way together.
+    // Sometimes resubscribe immediately, so that the registration, its removal and the next registration are in flight
+    // together.
     if (!subscriber.subscriptions.has(name) && random.chance(0.3)) this.subscribe(subscriber, name, random);
   }
 
@@ -107,10 +108,10 @@ export class Workload {
     if (subscription === undefined) return;
     this.ledger.ended(subscription);
     if (!subscriber.node.mesh.unsubscribe(subscriber, channel) && subscription.ackedAt !== NEVER)
-      this.ledger.breach('subscriptions last', `${subscriber.id} was no longer subscribed to ${channel}`, channel);
+      this.ledger.breach('subscriptions persist', `${subscriber.id} was no longer subscribed to ${channel}`, channel);
   }
 
-  /** The node closes its clients; it gets no new ones. */
+  /** Disconnects the node's clients and stops new subscriptions on it. */
   drain(node: SimNode): void {
     this.drained.add(node);
     for (const other of this.others) other.drain(node);
@@ -120,7 +121,7 @@ export class Workload {
     }
   }
 
-  /** The process is gone, and its clients with it. */
+  /** Ends the subscriptions of a process that has exited. */
   end(node: SimNode): void {
     for (const other of this.others) other.end(node);
     for (const subscriber of this.subscribers.get(node) ?? []) {
@@ -143,7 +144,7 @@ export class Workload {
     if (refused !== null) this.ledger.refused(publication, refused);
   }
 
-  /** A node hands a message to its clients. */
+  /** Delivers a message to the node's subscribers. */
   deliver(node: SimNode, message: Message, audience: ChannelSubscribers): Delivered {
     const { subscribers } = audience;
     const { data, channel, binary } = message;
@@ -152,10 +153,10 @@ export class Workload {
     const id = new DataView(data.buffer, data.byteOffset).getUint32(0);
     const publication = this.ledger.publications[id];
     if (publication?.channel !== channel || binary !== (id % 2 === 0))
-      this.ledger.breach('messages arrive as published', `${node.name} delivers something else as #${id}`, channel);
+      this.ledger.breach('message integrity', `${node.name} delivered #${id} with different content`, channel);
     let success = 0;
     for (const subscriber of subscribers) {
-      // The book wants to know by which channel or pattern; a scenario's own subscribers are in no book.
+      // The oracle tracks only SimSubscribers. Subscribers that a test creates receive the message directly.
       const booked = subscriber instanceof SimSubscriber;
       if (booked ? this.ledger.delivered(node, id, audience.channel, subscriber) : subscriber.onMessage(message))
         success++;

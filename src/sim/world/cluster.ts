@@ -1,4 +1,4 @@
-/** The simulated mesh as a whole: which processes run, and everything that can be done to them from outside. */
+/** The simulated cluster: its sites and processes, and the operations that inject faults into them. */
 import type { Frame, MemberRecord } from '../../core/frames/index.js';
 import type { Lane } from '../../core/ports.js';
 import type { Listening } from './network.js';
@@ -8,9 +8,9 @@ import { startOf } from './time.js';
 
 export class Cluster {
   readonly sites: Site[] = [];
-  /** Processes that run now. */
+  /** The running processes. */
   nodes: SimNode[] = [];
-  /** Calls that are to know of each new or ended process. */
+  /** Callbacks for the start and exit of each process. */
   onStart: (node: SimNode) => void = () => {};
   onEnd: (node: SimNode) => void = () => {};
   private started = 0;
@@ -19,12 +19,12 @@ export class Cluster {
   constructor(
     readonly world: World,
     private readonly random: SeededRandom,
-    /** Slowest clock; any two differ by less than 10 % (docs/routing.md "The guarantee"). */
+    /** The lowest clock rate. The delivery guarantee assumes that any two clocks differ by less than 10%. */
     private readonly slowestClock: number,
     private readonly fastestClock: number,
   ) {}
 
-  /** `nodeId`: a name that processes elsewhere have as well. */
+  /** Adds a site. Pass `nodeId` to reuse the node ID of another site. */
   addSite(nodeId?: string): Site {
     const index = this.sites.length;
     const own = `n${index + 1}`;
@@ -35,14 +35,17 @@ export class Cluster {
     return site;
   }
 
-  /** Where it is looked for. */
+  /** Returns the address that other nodes use as a seed for the site. */
   private seedOf({ address }: Site): string {
     return this.world.aliases ? `also-${address}` : address;
   }
 
-  /** The host has another address, to which seeds lead: its links break, and its process goes on telling the one before. */
+  /**
+   * Changes the site's address. Its links break, its seed address still works, and its process keeps advertising the
+   * old address.
+   */
   move(site: Site): void {
-    this.note('network', `${site.nodeId} is not at ${site.address} any more`);
+    this.note('network', `${site.nodeId} is no longer reachable at ${site.address}`);
     for (const other of this.sites) if (other !== site) this.reset(site, other);
     this.world.network.leave(site.address);
   }
@@ -55,7 +58,7 @@ export class Cluster {
     return site.node?.alive ?? false;
   }
 
-  /** Starts a process; it knows these sites as its seeds. */
+  /** Starts a process at the site with the given seeds. */
   start(site: Site, seeds: readonly Site[]): SimNode {
     const node = new SimNode(this.started++, site, this.world);
     site.node = node;
@@ -73,28 +76,31 @@ export class Cluster {
     return this.byBoot.get(boot);
   }
 
-  /** The process is killed. `silent`: its host goes with it, and nobody resets its links or refuses new ones. */
+  /**
+   * Kills the process. If `silent` is true, the host fails too, so links are not reset and new connections are not
+   * refused.
+   */
   crash(site: Site, silent: boolean): void {
     const { node } = site;
     if (!node?.alive) return;
-    this.note(node.name, silent ? 'vanishes with its host' : 'is killed');
+    this.note(node.name, silent ? 'is lost in a host failure' : 'is killed');
     this.end(node);
     this.world.network.kill(this.place(site), silent);
   }
 
-  /** The process saw that it is not wanted any more. */
+  /** Ends a process that found its node ID taken by another process. */
   endItself(node: SimNode): void {
     if (!node.alive) return;
-    this.note(node.name, 'ends itself');
+    this.note(node.name, 'exits');
     this.end(node);
     this.world.network.kill(this.place(node.site), false);
   }
 
-  /** Leaves politely: its clients are closed by `drain`, then the process ends and `then` is called. */
+  /** Starts a graceful leave. `drain` disconnects the clients, and `then` is called after the process exits. */
   leave(site: Site, drain: (node: SimNode) => void, then: () => void): void {
     const { node } = site;
     if (!node?.alive) return;
-    this.note(node.name, 'is asked to leave');
+    this.note(node.name, 'starts a graceful leave');
     const { time } = this.world;
     time.at(time.now, node, () => {
       node.mesh.leave(
@@ -103,7 +109,7 @@ export class Cluster {
           time.at(time.now + this.random.between(0, 200), node, drained);
         },
         () => {
-          // The process ends after this turn, when what was sent in it has left.
+          // Exit after this turn, so that its frames are sent first.
           time.at(time.now, node, () => {
             node.mesh.stop();
             this.note(node.name, 'has left');
@@ -126,7 +132,7 @@ export class Cluster {
   stall(site: Site, ms: number): void {
     if (!this.isUp(site)) return;
     const { node } = site;
-    this.note(node!.name, `is stopped for ${ms.toFixed()} ms`);
+    this.note(node!.name, `is paused for ${ms.toFixed()} ms`);
     this.putOff(node!, this.world.time.now + ms);
   }
 
@@ -136,41 +142,41 @@ export class Cluster {
     node.stalledUntil = Math.max(node.stalledUntil, until);
   }
 
-  /** The process looks for events only so often from now on, whole ms; 0: at once. */
+  /** Makes the process handle events only every `roundMs` milliseconds (an integer). 0 restores normal operation. */
   busy(site: Site, roundMs: number): void {
     if (!this.isUp(site)) return;
     const node = site.node!;
     this.note(node.name, `is busy for ${roundMs} ms at a time`);
-    // What it has put off comes before what is new.
+    // Events that are already postponed must run before new ones.
     this.putOff(node, startOf(node, this.world.time.now));
     node.roundMs = roundMs;
   }
 
-  /** Breaks all links between two sites. */
+  /** Resets all links between two sites. */
   reset(a: Site, b: Site): void {
     const { endpoint } = this.place(a);
     const to = this.place(b);
-    this.note('network', `resets the links of ${a.nodeId} and ${b.nodeId}`);
+    this.note('network', `resets the links between ${a.nodeId} and ${b.nodeId}`);
     for (const wire of endpoint?.wires ?? []) {
       if (wire.acceptor?.place === to || wire.dialer.place === to) this.world.network.break(wire);
     }
   }
 
-  /** Nothing moves there from now on; on these lanes only, where some are named. */
+  /** Blocks traffic from one site to another on `lanes`, or on both lanes by default. */
   hold(from: Site, to: Site, lanes?: readonly Lane[]): void {
-    this.note('network', `holds ${from.nodeId} → ${to.nodeId} ${lanes?.join(' and ') ?? ''}`);
+    this.note('network', `blocks ${from.nodeId} → ${to.nodeId} ${lanes?.join(' and ') ?? ''}`);
     this.world.network.hold(this.place(from), this.place(to), lanes);
   }
 
-  /** Everything takes so much longer there from now on; on these lanes only, where some are named. */
+  /** Adds latency from one site to another on `lanes`, or on both lanes by default. */
   slow(from: Site, to: Site, ms: number, lanes?: readonly Lane[]): void {
     this.note('network', `slows ${from.nodeId} → ${to.nodeId} ${lanes?.join(' and ') ?? ''} by ${ms.toFixed()} ms`);
     this.world.network.slow(this.place(from), this.place(to), ms, lanes);
   }
 
-  /** A firewall lets no dial from one site to the other through, or does again. */
+  /** Blocks new connections from one site to another, as a firewall does. */
   wall(from: Site, to: Site): void {
-    this.note('network', `${from.nodeId} cannot dial ${to.nodeId} any more`);
+    this.note('network', `${from.nodeId} can no longer dial ${to.nodeId}`);
     this.world.network.wall(this.place(from), this.place(to));
   }
   unwall(from: Site, to: Site): void {
@@ -179,21 +185,21 @@ export class Cluster {
   }
 
   release(from: Site, to: Site): void {
-    this.note('network', `frees ${from.nodeId} → ${to.nodeId}`);
+    this.note('network', `unblocks ${from.nodeId} → ${to.nodeId}`);
     this.world.network.release(this.place(from), this.place(to));
   }
 
-  /** Somebody tells `at` that the process of `victim` was suspected and is dead, though it lives. */
+  /** Sends `at` false gossip that the live process at `victim` is suspected and dead. */
   accuse(at: Site, victim: Site): void {
     const node = at.node;
     if (!node?.alive || !victim.node?.alive) return;
-    // Not amid a handshake, nor by a dial of its own address.
+    // Use an established session, not a link that is in its handshake or leads to the node itself.
     const connected = node.mesh.members().filter((member) => member.connected);
     const link = node.endpoint.openLinks().find(({ to }) => connected.some(({ address }) => address === to.address));
     if (link === undefined) return;
     const accuser = this.sites.find((site) => site.address === link.to.address)?.nodeId ?? '';
     const suspected: MemberRecord = { ...victim.node.mesh.self(), state: 'suspect', accuser };
-    this.note('world', `${at.nodeId} hears that ${victim.nodeId} is dead`);
+    this.note('world', `${at.nodeId} receives a false death notice for ${victim.nodeId}`);
     const { time, events } = this.world;
     const rumour: Frame = { kind: 'gossip', updates: [suspected, { ...suspected, state: 'dead' }] };
     time.at(time.now, node, () => {

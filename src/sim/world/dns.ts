@@ -1,31 +1,31 @@
 /**
- * What the seeds of simulated nodes stand for. Where names are no trouble, a seed is an address and stands for itself. Else all
- * nodes have one seed, a name, and what is said of it differs from node to node and changes: it is late, it lacks nodes, it has
- * nodes that are gone, or there is no answer for a while. Once the faults stop it is true.
+ * Simulated DNS for seeds. Without DNS faults, each seed is an address and resolves to itself. With them, all nodes use
+ * one DNS name, and responses vary by node and over time: they may be delayed, stale, partial or missing. Responses are
+ * accurate once the faults stop.
  */
 import type { Resolution, Resolver } from '../../core/ports.js';
 import type { SeededRandom } from './random.js';
 import type { Host, VirtualTime } from './time.js';
 
-/** The name of the mesh. */
+/** The cluster's DNS name. */
 const MESH = 'mesh:6788';
 const LATEST_MS = 10_000;
 const SLOWEST_MS = 4000;
 
-/** A node began or ended at an address. */
+/** Records that a process started or exited at an address. */
 interface Entry {
   readonly at: number;
   readonly address: string;
   readonly runs: boolean;
 }
 
-/** How wrong the answers to one asker are. */
+/** The errors in the responses to one node. */
 interface Distortion {
-  /** It sees the mesh as it was so long ago. */
+  /** The age of the returned records. */
   readonly lateMs: number;
-  /** Each address is there with this probability. */
+  /** The probability that each address is included. */
   readonly share: number;
-  /** Share of questions that are answered with "no such name". */
+  /** The fraction of queries that fail with ENOTFOUND. */
   readonly fails: number;
   readonly delayMs: number;
 }
@@ -34,17 +34,17 @@ export class NameService {
   private readonly entries: Entry[] = [];
   private readonly distortions = new Map<Host, Distortion>();
   private isTrue = false;
-  /** What a story says instead, to the node at that address. */
+  /** Lets a test script the response for the node at address `asker`. */
   story: ((asker: string) => Resolution) | null = null;
 
   constructor(
     private readonly time: VirtualTime,
     private readonly random: SeededRandom,
-    /** Nodes have the name for their seed instead of each other's addresses. */
+    /** If true, nodes use the DNS name as their seed instead of each other's addresses. */
     private readonly isUsed: boolean,
   ) {}
 
-  /** The seeds of a node that would otherwise have these. */
+  /** Returns the seeds to configure: the DNS name if it is in use, otherwise `addresses`. */
   seeds(addresses: readonly string[]): readonly string[] {
     return this.isUsed ? [MESH] : addresses;
   }
@@ -56,12 +56,12 @@ export class NameService {
     this.entries.push({ at: this.time.now, address, runs: false });
   }
 
-  /** What is said from now on is wrong in another way, for each asker in its own. */
+  /** Draws new response errors for every node. */
   change(): void {
     this.distortions.clear();
   }
 
-  /** From now on every seed stands for all nodes that run. */
+  /** Makes every seed resolve to all running nodes from now on. */
   tellTruth(): void {
     this.isTrue = true;
   }

@@ -1,25 +1,25 @@
-/** The network as one process sees it: the Links port, in memory. */
+/** The in-memory implementation of the Links port for one process. */
 import type { Frame } from '../../core/frames/index.js';
 import type { Lane, LinkEnd, LinkEvents, LinkId, Links } from '../../core/ports.js';
 import type { End, SimAddress, SimLink } from './link.js';
 import type { Host } from './time.js';
 
-/** The network, as one that dials sees it (network.ts). */
+/** The part of the network (network.ts) that an endpoint uses. */
 export interface Dialing {
   connect(dialer: Endpoint, address: string): SimLink<Endpoint>;
-  /** Sees each batch that arrives. */
+  /** Observes each batch that arrives. */
   watch(to: Endpoint, from: Endpoint, lane: Lane, frames: readonly Frame[], sentAt: number): void;
 }
 
 /** One end of a link. */
 interface OpenLink {
   readonly wire: SimLink<Endpoint>;
-  /** Lanes whose end has arrived. */
+  /** The number of lanes whose end marker has arrived. */
   ended: number;
 }
 
 export class Endpoint implements Links, End {
-  /** Links that this side has not ended and not seen ending; opening ones included. */
+  /** The links that are opening or open on this side. */
   private readonly held = new Map<LinkId, OpenLink>();
   private events: LinkEvents | null = null;
 
@@ -38,7 +38,7 @@ export class Endpoint implements Links, End {
     return [...this.held.values()].map((hold) => hold.wire);
   }
 
-  /** Ids of open links, with the place at the other side. */
+  /** Returns the ID and remote address of each open link. */
   openLinks(): { readonly link: LinkId; readonly to: SimAddress }[] {
     return [...this.held]
       .filter(([, { wire }]) => wire.acceptor !== null && wire.ending === null)
@@ -70,18 +70,18 @@ export class Endpoint implements Links, End {
     wire.pipe(link, 'data').send(null);
   }
 
-  /** This process accepted the link. */
+  /** Handles an accepted inbound link. */
   accept(wire: SimLink<Endpoint>): void {
     this.held.set(wire.acceptorId, { wire, ended: 0 });
     this.events?.opened(wire.acceptorId, null, wire.dialer.nodeId);
   }
 
-  /** The dial went through. */
+  /** Handles a successful dial. */
   opened(wire: SimLink<Endpoint>): void {
     if (this.held.has(wire.dialerId)) this.events?.opened(wire.dialerId, wire.address, wire.acceptor!.nodeId);
   }
 
-  /** The dial failed, or the link broke without the other side's word. */
+  /** Handles a failed dial or a link that the network or the peer closed. */
   lost(link: LinkId, end: LinkEnd, text: string): void {
     if (this.held.delete(link)) this.events?.closed(link, end, text);
   }
@@ -98,7 +98,7 @@ export class Endpoint implements Links, End {
     if (hold !== undefined && hold.wire.ending === null) this.events?.drained(link, lane);
   }
 
-  /** The end of one lane has arrived; with both, the link is over for this side. */
+  /** Handles the end marker of one lane. The link closes when both lanes have ended. */
   laneEnded(link: LinkId): void {
     const hold = this.held.get(link);
     if (hold === undefined || ++hold.ended < 2) return;

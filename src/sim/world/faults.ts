@@ -1,4 +1,4 @@
-/** What goes wrong: each kind of fault comes by chance at its own pace, until the faults stop. */
+/** The nemesis injects each kind of fault at random intervals until it is stopped. */
 import type { Lane } from '../../core/ports.js';
 import type { Faults } from '../scenario/fault-plan.js';
 import type { Swarm } from '../scenario/swarm.js';
@@ -9,19 +9,19 @@ import type { Site } from './sim-node.js';
 import type { VirtualTime } from './time.js';
 
 const MAX_SEEDS = 5;
-/** The most that a slow way takes longer. */
+/** The maximum extra latency of a slow route. */
 export const SLOWEST_MS = 2000;
-/** A node that is busy for longer at a time answers no probe. */
+/** A node that is busy for longer than this fails every probe. */
 const LONGEST_ROUND_MS = 1000;
 
 export class Nemesis {
   private stopped = false;
   private spare: number;
-  /** A rolling restart goes on. */
+  /** True while a rolling restart is in progress. */
   private rolling = false;
-  /** What a node is to hear as soon as it greets another. */
+  /** A false death notice to deliver to a node when it next sends HELLO. */
   private rumour: { readonly at: Site; readonly victim: Site } | null = null;
-  /** For what was added later: the faults of older seeds stay what they were. */
+  /** A separate random stream for some fault kinds, so that they do not affect a seed's other draws. */
   private readonly more: SeededRandom;
 
   constructor(
@@ -59,10 +59,10 @@ export class Nemesis {
     }
   }
 
-  /** Nothing new goes wrong, and every way is free again; a stall that has begun still lasts its time. */
+  /** Stops injecting faults and restores all routes. A stall in progress runs to its end. */
   stop(): void {
     this.stopped = true;
-    this.cluster.note('world', 'the faults stop');
+    this.cluster.note('world', 'faults stop');
     this.cluster.world.network.releaseAll();
     for (const { site, roundMs } of this.cluster.nodes) if (roundMs > 0) this.cluster.busy(site, 0);
     this.cluster.world.names.tellTruth();
@@ -90,7 +90,7 @@ export class Nemesis {
     if (a !== b) act(a, b);
   }
 
-  /** Nothing moves on these ways for a while; then it does, or the links break. */
+  /** Blocks the routes for `ms`, then releases them. Sometimes resets their links first. */
   private hold(ways: readonly (readonly [Site, Site])[], ms: number, lanes?: readonly Lane[]): void {
     for (const [from, to] of ways) this.cluster.hold(from, to, lanes);
     const resets = this.random.chance(0.3);
@@ -103,7 +103,7 @@ export class Nemesis {
     });
   }
 
-  /** Sometimes only one side learns that their links broke. */
+  /** Blocks one direction. Sometimes also resets the links, which only one side then notices. */
   private oneWay(a: Site, b: Site): void {
     const longest = this.swarm.profile === 'races' ? 1500 : 6000;
     this.hold([[a, b]], this.random.scaled(20, longest));
@@ -111,7 +111,7 @@ export class Nemesis {
       this.time.at(this.time.now + this.random.scaled(1, 100), null, () => this.cluster.reset(a, b));
   }
 
-  /** One way or both, one lane or both. */
+  /** Slows one or both lanes in one or both directions. */
   private slow(a: Site, b: Site): void {
     const { random, cluster } = this;
     const lanes = random.chance(0.7) ? [random.pick(['control', 'data'] as const)] : undefined;
@@ -129,18 +129,21 @@ export class Nemesis {
     this.hold(ways, this.random.scaled(50, 3000), lanes);
   }
 
-  /** A node's network trembles: it loses one peer and stops reaching another, of which it hears that it is dead: see `greeted`. */
+  /**
+   * Resets a node's link to one peer and blocks its route to another. `greeted` then tells the node that the second
+   * peer is dead.
+   */
   private flap(): void {
     const [one, other, c] = this.more.shuffle([...this.cluster.sites]);
     if (c === undefined) return;
-    // The lower name dials, and so is the one that greets.
+    // The node with the lower ID dials and sends HELLO.
     const [a, b] = one.nodeId < other.nodeId ? [one, other] : [other, one];
     this.hold([[a, c]], this.more.scaled(20, 1500));
     this.cluster.reset(a, b);
     this.rumour = { at: a, victim: c };
   }
 
-  /** Dials go one way only for a while, or for the rest of the faults. */
+  /** Blocks new connections in one direction, either temporarily or until the faults stop. */
   private wall(): void {
     const [a, b] = this.more.shuffle([...this.cluster.sites]);
     if (b === undefined) return;
@@ -149,7 +152,10 @@ export class Nemesis {
     this.time.at(this.time.now + this.more.scaled(100, 8000), null, () => this.cluster.unwall(a, b));
   }
 
-  /** A HELLO of that site has arrived: in the middle of its handshake is when news hurts most. */
+  /**
+   * Delivers the pending death notice when a HELLO from the site arrives, because a view change is most likely to cause
+   * errors during a handshake.
+   */
   greeted(from: Site): void {
     const rumour = this.rumour;
     if (this.stopped || rumour?.at !== from) return;
@@ -170,7 +176,7 @@ export class Nemesis {
     });
   }
 
-  /** A few sites, somebody alive among them. */
+  /** Picks a few seeds, including a running node if there is one. */
   seedsFor(site: Site): Site[] {
     const others = this.random.shuffle(this.cluster.sites.filter((other) => other !== site));
     const up = others.find((other) => this.cluster.isUp(other));
@@ -187,7 +193,7 @@ export class Nemesis {
     }
   }
 
-  /** One node, or all of them one after the other, leaves and comes back. */
+  /** Gracefully restarts one node, or all nodes one at a time. */
   private roll(): void {
     if (this.rolling || this.cluster.nodes.length < 2) return;
     this.rolling = true;

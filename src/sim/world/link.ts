@@ -1,48 +1,48 @@
-/** One link in memory: two lanes in each direction, in order each, and how it ends. network.ts opens and breaks them. */
+/** An in-memory link with two ordered lanes in each direction. network.ts opens and resets links. */
 import type { Frame } from '../../core/frames/index.js';
 import type { Lane, LinkEnd, LinkId } from '../../core/ports.js';
 import type { Event, Host, VirtualTime } from './time.js';
 
-/** An address, and whether there is anybody. */
+/** A network address and the state of its host. */
 export interface SimAddress {
   readonly index: number;
   readonly address: string;
-  /** False: the host is off, and nobody even refuses. */
+  /** False if the host is down, in which case connections time out instead of being refused. */
   up: boolean;
 }
 
-/** Where a link ends: what its pipes tell the process there (endpoint.ts). */
+/** The receiver of a link's events at one end (endpoint.ts). */
 export interface End {
   readonly place: SimAddress;
   readonly host: Host;
   received(link: LinkId, lane: Lane, frames: readonly Frame[], sentAt: number): void;
   drained(link: LinkId, lane: Lane): void;
-  /** The end of one lane has arrived. */
+  /** Called when the end marker of one lane arrives. */
   laneEnded(link: LinkId): void;
 }
 
-/** The ways between places (network.ts). */
+/** The routes between addresses (network.ts). */
 export interface Routes {
   readonly time: VirtualTime;
-  /** Batches under way on one lane from which it counts as full. */
+  /** The number of in-flight batches at which a lane is full. */
   readonly laneBatches: number;
-  /** Something moves now from one to the other. */
+  /** Returns true if the route currently carries traffic on this lane. */
   passes(from: SimAddress, to: SimAddress, lane: Lane): boolean;
-  /** How long a batch takes, ms; another number at each call. */
+  /** Draws the latency of one batch, in milliseconds. */
   latency(from: SimAddress, to: SimAddress, lane: Lane): number;
 }
 
-/** What travels: frames, or the end of the lane. */
+/** A batch of frames, or the lane's end marker if `frames` is null. */
 interface Batch {
   readonly frames: readonly Frame[] | null;
   readonly sentAt: number;
-  /** Its arrival; null while the way is held. */
+  /** The arrival event. Null while the route is blocked. */
   event: Event | null;
 }
 
 /** One lane in one direction. */
 class Pipe {
-  /** Sent, not arrived; oldest first. */
+  /** The batches in flight, oldest first. */
   private readonly underWay: Batch[] = [];
   private lastArrival = 0;
   private full = false;
@@ -52,12 +52,12 @@ class Pipe {
     readonly lane: Lane,
     readonly from: End,
     readonly to: End,
-    /** The link's ids at both ends. */
+    /** The link's IDs at both ends. */
     private readonly fromId: LinkId,
     private readonly toId: LinkId,
   ) {}
 
-  /** False when the lane is full now. */
+  /** Sends a batch. Returns false if the lane is now full. */
   send(frames: readonly Frame[] | null): boolean {
     const batch: Batch = { frames, sentAt: this.ways.time.now, event: null };
     this.underWay.push(batch);
@@ -66,17 +66,17 @@ class Pipe {
     return !this.full;
   }
 
-  /** Nothing arrives before that moment. */
+  /** Delays all later arrivals until at least `time`. */
   notBefore(time: number): void {
     this.lastArrival = Math.max(this.lastArrival, time);
   }
 
-  /** The way is free again: what waited goes on. */
+  /** Schedules the batches that were sent while the route was blocked. */
   release(): void {
     for (const batch of this.underWay) if (batch.event === null) this.schedule(batch);
   }
 
-  /** Loses what is under way from the `kept`-th on. */
+  /** Drops all in-flight batches except the first `kept`. */
   lose(kept: number): void {
     for (const batch of this.underWay.splice(kept)) if (batch.event !== null) batch.event.fn = null;
   }
@@ -107,22 +107,22 @@ class Pipe {
 }
 
 export class SimLink<E extends End = End> {
-  /** From the dialer to the acceptor and back; empty while it is being opened. */
+  /** The pipes from the dialer to the acceptor, then those in the opposite direction. Empty until the link opens. */
   pipes: readonly Pipe[] = [];
   acceptor: E | null = null;
-  /** The dialer gave up, or was told, before it was open. */
+  /** True once the dial has succeeded, failed or been canceled. */
   given = false;
-  /** How it ends; null while it does not. Nothing that is sent from then on arrives. */
+  /** The close reason, or null while the link is not closing. Frames that are sent after it is set are dropped. */
   ending: { readonly end: LinkEnd; readonly text: string } | null = null;
 
   constructor(
-    /** Its id at the dialer's end. */
+    /** The link's ID at the dialer. */
     readonly dialerId: LinkId,
     readonly dialer: E,
     readonly address: string,
   ) {}
 
-  /** Its id at the acceptor's end. A process may dial itself, so each end has its own. */
+  /** The link's ID at the acceptor. Each end has its own ID because a process may dial itself. */
   get acceptorId(): LinkId {
     return this.dialerId + 1;
   }
@@ -138,12 +138,12 @@ export class SimLink<E extends End = End> {
     ];
   }
 
-  /** Out of the end with that id. */
+  /** Returns the outgoing pipe of the end with this ID. */
   pipe(end: LinkId, lane: Lane): Pipe {
     return this.pipes[(end === this.dialerId ? 0 : 2) + (lane === 'control' ? 0 : 1)];
   }
 
-  /** Who is at the other end. */
+  /** Returns the opposite end. */
   across(end: LinkId): E {
     return end === this.dialerId ? this.acceptor! : this.dialer;
   }

@@ -1,6 +1,6 @@
 /**
- * The network in memory: places where processes listen, ways between them that take time, can be held for a while (one-way
- * breaks, clogs, partitions) and lose their links. Nothing is lost silently: a link delivers in order until it breaks.
+ * The in-memory network. Routes between addresses have latency and can be blocked (one-way outages, congestion,
+ * partitions), and links can be reset. Like TCP, a link delivers in order and without loss until it breaks.
  */
 import type { Lane, LinkId } from '../../core/ports.js';
 import { type Dialing, Endpoint } from './endpoint.js';
@@ -8,20 +8,20 @@ import { type Routes, type SimAddress, SimLink } from './link.js';
 import type { SeededRandom } from './random.js';
 import type { Host, VirtualTime } from './time.js';
 
-/** A place, and the process that listens there now. */
+/** An address and the process that currently listens on it. */
 export interface Listening extends SimAddress {
   endpoint: Endpoint | null;
 }
 
-/** How long a batch takes from one place to another. */
+/** The latency distribution of the network. */
 export interface LatencyShape {
   readonly minMs: number;
-  /** Mean of what is added to it. */
+  /** The mean of the random delay that is added to `minMs`. */
   readonly jitterMs: number;
-  /** Share of batches that take much longer, and how much at most. */
+  /** The fraction of batches that are delayed by up to `slowMs` more. */
   readonly slowShare: number;
   readonly slowMs: number;
-  /** Each way takes up to so many times as long, by its own factor. */
+  /** Each route multiplies its latency by a fixed factor between 1 and this value. */
   readonly spread: number;
 }
 
@@ -31,18 +31,18 @@ const DIAL_RETRY_MS = 250;
 
 export class Network implements Dialing, Routes {
   readonly places: Listening[] = [];
-  /** Sees each batch that arrives. */
+  /** Observes each batch that arrives. */
   watch: Dialing['watch'] = () => {};
   private readonly byAddress = new Map<string, Listening>();
-  /** Addresses that lead nowhere now, whoever has them. */
+  /** The addresses that are currently unreachable. */
   private readonly left = new Set<string>();
-  /** Lanes of ways on which nothing moves now. */
+  /** The blocked lanes of each route. */
   private readonly heldWays = new Set<number>();
-  /** Ways on which no dial goes through, while links that the other side has opened work. */
+  /** The routes on which dials are blocked. Links that the other side opened still work. */
   private readonly walls = new Set<number>();
-  /** Lanes of ways on which everything takes so much longer, ms. */
+  /** The extra latency of slow lanes, in milliseconds. */
   private readonly slowWays = new Map<number, number>();
-  /** How much slower than the fastest each way is. */
+  /** The latency factor of each route. */
   private readonly factors = new Map<number, number>();
   private lastLink: LinkId = 0;
 
@@ -50,7 +50,7 @@ export class Network implements Dialing, Routes {
     readonly time: VirtualTime,
     private readonly random: SeededRandom,
     private readonly shape: LatencyShape,
-    /** Batches under way on one lane from which it counts as full. */
+    /** The number of in-flight batches at which a lane is full. */
     readonly laneBatches: number,
   ) {}
 
@@ -64,17 +64,17 @@ export class Network implements Dialing, Routes {
     return place;
   }
 
-  /** Another address of that place. */
+  /** Adds another address for the same host. */
   alias(address: string, place: Listening): void {
     this.byAddress.set(address, place);
   }
 
-  /** That address leads nowhere until a process begins to listen there; others of its place do. */
+  /** Makes the address unreachable until a process listens on it again. Its aliases keep working. */
   leave(address: string): void {
     this.left.add(address);
   }
 
-  /** A process begins to listen. Links of an earlier one that vanished with its host are reset now. */
+  /** Starts listening. Resets any links that remain from a process that was lost in a host failure. */
   listen(address: string, host: Host, nodeId: string): Endpoint {
     const place = this.place(address);
     if (place.endpoint !== null) this.breakAll(place.endpoint);
@@ -84,7 +84,10 @@ export class Network implements Dialing, Routes {
     return place.endpoint;
   }
 
-  /** The process at that place is gone; its kernel resets its links. `silent`: its host is gone too, and says nothing. */
+  /**
+   * Removes the process and resets its links, as the kernel would. If `silent` is true, the host is down and sends no
+   * resets.
+   */
   kill(place: Listening, silent: boolean): void {
     const { endpoint } = place;
     if (endpoint === null) return;
@@ -98,7 +101,7 @@ export class Network implements Dialing, Routes {
     return to.up && !this.heldWays.has(laneOfWay(from, to, lane));
   }
 
-  /** From now on nothing moves from `from` to `to`, on these lanes: they are two connections, and may break one by one. */
+  /** Blocks traffic on these lanes. Each lane is a separate connection and can fail independently. */
   hold(from: SimAddress, to: SimAddress, lanes: readonly Lane[] = LANES): void {
     for (const lane of lanes) this.heldWays.add(laneOfWay(from, to, lane));
   }
@@ -113,12 +116,12 @@ export class Network implements Dialing, Routes {
     }
   }
 
-  /** From now on everything takes so much longer from `from` to `to`, on these lanes. */
+  /** Adds `ms` of latency on these lanes. */
   slow(from: SimAddress, to: SimAddress, ms: number, lanes: readonly Lane[] = LANES): void {
     for (const lane of lanes) this.slowWays.set(laneOfWay(from, to, lane), ms);
   }
 
-  /** A firewall: nobody at `from` can dial `to`; nobody even refuses. */
+  /** Silently drops connection attempts from `from` to `to`, as a firewall does. */
   wall(from: SimAddress, to: SimAddress): void {
     this.walls.add(way(from, to));
   }
@@ -152,7 +155,7 @@ export class Network implements Dialing, Routes {
     return factor;
   }
 
-  /** Opens a link: a round trip, or an end that says why not. */
+  /** Opens a link. The dialer is notified of success after a round trip, or of the reason for failure. */
   connect(dialer: Endpoint, address: string): SimLink<Endpoint> {
     this.lastLink += 2;
     const wire = new SimLink<Endpoint>(this.lastLink, dialer, address);
@@ -195,7 +198,7 @@ export class Network implements Dialing, Routes {
     });
   }
 
-  /** The deadline of a dial passed. */
+  /** Handles a dial timeout. */
   private failDial(wire: SimLink<Endpoint>): void {
     wire.given = true;
     if (wire.acceptor === null) wire.dialer.lost(wire.dialerId, 'unreachable', 'no answer');
@@ -208,7 +211,7 @@ export class Network implements Dialing, Routes {
     this.time.at(this.time.now + back, wire.dialer.host, () => wire.dialer.lost(wire.dialerId, end, end));
   }
 
-  /** Resets a link: some of what is under way still arrives, and each side learns of the end in its own time. */
+  /** Resets a link. Some in-flight batches still arrive, and each side notices the reset independently. */
   break(wire: SimLink<Endpoint>): void {
     if (wire.ending !== null || wire.acceptor === null) return;
     wire.ending = { end: 'reset', text: 'connection reset' };

@@ -1,4 +1,7 @@
-/** Seeded chance: everything random in a simulation comes from here, so that a seed is the whole run. */
+/**
+ * The seeded random number generator. It is the only source of randomness in a simulation, so the seed determines the
+ * run.
+ */
 import type { Random } from '../../core/ports.js';
 
 /** sfc32 (Chris Doty-Humphrey's small fast counting generator, PractRand), 128 bits of state. */
@@ -8,7 +11,7 @@ export class SeededRandom implements Random {
   private c: number;
   private counter = 1;
 
-  /** Streams of one seed with different names are independent: one more draw in one changes nothing in another. */
+  /** Streams with different names are independent, so an extra draw from one does not affect the others. */
   constructor(seed: number, stream = '') {
     this.a = seed >>> 0;
     this.b = Math.floor(seed / 2 ** 32) >>> 0;
@@ -29,22 +32,22 @@ export class SeededRandom implements Random {
     return this.uint32() / 2 ** 32;
   }
 
-  /** Uniform integer in [0, n). */
+  /** Returns a uniform integer in [0, n). */
   below(n: number): number {
     return Math.floor(this.fraction() * n);
   }
 
-  /** Uniform integer in [low, high]. */
+  /** Returns a uniform integer in [low, high]. */
   whole(low: number, high: number): number {
     return low + this.below(high - low + 1);
   }
 
-  /** Uniform number in [low, high). */
+  /** Returns a uniform number in [low, high). */
   between(low: number, high: number): number {
     return low + (high - low) * this.fraction();
   }
 
-  /** Between `low` and `high`, small values as likely as large ones in proportion. */
+  /** Returns a log-uniform number in [low, high). */
   scaled(low: number, high: number): number {
     return low * (high / low) ** this.fraction();
   }
@@ -53,7 +56,7 @@ export class SeededRandom implements Random {
     return this.fraction() < probability;
   }
 
-  /** Exponentially distributed with that mean: the time to the next of independent events. */
+  /** Returns an exponentially distributed number, such as the interval between independent events. */
   exponential(mean: number): number {
     return -mean * Math.log(1 - this.fraction());
   }

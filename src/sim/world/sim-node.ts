@@ -1,4 +1,4 @@
-/** One process of the simulated mesh: a real Mesh of the core, with simulated ports around it. */
+/** A simulated process: the real core Mesh with simulated ports. */
 
 import type { Frame } from '../../core/frames/index.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
@@ -17,27 +17,27 @@ import { SimMesh } from './sim-mesh.js';
 import { SkewedClock } from './skewed-clock.js';
 import type { Host, VirtualTime } from './time.js';
 
-/** Where processes of one name run, one after the other. */
+/** A host on which processes with the same node ID run one after another. */
 export interface Site {
   readonly index: number;
   readonly nodeId: string;
   readonly address: string;
-  /** The latest process; null before the first. */
+  /** The latest process, or null if none has started. */
   node: SimNode | null;
-  /** What its clock does: milliseconds per true millisecond. */
+  /** The rate of the host's clock relative to virtual time. */
   readonly clockRate: number;
 }
 
-/** What a node tells the rest of the simulation. */
+/** The events that a node reports to the simulation. */
 export interface NodeEvents {
   delivered(node: SimNode, message: Message, audience: ChannelSubscribers): Delivered;
   gap(node: SimNode, channel: string | null, peer: string, why: string): void;
   ready(node: SimNode): void;
-  /** Another process has its name: it is to end. */
+  /** Called when another process has taken the node's ID and the node must exit. */
   replaced(node: SimNode): void;
-  /** Its hooks are told of presence. */
+  /** Called when the node's presence hooks receive events. */
   outside(node: SimNode, events: readonly PresenceEvent[], done: () => void): void;
-  /** It is told something that no other node said. */
+  /** Called when the node receives a frame that the nemesis injected. */
   heard(node: SimNode, frame: Frame): void;
 }
 
@@ -46,14 +46,14 @@ export interface World {
   readonly time: VirtualTime;
   readonly network: Network;
   readonly names: NameService;
-  /** Seeds are other addresses of the nodes than those that they tell each other. */
+  /** If true, seed addresses differ from the advertised addresses. */
   readonly aliases?: boolean;
   /** The IDs of the nodes that announce no protocol features, like release 0.1.0. */
   readonly olderNodes?: readonly string[];
   readonly trace: Trace;
   readonly tuning: Partial<Tuning>;
   readonly history?: readonly HistoryRule[];
-  /** Nodes have hooks that are told of presence. */
+  /** Whether the nodes have presence hooks. */
   readonly hooks: boolean;
   readonly turns: TurnShape;
   readonly uptimeMs?: number;
@@ -64,20 +64,20 @@ export interface World {
 export class SimNode implements Host {
   alive = true;
   stalledUntil = 0;
-  /** Since when it gets no events, where it is stalled. */
+  /** The time at which the current stall began. */
   stalledFrom = 0;
   roundMs = 0;
   readonly mesh: Mesh;
   readonly endpoint: Endpoint;
-  /** Counters of the Meter port, by name, and by name and label. */
+  /** The counters of the Meter port, keyed by name, or by name and label. */
   readonly counters = new Map<string, number>();
   private readonly clock: SkewedClock;
   private readonly chance: SeededRandom;
-  /** The turn goes on; its end is an event of its own. */
+  /** True while the turn is extended and its end is scheduled as a separate event. */
   private inTurn = false;
 
   constructor(
-    /** Number of the process in this run. */
+    /** The sequence number of the process in this run. */
     readonly index: number,
     readonly site: Site,
     private readonly world: World,
@@ -101,7 +101,7 @@ export class SimNode implements Host {
     return this.site.nodeId;
   }
 
-  /** Name for people: the second process at n3 is n3'2. */
+  /** The display name: the node ID and the process's sequence number, such as n3'2. */
   get name(): string {
     return `${this.site.nodeId}'${this.index}`;
   }
@@ -110,7 +110,10 @@ export class SimNode implements Host {
     this.mesh.start(seeds, () => this.world.events.ready(this));
   }
 
-  /** At once, or a little later: what arrives until then belongs to the same turn, as when a loop finds several reads ready. */
+  /**
+   * Ends the turn now or after a short delay. Events during the delay join the same turn, as when an event loop finds
+   * several sockets readable.
+   */
   endTurn(): void {
     const { time, turns } = this.world;
     while (this.clock.open && !this.inTurn) {

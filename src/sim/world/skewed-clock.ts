@@ -1,4 +1,4 @@
-/** The clock of one process: it starts anywhere, and runs a little fast or slow. */
+/** The clock of one process. It has an arbitrary origin and runs slightly fast or slow. */
 import type { Cancel, Clock } from '../../core/ports.js';
 import type { Host, VirtualTime } from './time.js';
 
@@ -8,7 +8,7 @@ export class SkewedClock implements Clock {
   constructor(
     private readonly time: VirtualTime,
     private readonly host: Host,
-    /** Milliseconds of this clock per true millisecond. */
+    /** The clock's rate relative to virtual time. */
     private readonly rate: number,
     private readonly zero: number,
   ) {}
@@ -17,7 +17,7 @@ export class SkewedClock implements Clock {
     return this.zero + this.time.now * this.rate;
   }
 
-  /** As Node's timers, which take a millisecond at least: meanwhile frames may come. And beyond 31 bits they fire at once. */
+  /** Follows Node.js timers: a delay below 1 ms or above 2^31 - 1 ms becomes 1 ms, during which frames may arrive. */
   after(ms: number, fn: () => void): Cancel {
     const wait = ms >= 1 && ms < 2 ** 31 ? ms : 1;
     const event = this.time.at(this.time.now + wait / this.rate, this.host, fn, true);
@@ -30,12 +30,12 @@ export class SkewedClock implements Clock {
     this.turn.push(fn);
   }
 
-  /** Something is left for the end of the turn. */
+  /** True if callbacks are deferred to the end of the turn. */
   get open(): boolean {
     return this.turn.length > 0;
   }
 
-  /** Runs what was left for the end of the turn; what that leaves in its turn is for the next one. */
+  /** Runs the deferred callbacks. Callbacks that they defer run in the next turn. */
   endTurn(): void {
     const due = this.turn;
     this.turn = [];

@@ -1,35 +1,36 @@
 /**
- * Virtual time: a heap of events that jumps from one to the next, and the turns of the processes that live in it. A process
- * that is stalled (SIGSTOP, a long pause) gets nothing until it goes on, then everything in order; a dead one gets nothing.
+ * Virtual time, implemented as a heap of events. Each event of a process runs as a turn (an event-loop iteration). A
+ * stalled process (SIGSTOP, a long pause) receives its events in order when it resumes, and a dead process receives
+ * none.
  */
 
-/** A process as the time sees it. */
+/** The scheduling state of a process. */
 export interface Host {
   alive: boolean;
-  /** Gets no events before that moment, ms. */
+  /** The process receives no events before this time, in milliseconds. */
   stalledUntil: number;
-  /** Its event loop is busy all the time: it looks for events only so often, whole ms. */
+  /** If set, the event loop is busy and handles events only at multiples of this many milliseconds (an integer). */
   readonly roundMs?: number;
-  /** Everything of this event was done: batches leave. */
+  /** Called after each event to flush the outgoing batches. */
   endTurn(): void;
 }
 
-/** Something that will happen. `fn` is null once it was cancelled. */
+/** A scheduled event. `fn` is null if the event was canceled or has run. */
 export interface Event {
   at: number;
-  /** When it should have happened; earlier than `at` where a stall put it off. */
+  /** The originally scheduled time. Earlier than `at` if a stall postponed the event. */
   readonly due: number;
   readonly order: number;
   readonly host: Host | null;
-  /** A timer of that host; else something that comes from outside. */
+  /** True for a timer of the host, false for external input. */
   readonly timer: boolean;
   fn: (() => void) | null;
 }
 
 export class VirtualTime {
-  /** Milliseconds since the beginning. */
+  /** Milliseconds since the start of the run. */
   now = 0;
-  /** Events that happened. */
+  /** The number of events that have run. */
   steps = 0;
   /** Called after each turn of a process. */
   afterTurn: (host: Host) => void = () => {};
@@ -37,11 +38,14 @@ export class VirtualTime {
   private scheduled = 0;
 
   constructor(
-    /** A process that goes on after a stall runs its due timers before it reads what had arrived in the meantime. */
+    /** If true, a process that resumes after a stall runs its due timers before it reads buffered input. */
     private readonly timersFirst = false,
   ) {}
 
-  /** At `time`, in the order of calls where times are equal. `host` null: an event of the world. */
+  /**
+   * Schedules `fn` at `time`. Events with equal times run in scheduling order. If `host` is null, the event belongs to
+   * no process.
+   */
   at(time: number, host: Host | null, fn: () => void, timer = false): Event {
     const at = Math.max(time, this.now);
     const event: Event = { at, due: at, order: this.scheduled++, host, timer, fn };
@@ -49,7 +53,7 @@ export class VirtualTime {
     return event;
   }
 
-  /** Happens at once, as a turn of that process; for what the world does to it. */
+  /** Runs `fn` immediately as a turn of the process. */
   turn(host: Host, fn: () => void): void {
     if (!host.alive) return;
     fn();
@@ -58,7 +62,7 @@ export class VirtualTime {
     this.afterTurn(host);
   }
 
-  /** Lets the next event happen if it is due by `limit`; else moves to `limit` and returns false. */
+  /** Runs the next event if it is due by `limit`. Otherwise, advances to `limit` and returns false. */
   step(limit: number): boolean {
     const heap = this.heap;
     while (heap.length > 0 && heap[0].at <= limit) {
@@ -122,7 +126,7 @@ export class VirtualTime {
   }
 }
 
-/** The first moment from `time` on at which that process gets events. */
+/** Returns the earliest time at or after `time` at which the process handles events. */
 export function startOf({ stalledUntil, roundMs = 0 }: Host, time: number): number {
   const from = Math.max(time, stalledUntil);
   return roundMs > 0 ? Math.ceil(from / roundMs) * roundMs : from;

@@ -1,9 +1,12 @@
-/** The rules that cannot be left out (docs/routing.md, last table): for each the shortest story in which its absence loses something. */
+/**
+ * A minimal scenario for each routing safety rule (docs/internals/routing.md) that violates an invariant if the rule is
+ * disabled.
+ */
 import t from 'tap';
 import type { FrameKind } from '../../src/core/frames/index.js';
 import { RULE_NAMES, RULES, type SafetyRule } from '../../src/sim/safety-rules.js';
 import type { Swarm } from '../../src/sim/scenario/swarm.js';
-import { needed } from './needed.js';
+import { needed } from './rule-proof.js';
 import { Stage } from './stage.js';
 
 const TUNING = {
@@ -33,10 +36,10 @@ function mesh(nodes: number, without: SafetyRule | undefined, tuning: Swarm['tun
 
 function tell(rule: SafetyRule, title: string, story: (without?: SafetyRule) => Stage): void {
   told.add(rule);
-  needed(rule, title, story, DIRECTORY_RULES.includes(rule) ? 'a sync mark means all rows' : 'coverage');
+  needed(rule, title, story, DIRECTORY_RULES.includes(rule) ? 'synced directory is complete' : 'coverage');
 }
 
-/** Calls `then` when a frame of that kind arrives at that site for the first time, before it is looked at. */
+/** Calls `then` when the first frame of this kind arrives at the site, before the node handles it. */
 function onFirst(stage: Stage, kind: FrameKind, at: number, then: () => void): void {
   const { network } = stage.sim;
   const { watch } = network;
@@ -49,7 +52,7 @@ function onFirst(stage: Stage, kind: FrameKind, at: number, then: () => void): v
   };
 }
 
-/** A channel that the site `from` owns in a mesh of three, and the site `to` in a mesh of four. */
+/** Returns a channel that site `from` owns in a cluster of three nodes and site `to` owns in a cluster of four. */
 function movingChannel(from: number, to: number): string {
   const three = mesh(3, undefined);
   const four = mesh(4, undefined);
@@ -59,35 +62,31 @@ function movingChannel(from: number, to: number): string {
   }
 }
 
-/** n2 publishes so often that it gets a lease of the owner. */
+/** Publishes from n2 until the owner grants it a lease. */
 function leased(stage: Stage, channel: string): void {
   for (let i = 0; i < 3; i++) stage.published(1, channel);
   if (stage.node(1).mesh.counts().leasesHeld !== 1) throw new Error('n2 has no lease');
 }
 
-tell(
-  'all-owners-acknowledge',
-  'a subscribe that one of two owners has not heard of is not acknowledged: publishers may ask that one',
-  (without) => {
-    const stage = mesh(4, without, { replicas: 2 });
-    const channel = stage.sim.workload.channels.find((name) => stage.owners(name).join() === '3,2')!;
-    stage.hold(0, 3);
-    stage.subscribe(0, channel);
-    stage.run(50);
-    stage.publish(1, channel);
-    return stage.run(100).release(0, 3);
-  },
-);
+tell('all-owners-acknowledge', 'a subscribe is not acknowledged until both owners have registered it', (without) => {
+  const stage = mesh(4, without, { replicas: 2 });
+  const channel = stage.sim.workload.channels.find((name) => stage.owners(name).join() === '3,2')!;
+  stage.hold(0, 3);
+  stage.subscribe(0, channel);
+  stage.run(50);
+  stage.publish(1, channel);
+  return stage.run(100).release(0, 3);
+});
 
 tell(
   'unsynced-members-included',
-  'an owner that lost its session with a subscriber’s node counts it as interested until it has announced itself again',
+  'after a session loss, an owner treats the peer as interested until it has synced again',
   (without) => {
     const stage = mesh(4, without);
     const channel = stage.channelOwnedBy(3);
     stage.subscribed(0, channel);
     stage.sim.cluster.reset(stage.site(0), stage.site(3));
-    // Both have noticed, and n1 has begun to dial.
+    // Both nodes have noticed the reset, and n1 has started to dial.
     stage.run(1.5).hold(0, 3).run(20);
     stage.publish(1, channel);
     return stage.run(100).release(0, 3);
@@ -96,7 +95,7 @@ tell(
 
 tell(
   'sync-after-registers',
-  'a node that stalls after it has announced itself, before it has registered all, counts as interested in everything',
+  'a node that stalls before sending all registrations is treated as interested in every channel',
   (without) => {
     const stage = mesh(4, without, { walkChannels: 1 });
     stage.subscribed(0, stage.channelOwnedBy(2));
@@ -112,7 +111,7 @@ tell(
 
 tell(
   'owner-check',
-  'a question that reaches the owner after it has stopped being one gets no answer, though the asker’s view is by then the same',
+  'a former owner rejects a delayed lookup even if the requester now has the same view',
   (without) => {
     const channel = movingChannel(2, 3);
     const stage = mesh(3, without);
@@ -121,30 +120,28 @@ tell(
     stage.until('n4 is an owner', () => stage.node(3).mesh.self().role === 'full');
     stage.hold(1, 2).hold(1, 3).hold(3, 1);
     stage.publish(1, channel);
-    stage.until('all know that', () => [0, 1, 2].every((i) => stage.node(i).mesh.explain(channel).owners[0] === 'n4'));
+    stage.until('all nodes see n4 as the owner', () =>
+      [0, 1, 2].every((i) => stage.node(i).mesh.explain(channel).owners[0] === 'n4'),
+    );
     return stage.run(20).release(1, 2).run(100).release(1, 3).release(3, 1);
   },
 );
 
-tell(
-  'digest-equality',
-  'a lease of the owner that a channel had before somebody joined is not used after it',
-  (without) => {
-    const channel = movingChannel(2, 3);
-    const stage = mesh(3, without);
-    leased(stage, channel);
-    stage.hold(2, 1);
-    stage.sim.cluster.start(stage.sim.cluster.addSite(), [stage.site(0)]);
-    stage.until('all know n4', () => [0, 1, 2].every((i) => stage.node(i).mesh.members().length === 3));
-    stage.run(20);
-    stage.subscribe(0, channel);
-    stage.run(50);
-    stage.publish(1, channel);
-    return stage.run(100).release(2, 1);
-  },
-);
+tell('digest-equality', 'a lease from the previous owner is not used after a node joins', (without) => {
+  const channel = movingChannel(2, 3);
+  const stage = mesh(3, without);
+  leased(stage, channel);
+  stage.hold(2, 1);
+  stage.sim.cluster.start(stage.sim.cluster.addSite(), [stage.site(0)]);
+  stage.until('all know n4', () => [0, 1, 2].every((i) => stage.node(i).mesh.members().length === 3));
+  stage.run(20);
+  stage.subscribe(0, channel);
+  stage.run(50);
+  stage.publish(1, channel);
+  return stage.run(100).release(2, 1);
+});
 
-/** The rumour of n4's death reaches n1 and n3; n4 itself hears nothing. n2 is the publisher. */
+/** Tells n1 and n3 that n4 is dead, without n4 or the publisher n2 learning of it. Returns a channel that n4 owns. */
 function rumour(stage: Stage): string {
   const channel = stage.channelOwnedBy(3);
   stage.hold(0, 3).hold(2, 1);
@@ -152,7 +149,7 @@ function rumour(stage: Stage): string {
   return channel;
 }
 
-tell('settled', 'a subscribe of a node whose view the publisher does not know yet is not acknowledged', (without) => {
+tell('settled', 'a subscribe waits until the publisher has acknowledged the view', (without) => {
   const stage = mesh(4, without);
   stage.hold(0, 1);
   const channel = rumour(stage);
@@ -165,7 +162,7 @@ tell('settled', 'a subscribe of a node whose view the publisher does not know ye
 
 tell(
   'mismatched-announcements-included',
-  'a node that hears amid a handshake that the owner is dead is sent to, though the owner believes to know its interest',
+  'publishes reach a node that removed the owner from its view during a handshake',
   (without) => {
     const stage = mesh(4, without);
     let channel = '';
@@ -180,7 +177,7 @@ tell(
   },
 );
 
-tell('lease-wait', 'a subscribe that a lease holder cannot be told of waits until the lease has ended', (without) => {
+tell('lease-wait', 'a subscribe waits for the lease of an unreachable holder to expire', (without) => {
   const stage = mesh(3, without);
   const channel = stage.channelOwnedBy(2);
   leased(stage, channel);
@@ -193,7 +190,7 @@ tell('lease-wait', 'a subscribe that a lease holder cannot be told of waits unti
 
 tell(
   'holder-clock-from-sending',
-  'a lease whose answer was long under way is over when it arrives, as it is at the owner',
+  'a lease in a delayed response expires on the holder no later than on the owner',
   (without) => {
     const stage = mesh(3, without, { lookupHedgeMs: 1900 });
     const channel = stage.channelOwnedBy(2);
@@ -208,31 +205,27 @@ tell(
   },
 );
 
-tell(
-  'leases-survive',
-  'an owner that lost its session with a lease holder still waits for the lease: the holder may not have noticed',
-  (without) => {
-    const stage = mesh(3, without);
-    const channel = stage.channelOwnedBy(2);
-    leased(stage, channel);
-    stage.hold(2, 1);
-    stage.sim.cluster.reset(stage.site(1), stage.site(2));
-    stage.run(20);
-    stage.subscribe(0, channel);
-    stage.run(50);
-    stage.publish(1, channel);
-    return stage.run(100).release(2, 1);
-  },
-);
+tell('leases-survive', 'an owner still waits for a lease after losing its session with the holder', (without) => {
+  const stage = mesh(3, without);
+  const channel = stage.channelOwnedBy(2);
+  leased(stage, channel);
+  stage.hold(2, 1);
+  stage.sim.cluster.reset(stage.site(1), stage.site(2));
+  stage.run(20);
+  stage.subscribe(0, channel);
+  stage.run(50);
+  stage.publish(1, channel);
+  return stage.run(100).release(2, 1);
+});
 
 tell(
   'versioned-register-ack',
-  'the late acknowledgement of an unsubscribe is not taken for that of the subscribe that followed it',
+  'a late acknowledgment of an unsubscribe does not confirm the next subscribe',
   (without) => {
     const stage = mesh(3, without);
     const channel = stage.channelOwnedBy(2);
     stage.subscribed(0, channel);
-    // It publishes there as well, so its record of the channel outlives its interest.
+    // n1 also publishes to the channel, so its record of the channel outlives its interest.
     stage.published(0, channel);
     stage.hold(2, 0);
     stage.unsubscribe(0, channel);
@@ -244,26 +237,24 @@ tell(
   },
 );
 
-tell(
-  'gen-in-digest',
-  'an owner that was held for dead and came back does not vouch for a node that has not met it since',
-  (without) => {
-    const stage = mesh(4, without);
-    const channel = stage.channelOwnedBy(2);
-    stage.hold(0, 2).hold(2, 1).hold(2, 3);
-    stage.sim.cluster.accuse(stage.site(0), stage.site(2));
-    stage.run(20);
-    stage.subscribed(0, channel);
-    stage.release(2, 1).release(2, 3);
-    const back = () => [0, 1].every((i) => stage.node(i).mesh.members().length === 3);
-    stage.until('n3 is back', () => back() && stage.node(1).mesh.members()[1].connected);
-    stage.run(20);
-    stage.publish(1, channel);
-    return stage.run(100).release(0, 2);
-  },
-);
+tell('gen-in-digest', 'an owner that refuted its death treats a node as unsynced until they reconnect', (without) => {
+  const stage = mesh(4, without);
+  const channel = stage.channelOwnedBy(2);
+  stage.hold(0, 2).hold(2, 1).hold(2, 3);
+  stage.sim.cluster.accuse(stage.site(0), stage.site(2));
+  stage.run(20);
+  stage.subscribed(0, channel);
+  stage.release(2, 1).release(2, 3);
+  const back = () => [0, 1].every((i) => stage.node(i).mesh.members().length === 3);
+  stage.until('n3 is back', () => back() && stage.node(1).mesh.members()[1].connected);
+  stage.run(20);
+  stage.publish(1, channel);
+  return stage.run(100).release(0, 2);
+});
 
-/** n2 has a subscriber; later n3 begins, with n1 as its seed. Nothing excuses a miss here: only graceful things happen. */
+/**
+ * n2 has a subscriber, then n3 starts with n1 as its seed. The run is graceful, so any missed message is a violation.
+ */
 function third(without: SafetyRule | undefined): Stage {
   const stage = new Stage({ nodes: 2, tuning: { ...TUNING, replicateAllUpTo: 8 }, lossless: true }, without).ready();
   stage.subscribed(1, 'news');
@@ -272,20 +263,20 @@ function third(without: SafetyRule | undefined): Stage {
   return stage;
 }
 
-tell('join-gate', 'a node that has not met all members yet does not publish', (without) => {
+tell('join-gate', 'a node does not publish before it has connected to all members', (without) => {
   const stage = third(without).run(1);
   stage.publish(2, 'news');
   return stage.run(50);
 });
 
-tell('merge-members', 'a node meets the members that its seed names before it is ready', (without) => {
+tell('merge-members', 'a node connects to every member that its seed lists before it becomes ready', (without) => {
   const stage = third(without);
   stage.until('n3 is ready', () => stage.sim.ledger.readyAt.size === 3);
   stage.publish(2, 'news');
   return stage.run(50);
 });
 
-t.test('every rule of docs/routing.md has its story', async (t) => {
-  // Those of docs/history.md have a seed each: history.test.ts.
+t.test('Safety rules: every routing rule has a scenario', async (t) => {
+  // history-rules.test.ts covers the history and presence rules.
   t.strictSame([...told].sort(), RULE_NAMES.filter((name) => typeof RULES[name].rule === 'number').sort());
 });

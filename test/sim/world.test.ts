@@ -12,14 +12,14 @@ function run(time: VirtualTime, until: number): void {
   while (time.step(until));
 }
 
-t.test('one seed always draws the same, and its streams are independent', async (t) => {
+t.test('SeededRandom: is deterministic for a seed and independent between streams', async (t) => {
   const draw = (seed: number, stream: string) => {
     const random = new SeededRandom(seed, stream);
     return Array.from({ length: 20 }, () => random.uint32());
   };
   t.strictSame(draw(7, 'a'), draw(7, 'a'));
-  t.notSame(draw(7, 'a'), draw(7, 'b'));
-  t.notSame(draw(7, 'a'), draw(8, 'a'));
+  t.strictNotSame(draw(7, 'a'), draw(7, 'b'));
+  t.strictNotSame(draw(7, 'a'), draw(8, 'a'));
   const random = new SeededRandom(1);
   for (let i = 0; i < 1000; i++) {
     const n = random.whole(3, 5);
@@ -27,7 +27,7 @@ t.test('one seed always draws the same, and its streams are independent', async 
   }
 });
 
-t.test('events happen in the order of their time, and of their making where times are equal', async (t) => {
+t.test('VirtualTime: runs events in time order, and in scheduling order at equal times', async (t) => {
   const time = new VirtualTime();
   const seen: number[] = [];
   const random = new SeededRandom(3);
@@ -39,7 +39,7 @@ t.test('events happen in the order of their time, and of their making where time
   t.equal(time.now, 100);
 });
 
-t.test('a stalled process gets everything later and in order, a dead one nothing', async (t) => {
+t.test("VirtualTime: delays a stalled process's events in order and drops a dead process's events", async (t) => {
   const time = new VirtualTime();
   const stalled = { ...host(), stalledUntil: 50 };
   const dead = host();
@@ -53,7 +53,7 @@ t.test('a stalled process gets everything later and in order, a dead one nothing
   t.strictSame(seen, ['stalled 10 at 50', 'stalled 20 at 50', 'stalled 60 at 60']);
 });
 
-t.test('a clock runs at its own rate, and a cancelled timer stays silent', async (t) => {
+t.test('SkewedClock: runs at its own rate and does not fire a canceled timer', async (t) => {
   const time = new VirtualTime();
   const clock = new SkewedClock(time, host(), 1.1, 1000);
   const seen: number[] = [];
@@ -66,47 +66,44 @@ t.test('a clock runs at its own rate, and a cancelled timer stays silent', async
   t.ok(Math.abs(clock.now() - 2100) < 1e-9);
 });
 
-t.test(
-  'what is sent on a held way arrives when it is free again, in order, and the other way is not held',
-  async (t) => {
-    const time = new VirtualTime();
-    const latency = { minMs: 1, jitterMs: 5, slowShare: 0, slowMs: 0, spread: 1 };
-    const network = new Network(time, new SeededRandom(1), latency, 1000);
-    const heard: Record<string, number[]> = { a: [], b: [] };
-    const links: Record<string, number> = {};
-    const listen = (name: string) => {
-      const endpoint = network.listen(name, host(), name);
-      endpoint.attach({
-        opened: (link) => {
-          links[name] = link;
-        },
-        received: (_link, _lane, frames) => {
-          for (const frame of frames) heard[name].push((frame as { seq: number }).seq);
-        },
-        drained: () => {},
-        closed: () => {},
-      });
-      return endpoint;
-    };
-    const a = listen('a');
-    const b = listen('b');
-    a.dial('b');
-    run(time, 100);
-    network.hold(network.place('a'), network.place('b'));
-    for (let seq = 1; seq <= 20; seq++) a.send(links.a, 'data', [{ kind: 'ping', seq, updates: [] }]);
-    b.send(links.b, 'data', [{ kind: 'ping', seq: 99, updates: [] }]);
-    run(time, 1000);
-    t.strictSame(heard, { a: [99], b: [] });
-    network.release(network.place('a'), network.place('b'));
-    run(time, 2000);
-    t.strictSame(
-      heard.b,
-      Array.from({ length: 20 }, (_, i) => i + 1),
-    );
-  },
-);
+t.test('Network: delivers held frames in order after release and does not block the opposite direction', async (t) => {
+  const time = new VirtualTime();
+  const latency = { minMs: 1, jitterMs: 5, slowShare: 0, slowMs: 0, spread: 1 };
+  const network = new Network(time, new SeededRandom(1), latency, 1000);
+  const heard: Record<string, number[]> = { a: [], b: [] };
+  const links: Record<string, number> = {};
+  const listen = (name: string) => {
+    const endpoint = network.listen(name, host(), name);
+    endpoint.attach({
+      opened: (link) => {
+        links[name] = link;
+      },
+      received: (_link, _lane, frames) => {
+        for (const frame of frames) heard[name].push((frame as { seq: number }).seq);
+      },
+      drained: () => {},
+      closed: () => {},
+    });
+    return endpoint;
+  };
+  const a = listen('a');
+  const b = listen('b');
+  a.dial('b');
+  run(time, 100);
+  network.hold(network.place('a'), network.place('b'));
+  for (let seq = 1; seq <= 20; seq++) a.send(links.a, 'data', [{ kind: 'ping', seq, updates: [] }]);
+  b.send(links.b, 'data', [{ kind: 'ping', seq: 99, updates: [] }]);
+  run(time, 1000);
+  t.strictSame(heard, { a: [99], b: [] });
+  network.release(network.place('a'), network.place('b'));
+  run(time, 2000);
+  t.strictSame(
+    heard.b,
+    Array.from({ length: 20 }, (_, i) => i + 1),
+  );
+});
 
-t.test('a full lane says so, and says when it takes more', async (t) => {
+t.test('Network: reports backpressure when a lane is full and signals when it has drained', async (t) => {
   const time = new VirtualTime();
   const network = new Network(
     time,

@@ -6,7 +6,10 @@ import type { Position } from '../../src/core/message.js';
 import type { Site, World } from '../../src/sim/world/sim-node.js';
 import { bytes, KeptStage, textOf } from './kept-stage.js';
 
-/** Five nodes, of which three keep the channel `h`, its sequencer first. A client has its first message, and is away. */
+/**
+ * Five nodes, three of which are replicas of channel `h` (leader first). A client has received the first message and
+ * disconnected.
+ */
 class Story {
   readonly stage: KeptStage;
   readonly cluster: KeptStage['sim']['cluster'];
@@ -30,17 +33,17 @@ class Story {
   say({ index }: Site, text: string, channel = 'h'): void {
     this.stage.say(index, channel, text);
   }
-  /** It is killed, and the others have noticed. */
+  /** Kills the nodes and waits until the others have removed them. */
   kill(...sites: readonly Site[]): void {
     for (const site of sites) this.cluster.crash(site, false);
     this.agree();
   }
-  /** Those that run know each other and nobody else. */
+  /** Waits until the views of `nodes` contain exactly those nodes. */
   agree(nodes = this.cluster.nodes): void {
     const agree = () => nodes.every(({ mesh }) => mesh.members().length === nodes.length - 1 && mesh.isViewAcked());
-    this.stage.until('they agree', agree).run(500);
+    this.stage.until('the views converge', agree).run(500);
   }
-  /** The sequencer and one keeper see nobody but each other until `then` is over. */
+  /** Partitions the leader and one replica from the other nodes, calls `then`, and heals the partition. */
   split(then: (one: Site, other: Site) => void): void {
     const [side, rest] = [this.keepers.slice(0, 2), [this.keepers[2], ...this.others]];
     const [these, those] = [side, rest].map((sites) => sites.map(({ index }) => index));
@@ -50,7 +53,10 @@ class Story {
     this.stage.heal();
     this.agree();
   }
-  /** What it hears on every node that runs: the texts that it missed, or why nobody knows. */
+  /**
+   * Resubscribes on every running node. Returns the distinct results: the replayed texts, or the reason why recovery
+   * failed.
+   */
   back(): string[] {
     const answers = this.cluster.nodes.map(({ site: { index } }) => {
       const outcome = this.stage.join(index, this.stage.client(index), 'h', { since: this.position });
@@ -62,7 +68,7 @@ class Story {
   }
 }
 
-/** After that somebody writes to the channel, and the client comes back. */
+/** Returns a scenario that injects the fault, publishes a second message and resubscribes the client. */
 const after = (trouble: (story: Story) => void) => (): string[] => {
   const story = new Story();
   trouble(story);
@@ -106,7 +112,7 @@ const STORIES: Readonly<Record<string, () => string[]>> = {
       story.say(one, 'two');
       story.say(other, 'three');
     });
-    t.equal(story.gaps.size, 5, 'and a gap');
+    t.equal(story.gaps.size, 5, 'every node reports a gap');
     return story.back();
   },
   'a queue between nodes overflows, a slow client is closed (1013)': () => {
@@ -120,7 +126,7 @@ const STORIES: Readonly<Record<string, () => string[]>> = {
     });
     stage.run(5000);
     t.ok(mesh.members().some(({ dropped }) => dropped > 0));
-    t.equal(client.got.length, 20, 'who stays misses nothing either');
+    t.equal(client.got.length, 20, 'a connected client also receives every message');
     return story.back();
   },
   'a node is over `historyBytes`': () => {

@@ -10,8 +10,8 @@ export function needed(
   story: (without?: SafetyRule) => Stage,
   violation = 'coverage',
 ): void {
-  t.test(`${title} (without: ${rule})`, async (t) => {
-    t.strictSame(story().end(), [], 'with all rules nothing is broken');
+  t.test(`Safety rule ${rule}: ${title}`, async (t) => {
+    t.strictSame(story().end(), [], 'no invariant is violated with all rules enabled');
     const [first] = story(rule).end();
     t.equal(first?.split(':')[0], violation, `without the rule, "${violation}" is violated`);
   });

@@ -1,11 +1,11 @@
-/** What is slow all the time, and not broken. */
+/** Scenarios with links and nodes that are persistently slow but working. */
 import t from 'tap';
 import type { Frame } from '../../src/core/frames/index.js';
 import type { PublishResult, RpcOutcome, SubscribeOutcome } from '../../src/core/message.js';
 import { KeptStage } from './kept-stage.js';
 import { Stage } from './stage.js';
 
-t.test('who finds a node under another address breaks no session with it, however long messages take', async (t) => {
+t.test('Slow link: finding a peer at a second address does not restart the session', async (t) => {
   const stage = new Stage({ nodes: 2, aliases: true, tuning: { healMs: 1000 } }).ready();
   const { cluster } = stage.sim;
   for (const [from, to] of [
@@ -15,11 +15,11 @@ t.test('who finds a node under another address breaks no session with it, howeve
     cluster.slow(stage.site(from), stage.site(to), 800, ['data']);
   const sessions = stage.frames('sequenceStart');
   stage.run(20_000);
-  t.same(sessions, []);
-  t.same(stage.end(), []);
+  t.strictSame(sessions, []);
+  t.strictSame(stage.end(), []);
 });
 
-t.test('a publisher that is busy finds the answers of owners before it gives them up, and floods nobody', async (t) => {
+t.test('Busy node: reads lookup responses before timing them out and does not flood', async (t) => {
   const turns = { longShare: 0, spanMs: 0, timersFirst: true };
   const stage = new Stage({ nodes: 10, turns, tuning: { profile: 'wan' } }).ready();
   stage.sim.cluster.busy(stage.site(0), 200);
@@ -28,10 +28,10 @@ t.test('a publisher that is busy finds the answers of owners before it gives the
   stage.run(3000);
   t.equal(stage.node(0).counters.get('lookups_total'), channels.length);
   t.equal(stage.node(0).counters.get('floods_total'), undefined);
-  t.same(stage.end(), []);
+  t.strictSame(stage.end(), []);
 });
 
-t.test('what was answered in time is no failure for a node that stood still meanwhile', async (t) => {
+t.test('Paused node: responses that arrived in time are not reported as timeouts', async (t) => {
   const latency = { minMs: 20, jitterMs: 0, slowShare: 0, slowMs: 0, spread: 1 };
   const turns = { longShare: 0, spanMs: 0, timersFirst: true };
   const stage = new KeptStage({ nodes: 2, latency, turns }).ready();
@@ -46,13 +46,13 @@ t.test('what was answered in time is no failure for a node that stood still mean
     mesh.publish('c', new Uint8Array(1), false, (published) => Object.assign(ends, { published }));
   });
   stage.run(10);
-  t.same(ends, {});
+  t.strictSame(ends, {});
   stage.sim.cluster.stall(stage.site(0), 6000);
   stage.run(7000);
   t.match(ends, { asked: { ok: true }, subscribed: { ok: true }, published: { success: 1, unconfirmed: [] } });
 });
 
-t.test('a link is not given up while what it has carried is answered, though it takes no more', async (t) => {
+t.test('Slow link: a blocked link stays open while responses keep arriving', async (t) => {
   const stage = new Stage({ nodes: 2, laneBatches: 1 }).ready();
   const [{ mesh, endpoint }] = stage.sim.cluster.nodes;
   const [{ link }] = endpoint.openLinks();
@@ -67,9 +67,9 @@ t.test('a link is not given up while what it has carried is answered, though it 
   t.notOk(mesh.members()[0].connected);
 });
 
-t.test('a node that is busy all the time begins as well', async (t) => {
+t.test('Busy node: becomes ready although its event loop is always busy', async (t) => {
   const stage = new Stage({ nodes: 1, together: true }).run(1);
   stage.sim.cluster.busy(stage.site(0), 700);
   stage.ready();
-  t.same(stage.end(), []);
+  t.strictSame(stage.end(), []);
 });

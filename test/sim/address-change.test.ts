@@ -1,10 +1,13 @@
-/** Stories of nodes that are reached by other addresses than those that they tell: names there and numbers here, two networks, or a new address. */
+/**
+ * Scenarios in which nodes are reachable at addresses other than the advertised ones: DNS names, a second network or a
+ * changed address.
+ */
 import t from 'tap';
 import { Stage } from './stage.js';
 
 const tuning = { profile: 'local', healMs: 1000 } as const;
 
-t.test('all nodes get new addresses while they run: each reaches every other one again, without a third', async (t) => {
+t.test('Address change: all nodes reconnect directly after every address changes', async (t) => {
   for (let seed = 1; seed <= 20; seed++) {
     const stage = new Stage({ seed, nodes: 3, aliases: true, tuning }).ready();
     const { cluster } = stage.sim;
@@ -20,22 +23,24 @@ t.test('all nodes get new addresses while they run: each reaches every other one
   }
 });
 
-t.test('what waits for a node is sent to it when it is reached by another address', async (t) => {
+t.test('Address change: queued messages are delivered when the peer is reached at another address', async (t) => {
   const stage = new Stage({ nodes: 2, aliases: true, tuning }).ready();
   const { cluster, ledger } = stage.sim;
   stage.subscribed(0, 'c');
   stage.subscribed(1, 'c');
   for (const site of cluster.sites) cluster.move(site);
-  stage.until('both know', () => cluster.nodes.every(({ mesh }) => !mesh.members()[0].connected));
+  stage.until('both nodes notice the disconnect', () =>
+    cluster.nodes.every(({ mesh }) => !mesh.members()[0].connected),
+  );
   for (const from of [0, 1]) stage.publish(from, 'c');
   stage.until('they are linked', () => cluster.nodes.every(({ mesh }) => mesh.members()[0]?.connected));
   t.strictSame(stage.end(), []);
   t.equal(ledger.gaps.length, 0);
 });
 
-t.test('a node that is reached by two addresses is greeted at one of them', async (t) => {
+t.test('Address alias: a peer that is reachable at two addresses gets no second handshake', async (t) => {
   const stage = new Stage({ nodes: 2, aliases: true, tuning }).ready();
   const greetings = stage.frames('hello');
   stage.run(20_000);
-  t.same(greetings, []);
+  t.strictSame(greetings, []);
 });

@@ -1,4 +1,4 @@
-/** Stories of nodes that lose each other, or never knew each other, and meet: nothing is missed in silence, and one mesh comes of it. */
+/** Scenarios for joins, partitions and merges. Each must end with a single cluster and no unreported loss. */
 import t from 'tap';
 import type { Resolution } from '../../src/core/ports.js';
 import { quietSwarm } from '../../src/sim/scenario/baseline.js';
@@ -7,7 +7,7 @@ import { Stage } from './stage.js';
 
 const QUICK = { profile: 'local', healMs: 1000, lingerMs: 200 } as const;
 
-/** All nodes have one seed, a name. */
+/** Every node has a single seed, which is a DNS name. */
 const BY_NAME = { ...quietSwarm().faults, names: 1 };
 const NO_SUCH_NAME: Resolution = { ok: false, why: 'ENOTFOUND' };
 
@@ -19,25 +19,22 @@ function reasonsOf(stage: Stage, index: number): string {
   return stage.node(index).mesh.notReadyReasons().join('; ');
 }
 
-t.test(
-  'a node whose seed cannot be resolved never begins a mesh of its own; it joins once the name is there',
-  async (t) => {
-    const stage = new Stage({ nodes: 1, tuning: QUICK }).ready();
-    stage.subscribed(0, 'news');
-    const { cluster, names } = stage.sim;
-    names.story = () => NO_SUCH_NAME;
-    const node = cluster.start(cluster.addSite(), [stage.site(0)]);
-    stage.run(120_000);
-    t.match(reasonsOf(stage, 1), /^seed n1 cannot be resolved \(ENOTFOUND\), tried \d+ times$/);
-    t.match(node.mesh.publish('news', new Uint8Array(8), false, null), /^not ready: seed n1 cannot be resolved/);
-    names.story = () => standsFor(stage.site(0));
-    stage.until('it is ready', () => node.mesh.phase === 'ready');
-    t.equal(stage.published(1, 'news').success, 1);
-    t.strictSame(stage.end(), []);
-  },
-);
+t.test('Join: a node does not bootstrap while its seed cannot be resolved, and joins once it can', async (t) => {
+  const stage = new Stage({ nodes: 1, tuning: QUICK }).ready();
+  stage.subscribed(0, 'news');
+  const { cluster, names } = stage.sim;
+  names.story = () => NO_SUCH_NAME;
+  const node = cluster.start(cluster.addSite(), [stage.site(0)]);
+  stage.run(120_000);
+  t.match(reasonsOf(stage, 1), /^seed n1 cannot be resolved \(ENOTFOUND\), tried \d+ times$/);
+  t.match(node.mesh.publish('news', new Uint8Array(8), false, null), /^not ready: seed n1 cannot be resolved/);
+  names.story = () => standsFor(stage.site(0));
+  stage.until('the node is ready', () => node.mesh.phase === 'ready');
+  t.equal(stage.published(1, 'news').success, 1);
+  t.strictSame(stage.end(), []);
+});
 
-t.test('a node whose seed says nothing for two minutes never begins a mesh of its own', async (t) => {
+t.test('Join: a node does not bootstrap while its seed is unresponsive for two minutes', async (t) => {
   const stage = new Stage({ nodes: 1, tuning: QUICK }).ready();
   const { cluster } = stage.sim;
   const joining = cluster.addSite();
@@ -46,12 +43,12 @@ t.test('a node whose seed says nothing for two minutes never begins a mesh of it
   stage.run(120_000);
   t.match(reasonsOf(stage, 1), /^seed n1:6788 does not answer/);
   stage.release(1, 0);
-  stage.until('it is ready', () => node.mesh.phase === 'ready');
+  stage.until('the node is ready', () => node.mesh.phase === 'ready');
   t.equal(node.mesh.members().length, 1);
   t.strictSame(stage.end(), []);
 });
 
-t.test('alone is who finds nobody at any seed, or is told to be the first', async (t) => {
+t.test('Join: a node bootstraps if no seed is running or if it is configured to bootstrap', async (t) => {
   const stage = new Stage({ nodes: 1, faults: BY_NAME, tuning: QUICK }).ready();
   const { cluster, names } = stage.sim;
   const [nobody, alone] = [cluster.addSite(), cluster.addSite()];
@@ -62,46 +59,46 @@ t.test('alone is who finds nobody at any seed, or is told to be the first', asyn
   cluster.crash(stage.site(0), false);
   stage.run(1000);
   t.match(reasonsOf(stage, 2), /n2:6788 refuses connections.*n3:6788 is this node itself/);
-  stage.until('it is ready', () => node.mesh.phase === 'ready', 3000);
+  stage.until('the node is ready', () => node.mesh.phase === 'ready', 3000);
   t.strictSame(stage.end(), []);
   const first = new Stage({ nodes: 0, faults: BY_NAME, tuning: { ...QUICK, beginAlone: 'always' } });
   first.sim.names.story = () => NO_SUCH_NAME;
   const told = first.sim.cluster.start(first.sim.cluster.addSite(), []);
   first.run(9000);
   t.equal(told.mesh.phase, 'joining');
-  first.until('it is ready', () => told.mesh.phase === 'ready', 3000);
+  first.until('the node is ready', () => told.mesh.phase === 'ready', 3000);
   t.strictSame(first.end(), []);
 });
 
-t.test('two pairs whose name showed each only itself become one mesh once it shows all four', async (t) => {
+t.test('Merge: two clusters become one when DNS starts to return all nodes', async (t) => {
   const stage = new Stage({ nodes: 0, faults: BY_NAME, tuning: QUICK });
   const { cluster, names, ledger } = stage.sim;
   const sites = Array.from({ length: 4 }, () => cluster.addSite());
   const [a, b, c, d] = sites;
   names.story = (asker) => (asker === a.address || asker === b.address ? standsFor(a, b) : standsFor(c, d));
   for (const site of sites) cluster.start(site, []);
-  stage.until('all are ready', () => ledger.readyAt.size === 4);
+  stage.until('all nodes are ready', () => ledger.readyAt.size === 4);
   stage.subscribed(3, 'news');
-  t.same(stage.published(0, 'news'), { success: 0, fail: 0, unconfirmed: [] }, 'two meshes');
+  t.strictSame(stage.published(0, 'news'), { success: 0, fail: 0, unconfirmed: [] }, 'the clusters are separate');
   names.story = () => standsFor(a, b, c, d);
-  stage.until('they are one', () =>
+  stage.until('the clusters merge', () =>
     cluster.nodes.every(({ mesh }) => mesh.members().length === 3 && mesh.isViewAcked()),
   );
   t.ok(
     ledger.gaps.some(({ node }) => node.nodeId === 'n4'),
-    'who missed something is told',
+    "the subscriber's node reports a gap",
   );
   stage.until('the subscriber is found', () => stage.published(0, 'news').success === 1);
   t.strictSame(stage.end(), []);
 });
 
 for (const [joiner, title] of [
-  [0, 'a new node whose name sorts first'],
-  [2, 'a new node whose name sorts last'],
+  [0, 'a new node whose ID sorts first'],
+  [2, 'a new node whose ID sorts last'],
 ] as const) {
   for (const inwards of [true, false]) {
-    const way = inwards ? 'nobody can dial it' : 'it can dial nobody but is dialed';
-    t.test(`${title}: ${way}: it joins all the same`, async (t) => {
+    const way = inwards ? 'no member can dial it' : 'it can only accept connections';
+    t.test(`Join: ${title} joins if ${way}`, async (t) => {
       const stage = new Stage({ nodes: 0, tuning: { ...QUICK, relayAfterMs: 60_000 } });
       const { cluster } = stage.sim;
       const sites = Array.from({ length: 3 }, () => cluster.addSite());
@@ -113,7 +110,7 @@ for (const [joiner, title] of [
         else cluster.wall(sites[joiner], other);
       }
       const node = cluster.start(sites[joiner], others);
-      stage.until('it is ready', () => node.mesh.phase === 'ready');
+      stage.until('the node is ready', () => node.mesh.phase === 'ready');
       t.equal(node.mesh.members().length, 2);
       t.ok(node.mesh.members().every(({ connected, relayedBy }) => connected && relayedBy === null));
       t.strictSame(stage.end(), []);
@@ -122,7 +119,7 @@ for (const [joiner, title] of [
 }
 
 t.test(
-  'two nodes that cannot dial each other, and nobody relays: not ready, and both addresses are named',
+  'Join: a node that cannot connect to a member in either direction stays not ready and reports both addresses',
   async (t) => {
     const stage = new Stage({ nodes: 2, tuning: { ...QUICK, relayAfterMs: 600_000 } }).ready();
     const { cluster } = stage.sim;
@@ -137,7 +134,7 @@ t.test(
       /no session with member n2: n2:6788 does not answer this node .* this node at n3:6788/,
     );
     cluster.unwall(joining, stage.site(1));
-    stage.until('it is ready', () => node.mesh.phase === 'ready');
+    stage.until('the node is ready', () => node.mesh.phase === 'ready');
     t.strictSame(stage.end(), []);
   },
 );
@@ -145,7 +142,7 @@ t.test(
 for (const nodes of [2, 3]) {
   for (const how of ['is killed', 'leaves'] as const) {
     t.test(
-      `${nodes} nodes: a publisher lets go of a subscriber's node, publishes into the hole, ${how} and comes back: a gap`,
+      `Partition: a gap is reported if a publisher on the other side ${how} and restarts (${nodes} nodes)`,
       async (t) => {
         const stage = new Stage({ nodes, tuning: QUICK }).ready();
         const { cluster, ledger } = stage.sim;
@@ -153,37 +150,41 @@ for (const nodes of [2, 3]) {
         stage.subscribed(last, 'news');
         stage.part([last], Array.from(Array(last).keys()));
         const members = (index: number) => stage.node(index).mesh.members().length;
-        stage.until('both sides let go', () => members(0) === nodes - 2 && members(last) === 0);
-        t.same(stage.published(0, 'news'), { success: 0, fail: 0, unconfirmed: [] }, 'right: nobody else is there');
+        stage.until('both sides have removed each other', () => members(0) === nodes - 2 && members(last) === 0);
+        t.strictSame(
+          stage.published(0, 'news'),
+          { success: 0, fail: 0, unconfirmed: [] },
+          'the publisher sees no subscribers',
+        );
         const site = stage.site(0);
         if (how === 'is killed') cluster.crash(site, false);
         else stage.left(0);
         cluster.start(site, cluster.sites);
-        stage.heal().until('they are one mesh', () => members(0) === nodes - 1 && members(last) === nodes - 1);
+        stage.heal().until('the clusters merge', () => members(0) === nodes - 1 && members(last) === nodes - 1);
         t.strictSame(stage.end(), []);
         t.ok(
           ledger.gaps.some(({ node, peer, channel }) => node === stage.node(last) && peer === 'n1' && channel === null),
-          'the subscriber is told that it may have missed messages',
+          "the subscriber's node reports a gap",
         );
       },
     );
   }
 }
 
-t.test('a publisher that leaves and comes back while all is well raises no gap', async (t) => {
+t.test('Restart: a publisher that leaves gracefully and returns causes no gap', async (t) => {
   const stage = new Stage({ nodes: 3, tuning: QUICK }).ready();
   const { cluster, ledger } = stage.sim;
   stage.subscribed(2, 'news');
   const next = cluster.start(stage.left(0).site(0), [stage.site(1)]);
-  stage.until('it is back', () => next.mesh.phase === 'ready');
+  stage.until('the node has rejoined', () => next.mesh.phase === 'ready');
   t.equal(stage.published(0, 'news').success, 1);
   t.strictSame(stage.end(), []);
-  t.same(ledger.gaps, []);
+  t.strictSame(ledger.gaps, []);
 });
 
 for (const raised of [false, true]) {
   t.test(
-    `a node is frozen, replaced under its name elsewhere, and awake again${raised ? ', after refuting its death' : ''}: the old one ends`,
+    `Node ID conflict: a paused process exits when it resumes after being replaced${raised ? ', even if it has refuted its death before' : ''}`,
     async (t) => {
       const stage = new Stage({ nodes: 3, tuning: QUICK }).ready();
       const { cluster } = stage.sim;
@@ -194,12 +195,12 @@ for (const raised of [false, true]) {
         stage.ready();
       }
       cluster.stall(stage.site(1), 30_000);
-      stage.until('it is held for dead', () => [0, 2].every((i) => stage.node(i).mesh.members().length === 1));
+      stage.until('the node is declared dead', () => [0, 2].every((i) => stage.node(i).mesh.members().length === 1));
       const next = cluster.start(cluster.addSite('n2'), [stage.site(0)]);
       stage.until('its successor is ready', () => next.mesh.phase === 'ready');
       stage.subscribed(3, 'news');
       t.ok(old.alive);
-      stage.until('it wakes, and ends', () => !old.alive, 60_000);
+      stage.until('the old process resumes and exits', () => !old.alive, 60_000);
       t.match(
         old.mesh.publish('news', new Uint8Array(8), false, null),
         /its name is taken by another process, at n4:6788/,
@@ -211,7 +212,7 @@ for (const raised of [false, true]) {
   );
 }
 
-t.test('a node that finds its name in use waits, and leaves the one that has it alone', async (t) => {
+t.test('Node ID conflict: a new process waits and does not disturb the running one', async (t) => {
   const stage = new Stage({ nodes: 2, tuning: QUICK }).ready();
   const { cluster } = stage.sim;
   const second = cluster.start(cluster.addSite('n2'), [stage.site(0), stage.site(1)]);
@@ -220,34 +221,34 @@ t.test('a node that finds its name in use waits, and leaves the one that has it 
   t.match(second.mesh.notReadyReasons().join(), /refuses this node: .*n2/);
   t.equal(stage.node(1).mesh.phase, 'ready');
   cluster.crash(stage.site(1), false);
-  stage.until('the name is free, and taken', () => second.mesh.phase === 'ready');
+  stage.until('the new process is ready', () => second.mesh.phase === 'ready');
   t.strictSame(stage.end(), []);
 });
 
-t.test('a name that has a ready process on each side of a partition keeps one of them when it heals', async (t) => {
+t.test('Node ID conflict: the older process exits when a partition with one process on each side heals', async (t) => {
   const stage = new Stage({ nodes: 3, tuning: QUICK }).ready();
   const { cluster } = stage.sim;
   stage.part([1], [0, 2]);
-  stage.until('it is held for dead', () => [0, 2].every((i) => stage.node(i).mesh.members().length === 1));
+  stage.until('the node is declared dead', () => [0, 2].every((i) => stage.node(i).mesh.members().length === 1));
   const old = stage.node(1);
   const next = cluster.start(cluster.addSite('n2'), [stage.site(0)]);
   stage.until('its successor is ready', () => next.mesh.phase === 'ready');
   t.equal(old.mesh.phase, 'ready');
-  stage.heal().until('the older one ends', () => !old.alive);
+  stage.heal().until('the older process exits', () => !old.alive);
   t.ok(next.alive);
   t.strictSame(stage.end(), []);
 });
 
 for (const inwards of [true, false]) {
   const way = inwards ? 'dials' : 'can only be dialed';
-  t.test(`a name whose earlier process ended before anybody here met it comes back, and ${way}`, async (t) => {
+  t.test(`Join: a restarted node whose previous process no member has met joins if it ${way}`, async (t) => {
     const stage = new Stage({ nodes: 0, tuning: QUICK });
     const { cluster } = stage.sim;
     const [first, witness, again] = Array.from({ length: 3 }, () => cluster.addSite());
-    const ready = (site: Site) => stage.until('it is ready', () => site.node?.mesh.phase === 'ready');
+    const ready = (site: Site) => stage.until('the node is ready', () => site.node?.mesh.phase === 'ready');
     cluster.start(witness, []);
     ready(witness);
-    // The second process of that name is far above the first one.
+    // The second process with this node ID has a much higher generation than the first.
     for (const _ of [1, 2]) {
       cluster.start(again, [witness]);
       ready(again);
@@ -266,13 +267,13 @@ for (const inwards of [true, false]) {
   });
 }
 
-t.test('a node that was cut off for a minute is back within seconds, as the profile for one site has it', async (t) => {
+t.test('Partition: a node that was isolated for a minute rejoins within 10 seconds with the lan profile', async (t) => {
   for (let seed = 1; seed <= 10; seed++) {
     const stage = new Stage({ nodes: 3, seed, tuning: { profile: 'lan' } }).ready();
     const membersOf = () => stage.sim.cluster.nodes.map(({ mesh }) => mesh.members().length);
     stage.part([0], [1, 2]).run(60_000);
-    t.same(membersOf(), [0, 1, 1]);
-    stage.heal().until('they are together', () => membersOf().every((count) => count === 2), 10_000);
+    t.strictSame(membersOf(), [0, 1, 1]);
+    stage.heal().until('the clusters merge', () => membersOf().every((count) => count === 2), 10_000);
     t.strictSame(stage.end(), []);
   }
 });

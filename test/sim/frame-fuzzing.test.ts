@@ -1,4 +1,7 @@
-/** A member has the secret, and says what no node would: well-formed frames whose names are those of the mesh, and whose numbers are wrong. */
+/**
+ * Fuzzes simulated nodes with frames from a faulty member. The frames are well-formed and use the cluster's real names,
+ * but their values are wrong.
+ */
 import t from 'tap';
 import type { Frame } from '../../src/core/frames/index.js';
 import type { Lane, Subscriber } from '../../src/core/ports.js';
@@ -16,7 +19,7 @@ const MESHES = 20;
 const FRAMES = 200;
 const CHANNELS = ['room', 'h1', 'p1', 'presence p1'];
 const LATENCY = { minMs: 1, jitterMs: 0, slowShare: 0, slowMs: 0, spread: 1 };
-/** One of these in twenty ends the session; others would be all that happens. */
+/** These frames end the session, so only 5% of them are sent. Otherwise they would dominate the run. */
 const ENDINGS = ['hello', 'accept', 'reject'];
 const WORDS = ['kind', 'lane', 'reason', 'state', 'role', 'what', 'outcome'];
 const SMALL = 6;
@@ -28,7 +31,7 @@ class Betrayed {
   private readonly random: SeededRandom;
   private readonly cluster: Cluster;
   private readonly epochs = [''];
-  /** Frames that the others took from it. */
+  /** The number of fuzzed frames that were delivered. */
   said = 0;
 
   constructor(seed: number) {
@@ -74,10 +77,10 @@ class Betrayed {
     while (this.time.step(end));
   }
 
-  /** The last node says that to another one, while all of them go on with their work. */
+  /** Delivers one fuzzed frame from the last node to another node while the cluster keeps working. */
   betray(): void {
     const { random, time, cluster } = this;
-    // Who believes that another process has its name ends, and is started again as an operator would.
+    // A node exits if it believes that another process has its node ID. Restart it, as an operator would.
     for (const site of cluster.sites) if (!cluster.isUp(site)) cluster.start(site, cluster.sites);
     const victim = cluster.sites[random.below(2)].node!;
     const link = victim.endpoint.openLinks().find(({ to }) => to.address === cluster.sites[2].address);
@@ -121,12 +124,12 @@ class Betrayed {
   }
 }
 
-t.test('whatever a member says, no other one falls over it', async (t) => {
+t.test('Mesh: does not throw on well-formed frames with arbitrary values from a member', async (t) => {
   let said = 0;
   for (let seed = 1; seed <= MESHES; seed++) {
     const mesh = new Betrayed(seed);
     for (let i = 0; i < FRAMES; i++) mesh.betray();
     said += mesh.said;
   }
-  t.ok(said > (MESHES * FRAMES) / 2, `it said ${said} things`);
+  t.ok(said > (MESHES * FRAMES) / 2, `${said} frames were delivered`);
 });
