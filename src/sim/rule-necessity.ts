@@ -36,7 +36,7 @@ const PROFILE_OF: Partial<Readonly<Record<SafetyRule, Profile>>> = {
 };
 
 /** The seed at which the search starts for each rule. It is known to fail quickly without the rule. */
-const LIKELY: Readonly<Record<SafetyRule, number>> = {
+const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'history-barrier': 15,
   'history-replicate-first': 189,
   'history-fence': 36,
@@ -107,30 +107,30 @@ export interface RuleProof {
   /** Null if none of the seeds caused the expected violation. */
   readonly seed: number | null;
   /** The violation that occurred without the rule. */
-  readonly broken: string;
+  readonly violation: string;
   /** True if the same seed passes with all rules enabled. */
   readonly passesWithAll: boolean;
 }
 
 /** Searches up to `tries` seeds for one that violates the expected invariant without the rule. */
 export function findCounterexample(rule: SafetyRule, tries: number): RuleProof {
-  const first = LIKELY[rule];
+  const first = FIRST_SEED[rule];
   const profile = PROFILE_OF[rule] ?? 'races';
   // The starting seeds were found without patterns. test/sim/patterns.test.ts covers the rules that patterns need.
   const choice = { profile, patterns: false, ...(rule === 'history-barrier' ? { history: true } : {}) };
   for (let seed = first; seed < first + tries; seed++) {
-    const [breach] = runSeed(seed, choice, rule).breaches;
-    if (breach?.promise !== EXPECTED_VIOLATION[rule]) continue;
-    const passesWithAll = runSeed(seed, choice).breaches.length === 0;
-    return { rule, choice, seed, broken: `${breach.promise}: ${breach.text}`, passesWithAll };
+    const [violation] = runSeed(seed, choice, rule).violations;
+    if (violation?.invariant !== EXPECTED_VIOLATION[rule]) continue;
+    const passesWithAll = runSeed(seed, choice).violations.length === 0;
+    return { rule, choice, seed, violation: `${violation.invariant}: ${violation.text}`, passesWithAll };
   }
-  return { rule, choice, seed: null, broken: '', passesWithAll: true };
+  return { rule, choice, seed: null, violation: '', passesWithAll: true };
 }
 
 export function runRules(tries: number, print: Print): 'passed' | 'failed' {
   let failed = false;
   for (const rule of RULE_NAMES) {
-    const { choice, seed, broken, passesWithAll } = findCounterexample(rule, tries);
+    const { choice, seed, violation: broken, passesWithAll } = findCounterexample(rule, tries);
     failed ||= seed === null || !passesWithAll;
     print(`${rule} (rule ${RULES[rule].rule}): ${RULES[rule].without}`);
     if (seed === null) print(`  no seed of ${tries} violated "${EXPECTED_VIOLATION[rule]}" without it`);

@@ -5,7 +5,7 @@ import { RULE_NAMES, RULES, type SafetyRule } from './safety-rules.js';
 import { PROFILES, type Profile } from './scenario/fault-plan.js';
 import type { Swarm } from './scenario/swarm.js';
 import { drawSwarm, type SwarmChoice } from './scenario/swarm.js';
-import { type Outcome, Simulation } from './simulation.js';
+import { type SimResult, Simulation } from './simulation.js';
 import type { TraceLine } from './trace.js';
 
 export interface SimOptions {
@@ -45,7 +45,7 @@ export function runSim(options: SimOptions, print: Print): SimEnd {
   for (let done = 0; done < options.seeds; ) {
     const seed = from + done;
     const outcome = runSeed(seed, choice, without);
-    if (outcome.breaches.length > 0) return replay(seed, choice, without, print);
+    if (outcome.violations.length > 0) return replay(seed, choice, without, print);
     totals.publishes += outcome.publishes;
     totals.pairs += outcome.pairs;
     totals.reported += outcome.reported;
@@ -63,7 +63,7 @@ function isRule(name: string): name is SafetyRule {
   return (RULE_NAMES as readonly string[]).includes(name);
 }
 
-export function runSeed(seed: number, choice: SwarmChoice = {}, without?: SafetyRule): Outcome {
+export function runSeed(seed: number, choice: SwarmChoice = {}, without?: SafetyRule): SimResult {
   return new Simulation(drawSwarm(seed, choice), without).run();
 }
 
@@ -71,10 +71,10 @@ export function runSeed(seed: number, choice: SwarmChoice = {}, without?: Safety
 function replay(seed: number, choice: SwarmChoice, without: SafetyRule | undefined, print: Print): 'passed' | 'failed' {
   const swarm = drawSwarm(seed, choice);
   const simulation = new Simulation(swarm, without, true);
-  const { breaches, hash } = simulation.run();
-  printReport(swarm, simulation.trace.lines, breaches, print);
+  const { violations, hash } = simulation.run();
+  printReport(swarm, simulation.trace.lines, violations, print);
   print(`seed ${seed}, trace ${hash}`);
-  if (breaches.length === 0) {
+  if (violations.length === 0) {
     print('no invariant was violated');
     return 'passed';
   }
@@ -94,7 +94,7 @@ export function flagsOf({ nodes, profile, patterns, history, presence }: SwarmCh
   ].join('');
 }
 
-type Totals = Pick<Outcome, 'publishes' | 'pairs' | 'reported' | 'ms' | 'steps' | 'recovered' | 'notRecovered'>;
+type Totals = Pick<SimResult, 'publishes' | 'pairs' | 'reported' | 'ms' | 'steps' | 'recovered' | 'notRecovered'>;
 
 function summary(seeds: number, totals: Totals): string {
   const { publishes, pairs, reported, ms, steps, recovered, notRecovered } = totals;
@@ -113,16 +113,17 @@ function summary(seeds: number, totals: Totals): string {
 const MAX_LINES = 300;
 
 /** Prints the scenario, the trace lines that relate to the first violation, and the violations. */
-function printReport(swarm: Swarm, lines: readonly TraceLine[], breaches: readonly Violation[], print: Print): void {
-  const channel = breaches[0]?.channel ?? null;
-  const about = lines.filter((line) => channel === null || line.channel === null || line.channel === channel);
-  const shown = about.slice(-MAX_LINES);
+function printReport(swarm: Swarm, lines: readonly TraceLine[], violations: readonly Violation[], print: Print): void {
+  const channel = violations[0]?.channel ?? null;
+  const relevant = lines.filter((line) => channel === null || line.channel === null || line.channel === channel);
+  const shown = relevant.slice(-MAX_LINES);
   for (const text of describeSwarm(swarm)) print(text);
   print('');
-  if (about.length > shown.length) print(`… ${about.length - shown.length} earlier lines`);
-  for (const { at, who, text } of shown) print(`${at.toFixed(1).padStart(9)}  ${who.padEnd(8)} ${text}`);
+  if (relevant.length > shown.length) print(`… ${relevant.length - shown.length} earlier lines`);
+  for (const { at, source: who, text } of shown) print(`${at.toFixed(1).padStart(9)}  ${who.padEnd(8)} ${text}`);
   print('');
-  for (const { promise, text, at } of breaches) print(`VIOLATION at ${at.toFixed(1)} ms: ${promise}: ${text}`);
+  for (const { invariant: promise, text, at } of violations)
+    print(`VIOLATION at ${at.toFixed(1)} ms: ${promise}: ${text}`);
 }
 
 function describeSwarm({ profile, nodes, spare, together, latency, faults, load, tuning }: Swarm): string[] {

@@ -6,15 +6,15 @@
 import { PROFILES } from '../core/membership/timing-profiles.js';
 import { DEFAULTS, type HistoryRule } from '../core/mesh-options.js';
 import { InvariantError } from '../errors.js';
-import { unsettled } from './oracle/convergence.js';
+import { convergenceBlocker } from './oracle/convergence.js';
 import { DeliveryChecker } from './oracle/delivery-checker.js';
 import { DeliveryModel, type Violation } from './oracle/delivery-model.js';
-import { RowWatch } from './oracle/directory-checker.js';
-import { HistoryWatch } from './oracle/history-checker.js';
-import { LeaseWatch } from './oracle/lease-checker.js';
-import { Bounds } from './oracle/limit-checker.js';
-import { PresenceWatch } from './oracle/presence-checker.js';
-import { ViewWatch } from './oracle/view-history.js';
+import { DirectoryChecker } from './oracle/directory-checker.js';
+import { HistoryChecker } from './oracle/history-checker.js';
+import { LeaseChecker } from './oracle/lease-checker.js';
+import { LimitChecker } from './oracle/limit-checker.js';
+import { PresenceChecker } from './oracle/presence-checker.js';
+import { ViewHistory } from './oracle/view-history.js';
 import type { SafetyRule } from './safety-rules.js';
 import type { Swarm } from './scenario/swarm.js';
 import { Trace } from './trace.js';
@@ -31,13 +31,13 @@ import { VirtualTime } from './world/time.js';
 
 const CHECK_MS = 250;
 /** The time allowed for convergence after the faults stop. The `wan` profile has longer timeouts and needs more. */
-const PEACE_MS = 60_000;
-const WAN_PEACE_MS = 240_000;
+const CONVERGENCE_MS = 60_000;
+const WAN_CONVERGENCE_MS = 240_000;
 /** The time allowed for the final publishes to complete. */
-const LAST_MS = 2500;
+const FINAL_PUBLISH_MS = 2500;
 
-export interface Outcome {
-  readonly breaches: readonly Violation[];
+export interface SimResult {
+  readonly violations: readonly Violation[];
   readonly hash: string;
   readonly steps: number;
   readonly publishes: number;
@@ -61,17 +61,17 @@ export class Simulation {
   readonly cluster: Cluster;
   readonly workload: Workload;
   readonly nemesis: Nemesis;
-  readonly views: ViewWatch;
-  private readonly judge: DeliveryChecker;
-  private readonly bounds: Bounds;
-  private readonly leases: LeaseWatch;
-  private readonly rows: RowWatch;
+  readonly views: ViewHistory;
+  private readonly deliveryChecker: DeliveryChecker;
+  private readonly limitChecker: LimitChecker;
+  private readonly leaseChecker: LeaseChecker;
+  private readonly directoryChecker: DirectoryChecker;
   /** Null if the scenario has no history workload. */
   private readonly history: HistoryLoad | null = null;
-  private readonly histories: HistoryWatch | null = null;
+  private readonly historyChecker: HistoryChecker | null = null;
   /** Null if the scenario has no presence workload. */
   private readonly presence: PresenceLoad | null = null;
-  private readonly presences: PresenceWatch | null = null;
+  private readonly presenceChecker: PresenceChecker | null = null;
   private readonly byEndpoint = new Map<unknown, SimNode>();
 
   constructor(
@@ -92,23 +92,23 @@ export class Simulation {
         // The result may arrive in the same turn as a view change.
         this.views.observe(publication.node);
         publication.doneAt = this.ledger.moment();
-        this.judge.judge(publication);
+        this.deliveryChecker.check(publication);
       },
     );
     this.cluster = new Cluster(this.world(without), stream('cluster'), swarm.slowestClock, swarm.fastestClock);
-    this.views = new ViewWatch(this.cluster, this.ledger);
-    this.judge = new DeliveryChecker(this.ledger, this.views, swarm.lossless);
+    this.views = new ViewHistory(this.cluster, this.ledger);
+    this.deliveryChecker = new DeliveryChecker(this.ledger, this.views, swarm.lossless);
     this.workload = new Workload(load, this.time, this.ledger, stream, swarm.nodes);
     this.nemesis = new Nemesis(swarm, this.cluster, this.workload, this.time, stream('faults'));
-    this.bounds = new Bounds(this.time, this.ledger, tuning, load.maxPayload + 200);
+    this.limitChecker = new LimitChecker(this.time, this.ledger, tuning, load.maxPayload + 200);
     const named = (nodeId: string): SimNode => this.cluster.sites.find((site) => site.nodeId === nodeId)!.node!;
-    this.leases = new LeaseWatch(this.time, this.ledger, named, tuning);
+    this.leaseChecker = new LeaseChecker(this.time, this.ledger, named, tuning);
     const running = (nodeId: string): SimNode | undefined => this.cluster.nodes.find((node) => node.nodeId === nodeId);
-    this.rows = new RowWatch(this.ledger, running, (node) => this.workload.subscribersOf(node));
+    this.directoryChecker = new DirectoryChecker(this.ledger, running, (node) => this.workload.subscribersOf(node));
     const nodes = (): readonly SimNode[] => this.cluster.nodes;
     if (presence !== null) {
       this.presence = new PresenceLoad(presence, this.time, this.ledger, stream('presence'), nodes);
-      this.presences = new PresenceWatch(this.cluster, this.presence, this.ledger, presence.hooks, tuning);
+      this.presenceChecker = new PresenceChecker(this.cluster, this.presence, this.ledger, presence.hooks, tuning);
       this.workload.others.push(this.presence);
     }
     if (history !== null) {
@@ -123,7 +123,7 @@ export class Simulation {
         ? { key: 0, once: 0 }
         : { key: history.size, once: Math.max(history.size, historyRecent) };
       this.history = new HistoryLoad(history, windows, this.time, this.ledger, this.trace, stream('history'), nodes);
-      this.histories = new HistoryWatch(this.cluster, this.history, this.ledger, tuning, 20_000);
+      this.historyChecker = new HistoryChecker(this.cluster, this.history, this.ledger, tuning, 20_000);
       this.workload.others.push(this.history);
     }
     this.connect();
@@ -153,12 +153,12 @@ export class Simulation {
         gap: (node, channel, peer, why) => {
           this.ledger.gap(node, channel, peer, why);
           if (peer === '' && channel !== null) {
-            this.history?.book.gap(node, channel);
+            this.history?.model.gap(node, channel);
             this.presence?.gap(node, channel);
           }
         },
-        outside: (node, events, done) => this.presence!.outside(node, events, done),
-        heard: (node, frame) => this.views.see(node, frame),
+        presenceHook: (node, events, done) => this.presence!.runHooks(node, events, done),
+        injected: (node, frame) => this.views.observeFrame(node, frame),
         replaced: (node) => this.cluster.endItself(node),
         ready: (node) => {
           this.cluster.note(node.name, 'is ready');
@@ -174,12 +174,12 @@ export class Simulation {
     const { trace, time } = this;
     this.cluster.onStart = (node) => {
       this.byEndpoint.set(node.endpoint, node);
-      this.bounds.begin(node);
+      this.limitChecker.begin(node);
       this.workload.begin(node);
     };
     this.cluster.onEnd = (node) => {
       this.views.end(node);
-      this.histories?.ended();
+      this.historyChecker?.ended();
       this.workload.end(node);
     };
     time.afterTurn = (host) => {
@@ -187,7 +187,7 @@ export class Simulation {
       trace.mix(Math.floor(time.now * 1000) | 0);
       trace.mix(node.index);
       this.views.observe(node);
-      this.rows.look(node);
+      this.directoryChecker.checkScheduled(node);
     };
     this.network.watch = (to, from, lane, frames, sentAt) => {
       const receiver = this.byEndpoint.get(to)!;
@@ -198,26 +198,26 @@ export class Simulation {
         if (trace.recording) trace.frame(time.now, receiver.name, sender.name, frame);
         if (lane !== 'control') continue;
         if (frame.kind === 'hello') this.nemesis.greeted(sender.site);
-        this.leases.see(receiver, sender, frame, sentAt);
-        this.rows.see(receiver, sender, frame);
-        this.views.see(receiver, frame);
+        this.leaseChecker.observeFrame(receiver, sender, frame, sentAt);
+        this.directoryChecker.observeFrame(receiver, sender, frame);
+        this.views.observeFrame(receiver, frame);
       }
     };
   }
 
   /** Runs the whole scenario and returns the outcome. */
-  run(): Outcome {
+  run(): SimResult {
     try {
       this.begin();
       this.history?.begin();
       this.presence?.begin();
       this.nemesis.begin();
       this.runUntil(this.time.now + this.swarm.activeMs);
-      this.makePeace();
+      this.finish();
     } catch (error) {
       if (!(error instanceof Error)) throw error;
-      const promise = error instanceof InvariantError ? 'internal assertion' : 'no exception';
-      this.ledger.breach(promise, error.stack ?? error.message);
+      const invariant = error instanceof InvariantError ? 'internal assertion' : 'no exception';
+      this.ledger.reportViolation(invariant, error.stack ?? error.message);
     }
     return this.outcome();
   }
@@ -232,115 +232,115 @@ export class Simulation {
       const before = sites.slice(0, site.index);
       const seeds = swarm.together ? sites : before.length <= 5 ? before : random.shuffle(before).slice(0, 5);
       time.at(at, null, () => cluster.start(site, seeds));
-      at += swarm.together ? random.between(0, 100) : random.scaled(1, 300);
+      at += swarm.together ? random.between(0, 100) : random.logUniform(1, 300);
     }
   }
 
   /** Runs events until `end`, checking invariants periodically. Stops and returns false on a violation. */
   runUntil(end: number): boolean {
     const { time, ledger } = this;
-    while (time.now < end && ledger.breaches.length === 0) {
+    while (time.now < end && ledger.violations.length === 0) {
       const next = Math.min(end, time.now + CHECK_MS);
-      while (ledger.breaches.length === 0 && time.step(next));
+      while (ledger.violations.length === 0 && time.step(next));
       this.check();
     }
-    return ledger.breaches.length === 0;
+    return ledger.violations.length === 0;
   }
 
   private check(): void {
     for (const node of this.cluster.nodes) {
-      this.bounds.check(node);
-      this.leases.check(node, this.ledger.channels);
+      this.limitChecker.check(node);
+      this.leaseChecker.check(node, this.ledger.channels);
     }
-    this.rows.check(this.cluster.nodes);
-    this.histories?.check();
+    this.directoryChecker.check(this.cluster.nodes);
+    this.historyChecker?.check();
   }
 
   /** Stops the faults and the workload, waits for convergence, and runs the final checks. */
-  makePeace(): void {
+  finish(): void {
     this.nemesis.stop();
     this.workload.stopped = true;
     if (this.history !== null) this.history.stopped = true;
     if (this.presence !== null) this.presence.stopped = true;
     // Frames that are still in flight on a slow route would delay later ones.
     if (this.swarm.faults.slow > 0) this.runUntil(this.time.now + SLOWEST_MS);
-    const isWhole = this.becomesWhole(
+    const converged = this.awaitConvergence(
       () =>
-        unsettled(this.cluster, this.ledger, this.workload) ??
-        this.histories?.unsettled() ??
-        this.presences?.unsettled() ??
+        convergenceBlocker(this.cluster, this.ledger, this.workload) ??
+        this.historyChecker?.convergenceBlocker() ??
+        this.presenceChecker?.convergenceBlocker() ??
         null,
     );
-    if (!isWhole) return;
+    if (!converged) return;
     this.publishEverywhere();
-    if (!this.runUntil(this.time.now + LAST_MS)) return;
-    this.judge.settle();
-    this.judgeHistories();
-    this.judgePresence();
+    if (!this.runUntil(this.time.now + FINAL_PUBLISH_MS)) return;
+    this.deliveryChecker.checkFinal();
+    this.checkHistories();
+    this.checkPresence();
   }
 
   /** Runs until `unsettled` returns null. Reports a violation and returns false if that takes too long. */
-  private becomesWhole(unsettled: () => string | null): boolean {
-    const deadline = this.time.now + (this.swarm.tuning.profile === 'wan' ? WAN_PEACE_MS : PEACE_MS);
-    let why: string | null = 'convergence was not checked';
-    while (why !== null && this.time.now < deadline) {
+  private awaitConvergence(findBlocker: () => string | null): boolean {
+    const deadline = this.time.now + (this.swarm.tuning.profile === 'wan' ? WAN_CONVERGENCE_MS : CONVERGENCE_MS);
+    let reason: string | null = 'convergence was not checked';
+    while (reason !== null && this.time.now < deadline) {
       if (!this.runUntil(this.time.now + CHECK_MS)) return false;
-      why = unsettled();
+      reason = findBlocker();
     }
-    if (why !== null) this.ledger.breach('convergence', why);
-    return why === null;
+    if (reason !== null) this.ledger.reportViolation('convergence', reason);
+    return reason === null;
   }
 
-  private judgePresence(): void {
-    if (this.presences === null) return;
-    this.presences.ask();
-    if (!this.runUntil(this.time.now + LAST_MS)) return;
-    this.presences.judge((from) => this.views.wasSplit(from, this.ledger.moment()));
+  private checkPresence(): void {
+    if (this.presenceChecker === null) return;
+    this.presenceChecker.queryAll();
+    if (!this.runUntil(this.time.now + FINAL_PUBLISH_MS)) return;
+    this.presenceChecker.checkFinal((from) => this.views.wasSplit(from, this.ledger.moment()));
   }
 
   /** Publishes from each node to each channel with history, then runs the final history checks. */
-  private judgeHistories(): void {
-    const { history, histories, cluster, time, ledger } = this;
+  private checkHistories(): void {
+    const { history, historyChecker: histories, cluster, time, ledger } = this;
     if (history === null || histories === null) return;
-    const { failed } = history.book;
+    const { failed } = history.model;
     for (const node of cluster.nodes.slice(0, 40)) {
       time.turn(node, () => {
         for (const channel of history.channels) history.publish(node, channel);
       });
     }
-    if (!this.runUntil(time.now + LAST_MS)) return;
+    if (!this.runUntil(time.now + FINAL_PUBLISH_MS)) return;
     // The last messages may still be in flight on a slow network.
-    if (histories.unsettled() !== null && !this.becomesWhole(() => histories.unsettled())) return;
-    if (this.isQuick() && history.book.failed > failed)
-      ledger.breach(
+    if (histories.convergenceBlocker() !== null && !this.awaitConvergence(() => histories.convergenceBlocker())) return;
+    if (this.isFastNetwork() && history.model.failed > failed)
+      ledger.reportViolation(
         'publishes succeed after convergence',
-        `${history.book.failed - failed} publishes were not accepted`,
+        `${history.model.failed - failed} publishes were not accepted`,
       );
-    histories.judge();
-    histories.judgeDenied(this.views);
+    histories.checkFinal();
+    histories.checkRejectedPositions(this.views);
     const wasSplit = (from: number, to: number): boolean => this.views.wasSplit(from, to);
-    history.book.judge(wasSplit);
-    history.removals.judge(cluster.nodes, history.channels, wasSplit);
-    if (this.swarm.lossless) this.judgeGraceful();
-    this.runUntil(time.now + LAST_MS);
+    history.model.checkFinal(wasSplit);
+    history.purges.checkFinal(cluster.nodes, history.channels, wasSplit);
+    if (this.swarm.lossless) this.checkGraceful();
+    this.runUntil(time.now + FINAL_PUBLISH_MS);
   }
 
   /** Checks a graceful run: no history was reset, and no position was rejected as unknown. */
-  private judgeGraceful(): void {
-    this.history?.book.judgePatterns();
-    if (this.history?.book.denied.some(({ since, at }) => !this.views.wasDeserted(since, at)))
-      this.ledger.breach('no history reset in graceful runs', 'a position was not recoverable');
+  private checkGraceful(): void {
+    this.history?.model.checkPatterns();
+    if (this.history?.model.rejectedPositions.some(({ since, at }) => !this.views.hadNoReadyNode(since, at)))
+      this.ledger.reportViolation('no history reset in graceful runs', 'a position was not recoverable');
     for (const node of this.cluster.nodes) {
       for (const reason of ['diverged', 'rules'])
         if (node.counters.has(`history_roots_total ${reason}`))
-          this.ledger.breach('no history reset in graceful runs', `${node.name} reset a history: ${reason}`);
+          this.ledger.reportViolation('no history reset in graceful runs', `${node.name} reset a history: ${reason}`);
     }
   }
 
   /** Publishes from each node to each channel. After convergence, every result must be exact. */
   private publishEverywhere(): void {
     const { cluster, workload, time, ledger } = this;
-    this.judge.lossless = this.isQuick();
+    this.deliveryChecker.lossless = this.isFastNetwork();
     const floods = (node: SimNode): number => node.counters.get('floods_total') ?? 0;
     const before = cluster.nodes.map(floods);
     for (const node of cluster.nodes.slice(0, 40)) {
@@ -349,34 +349,34 @@ export class Simulation {
           if (!workload.others.some((other) => other.has(channel))) workload.publish(node, channel);
       });
     }
-    if (!this.runUntil(time.now + LAST_MS)) return;
-    if (!this.isQuick()) return;
+    if (!this.runUntil(time.now + FINAL_PUBLISH_MS)) return;
+    if (!this.isFastNetwork()) return;
     cluster.nodes.forEach((node, i) => {
       if (floods(node) > before[i])
-        ledger.breach('no flooding after convergence', `${node.name} sent a publish to all members`);
+        ledger.reportViolation('no flooding after convergence', `${node.name} sent a publish to all members`);
     });
   }
 
   /** Returns true if latency alone cannot make a lookup or a probe time out. */
-  private isQuick(): boolean {
+  private isFastNetwork(): boolean {
     const { latency, tuning } = this.swarm;
     const { lookupGiveUpMs, profile } = { ...DEFAULTS, ...tuning };
     const roundTripMs = 2 * latency.spread * (latency.minMs + 10 * latency.jitterMs);
     return latency.slowShare === 0 && roundTripMs < Math.min(lookupGiveUpMs, PROFILES[profile].probeTimeoutMs);
   }
 
-  outcome(): Outcome {
+  outcome(): SimResult {
     const { ledger, trace, time } = this;
     return {
-      breaches: ledger.breaches,
+      violations: ledger.violations,
       hash: trace.hash,
       steps: time.steps,
       publishes: ledger.publications.length,
       pairs: ledger.publications.reduce((sum, publication) => sum + publication.expected.length, 0),
-      reported: this.judge.reported,
+      reported: this.deliveryChecker.reported,
       ms: time.now,
-      recovered: this.history?.book.recovered ?? 0,
-      notRecovered: this.history?.book.notRecovered ?? 0,
+      recovered: this.history?.model.recovered ?? 0,
+      notRecovered: this.history?.model.notRecovered ?? 0,
     };
   }
 }

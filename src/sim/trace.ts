@@ -6,7 +6,7 @@ import type { Frame } from '../core/frames/index.js';
 
 export interface TraceLine {
   readonly at: number;
-  readonly who: string;
+  readonly source: string;
   readonly text: string;
   /** Null for lines about the whole cluster, which are always shown. */
   readonly channel: string | null;
@@ -38,21 +38,21 @@ export class Trace {
     return [this.a, this.b].map((word) => (word >>> 0).toString(16).padStart(8, '0')).join('');
   }
 
-  note(at: number, who: string, text: string, channel: string | null = null): void {
+  note(at: number, source: string, text: string, channel: string | null = null): void {
     if (!this.recording) return;
-    this.lines.push({ at, who, text, channel });
+    this.lines.push({ at, source, text, channel });
     if (this.lines.length > MAX_LINES) this.lines.splice(0, MAX_LINES / 2);
   }
 
   /** Records an incoming frame. Omits probes, state exchanges and canaries, which would dominate the trace. */
   frame(at: number, to: string, from: string, frame: Frame): void {
-    if (QUIET.has(frame.kind)) return;
+    if (OMITTED_FRAMES.has(frame.kind)) return;
     const channel = 'channel' in frame ? frame.channel : null;
     this.note(at, to, `← ${from} ${describe(frame)}`, channel);
   }
 }
 
-const QUIET: ReadonlySet<string> = new Set([
+const OMITTED_FRAMES: ReadonlySet<string> = new Set([
   'ping',
   'pingAck',
   'pingNack',

@@ -13,12 +13,12 @@ t.test('Address change: all nodes reconnect directly after every address changes
     const { cluster } = stage.sim;
     for (const site of cluster.sites) cluster.move(site);
     stage.run(100);
-    const isWhole = () =>
+    const allConnected = () =>
       cluster.nodes.every(({ mesh }) => {
         const linked = mesh.members().filter(({ connected, relayedBy }) => connected && relayedBy === null);
         return linked.length === 2;
       });
-    stage.until('all are linked', isWhole, 60_000);
+    stage.until('all are linked', allConnected, 60_000);
     t.strictSame(stage.end(), []);
   }
 });
@@ -40,7 +40,7 @@ t.test('Address change: queued messages are delivered when the peer is reached a
 
 t.test('Address alias: a peer that is reachable at two addresses gets no second handshake', async (t) => {
   const stage = new Stage({ nodes: 2, aliases: true, tuning }).ready();
-  const greetings = stage.frames('hello');
+  const hellos = stage.frames('hello');
   stage.run(20_000);
-  t.strictSame(greetings, []);
+  t.strictSame(hellos, []);
 });

@@ -20,19 +20,19 @@ const FRAMES = 200;
 const CHANNELS = ['room', 'h1', 'p1', 'presence p1'];
 const LATENCY = { minMs: 1, jitterMs: 0, slowShare: 0, slowMs: 0, spread: 1 };
 /** These frames end the session, so only 5% of them are sent. Otherwise they would dominate the run. */
-const ENDINGS = ['hello', 'accept', 'reject'];
-const WORDS = ['kind', 'lane', 'reason', 'state', 'role', 'what', 'outcome'];
+const HANDSHAKE_FRAMES = ['hello', 'accept', 'reject'];
+const ENUM_FIELDS = ['kind', 'lane', 'reason', 'state', 'role', 'what', 'outcome'];
 const SMALL = 6;
 
 const lanes = { control: fc.sample(ofLane('control'), 3000), data: fc.sample(ofLane('data'), 3000) };
 
-class Betrayed {
+class FuzzedCluster {
   private readonly time = new VirtualTime();
   private readonly random: SeededRandom;
   private readonly cluster: Cluster;
   private readonly epochs = [''];
   /** The number of fuzzed frames that were delivered. */
-  said = 0;
+  delivered = 0;
 
   constructor(seed: number) {
     const { time } = this;
@@ -62,8 +62,8 @@ class Betrayed {
         gap: () => {},
         ready: () => {},
         replaced: (node) => this.cluster.endItself(node),
-        outside: (_node, _events, done) => done(),
-        heard: () => {},
+        presenceHook: (_node, _events, done) => done(),
+        injected: () => {},
       },
     };
     this.cluster = new Cluster(world, this.random, 1, 1);
@@ -78,16 +78,16 @@ class Betrayed {
   }
 
   /** Delivers one fuzzed frame from the last node to another node while the cluster keeps working. */
-  betray(): void {
+  injectFrame(): void {
     const { random, time, cluster } = this;
     // A node exits if it believes that another process has its node ID. Restart it, as an operator would.
     for (const site of cluster.sites) if (!cluster.isUp(site)) cluster.start(site, cluster.sites);
     const victim = cluster.sites[random.below(2)].node!;
     const link = victim.endpoint.openLinks().find(({ to }) => to.address === cluster.sites[2].address);
     const lane: Lane = random.chance(0.5) ? 'control' : 'data';
-    const frame = this.twisted(random.pick<Frame>(lanes[lane])) as Frame;
-    if (link !== undefined && (!ENDINGS.includes(frame.kind) || random.chance(0.05))) {
-      this.said++;
+    const frame = this.mutate(random.pick<Frame>(lanes[lane])) as Frame;
+    if (link !== undefined && (!HANDSHAKE_FRAMES.includes(frame.kind) || random.chance(0.05))) {
+      this.delivered++;
       time.turn(victim, () => victim.mesh.received(link.link, lane, [frame]));
     }
     if (random.chance(0.05)) for (const node of cluster.nodes) this.work(node);
@@ -108,12 +108,12 @@ class Betrayed {
     });
   }
 
-  private twisted(value: unknown, name = ''): unknown {
+  private mutate(value: unknown, name = ''): unknown {
     const { random, cluster } = this;
-    if (WORDS.includes(name) || value instanceof Uint8Array || random.chance(0.1)) return value;
-    if (Array.isArray(value)) return value.map((one) => this.twisted(one, name));
+    if (ENUM_FIELDS.includes(name) || value instanceof Uint8Array || random.chance(0.1)) return value;
+    if (Array.isArray(value)) return value.map((one) => this.mutate(one, name));
     if (typeof value === 'object' && value !== null)
-      return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, this.twisted(one, key)]));
+      return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, this.mutate(one, key)]));
     if (name === 'boot') return random.pick(cluster.sites).node!.mesh.boot;
     if (typeof value === 'number') return random.chance(0.8) ? random.below(SMALL) : value;
     if (typeof value !== 'string') return value;
@@ -125,11 +125,11 @@ class Betrayed {
 }
 
 t.test('Mesh: does not throw on well-formed frames with arbitrary values from a member', async (t) => {
-  let said = 0;
+  let delivered = 0;
   for (let seed = 1; seed <= MESHES; seed++) {
-    const mesh = new Betrayed(seed);
-    for (let i = 0; i < FRAMES; i++) mesh.betray();
-    said += mesh.said;
+    const mesh = new FuzzedCluster(seed);
+    for (let i = 0; i < FRAMES; i++) mesh.injectFrame();
+    delivered += mesh.delivered;
   }
-  t.ok(said > (MESHES * FRAMES) / 2, `${said} frames were delivered`);
+  t.ok(delivered > (MESHES * FRAMES) / 2, `${delivered} frames were delivered`);
 });

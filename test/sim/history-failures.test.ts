@@ -10,10 +10,10 @@ import { bytes, KeptStage, textOf } from './kept-stage.js';
  * Five nodes, three of which are replicas of channel `h` (leader first). A client has received the first message and
  * disconnected.
  */
-class Story {
+class Scenario {
   readonly stage: KeptStage;
   readonly cluster: KeptStage['sim']['cluster'];
-  readonly keepers: readonly Site[];
+  readonly replicas: readonly Site[];
   readonly others: readonly Site[];
   readonly gaps = new Set<string>();
   private readonly position: Position;
@@ -23,14 +23,14 @@ class Story {
     this.cluster = this.stage.sim.cluster;
     const { sites, nodes } = this.cluster;
     const { keepers } = this.stage.node(0).mesh.explainHistory('h')!;
-    this.keepers = keepers.map((name) => sites.find(({ nodeId }) => nodeId === name)!);
-    this.others = sites.filter((site) => !this.keepers.includes(site));
-    this.say(this.others[0], 'one');
-    this.position = this.keepers[0].node!.mesh.explainHistory('h')!.position!;
+    this.replicas = keepers.map((name) => sites.find(({ nodeId }) => nodeId === name)!);
+    this.others = sites.filter((site) => !this.replicas.includes(site));
+    this.publish(this.others[0], 'one');
+    this.position = this.replicas[0].node!.mesh.explainHistory('h')!.position!;
     for (const { mesh } of nodes) mesh.onGap(() => void this.gaps.add(mesh.nodeId));
   }
 
-  say({ index }: Site, text: string, channel = 'h'): void {
+  publish({ index }: Site, text: string, channel = 'h'): void {
     this.stage.say(index, channel, text);
   }
   /** Kills the nodes and waits until the others have removed them. */
@@ -45,7 +45,7 @@ class Story {
   }
   /** Partitions the leader and one replica from the other nodes, calls `then`, and heals the partition. */
   split(then: (one: Site, other: Site) => void): void {
-    const [side, rest] = [this.keepers.slice(0, 2), [this.keepers[2], ...this.others]];
+    const [side, rest] = [this.replicas.slice(0, 2), [this.replicas[2], ...this.others]];
     const [these, those] = [side, rest].map((sites) => sites.map(({ index }) => index));
     this.stage.part(these, those);
     for (const sites of [side, rest]) this.agree(sites.map(({ node }) => node!));
@@ -57,7 +57,7 @@ class Story {
    * Resubscribes on every running node. Returns the distinct results: the replayed texts, or the reason why recovery
    * failed.
    */
-  back(): string[] {
+  resubscribe(): string[] {
     const answers = this.cluster.nodes.map(({ site: { index } }) => {
       const outcome = this.stage.join(index, this.stage.client(index), 'h', { since: this.position });
       if (!outcome.ok) return outcome.reason;
@@ -69,55 +69,55 @@ class Story {
 }
 
 /** Returns a scenario that injects the fault, publishes a second message and resubscribes the client. */
-const after = (trouble: (story: Story) => void) => (): string[] => {
-  const story = new Story();
-  trouble(story);
-  story.say(story.cluster.nodes[0].site, 'two');
-  return story.back();
+const after = (fault: (scenario: Scenario) => void) => (): string[] => {
+  const scenario = new Scenario();
+  fault(scenario);
+  scenario.publish(scenario.cluster.nodes[0].site, 'two');
+  return scenario.resubscribe();
 };
 
 /** The scenarios, in the order of the table. Each returns the distinct results of resubscribing on every node. */
-const STORIES: Readonly<Record<string, () => string[]>> = {
-  "the client's connection, or its node": after((story) => story.kill(story.others[0])),
-  'the leader': after((story) => story.kill(story.keepers[0])),
+const SCENARIOS: Readonly<Record<string, () => string[]>> = {
+  "the client's connection, or its node": after((scenario) => scenario.kill(scenario.others[0])),
+  'the leader': after((scenario) => scenario.kill(scenario.replicas[0])),
   'a paused leader that resumes after it was replaced': () => {
-    const story = new Story();
-    const [sequencer] = story.keepers;
-    story.cluster.stall(sequencer, 15_000);
-    story.agree(story.cluster.nodes.filter(({ site }) => site !== sequencer));
-    story.say(story.others[0], 'two');
-    story.stage.run(15_000);
-    story.agree();
-    return story.back();
+    const scenario = new Scenario();
+    const [leader] = scenario.replicas;
+    scenario.cluster.stall(leader, 15_000);
+    scenario.agree(scenario.cluster.nodes.filter(({ site }) => site !== leader));
+    scenario.publish(scenario.others[0], 'two');
+    scenario.stage.run(15_000);
+    scenario.agree();
+    return scenario.resubscribe();
   },
-  'another replica': after((story) => story.kill(story.keepers[1])),
-  'all replicas at once': after((story) => story.kill(...story.keepers)),
-  'nodes join, leave, restart one after the other': after((story) => {
-    const { cluster, stage } = story;
+  'another replica': after((scenario) => scenario.kill(scenario.replicas[1])),
+  'all replicas at once': after((scenario) => scenario.kill(...scenario.replicas)),
+  'nodes join, leave, restart one after the other': after((scenario) => {
+    const { cluster, stage } = scenario;
     cluster.start(cluster.addSite(), [stage.site(0)]);
-    story.agree();
+    scenario.agree();
     for (let i = 0; i < 5; i++) {
       cluster.start(stage.left(i).site(i), cluster.sites);
-      story.agree();
+      scenario.agree();
     }
   }),
   'a partition in which one side wrote': () => {
-    const story = new Story();
-    story.split((_, other) => story.say(other, 'two'));
-    return story.back();
+    const scenario = new Scenario();
+    scenario.split((_, other) => scenario.publish(other, 'two'));
+    return scenario.resubscribe();
   },
   'a partition in which both sides wrote': () => {
-    const story = new Story();
-    story.split((one, other) => {
-      story.say(one, 'two');
-      story.say(other, 'three');
+    const scenario = new Scenario();
+    scenario.split((one, other) => {
+      scenario.publish(one, 'two');
+      scenario.publish(other, 'three');
     });
-    t.equal(story.gaps.size, 5, 'every node reports a gap');
-    return story.back();
+    t.equal(scenario.gaps.size, 5, 'every node reports a gap');
+    return scenario.resubscribe();
   },
   'a queue between nodes overflows, a slow client is closed (1013)': () => {
-    const story = new Story({ queueFrames: 3 });
-    const { stage, keepers, others } = story;
+    const scenario = new Scenario({ queueFrames: 3 });
+    const { stage, replicas: keepers, others } = scenario;
     const { mesh } = keepers[0].node!;
     const client = stage.client(others[0].index);
     stage.join(others[0].index, client, 'h');
@@ -127,26 +127,26 @@ const STORIES: Readonly<Record<string, () => string[]>> = {
     stage.run(5000);
     t.ok(mesh.members().some(({ dropped }) => dropped > 0));
     t.equal(client.got.length, 20, 'a connected client also receives every message');
-    return story.back();
+    return scenario.resubscribe();
   },
   'a node is over `historyBytes`': () => {
-    const story = new Story({ historyBytes: 200_000 });
-    story.say(story.others[0], 'two');
-    for (let i = 0; i < 40; i++) story.say(story.others[0], 'x'.repeat(20_000), `h${i}`);
-    return story.back();
+    const scenario = new Scenario({ historyBytes: 200_000 });
+    scenario.publish(scenario.others[0], 'two');
+    for (let i = 0; i < 40; i++) scenario.publish(scenario.others[0], 'x'.repeat(20_000), `h${i}`);
+    return scenario.resubscribe();
   },
-  'nodes have different `history` rules': after((story) => {
-    const { cluster } = story;
+  'nodes have different `history` rules': after((scenario) => {
+    const { cluster } = scenario;
     const world = cluster.world as { history?: World['history'] };
     world.history = [{ channels: ['h*'], size: 5, ttlMs: 1000 }];
     cluster.start(cluster.addSite(), [cluster.sites[0]]);
-    story.agree();
+    scenario.agree();
   }),
 };
 
 const docs = readFileSync(new URL('../../docs/history.md', import.meta.url), 'utf8');
 const rows = [...docs.matchAll(/^\| (.+) \| `(true|false)` \|$/gm)];
-const stories = Object.values(STORIES);
+const stories = Object.values(SCENARIOS);
 t.equal(rows.length, stories.length, 'the table has one row for each scenario');
 
 for (const [i, [, event, recovered]] of rows.entries()) {

@@ -8,7 +8,7 @@ import { KeptStage, textOf } from './kept-stage.js';
 
 for (const rule of RULE_NAMES.filter((name) => typeof RULES[name].rule === 'string')) {
   t.test(`Safety rule ${rule}: an invariant is violated if ${RULES[rule].without}`, async (t) => {
-    const { seed, broken, passesWithAll } = findCounterexample(rule, 100);
+    const { seed, violation: broken, passesWithAll } = findCounterexample(rule, 100);
     t.not(seed, null, `a seed violates "${EXPECTED_VIOLATION[rule]}" without the rule`);
     t.comment(broken);
     t.ok(passesWithAll, 'the same seed passes with the rule');

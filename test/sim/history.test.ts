@@ -17,13 +17,13 @@ const SEEDS: readonly (readonly [SwarmChoice, number, readonly number[]])[] = [
   [{ history: true, presence: true }, 2, [80097]],
 ];
 
-for (const [choice, first, more] of SEEDS) {
+for (const [choice, first, regressions] of SEEDS) {
   t.test(`History: no message is lost or duplicated with${flagsOf(choice)}`, async (t) => {
     let recovered = 0;
-    for (const seed of [...Array.from({ length: first }, (_, i) => i + 1), ...more]) {
+    for (const seed of [...Array.from({ length: first }, (_, i) => i + 1), ...regressions]) {
       const outcome = runSeed(seed, choice);
       recovered += outcome.recovered;
-      for (const { promise, text } of outcome.breaches.slice(0, 1))
+      for (const { invariant: promise, text } of outcome.violations.slice(0, 1))
         t.fail(`${promise}: ${text}; to reproduce: lumesh sim --seed ${seed}${flagsOf(choice)}`);
     }
     t.ok(recovered > 0, 'some clients reconnected and recovered');
@@ -36,7 +36,7 @@ for (const [profile, seeds] of [
 ] as const) {
   t.test(`Presence: lists and watchers are accurate and hooks are notified once in profile ${profile}`, async (t) => {
     for (const seed of seeds) {
-      for (const { promise, text } of runSeed(seed, { profile }).breaches.slice(0, 1))
+      for (const { invariant: promise, text } of runSeed(seed, { profile }).violations.slice(0, 1))
         t.fail(`${promise}: ${text}; to reproduce: lumesh sim --seed ${seed} --profile ${profile}`);
     }
   });
@@ -49,13 +49,13 @@ t.test('History: a leader that resumes after being replaced causes no history re
     const simulation = new Simulation(quietSwarm({ activeMs: 30_000, tuning: { profile: 'lan' }, history, turns }));
     const { cluster, time } = simulation;
     time.at(10_000, null, () => cluster.stall(cluster.sites[0], 15_000));
-    t.strictSame(simulation.run().breaches, []);
+    t.strictSame(simulation.run().violations, []);
     for (const { name, counters } of cluster.nodes)
       t.notOk(counters.has('history_roots_total diverged'), `${name} detected no diverged replicas`);
   }
 });
 
-const OF_HISTORY: ReadonlySet<string> = new Set([
+const HISTORY_FRAMES: ReadonlySet<string> = new Set([
   'historyRules',
   'replicaState',
   'append',
@@ -84,10 +84,10 @@ t.test('History: a cluster without history policies sends no history frames', as
     watch(to, from, lane, batch, sentAt);
     for (const frame of batch) {
       frames++;
-      if (OF_HISTORY.has(frame.kind) || (frame.kind === 'publish' && frame.epoch !== ''))
+      if (HISTORY_FRAMES.has(frame.kind) || (frame.kind === 'publish' && frame.epoch !== ''))
         t.fail(`${frame.kind} was sent`);
     }
   };
-  t.strictSame(simulation.run().breaches, []);
+  t.strictSame(simulation.run().violations, []);
   t.ok(frames > 1000, `${frames} frames were checked`);
 });

@@ -11,7 +11,7 @@ const QUICK = { profile: 'local', healMs: 1000, lingerMs: 200 } as const;
 const BY_NAME = { ...quietSwarm().faults, names: 1 };
 const NO_SUCH_NAME: Resolution = { ok: false, why: 'ENOTFOUND' };
 
-function standsFor(...sites: Site[]): Resolution {
+function resolvesTo(...sites: Site[]): Resolution {
   return { ok: true, addresses: sites.map(({ address }) => address) };
 }
 
@@ -28,7 +28,7 @@ t.test('Join: a node does not bootstrap while its seed cannot be resolved, and j
   stage.run(120_000);
   t.match(reasonsOf(stage, 1), /^seed n1 cannot be resolved \(ENOTFOUND\), tried \d+ times$/);
   t.match(node.mesh.publish('news', new Uint8Array(8), false, null), /^not ready: seed n1 cannot be resolved/);
-  names.story = () => standsFor(stage.site(0));
+  names.story = () => resolvesTo(stage.site(0));
   stage.until('the node is ready', () => node.mesh.phase === 'ready');
   t.equal(stage.published(1, 'news').success, 1);
   t.strictSame(stage.end(), []);
@@ -51,10 +51,10 @@ t.test('Join: a node does not bootstrap while its seed is unresponsive for two m
 t.test('Join: a node bootstraps if no seed is running or if it is configured to bootstrap', async (t) => {
   const stage = new Stage({ nodes: 1, faults: BY_NAME, tuning: QUICK }).ready();
   const { cluster, names } = stage.sim;
-  const [nobody, alone] = [cluster.addSite(), cluster.addSite()];
-  cluster.start(nobody, []);
-  cluster.crash(nobody, false);
-  names.story = () => standsFor(nobody, alone);
+  const [stopped, alone] = [cluster.addSite(), cluster.addSite()];
+  cluster.start(stopped, []);
+  cluster.crash(stopped, false);
+  names.story = () => resolvesTo(stopped, alone);
   const node = cluster.start(alone, []);
   cluster.crash(stage.site(0), false);
   stage.run(1000);
@@ -63,10 +63,10 @@ t.test('Join: a node bootstraps if no seed is running or if it is configured to 
   t.strictSame(stage.end(), []);
   const first = new Stage({ nodes: 0, faults: BY_NAME, tuning: { ...QUICK, beginAlone: 'always' } });
   first.sim.names.story = () => NO_SUCH_NAME;
-  const told = first.sim.cluster.start(first.sim.cluster.addSite(), []);
+  const bootstrapper = first.sim.cluster.start(first.sim.cluster.addSite(), []);
   first.run(9000);
-  t.equal(told.mesh.phase, 'joining');
-  first.until('the node is ready', () => told.mesh.phase === 'ready', 3000);
+  t.equal(bootstrapper.mesh.phase, 'joining');
+  first.until('the node is ready', () => bootstrapper.mesh.phase === 'ready', 3000);
   t.strictSame(first.end(), []);
 });
 
@@ -75,12 +75,13 @@ t.test('Merge: two clusters become one when DNS starts to return all nodes', asy
   const { cluster, names, ledger } = stage.sim;
   const sites = Array.from({ length: 4 }, () => cluster.addSite());
   const [a, b, c, d] = sites;
-  names.story = (asker) => (asker === a.address || asker === b.address ? standsFor(a, b) : standsFor(c, d));
+  names.story = (requester) =>
+    requester === a.address || requester === b.address ? resolvesTo(a, b) : resolvesTo(c, d);
   for (const site of sites) cluster.start(site, []);
   stage.until('all nodes are ready', () => ledger.readyAt.size === 4);
   stage.subscribed(3, 'news');
   t.strictSame(stage.published(0, 'news'), { success: 0, fail: 0, unconfirmed: [] }, 'the clusters are separate');
-  names.story = () => standsFor(a, b, c, d);
+  names.story = () => resolvesTo(a, b, c, d);
   stage.until('the clusters merge', () =>
     cluster.nodes.every(({ mesh }) => mesh.members().length === 3 && mesh.isViewAcked()),
   );

@@ -47,15 +47,15 @@ export class KeptStage extends Stage {
   }
 
   /** Runs `act` on the node, advances time until it calls `done`, and returns the result. */
-  answer<Answer>(
+  answer<Result>(
     index: number,
-    act: (mesh: Stage['sim']['cluster']['nodes'][0]['mesh'], done: (answer: Answer) => void) => void,
-  ): Answer {
-    const answers: Answer[] = [];
+    act: (mesh: Stage['sim']['cluster']['nodes'][0]['mesh'], done: (result: Result) => void) => void,
+  ): Result {
+    const results: Result[] = [];
     const node = this.node(index);
-    this.sim.time.turn(node, () => act(node.mesh, (answer) => answers.push(answer)));
-    this.until('the operation completes', () => answers.length > 0);
-    return answers[0];
+    this.sim.time.turn(node, () => act(node.mesh, (result) => results.push(result)));
+    this.until('the operation completes', () => results.length > 0);
+    return results[0];
   }
 
   join(index: number, client: Subscriber, channel: string, options?: SubscribeOptions): SubscribeOutcome {

@@ -8,7 +8,7 @@ import { flagsOf, runSeed } from '../../src/sim/run-seeds.js';
 import type { SafetyRule } from '../../src/sim/safety-rules.js';
 import type { Profile } from '../../src/sim/scenario/fault-plan.js';
 import type { Swarm } from '../../src/sim/scenario/swarm.js';
-import { needed } from './rule-proof.js';
+import { proveRule } from './rule-proof.js';
 import { Stage } from './stage.js';
 
 const SEEDS: readonly (readonly [Profile, number])[] = [
@@ -25,9 +25,9 @@ for (const [profile, count] of SEEDS) {
   t.test(`Patterns: all invariants hold in profile ${profile}`, async (t) => {
     const choice = { profile, patterns: true };
     for (let seed = FIRST; seed < FIRST + count; seed++) {
-      const { breaches, pairs } = runSeed(seed, choice);
+      const { violations: breaches, pairs } = runSeed(seed, choice);
       t.not(pairs, 0);
-      for (const { promise, text } of breaches.slice(0, 1))
+      for (const { invariant: promise, text } of breaches.slice(0, 1))
         t.fail(`${promise}: ${text}; to reproduce: lumesh sim --seed ${seed}${flagsOf(choice)}`);
     }
   });
@@ -40,7 +40,7 @@ function mesh(nodes: number, without: SafetyRule | undefined): Stage {
   return new Stage({ nodes, tuning: TUNING }, without).ready().run(100);
 }
 
-needed('all-owners-acknowledge', 'a pattern is not acknowledged until every member has registered it', (without) => {
+proveRule('all-owners-acknowledge', 'a pattern is not acknowledged until every member has registered it', (without) => {
   const stage = mesh(4, without);
   stage.hold(0, 3);
   stage.subscribe(0, ROOMS);
@@ -49,7 +49,7 @@ needed('all-owners-acknowledge', 'a pattern is not acknowledged until every memb
   return stage.run(100).release(0, 3);
 });
 
-needed(
+proveRule(
   'mismatched-announcements-included',
   'after a session loss, a node publishes to the peer until the peer announces its view again',
   (without) => {
@@ -64,7 +64,7 @@ needed(
   },
 );
 
-needed(
+proveRule(
   'versioned-register-ack',
   'a late acknowledgment of a pattern unsubscribe does not confirm the next subscribe',
   (without) => {
@@ -86,7 +86,7 @@ needed(
  * n2 subscribes to a pattern, then n3 starts with n1 as its seed. The run is graceful, so any missed message is a
  * violation.
  */
-function third(without: SafetyRule | undefined): Stage {
+function startThirdNode(without: SafetyRule | undefined): Stage {
   const stage = new Stage({ nodes: 2, tuning: { ...TUNING, replicateAllUpTo: 8 }, lossless: true }, without).ready();
   stage.subscribed(1, ROOMS);
   stage.run(5000);
@@ -94,17 +94,17 @@ function third(without: SafetyRule | undefined): Stage {
   return stage;
 }
 
-needed('join-gate', 'a node does not publish before it has the patterns of all members', (without) => {
-  const stage = third(without).run(1);
+proveRule('join-gate', 'a node does not publish before it has the patterns of all members', (without) => {
+  const stage = startThirdNode(without).run(1);
   stage.publish(2, 'room.1');
   return stage.run(50);
 });
 
-needed(
+proveRule(
   'merge-members',
   'a node receives the patterns of every member that its seed lists before it becomes ready',
   (without) => {
-    const stage = third(without);
+    const stage = startThirdNode(without);
     stage.until('n3 is ready', () => stage.sim.ledger.readyAt.size === 3);
     stage.publish(2, 'room.1');
     return stage.run(50);

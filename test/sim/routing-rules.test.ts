@@ -6,7 +6,7 @@ import t from 'tap';
 import type { FrameKind } from '../../src/core/frames/index.js';
 import { RULE_NAMES, RULES, type SafetyRule } from '../../src/sim/safety-rules.js';
 import type { Swarm } from '../../src/sim/scenario/swarm.js';
-import { needed } from './rule-proof.js';
+import { proveRule } from './rule-proof.js';
 import { Stage } from './stage.js';
 
 const TUNING = {
@@ -28,15 +28,15 @@ const DIRECTORY_RULES: readonly SafetyRule[] = [
   'gen-in-digest',
 ];
 
-const told = new Set<SafetyRule>();
+const provenRules = new Set<SafetyRule>();
 
 function mesh(nodes: number, without: SafetyRule | undefined, tuning: Swarm['tuning'] = {}): Stage {
   return new Stage({ nodes, tuning: { ...TUNING, ...tuning } }, without).ready().run(100);
 }
 
-function tell(rule: SafetyRule, title: string, story: (without?: SafetyRule) => Stage): void {
-  told.add(rule);
-  needed(rule, title, story, DIRECTORY_RULES.includes(rule) ? 'synced directory is complete' : 'coverage');
+function proveRoutingRule(rule: SafetyRule, title: string, scenario: (without?: SafetyRule) => Stage): void {
+  provenRules.add(rule);
+  proveRule(rule, title, scenario, DIRECTORY_RULES.includes(rule) ? 'synced directory is complete' : 'coverage');
 }
 
 /** Calls `then` when the first frame of this kind arrives at the site, before the node handles it. */
@@ -68,17 +68,21 @@ function leased(stage: Stage, channel: string): void {
   if (stage.node(1).mesh.counts().leasesHeld !== 1) throw new Error('n2 has no lease');
 }
 
-tell('all-owners-acknowledge', 'a subscribe is not acknowledged until both owners have registered it', (without) => {
-  const stage = mesh(4, without, { replicas: 2 });
-  const channel = stage.sim.workload.channels.find((name) => stage.owners(name).join() === '3,2')!;
-  stage.hold(0, 3);
-  stage.subscribe(0, channel);
-  stage.run(50);
-  stage.publish(1, channel);
-  return stage.run(100).release(0, 3);
-});
+proveRoutingRule(
+  'all-owners-acknowledge',
+  'a subscribe is not acknowledged until both owners have registered it',
+  (without) => {
+    const stage = mesh(4, without, { replicas: 2 });
+    const channel = stage.sim.workload.channels.find((name) => stage.owners(name).join() === '3,2')!;
+    stage.hold(0, 3);
+    stage.subscribe(0, channel);
+    stage.run(50);
+    stage.publish(1, channel);
+    return stage.run(100).release(0, 3);
+  },
+);
 
-tell(
+proveRoutingRule(
   'unsynced-members-included',
   'after a session loss, an owner treats the peer as interested until it has synced again',
   (without) => {
@@ -93,7 +97,7 @@ tell(
   },
 );
 
-tell(
+proveRoutingRule(
   'sync-after-registers',
   'a node that stalls before sending all registrations is treated as interested in every channel',
   (without) => {
@@ -109,7 +113,7 @@ tell(
   },
 );
 
-tell(
+proveRoutingRule(
   'owner-check',
   'a former owner rejects a delayed lookup even if the requester now has the same view',
   (without) => {
@@ -127,7 +131,7 @@ tell(
   },
 );
 
-tell('digest-equality', 'a lease from the previous owner is not used after a node joins', (without) => {
+proveRoutingRule('digest-equality', 'a lease from the previous owner is not used after a node joins', (without) => {
   const channel = movingChannel(2, 3);
   const stage = mesh(3, without);
   leased(stage, channel);
@@ -142,17 +146,17 @@ tell('digest-equality', 'a lease from the previous owner is not used after a nod
 });
 
 /** Tells n1 and n3 that n4 is dead, without n4 or the publisher n2 learning of it. Returns a channel that n4 owns. */
-function rumour(stage: Stage): string {
+function spreadFalseDeath(stage: Stage): string {
   const channel = stage.channelOwnedBy(3);
   stage.hold(0, 3).hold(2, 1);
   for (const site of [0, 2]) stage.sim.cluster.accuse(stage.site(site), stage.site(3));
   return channel;
 }
 
-tell('settled', 'a subscribe waits until the publisher has acknowledged the view', (without) => {
+proveRoutingRule('settled', 'a subscribe waits until the publisher has acknowledged the view', (without) => {
   const stage = mesh(4, without);
   stage.hold(0, 1);
-  const channel = rumour(stage);
+  const channel = spreadFalseDeath(stage);
   stage.run(20);
   stage.subscribe(0, channel);
   stage.run(50);
@@ -160,14 +164,14 @@ tell('settled', 'a subscribe waits until the publisher has acknowledged the view
   return stage.run(50).release(0, 1).release(0, 3).release(2, 1);
 });
 
-tell(
+proveRoutingRule(
   'mismatched-announcements-included',
   'publishes reach a node that removed the owner from its view during a handshake',
   (without) => {
     const stage = mesh(4, without);
     let channel = '';
     onFirst(stage, 'hello', 1, () => {
-      channel = rumour(stage);
+      channel = spreadFalseDeath(stage);
     });
     stage.sim.cluster.reset(stage.site(0), stage.site(1));
     stage.until('n1 has removed n4', () => stage.node(0).mesh.members().length === 2);
@@ -177,7 +181,7 @@ tell(
   },
 );
 
-tell('lease-wait', 'a subscribe waits for the lease of an unreachable holder to expire', (without) => {
+proveRoutingRule('lease-wait', 'a subscribe waits for the lease of an unreachable holder to expire', (without) => {
   const stage = mesh(3, without);
   const channel = stage.channelOwnedBy(2);
   leased(stage, channel);
@@ -188,7 +192,7 @@ tell('lease-wait', 'a subscribe waits for the lease of an unreachable holder to 
   return stage.run(100).release(2, 1);
 });
 
-tell(
+proveRoutingRule(
   'holder-clock-from-sending',
   'a lease in a delayed response expires on the holder no later than on the owner',
   (without) => {
@@ -205,20 +209,24 @@ tell(
   },
 );
 
-tell('leases-survive', 'an owner still waits for a lease after losing its session with the holder', (without) => {
-  const stage = mesh(3, without);
-  const channel = stage.channelOwnedBy(2);
-  leased(stage, channel);
-  stage.hold(2, 1);
-  stage.sim.cluster.reset(stage.site(1), stage.site(2));
-  stage.run(20);
-  stage.subscribe(0, channel);
-  stage.run(50);
-  stage.publish(1, channel);
-  return stage.run(100).release(2, 1);
-});
+proveRoutingRule(
+  'leases-survive',
+  'an owner still waits for a lease after losing its session with the holder',
+  (without) => {
+    const stage = mesh(3, without);
+    const channel = stage.channelOwnedBy(2);
+    leased(stage, channel);
+    stage.hold(2, 1);
+    stage.sim.cluster.reset(stage.site(1), stage.site(2));
+    stage.run(20);
+    stage.subscribe(0, channel);
+    stage.run(50);
+    stage.publish(1, channel);
+    return stage.run(100).release(2, 1);
+  },
+);
 
-tell(
+proveRoutingRule(
   'versioned-register-ack',
   'a late acknowledgment of an unsubscribe does not confirm the next subscribe',
   (without) => {
@@ -237,25 +245,29 @@ tell(
   },
 );
 
-tell('gen-in-digest', 'an owner that refuted its death treats a node as unsynced until they reconnect', (without) => {
-  const stage = mesh(4, without);
-  const channel = stage.channelOwnedBy(2);
-  stage.hold(0, 2).hold(2, 1).hold(2, 3);
-  stage.sim.cluster.accuse(stage.site(0), stage.site(2));
-  stage.run(20);
-  stage.subscribed(0, channel);
-  stage.release(2, 1).release(2, 3);
-  const back = () => [0, 1].every((i) => stage.node(i).mesh.members().length === 3);
-  stage.until('n3 is back', () => back() && stage.node(1).mesh.members()[1].connected);
-  stage.run(20);
-  stage.publish(1, channel);
-  return stage.run(100).release(0, 2);
-});
+proveRoutingRule(
+  'gen-in-digest',
+  'an owner that refuted its death treats a node as unsynced until they reconnect',
+  (without) => {
+    const stage = mesh(4, without);
+    const channel = stage.channelOwnedBy(2);
+    stage.hold(0, 2).hold(2, 1).hold(2, 3);
+    stage.sim.cluster.accuse(stage.site(0), stage.site(2));
+    stage.run(20);
+    stage.subscribed(0, channel);
+    stage.release(2, 1).release(2, 3);
+    const back = () => [0, 1].every((i) => stage.node(i).mesh.members().length === 3);
+    stage.until('n3 is back', () => back() && stage.node(1).mesh.members()[1].connected);
+    stage.run(20);
+    stage.publish(1, channel);
+    return stage.run(100).release(0, 2);
+  },
+);
 
 /**
  * n2 has a subscriber, then n3 starts with n1 as its seed. The run is graceful, so any missed message is a violation.
  */
-function third(without: SafetyRule | undefined): Stage {
+function startThirdNode(without: SafetyRule | undefined): Stage {
   const stage = new Stage({ nodes: 2, tuning: { ...TUNING, replicateAllUpTo: 8 }, lossless: true }, without).ready();
   stage.subscribed(1, 'news');
   stage.run(5000);
@@ -263,20 +275,24 @@ function third(without: SafetyRule | undefined): Stage {
   return stage;
 }
 
-tell('join-gate', 'a node does not publish before it has connected to all members', (without) => {
-  const stage = third(without).run(1);
+proveRoutingRule('join-gate', 'a node does not publish before it has connected to all members', (without) => {
+  const stage = startThirdNode(without).run(1);
   stage.publish(2, 'news');
   return stage.run(50);
 });
 
-tell('merge-members', 'a node connects to every member that its seed lists before it becomes ready', (without) => {
-  const stage = third(without);
-  stage.until('n3 is ready', () => stage.sim.ledger.readyAt.size === 3);
-  stage.publish(2, 'news');
-  return stage.run(50);
-});
+proveRoutingRule(
+  'merge-members',
+  'a node connects to every member that its seed lists before it becomes ready',
+  (without) => {
+    const stage = startThirdNode(without);
+    stage.until('n3 is ready', () => stage.sim.ledger.readyAt.size === 3);
+    stage.publish(2, 'news');
+    return stage.run(50);
+  },
+);
 
 t.test('Safety rules: every routing rule has a scenario', async (t) => {
   // history-rules.test.ts covers the history and presence rules.
-  t.strictSame([...told].sort(), RULE_NAMES.filter((name) => typeof RULES[name].rule === 'number').sort());
+  t.strictSame([...provenRules].sort(), RULE_NAMES.filter((name) => typeof RULES[name].rule === 'number').sort());
 });

@@ -4,15 +4,15 @@ import type { SafetyRule } from '../../src/sim/safety-rules.js';
 import type { Stage } from './stage.js';
 
 /** Adds a test that `story` passes with all rules, and that `violation` is the first invariant it breaks without `rule`. */
-export function needed(
+export function proveRule(
   rule: SafetyRule,
   title: string,
-  story: (without?: SafetyRule) => Stage,
+  scenario: (without?: SafetyRule) => Stage,
   violation = 'coverage',
 ): void {
   t.test(`Safety rule ${rule}: ${title}`, async (t) => {
-    t.strictSame(story().end(), [], 'no invariant is violated with all rules enabled');
-    const [first] = story(rule).end();
+    t.strictSame(scenario().end(), [], 'no invariant is violated with all rules enabled');
+    const [first] = scenario(rule).end();
     t.equal(first?.split(':')[0], violation, `without the rule, "${violation}" is violated`);
   });
 }

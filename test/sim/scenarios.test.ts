@@ -38,12 +38,14 @@ for (const nodes of [5, 12]) {
       stage.run(1000);
       t.strictSame(stage.end(), []);
       const { publications } = stage.sim.ledger;
-      const owed = publications.filter(
+      const withSubscribers = publications.filter(
         ({ expected, result }) => expected.length > 0 && result!.unconfirmed[0] !== 'refused',
       );
-      t.ok(owed.length > 100, `${owed.length} publishes had subscribers`);
+      t.ok(withSubscribers.length > 100, `${withSubscribers.length} publishes had subscribers`);
       t.ok(
-        owed.every(({ expected, got, doneAt }) => expected.every((one) => got.includes(one) || one.endedAt < doneAt)),
+        withSubscribers.every(({ expected, got, doneAt }) =>
+          expected.every((one) => got.includes(one) || one.endedAt < doneAt),
+        ),
       );
     }
   });
@@ -63,9 +65,9 @@ t.test('Partition: both sides of a 2/3 split keep working and report gaps after 
   t.strictSame([left.success, right.success], [1, 1], 'each side delivers to its own subscribers');
   stage.subscribed(2, 'news');
   t.strictSame(stage.end(), []);
-  const told = new Set(ledger.gaps.map(({ node, peer }) => `${node.nodeId} missed ${peer}`));
+  const reported = new Set(ledger.gaps.map(({ node, peer }) => `${node.nodeId} missed ${peer}`));
   const both = ['n1', 'n2'].flatMap((a) => ['n3', 'n4', 'n5'].flatMap((b) => [`${a} missed ${b}`, `${b} missed ${a}`]));
-  t.strictSame([...told].sort(), both.sort(), 'each node reports gaps for exactly the nodes on the other side');
+  t.strictSame([...reported].sort(), both.sort(), 'each node reports gaps for exactly the nodes on the other side');
   t.equal(stage.published(1, 'news').success, 3);
 });
 
@@ -116,11 +118,11 @@ t.test('Lease: a subscribe that waits for a dead lease holder is acknowledged wh
   for (let i = 0; i < 4; i++) stage.published(0, channel);
   t.equal(stage.node(0).mesh.counts().leasesHeld, 1, 'n1 holds a lease from n3');
   stage.sim.cluster.crash(stage.site(0), true);
-  const asked = stage.now;
+  const requestedAt = stage.now;
   const { outcome } = stage.subscribe(1, channel);
   stage.until('the subscribe is answered', () => outcome() !== null);
   t.match(outcome(), { ok: true, degraded: false });
-  t.ok(stage.now - asked > leaseMs / 2, "the subscribe waited for the dead holder's lease");
+  t.ok(stage.now - requestedAt > leaseMs / 2, "the subscribe waited for the dead holder's lease");
   t.equal(stage.published(3, channel).success, 1);
   t.strictSame(stage.end(), []);
 });
@@ -236,7 +238,7 @@ t.test('View change: the previous owners retain their route entries until the ne
 });
 
 /** A history workload that publishes nothing by itself. */
-const KEPT: HistoryShape = {
+const IDLE_HISTORY: HistoryShape = {
   channels: 1,
   size: 10,
   ttlMs: 60_000,
@@ -267,7 +269,7 @@ for (const busy of [0, 1000]) {
   t.test(
     `Graceful leave: the only node transfers its histories to a joining node that is busy for ${busy} ms`,
     async (t) => {
-      const stage = new Stage({ nodes: 1, history: KEPT }).ready();
+      const stage = new Stage({ nodes: 1, history: IDLE_HISTORY }).ready();
       const first = publishAll(stage, OLD);
       stage.until('they are accepted', () => first.length === OLD.length);
       const { cluster, time } = stage.sim;
@@ -307,7 +309,7 @@ for (const busy of [0, 1000]) {
 }
 
 t.test('Join: publishes to channels with history do not wait for a joining node', async (t) => {
-  const stage = new Stage({ nodes: 3, history: KEPT }).ready();
+  const stage = new Stage({ nodes: 3, history: IDLE_HISTORY }).ready();
   const { cluster } = stage.sim;
   const node = stage.node(0);
   const first = publishAll(stage, OLD);

@@ -20,18 +20,18 @@ const SEEDS: readonly (readonly [Profile, number, readonly number[]])[] = [
   ['slow', 3, []],
 ];
 
-for (const [profile, first, more] of SEEDS) {
+for (const [profile, first, regressions] of SEEDS) {
   t.test(`Simulation: all invariants hold in profile ${profile}`, async (t) => {
     let pairs = 0;
     // The regression seeds reproduce their failures only without patterns.
     const runs = [
       ...Array.from({ length: first }, (_, i) => ({ seed: i + 2, choice: { profile } })),
-      ...more.map((seed) => ({ seed, choice: { profile, patterns: false } })),
+      ...regressions.map((seed) => ({ seed, choice: { profile, patterns: false } })),
     ];
     for (const { seed, choice } of runs) {
       const outcome = runSeed(seed, choice);
       pairs += outcome.pairs;
-      for (const { promise, text } of outcome.breaches.slice(0, 1))
+      for (const { invariant: promise, text } of outcome.violations.slice(0, 1))
         t.fail(`${promise}: ${text}; to reproduce: lumesh sim --seed ${seed}${flagsOf(choice)}`);
     }
     t.ok(pairs > 0, 'the seeds had deliveries to check');
@@ -47,12 +47,12 @@ t.test('Simulation: the trace hash is equal for the same seed and differs betwee
 t.test('Simulation: all invariants hold after a year of uptime', async (t) => {
   for (const profile of ['mixed', 'races', 'history', 'presence'] as const) {
     const swarm = { ...drawSwarm(4, { profile }), uptimeMs: 31_536_000_000 };
-    t.strictSame(new Simulation(swarm).run().breaches, [], profile);
+    t.strictSame(new Simulation(swarm).run().violations, [], profile);
   }
 });
 
 /** Regression seeds. Each title states the behavior that the seed checks. */
-const ONCE_BROKEN: readonly (readonly [title: string, seed: number, choice?: SwarmChoice])[] = [
+const REGRESSIONS: readonly (readonly [title: string, seed: number, choice?: SwarmChoice])[] = [
   ['Relay: stops when the direct route is restored', 8255],
   ['Join: succeeds despite a death notice for a process that the accuser never met', 223, { profile: 'history' }],
   [
@@ -86,8 +86,8 @@ const ONCE_BROKEN: readonly (readonly [title: string, seed: number, choice?: Swa
   ],
 ];
 
-for (const [title, seed, choice = {}] of ONCE_BROKEN) {
+for (const [title, seed, choice = {}] of REGRESSIONS) {
   t.test(`${title} (seed ${seed}${flagsOf(choice)})`, async (t) => {
-    t.strictSame(runSeed(seed, choice).breaches, []);
+    t.strictSame(runSeed(seed, choice).violations, []);
   });
 }

@@ -25,8 +25,8 @@ export class Stage {
   get now(): number {
     return this.sim.time.now;
   }
-  get breaches(): string[] {
-    return this.sim.ledger.breaches.map(({ promise, text }) => `${promise}: ${text}`);
+  get violations(): string[] {
+    return this.sim.ledger.violations.map(({ invariant: promise, text }) => `${promise}: ${text}`);
   }
 
   /** Returns the latest process at the site with this index. */
@@ -77,12 +77,12 @@ export class Stage {
     return this;
   }
 
-  until(what: string, condition: () => boolean, ms = 30_000): this {
+  until(description: string, condition: () => boolean, ms = 30_000): this {
     const end = this.now + ms;
     while (!condition()) {
-      if (this.sim.ledger.breaches.length > 0)
-        throw new Error(`invariant violated while waiting until ${what}: ${this.breaches[0]}`);
-      if (!this.sim.time.step(end)) throw new Error(`timed out waiting until ${what}`);
+      if (this.sim.ledger.violations.length > 0)
+        throw new Error(`invariant violated while waiting until ${description}: ${this.violations[0]}`);
+      if (!this.sim.time.step(end)) throw new Error(`timed out waiting until ${description}`);
     }
     return this;
   }
@@ -119,14 +119,14 @@ export class Stage {
     const subscriber = this.sim.workload.subscribersOf(node)[client];
     const { ledger, time } = this.sim;
     const subscription = ledger.subscribing(subscriber, channel);
-    let answer: SubscribeOutcome | null = null;
+    let result: SubscribeOutcome | null = null;
     time.turn(node, () =>
       node.mesh.subscribe(subscriber, channel, (outcome) => {
-        answer = outcome;
+        result = outcome;
         ledger.answered(subscription, outcome);
       }),
     );
-    return { subscription, outcome: () => answer };
+    return { subscription, outcome: () => result };
   }
 
   /** Subscribes and waits for the acknowledgment. */
@@ -159,8 +159,8 @@ export class Stage {
 
   /** Stops the faults, waits for convergence, runs the final checks, and returns the violations. */
   end(): string[] {
-    this.sim.makePeace();
-    return this.breaches;
+    this.sim.finish();
+    return this.violations;
   }
 
   /** Returns two nodes that do not own the channel, after publishing from the first until it holds a lease. */

@@ -124,8 +124,8 @@ t.test('Session replacement: a direct session stays open if messages were relaye
   const stage = new Stage({ nodes: 3, tuning: { relayAfterMs: 500 } }).ready();
   const subscription = stage.subscribed(0, 'news');
   stage.hold(0, 2).sim.cluster.reset(stage.site(0), stage.site(2));
-  const throughAnother = () => stage.node(2).mesh.members()[0].relayedBy === 'n2';
-  stage.until('n3 reaches n1 through n2', throughAnother);
+  const isRelayed = () => stage.node(2).mesh.members()[0].relayedBy === 'n2';
+  stage.until('n3 reaches n1 through n2', isRelayed);
   stage.release(0, 2);
   const accepted = stage.frames('accept');
   const sent = Array.from({ length: 3000 }, () => {
@@ -133,7 +133,7 @@ t.test('Session replacement: a direct session stays open if messages were relaye
     stage.run(1);
     return publication;
   });
-  t.notOk(throughAnother());
+  t.notOk(isRelayed());
   t.equal(accepted.length, 1);
   t.ok(sent.every(({ got }) => got.includes(subscription)));
   t.strictSame(stage.end(), []);

@@ -22,7 +22,7 @@ t.test('SeededRandom: is deterministic for a seed and independent between stream
   t.strictNotSame(draw(7, 'a'), draw(8, 'a'));
   const random = new SeededRandom(1);
   for (let i = 0; i < 1000; i++) {
-    const n = random.whole(3, 5);
+    const n = random.integer(3, 5);
     if (n < 3 || n > 5) t.fail(`${n} is not between 3 and 5`);
   }
 });
@@ -70,7 +70,7 @@ t.test('Network: delivers held frames in order after release and does not block 
   const time = new VirtualTime();
   const latency = { minMs: 1, jitterMs: 5, slowShare: 0, slowMs: 0, spread: 1 };
   const network = new Network(time, new SeededRandom(1), latency, 1000);
-  const heard: Record<string, number[]> = { a: [], b: [] };
+  const received: Record<string, number[]> = { a: [], b: [] };
   const links: Record<string, number> = {};
   const listen = (name: string) => {
     const endpoint = network.listen(name, host(), name);
@@ -79,7 +79,7 @@ t.test('Network: delivers held frames in order after release and does not block 
         links[name] = link;
       },
       received: (_link, _lane, frames) => {
-        for (const frame of frames) heard[name].push((frame as { seq: number }).seq);
+        for (const frame of frames) received[name].push((frame as { seq: number }).seq);
       },
       drained: () => {},
       closed: () => {},
@@ -94,11 +94,11 @@ t.test('Network: delivers held frames in order after release and does not block 
   for (let seq = 1; seq <= 20; seq++) a.send(links.a, 'data', [{ kind: 'ping', seq, updates: [] }]);
   b.send(links.b, 'data', [{ kind: 'ping', seq: 99, updates: [] }]);
   run(time, 1000);
-  t.strictSame(heard, { a: [99], b: [] });
+  t.strictSame(received, { a: [99], b: [] });
   network.release(network.place('a'), network.place('b'));
   run(time, 2000);
   t.strictSame(
-    heard.b,
+    received.b,
     Array.from({ length: 20 }, (_, i) => i + 1),
   );
 });

@@ -10,7 +10,7 @@ import type { SimNode } from '../world/sim-node.js';
 import { covers, type DeliveryModel } from './delivery-model.js';
 
 /** Returns the reason why the cluster has not converged, or null if it has. */
-export function unsettled(cluster: Cluster, ledger: DeliveryModel, workload: Workload): string | null {
+export function convergenceBlocker(cluster: Cluster, oracle: DeliveryModel, workload: Workload): string | null {
   const { nodes } = cluster;
   // All nodes have crashed or left.
   if (nodes.length === 0) return null;
@@ -35,10 +35,10 @@ export function unsettled(cluster: Cluster, ledger: DeliveryModel, workload: Wor
     if (counts.subscribesWaiting + counts.lookups + counts.publishesWaiting > 0)
       return `${node.name} still has pending subscribes, lookups or publishes: ${JSON.stringify(counts)}`;
   }
-  for (const { subscriber, channel } of ledger.waiting) {
+  for (const { subscriber, channel } of oracle.waiting) {
     if (subscriber.node.alive) return `the subscribe of ${subscriber.id} to ${channel} is still pending`;
   }
-  return links(cluster) ?? directories(cluster, ledger, workload);
+  return links(cluster) ?? directories(cluster, oracle, workload);
 }
 
 /** Checks that each pair of nodes has only one link. */
@@ -55,15 +55,15 @@ function links(cluster: Cluster): string | null {
  * Checks that each owner routes to exactly the nodes that subscribe to the channel or a matching pattern. Lingering
  * interest must have expired.
  */
-function directories(cluster: Cluster, ledger: DeliveryModel, workload: Workload): string | null {
+function directories(cluster: Cluster, oracle: DeliveryModel, workload: Workload): string | null {
   const nodesWith = (isWanted: (name: string) => boolean): string[] =>
     cluster.nodes.filter((node) => namesOf(workload, node).some(isWanted)).map((node) => node.nodeId);
-  let rows = 0;
-  for (const channel of ledger.channels) {
+  let expectedEntries = 0;
+  for (const channel of oracle.channels) {
     const subscribed = nodesWith((name) => name === channel);
     const interested = nodesWith((name) => covers(name, channel));
     const owners = cluster.nodes[0].mesh.explain(channel).owners;
-    for (const owner of owners) rows += subscribed.filter((nodeId) => nodeId !== owner).length;
+    for (const owner of owners) expectedEntries += subscribed.filter((nodeId) => nodeId !== owner).length;
     for (const node of cluster.nodes) {
       const explained = node.mesh.explain(channel);
       if (explained.owners.join() !== owners.join()) return `${node.name} disagrees about the owners of ${channel}`;
@@ -75,10 +75,10 @@ function directories(cluster: Cluster, ledger: DeliveryModel, workload: Workload
   }
   // Every other node has a route entry for each pattern.
   for (const node of cluster.nodes) {
-    rows += new Set(namesOf(workload, node).filter(isPatternName)).size * (cluster.nodes.length - 1);
+    expectedEntries += new Set(namesOf(workload, node).filter(isPatternName)).size * (cluster.nodes.length - 1);
   }
-  const kept = cluster.nodes.reduce((sum, node) => sum + node.mesh.counts().directory, 0);
-  return rows === kept ? null : `directories hold ${kept} route entries, expected ${rows}`;
+  const stored = cluster.nodes.reduce((sum, node) => sum + node.mesh.counts().directory, 0);
+  return expectedEntries === stored ? null : `directories hold ${stored} route entries, expected ${expectedEntries}`;
 }
 
 /** Returns the channels and patterns that the node's clients are subscribed to. */

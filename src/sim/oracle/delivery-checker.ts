@@ -3,13 +3,13 @@
  * end of the run.
  */
 import { type DeliveryModel, NEVER, type Publication, type Subscription } from './delivery-model.js';
-import type { ViewWatch } from './view-history.js';
+import type { ViewHistory } from './view-history.js';
 
 /**
  * A missed delivery that was reported to the publisher or is explained by a partition. The subscriber's node must
  * report a gap.
  */
-interface Debt {
+interface RequiredGap {
   readonly publication: Publication;
   readonly subscription: Subscription;
 }
@@ -17,57 +17,61 @@ interface Debt {
 export class DeliveryChecker {
   /** The number of missed deliveries that were reported to the publisher. */
   reported = 0;
-  private readonly debts: Debt[] = [];
+  private readonly requiredGaps: RequiredGap[] = [];
 
   constructor(
-    private readonly ledger: DeliveryModel,
-    private readonly views: ViewWatch,
+    private readonly oracle: DeliveryModel,
+    private readonly views: ViewHistory,
     /** True if the run has only graceful events, so no delivery may be missed and every result must be complete. */
     public lossless: boolean,
   ) {}
 
-  judge(publication: Publication): void {
-    const { ledger } = this;
+  check(publication: Publication): void {
+    const { oracle: ledger } = this;
     const { id, channel, success, fail } = publication;
     const result = publication.result!;
     const complete = result.unconfirmed.length === 0;
     if (complete && (result.success !== success || result.fail !== fail)) {
       const text = `#${id} reported complete counts ${result.success}/${result.fail}, actual counts are ${success}/${fail}`;
-      ledger.breach('complete counts are exact', text, channel);
+      ledger.reportViolation('complete counts are exact', text, channel);
     }
     if (result.success > success)
-      ledger.breach(
+      ledger.reportViolation(
         'success is a lower bound',
         `#${id} reported ${result.success} deliveries, actual count is ${success}`,
         channel,
       );
     // A node that is not ready has no subscribers, so it cannot miss a message.
     if (this.lossless && result.unconfirmed.some((nodeId) => this.views.isReady(nodeId)))
-      ledger.breach('no loss in graceful runs', `#${id} was not confirmed by ${result.unconfirmed.join(' ')}`, channel);
-    for (const subscription of publication.expected) this.cover(publication, subscription);
+      ledger.reportViolation(
+        'no loss in graceful runs',
+        `#${id} was not confirmed by ${result.unconfirmed.join(' ')}`,
+        channel,
+      );
+    for (const subscription of publication.expected) this.checkCoverage(publication, subscription);
   }
 
-  private cover(publication: Publication, subscription: Subscription): void {
+  private checkCoverage(publication: Publication, subscription: Subscription): void {
     if (publication.got.includes(subscription) || subscription.endedAt < publication.doneAt) return;
     const { node: publisher, channel, id } = publication;
     const { node } = subscription.subscriber;
-    const from = Math.max(subscription.ackedAt, this.ledger.readyAt.get(publisher) ?? 0);
+    const from = Math.max(subscription.ackedAt, this.oracle.readyAt.get(publisher) ?? 0);
     const { unconfirmed } = publication.result!;
     if (unconfirmed.includes(node.nodeId)) this.reported++;
-    else if (this.lossless || !this.views.parted(publisher, node, from, publication.doneAt)) {
+    else if (this.lossless || !this.views.wereSeparated(publisher, node, from, publication.doneAt)) {
       const text = `#${id} from ${publisher.name} was not delivered to ${subscription.subscriber.id} on ${node.name}, whose subscription was already acknowledged`;
-      return this.ledger.breach('coverage', text, channel);
+      return this.oracle.reportViolation('coverage', text, channel);
     }
-    this.debts.push({ publication, subscription });
+    this.requiredGaps.push({ publication, subscription });
   }
 
   /**
    * Runs after convergence. Rechecks the counts, because late deliveries may have arrived, and checks that every miss
    * has a gap.
    */
-  settle(): void {
-    for (const publication of this.ledger.publications) this.recount(publication);
-    for (const { publication, subscription } of this.debts) {
+  checkFinal(): void {
+    for (const publication of this.oracle.publications) this.recount(publication);
+    for (const { publication, subscription } of this.requiredGaps) {
       const { subscriber } = subscription;
       if (publication.got.includes(subscription)) continue;
       // A delayed or resent message may have arrived after the subscription ended.
@@ -75,24 +79,24 @@ export class DeliveryChecker {
       // If the publisher has exited, a gap is required only once a new process with its node ID has joined, and only
       // for misses that were not reported to the publisher.
       const { alive } = publication.node;
-      const told = publication.result!.unconfirmed.includes(subscriber.node.nodeId);
-      if (!alive && (told || !this.views.isBack(subscriber.node, publication.node))) continue;
+      const wasReported = publication.result!.unconfirmed.includes(subscriber.node.nodeId);
+      if (!alive && (wasReported || !this.views.isBack(subscriber.node, publication.node))) continue;
       if (!subscriber.node.alive || this.hasGap(publication, subscription)) continue;
       const { id, node, channel } = publication;
       const text = `#${id} from ${node.name} was missed by ${subscriber.id}, and no gap was reported`;
-      this.ledger.breach('no silent loss', text, channel);
+      this.oracle.reportViolation('no silent loss', text, channel);
     }
   }
 
   private recount(publication: Publication): void {
     const { id, channel, result, node } = publication;
     if (result === null) {
-      if (node.alive) this.ledger.breach('every publish completes', `#${id} has no result`, channel);
+      if (node.alive) this.oracle.reportViolation('every publish completes', `#${id} has no result`, channel);
       return;
     }
     if (result.unconfirmed.length > 0) return;
     if (result.success === publication.success && result.fail === publication.fail) return;
-    this.ledger.breach(
+    this.oracle.reportViolation(
       'complete counts are exact',
       `#${id} was delivered after its result was reported as complete`,
       channel,
@@ -100,7 +104,7 @@ export class DeliveryChecker {
   }
 
   private hasGap({ at, node, channel }: Publication, { subscriber }: Subscription): boolean {
-    return this.ledger.gaps.some(
+    return this.oracle.gaps.some(
       (gap) =>
         gap.at > at &&
         gap.node === subscriber.node &&

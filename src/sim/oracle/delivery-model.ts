@@ -32,7 +32,7 @@ export interface Subscription {
   readonly subscriber: SimSubscriber;
   /** The channel or pattern name. */
   readonly channel: string;
-  readonly askedAt: Moment;
+  readonly requestedAt: Moment;
   ackedAt: Moment;
   degraded: boolean;
   endedAt: Moment;
@@ -77,7 +77,7 @@ export function covers(name: string, channel: string): boolean {
 /** A violation of an invariant. */
 export interface Violation {
   /** The name of the invariant. */
-  readonly promise: string;
+  readonly invariant: string;
   readonly text: string;
   readonly at: number;
   readonly channel: string | null;
@@ -88,7 +88,7 @@ export class DeliveryModel {
   readonly channels = new Set<string>();
   readonly publications: Publication[] = [];
   readonly gaps: Gap[] = [];
-  readonly breaches: Violation[] = [];
+  readonly violations: Violation[] = [];
   readonly readyAt = new Map<SimNode, Moment>();
   /** The subscribes that are not yet acknowledged. */
   readonly waiting = new Set<Subscription>();
@@ -106,13 +106,13 @@ export class DeliveryModel {
     return ++this.clock;
   }
 
-  breach(promise: string, text: string, channel: string | null = null): void {
-    this.trace.note(this.now(), 'VIOLATED', `${promise}: ${text}`, channel);
-    if (this.breaches.length < 20) this.breaches.push({ promise, text, at: this.now(), channel });
+  reportViolation(invariant: string, text: string, channel: string | null = null): void {
+    this.trace.note(this.now(), 'VIOLATED', `${invariant}: ${text}`, channel);
+    if (this.violations.length < 20) this.violations.push({ invariant, text, at: this.now(), channel });
   }
 
   ready(node: SimNode): void {
-    if (this.readyAt.has(node)) this.breach('nodes become ready once', `${node.name} became ready twice`);
+    if (this.readyAt.has(node)) this.reportViolation('nodes become ready once', `${node.name} became ready twice`);
     this.readyAt.set(node, this.moment());
   }
 
@@ -121,7 +121,7 @@ export class DeliveryModel {
     const subscription: Subscription = {
       subscriber,
       channel,
-      askedAt: this.moment(),
+      requestedAt: this.moment(),
       ackedAt: NEVER,
       degraded: false,
       endedAt: NEVER,
@@ -144,9 +144,9 @@ export class DeliveryModel {
       return;
     }
     if (!this.readyAt.has(node))
-      this.breach('no service before ready', `${node.name} acknowledged a subscribe`, channel);
+      this.reportViolation('no service before ready', `${node.name} acknowledged a subscribe`, channel);
     if (subscription.endedAt !== NEVER) {
-      this.breach(
+      this.reportViolation(
         'canceled subscribes fail',
         `the subscribe of ${subscriber.id} succeeded after it had unsubscribed`,
         channel,
@@ -203,7 +203,7 @@ export class DeliveryModel {
     publication.doneAt = publication.at;
     publication.result = { success: 0, fail: 0, unconfirmed: ['refused'] };
     if (publication.got.length > 0)
-      this.breach('rejected publishes are not delivered', `#${publication.id} was rejected but delivered`);
+      this.reportViolation('rejected publishes are not delivered', `#${publication.id} was rejected but delivered`);
   }
 
   done(publication: Publication, result: PublishResult): void {
@@ -211,8 +211,10 @@ export class DeliveryModel {
     this.trace.mix(id);
     this.trace.mix(result.success * 1000 + result.fail);
     this.trace.note(this.now(), node.name, `result of #${id}: ${JSON.stringify(result)}`, channel);
-    if (publication.result !== null) return this.breach('one result per publish', `#${id} had two results`, channel);
-    if (!this.readyAt.has(node)) this.breach('no service before ready', `${node.name} published #${id}`, channel);
+    if (publication.result !== null)
+      return this.reportViolation('one result per publish', `#${id} had two results`, channel);
+    if (!this.readyAt.has(node))
+      this.reportViolation('no service before ready', `${node.name} published #${id}`, channel);
     publication.doneAt = this.moment();
     publication.result = result;
     this.judge(publication);
@@ -226,7 +228,7 @@ export class DeliveryModel {
     this.trace.mix(id * 64 + node.index);
     this.trace.note(this.now(), node.name, `delivers #${id} to ${subscriber.id}`, channel);
     if (subscription === undefined) {
-      this.breach(
+      this.reportViolation(
         'delivery only to subscribers',
         `#${id} was delivered to ${subscriber.id}, which was not subscribed`,
         channel,
@@ -234,11 +236,11 @@ export class DeliveryModel {
       return false;
     }
     if (publication.got.includes(subscription))
-      this.breach('at-most-once delivery', `#${id} was delivered twice to ${subscriber.id}`, channel);
-    const way = `${publication.node.index} ${channel}`;
-    const last = subscription.last.get(way) ?? -1;
-    if (last > id) this.breach('order', `${subscriber.id} received #${id} after #${last}`, channel);
-    subscription.last.set(way, id);
+      this.reportViolation('at-most-once delivery', `#${id} was delivered twice to ${subscriber.id}`, channel);
+    const route = `${publication.node.index} ${channel}`;
+    const last = subscription.last.get(route) ?? -1;
+    if (last > id) this.reportViolation('order', `${subscriber.id} received #${id} after #${last}`, channel);
+    subscription.last.set(route, id);
     publication.got.push(subscription);
     if (subscriber.broken) publication.fail++;
     else publication.success++;

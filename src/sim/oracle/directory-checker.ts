@@ -11,51 +11,55 @@ import { isPatternName } from '../../core/pattern.js';
 import type { SimNode } from '../world/sim-node.js';
 import { type DeliveryModel, NEVER, type SimSubscriber } from './delivery-model.js';
 
-export class RowWatch {
+export class DirectoryChecker {
   /** For each owner, the members to check at the end of its current turn. */
-  private readonly due = new Map<SimNode, Set<SimNode>>();
+  private readonly scheduled = new Map<SimNode, Set<SimNode>>();
 
   constructor(
-    private readonly ledger: DeliveryModel,
+    private readonly oracle: DeliveryModel,
     /** Returns the running process with this node ID, if there is one. */
-    private readonly named: (nodeId: string) => SimNode | undefined,
+    private readonly findNode: (nodeId: string) => SimNode | undefined,
     private readonly subscribersOf: (node: SimNode) => readonly SimSubscriber[],
   ) {}
 
   /** Observes an incoming frame. */
-  see(to: SimNode, from: SimNode, frame: Frame): void {
+  observeFrame(to: SimNode, from: SimNode, frame: Frame): void {
     if (frame.kind === 'relay') {
-      const owner = this.named(frame.to);
-      const member = this.named(frame.from);
+      const owner = this.findNode(frame.to);
+      const member = this.findNode(frame.from);
       if (owner !== to || member === undefined) return;
-      for (const inner of frame.frames) this.see(owner, member, inner);
+      for (const inner of frame.frames) this.observeFrame(owner, member, inner);
     } else if (frame.kind === 'sync' || (frame.kind === 'register' && frame.off.length > 0)) {
-      const members = this.due.get(to);
-      if (members === undefined) this.due.set(to, new Set([from]));
+      const members = this.scheduled.get(to);
+      if (members === undefined) this.scheduled.set(to, new Set([from]));
       else members.add(from);
     }
   }
 
   /** Runs the scheduled checks after a turn of the owner. */
-  look(owner: SimNode): void {
-    const members = this.due.get(owner);
+  checkScheduled(owner: SimNode): void {
+    const members = this.scheduled.get(owner);
     if (members === undefined) return;
-    this.due.delete(owner);
+    this.scheduled.delete(owner);
     for (const member of members) {
       const channels = this.acknowledged(member);
-      if (channels.size > 0 && met(member).has(owner.mesh.boot) && met(owner).has(member.mesh.boot))
+      if (
+        channels.size > 0 &&
+        connectedInstances(member).has(owner.mesh.boot) &&
+        connectedInstances(owner).has(member.mesh.boot)
+      )
         for (const channel of channels) this.compare(owner, member, channel);
     }
   }
 
   check(nodes: readonly SimNode[]): void {
-    const sight = new Map(nodes.map((node) => [node, met(node)]));
+    const connectedByNode = new Map(nodes.map((node) => [node, connectedInstances(node)]));
     for (const member of nodes) {
       for (const channel of this.acknowledged(member)) {
         for (const nodeId of member.mesh.explain(channel).owners) {
-          const owner = this.named(nodeId);
-          if (owner === undefined || !sight.get(member)!.has(owner.mesh.boot)) continue;
-          if (sight.get(owner)!.has(member.mesh.boot)) this.compare(owner, member, channel);
+          const owner = this.findNode(nodeId);
+          if (owner === undefined || !connectedByNode.get(member)!.has(owner.mesh.boot)) continue;
+          if (connectedByNode.get(owner)!.has(member.mesh.boot)) this.compare(owner, member, channel);
         }
       }
     }
@@ -79,12 +83,12 @@ export class RowWatch {
     const { owners, route } = owner.mesh.explain(channel);
     if (!owners.includes(owner.nodeId) || route.some(({ nodeId }) => nodeId === member.nodeId)) return;
     const text = `owner ${owner.name} has a sync barrier from ${member.name} but no route entry for its acknowledged subscription`;
-    this.ledger.breach('synced directory is complete', text, channel);
+    this.oracle.reportViolation('synced directory is complete', text, channel);
   }
 }
 
 /** Returns the instance IDs of the members in the node's view that it has been connected to. */
-function met(node: SimNode): ReadonlySet<number> {
+function connectedInstances(node: SimNode): ReadonlySet<number> {
   return new Set(
     node.mesh
       .members()

@@ -9,11 +9,11 @@ import type { HistoryLoad } from '../workloads/history-load.js';
 import type { Cluster } from '../world/cluster.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { DeliveryModel, Moment } from './delivery-model.js';
-import type { ViewWatch } from './view-history.js';
+import type { ViewHistory } from './view-history.js';
 
-export class HistoryWatch {
+export class HistoryChecker {
   private readonly tuning: Tuning;
-  private readonly mayForget: boolean;
+  private readonly mayEvict: boolean;
   /** No message of this run can expire, be removed or be evicted. */
   private readonly retainsAll: boolean;
   /** The leaders of each channel that held committed messages at the last check. */
@@ -24,13 +24,13 @@ export class HistoryWatch {
   constructor(
     private readonly cluster: Cluster,
     private readonly load: HistoryLoad,
-    private readonly ledger: DeliveryModel,
+    private readonly oracle: DeliveryModel,
     tuning: Partial<Tuning>,
     private readonly slackBytes: number,
   ) {
     this.tuning = { ...DEFAULTS, ...tuning };
     this.retainsAll = tuning.historyBytes === undefined && load.shape.ttlMs >= 300_000 && load.shape.removeMs === 0;
-    this.mayForget = tuning.historyBytes !== undefined || tuning.historyMetaTtlMs !== undefined;
+    this.mayEvict = tuning.historyBytes !== undefined || tuning.historyMetaTtlMs !== undefined;
   }
 
   check(): void {
@@ -41,7 +41,7 @@ export class HistoryWatch {
       for (const [i, a] of leads.entries()) {
         for (const b of leads.slice(i + 1)) {
           if (synced(a, b) && synced(b, a))
-            this.ledger.breach('single leader', `${a.name} and ${b.name} both lead ${channel}`, channel);
+            this.oracle.reportViolation('single leader', `${a.name} and ${b.name} both lead ${channel}`, channel);
         }
       }
     }
@@ -69,14 +69,15 @@ export class HistoryWatch {
     this.holders.set(channel, leads.filter(holdsCommitted));
     if (!this.retainsAll) return;
     for (const node of before) {
-      const isKeeper = node.alive && node.mesh.explainHistory(channel)?.keepers[0] === node.nodeId;
-      if (isKeeper && (leads.includes(node) || leads.length === 0) && !holds(node))
-        this.ledger.breach('history is retained', `${node.name} lost all messages of ${channel}`, channel);
+      const isLeader = node.alive && node.mesh.explainHistory(channel)?.keepers[0] === node.nodeId;
+      if (isLeader && (leads.includes(node) || leads.length === 0) && !holds(node))
+        this.oracle.reportViolation('history is retained', `${node.name} lost all messages of ${channel}`, channel);
     }
   }
 
-  private atMost(node: SimNode, what: string, is: number, limit: number): void {
-    if (is > limit) this.ledger.breach('resource limits', `${node.name} has ${is} ${what}, the limit is ${limit}`);
+  private atMost(node: SimNode, label: string, actual: number, limit: number): void {
+    if (actual > limit)
+      this.oracle.reportViolation('resource limits', `${node.name} has ${actual} ${label}, the limit is ${limit}`);
   }
 
   /** Records the channels that have no replica left after a process has exited. */
@@ -84,12 +85,12 @@ export class HistoryWatch {
     const { nodes } = this.cluster;
     for (const channel of this.load.channels) {
       if (!nodes.some(({ mesh }) => mesh.explainHistory(channel)?.copy))
-        this.lost.push({ channel, at: this.ledger.moment() });
+        this.lost.push({ channel, at: this.oracle.moment() });
     }
   }
 
   /** Returns the reason why the histories have not converged, or null if they have. */
-  unsettled(): string | null {
+  convergenceBlocker(): string | null {
     const { nodes } = this.cluster;
     for (const { name, mesh } of nodes) {
       const counts = mesh.historyCounts();
@@ -97,16 +98,16 @@ export class HistoryWatch {
       if (waits > 0) return `${name} still has pending history operations: ${JSON.stringify(counts)}`;
     }
     for (const channel of this.load.channels) {
-      const why = copiesAtRest(nodes, channel, this.mayForget) ?? this.clients(nodes, channel);
-      if (why !== null) return why;
+      const reason = replicaMismatch(nodes, channel, this.mayEvict) ?? this.clients(nodes, channel);
+      if (reason !== null) return reason;
     }
-    return this.load.unsettled();
+    return this.load.convergenceBlocker();
   }
 
   private clients(nodes: readonly SimNode[], channel: string): string | null {
     const position = nodes.map(({ mesh }) => mesh.explainHistory(channel)).find((report) => report?.leads)?.position;
     if (!position) return null;
-    for (const roamer of this.load.book.roamers) {
+    for (const roamer of this.load.model.clients) {
       if (roamer.channel !== channel || roamer.subscription === null || roamer.position === null) continue;
       if (roamer.position.offset !== position.offset)
         return `${roamer.name} is at offset ${roamer.position.offset} of ${channel}, but the last offset is ${position.offset}`;
@@ -115,31 +116,32 @@ export class HistoryWatch {
   }
 
   /** Checks that a position was rejected as unknown only after all replicas were lost or the cluster was split. */
-  judgeDenied(views: Pick<ViewWatch, 'wasSplit' | 'wereTwo'>): void {
-    if (this.mayForget) return;
-    for (const { roamer, channel, position, since, at } of this.load.book.denied) {
-      if (views.wasSplit(since, at) || views.wereTwo(since)) continue;
+  checkRejectedPositions(views: Pick<ViewHistory, 'wasSplit' | 'hadSeparateClusters'>): void {
+    if (this.mayEvict) return;
+    for (const { client: roamer, channel, position, since, at } of this.load.model.rejectedPositions) {
+      if (views.wasSplit(since, at) || views.hadSeparateClusters(since)) continue;
       if (this.lost.some((one) => one.channel === channel && one.at >= since && one.at <= at)) continue;
       const text = `position ${position.epoch}:${position.offset} of ${roamer} was rejected as unknown, but the history was never lost`;
-      this.ledger.breach('stored positions are recoverable', text, channel);
+      this.oracle.reportViolation('stored positions are recoverable', text, channel);
     }
   }
 
   /** Checks that the leaders' logs match the accepted messages. */
-  judge(): void {
+  checkFinal(): void {
     for (const channel of this.load.channels) {
       const lead = this.cluster.nodes.find(({ mesh }) => mesh.explainHistory(channel)?.leads);
       if (lead === undefined) continue;
       lead.mesh.history(channel, { limit: 10_000 }, (outcome) => {
-        if (!outcome.ok) return this.ledger.breach('history is readable', `${channel}: ${outcome.reason}`, channel);
+        if (!outcome.ok)
+          return this.oracle.reportViolation('history is readable', `${channel}: ${outcome.reason}`, channel);
         for (const { data, position } of outcome.messages)
-          this.load.book.place(new DataView(data.buffer, data.byteOffset).getUint32(0), channel, position!);
+          this.load.model.place(new DataView(data.buffer, data.byteOffset).getUint32(0), channel, position!);
       });
       const { size } = this.load.shape;
       const { lineage, first } = lead.mesh.explainHistory(channel)!.copy!;
       lead.mesh.history(channel, { since: positionAt(lineage, first - 1), limit: 10_000 }, (outcome) => {
         if (outcome.ok && outcome.messages.length > size)
-          this.ledger.breach(
+          this.oracle.reportViolation(
             'reads respect the history size',
             `${outcome.messages.length} messages, size ${size}`,
             channel,
@@ -158,23 +160,23 @@ function synced(a: SimNode, b: SimNode): boolean {
  * Returns null if exactly the stream's replicas hold its log and their logs are identical; otherwise returns the
  * reason. If `mayForget` is true, a replica may have evicted its log.
  */
-export function copiesAtRest(nodes: readonly SimNode[], channel: string, mayForget: boolean): string | null {
+export function replicaMismatch(nodes: readonly SimNode[], channel: string, mayEvict: boolean): string | null {
   const reports = nodes.map((node) => ({ node, report: node.mesh.explainHistory(channel) }));
   const lead = reports.find(({ report }) => report?.leads);
   const held = reports.filter(({ report }) => report !== null && report.copy !== null);
-  if (lead === undefined) return held.length === 0 || mayForget ? null : `${channel} has no leader`;
+  if (lead === undefined) return held.length === 0 || mayEvict ? null : `${channel} has no leader`;
   const { keepers, copy } = lead.report!;
   if (keepers[0] !== lead.node.nodeId) return `${lead.node.name} leads ${channel} but is not its first replica`;
   for (const { node, report } of reports) {
-    const is = keepers.includes(node.nodeId);
-    if (!is && report?.copy) return `${node.name} holds a log of ${channel} but is not a replica`;
-    if (!is) continue;
-    const mine = report?.copy;
+    const isReplica = keepers.includes(node.nodeId);
+    if (!isReplica && report?.copy) return `${node.name} holds a log of ${channel} but is not a replica`;
+    if (!isReplica) continue;
+    const replicaLog = report?.copy;
     // With small limits, a replica may have evicted its log. The next message restores it.
-    if (!mine && mayForget) continue;
-    if (!mine) return `${node.name} is a replica of ${channel} but holds no log`;
-    if (mine.top !== copy!.top || JSON.stringify(mine.lineage) !== JSON.stringify(copy!.lineage))
-      return `the logs of ${channel} on ${node.name} and ${lead.node.name} differ: ${JSON.stringify([mine, copy])}`;
+    if (!replicaLog && mayEvict) continue;
+    if (!replicaLog) return `${node.name} is a replica of ${channel} but holds no log`;
+    if (replicaLog.top !== copy!.top || JSON.stringify(replicaLog.lineage) !== JSON.stringify(copy!.lineage))
+      return `the logs of ${channel} on ${node.name} and ${lead.node.name} differ: ${JSON.stringify([replicaLog, copy])}`;
   }
   return null;
 }

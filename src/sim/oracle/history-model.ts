@@ -11,7 +11,7 @@ import { type DeliveryModel, type Moment, NEVER, type SimSubscriber, type Subscr
 interface Accepted {
   readonly id: number;
   readonly channel: string;
-  readonly askedAt: Moment;
+  readonly requestedAt: Moment;
   readonly position: Position;
   readonly node: SimNode;
   /** True if the workload published the message only once. */
@@ -31,14 +31,14 @@ interface Accepted {
  * The deduplication windows, in entries, for messages with an idempotency key and for messages that were published
  * once.
  */
-export interface Windows {
+export interface DedupWindows {
   readonly key: number;
   readonly once: number;
 }
 
 /** A recovery that failed because the client's epoch was unknown. */
-interface Denied {
-  readonly roamer: string;
+interface RejectedPosition {
+  readonly client: string;
   readonly channel: string;
   readonly position: Position;
   /**
@@ -50,7 +50,7 @@ interface Denied {
 }
 
 /** An upper bound on how long messages are buffered behind an offset gap. */
-const HELD_MS = 1000;
+const MAX_BUFFERED_MS = 1000;
 
 /** A client of one channel that reconnects to any node and resumes from its position. */
 export class ReconnectingClient {
@@ -79,20 +79,20 @@ function addTo(counts: Map<string, number>, name: string, count: number): void {
 
 export const nameOf = (channel: string, { epoch, offset }: Position): string => `${channel} ${epoch}:${offset}`;
 
-export class HistoryLedger {
+export class HistoryModel {
   /**
    * For each position, the number of clients that received the message, and how many of them had subscribed before it
    * was published.
    */
-  private readonly handed = new Map<string, number>();
+  private readonly deliveryCounts = new Map<string, number>();
   private readonly awaited = new Map<string, number>();
   /** For each channel, the times at which clients disconnected or were notified of a gap. */
   private readonly left = new Map<string, number[]>();
   readonly accepted: Accepted[] = [];
-  readonly roamers: ReconnectingClient[] = [];
+  readonly clients: ReconnectingClient[] = [];
   recovered = 0;
   notRecovered = 0;
-  readonly denied: Denied[] = [];
+  readonly rejectedPositions: RejectedPosition[] = [];
   failed = 0;
   /** The message ID for each channel and position. */
   private readonly at = new Map<string, number>();
@@ -104,16 +104,16 @@ export class HistoryLedger {
   private readonly missing: Set<Subscription>[] = [];
 
   constructor(
-    private readonly ledger: DeliveryModel,
+    private readonly oracle: DeliveryModel,
     private readonly trace: Trace,
     private readonly now: () => number,
-    private readonly windows: Windows,
+    private readonly windows: DedupWindows,
   ) {}
 
   newMessage(channel: string, once: boolean): number {
     if (once) this.once.add(this.publishedAt.length);
-    this.missing.push(new Set(this.ledger.expectedByPattern(channel)));
-    return this.publishedAt.push(this.ledger.moment()) - 1;
+    this.missing.push(new Set(this.oracle.expectedByPattern(channel)));
+    return this.publishedAt.push(this.oracle.moment()) - 1;
   }
   isMessage(id: number): boolean {
     return id < this.publishedAt.length;
@@ -124,7 +124,7 @@ export class HistoryLedger {
   }
 
   /** Records the result of a publish that started at `askedAt`. */
-  result(node: SimNode, id: number, channel: string, askedAt: Moment, once: boolean, result: PublishResult): void {
+  result(node: SimNode, id: number, channel: string, requestedAt: Moment, once: boolean, result: PublishResult): void {
     this.trace.mix(id);
     this.trace.mix(result.position?.offset ?? 0);
     this.note(node, () => `result of h#${id}: ${JSON.stringify(result)}`, channel);
@@ -133,7 +133,7 @@ export class HistoryLedger {
       return;
     }
     if (result.position === undefined)
-      return this.ledger.breach(
+      return this.oracle.reportViolation(
         'acknowledged publishes have a position',
         `h#${id} was acknowledged without a position`,
         channel,
@@ -142,7 +142,7 @@ export class HistoryLedger {
     if (result.known) return;
     const { position, success, unconfirmed } = result;
     const awaited = unconfirmed.length === 0 ? (this.awaited.get(nameOf(channel, position)) ?? 0) : 0;
-    const when = { askedAt, doneAt: this.ledger.moment(), time: this.now() };
+    const when = { requestedAt, doneAt: this.oracle.moment(), time: this.now() };
     this.accepted.push({ id, channel, position, node, once, success, awaited, ...when });
   }
 
@@ -151,117 +151,118 @@ export class HistoryLedger {
     const key = nameOf(channel, position);
     const known = this.at.get(key);
     if (known === undefined) this.at.set(key, id);
-    else if (known !== id) this.ledger.breach('unique positions', `${key} is both h#${known} and h#${id}`, channel);
+    else if (known !== id)
+      this.oracle.reportViolation('unique positions', `${key} is both h#${known} and h#${id}`, channel);
   }
 
   // ── Clients ──
 
   subscribed(
-    roamer: ReconnectingClient,
+    client: ReconnectingClient,
     node: SimNode,
     history: RecoveryResult | undefined,
-    asked: Position | null,
+    requested: Position | null,
   ): void {
-    if (history === undefined || history.position === null) return this.forget(roamer, null);
+    if (history === undefined || history.position === null) return this.resetClient(client, null);
     const { recovered, replay, position, reason } = history;
     this.note(
       node,
       () =>
-        `${roamer.name} since ${asked?.epoch}:${asked?.offset}: recovered ${recovered} ${reason ?? ''} ${replay.length} replayed, at ${position.epoch}:${position.offset}`,
-      roamer.channel,
+        `${client.name} since ${requested?.epoch}:${requested?.offset}: recovered ${recovered} ${reason ?? ''} ${replay.length} replayed, at ${position.epoch}:${position.offset}`,
+      client.channel,
     );
-    if (asked !== null && recovered === null)
-      this.ledger.breach(
+    if (requested !== null && recovered === null)
+      this.oracle.reportViolation(
         'recovery result is reported',
-        `${roamer.name} subscribed with a position but received no recovery result`,
-        roamer.channel,
+        `${client.name} subscribed with a position but received no recovery result`,
+        client.channel,
       );
     if (!recovered) {
       if (recovered === false) {
         this.notRecovered++;
         if (reason === 'held_too_much')
-          this.ledger.breach(
+          this.oracle.reportViolation(
             'replay size is unlimited',
-            `${roamer.name} failed to recover with held_too_much`,
-            roamer.channel,
+            `${client.name} failed to recover with held_too_much`,
+            client.channel,
           );
-        if (reason === 'unknown_epoch') this.deny(roamer, asked!);
+        if (reason === 'unknown_epoch') this.recordRejection(client, requested!);
       }
-      return this.forget(roamer, position);
+      return this.resetClient(client, position);
     }
     this.recovered++;
-    this.replayed(roamer, node, replay);
-    if (roamer.position!.offset !== position.offset)
-      this.ledger.breach(
+    this.replayed(client, node, replay);
+    if (client.position!.offset !== position.offset)
+      this.oracle.reportViolation(
         'replay reaches the reported position',
-        `${roamer.name} is at offset ${roamer.position!.offset} after its replay, but the result reported ${position.offset}`,
-        roamer.channel,
+        `${client.name} is at offset ${client.position!.offset} after its replay, but the result reported ${position.offset}`,
+        client.channel,
       );
-    roamer.position = position;
+    client.position = position;
   }
 
   /** Records missed messages that a client received, either as a streamed page or with the subscribe result. */
-  replayed(roamer: ReconnectingClient, node: SimNode, messages: readonly Message[]): void {
+  replayed(client: ReconnectingClient, node: SimNode, messages: readonly Message[]): void {
     for (const message of messages) {
-      this.handedTo(message, 1);
-      this.got(roamer, node, message);
+      this.countDeliveries(message, 1);
+      this.got(client, node, message);
     }
   }
 
-  private deny({ name, channel, since }: ReconnectingClient, position: Position): void {
-    this.denied.push({ roamer: name, channel, position, since: since ?? 0, at: this.ledger.moment() });
+  private recordRejection({ name, channel, since }: ReconnectingClient, position: Position): void {
+    this.rejectedPositions.push({ client: name, channel, position, since: since ?? 0, at: this.oracle.moment() });
   }
 
   /** Restarts the client's sequence at `position`. */
-  forget(roamer: ReconnectingClient, position: Position | null): void {
-    roamer.position = position;
-    roamer.since = position === null ? null : this.ledger.moment();
-    roamer.from = position?.offset ?? 0;
-    roamer.got.clear();
+  resetClient(client: ReconnectingClient, position: Position | null): void {
+    client.position = position;
+    client.since = position === null ? null : this.oracle.moment();
+    client.from = position?.offset ?? 0;
+    client.got.clear();
   }
 
-  handedTo({ channel, position }: Message, clients: number): void {
-    addTo(this.handed, nameOf(channel, position!), clients);
+  countDeliveries({ channel, position }: Message, clients: number): void {
+    addTo(this.deliveryCounts, nameOf(channel, position!), clients);
   }
 
   /**
    * Records that the client disconnected or was notified of a gap. It will not receive messages that are buffered
    * behind an offset gap.
    */
-  gone({ channel }: ReconnectingClient): void {
+  recordInterruption({ channel }: ReconnectingClient): void {
     const left = this.left.get(channel);
     if (left) left.push(this.now());
     else this.left.set(channel, [this.now()]);
   }
 
   /** Records a live or replayed message that the client received. */
-  got(roamer: ReconnectingClient, node: SimNode, message: Message): void {
+  got(client: ReconnectingClient, node: SimNode, message: Message): void {
     const id = new DataView(message.data.buffer, message.data.byteOffset).getUint32(0);
     const position = message.position!;
-    const { channel, name } = roamer;
+    const { channel, name } = client;
     this.trace.mix(id);
     this.trace.mix(position.offset);
     this.note(node, () => `${name} receives h#${id} at ${position.epoch}:${position.offset}`, channel);
     this.place(id, channel, position);
-    if ((roamer.subscription?.ackedAt ?? NEVER) < this.publishedAt[id])
+    if ((client.subscription?.ackedAt ?? NEVER) < this.publishedAt[id])
       addTo(this.awaited, nameOf(channel, position), 1);
-    const before = roamer.position;
+    const before = client.position;
     if (before !== null && position.offset !== before.offset + 1)
-      this.ledger.breach(
+      this.oracle.reportViolation(
         'contiguous offsets',
         `${name} received ${position.epoch}:${position.offset} after ${before.epoch}:${before.offset}`,
         channel,
       );
-    const earlier = roamer.got.get(id);
+    const earlier = client.got.get(id);
     if (earlier !== undefined && position.offset - earlier < this.windows[this.once.has(id) ? 'once' : 'key'])
-      this.ledger.breach(
+      this.oracle.reportViolation(
         'deduplication',
         `${name} received h#${id} at offsets ${earlier} and ${position.offset}`,
         channel,
       );
-    if (before === null) roamer.since = this.ledger.moment();
-    roamer.position = position;
-    roamer.got.set(id, position.offset);
+    if (before === null) client.since = this.oracle.moment();
+    client.position = position;
+    client.got.set(id, position.offset);
   }
 
   gotByPattern(id: number, pattern: string, subscriber: SimSubscriber): void {
@@ -270,26 +271,26 @@ export class HistoryLedger {
 
   /** Records a gap on the channel, which invalidates the positions of the node's clients. */
   gap(node: SimNode, channel: string): void {
-    for (const roamer of this.roamers) {
-      if (roamer.subscriber?.node !== node || roamer.channel !== channel || roamer.subscription === null) continue;
-      this.gone(roamer);
-      this.forget(roamer, null);
+    for (const client of this.clients) {
+      if (client.subscriber?.node !== node || client.channel !== channel || client.subscription === null) continue;
+      this.recordInterruption(client);
+      this.resetClient(client, null);
     }
   }
 
   // ── Checks after convergence ──
 
   /** Checks that the messages that one node published to one channel are stored in publish order. */
-  private judgeOrder(excused: (from: Moment) => boolean): void {
+  private checkOrder(excused: (from: Moment) => boolean): void {
     const last = new Map<string, Accepted>();
     for (const one of this.accepted.filter(({ once }) => once).sort((a, b) => a.id - b.id)) {
       // If all replicas are lost, the stream restarts at offset 1 in a new epoch.
-      const way = `${one.node.index} ${one.channel} ${one.position.epoch}`;
-      const before = last.get(way);
-      last.set(way, one);
-      if (before === undefined || before.position.offset < one.position.offset || excused(before.askedAt)) continue;
+      const route = `${one.node.index} ${one.channel} ${one.position.epoch}`;
+      const before = last.get(route);
+      last.set(route, one);
+      if (before === undefined || before.position.offset < one.position.offset || excused(before.requestedAt)) continue;
       const text = `h#${one.id} is at offset ${one.position.offset}, but the earlier h#${before.id} from ${one.node.name} is at ${before.position.offset}`;
-      this.ledger.breach('order', text, one.channel);
+      this.oracle.reportViolation('order', text, one.channel);
     }
   }
 
@@ -298,18 +299,18 @@ export class HistoryLedger {
    * disconnected or saw a gap during a backfill. A client that received the message must be counted, unless its node
    * was declared dead and read the message later.
    */
-  private judgeCounts(excused: (from: Moment, to: Moment) => boolean): void {
-    for (const { id, channel, position, success, awaited, askedAt, doneAt, time } of this.accepted) {
+  private checkCounts(excused: (from: Moment, to: Moment) => boolean): void {
+    for (const { id, channel, position, success, awaited, requestedAt: askedAt, doneAt, time } of this.accepted) {
       if (success < awaited && !excused(askedAt, doneAt))
-        this.ledger.breach(
+        this.oracle.reportViolation(
           'complete counts are exact',
           `h#${id} reported ${success} deliveries, but ${awaited} clients had received it`,
           channel,
         );
-      const got = this.handed.get(nameOf(channel, position)) ?? 0;
-      const left = this.left.get(channel)?.filter((at) => Math.abs(at - time) < HELD_MS).length ?? 0;
+      const got = this.deliveryCounts.get(nameOf(channel, position)) ?? 0;
+      const left = this.left.get(channel)?.filter((at) => Math.abs(at - time) < MAX_BUFFERED_MS).length ?? 0;
       if (success > got + left)
-        this.ledger.breach(
+        this.oracle.reportViolation(
           'success is a lower bound',
           `h#${id} reported ${success} deliveries, actual count is ${got}`,
           channel,
@@ -318,12 +319,12 @@ export class HistoryLedger {
   }
 
   /** Checks that pattern subscribers received every accepted message. Applies only to graceful runs. */
-  judgePatterns(): void {
+  checkPatterns(): void {
     for (const { id, channel, position } of this.accepted) {
       const missed = [...this.missing[id]].find(({ endedAt }) => endedAt === NEVER);
       if (missed === undefined) continue;
       const text = `h#${id}, accepted at ${position.epoch}:${position.offset}, was not delivered to ${missed.subscriber.id} through pattern ${missed.channel}`;
-      this.ledger.breach('no loss in graceful runs', text, channel);
+      this.oracle.reportViolation('no loss in graceful runs', text, channel);
     }
   }
 
@@ -331,18 +332,18 @@ export class HistoryLedger {
    * Checks order and counts, and that recovered clients have every message. `excused` returns true if the cluster was
    * split in an interval.
    */
-  judge(excused: (from: Moment, to: Moment) => boolean): void {
-    const now = this.ledger.moment();
-    this.judgeOrder((from) => excused(from, now));
-    this.judgeCounts(excused);
-    for (const roamer of this.roamers) {
-      if (roamer.since === null || roamer.subscription === null) continue;
-      for (const { id, channel, askedAt, position } of this.accepted) {
-        if (channel !== roamer.channel || askedAt < roamer.since || roamer.got.has(id)) continue;
-        if (excused(roamer.since, now)) continue;
-        this.ledger.breach(
+  checkFinal(excused: (from: Moment, to: Moment) => boolean): void {
+    const now = this.oracle.moment();
+    this.checkOrder((from) => excused(from, now));
+    this.checkCounts(excused);
+    for (const client of this.clients) {
+      if (client.since === null || client.subscription === null) continue;
+      for (const { id, channel, requestedAt: askedAt, position } of this.accepted) {
+        if (channel !== client.channel || askedAt < client.since || client.got.has(id)) continue;
+        if (excused(client.since, now)) continue;
+        this.oracle.reportViolation(
           'recovered clients have every message',
-          `${roamer.name} was reported complete since moment ${roamer.since} but lacks h#${id}, accepted at ${position.epoch}:${position.offset}`,
+          `${client.name} was reported complete since moment ${client.since} but lacks h#${id}, accepted at ${position.epoch}:${position.offset}`,
           channel,
         );
       }

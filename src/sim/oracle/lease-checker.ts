@@ -11,36 +11,37 @@ import type { DeliveryModel } from './delivery-model.js';
 /** An owner retains its lease record longer than the holder by this factor, to allow for clock drift. */
 const DRIFT = 1.1;
 
-export class LeaseWatch {
+export class LeaseChecker {
   /** The channel of each pending lookup, by requesting node and lookup ID. */
-  private readonly questions = new Map<SimNode, Map<number, string>>();
+  private readonly lookups = new Map<SimNode, Map<number, string>>();
   /** The virtual time at which the last owner expires a lease, by holder and channel. */
   private readonly ends = new Map<SimNode, Map<string, number>>();
   private readonly graceMs: number;
 
   constructor(
     private readonly time: VirtualTime,
-    private readonly ledger: DeliveryModel,
+    private readonly oracle: DeliveryModel,
     /** Returns the latest process with this node ID. */
-    private readonly named: (nodeId: string) => SimNode,
+    private readonly findNode: (nodeId: string) => SimNode,
     tuning: Partial<Tuning>,
   ) {
     this.graceMs = tuning.leaseGraceMs ?? DEFAULTS.leaseGraceMs;
   }
 
   /** Observes an incoming frame. */
-  see(to: SimNode, from: SimNode, frame: Frame, sentAt: number): void {
+  observeFrame(to: SimNode, from: SimNode, frame: Frame, sentAt: number): void {
     if (frame.kind === 'relay') {
-      for (const inner of frame.frames) this.see(this.named(frame.to), this.named(frame.from), inner, sentAt);
+      for (const inner of frame.frames)
+        this.observeFrame(this.findNode(frame.to), this.findNode(frame.from), inner, sentAt);
     } else if (frame.kind === 'lookup') {
-      numbered(this.questions, from).set(frame.id, frame.channel);
+      mapFor(this.lookups, from).set(frame.id, frame.channel);
     } else if (frame.kind === 'lookupAnswer') {
-      const asked = numbered(this.questions, to);
-      const channel = asked.get(frame.id);
-      asked.delete(frame.id);
+      const pending = mapFor(this.lookups, to);
+      const channel = pending.get(frame.id);
+      pending.delete(frame.id);
       if (channel === undefined || frame.leaseMs === 0) return;
       const end = sentAt + (frame.leaseMs * DRIFT + this.graceMs) / from.site.clockRate;
-      const ends = numbered(this.ends, to);
+      const ends = mapFor(this.ends, to);
       ends.set(channel, Math.max(end, ends.get(channel) ?? 0));
     }
   }
@@ -52,12 +53,16 @@ export class LeaseWatch {
       if (!ends.has(channel) || ends.get(channel)! >= this.time.now) continue;
       const { route } = node.mesh.explain(channel);
       if (route.some(({ why }) => why === 'lease'))
-        this.ledger.breach('lease expiry', `${node.name} uses a lease that has expired on every owner`, channel);
+        this.oracle.reportViolation(
+          'lease expiry',
+          `${node.name} uses a lease that has expired on every owner`,
+          channel,
+        );
     }
   }
 }
 
-function numbered<K, V>(maps: Map<SimNode, Map<K, V>>, node: SimNode): Map<K, V> {
+function mapFor<K, V>(maps: Map<SimNode, Map<K, V>>, node: SimNode): Map<K, V> {
   let map = maps.get(node);
   if (map === undefined) {
     map = new Map();

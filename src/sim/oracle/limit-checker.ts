@@ -6,13 +6,13 @@ import type { SimNode } from '../world/sim-node.js';
 import type { VirtualTime } from '../world/time.js';
 import type { DeliveryModel } from './delivery-model.js';
 
-export class Bounds {
+export class LimitChecker {
   private readonly tuning: Tuning;
   private readonly startedAt = new Map<SimNode, number>();
 
   constructor(
     private readonly time: VirtualTime,
-    private readonly ledger: DeliveryModel,
+    private readonly oracle: DeliveryModel,
     tuning: Partial<Tuning>,
     /** The largest payload plus frame overhead, in bytes. */
     private readonly slackBytes: number,
@@ -40,7 +40,8 @@ export class Bounds {
     this.atMost(node, 'floods', node.counters.get('floods_total') ?? 0, Math.ceil(budget));
   }
 
-  private atMost(node: SimNode, what: string, is: number, limit: number): void {
-    if (is > limit) this.ledger.breach('resource limits', `${node.name} has ${is} ${what}, the limit is ${limit}`);
+  private atMost(node: SimNode, label: string, actual: number, limit: number): void {
+    if (actual > limit)
+      this.oracle.reportViolation('resource limits', `${node.name} has ${actual} ${label}, the limit is ${limit}`);
   }
 }

@@ -4,20 +4,20 @@ import { presenceStreamOf } from '../../core/presence-stream-name.js';
 import type { PresenceLoad } from '../workloads/presence-load.js';
 import type { Cluster } from '../world/cluster.js';
 import type { DeliveryModel, Moment } from './delivery-model.js';
-import { copiesAtRest } from './history-checker.js';
+import { replicaMismatch } from './history-checker.js';
 import { difference, type Member } from './presence-model.js';
 
-export class PresenceWatch {
+export class PresenceChecker {
   private readonly changesUpTo: number;
   private readonly replicas: number;
   /** The moment of the last convergence. `wrong` holds the incorrect query results since then. */
-  private restAt: Moment = 0;
+  private convergedAt: Moment = 0;
   private readonly wrong: { readonly text: string; readonly channel: string }[] = [];
 
   constructor(
     private readonly cluster: Cluster,
     private readonly load: PresenceLoad,
-    private readonly ledger: DeliveryModel,
+    private readonly oracle: DeliveryModel,
     private readonly hooks: boolean,
     tuning: Partial<Tuning>,
   ) {
@@ -26,39 +26,41 @@ export class PresenceWatch {
   }
 
   /** Returns the reason why presence has not converged, or null if it has. */
-  unsettled(): string | null {
+  convergenceBlocker(): string | null {
     const { nodes } = this.cluster;
     for (const { name, mesh } of nodes) {
       const counts = mesh.presenceCounts();
       if (counts !== null && counts.telling > 0) return `${name} still has pending presence notifications`;
     }
     for (const channel of this.load.channels) {
-      const why = copiesAtRest(nodes, presenceStreamOf(channel), true) ?? this.heard(channel);
-      if (why !== null) return why;
+      const reason = replicaMismatch(nodes, presenceStreamOf(channel), true) ?? this.watcherMismatch(channel);
+      if (reason !== null) return reason;
     }
-    this.restAt = this.ledger.moment();
+    this.convergedAt = this.oracle.moment();
     return null;
   }
 
-  private heard(channel: string): string | null {
-    const truth = this.load.truth(channel);
+  private watcherMismatch(channel: string): string | null {
+    const truth = this.load.actualMembers(channel);
     for (const { name, members, channel: watched } of this.load.watchers) {
       if (watched !== channel) continue;
       if (members === null) return `${name} has no member list of ${channel}`;
       if (truth.size > this.changesUpTo) continue;
-      const why = difference(members, truth);
-      if (why !== null) return `${name} has an incorrect member list of ${channel}: ${why}`;
+      const reason = difference(members, truth);
+      if (reason !== null) return `${name} has an incorrect member list of ${channel}: ${reason}`;
     }
     return null;
   }
 
   /** Queries presence on every node. The results arrive asynchronously. */
-  ask(): void {
+  queryAll(): void {
     for (const node of this.cluster.nodes) {
       for (const channel of this.load.channels) {
         this.cluster.world.time.turn(node, () => {
           node.mesh.presence(channel, {}, (outcome) => {
-            const wrong = outcome.ok ? difference(byClient(outcome.members), this.load.truth(channel)) : outcome.reason;
+            const wrong = outcome.ok
+              ? difference(byClient(outcome.members), this.load.actualMembers(channel))
+              : outcome.reason;
             if (wrong !== null) this.wrong.push({ text: `${node.name} lists ${channel}: ${wrong}`, channel });
           });
         });
@@ -66,34 +68,39 @@ export class PresenceWatch {
     }
   }
 
-  judge(excused: (from: Moment) => boolean): void {
-    if (!excused(this.restAt))
-      for (const { text, channel } of this.wrong) this.ledger.breach('presence lists are accurate', text, channel);
+  checkFinal(excused: (from: Moment) => boolean): void {
+    if (!excused(this.convergedAt))
+      for (const { text, channel } of this.wrong)
+        this.oracle.reportViolation('presence lists are accurate', text, channel);
     const wasSplit = excused(0);
-    if (!wasSplit) this.judgeUnsplit();
+    if (!wasSplit) this.checkUnpartitioned();
     // A node that ends during a partition takes along the only record of what it reported.
-    if (this.hooks && (!wasSplit || this.load.book.endedCount === 0)) this.judgeOutside(wasSplit);
+    if (this.hooks && (!wasSplit || this.load.model.endedCount === 0)) this.checkHooks(wasSplit);
   }
 
-  private judgeUnsplit(): void {
+  private checkUnpartitioned(): void {
     // The loss of all replicas of a stream also loses its members until their nodes report them again.
-    for (const { text, channel } of this.load.book.endedCount < this.replicas ? this.load.book.unlisted : [])
-      this.ledger.breach('a confirmed subscriber is listed', text, channel);
-    for (const who of this.load.book.unreached)
-      this.ledger.breach(
+    for (const { text, channel } of this.load.model.endedCount < this.replicas ? this.load.model.unlisted : [])
+      this.oracle.reportViolation('a confirmed subscriber is listed', text, channel);
+    for (const watcher of this.load.model.unreached)
+      this.oracle.reportViolation(
         'presence lists can be watched',
-        `${who} has a member list whose position the leader does not know`,
+        `${watcher} has a member list whose position the leader does not know`,
       );
-    for (const text of this.load.book.again) this.ledger.breach('presence hooks are notified once', text);
+    for (const text of this.load.model.duplicates)
+      this.oracle.reportViolation('presence hooks are notified once', text);
   }
 
-  private judgeOutside(wasSplit: boolean): void {
+  private checkHooks(wasSplit: boolean): void {
     for (const channel of this.load.channels) {
       const reports = this.cluster.nodes.map(({ mesh }) => mesh.explainHistory(presenceStreamOf(channel)));
       // All replicas were lost at once and no client has joined since, so the cluster has no record of the channel.
       if (!wasSplit && !reports.some((report) => report?.position?.offset)) continue;
-      const why = difference(this.load.book.outside.get(channel) ?? new Map(), this.load.truth(channel));
-      if (why !== null) this.ledger.breach('presence hooks converge', why, channel);
+      const reason = difference(
+        this.load.model.hookMembers.get(channel) ?? new Map(),
+        this.load.actualMembers(channel),
+      );
+      if (reason !== null) this.oracle.reportViolation('presence hooks converge', reason, channel);
     }
   }
 }

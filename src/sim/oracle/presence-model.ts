@@ -13,62 +13,66 @@ export interface Member {
   readonly info: string;
 }
 
-interface Telling {
+interface Notification {
   readonly node: SimNode;
   /** The virtual time at which the hook finished, or null while it is running. */
   doneAt: number | null;
 }
 
 /** Within this time, a leader has either replicated its notification offset or exited. */
-const KNOWN_MS = 2000;
+const REPLICATION_MS = 2000;
 
-export class PresenceLedger {
+export class PresenceModel {
   /** Keyed by channel and event ID. */
-  private readonly tellings = new Map<string, Telling>();
+  private readonly notifications = new Map<string, Notification>();
   /** For each exited process, the time up to which all other nodes received its frames. */
-  private readonly heardUntil = new Map<SimNode, number>();
+  private readonly receivedUntil = new Map<SimNode, number>();
   /** The members of each channel according to the events that the hooks received. */
-  readonly outside = new Map<string, Map<string, Member>>();
+  readonly hookMembers = new Map<string, Map<string, Member>>();
   /** The watchers that could not resume from a list because its position was ahead of the stream. */
   readonly unreached: string[] = [];
   /** Confirmed subscribers that a query omitted. */
   readonly unlisted: { readonly text: string; readonly channel: string }[] = [];
   /** The number of processes that crashed or were stopped. */
   get endedCount(): number {
-    return this.heardUntil.size;
+    return this.receivedUntil.size;
   }
   /** The events that were delivered to hooks again long after another node had delivered them. */
-  readonly again: string[] = [];
+  readonly duplicates: string[] = [];
 
   constructor(
-    private readonly ledger: DeliveryModel,
+    private readonly oracle: DeliveryModel,
     private readonly now: () => number,
   ) {}
 
-  listed(who: string, channel: string, { members, clients, users, complete }: PresenceOutcome & { ok: true }): void {
+  listed(
+    watcher: string,
+    channel: string,
+    { members, clients, users, complete }: PresenceOutcome & { ok: true },
+  ): void {
     const different = new Set(members.map(({ user }) => user)).size;
     if (complete && (members.length !== clients || different !== users))
-      this.ledger.breach(
+      this.oracle.reportViolation(
         'presence counts are accurate',
-        `${who} received ${members.length} members, but the reported count is ${clients}`,
+        `${watcher} received ${members.length} members, but the reported count is ${clients}`,
         channel,
       );
   }
 
   /** Applies an event to a watcher's member list and checks that it is consistent with the list. */
-  heard(who: string, members: Map<string, Member>, event: PresenceEvent): void {
+  applyEvent(watcher: string, members: Map<string, Member>, event: PresenceEvent): void {
     const { channel, id, client, clients } = event;
     if (members.has(client) === (event.event === 'join'))
-      this.ledger.breach(
+      this.oracle.reportViolation(
         'no missing or duplicate presence events',
-        `${who} received an unexpected ${event.event} of ${client} at ${id}`,
+        `${watcher} received an unexpected ${event.event} of ${client} at ${id}`,
         channel,
       );
     apply(members, event);
     if (members.size !== clients)
-      this.ledger.breach(
+      this.oracle.reportViolation(
         'presence counts are accurate',
-        `${who} has ${members.size} members, but event ${id} reports ${clients}`,
+        `${watcher} has ${members.size} members, but event ${id} reports ${clients}`,
         channel,
       );
   }
@@ -79,31 +83,38 @@ export class PresenceLedger {
    */
   ended(node: SimNode, others: readonly SimNode[]): void {
     const now = this.now();
-    const heard = others.map(({ stalledFrom, stalledUntil }) => (stalledUntil > now ? stalledFrom : now));
-    this.heardUntil.set(node, Math.min(now, ...heard));
+    const receivedTimes = others.map(({ stalledFrom, stalledUntil }) => (stalledUntil > now ? stalledFrom : now));
+    this.receivedUntil.set(node, Math.min(now, ...receivedTimes));
   }
 
   /** Records that the node's hooks received these events. Call the returned function when the hooks finish. */
-  told(node: SimNode, events: readonly PresenceEvent[]): () => void {
-    const mine: Telling = { node, doneAt: null };
+  recordNotification(node: SimNode, events: readonly PresenceEvent[]): () => void {
+    const notification: Notification = { node, doneAt: null };
     for (const event of events) {
       const { channel, id } = event;
       const key = `${channel} ${id}`;
-      const before = this.tellings.get(key);
-      this.tellings.set(key, mine);
+      const before = this.notifications.get(key);
+      this.notifications.set(key, notification);
       if (before === undefined) {
         // A new stream does not continue the previous one.
-        if (id.endsWith(':1') || !this.outside.has(channel)) this.outside.set(channel, new Map());
-        apply(this.outside.get(channel)!, event);
+        if (id.endsWith(':1') || !this.hookMembers.has(channel)) this.hookMembers.set(channel, new Map());
+        apply(this.hookMembers.get(channel)!, event);
       } else if (before.node === node)
-        this.ledger.breach('presence hooks are notified once', `${node.name} delivered event ${id} twice`, channel);
-      else if (before.doneAt !== null && before.doneAt < (this.heardUntil.get(before.node) ?? this.now()) - KNOWN_MS)
-        this.again.push(
+        this.oracle.reportViolation(
+          'presence hooks are notified once',
+          `${node.name} delivered event ${id} twice`,
+          channel,
+        );
+      else if (
+        before.doneAt !== null &&
+        before.doneAt < (this.receivedUntil.get(before.node) ?? this.now()) - REPLICATION_MS
+      )
+        this.duplicates.push(
           `${node.name} delivered event ${id} of ${channel} long after ${before.node.name} had delivered it`,
         );
     }
     return () => {
-      mine.doneAt = this.now();
+      notification.doneAt = this.now();
     };
   }
 }
@@ -114,13 +125,13 @@ export function apply(members: Map<string, Member>, { event, client, user, info 
 }
 
 /** Describes the first difference between two member lists, or returns null if they are equal. */
-export function difference(said: ReadonlyMap<string, Member>, truth: ReadonlyMap<string, Member>): string | null {
+export function difference(actual: ReadonlyMap<string, Member>, truth: ReadonlyMap<string, Member>): string | null {
   for (const [client, { user, info }] of truth) {
-    const one = said.get(client);
+    const one = actual.get(client);
     if (one === undefined) return `${client} (${user}) is missing`;
     if (one.user !== user || one.info !== info)
       return `${client} is ${one.user} ${one.info} instead of ${user} ${info}`;
   }
-  for (const client of said.keys()) if (!truth.has(client)) return `${client} is listed but has left`;
+  for (const client of actual.keys()) if (!truth.has(client)) return `${client} is listed but has left`;
   return null;
 }

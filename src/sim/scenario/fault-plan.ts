@@ -76,11 +76,11 @@ export function drawFaults(
   profile: Profile,
   nodes: number,
   flap: number,
-  meeting: Pick<Faults, 'wall' | 'names'>,
+  discovery: Pick<Faults, 'wall' | 'names'>,
 ): Faults {
-  const often = random.scaled(300, 4000);
+  const baseMs = random.logUniform(300, 4000);
   const draw = (share: number, slower = 1): number =>
-    random.chance(share) ? slower * often * random.scaled(0.5, 3) : 0;
+    random.chance(share) ? slower * baseMs * random.logUniform(0.5, 3) : 0;
   const drawn: Faults = {
     reset: draw(0.6),
     oneWay: draw(0.25),
@@ -93,22 +93,22 @@ export function drawFaults(
     roll: draw(0.2, 3),
     partition: draw(0.2, 4),
     flap,
-    ...meeting,
+    ...discovery,
     slow: 0,
     busy: 0,
     move: 0,
   };
   if (profile === 'calm') return NO_FAULTS;
-  if (profile === 'rolling') return { ...NO_FAULTS, roll: 1500 + often / 2, join: drawn.join };
+  if (profile === 'rolling') return { ...NO_FAULTS, roll: 1500 + baseMs / 2, join: drawn.join };
   if (profile === 'one-way')
-    return { ...NO_FAULTS, ...meeting, oneWay: often, accuse: drawn.accuse, reset: drawn.reset };
-  if (profile === 'races') return { ...racing(random), ...meeting, flap: flap / 4 };
+    return { ...NO_FAULTS, ...discovery, oneWay: baseMs, accuse: drawn.accuse, reset: drawn.reset };
+  if (profile === 'races') return { ...raceFaults(random), ...discovery, flap: flap / 4 };
   if (profile === 'flaps') return { ...NO_FAULTS, flap: FLAP_MS };
   if (profile === 'strangers')
-    return { ...NO_FAULTS, ...strange(random), reset: drawn.reset, crash: drawn.crash, roll: drawn.roll };
-  if (isKept(profile)) return historyFaults(profile, drawn, often);
+    return { ...NO_FAULTS, ...splitClusterFaults(random), reset: drawn.reset, crash: drawn.crash, roll: drawn.roll };
+  if (usesHistoryOrPresence(profile)) return historyFaults(profile, drawn, baseMs);
   if (profile === 'slow') return { ...slowness(random), reset: drawn.reset, crash: drawn.crash, join: drawn.join };
-  if (profile === 'busy') return { ...NO_FAULTS, reset: often, accuse: drawn.accuse, clog: drawn.clog };
+  if (profile === 'busy') return { ...NO_FAULTS, reset: baseMs, accuse: drawn.accuse, clog: drawn.clog };
   if (profile === 'large') return { ...NO_FAULTS, reset: 500, crash: 3000 };
   if (nodes === 1) return NO_FAULTS;
   return drawn;
@@ -124,35 +124,35 @@ const FLAP_MS = 400;
  * Short one-way outages, false death notices and joins, so that each membership update reaches the nodes at different
  * times.
  */
-function racing(random: SeededRandom): Faults {
+function raceFaults(random: SeededRandom): Faults {
   return {
     ...NO_FAULTS,
-    oneWay: random.scaled(30, 300),
-    reset: random.chance(0.5) ? random.scaled(100, 1000) : 0,
-    accuse: random.chance(0.7) ? random.scaled(200, 1500) : 0,
-    join: random.chance(0.4) ? random.scaled(500, 3000) : 0,
-    crash: random.chance(0.3) ? random.scaled(700, 3000) : 0,
+    oneWay: random.logUniform(30, 300),
+    reset: random.chance(0.5) ? random.logUniform(100, 1000) : 0,
+    accuse: random.chance(0.7) ? random.logUniform(200, 1500) : 0,
+    join: random.chance(0.4) ? random.logUniform(500, 3000) : 0,
+    crash: random.chance(0.3) ? random.logUniform(700, 3000) : 0,
     roll: random.chance(0.2) ? 2000 : 0,
   };
 }
 
 export function drawFlap(seed: number): number {
   const random = new SeededRandom(seed, 'flap');
-  return random.chance(0.3) ? random.scaled(800, 6000) : 0;
+  return random.chance(0.3) ? random.logUniform(800, 6000) : 0;
 }
 
-export function drawMeeting(seed: number): Pick<Faults, 'wall' | 'names'> {
+export function drawDiscoveryFaults(seed: number): Pick<Faults, 'wall' | 'names'> {
   const random = new SeededRandom(seed, 'meeting');
-  const wall = random.chance(0.2) ? random.scaled(500, 4000) : 0;
-  return { wall, names: random.chance(0.2) ? random.scaled(300, 4000) : 0 };
+  const wall = random.chance(0.2) ? random.logUniform(500, 4000) : 0;
+  return { wall, names: random.chance(0.2) ? random.logUniform(300, 4000) : 0 };
 }
 
 /** Unreliable DNS and one-way firewalls, which produce several clusters that must merge. */
-function strange(random: SeededRandom): Pick<Faults, 'wall' | 'names' | 'join'> {
+function splitClusterFaults(random: SeededRandom): Pick<Faults, 'wall' | 'names' | 'join'> {
   return {
-    names: random.scaled(300, 3000),
-    wall: random.chance(0.5) ? random.scaled(500, 3000) : 0,
-    join: random.scaled(500, 3000),
+    names: random.logUniform(300, 3000),
+    wall: random.chance(0.5) ? random.logUniform(500, 3000) : 0,
+    join: random.logUniform(500, 3000),
   };
 }
 
@@ -161,12 +161,12 @@ function strange(random: SeededRandom): Pick<Faults, 'wall' | 'names' | 'join'> 
  */
 export function drawMoves(seed: number): number {
   const random = new SeededRandom(seed, 'moves');
-  return random.chance(0.5) ? random.scaled(1000, 10_000) : 0;
+  return random.chance(0.5) ? random.logUniform(1000, 10_000) : 0;
 }
 
 /** Slow routes and busy nodes, which last until the faults stop. */
 function slowness(random: SeededRandom): Faults {
-  const [slow, busy] = [random.scaled(300, 4000), random.scaled(1000, 8000)];
+  const [slow, busy] = [random.logUniform(300, 4000), random.logUniform(1000, 8000)];
   const both = random.chance(0.4);
   const isSlow = both || random.chance(0.7);
   return { ...NO_FAULTS, slow: isSlow ? slow : 0, busy: both || !isSlow ? busy : 0 };
@@ -179,17 +179,25 @@ export function isPresence(profile: Profile): boolean {
   return profile.startsWith('presence');
 }
 /** Returns true if the profile's workload uses history or presence. */
-export function isKept(profile: Profile): boolean {
+export function usesHistoryOrPresence(profile: Profile): boolean {
   return isHistory(profile) || isPresence(profile);
 }
 
 /** Selects either crashes, joins and link resets, or partitions and false death notices. */
-function historyFaults(profile: Profile, drawn: Faults, often: number): Faults {
+function historyFaults(profile: Profile, drawn: Faults, baseMs: number): Faults {
   const { crash, reset, oneWay, clog, join, roll, vanish, stall } = drawn;
-  const split = { ...NO_FAULTS, partition: 2 * often, accuse: often, oneWay, clog, crash: crash || 2 * often, reset };
+  const split = {
+    ...NO_FAULTS,
+    partition: 2 * baseMs,
+    accuse: baseMs,
+    oneWay,
+    clog,
+    crash: crash || 2 * baseMs,
+    reset,
+  };
   if (profile === 'history-split') return split;
   // Only a run without crashes shows whether hooks converge after a partition.
   if (profile === 'presence-split') return { ...split, crash };
   if (profile === 'history-removed') return { ...split, join };
-  return { ...NO_FAULTS, crash: 1.5 * often, join, reset, roll, vanish, stall };
+  return { ...NO_FAULTS, crash: 1.5 * baseMs, join, reset, roll, vanish, stall };
 }

@@ -8,18 +8,18 @@ import type { Tuning } from '../../core/mesh-options.js';
 import type { LatencyShape } from '../world/network.js';
 import { SeededRandom } from '../world/random.js';
 import {
+  drawDiscoveryFaults,
   drawFaults,
   drawFlap,
-  drawMeeting,
   drawMoves,
   type Faults,
   isHistory,
-  isKept,
   isPresence,
   type Profile,
+  usesHistoryOrPresence,
 } from './fault-plan.js';
 import type { HistoryShape, Load, Patterns, PresenceShape } from './workloads.js';
-import { besideHistory, drawHistory, drawHistoryTuning, drawPresence, drawPresenceTuning } from './workloads.js';
+import { backgroundLoad, drawHistory, drawHistoryTuning, drawPresence, drawPresenceTuning } from './workloads.js';
 
 /** How a process's events are grouped into turns (event-loop iterations). */
 export interface TurnShape {
@@ -84,9 +84,9 @@ export function drawSwarm(seed: number, choice: SwarmChoice = {}): Swarm {
   const size = drawNodes(random, profile);
   const nodes = choice.nodes ?? size;
   const aliases = profile === 'slow' && new SeededRandom(seed, 'aliases').chance(0.5);
-  const drawnFaults = drawFaults(random, profile, nodes, drawFlap(seed), drawMeeting(seed));
+  const drawnFaults = drawFaults(random, profile, nodes, drawFlap(seed), drawDiscoveryFaults(seed));
   const faults = aliases ? { ...drawnFaults, move: drawMoves(seed) } : drawnFaults;
-  const spare = faults.join > 0 ? random.whole(1, Math.max(2, nodes)) : 0;
+  const spare = faults.join > 0 ? random.integer(1, Math.max(2, nodes)) : 0;
   const lossless = profile === 'rolling' || profile === 'calm';
   const together = random.chance(0.4);
   const latency = drawLatency(random, lossless);
@@ -97,13 +97,13 @@ export function drawSwarm(seed: number, choice: SwarmChoice = {}): Swarm {
     spare,
     together,
     latency,
-    laneBatches: profile === 'mixed' && random.chance(0.2) ? random.whole(4, 40) : 10_000,
+    laneBatches: profile === 'mixed' && random.chance(0.2) ? random.integer(4, 40) : 10_000,
     turns: drawTurns(seed),
     aliases,
     ...drawClocks(random),
     tuning: {
       ...drawTuning(random, profile, nodes),
-      ...(lossless ? patience(latency) : anyProfile(seed)),
+      ...(lossless ? losslessTimeouts(latency) : anyProfile(seed)),
       ...drawHistoryTuning(seed, profile),
       ...drawPresenceTuning(seed, profile),
     },
@@ -124,7 +124,7 @@ function isRace(profile: Profile): boolean {
 function drawActive(random: SeededRandom, profile: Profile): number {
   const quick = random.chance(0.5);
   if (profile === 'large') return 10_000;
-  return random.between(4000, quick || isRace(profile) || isKept(profile) ? 8000 : 20_000);
+  return random.between(4000, quick || isRace(profile) || usesHistoryOrPresence(profile) ? 8000 : 20_000);
 }
 
 function drawProfile(random: SeededRandom): Profile {
@@ -139,25 +139,25 @@ function drawProfile(random: SeededRandom): Profile {
 
 function drawNodes(random: SeededRandom, profile: Profile): number {
   const at = random.fraction();
-  const few = random.whole(2, 6);
-  const some = random.whole(7, 12);
-  const many = random.whole(13, 40);
+  const few = random.integer(2, 6);
+  const some = random.integer(7, 12);
+  const many = random.integer(13, 40);
   if (profile === 'large') return 200;
   if (profile === 'four' || profile === 'busy' || profile === 'flaps') return 4;
   if (profile === 'races') return 3 + (few % 3);
   if (profile === 'one-way') return 3 + (few % 4);
-  if (isKept(profile)) return Math.max(3, few);
+  if (usesHistoryOrPresence(profile)) return Math.max(3, few);
   if (profile === 'rolling') return at < 0.8 ? Math.max(3, few) : some;
   return at < 0.02 ? 1 : at < 0.8 ? few : at < 0.98 ? some : many;
 }
 
 function drawLatency(random: SeededRandom, lossless: boolean): LatencyShape {
-  const minMs = random.scaled(0.1, 10);
-  const jitterMs = random.chance(0.7) ? minMs * random.scaled(0.1, 3) : 0;
+  const minMs = random.logUniform(0.1, 10);
+  const jitterMs = random.chance(0.7) ? minMs * random.logUniform(0.1, 3) : 0;
   const slow = random.chance(0.3) && !lossless;
-  const drawn = random.chance(0.5) || minMs > 4 ? 1 : random.scaled(2, 60);
+  const drawn = random.chance(0.5) || minMs > 4 ? 1 : random.logUniform(2, 60);
   const spread = lossless ? Math.max(1, Math.min(drawn, GRACEFUL_SLOWEST_MS / usualMs(minMs, jitterMs))) : drawn;
-  return { minMs, jitterMs, slowShare: slow ? 0.02 : 0, slowMs: slow ? random.scaled(50, 400) : 0, spread };
+  return { minMs, jitterMs, slowShare: slow ? 0.02 : 0, slowMs: slow ? random.logUniform(50, 400) : 0, spread };
 }
 
 /** The maximum typical latency in lossless runs. With higher latency, healthy members would be declared dead. */
@@ -171,7 +171,7 @@ function usualMs(minMs: number, jitterMs: number): number {
  * Returns timeouts that suit the latency, so that a slow member is not considered dead or unreachable in a lossless
  * run.
  */
-function patience({ minMs, jitterMs, spread }: LatencyShape): Partial<Tuning> {
+function losslessTimeouts({ minMs, jitterMs, spread }: LatencyShape): Partial<Tuning> {
   const roundTripMs = 2 * spread * usualMs(minMs, jitterMs);
   const fits = (name: ProfileName): boolean => roundTripMs < SWIM[name].probeTimeoutMs;
   return { profile: fits('local') ? 'local' : fits('lan') ? 'lan' : 'wan', relayAfterMs: 3000 };
@@ -192,9 +192,9 @@ const PATTERNS = ['c*', '*', 'c1*', '*1', 'c*0', '*c*1*', 'c2', 'd*'];
 function drawPatterns(seed: number, profile: Profile, nodes: number, chosen?: boolean): Patterns {
   const random = new SeededRandom(seed, 'patterns');
   const drawn = random.chance(0.3);
-  const patterns = random.shuffle([...PATTERNS]).slice(0, random.whole(1, 3));
-  const often = profile === 'races' ? random.scaled(20, 200) : random.scaled(60, 1500);
-  return { patterns: (chosen ?? drawn) ? patterns : [], patternChurnMs: often * Math.max(1, nodes / 8) };
+  const patterns = random.shuffle([...PATTERNS]).slice(0, random.integer(1, 3));
+  const churnMs = profile === 'races' ? random.logUniform(20, 200) : random.logUniform(60, 1500);
+  return { patterns: (chosen ?? drawn) ? patterns : [], patternChurnMs: churnMs * Math.max(1, nodes / 8) };
 }
 
 function drawTurns(seed: number): TurnShape {
@@ -202,7 +202,7 @@ function drawTurns(seed: number): TurnShape {
   const long = random.chance(0.4);
   return {
     longShare: long ? random.between(0.1, 0.9) : 0,
-    spanMs: random.scaled(0.1, 10),
+    spanMs: random.logUniform(0.1, 10),
     timersFirst: random.chance(0.5),
   };
 }
@@ -214,37 +214,37 @@ function drawClocks(random: SeededRandom): Pick<Swarm, 'slowestClock' | 'fastest
 }
 
 function drawTuning(random: SeededRandom, profile: Profile, nodes: number): Partial<Tuning> {
-  const leaseMs = random.scaled(500, 5000);
+  const leaseMs = random.logUniform(500, 5000);
   const tight = profile === 'mixed' && random.chance(0.15);
   const ringAlways = profile === 'four' || profile === 'busy' || isRace(profile) || random.chance(0.6);
-  const patient = profile !== 'rolling' && profile !== 'calm' && random.chance(0.4);
+  const slowLookups = profile !== 'rolling' && profile !== 'calm' && random.chance(0.4);
   const drawn = {
     profile: random.chance(0.8) ? 'local' : 'lan',
     replicateAllUpTo: ringAlways ? 0 : 8,
-    replicas: profile === 'flaps' ? 1 : nodes <= 5 ? random.whole(1, 2) : random.whole(1, 3),
-    seedsRefusedMs: random.scaled(300, 2000),
+    replicas: profile === 'flaps' ? 1 : nodes <= 5 ? random.integer(1, 2) : random.integer(1, 3),
+    seedsRefusedMs: random.logUniform(300, 2000),
     seedsUnreachableMs: 5000,
-    redialMinMs: random.scaled(20, 200),
-    redialMaxMs: random.scaled(300, 2000),
+    redialMinMs: random.logUniform(20, 200),
+    redialMaxMs: random.logUniform(300, 2000),
     handshakeMs: 2000,
-    healMs: random.scaled(1000, 4000),
-    relayAfterMs: random.scaled(300, 3000),
-    lingerMs: isRace(profile) ? random.scaled(5, 100) : random.scaled(20, 3000),
-    walkChannels: random.chance(0.2) ? random.whole(1, 3) : 2000,
+    healMs: random.logUniform(1000, 4000),
+    relayAfterMs: random.logUniform(300, 3000),
+    lingerMs: isRace(profile) ? random.logUniform(5, 100) : random.logUniform(20, 3000),
+    walkChannels: random.chance(0.2) ? random.integer(1, 3) : 2000,
     publishTimeoutMs: random.chance(0.3) && profile !== 'rolling' ? 600 : 2000,
-    lookupHedgeMs: patient ? random.scaled(50, 1000) : 50,
-    lookupGiveUpMs: patient ? random.scaled(150, 3000) : 150,
+    lookupHedgeMs: slowLookups ? random.logUniform(50, 1000) : 50,
+    lookupGiveUpMs: slowLookups ? random.logUniform(150, 3000) : 150,
     floodsPerSecond: tight ? 20 : 500,
     floodBurst: tight ? 20 : 500,
-    leaseFromPerSecond: random.whole(1, 4),
+    leaseFromPerSecond: random.integer(1, 4),
     leaseMs,
     leaseGraceMs: leaseMs / 10,
     maxLeases: tight ? 3 : 100_000,
     queueFrames: tight ? 60 : 65_536,
     queueBytes: tight ? 4000 : 16_777_216,
     lookupQueue: tight ? 10 : 4096,
-    stalledMs: random.scaled(1500, 8000),
-    resumeMs: random.chance(0.2) ? 200 : random.scaled(500, 5000),
+    stalledMs: random.logUniform(1500, 8000),
+    resumeMs: random.chance(0.2) ? 200 : random.logUniform(500, 5000),
   } satisfies Partial<Tuning>;
   return { ...drawn, lookUpMs: drawn.healMs };
 }
@@ -252,15 +252,15 @@ function drawTuning(random: SeededRandom, profile: Profile, nodes: number): Part
 function drawLoad(random: SeededRandom, profile: Profile, nodes: number): Omit<Load, keyof Patterns> {
   const busy = profile === 'busy';
   if (isRace(profile)) return raceLoad(random);
-  if (isKept(profile)) return besideHistory(random);
+  if (usesHistoryOrPresence(profile)) return backgroundLoad(random);
   return {
-    channels: busy ? random.whole(1, 2) : random.whole(2, 10),
-    subscribers: nodes > 20 ? 1 : random.whole(1, 4),
-    churnMs: random.scaled(40, 800) * Math.max(1, nodes / 8),
-    publishMs: random.scaled(20, 400) * Math.max(1, nodes / 8),
-    burst: random.chance(0.5) ? 1 : random.whole(2, 8),
-    hot: busy ? random.whole(1, 3) : random.chance(0.5) ? random.whole(1, 3) : 0,
-    hotMs: random.scaled(15, 120),
+    channels: busy ? random.integer(1, 2) : random.integer(2, 10),
+    subscribers: nodes > 20 ? 1 : random.integer(1, 4),
+    churnMs: random.logUniform(40, 800) * Math.max(1, nodes / 8),
+    publishMs: random.logUniform(20, 400) * Math.max(1, nodes / 8),
+    burst: random.chance(0.5) ? 1 : random.integer(2, 8),
+    hot: busy ? random.integer(1, 3) : random.chance(0.5) ? random.integer(1, 3) : 0,
+    hotMs: random.logUniform(15, 120),
     degradedShare: random.chance(0.2) ? 0.3 : 0,
     brokenShare: random.chance(0.3) ? 0.1 : 0,
     maxPayload: random.chance(0.5) ? 8 : 300,
@@ -270,13 +270,13 @@ function drawLoad(random: SeededRandom, profile: Profile, nodes: number): Omit<L
 /** Returns a workload with many channels and short-lived subscriptions. */
 function raceLoad(random: SeededRandom): Omit<Load, keyof Patterns> {
   return {
-    channels: random.whole(3, 30),
-    subscribers: random.whole(1, 3),
-    churnMs: random.scaled(8, 60),
-    publishMs: random.scaled(5, 40),
+    channels: random.integer(3, 30),
+    subscribers: random.integer(1, 3),
+    churnMs: random.logUniform(8, 60),
+    publishMs: random.logUniform(5, 40),
     burst: 1,
-    hot: random.whole(0, 3),
-    hotMs: random.scaled(15, 120),
+    hot: random.integer(0, 3),
+    hotMs: random.logUniform(15, 120),
     degradedShare: 0,
     brokenShare: 0,
     maxPayload: 8,

@@ -77,18 +77,18 @@ export function drawHistory(seed: number, profile: Profile, nodes: number): Hist
   // Publish less often, so that a returning client often finds that a purge was the only change.
   const removed = profile === 'history-removed';
   return {
-    channels: random.whole(1, 5),
-    size: small ? random.whole(1, 8) : random.whole(20, 300),
-    ttlMs: small && random.chance(0.5) ? random.scaled(200, 3000) : 300_000,
-    roamers: random.whole(2, 8),
-    stayMs: random.scaled(100, 4000),
-    awayMs: random.scaled(50, 3000),
-    publishMs: random.scaled(3, 150) * Math.max(1, nodes / 8) * (removed ? 5 : 1),
-    burst: random.chance(0.6) ? 1 : random.whole(2, 8),
+    channels: random.integer(1, 5),
+    size: small ? random.integer(1, 8) : random.integer(20, 300),
+    ttlMs: small && random.chance(0.5) ? random.logUniform(200, 3000) : 300_000,
+    roamers: random.integer(2, 8),
+    stayMs: random.logUniform(100, 4000),
+    awayMs: random.logUniform(50, 3000),
+    publishMs: random.logUniform(3, 150) * Math.max(1, nodes / 8) * (removed ? 5 : 1),
+    burst: random.chance(0.6) ? 1 : random.integer(2, 8),
     keyShare: keys ? 0.8 : random.chance(0.3) ? 0.3 : 0,
     twiceShare: keys ? 0.4 : 0.1,
     maxPayload: random.chance(0.7) ? 8 : 2000,
-    removeMs: removed ? random.scaled(50, 2000) : 0,
+    removeMs: removed ? random.logUniform(50, 2000) : 0,
   };
 }
 
@@ -98,22 +98,24 @@ export function drawHistoryTuning(seed: number, profile: Profile): Partial<Tunin
   const small = profile === 'history-small';
   return {
     replicas: random.chance(0.7) ? 3 : 2,
-    ...(small && random.chance(0.6) ? { historyBytes: random.whole(2000, 20_000), historyQueueBytes: 50_000 } : {}),
-    ...(small && random.chance(0.5) ? { historyHeld: random.whole(2, 20) } : {}),
-    ...(small && random.chance(0.3) ? { historyMetaTtlMs: random.scaled(500, 5000) } : {}),
+    ...(small && random.chance(0.6) ? { historyBytes: random.integer(2000, 20_000), historyQueueBytes: 50_000 } : {}),
+    ...(small && random.chance(0.5) ? { historyHeld: random.integer(2, 20) } : {}),
+    ...(small && random.chance(0.3) ? { historyMetaTtlMs: random.logUniform(500, 5000) } : {}),
     ...(random.chance(0.2) ? { historyCopies: 1 } : {}),
-    ...(random.chance(0.5) ? { historyAwakeMs: random.whole(0, 100), historyCompressMs: random.whole(0, 100) } : {}),
+    ...(random.chance(0.5)
+      ? { historyAwakeMs: random.integer(0, 100), historyCompressMs: random.integer(0, 100) }
+      : {}),
     ...(small && random.chance(0.5) ? { historyRecent: 0 } : {}),
   };
 }
 
 /** Returns a light workload for plain channels, for profiles whose main workload uses history or presence. */
-export function besideHistory(random: SeededRandom): Omit<Load, keyof Patterns> {
+export function backgroundLoad(random: SeededRandom): Omit<Load, keyof Patterns> {
   return {
     channels: 2,
     subscribers: 1,
-    churnMs: random.scaled(300, 2000),
-    publishMs: random.scaled(300, 2000),
+    churnMs: random.logUniform(300, 2000),
+    publishMs: random.logUniform(300, 2000),
     burst: 1,
     hot: 0,
     hotMs: 1000,
@@ -126,11 +128,11 @@ export function besideHistory(random: SeededRandom): Omit<Load, keyof Patterns> 
 export function drawPresence(seed: number): PresenceShape {
   const random = new SeededRandom(seed, 'presence shape');
   return {
-    channels: random.whole(1, 3),
-    people: random.chance(0.3) ? random.whole(15, 40) : random.whole(2, 10),
-    watchers: random.whole(1, 5),
-    stayMs: random.scaled(50, 4000),
-    awayMs: random.scaled(20, 3000),
+    channels: random.integer(1, 3),
+    people: random.chance(0.3) ? random.integer(15, 40) : random.integer(2, 10),
+    watchers: random.integer(1, 5),
+    stayMs: random.logUniform(50, 4000),
+    awayMs: random.logUniform(20, 3000),
     hooks: random.chance(0.7),
     passiveWatchers: random.chance(0.7),
     hookMs: random.chance(0.5) ? 2000 : 50,
@@ -141,7 +143,7 @@ export function drawPresenceTuning(seed: number, profile: Profile): Partial<Tuni
   if (!isPresence(profile)) return {};
   const random = new SeededRandom(seed, 'presence tuning');
   return {
-    presenceGraceMs: random.chance(0.3) ? random.scaled(20, 2000) : 0,
-    ...(random.chance(0.15) ? { presenceChangesUpTo: random.whole(1, 5) } : {}),
+    presenceGraceMs: random.chance(0.3) ? random.logUniform(20, 2000) : 0,
+    ...(random.chance(0.15) ? { presenceChangesUpTo: random.integer(1, 5) } : {}),
   };
 }

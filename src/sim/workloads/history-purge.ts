@@ -5,15 +5,15 @@
 import { positionAt } from '../../core/history/position.js';
 import type { Message, Position } from '../../core/message.js';
 import type { DeliveryModel, Moment } from '../oracle/delivery-model.js';
-import { type HistoryLedger, nameOf } from '../oracle/history-model.js';
+import { type HistoryModel, nameOf } from '../oracle/history-model.js';
 import type { SimNode } from '../world/sim-node.js';
 
-interface Removed {
-  readonly askedAt: Moment;
-  readonly goneAt: Moment;
+interface Purge {
+  readonly requestedAt: Moment;
+  readonly purgedAt: Moment;
 }
 
-interface Suspicion extends Removed {
+interface CandidateViolation extends Purge {
   readonly text: string;
   readonly channel: string;
   /** The moment at which the read was requested. */
@@ -21,65 +21,69 @@ interface Suspicion extends Removed {
   readonly to: Moment;
 }
 
-export class Removals {
+export class HistoryPurges {
   count = 0;
-  private readonly removed = new Map<string, Removed>();
-  private readonly suspicions: Suspicion[] = [];
+  private readonly removed = new Map<string, Purge>();
+  private readonly candidates: CandidateViolation[] = [];
 
   constructor(
-    private readonly ledger: DeliveryModel,
-    private readonly book: HistoryLedger,
+    private readonly oracle: DeliveryModel,
+    private readonly model: HistoryModel,
   ) {}
 
   /** Purges the channel and then reads it. Must be called in a turn of the node. */
   remove(node: SimNode, channel: string): void {
-    const askedAt = this.ledger.moment();
-    const before = this.book.accepted.filter((one) => one.channel === channel);
-    this.book.note(node, () => 'purges the history', channel);
+    const requestedAt = this.oracle.moment();
+    const before = this.model.accepted.filter((one) => one.channel === channel);
+    this.model.note(node, () => 'purges the history', channel);
     node.mesh.removeHistory(channel, (problem) => {
-      this.book.note(node, () => `purged: ${problem ?? 'all'}`, channel);
+      this.model.note(node, () => `purged: ${problem ?? 'all'}`, channel);
       if (problem !== null) return;
       this.count++;
-      const goneAt = this.ledger.moment();
+      const purgedAt = this.oracle.moment();
       for (const { position } of before) {
         const name = nameOf(channel, position);
-        if (!this.removed.has(name)) this.removed.set(name, { askedAt, goneAt });
+        if (!this.removed.has(name)) this.removed.set(name, { requestedAt, purgedAt });
       }
       this.read(node, channel);
     });
   }
 
   private read(node: SimNode, channel: string): void {
-    const from = this.ledger.moment();
+    const from = this.oracle.moment();
     node.mesh.history(channel, { limit: 10_000 }, (outcome) => {
       if (outcome.ok) this.got(`${node.name} reads`, channel, outcome.messages, from);
     });
   }
 
   /** Checks the messages of a read or replay that was requested at `from`. */
-  got(who: string, channel: string, messages: readonly Message[], from: Moment): void {
-    for (const { position } of messages) this.look(who, channel, position!, from);
+  got(reader: string, channel: string, messages: readonly Message[], from: Moment): void {
+    for (const { position } of messages) this.checkPosition(reader, channel, position!, from);
   }
 
-  private look(who: string, channel: string, position: Position, from: Moment): void {
+  private checkPosition(reader: string, channel: string, position: Position, from: Moment): void {
     const removed = this.removed.get(nameOf(channel, position));
-    if (removed === undefined || removed.goneAt > from) return;
-    const text = `${who} ${position.epoch}:${position.offset}, which was purged at moment ${removed.goneAt}`;
-    this.suspicions.push({ ...removed, text, channel, from, to: this.ledger.moment() });
+    if (removed === undefined || removed.purgedAt > from) return;
+    const text = `${reader} ${position.epoch}:${position.offset}, which was purged at moment ${removed.purgedAt}`;
+    this.candidates.push({ ...removed, text, channel, from, to: this.oracle.moment() });
   }
 
   /** Runs the final check after convergence. `wasSplit` returns true if the cluster was split in an interval. */
-  judge(nodes: readonly SimNode[], channels: readonly string[], wasSplit: (from: Moment, to: Moment) => boolean): void {
+  checkFinal(
+    nodes: readonly SimNode[],
+    channels: readonly string[],
+    wasSplit: (from: Moment, to: Moment) => boolean,
+  ): void {
     for (const node of nodes) {
       for (const channel of channels) {
         const copy = node.mesh.explainHistory(channel)?.copy;
         for (let offset = copy?.first ?? 0; copy && offset <= copy.top; offset++)
-          this.look(`${node.name} stores`, channel, positionAt(copy.lineage, offset), this.ledger.moment());
+          this.checkPosition(`${node.name} stores`, channel, positionAt(copy.lineage, offset), this.oracle.moment());
       }
     }
     // A purge on one side of a partition may be lost if no node that knows of it survives (docs/internals/history.md).
-    for (const { askedAt, goneAt, from, to, text, channel } of this.suspicions)
+    for (const { requestedAt: askedAt, purgedAt: goneAt, from, to, text, channel } of this.candidates)
       if (!wasSplit(askedAt, goneAt) && !wasSplit(from, to))
-        this.ledger.breach('purged messages stay deleted', text, channel);
+        this.oracle.reportViolation('purged messages stay deleted', text, channel);
   }
 }

@@ -7,14 +7,14 @@ import type { ChannelSubscribers, Delivered, PresenceIdentity } from '../../core
 import { type PresenceEvent, presenceEvent } from '../../core/presence/entry-codec.js';
 import { channelOfPresenceStream, presenceStreamOf } from '../../core/presence-stream-name.js';
 import { type DeliveryModel, SimSubscriber } from '../oracle/delivery-model.js';
-import { apply, type Member, PresenceLedger } from '../oracle/presence-model.js';
+import { apply, type Member, PresenceModel } from '../oracle/presence-model.js';
 import type { PresenceShape } from '../scenario/workloads.js';
 import type { SeededRandom } from '../world/random.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { VirtualTime } from '../world/time.js';
 
 /** One connection of a presence client. */
-class Visitor extends SimSubscriber {
+class PresenceConnection extends SimSubscriber {
   constructor(
     node: SimNode,
     public presence: PresenceIdentity,
@@ -33,11 +33,11 @@ class PassiveSubscriber extends SimSubscriber {
   }
 }
 
-interface Person {
+interface PresenceClient {
   readonly name: string;
   readonly channel: string;
-  visitor: Visitor | null;
-  said: number;
+  connection: PresenceConnection | null;
+  infoVersion: number;
 }
 
 interface Watcher {
@@ -52,25 +52,25 @@ interface Watcher {
 
 export class PresenceLoad {
   readonly channels: readonly string[];
-  readonly book: PresenceLedger;
+  readonly model: PresenceModel;
   stopped = false;
   readonly watchers: readonly Watcher[];
-  private readonly people: readonly Person[];
+  private readonly people: readonly PresenceClient[];
   private connections = 0;
 
   constructor(
     private readonly shape: PresenceShape,
     private readonly time: VirtualTime,
-    private readonly ledger: DeliveryModel,
+    private readonly oracle: DeliveryModel,
     private readonly random: SeededRandom,
     private readonly nodes: () => readonly SimNode[],
   ) {
     this.channels = Array.from({ length: shape.channels }, (_, i) => `p${i}`);
-    this.book = new PresenceLedger(ledger, () => time.now);
+    this.model = new PresenceModel(oracle, () => time.now);
     const some = <T>(count: number, make: (i: number, channel: string) => T): T[] =>
       Array.from({ length: count }, (_, i) => make(i, random.pick(this.channels)));
     this.people = some(shape.people, (i, channel) => {
-      return { name: random.chance(0.2) ? '' : `person${i >> 1}`, channel, visitor: null, said: 0 };
+      return { name: random.chance(0.2) ? '' : `person${i >> 1}`, channel, connection: null, infoVersion: 0 };
     });
     this.watchers = some(shape.watchers, (i, channel) => {
       return {
@@ -89,12 +89,12 @@ export class PresenceLoad {
   }
 
   begin(): void {
-    for (const person of this.people) this.comeLater(person);
+    for (const person of this.people) this.joinLater(person);
     for (const watcher of this.watchers) this.watchLater(watcher);
   }
 
   private soon(act: (node: SimNode) => void, again: () => void): void {
-    this.time.at(this.time.now + this.random.scaled(1, this.shape.awayMs), null, () => {
+    this.time.at(this.time.now + this.random.logUniform(1, this.shape.awayMs), null, () => {
       const ready = this.nodes().filter((node) => node.mesh.phase === 'ready');
       const node = ready.length === 0 ? null : this.random.pick(ready);
       if (node === null || node.stalledUntil > this.time.now) return again();
@@ -104,79 +104,82 @@ export class PresenceLoad {
 
   // ── Clients ──
 
-  private comeLater(person: Person): void {
+  private joinLater(person: PresenceClient): void {
     if (this.stopped) return;
     this.soon(
       (node) => {
-        if (this.stopped || person.visitor !== null) return;
-        person.visitor = new Visitor(node, this.whoIs(person));
-        this.enter(person, person.visitor);
+        if (this.stopped || person.connection !== null) return;
+        person.connection = new PresenceConnection(node, this.drawIdentity(person));
+        this.enter(person, person.connection);
       },
-      () => this.comeLater(person),
+      () => this.joinLater(person),
     );
   }
 
-  private whoIs(person: Person): PresenceIdentity {
-    return { user: person.name, info: this.random.chance(0.5) ? '' : `{"said":${++person.said}}` };
+  private drawIdentity(person: PresenceClient): PresenceIdentity {
+    return { user: person.name, info: this.random.chance(0.5) ? '' : `{"said":${++person.infoVersion}}` };
   }
 
-  private enter(person: Person, visitor: Visitor): void {
+  private enter(person: PresenceClient, connection: PresenceConnection): void {
     const { channel } = person;
-    const subscription = this.ledger.subscribing(visitor, channel);
-    visitor.node.mesh.subscribe(visitor, channel, (outcome) => {
-      this.ledger.answered(subscription, outcome);
-      if (outcome.ok) this.checkListed(visitor, channel);
-      if (!outcome.ok && outcome.reason !== 'closed' && person.visitor === visitor) this.gone(person);
+    const subscription = this.oracle.subscribing(connection, channel);
+    connection.node.mesh.subscribe(connection, channel, (outcome) => {
+      this.oracle.answered(subscription, outcome);
+      if (outcome.ok) this.checkListed(connection, channel);
+      if (!outcome.ok && outcome.reason !== 'closed' && person.connection === connection) this.disconnect(person);
     });
-    this.stay(person, visitor);
+    this.stay(person, connection);
   }
 
   /** Queries another node as soon as a subscribe is confirmed. The visitor must be listed unless it leaves meanwhile. */
-  private checkListed(visitor: Visitor, channel: string): void {
-    const subscription = visitor.subscriptions.get(channel);
-    const node = this.nodes().findLast((one) => one !== visitor.node && one.mesh.phase === 'ready');
+  private checkListed(connection: PresenceConnection, channel: string): void {
+    const subscription = connection.subscriptions.get(channel);
+    const node = this.nodes().findLast((one) => one !== connection.node && one.mesh.phase === 'ready');
     if (node === undefined) return;
     this.time.at(this.time.now, node, () =>
       node.mesh.presence(channel, {}, (outcome) => {
-        if (!outcome.ok || !outcome.complete || visitor.subscriptions.get(channel) !== subscription) return;
-        if (outcome.members.some(({ client }) => client === visitor.id)) return;
-        this.book.unlisted.push({ text: `${node.name} does not list ${visitor.id} of ${visitor.node.name}`, channel });
+        if (!outcome.ok || !outcome.complete || connection.subscriptions.get(channel) !== subscription) return;
+        if (outcome.members.some(({ client }) => client === connection.id)) return;
+        this.model.unlisted.push({
+          text: `${node.name} does not list ${connection.id} of ${connection.node.name}`,
+          channel,
+        });
       }),
     );
   }
 
-  private stay(person: Person, visitor: Visitor): void {
-    this.time.at(this.time.now + this.random.exponential(this.shape.stayMs), visitor.node, () => {
-      if (person.visitor !== visitor || this.stopped) return;
-      const what = this.random.fraction();
-      if (what < 0.25) {
-        visitor.presence = this.whoIs(person);
-        visitor.node.mesh.setPresence(visitor, visitor.presence);
-        return this.stay(person, visitor);
+  private stay(person: PresenceClient, connection: PresenceConnection): void {
+    this.time.at(this.time.now + this.random.exponential(this.shape.stayMs), connection.node, () => {
+      if (person.connection !== connection || this.stopped) return;
+      const choice = this.random.fraction();
+      if (choice < 0.25) {
+        connection.presence = this.drawIdentity(person);
+        connection.node.mesh.setPresence(connection, connection.presence);
+        return this.stay(person, connection);
       }
-      this.leave(visitor);
+      this.leave(connection);
       // Rejoin on the same connection, possibly before the leave has been recorded.
-      if (what < 0.5) this.enter(person, visitor);
-      else this.gone(person);
+      if (choice < 0.5) this.enter(person, connection);
+      else this.disconnect(person);
     });
   }
 
   private leave(subscriber: SimSubscriber): void {
-    for (const subscription of [...subscriber.subscriptions.values()]) this.ledger.ended(subscription);
+    for (const subscription of [...subscriber.subscriptions.values()]) this.oracle.ended(subscription);
     subscriber.node.mesh.unsubscribeAll(subscriber);
   }
 
-  private gone(person: Person): void {
-    person.visitor = null;
-    this.comeLater(person);
+  private disconnect(person: PresenceClient): void {
+    person.connection = null;
+    this.joinLater(person);
   }
 
   /** Returns the actual members of the channel. */
-  truth(channel: string): Map<string, Member> {
-    const there = new Map<string, Member>();
-    for (const { visitor } of this.people)
-      if (visitor?.subscriptions.has(channel)) there.set(visitor.id, { client: visitor.id, ...visitor.presence });
-    return there;
+  actualMembers(channel: string): Map<string, Member> {
+    const members = new Map<string, Member>();
+    for (const { connection: visitor } of this.people)
+      if (visitor?.subscriptions.has(channel)) members.set(visitor.id, { client: visitor.id, ...visitor.presence });
+    return members;
   }
 
   // ── Watchers ──
@@ -197,7 +200,7 @@ export class PresenceLoad {
     if (watcher.subscriber !== null) return;
     const id = `${watcher.name}.${++this.connections}`;
     const subscriber = watcher.passive ? new PassiveSubscriber(id, node, false) : new SimSubscriber(id, node, false);
-    if (subscriber instanceof PassiveSubscriber) subscriber.listener = (message) => this.hear(watcher, message);
+    if (subscriber instanceof PassiveSubscriber) subscriber.listener = (message) => this.receiveEvent(watcher, message);
     watcher.subscriber = subscriber;
     node.mesh.presence(watcher.channel, {}, (outcome) => {
       if (watcher.subscriber !== subscriber) return;
@@ -208,32 +211,32 @@ export class PresenceLoad {
 
   private follow(watcher: Watcher, subscriber: SimSubscriber, list: PresenceOutcome & { ok: true }): void {
     const name = presenceStreamOf(watcher.channel);
-    const subscription = this.ledger.subscribing(subscriber, name);
+    const subscription = this.oracle.subscribing(subscriber, name);
     const done = (outcome: SubscribeOutcome): void => {
-      this.ledger.answered(subscription, outcome);
+      this.oracle.answered(subscription, outcome);
       if (watcher.subscriber !== subscriber) return;
       if (!outcome.ok) return this.watchLater(watcher);
       if (!outcome.history?.recovered) {
-        if (outcome.history?.reason === 'future') this.book.unreached.push(`${watcher.name} on ${watcher.channel}`);
-        return this.anew(watcher);
+        if (outcome.history?.reason === 'future') this.model.unreached.push(`${watcher.name} on ${watcher.channel}`);
+        return this.rewatch(watcher);
       }
       watcher.members = new Map(list.members.map((member) => [member.client, member]));
-      this.book.listed(watcher.name, watcher.channel, list);
-      for (const message of outcome.history.replay) this.hear(watcher, message);
+      this.model.listed(watcher.name, watcher.channel, list);
+      for (const message of outcome.history.replay) this.receiveEvent(watcher, message);
     };
     subscriber.node.mesh.subscribe(subscriber, name, done, { since: list.position });
   }
 
-  private anew(watcher: Watcher): void {
+  private rewatch(watcher: Watcher): void {
     this.leave(watcher.subscriber!);
     this.watchLater(watcher);
   }
 
-  private hear(watcher: Watcher, message: Message): void {
+  private receiveEvent(watcher: Watcher, message: Message): void {
     const event = presenceEvent(message);
     if (event === null || watcher.members === null) return;
     if (watcher.passive) apply(watcher.members, event);
-    else this.book.heard(watcher.name, watcher.members, event);
+    else this.model.applyEvent(watcher.name, watcher.members, event);
   }
 
   /** Makes the node's watchers fetch the list again after a gap. */
@@ -243,7 +246,7 @@ export class PresenceLoad {
       // Resubscribe outside the gap callback.
       watcher.members = null;
       this.time.at(this.time.now, node, () => {
-        if (watcher.members === null && watcher.subscriber?.subscriptions.has(name)) this.anew(watcher);
+        if (watcher.members === null && watcher.subscriber?.subscriptions.has(name)) this.rewatch(watcher);
       });
     }
   }
@@ -251,9 +254,9 @@ export class PresenceLoad {
   deliver(node: SimNode, message: Message, { subscribers }: ChannelSubscribers): Delivered {
     for (const subscriber of subscribers) {
       const watcher = this.watchers.find((one) => one.subscriber === subscriber);
-      if (watcher !== undefined) this.hear(watcher, message);
+      if (watcher !== undefined) this.receiveEvent(watcher, message);
       else
-        this.ledger.breach(
+        this.oracle.reportViolation(
           'delivery only to subscribers',
           `${node.name} delivered ${message.channel} to ${subscriber.id}`,
         );
@@ -266,28 +269,31 @@ export class PresenceLoad {
   /** Disconnects the node's clients. */
   drain(node: SimNode): void {
     for (const person of this.people) {
-      if (person.visitor?.node !== node) continue;
-      this.leave(person.visitor);
-      this.gone(person);
+      if (person.connection?.node !== node) continue;
+      this.leave(person.connection);
+      this.disconnect(person);
     }
-    for (const watcher of this.watchers) if (watcher.subscriber?.node === node) this.anew(watcher);
+    for (const watcher of this.watchers) if (watcher.subscriber?.node === node) this.rewatch(watcher);
   }
   end(node: SimNode): void {
-    this.book.ended(node, this.nodes());
+    this.model.ended(node, this.nodes());
     for (const subscriber of this.subscribersOf(node))
-      for (const subscription of [...subscriber.subscriptions.values()]) this.ledger.ended(subscription);
-    for (const person of this.people) if (person.visitor?.node === node) this.gone(person);
+      for (const subscription of [...subscriber.subscriptions.values()]) this.oracle.ended(subscription);
+    for (const person of this.people) if (person.connection?.node === node) this.disconnect(person);
     for (const watcher of this.watchers) if (watcher.subscriber?.node === node) this.watchLater(watcher);
   }
 
   subscribersOf(node: SimNode): SimSubscriber[] {
-    const all = [...this.people.map(({ visitor }) => visitor), ...this.watchers.map(({ subscriber }) => subscriber)];
+    const all = [
+      ...this.people.map(({ connection: visitor }) => visitor),
+      ...this.watchers.map(({ subscriber }) => subscriber),
+    ];
     return all.filter((one) => one !== null).filter((one) => one.node === node);
   }
 
   /** Simulates the node's presence hooks, which finish after a random delay. */
-  outside(node: SimNode, events: readonly PresenceEvent[], done: () => void): void {
-    const finished = this.book.told(node, events);
+  runHooks(node: SimNode, events: readonly PresenceEvent[], done: () => void): void {
+    const finished = this.model.recordNotification(node, events);
     this.time.at(this.time.now + this.random.between(0.1, this.shape.hookMs ?? 50), node, () => {
       finished();
       done();

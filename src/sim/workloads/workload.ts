@@ -36,7 +36,7 @@ export class Workload {
   constructor(
     private readonly load: Load,
     private readonly time: VirtualTime,
-    private readonly ledger: DeliveryModel,
+    private readonly oracle: DeliveryModel,
     stream: (name: string) => SeededRandom,
     sites: number,
   ) {
@@ -44,7 +44,7 @@ export class Workload {
     this.random = random;
     this.patternRandom = stream('workload of patterns');
     this.channels = Array.from({ length: load.channels }, (_, i) => `c${i}`);
-    for (const channel of this.channels) ledger.channels.add(channel);
+    for (const channel of this.channels) oracle.channels.add(channel);
     for (let i = 0; i < load.hot; i++)
       this.hot.push({ site: random.below(sites), channel: random.pick(this.channels) });
   }
@@ -85,7 +85,7 @@ export class Workload {
 
   private churnOne(node: SimNode, names: readonly string[], random: SeededRandom): void {
     if (this.drained.has(node)) return;
-    if (!this.ledger.readyAt.has(node) && !random.chance(0.05)) return;
+    if (!this.oracle.readyAt.has(node) && !random.chance(0.05)) return;
     const subscriber = random.pick(this.subscribers.get(node)!);
     const name = random.pick(names);
     if (!subscriber.subscriptions.has(name)) return this.subscribe(subscriber, name, random);
@@ -96,9 +96,9 @@ export class Workload {
   }
 
   private subscribe(subscriber: SimSubscriber, channel: string, random: SeededRandom): void {
-    const subscription = this.ledger.subscribing(subscriber, channel);
+    const subscription = this.oracle.subscribing(subscriber, channel);
     const allowDegraded = random.chance(this.load.degradedShare);
-    subscriber.node.mesh.subscribe(subscriber, channel, (outcome) => this.ledger.answered(subscription, outcome), {
+    subscriber.node.mesh.subscribe(subscriber, channel, (outcome) => this.oracle.answered(subscription, outcome), {
       allowDegraded,
     });
   }
@@ -106,9 +106,13 @@ export class Workload {
   unsubscribe(subscriber: SimSubscriber, channel: string): void {
     const subscription = subscriber.subscriptions.get(channel);
     if (subscription === undefined) return;
-    this.ledger.ended(subscription);
+    this.oracle.ended(subscription);
     if (!subscriber.node.mesh.unsubscribe(subscriber, channel) && subscription.ackedAt !== NEVER)
-      this.ledger.breach('subscriptions persist', `${subscriber.id} was no longer subscribed to ${channel}`, channel);
+      this.oracle.reportViolation(
+        'subscriptions persist',
+        `${subscriber.id} was no longer subscribed to ${channel}`,
+        channel,
+      );
   }
 
   /** Disconnects the node's clients and stops new subscriptions on it. */
@@ -116,7 +120,7 @@ export class Workload {
     this.drained.add(node);
     for (const other of this.others) other.drain(node);
     for (const subscriber of this.subscribers.get(node) ?? []) {
-      for (const subscription of [...subscriber.subscriptions.values()]) this.ledger.ended(subscription);
+      for (const subscription of [...subscriber.subscriptions.values()]) this.oracle.ended(subscription);
       node.mesh.unsubscribeAll(subscriber);
     }
   }
@@ -125,23 +129,23 @@ export class Workload {
   end(node: SimNode): void {
     for (const other of this.others) other.end(node);
     for (const subscriber of this.subscribers.get(node) ?? []) {
-      for (const subscription of [...subscriber.subscriptions.values()]) this.ledger.ended(subscription);
+      for (const subscription of [...subscriber.subscriptions.values()]) this.oracle.ended(subscription);
     }
   }
 
   private publishSome(node: SimNode): void {
-    if (!this.ledger.readyAt.has(node) && !this.random.chance(0.05)) return;
+    if (!this.oracle.readyAt.has(node) && !this.random.chance(0.05)) return;
     const channel = this.random.pick(this.channels);
-    for (let left = this.random.whole(1, this.load.burst); left > 0; left--) this.publish(node, channel);
+    for (let left = this.random.integer(1, this.load.burst); left > 0; left--) this.publish(node, channel);
   }
 
   publish(node: SimNode, channel: string): void {
-    const publication = this.ledger.publishing(node, channel);
+    const publication = this.oracle.publishing(node, channel);
     const { id } = publication;
     const data = new Uint8Array(ID_BYTES + this.random.below(this.load.maxPayload));
     new DataView(data.buffer).setUint32(0, id);
-    const refused = node.mesh.publish(channel, data, id % 2 === 0, (result) => this.ledger.done(publication, result));
-    if (refused !== null) this.ledger.refused(publication, refused);
+    const refused = node.mesh.publish(channel, data, id % 2 === 0, (result) => this.oracle.done(publication, result));
+    if (refused !== null) this.oracle.refused(publication, refused);
   }
 
   /** Delivers a message to the node's subscribers. */
@@ -151,14 +155,14 @@ export class Workload {
     const other = this.others.find((one) => one.has(channel));
     if (other !== undefined) return other.deliver(node, message, audience);
     const id = new DataView(data.buffer, data.byteOffset).getUint32(0);
-    const publication = this.ledger.publications[id];
+    const publication = this.oracle.publications[id];
     if (publication?.channel !== channel || binary !== (id % 2 === 0))
-      this.ledger.breach('message integrity', `${node.name} delivered #${id} with different content`, channel);
+      this.oracle.reportViolation('message integrity', `${node.name} delivered #${id} with different content`, channel);
     let success = 0;
     for (const subscriber of subscribers) {
       // The oracle tracks only SimSubscribers. Subscribers that a test creates receive the message directly.
-      const booked = subscriber instanceof SimSubscriber;
-      if (booked ? this.ledger.delivered(node, id, audience.channel, subscriber) : subscriber.onMessage(message))
+      const tracked = subscriber instanceof SimSubscriber;
+      if (tracked ? this.oracle.delivered(node, id, audience.channel, subscriber) : subscriber.onMessage(message))
         success++;
     }
     return { success, fail: subscribers.size - success };

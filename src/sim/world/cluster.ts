@@ -133,10 +133,10 @@ export class Cluster {
     if (!this.isUp(site)) return;
     const { node } = site;
     this.note(node!.name, `is paused for ${ms.toFixed()} ms`);
-    this.putOff(node!, this.world.time.now + ms);
+    this.postpone(node!, this.world.time.now + ms);
   }
 
-  private putOff(node: SimNode, until: number): void {
+  private postpone(node: SimNode, until: number): void {
     const { now } = this.world.time;
     if (node.stalledUntil <= now) node.stalledFrom = now;
     node.stalledUntil = Math.max(node.stalledUntil, until);
@@ -148,7 +148,7 @@ export class Cluster {
     const node = site.node!;
     this.note(node.name, `is busy for ${roundMs} ms at a time`);
     // Events that are already postponed must run before new ones.
-    this.putOff(node, startOf(node, this.world.time.now));
+    this.postpone(node, startOf(node, this.world.time.now));
     node.roundMs = roundMs;
   }
 
@@ -157,7 +157,7 @@ export class Cluster {
     const { endpoint } = this.place(a);
     const to = this.place(b);
     this.note('network', `resets the links between ${a.nodeId} and ${b.nodeId}`);
-    for (const wire of endpoint?.wires ?? []) {
+    for (const wire of endpoint?.simLinks ?? []) {
       if (wire.acceptor?.place === to || wire.dialer.place === to) this.world.network.break(wire);
     }
   }
@@ -201,14 +201,14 @@ export class Cluster {
     const suspected: MemberRecord = { ...victim.node.mesh.self(), state: 'suspect', accuser };
     this.note('world', `${at.nodeId} receives a false death notice for ${victim.nodeId}`);
     const { time, events } = this.world;
-    const rumour: Frame = { kind: 'gossip', updates: [suspected, { ...suspected, state: 'dead' }] };
+    const notice: Frame = { kind: 'gossip', updates: [suspected, { ...suspected, state: 'dead' }] };
     time.at(time.now, node, () => {
-      events.heard(node, rumour);
-      node.mesh.received(link.link, 'control', [rumour]);
+      events.injected(node, notice);
+      node.mesh.received(link.link, 'control', [notice]);
     });
   }
 
-  note(who: string, text: string): void {
-    this.world.trace.note(this.world.time.now, who, text);
+  note(source: string, text: string): void {
+    this.world.trace.note(this.world.time.now, source, text);
   }
 }

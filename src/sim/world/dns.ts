@@ -33,9 +33,9 @@ interface Distortion {
 export class NameService {
   private readonly entries: Entry[] = [];
   private readonly distortions = new Map<Host, Distortion>();
-  private isTrue = false;
+  private isAccurate = false;
   /** Lets a test script the response for the node at address `asker`. */
-  story: ((asker: string) => Resolution) | null = null;
+  story: ((requester: string) => Resolution) | null = null;
 
   constructor(
     private readonly time: VirtualTime,
@@ -62,15 +62,15 @@ export class NameService {
   }
 
   /** Makes every seed resolve to all running nodes from now on. */
-  tellTruth(): void {
-    this.isTrue = true;
+  stopFaults(): void {
+    this.isAccurate = true;
   }
 
-  of(host: Host, asker: string): Resolver {
+  of(host: Host, requester: string): Resolver {
     return {
       resolve: (seed, done) => {
-        if (this.story !== null && !this.isTrue) return done(this.story(asker));
-        if (!this.isUsed && !this.isTrue) return done({ ok: true, addresses: [seed] });
+        if (this.story !== null && !this.isAccurate) return done(this.story(requester));
+        if (!this.isUsed && !this.isAccurate) return done({ ok: true, addresses: [seed] });
         const { delayMs } = this.distortionOf(host);
         this.time.at(this.time.now + delayMs, host, () => done(this.answer(host)));
       },
@@ -95,7 +95,7 @@ export class NameService {
   }
 
   private distortionOf(host: Host): Distortion {
-    if (this.isTrue) return { lateMs: 0, share: 1, fails: 0, delayMs: 1 };
+    if (this.isAccurate) return { lateMs: 0, share: 1, fails: 0, delayMs: 1 };
     let distortion = this.distortions.get(host);
     if (distortion === undefined) {
       const { random } = this;
@@ -103,7 +103,7 @@ export class NameService {
         lateMs: random.chance(0.5) ? random.between(0, LATEST_MS) : 0,
         share: random.chance(0.5) ? random.between(0.2, 1) : 1,
         fails: random.chance(0.3) ? random.between(0.2, 1) : 0,
-        delayMs: random.chance(0.3) ? random.scaled(10, SLOWEST_MS) : 1,
+        delayMs: random.chance(0.3) ? random.logUniform(10, SLOWEST_MS) : 1,
       };
       this.distortions.set(host, distortion);
     }

@@ -20,9 +20,9 @@ export class Nemesis {
   /** True while a rolling restart is in progress. */
   private rolling = false;
   /** A false death notice to deliver to a node when it next sends HELLO. */
-  private rumour: { readonly at: Site; readonly victim: Site } | null = null;
+  private pendingNotice: { readonly at: Site; readonly victim: Site } | null = null;
   /** A separate random stream for some fault kinds, so that they do not affect a seed's other draws. */
-  private readonly more: SeededRandom;
+  private readonly extraRandom: SeededRandom;
 
   constructor(
     private readonly swarm: Swarm,
@@ -32,7 +32,7 @@ export class Nemesis {
     private readonly random: SeededRandom,
   ) {
     this.spare = swarm.spare;
-    this.more = new SeededRandom(swarm.seed, 'more faults');
+    this.extraRandom = new SeededRandom(swarm.seed, 'more faults');
   }
 
   begin(): void {
@@ -40,7 +40,7 @@ export class Nemesis {
       reset: () => this.pair((a, b) => this.cluster.reset(a, b)),
       oneWay: () => this.pair((a, b) => this.oneWay(a, b)),
       clog: () => this.pair((a, b) => this.clog(a, b)),
-      stall: () => this.cluster.stall(this.site(), this.random.scaled(10, 4000)),
+      stall: () => this.cluster.stall(this.site(), this.random.logUniform(10, 4000)),
       crash: () => this.crash(false),
       vanish: () => this.crash(true),
       accuse: () => this.pair((a, b) => this.cluster.accuse(a, b)),
@@ -51,7 +51,7 @@ export class Nemesis {
       names: () => this.cluster.world.names.change(),
       partition: () => this.partition(),
       slow: () => this.pair((a, b) => this.slow(a, b)),
-      busy: () => this.cluster.busy(this.site(), this.random.whole(1, this.random.whole(10, LONGEST_ROUND_MS))),
+      busy: () => this.cluster.busy(this.site(), this.random.integer(1, this.random.integer(10, LONGEST_ROUND_MS))),
       move: () => this.cluster.move(this.site()),
     };
     for (const [kind, meanMs] of Object.entries(this.swarm.faults)) {
@@ -65,7 +65,7 @@ export class Nemesis {
     this.cluster.note('world', 'faults stop');
     this.cluster.world.network.releaseAll();
     for (const { site, roundMs } of this.cluster.nodes) if (roundMs > 0) this.cluster.busy(site, 0);
-    this.cluster.world.names.tellTruth();
+    this.cluster.world.names.stopFaults();
   }
 
   get busy(): boolean {
@@ -91,12 +91,12 @@ export class Nemesis {
   }
 
   /** Blocks the routes for `ms`, then releases them. Sometimes resets their links first. */
-  private hold(ways: readonly (readonly [Site, Site])[], ms: number, lanes?: readonly Lane[]): void {
-    for (const [from, to] of ways) this.cluster.hold(from, to, lanes);
+  private hold(routes: readonly (readonly [Site, Site])[], ms: number, lanes?: readonly Lane[]): void {
+    for (const [from, to] of routes) this.cluster.hold(from, to, lanes);
     const resets = this.random.chance(0.3);
     this.time.at(this.time.now + ms, null, () => {
       if (this.stopped) return;
-      for (const [from, to] of ways) {
+      for (const [from, to] of routes) {
         if (resets) this.cluster.reset(from, to);
         this.cluster.release(from, to);
       }
@@ -106,27 +106,27 @@ export class Nemesis {
   /** Blocks one direction. Sometimes also resets the links, which only one side then notices. */
   private oneWay(a: Site, b: Site): void {
     const longest = this.swarm.profile === 'races' ? 1500 : 6000;
-    this.hold([[a, b]], this.random.scaled(20, longest));
+    this.hold([[a, b]], this.random.logUniform(20, longest));
     if (this.random.chance(0.2))
-      this.time.at(this.time.now + this.random.scaled(1, 100), null, () => this.cluster.reset(a, b));
+      this.time.at(this.time.now + this.random.logUniform(1, 100), null, () => this.cluster.reset(a, b));
   }
 
   /** Slows one or both lanes in one or both directions. */
   private slow(a: Site, b: Site): void {
     const { random, cluster } = this;
     const lanes = random.chance(0.7) ? [random.pick(['control', 'data'] as const)] : undefined;
-    const ms = random.scaled(5, SLOWEST_MS);
+    const ms = random.logUniform(5, SLOWEST_MS);
     cluster.slow(a, b, ms, lanes);
     if (random.chance(0.5)) cluster.slow(b, a, ms, lanes);
   }
 
   private clog(a: Site, b: Site): void {
-    const ways: [Site, Site][] = [
+    const routes: [Site, Site][] = [
       [a, b],
       [b, a],
     ];
-    const lanes = this.more.chance(0.3) ? [this.more.pick(['control', 'data'] as const)] : undefined;
-    this.hold(ways, this.random.scaled(50, 3000), lanes);
+    const lanes = this.extraRandom.chance(0.3) ? [this.extraRandom.pick(['control', 'data'] as const)] : undefined;
+    this.hold(routes, this.random.logUniform(50, 3000), lanes);
   }
 
   /**
@@ -134,22 +134,22 @@ export class Nemesis {
    * peer is dead.
    */
   private flap(): void {
-    const [one, other, c] = this.more.shuffle([...this.cluster.sites]);
+    const [one, other, c] = this.extraRandom.shuffle([...this.cluster.sites]);
     if (c === undefined) return;
     // The node with the lower ID dials and sends HELLO.
     const [a, b] = one.nodeId < other.nodeId ? [one, other] : [other, one];
-    this.hold([[a, c]], this.more.scaled(20, 1500));
+    this.hold([[a, c]], this.extraRandom.logUniform(20, 1500));
     this.cluster.reset(a, b);
-    this.rumour = { at: a, victim: c };
+    this.pendingNotice = { at: a, victim: c };
   }
 
   /** Blocks new connections in one direction, either temporarily or until the faults stop. */
   private wall(): void {
-    const [a, b] = this.more.shuffle([...this.cluster.sites]);
+    const [a, b] = this.extraRandom.shuffle([...this.cluster.sites]);
     if (b === undefined) return;
     this.cluster.wall(a, b);
-    if (this.more.chance(0.3)) return;
-    this.time.at(this.time.now + this.more.scaled(100, 8000), null, () => this.cluster.unwall(a, b));
+    if (this.extraRandom.chance(0.3)) return;
+    this.time.at(this.time.now + this.extraRandom.logUniform(100, 8000), null, () => this.cluster.unwall(a, b));
   }
 
   /**
@@ -157,17 +157,17 @@ export class Nemesis {
    * errors during a handshake.
    */
   greeted(from: Site): void {
-    const rumour = this.rumour;
-    if (this.stopped || rumour?.at !== from) return;
-    this.rumour = null;
-    this.cluster.accuse(rumour.at, rumour.victim);
+    const pendingNotice = this.pendingNotice;
+    if (this.stopped || pendingNotice?.at !== from) return;
+    this.pendingNotice = null;
+    this.cluster.accuse(pendingNotice.at, pendingNotice.victim);
   }
 
   private crash(silent: boolean): void {
     const site = this.site();
     if (!this.cluster.isUp(site) || this.cluster.nodes.length < 2) return;
     this.cluster.crash(site, silent);
-    if (this.random.chance(0.8)) this.startLater(site, this.random.scaled(20, 5000));
+    if (this.random.chance(0.8)) this.startLater(site, this.random.logUniform(20, 5000));
   }
 
   private startLater(site: Site, ms: number): void {
@@ -180,16 +180,16 @@ export class Nemesis {
   seedsFor(site: Site): Site[] {
     const others = this.random.shuffle(this.cluster.sites.filter((other) => other !== site));
     const up = others.find((other) => this.cluster.isUp(other));
-    const seeds = others.slice(0, this.random.whole(1, MAX_SEEDS));
+    const seeds = others.slice(0, this.random.integer(1, MAX_SEEDS));
     if (up !== undefined && !seeds.includes(up)) seeds[0] = up;
     return seeds;
   }
 
   private join(): void {
-    for (let left = this.random.whole(1, 4); left > 0 && this.spare > 0; left--) {
+    for (let left = this.random.integer(1, 4); left > 0 && this.spare > 0; left--) {
       this.spare--;
       const site = this.cluster.addSite();
-      this.startLater(site, this.random.chance(0.5) ? 0 : this.random.scaled(1, 500));
+      this.startLater(site, this.random.chance(0.5) ? 0 : this.random.logUniform(1, 500));
     }
   }
 
@@ -218,23 +218,23 @@ export class Nemesis {
     cluster.leave(
       site,
       (node) => this.workload.drain(node),
-      () => this.startLater(site, this.random.scaled(1, 1000)),
+      () => this.startLater(site, this.random.logUniform(1, 1000)),
     );
-    const look = (): void => {
+    const poll = (): void => {
       const back = site.node !== leaving && (!cluster.isUp(site) || site.node!.mesh.phase !== 'joining');
       if (back || time.now > deadline) then();
-      else time.at(time.now + 20, null, look);
+      else time.at(time.now + 20, null, poll);
     };
-    look();
+    poll();
   }
 
   private partition(): void {
     const sites = this.random.shuffle([...this.cluster.sites]);
-    const side = sites.slice(0, this.random.whole(1, Math.max(1, sites.length - 1)));
-    const ways: [Site, Site][] = [];
+    const side = sites.slice(0, this.random.integer(1, Math.max(1, sites.length - 1)));
+    const routes: [Site, Site][] = [];
     for (const a of side) {
-      for (const b of sites) if (!side.includes(b)) ways.push([a, b], [b, a]);
+      for (const b of sites) if (!side.includes(b)) routes.push([a, b], [b, a]);
     }
-    this.hold(ways, this.random.scaled(500, 9000));
+    this.hold(routes, this.random.logUniform(500, 9000));
   }
 }

@@ -12,7 +12,7 @@ export interface SimAddress {
 }
 
 /** The receiver of a link's events at one end (endpoint.ts). */
-export interface End {
+export interface LinkEndpoint {
   readonly place: SimAddress;
   readonly host: Host;
   received(link: LinkId, lane: Lane, frames: readonly Frame[], sentAt: number): void;
@@ -43,15 +43,15 @@ interface Batch {
 /** One lane in one direction. */
 class Pipe {
   /** The batches in flight, oldest first. */
-  private readonly underWay: Batch[] = [];
+  private readonly inFlight: Batch[] = [];
   private lastArrival = 0;
   private full = false;
 
   constructor(
-    private readonly ways: Routes,
+    private readonly routes: Routes,
     readonly lane: Lane,
-    readonly from: End,
-    readonly to: End,
+    readonly from: LinkEndpoint,
+    readonly to: LinkEndpoint,
     /** The link's IDs at both ends. */
     private readonly fromId: LinkId,
     private readonly toId: LinkId,
@@ -59,10 +59,10 @@ class Pipe {
 
   /** Sends a batch. Returns false if the lane is now full. */
   send(frames: readonly Frame[] | null): boolean {
-    const batch: Batch = { frames, sentAt: this.ways.time.now, event: null };
-    this.underWay.push(batch);
-    if (this.ways.passes(this.from.place, this.to.place, this.lane)) this.schedule(batch);
-    this.full ||= this.underWay.length >= this.ways.laneBatches;
+    const batch: Batch = { frames, sentAt: this.routes.time.now, event: null };
+    this.inFlight.push(batch);
+    if (this.routes.passes(this.from.place, this.to.place, this.lane)) this.schedule(batch);
+    this.full ||= this.inFlight.length >= this.routes.laneBatches;
     return !this.full;
   }
 
@@ -73,32 +73,32 @@ class Pipe {
 
   /** Schedules the batches that were sent while the route was blocked. */
   release(): void {
-    for (const batch of this.underWay) if (batch.event === null) this.schedule(batch);
+    for (const batch of this.inFlight) if (batch.event === null) this.schedule(batch);
   }
 
   /** Drops all in-flight batches except the first `kept`. */
   lose(kept: number): void {
-    for (const batch of this.underWay.splice(kept)) if (batch.event !== null) batch.event.fn = null;
+    for (const batch of this.inFlight.splice(kept)) if (batch.event !== null) batch.event.fn = null;
   }
 
   get waiting(): number {
-    return this.underWay.length;
+    return this.inFlight.length;
   }
 
   private schedule(batch: Batch): void {
-    const { time } = this.ways;
+    const { time } = this.routes;
     this.lastArrival = Math.max(
       this.lastArrival,
-      time.now + this.ways.latency(this.from.place, this.to.place, this.lane),
+      time.now + this.routes.latency(this.from.place, this.to.place, this.lane),
     );
     batch.event = time.at(this.lastArrival, this.to.host, () => this.arrive());
   }
 
   private arrive(): void {
-    const { frames, sentAt } = this.underWay.shift()!;
-    if (this.full && 2 * this.underWay.length <= this.ways.laneBatches) {
+    const { frames, sentAt } = this.inFlight.shift()!;
+    if (this.full && 2 * this.inFlight.length <= this.routes.laneBatches) {
       this.full = false;
-      const { time } = this.ways;
+      const { time } = this.routes;
       time.at(time.now, this.from.host, () => this.from.drained(this.fromId, this.lane));
     }
     if (frames === null) this.to.laneEnded(this.toId);
@@ -106,12 +106,12 @@ class Pipe {
   }
 }
 
-export class SimLink<E extends End = End> {
+export class SimLink<E extends LinkEndpoint = LinkEndpoint> {
   /** The pipes from the dialer to the acceptor, then those in the opposite direction. Empty until the link opens. */
   pipes: readonly Pipe[] = [];
   acceptor: E | null = null;
   /** True once the dial has succeeded, failed or been canceled. */
-  given = false;
+  dialFinished = false;
   /** The close reason, or null while the link is not closing. Frames that are sent after it is set are dropped. */
   ending: { readonly end: LinkEnd; readonly text: string } | null = null;
 
@@ -127,14 +127,14 @@ export class SimLink<E extends End = End> {
     return this.dialerId + 1;
   }
 
-  open(ways: Routes, acceptor: E): void {
+  open(routes: Routes, acceptor: E): void {
     this.acceptor = acceptor;
     const { dialer, dialerId, acceptorId } = this;
     this.pipes = [
-      new Pipe(ways, 'control', dialer, acceptor, dialerId, acceptorId),
-      new Pipe(ways, 'data', dialer, acceptor, dialerId, acceptorId),
-      new Pipe(ways, 'control', acceptor, dialer, acceptorId, dialerId),
-      new Pipe(ways, 'data', acceptor, dialer, acceptorId, dialerId),
+      new Pipe(routes, 'control', dialer, acceptor, dialerId, acceptorId),
+      new Pipe(routes, 'data', dialer, acceptor, dialerId, acceptorId),
+      new Pipe(routes, 'control', acceptor, dialer, acceptorId, dialerId),
+      new Pipe(routes, 'data', acceptor, dialer, acceptorId, dialerId),
     ];
   }
 

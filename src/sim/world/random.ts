@@ -38,7 +38,7 @@ export class SeededRandom implements Random {
   }
 
   /** Returns a uniform integer in [low, high]. */
-  whole(low: number, high: number): number {
+  integer(low: number, high: number): number {
     return low + this.below(high - low + 1);
   }
 
@@ -48,7 +48,7 @@ export class SeededRandom implements Random {
   }
 
   /** Returns a log-uniform number in [low, high). */
-  scaled(low: number, high: number): number {
+  logUniform(low: number, high: number): number {
     return low * (high / low) ** this.fraction();
   }
 

@@ -36,9 +36,9 @@ export interface NodeEvents {
   /** Called when another process has taken the node's ID and the node must exit. */
   replaced(node: SimNode): void;
   /** Called when the node's presence hooks receive events. */
-  outside(node: SimNode, events: readonly PresenceEvent[], done: () => void): void;
+  presenceHook(node: SimNode, events: readonly PresenceEvent[], done: () => void): void;
   /** Called when the node receives a frame that the nemesis injected. */
-  heard(node: SimNode, frame: Frame): void;
+  injected(node: SimNode, frame: Frame): void;
 }
 
 export interface World {
@@ -92,7 +92,7 @@ export class SimNode implements Host {
     if (world.hooks)
       this.mesh.onPresence({
         isThere: () => true,
-        tell: (events, done) => world.events.outside(this, events, done),
+        tell: (events, done) => world.events.presenceHook(this, events, done),
       });
     this.mesh.onGap((channel, peer, why) => world.events.gap(this, channel, peer, why));
   }
