@@ -120,10 +120,9 @@ function printReport(swarm: Swarm, lines: readonly TraceLine[], violations: read
   for (const text of describeSwarm(swarm)) print(text);
   print('');
   if (relevant.length > shown.length) print(`… ${relevant.length - shown.length} earlier lines`);
-  for (const { at, source: who, text } of shown) print(`${at.toFixed(1).padStart(9)}  ${who.padEnd(8)} ${text}`);
+  for (const { at, source, text } of shown) print(`${at.toFixed(1).padStart(9)}  ${source.padEnd(8)} ${text}`);
   print('');
-  for (const { invariant: promise, text, at } of violations)
-    print(`VIOLATION at ${at.toFixed(1)} ms: ${promise}: ${text}`);
+  for (const { invariant, text, at } of violations) print(`VIOLATION at ${at.toFixed(1)} ms: ${invariant}: ${text}`);
 }
 
 function describeSwarm({ profile, nodes, spare, together, latency, faults, load, tuning }: Swarm): string[] {

@@ -197,7 +197,7 @@ export class Simulation {
         trace.mix(frame.kind.charCodeAt(0) * 256 + frame.kind.length);
         if (trace.recording) trace.frame(time.now, receiver.name, sender.name, frame);
         if (lane !== 'control') continue;
-        if (frame.kind === 'hello') this.nemesis.greeted(sender.site);
+        if (frame.kind === 'hello') this.nemesis.onHello(sender.site);
         this.leaseChecker.observeFrame(receiver, sender, frame, sentAt);
         this.directoryChecker.observeFrame(receiver, sender, frame);
         this.views.observeFrame(receiver, frame);
@@ -279,7 +279,7 @@ export class Simulation {
     this.checkPresence();
   }
 
-  /** Runs until `unsettled` returns null. Reports a violation and returns false if that takes too long. */
+  /** Runs until `findBlocker` returns null. Reports a violation and returns false if that takes too long. */
   private awaitConvergence(findBlocker: () => string | null): boolean {
     const deadline = this.time.now + (this.swarm.tuning.profile === 'wan' ? WAN_CONVERGENCE_MS : CONVERGENCE_MS);
     let reason: string | null = 'convergence was not checked';

@@ -54,7 +54,7 @@ class Scenario {
     this.agree();
   }
   /**
-   * Resubscribes on every running node. Returns the distinct results: the replayed texts, or the reason why recovery
+   * Resubscribes on every running node. Returns the distinct results: the replayed payloads, or the reason why recovery
    * failed.
    */
   resubscribe(): string[] {

@@ -18,7 +18,7 @@ function publish(stage: KeptStage, node: number, text: string): Position {
   return stage.answer<PublishResult>(node, (mesh, done) => mesh.publish(CHANNEL, bytes(text), false, done)).position!;
 }
 
-/** Returns the texts of the messages, or the reason why there are none. */
+/** Returns the message payloads, or the reason why there are none. */
 function read(stage: KeptStage, node: number, question: HistoryQuery = {}): string[] | string {
   const outcome = stage.answer<HistoryOutcome>(node, (mesh, done) => mesh.history(CHANNEL, question, done));
   return outcome.ok ? (outcome.reason ?? outcome.messages.map(textOf)) : outcome.reason;

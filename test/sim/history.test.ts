@@ -23,8 +23,8 @@ for (const [choice, first, regressions] of SEEDS) {
     for (const seed of [...Array.from({ length: first }, (_, i) => i + 1), ...regressions]) {
       const outcome = runSeed(seed, choice);
       recovered += outcome.recovered;
-      for (const { invariant: promise, text } of outcome.violations.slice(0, 1))
-        t.fail(`${promise}: ${text}; to reproduce: lumesh sim --seed ${seed}${flagsOf(choice)}`);
+      for (const { invariant, text } of outcome.violations.slice(0, 1))
+        t.fail(`${invariant}: ${text}; to reproduce: lumesh sim --seed ${seed}${flagsOf(choice)}`);
     }
     t.ok(recovered > 0, 'some clients reconnected and recovered');
   });
@@ -36,8 +36,8 @@ for (const [profile, seeds] of [
 ] as const) {
   t.test(`Presence: lists and watchers are accurate and hooks are notified once in profile ${profile}`, async (t) => {
     for (const seed of seeds) {
-      for (const { invariant: promise, text } of runSeed(seed, { profile }).violations.slice(0, 1))
-        t.fail(`${promise}: ${text}; to reproduce: lumesh sim --seed ${seed} --profile ${profile}`);
+      for (const { invariant, text } of runSeed(seed, { profile }).violations.slice(0, 1))
+        t.fail(`${invariant}: ${text}; to reproduce: lumesh sim --seed ${seed} --profile ${profile}`);
     }
   });
 }

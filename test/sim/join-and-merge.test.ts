@@ -242,7 +242,7 @@ t.test('Node ID conflict: the older process exits when a partition with one proc
 
 for (const inwards of [true, false]) {
   const way = inwards ? 'dials' : 'can only be dialed';
-  t.test(`Join: a restarted node whose previous process no member has met joins if it ${way}`, async (t) => {
+  t.test(`Join: a restarted node whose previous process is unknown to all members joins if it ${way}`, async (t) => {
     const stage = new Stage({ nodes: 0, tuning: QUICK });
     const { cluster } = stage.sim;
     const [first, witness, again] = Array.from({ length: 3 }, () => cluster.addSite());

@@ -39,7 +39,7 @@ export class KeptStage extends Stage {
     };
   }
 
-  /** Creates a client of the node. `got` collects the texts that it receives. */
+  /** Creates a client of the node. `got` collects the payloads that it receives. */
   client(index: number, more: Partial<Subscriber> = {}): Subscriber & { readonly got: string[] } {
     const got: string[] = [];
     const take = (message: Message): boolean => got.push(textOf(message)) > 0;

@@ -25,10 +25,10 @@ for (const [profile, count] of SEEDS) {
   t.test(`Patterns: all invariants hold in profile ${profile}`, async (t) => {
     const choice = { profile, patterns: true };
     for (let seed = FIRST; seed < FIRST + count; seed++) {
-      const { violations: breaches, pairs } = runSeed(seed, choice);
+      const { violations, pairs } = runSeed(seed, choice);
       t.not(pairs, 0);
-      for (const { invariant: promise, text } of breaches.slice(0, 1))
-        t.fail(`${promise}: ${text}; to reproduce: lumesh sim --seed ${seed}${flagsOf(choice)}`);
+      for (const { invariant, text } of violations.slice(0, 1))
+        t.fail(`${invariant}: ${text}; to reproduce: lumesh sim --seed ${seed}${flagsOf(choice)}`);
     }
   });
 }

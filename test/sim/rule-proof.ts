@@ -3,7 +3,7 @@ import t from 'tap';
 import type { SafetyRule } from '../../src/sim/safety-rules.js';
 import type { Stage } from './stage.js';
 
-/** Adds a test that `story` passes with all rules, and that `violation` is the first invariant it breaks without `rule`. */
+/** Adds a test that `scenario` passes with all rules, and that `violation` is the first invariant violated without `rule`. */
 export function proveRule(
   rule: SafetyRule,
   title: string,

@@ -237,7 +237,7 @@ t.test('View change: the previous owners retain their route entries until the ne
   t.strictSame(stage.end(), []);
 });
 
-/** A history workload that publishes nothing by itself. */
+/** A history workload in which only the test publishes. */
 const IDLE_HISTORY: HistoryShape = {
   channels: 1,
   size: 10,

@@ -31,8 +31,8 @@ for (const [profile, first, regressions] of SEEDS) {
     for (const { seed, choice } of runs) {
       const outcome = runSeed(seed, choice);
       pairs += outcome.pairs;
-      for (const { invariant: promise, text } of outcome.violations.slice(0, 1))
-        t.fail(`${promise}: ${text}; to reproduce: lumesh sim --seed ${seed}${flagsOf(choice)}`);
+      for (const { invariant, text } of outcome.violations.slice(0, 1))
+        t.fail(`${invariant}: ${text}; to reproduce: lumesh sim --seed ${seed}${flagsOf(choice)}`);
     }
     t.ok(pairs > 0, 'the seeds had deliveries to check');
   });

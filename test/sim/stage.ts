@@ -26,7 +26,7 @@ export class Stage {
     return this.sim.time.now;
   }
   get violations(): string[] {
-    return this.sim.ledger.violations.map(({ invariant: promise, text }) => `${promise}: ${text}`);
+    return this.sim.ledger.violations.map(({ invariant, text }) => `${invariant}: ${text}`);
   }
 
   /** Returns the latest process at the site with this index. */

@@ -27,23 +27,23 @@ export class DeliveryChecker {
   ) {}
 
   check(publication: Publication): void {
-    const { oracle: ledger } = this;
+    const { oracle } = this;
     const { id, channel, success, fail } = publication;
     const result = publication.result!;
     const complete = result.unconfirmed.length === 0;
     if (complete && (result.success !== success || result.fail !== fail)) {
       const text = `#${id} reported complete counts ${result.success}/${result.fail}, actual counts are ${success}/${fail}`;
-      ledger.reportViolation('complete counts are exact', text, channel);
+      oracle.reportViolation('complete counts are exact', text, channel);
     }
     if (result.success > success)
-      ledger.reportViolation(
+      oracle.reportViolation(
         'success is a lower bound',
         `#${id} reported ${result.success} deliveries, actual count is ${success}`,
         channel,
       );
     // A node that is not ready has no subscribers, so it cannot miss a message.
     if (this.lossless && result.unconfirmed.some((nodeId) => this.views.isReady(nodeId)))
-      ledger.reportViolation(
+      oracle.reportViolation(
         'no loss in graceful runs',
         `#${id} was not confirmed by ${result.unconfirmed.join(' ')}`,
         channel,

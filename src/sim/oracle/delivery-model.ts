@@ -99,7 +99,7 @@ export class DeliveryModel {
     private readonly now: () => number,
     private readonly trace: Trace,
     /** Checks a publication when its result arrives. */
-    private readonly judge: (publication: Publication) => void,
+    private readonly onResult: (publication: Publication) => void,
   ) {}
 
   moment(): Moment {
@@ -217,7 +217,7 @@ export class DeliveryModel {
       this.reportViolation('no service before ready', `${node.name} published #${id}`, channel);
     publication.doneAt = this.moment();
     publication.result = result;
-    this.judge(publication);
+    this.onResult(publication);
   }
 
   /** Records a delivery to the subscription `name`. Returns true if the subscriber accepts the message. */

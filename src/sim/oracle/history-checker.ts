@@ -107,10 +107,10 @@ export class HistoryChecker {
   private clients(nodes: readonly SimNode[], channel: string): string | null {
     const position = nodes.map(({ mesh }) => mesh.explainHistory(channel)).find((report) => report?.leads)?.position;
     if (!position) return null;
-    for (const roamer of this.load.model.clients) {
-      if (roamer.channel !== channel || roamer.subscription === null || roamer.position === null) continue;
-      if (roamer.position.offset !== position.offset)
-        return `${roamer.name} is at offset ${roamer.position.offset} of ${channel}, but the last offset is ${position.offset}`;
+    for (const client of this.load.model.clients) {
+      if (client.channel !== channel || client.subscription === null || client.position === null) continue;
+      if (client.position.offset !== position.offset)
+        return `${client.name} is at offset ${client.position.offset} of ${channel}, but the last offset is ${position.offset}`;
     }
     return null;
   }
@@ -118,10 +118,10 @@ export class HistoryChecker {
   /** Checks that a position was rejected as unknown only after all replicas were lost or the cluster was split. */
   checkRejectedPositions(views: Pick<ViewHistory, 'wasSplit' | 'hadSeparateClusters'>): void {
     if (this.mayEvict) return;
-    for (const { client: roamer, channel, position, since, at } of this.load.model.rejectedPositions) {
+    for (const { client, channel, position, since, at } of this.load.model.rejectedPositions) {
       if (views.wasSplit(since, at) || views.hadSeparateClusters(since)) continue;
       if (this.lost.some((one) => one.channel === channel && one.at >= since && one.at <= at)) continue;
-      const text = `position ${position.epoch}:${position.offset} of ${roamer} was rejected as unknown, but the history was never lost`;
+      const text = `position ${position.epoch}:${position.offset} of ${client} was rejected as unknown, but the history was never lost`;
       this.oracle.reportViolation('stored positions are recoverable', text, channel);
     }
   }
@@ -158,7 +158,7 @@ function synced(a: SimNode, b: SimNode): boolean {
 
 /**
  * Returns null if exactly the stream's replicas hold its log and their logs are identical; otherwise returns the
- * reason. If `mayForget` is true, a replica may have evicted its log.
+ * reason. If `mayEvict` is true, a replica may have evicted its log.
  */
 export function replicaMismatch(nodes: readonly SimNode[], channel: string, mayEvict: boolean): string | null {
   const reports = nodes.map((node) => ({ node, report: node.mesh.explainHistory(channel) }));

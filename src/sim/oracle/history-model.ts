@@ -123,7 +123,7 @@ export class HistoryModel {
     if (this.trace.recording) this.trace.note(this.now(), node.name, text(), channel);
   }
 
-  /** Records the result of a publish that started at `askedAt`. */
+  /** Records the result of a publish that started at `requestedAt`. */
   result(node: SimNode, id: number, channel: string, requestedAt: Moment, once: boolean, result: PublishResult): void {
     this.trace.mix(id);
     this.trace.mix(result.position?.offset ?? 0);
@@ -300,8 +300,8 @@ export class HistoryModel {
    * was declared dead and read the message later.
    */
   private checkCounts(excused: (from: Moment, to: Moment) => boolean): void {
-    for (const { id, channel, position, success, awaited, requestedAt: askedAt, doneAt, time } of this.accepted) {
-      if (success < awaited && !excused(askedAt, doneAt))
+    for (const { id, channel, position, success, awaited, requestedAt, doneAt, time } of this.accepted) {
+      if (success < awaited && !excused(requestedAt, doneAt))
         this.oracle.reportViolation(
           'complete counts are exact',
           `h#${id} reported ${success} deliveries, but ${awaited} clients had received it`,
@@ -338,8 +338,8 @@ export class HistoryModel {
     this.checkCounts(excused);
     for (const client of this.clients) {
       if (client.since === null || client.subscription === null) continue;
-      for (const { id, channel, requestedAt: askedAt, position } of this.accepted) {
-        if (channel !== client.channel || askedAt < client.since || client.got.has(id)) continue;
+      for (const { id, channel, requestedAt, position } of this.accepted) {
+        if (channel !== client.channel || requestedAt < client.since || client.got.has(id)) continue;
         if (excused(client.since, now)) continue;
         this.oracle.reportViolation(
           'recovered clients have every message',

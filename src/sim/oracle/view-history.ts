@@ -79,7 +79,7 @@ export class ViewHistory {
     }
   }
 
-  /** Observes an incoming frame to record which members a joining node is told are dead. */
+  /** Observes an incoming frame to record which members are reported dead to a joining node. */
   observeFrame(to: SimNode, frame: Frame): void {
     if (this.oracle.readyAt.has(to)) return;
     const records = 'members' in frame ? frame.members : 'updates' in frame ? frame.updates : [];

@@ -66,7 +66,7 @@ export class HistoryLoad {
     this.purges = new HistoryPurges(oracle, this.model);
     for (const channel of this.channels) oracle.channels.add(channel);
     for (let i = 0; i < shape.roamers; i++)
-      this.model.clients.push(new ReconnectingClient(`roamer${i}`, random.pick(this.channels)));
+      this.model.clients.push(new ReconnectingClient(`client${i}`, random.pick(this.channels)));
   }
 
   has(channel: string): boolean {

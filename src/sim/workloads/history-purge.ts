@@ -82,8 +82,8 @@ export class HistoryPurges {
       }
     }
     // A purge on one side of a partition may be lost if no node that knows of it survives (docs/internals/history.md).
-    for (const { requestedAt: askedAt, purgedAt: goneAt, from, to, text, channel } of this.candidates)
-      if (!wasSplit(askedAt, goneAt) && !wasSplit(from, to))
+    for (const { requestedAt, purgedAt, from, to, text, channel } of this.candidates)
+      if (!wasSplit(requestedAt, purgedAt) && !wasSplit(from, to))
         this.oracle.reportViolation('purged messages stay deleted', text, channel);
   }
 }

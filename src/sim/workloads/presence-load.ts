@@ -43,7 +43,7 @@ interface PresenceClient {
 interface Watcher {
   readonly name: string;
   readonly channel: string;
-  /** It is never told of a gap, so the node must repair its view. */
+  /** The watcher is never notified of a gap, so the node must repair its view. */
   readonly passive: boolean;
   subscriber: SimSubscriber | null;
   /** The watcher's member list, or null while it has none. */
@@ -131,7 +131,7 @@ export class PresenceLoad {
     this.stay(person, connection);
   }
 
-  /** Queries another node as soon as a subscribe is confirmed. The visitor must be listed unless it leaves meanwhile. */
+  /** Queries another node as soon as a subscribe is confirmed. The connection must be listed unless it leaves meanwhile. */
   private checkListed(connection: PresenceConnection, channel: string): void {
     const subscription = connection.subscriptions.get(channel);
     const node = this.nodes().findLast((one) => one !== connection.node && one.mesh.phase === 'ready');
@@ -177,8 +177,9 @@ export class PresenceLoad {
   /** Returns the actual members of the channel. */
   actualMembers(channel: string): Map<string, Member> {
     const members = new Map<string, Member>();
-    for (const { connection: visitor } of this.people)
-      if (visitor?.subscriptions.has(channel)) members.set(visitor.id, { client: visitor.id, ...visitor.presence });
+    for (const { connection } of this.people)
+      if (connection?.subscriptions.has(channel))
+        members.set(connection.id, { client: connection.id, ...connection.presence });
     return members;
   }
 
@@ -285,7 +286,7 @@ export class PresenceLoad {
 
   subscribersOf(node: SimNode): SimSubscriber[] {
     const all = [
-      ...this.people.map(({ connection: visitor }) => visitor),
+      ...this.people.map(({ connection }) => connection),
       ...this.watchers.map(({ subscriber }) => subscriber),
     ];
     return all.filter((one) => one !== null).filter((one) => one.node === node);

@@ -41,8 +41,8 @@ export class Endpoint implements Links, LinkEndpoint {
   /** Returns the ID and remote address of each open link. */
   openLinks(): { readonly link: LinkId; readonly to: SimAddress }[] {
     return [...this.links]
-      .filter(([, { simLink: wire }]) => wire.acceptor !== null && wire.ending === null)
-      .map(([link, { simLink: wire }]) => ({ link, to: wire.across(link).place }));
+      .filter(([, { simLink }]) => simLink.acceptor !== null && simLink.ending === null)
+      .map(([link, { simLink }]) => ({ link, to: simLink.across(link).place }));
   }
 
   dial(address: string): LinkId {
@@ -62,12 +62,12 @@ export class Endpoint implements Links, LinkEndpoint {
     const entry = this.links.get(link);
     if (entry === undefined) return;
     this.links.delete(link);
-    const { simLink: wire } = entry;
-    wire.dialFinished = true;
-    if (wire.acceptor === null || wire.ending !== null) return;
-    wire.ending = { end: 'ended', text: reason };
-    wire.pipe(link, 'control').send(null);
-    wire.pipe(link, 'data').send(null);
+    const { simLink } = entry;
+    simLink.dialFinished = true;
+    if (simLink.acceptor === null || simLink.ending !== null) return;
+    simLink.ending = { end: 'ended', text: reason };
+    simLink.pipe(link, 'control').send(null);
+    simLink.pipe(link, 'data').send(null);
   }
 
   /** Handles an accepted inbound link. */

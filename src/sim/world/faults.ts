@@ -130,7 +130,7 @@ export class Nemesis {
   }
 
   /**
-   * Resets a node's link to one peer and blocks its route to another. `greeted` then tells the node that the second
+   * Resets a node's link to one peer and blocks its route to another. `onHello` then tells the node that the second
    * peer is dead.
    */
   private flap(): void {
@@ -156,7 +156,7 @@ export class Nemesis {
    * Delivers the pending death notice when a HELLO from the site arrives, because a view change is most likely to cause
    * errors during a handshake.
    */
-  greeted(from: Site): void {
+  onHello(from: Site): void {
     const pendingNotice = this.pendingNotice;
     if (this.stopped || pendingNotice?.at !== from) return;
     this.pendingNotice = null;
