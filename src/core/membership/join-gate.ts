@@ -142,7 +142,7 @@ export class JoinGate {
     return this.results.get(address)?.end !== 'self';
   }
 
-  /** Returns the seed addresses that refused the connection, if this node has met no other node. */
+  /** Returns the seed addresses that refused the connection, if no other node has been found. */
   refusedSeeds(): string[] {
     const { peers, seeds } = this.deps;
     if (peers.inView.length > 0) return [];
