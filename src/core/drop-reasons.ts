@@ -212,6 +212,10 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     what: 'A frame between nodes exceeded `cluster.maxFrameBytes`.',
     cure: 'Use the same `cluster.maxFrameBytes` on all nodes.',
   },
+  unknown_frame: {
+    what: 'A frame or member record from a newer peer was skipped because this version cannot interpret it.',
+    cure: 'Finish the upgrade so that all nodes run the same version.',
+  },
   malformed_batch: {
     what: 'A peer sent data that this node cannot decode.',
     cure: 'Check that the nodes run compatible versions.',

@@ -3,6 +3,7 @@
  * to the mesh. Each link consists of two HTTP/2 connections: a control lane and a data lane.
  */
 import { isIPv6 } from 'node:net';
+import { recordDrop } from '../core/drop-reasons.js';
 import type { Frame } from '../core/frames/index.js';
 import type { Lane as LaneName, LinkEvents, LinkId, Links, Log, Meter } from '../core/ports.js';
 import { ENDLESS } from '../core/ports.js';
@@ -77,15 +78,7 @@ export class GrpcTransport implements Links {
         });
       },
       // The node's event log rate-limits `limit` events, so a newer peer cannot flood the log.
-      skipped: (link, why) => {
-        meter.count('drops_total', 1, 'unknown_frame');
-        log.warn('skipped a frame from a newer peer', {
-          event: 'limit',
-          reason: 'unknown_frame',
-          peer: link.peer,
-          why,
-        });
-      },
+      skipped: (link, why) => recordDrop({ log, meter }, 'unknown_frame', { peer: link.peer, why }),
     };
   }
 

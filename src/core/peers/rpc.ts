@@ -92,7 +92,7 @@ export class PeerRpc {
 
   private dispatch(op: string, body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void): void {
     const handler = this.handlers.get(op);
-    if (handler === undefined) return reply(false, encoder.encode(`this node has no answer to "${op}"`));
+    if (handler === undefined) return reply(false, encoder.encode(`unknown request "${op}"`));
     let replied = false;
     handler(body, (ok, response) => {
       if (!replied) reply(ok, response);

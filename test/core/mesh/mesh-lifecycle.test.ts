@@ -68,7 +68,7 @@ t.test('Mesh: routes requests by node ID or instance ID, and rejects unknown nod
   );
   t.strictSame(
     ['n1', 'n2'].map((target) => ask(target, 'why')),
-    Array(2).fill('refused: this node has no answer to "why"'),
+    Array(2).fill('refused: unknown request "why"'),
   );
 });
 
