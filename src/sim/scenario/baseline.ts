@@ -1,3 +1,4 @@
+/** The baseline scenario that scripted tests and benchmarks start from. */
 import { NO_FAULTS } from './fault-plan.js';
 import type { Swarm } from './swarm.js';
 import type { Load } from './workloads.js';

@@ -1,4 +1,4 @@
-/** Tests joining and readiness. See also membership/join-gate.test.ts and test/sim/meeting.test.ts. */
+/** Tests joining and readiness. See also membership/join-gate.test.ts and test/sim/join-and-merge.test.ts. */
 import t from 'tap';
 import type { SubscribeOutcome } from '../../../src/core/message.js';
 import { quietSwarm } from '../../../src/sim/scenario/baseline.js';
