@@ -39,8 +39,8 @@ t.test('Cluster secret: the cluster stays connected while two rolling restarts r
   }
   const seeds = nodes.map(({ addresses }) => addresses.peers);
   for (const [cluster, why] of [
-    [{ secret: OLD }, /refuses this node: this node does not know the cluster secret/],
-    [{ secret: NEW, name: 'other' }, /refuses this node: .* of another cluster/],
+    [{ secret: OLD }, /rejected this node: this node does not know the cluster secret/],
+    [{ secret: NEW, name: 'other' }, /rejected this node: .* of another cluster/],
   ] as const) {
     const stranger = await joiningNode('stranger', { servers: [], cluster: { ...cluster, seeds } });
     t.teardown(() => stranger.close());

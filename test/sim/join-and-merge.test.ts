@@ -41,7 +41,7 @@ t.test('Join: a node does not bootstrap while its seed is unresponsive for two m
   stage.hold(1, 0);
   const node = cluster.start(joining, [stage.site(0)]);
   stage.run(120_000);
-  t.match(reasonsOf(stage, 1), /^seed n1:6788 does not answer/);
+  t.match(reasonsOf(stage, 1), /^seed n1:6788 is unreachable/);
   stage.release(1, 0);
   stage.until('the node is ready', () => node.mesh.phase === 'ready');
   t.equal(node.mesh.members().length, 1);
@@ -58,7 +58,7 @@ t.test('Join: a node bootstraps if no seed is running or if it is configured to 
   const node = cluster.start(alone, []);
   cluster.crash(stage.site(0), false);
   stage.run(1000);
-  t.match(reasonsOf(stage, 2), /n2:6788 refuses connections.*n3:6788 is this node itself/);
+  t.match(reasonsOf(stage, 2), /n2:6788 refused the connection.*n3:6788 is this node;/);
   stage.until('the node is ready', () => node.mesh.phase === 'ready', 3000);
   t.strictSame(stage.end(), []);
   const first = new Stage({ nodes: 0, faults: BY_NAME, tuning: { ...QUICK, beginAlone: 'always' } });
@@ -130,10 +130,7 @@ t.test(
     const node = cluster.start(joining, [stage.site(0)]);
     stage.run(20_000);
     t.equal(node.mesh.phase, 'joining');
-    t.match(
-      reasonsOf(stage, 2),
-      /no session with member n2: n2:6788 does not answer this node .* this node at n3:6788/,
-    );
+    t.match(reasonsOf(stage, 2), /no session with member n2: cannot connect to n2:6788 .* this node at n3:6788/);
     cluster.unwall(joining, stage.site(1));
     stage.until('the node is ready', () => node.mesh.phase === 'ready');
     t.strictSame(stage.end(), []);
@@ -219,7 +216,7 @@ t.test('Node ID conflict: a new process waits and does not disturb the running o
   const second = cluster.start(cluster.addSite('n2'), [stage.site(0), stage.site(1)]);
   stage.run(20_000);
   t.equal(second.mesh.phase, 'joining');
-  t.match(second.mesh.notReadyReasons().join(), /refuses this node: .*n2/);
+  t.match(second.mesh.notReadyReasons().join(), /rejected this node: .*n2/);
   t.equal(stage.node(1).mesh.phase, 'ready');
   cluster.crash(stage.site(1), false);
   stage.until('the new process is ready', () => second.mesh.phase === 'ready');

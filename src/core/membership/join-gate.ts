@@ -174,7 +174,7 @@ export class JoinGate {
     const failure = this.deps.failureAt(address);
     if (failure === null) return `no session with member ${nodeId} at ${address} yet`;
     const { selfAddress } = this.deps;
-    return `no session with member ${nodeId}: ${address} does not answer this node (${failure}), and the member has not connected to this node at ${selfAddress}; one address must be reachable (check cluster.advertise and firewalls)`;
+    return `no session with member ${nodeId}: cannot connect to ${address} (${failure}), and the member has not connected to this node at ${selfAddress}; one address must be reachable (check cluster.advertise and firewalls)`;
   }
 
   /**
@@ -221,7 +221,7 @@ export class JoinGate {
     for (const address of seeds.addresses()) {
       const result = this.results.get(address);
       if (result === undefined || !REJECTIONS.has(result.end) || this.isMember(address)) continue;
-      doubts.push(`seed ${address} refuses this node: ${result.why || 'see the log'}`);
+      doubts.push(`seed ${address} rejected this node: ${result.why || 'see the log'}`);
     }
     if (!this.mustBootstrap()) doubts.push(...seeds.problems());
     return doubts;
@@ -245,9 +245,9 @@ const NOT_REACHED: ReadonlySet<DialEnd> = new Set<DialEnd>(['unreachable', 'rese
 const REJECTIONS: ReadonlySet<DialEnd> = new Set<DialEnd>(['denied', 'rejected']);
 
 const DESCRIPTIONS: Readonly<Record<DialEnd, string>> = {
-  refused: 'refuses connections, perhaps not for long',
-  self: 'is this node itself; others may follow',
-  unreachable: 'does not answer',
+  refused: 'refused the connection; retrying',
+  self: 'is this node; waiting for other nodes',
+  unreachable: 'is unreachable',
   reset: 'reset the connection',
   ended: 'closed the connection',
   open: 'was connected but has disconnected',

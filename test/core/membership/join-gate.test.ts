@@ -68,8 +68,8 @@ t.test(
     gate.dialEnded('me:1', 'self', 'the node connected to itself');
     pass(1750);
     t.strictSame(gate.reasons(), [
-      'seed a:1 refuses connections, perhaps not for long',
-      'seed me:1 is this node itself; others may follow',
+      'seed a:1 refused the connection; retrying',
+      'seed me:1 is this node; waiting for other nodes',
     ]);
     t.ok(gate.needs('a:1'));
     t.notOk(gate.needs('me:1'), "the node's own address is not dialed again");
@@ -118,7 +118,7 @@ t.test('JoinGate: an unreachable seed prevents bootstrapping unless cluster.boot
     t.equal(gate.mayOpen(), beginAlone === 'always');
     if (beginAlone === 'never') t.match(gate.reasons()[0], /no other node has been found yet/);
     ended('denied', 'a:1');
-    t.match(gate.reasons().at(beginAlone === 'never' ? 1 : 0), /seed a:1 refuses this node: see the log/);
+    t.match(gate.reasons().at(beginAlone === 'never' ? 1 : 0), /seed a:1 rejected this node: see the log/);
   }
 });
 
@@ -137,7 +137,7 @@ t.test(
     const reasons = gate.reasons();
     t.equal(reasons[0], "member a has not acknowledged this node's view yet");
     t.equal(reasons[1], 'no session with member b at b:1 yet');
-    t.match(reasons[2], /^no session with member dead: dead:1 does not answer this node \(refused\), and .* at me:1;/);
+    t.match(reasons[2], /^no session with member dead: cannot connect to dead:1 \(refused\), and .* at me:1;/);
     a.acked = 'd';
     t.equal(gate.reasons().length, 2);
   },
@@ -175,7 +175,7 @@ t.test('JoinGate: joining nodes do not bootstrap while a seed rejects this node 
   meet('a');
   ended('denied', 'b:1');
   pass(20_000);
-  t.strictSame([gate.reasons(), events], [['seed b:1 refuses this node: see the log'], []]);
+  t.strictSame([gate.reasons(), events], [['seed b:1 rejected this node: see the log'], []]);
   ended('refused', 'b:1');
   problems.push('seed c cannot be resolved');
   pass(1000);
