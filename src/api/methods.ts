@@ -49,7 +49,8 @@ const ACCEPTED = '{"s":0,"f":0,"a":false}';
 
 /** Creates the handler for publish or broadcast, which differ only in whether `c` is a list. */
 function publishing(operation: 'publish' | 'broadcast'): Call['run'] {
-  return (operations, { params }, respond) => {
+  return (operations, request, respond) => {
+    const { params } = request;
     const data = payload(params);
     const wait = params.a ?? true;
     if (typeof data === 'string') return respond(invalid(data), '');
@@ -57,8 +58,9 @@ function publishing(operation: 'publish' | 'broadcast'): Call['run'] {
     const done = (error: MeshError | null, result: PublishResult): void =>
       respond(error, wait ? countsJson(result) : ACCEPTED);
     const binary = params.t === 'binary';
-    if (operation === 'broadcast') operations.broadcast(params.c, data, binary, wait, done, params.k);
-    else operations.publish(params.c, data, binary, wait, done, params.k);
+    const exclude = clientId(request, 'exclude');
+    if (operation === 'broadcast') operations.broadcast(params.c, data, binary, wait, done, params.k, exclude);
+    else operations.publish(params.c, data, binary, wait, done, params.k, exclude);
   };
 }
 
@@ -215,10 +217,10 @@ function payload(params: Params): Buffer | string {
 }
 
 /** Returns the client ID, which may be a string or a number. A number above 2^53 is reread from the JSON source. */
-function clientId(request: Request): unknown {
-  const { c } = request.params;
-  if (typeof c !== 'number') return c;
-  return mayBeRounded(c) ? request.exact().c : String(c);
+export function clientId(request: Request, field = 'c'): unknown {
+  const id = request.params[field];
+  if (typeof id !== 'number') return id;
+  return mayBeRounded(id) ? request.exact()[field] : String(id);
 }
 
 /** Encodes a publish result as JSON. */

@@ -2,10 +2,19 @@
  * The transport-independent API operations and their validation, so that HTTP, WebSocket and gRPC have the same limits
  * and errors. Per-connection operations are in queue/queue.ts and subscriber-session.ts.
  */
+
 import { validateChannelName } from '../core/channel-name.js';
 import { bootOfClientId } from '../core/client-id.js';
+import { validateExclude } from '../core/exclusion.js';
 import { parseHistoryQuery, validateKey } from '../core/history/client/query.js';
-import type { CallOutcome, HistoryOutcome, PresenceOutcome, PublishResult, TraceStep } from '../core/message.js';
+import type {
+  CallOutcome,
+  HistoryOutcome,
+  PresenceOutcome,
+  PublishOptions,
+  PublishResult,
+  TraceStep,
+} from '../core/message.js';
 import { validateLimit } from '../core/presence/local-presence.js';
 import { CHANNELS, PATTERNS, type SubscriptionKind } from '../core/subscription-kind.js';
 import { MeshError } from '../errors.js';
@@ -66,7 +75,7 @@ export class Operations {
   /**
    * Publishes to one channel. Takes ownership of `data`, which must be UTF-8 unless `binary` is set. If `wait` is
    * false, `done` receives zero counts as soon as the message is accepted. `key` is an idempotency key and works on any
-   * channel.
+   * channel. `exclude` is the client ID of a connection that must not receive the message.
    */
   publish(
     channel: unknown,
@@ -75,11 +84,12 @@ export class Operations {
     wait: boolean,
     done: Done<PublishResult>,
     key?: unknown,
+    exclude?: unknown,
   ): void {
-    const problem = validateChannel(channel) ?? validateKey(key, 'k');
+    const problem = validateChannel(channel) ?? validateKey(key, 'k') ?? validateExclude(exclude);
     if (problem !== null) return done(invalid(problem), EMPTY);
     const counted = (result: PublishResult): void => done(storageError(result), result);
-    const options = typeof key === 'string' ? { key } : undefined;
+    const options = publishOptions(key, exclude);
     const refused = this.backplane.publish(channel as string, data, binary, wait ? counted : null, options);
     if (refused !== null) done(this.notAccepted(refused), EMPTY);
     else if (!wait) done(null, EMPTY);
@@ -110,11 +120,12 @@ export class Operations {
     wait: boolean,
     done: Done<PublishResult>,
     key?: unknown,
+    exclude?: unknown,
   ): void {
-    const problem = validateList(CHANNELS, channels) ?? validateKey(key, 'k');
+    const problem = validateList(CHANNELS, channels) ?? validateKey(key, 'k') ?? validateExclude(exclude);
     if (problem !== null) return done(invalid(problem), EMPTY);
     const names = [...new Set(channels as string[])];
-    const options = typeof key === 'string' ? { key } : undefined;
+    const options = publishOptions(key, exclude);
     let success = 0;
     let fail = 0;
     const unconfirmed = new Set<string>();
@@ -279,6 +290,11 @@ export function validateList({ kind, problem }: SubscriptionKind, list: unknown)
     if (wrong !== null) return wrong;
   }
   return null;
+}
+
+function publishOptions(key: unknown, exclude: unknown): PublishOptions | undefined {
+  const options = typeof key === 'string' ? { key } : undefined;
+  return typeof exclude === 'string' ? { ...options, exclude } : options;
 }
 
 function validateClientId(id: unknown): string | null {

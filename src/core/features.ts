@@ -5,12 +5,14 @@
  *
  * The names travel between nodes and must never change.
  */
+export const EXCLUDE = 'exclude';
 export const IDEMPOTENCY = 'idempotency';
 export const PRESENCE_SYNC = 'presence-sync';
 
 export const FEATURES: readonly string[] = [
   // One line per feature, with a comment that states what the feature adds.
   'centrifuge-override', // A subscribe order of Centrifugo's server API can carry `override`.
+  EXCLUDE, // The headers of a message can name a connection that must not receive it.
   IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.
   PRESENCE_SYNC, // The requests that confirm members and correct reported events, and correction entries in presence streams.
 ];

@@ -10,6 +10,8 @@ export interface Message {
   readonly position?: Position;
   /** Metadata that adapters pass along with the payload. The core does not read it. Usually absent or empty. */
   readonly headers?: string;
+  /** The client ID of a connection that must not receive the message. It is set on delivery (exclusion.ts). */
+  readonly exclude?: string;
 }
 
 /** Returns the size that a message counts toward byte limits. */
@@ -94,6 +96,8 @@ export interface TraceStep {
 
 /** Options for `Mesh.publish`. */
 export interface PublishOptions {
+  /** The client ID of a connection that does not receive the message and counts as neither a success nor a failure. */
+  readonly exclude?: string;
   /**
    * The idempotency key. A repeated publish with the same key is not delivered, and returns the original's position if
    * it has one.

@@ -94,6 +94,8 @@ export interface Subscriber {
   readonly maxPatterns?: number;
   /** Filters messages. Rejected messages count neither as delivered nor as failed. */
   wants?(message: Message): boolean;
+  /** Called instead of `onMessage` for a message that excludes this subscriber. It is not called for WebSocket topics. */
+  skipped?(message: Message): void;
   /** Returns false while the subscriber is lagging, which postpones its replays. Defaults to true. */
   hasRoom?(): boolean;
   /**

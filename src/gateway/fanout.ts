@@ -26,11 +26,14 @@ export class Fanout implements LocalDelivery {
     private readonly batcher: WriteBatcher,
     private readonly meter: Meter,
     readonly ids: () => Iterable<string>,
+    private readonly connection: (id: string) => Subscriber | undefined,
   ) {}
 
   deliver(local: ChannelSubscribers, message: Message): Delivered {
     const topics = local.fanoutState as TopicFanout | null;
-    const counts = topics === null ? deliverEach(local.subscribers, message, local.channel) : topics.deliver(message);
+    const excluded = topics === null || message.exclude === undefined ? undefined : this.connection(message.exclude);
+    const counts =
+      topics === null ? deliverEach(local.subscribers, message, local.channel) : topics.deliver(message, excluded);
     if (counts.success > 0) {
       this.meter.count('deliveries_total', counts.success);
       this.batcher.addCost(

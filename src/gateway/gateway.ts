@@ -97,7 +97,12 @@ export class Gateway {
         maxHeaderBytes,
       });
     this.outflow = turn;
-    this.sockets = new Fanout(turn, options.meter, () => this.ids());
+    this.sockets = new Fanout(
+      turn,
+      options.meter,
+      () => this.ids(),
+      (id) => this.connection(id),
+    );
     this.outbound = new OutboundBudget(waitingBytes, clock);
     this.outbound.track(() => this.connections());
     const intake = new ReadThrottle(clock, turn, () => sources(this.servers));

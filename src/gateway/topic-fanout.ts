@@ -6,7 +6,9 @@
  * Topics may add at most the other half of the limit in one tick, after which all sockets are sent to individually. As
  * a result, a topic never drops a message.
  */
+
 import type { TemplatedApp } from 'uWebSockets.js';
+import { isExcluded } from '../core/exclusion.js';
 import type { Message } from '../core/message.js';
 import type { ChannelSubscribers, Delivered, Subscriber } from '../core/ports.js';
 import type { MessageEncoder, WebSocketHandler } from './handlers.js';
@@ -32,7 +34,8 @@ export function deliverEach(subscribers: Iterable<Subscriber>, message: Message,
   let fail = 0;
   for (const subscriber of subscribers) {
     if (subscriber.wants?.(message) === false) continue;
-    if (subscriber.onMessage(message, name)) success++;
+    if (isExcluded(subscriber, message)) subscriber.skipped?.(message);
+    else if (subscriber.onMessage(message, name)) success++;
     else fail++;
   }
   return { success, fail };
@@ -80,15 +83,20 @@ class NativeTopic {
     for (const connection of this.members) this.leave(connection);
   }
 
+  has(connection: WebSocketConnection): boolean {
+    return this.members.has(connection) || this.slow.has(connection);
+  }
+
   /** Returns the number of successful deliveries. */
-  deliver(message: Message, batcher: WriteBatcher): number {
+  deliver(message: Message, batcher: WriteBatcher, excluded: WebSocketConnection | null): number {
     if (this.checkedInTick !== batcher.number) this.checkBuffers(batcher.number);
-    let success = this.deliverToMembers(message, batcher);
-    for (const connection of this.slow) if (connection.onMessage(message, this.channel)) success++;
+    let success = this.deliverToMembers(message, batcher, excluded);
+    for (const connection of this.slow)
+      if (connection !== excluded && connection.onMessage(message, this.channel)) success++;
     return success;
   }
 
-  private deliverToMembers(message: Message, batcher: WriteBatcher): number {
+  private deliverToMembers(message: Message, batcher: WriteBatcher, excluded: WebSocketConnection | null): number {
     if (this.members.size === 0) return 0;
     const { shared, encoder: wording } = this;
     const sent = wording === null ? message : wording.published(message);
@@ -98,6 +106,10 @@ class NativeTopic {
     if (shared.topicBytes(batcher.number) + bytes <= shared.maxBufferedBytes * (1 - LEAVE_AT)) {
       shared.addTopicBytes(bytes);
       this.use();
+      if (excluded !== null && this.members.has(excluded)) {
+        batcher.publish({ publish: () => this.publish(sent, excluded) }, sent);
+        return this.members.size - 1;
+      }
       batcher.publish(this, sent);
       return this.members.size;
     }
@@ -112,8 +124,9 @@ class NativeTopic {
   }
 
   /** Publishes an encoded message to the native topic. Called by WriteBatcher. */
-  publish(message: Message): void {
-    this.app.publish(this.name, message.data, message.binary);
+  publish(message: Message, excluded?: WebSocketConnection): void {
+    // A publish through a socket skips that socket. A socket that has closed is no longer on the topic.
+    (excluded?.native ?? this.app).publish(this.name, message.data, message.binary);
     this.shared.outboundBudget.gave(message.data.length * this.members.size);
   }
 
@@ -190,11 +203,13 @@ export class TopicFanout {
     for (const topic of this.topics) topic.dissolve();
   }
 
-  deliver(message: Message): Delivered {
+  /** `excluded` is the connection that `message.exclude` names, if it is on this node. */
+  deliver(message: Message, excluded?: Subscriber): Delivered {
     const others = deliverEach(this.others, message, this.local.channel);
-    const sockets = this.local.subscribers.size - this.others.size;
+    const skipped = excluded instanceof WebSocketConnection && this.topicOf(excluded)?.has(excluded) ? excluded : null;
+    const sockets = this.local.subscribers.size - this.others.size - (skipped === null ? 0 : 1);
     let success = 0;
-    for (const topic of this.topics) success += topic.deliver(message, this.batcher);
+    for (const topic of this.topics) success += topic.deliver(message, this.batcher, skipped);
     return { success: success + others.success, fail: sockets - success + others.fail };
   }
 }

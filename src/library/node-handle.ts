@@ -1,6 +1,8 @@
 /** Implements the promise-based LumeshNode interface on top of the mesh's callbacks. */
+
 import { notThere } from '../api/operations.js';
 import { validateChannelName } from '../core/channel-name.js';
+import { validateExclude } from '../core/exclusion.js';
 import { parseHistoryQuery, validateKey } from '../core/history/client/query.js';
 import { formatPosition, parsePosition, validatePosition } from '../core/history/position.js';
 import type {
@@ -35,7 +37,7 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
     publish: (channel, payload, options) =>
       new Promise((resolve, reject) => {
         const { bytes, binary } = encodePayload(payload, maxBytes);
-        const invalid = validateChannelName(channel) ?? validateKey(options?.key);
+        const invalid = validateChannelName(channel) ?? validateKey(options?.key) ?? validateExclude(options?.exclude);
         if (invalid) return reject(new MeshError('invalid_argument', invalid));
         const done = ({ problem, position, ...counts }: MeshPublishResult): void => {
           if (problem !== undefined) return reject(new MeshError('overloaded', problem, 1));
@@ -45,7 +47,10 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
             ...(position === undefined ? {} : { position: formatPosition(position) }),
           });
         };
-        const problem = mesh.publish(channel, bytes, binary, done, { key: options?.key });
+        const problem = mesh.publish(channel, bytes, binary, done, {
+          key: options?.key,
+          exclude: options?.exclude ?? undefined,
+        });
         if (problem) reject(new MeshError(mesh.notReadyReasons().length > 0 ? 'not_ready' : 'overloaded', problem));
       }),
     send: (clientId, payload) =>

@@ -86,6 +86,8 @@ export interface Message {
 export interface PublishOptions {
   /** An idempotency key. A retry with the same key is not delivered again. */
   readonly key?: string;
+  /** The client ID of a connection, on any node, that does not receive the message and is not counted. */
+  readonly exclude?: string;
 }
 
 /** The delivery counts of a publish. */

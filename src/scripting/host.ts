@@ -48,7 +48,7 @@ export interface ScriptHost extends Pick<Mesh, 'positionOf' | 'history' | 'prese
     data: Uint8Array,
     binary: boolean,
     done: ((result: PublishResult) => void) | null,
-    options?: { readonly key?: string; readonly traceparent?: string },
+    options?: { readonly key?: string; readonly exclude?: string; readonly traceparent?: string },
   ): string | null;
   /** Sends to a client on any node. `done` receives null on success, or an error message. */
   send(clientId: string, data: Uint8Array, binary: boolean, done: (error: string | null) => void): void;

@@ -33,6 +33,8 @@ export interface PublishRequest {
   readonly key: string | undefined;
   /** The caller's trace context, if any. */
   readonly traceparent: string | undefined;
+  /** The client ID of the connection to exclude, if any. */
+  readonly exclude: string | undefined;
 }
 
 const NO_BYTES = new Uint8Array(0);
@@ -52,6 +54,7 @@ const UNCONFIRMED = 0x1a;
 const ERROR = 0x2a;
 const KEY = 0x2a;
 const TRACEPARENT = 0x32;
+const EXCLUDE = 0x3a;
 const POSITION = 0x2a;
 const BEGAN = 0x32;
 const GAP = 0x38;
@@ -67,6 +70,7 @@ export function decodePublish(reader: ByteReader): PublishRequest {
   let id: RequestId = 0;
   let key: string | undefined;
   let traceparent: string | undefined;
+  let exclude: string | undefined;
   while (reader.at < reader.end) {
     const tag = reader.varint();
     if (tag === CHANNEL) channel = textOf(reader, channels);
@@ -75,9 +79,10 @@ export function decodePublish(reader: ByteReader): PublishRequest {
     else if (tag === KEY) key = textOf(reader) || undefined;
     else if (tag === ID) id = idOf(reader);
     else if (tag === TRACEPARENT) traceparent = reader.text() || undefined;
+    else if (tag === EXCLUDE) exclude = reader.text() || undefined;
     else reader.skip(tag);
   }
-  return { channel, data, binary, id, key, traceparent };
+  return { channel, data, binary, id, key, traceparent, exclude };
 }
 
 function idOf(reader: ByteReader): RequestId {

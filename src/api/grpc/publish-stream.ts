@@ -131,8 +131,8 @@ export class PublishStream implements Schedulable, InboundSource {
     const problem = request === null ? invalid('the message is not a valid PublishRequest') : validatePayload(request);
     const refused = this.deps.refusal() ?? problem;
     if (refused !== null || request === null) return done(refused, EMPTY_RESULT);
-    const { channel, data, binary, key, traceparent } = request;
-    this.operationsOf(traceparent).publish(channel, data, binary, true, done, key);
+    const { channel, data, binary, key, traceparent, exclude } = request;
+    this.operationsOf(traceparent).publish(channel, data, binary, true, done, key, exclude);
   }
 
   private operationsOf(traceparent: string | undefined): Operations {

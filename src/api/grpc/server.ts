@@ -285,10 +285,10 @@ export class GrpcApi {
   private publish(request: PublishRequest, done: Done, metadata: Metadata): void {
     const problem = validatePayload(request);
     if (problem !== null) return done(problem, null);
-    const { channel, data, binary, key, traceparent } = request;
+    const { channel, data, binary, key, traceparent, exclude } = request;
     const operations = this.deps.operations.of(() => traceparent || metadata.get('traceparent')[0]);
     const counted = (error: MeshError | null, result: PublishResult): void => done(error, withText(result));
-    operations.publish(channel, data, binary, true, counted, key || undefined);
+    operations.publish(channel, data, binary, true, counted, key || undefined, exclude || undefined);
   }
 
   private send(request: SendRequest, done: Done): void {

@@ -4,16 +4,17 @@ import { validateKey } from '../../core/history/client/query.js';
 import { formatPosition } from '../../core/history/position.js';
 import type { PublishResult } from '../../core/message.js';
 import { excerpt, type Params } from '../envelope.js';
-import { type JsonCallback, requestOfText } from '../methods.js';
+import { clientId, type JsonCallback, requestOfText } from '../methods.js';
 import { invalid, type Operations } from '../operations.js';
 
 export const PUBLISH_PATH = '/v1/publish';
-const FIELDS: readonly string[] = ['channel', 'data', 'idempotencyKey'];
+const FIELDS: readonly string[] = ['channel', 'data', 'idempotencyKey', 'exclude'];
 
 /** Validates the request body and publishes it. `answer` receives the complete response body. */
 export function publishBody(operations: Operations, body: string, answer: JsonCallback): void {
-  const params = requestOfText(body)?.params;
-  if (params === undefined) return answer(invalid('the body must be a JSON object'), '');
+  const request = requestOfText(body);
+  if (request === null) return answer(invalid('the body must be a JSON object'), '');
+  const { params } = request;
   const problem = requestProblem(params);
   if (problem !== null) return answer(invalid(problem), '');
   const { channel, data, idempotencyKey } = params;
@@ -26,6 +27,7 @@ export function publishBody(operations: Operations, body: string, answer: JsonCa
     true,
     (error, result) => answer(error, resultJson(result)),
     idempotencyKey,
+    clientId(request, 'exclude'),
   );
 }
 

@@ -33,6 +33,11 @@ const key: Schema = {
     'Idempotency key of 1 to 255 bytes, valid on any channel. A repeated publish with the same key is not delivered again.',
 };
 
+const exclude: Schema = {
+  type: ['string', 'null'],
+  description: 'Client ID of a connection, on any node, that does not receive the message and is not counted.',
+};
+
 const closeCode: Schema = {
   type: ['integer', 'null'],
   default: 1000,
@@ -90,6 +95,7 @@ export const PUBLISH_REQUEST: Schema = {
       channel: CHANNEL,
       data: { description: 'A string is delivered as its text. Any other JSON value is delivered exactly as written.' },
       idempotencyKey: key,
+      exclude,
     },
     ['channel', 'data'],
   ),
@@ -109,9 +115,15 @@ export const PUBLISH_RESPONSE: Schema = object({
 });
 
 export const REQUESTS: Readonly<Record<string, Schema>> = {
-  'mesh.publish': object({ c: CHANNEL, ...payload, a: wait, k: key }, ['c', 'd']),
+  'mesh.publish': object({ c: CHANNEL, ...payload, a: wait, k: key, exclude }, ['c', 'd']),
   'mesh.broadcast': object(
-    { c: { type: 'array', items: CHANNEL, minItems: 1, maxItems: MAX_NAMES_PER_CALL }, ...payload, a: wait, k: key },
+    {
+      c: { type: 'array', items: CHANNEL, minItems: 1, maxItems: MAX_NAMES_PER_CALL },
+      ...payload,
+      a: wait,
+      k: key,
+      exclude,
+    },
     ['c', 'd'],
   ),
   'mesh.send': object({ c: clientId, ...payload }, ['c', 'd']),

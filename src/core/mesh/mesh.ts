@@ -4,6 +4,7 @@
  */
 
 import { ClientIds } from '../client-id.js';
+import { encodeExclusion, exclusionRefusal, validateExclude } from '../exclusion.js';
 import { IDEMPOTENCY } from '../features.js';
 import type { Frame, MemberRecord } from '../frames/index.js';
 import type { HistoryQuery } from '../history/client/query.js';
@@ -249,8 +250,14 @@ export class Mesh implements LinkEvents {
     options: PublishOptions = {},
   ): string | null {
     if (!this.isServing()) return `not ready: ${this.notReadyReasons().join('; ')}`;
+    let { headers } = options;
+    if (options.exclude !== undefined) {
+      const refusal = validateExclude(options.exclude) ?? exclusionRefusal(options.exclude, this.parts.peers);
+      if (refusal !== null) return refusal;
+      headers = encodeExclusion(options.exclude, headers);
+    }
     this.parts.traffic.published(channel);
-    const message = { channel, data, binary, headers: options.headers };
+    const message = { channel, data, binary, headers };
     if (options.key === undefined && !this.parts.deduplicator.isBlocked(channel))
       return this.send(message, options, done);
     return this.deduplicate(message, options, done);

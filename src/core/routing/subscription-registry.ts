@@ -1,6 +1,7 @@
 /** Tracks the local subscribers of each channel and pattern, and the subscribes that wait for confirmation (rule 5). */
 
 import { recordDrop } from '../drop-reasons.js';
+import { decodeExclusion } from '../exclusion.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Message, SubscribeOutcome } from '../message.js';
 import { isPatternName } from '../pattern.js';
@@ -290,7 +291,9 @@ export class SubscriptionRegistry {
 
   deliverToChannel(channel: ChannelState | undefined, message: Message): Delivered {
     const audience = channel?.audience ?? null;
-    return audience === null || audience.subscribers.size === 0 ? NOBODY : this.sockets.deliver(audience, message);
+    return audience === null || audience.subscribers.size === 0
+      ? NOBODY
+      : this.sockets.deliver(audience, decodeExclusion(message));
   }
 
   /** Delivers to pattern subscribers and adds their counts to `before`. */
@@ -300,7 +303,7 @@ export class SubscriptionRegistry {
     let { success, fail } = before;
     for (const { audience } of patterns) {
       if (audience === null) continue;
-      const delivered = this.sockets.deliver(audience, message);
+      const delivered = this.sockets.deliver(audience, decodeExclusion(message));
       success += delivered.success;
       fail += delivered.fail;
     }

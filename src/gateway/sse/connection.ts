@@ -73,6 +73,14 @@ export class SseConnection extends StreamConnection {
     return id.length > this.maxIdLength ? OVERSIZED_ID : id;
   }
 
+  /** Advances the event ID past a message that excludes this client, so that a reconnect does not replay it. */
+  skipped({ channel, position }: Message): void {
+    const at = this.request.channels.indexOf(channel);
+    if (!this.isOpen || at < 0 || position === undefined) return;
+    this.positions[at] = position;
+    this.enqueue(eventText({ event: 'position', id: this.lastId, data: '{}' }), true);
+  }
+
   protected writeMessage(message: Message, bounded: boolean): boolean {
     if (!this.isOpen) return this.refuseClosed() === 'sent';
     const sent = this.request.positions ? this.shared.publishHook.published(message) : message;

@@ -1,5 +1,7 @@
 /** `mix.mesh`: publishing, sending to a client, and reading history. */
+
 import { NOT_UTF8 as NOT_UTF8_CHANNEL, validateChannelName } from '../../core/channel-name.js';
+import { validateExclude } from '../../core/exclusion.js';
 import { type HistoryQuery, parseHistoryQuery, validateKey } from '../../core/history/client/query.js';
 import { formatPosition } from '../../core/history/position.js';
 import type { HistoryOutcome, PublishResult } from '../../core/message.js';
@@ -92,19 +94,22 @@ function read(stack: Stack, L: number): SendArguments | string {
   return { to, payload, binary };
 }
 
-/** Reads the arguments (channel, data [, type [, { key, traceparent }]]). */
+/** Reads the arguments (channel, data [, type [, { key, exclude, traceparent }]]). */
 function readPublish(
   stack: Stack,
   L: number,
-): (SendArguments & { readonly key?: string; readonly traceparent?: string }) | string {
+): (SendArguments & { readonly key?: string; readonly exclude?: string; readonly traceparent?: string }) | string {
   if (!isText(stack.checkBytes(L, 1))) return NOT_UTF8_CHANNEL;
   const args = read(stack, L);
   if (typeof args === 'string') return args;
   const invalid = validateChannelName(args.to);
   if (invalid !== null || stack.isNil(L, 4)) return invalid ?? args;
-  const options = new Options(stack, L, 4, 'mix.mesh.publish').only('key', 'traceparent');
+  const options = new Options(stack, L, 4, 'mix.mesh.publish').only('key', 'exclude', 'traceparent');
   const key = options.utf8('key');
-  return validateKey(key) ?? { ...args, key, traceparent: options.text('traceparent') };
+  const exclude = options.text('exclude');
+  return (
+    validateKey(key) ?? validateExclude(exclude) ?? { ...args, key, exclude, traceparent: options.text('traceparent') }
+  );
 }
 
 /** Reads the arguments (channel [, { limit, since, reverse }]). */

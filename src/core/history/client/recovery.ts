@@ -5,6 +5,7 @@
  */
 
 import type { CoreContext } from '../../context.js';
+import { decodeExclusion, isExcluded } from '../../exclusion.js';
 import {
   bytesOf,
   type Message,
@@ -234,9 +235,10 @@ export class RecoveryCoordinator {
 
   /** Gives the buffered messages to the subscriber, and reads the next page when its send buffer has room. */
   private streamPage(recovery: Recovery): void {
-    const { subscriber, replay } = recovery;
+    const { subscriber } = recovery;
     const { clock } = this.context;
-    const position = replay.at(-1)!.position!;
+    const position = recovery.replay.at(-1)!.position!;
+    const replay = replayOf(recovery);
     recovery.replay = [];
     recovery.bytes = 0;
     recovery.streamed += replay.length;
@@ -256,9 +258,9 @@ export class RecoveryCoordinator {
 
   /** Answers with the first page and does not subscribe. The caller subscribes again from the end of that page. */
   private endPartial(recovery: Recovery): void {
-    const { replay, degraded } = recovery;
-    const history = { position: replay.at(-1)!.position!, recovered: true, reason: null, replay, partial: true };
-    this.end(recovery, { ok: true, degraded, history });
+    const position = recovery.replay.at(-1)!.position!;
+    const history = { position, recovered: true, reason: null, replay: replayOf(recovery), partial: true };
+    this.end(recovery, { ok: true, degraded: recovery.degraded, history });
   }
 
   /** Called when the receiver's position changes. Completes the recoveries that were waiting for it. */
@@ -285,7 +287,8 @@ export class RecoveryCoordinator {
       recovery.lastOffset = null;
       return this.readMore(recovery, replay.at(-1)?.position ?? recovery.streamedTo ?? recovery.since);
     }
-    this.complete(recovery, receiver.position, [...replay, ...newer]);
+    const live = newer.map(decodeExclusion).filter((message) => !isExcluded(recovery.subscriber, message));
+    this.complete(recovery, receiver.position, [...replayOf(recovery), ...live]);
   }
 
   /** Subscribes to live messages and reports a successful recovery with the messages up to `position`. */
@@ -374,6 +377,11 @@ export class RecoveryCoordinator {
 }
 
 const NO_NAMES: ReadonlySet<string> = new Set();
+
+/** Omits the messages that exclude the subscriber, unless it asked for the newest messages, which is a history read. */
+function replayOf({ subscriber, since, replay }: Recovery): readonly Message[] {
+  return since.offset < 0 ? replay : replay.filter((message) => !isExcluded(subscriber, message));
+}
 
 const streamedOf = ({ streamed }: Recovery): { streamed?: number } => (streamed > 0 ? { streamed } : {});
 

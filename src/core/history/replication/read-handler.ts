@@ -4,6 +4,7 @@
  */
 
 import type { CoreContext } from '../../context.js';
+import { decodeExclusion } from '../../exclusion.js';
 import type { Read, ReadAnswer } from '../../frames/history.js';
 import type { Message } from '../../message.js';
 import type { History } from '../history.js';
@@ -30,7 +31,7 @@ export function exceedsSize({ outcome, firstOffset: first, lastOffset }: ReadRep
 /** Converts the entries of a reply to messages with their positions. */
 export function messagesOf(channel: string, { epochHistory, firstOffset: first, entries }: ReadReply): Message[] {
   return entries.map(({ data, binary, headers }, i) => {
-    return { channel, data, binary, position: positionAt(epochHistory, first + i), headers };
+    return decodeExclusion({ channel, data, binary, position: positionAt(epochHistory, first + i), headers });
   });
 }
 
