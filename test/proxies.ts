@@ -19,7 +19,7 @@ export async function startFront(
     await front.ended;
   });
   while (!(await isReady().catch(() => false))) {
-    if (front.isOver) throw new Error(`${program} ended: ${front.said}`);
+    if (front.isOver) throw new Error(`${program} ended: ${front.output}`);
     await new Promise(setImmediate);
   }
 }

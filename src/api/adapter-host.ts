@@ -10,7 +10,7 @@ import type { TlsContext } from './tls-context.js';
 
 export interface AdapterHost {
   /** The scheduler that all API connections share. */
-  readonly shares: Pick<FairScheduler, 'wake' | 'forget' | 'keeps'>;
+  readonly shares: Pick<FairScheduler, 'wake' | 'forget' | 'recordPartial'>;
   /** The node-wide limit of send buffers. */
   readonly outbound: SharedBudget;
   /** Reads the PROXY header, if any, sets up TLS, and then calls `taken`. The socket may be paused at that point. */

@@ -78,7 +78,7 @@ export interface Api {
   close(): Promise<void>;
 }
 
-const UNLIMITED: SharedBudget = { track: () => {}, gave: () => {} };
+const UNLIMITED: SharedBudget = { track: () => {}, recordWrite: () => {} };
 
 /** Longer than the two seconds that a publish waits for its delivery counts. */
 const CLOSE_MS = 2500;

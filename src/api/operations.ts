@@ -216,7 +216,7 @@ export class Operations {
     const most = (limit as number | null) ?? undefined;
     this.backplane.presence(channel as string, { limit: most }, (outcome) => {
       if (outcome.ok) done(null, outcome);
-      else done(notThere(channel as string, outcome.reason), null);
+      else done(presenceError(channel as string, outcome.reason), null);
     });
   }
 
@@ -270,7 +270,7 @@ function storageError({ problem }: PublishResult): MeshError | null {
 }
 
 /** Converts a failed presence query to an API error. */
-export function notThere(channel: string, reason: Extract<PresenceOutcome, { ok: false }>['reason']): MeshError {
+export function presenceError(channel: string, reason: Extract<PresenceOutcome, { ok: false }>['reason']): MeshError {
   if (reason === 'no_presence')
     return invalid('the channel has no presence; set presence: true in its history settings');
   return new MeshError('not_ready', `cannot read the presence of ${channel}: ${reason}`, 1);

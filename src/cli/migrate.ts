@@ -49,8 +49,8 @@ export async function migrate(file: string, print: Print, printError: Print, fol
   if (isCentrifugoConfig(paths)) return migrateCentrifugo(file, leaves, print, printError);
   if (isOldCentrifugoConfig(paths))
     throw unreadable(file, 'this configuration is for Centrifugo 5 or earlier; upgrade it to version 6 first');
-  const { kept, dropped } = translate(leaves, dirname(file), folder);
-  const config = check(kept, file);
+  const { converted, dropped } = translate(leaves, dirname(file), folder);
+  const config = check(converted, file);
   const { checkScript } = await import('../node/check-script.js');
   const diagnostics: string[] = [];
   let failed = 0;
@@ -62,7 +62,7 @@ export async function migrate(file: string, print: Print, printError: Print, fol
     diagnostics.push(problem === null ? `${server.entry}: loaded successfully` : `${server.entry}: ${problem}`);
     for (const name of missing) diagnostics.push(`  ${name} is not available`);
   }
-  print(written(file, kept, dropped));
+  print(written(file, converted, dropped));
   for (const line of diagnostics) printError(line);
   if (failed > 0)
     throw new CommandError(EXIT.refused, `${failed} of ${servers.length} scripts failed to load; see the errors above`);
@@ -148,7 +148,7 @@ function translate(
   leaves: readonly Leaf[],
   from: string,
   folder: string,
-): { kept: ConvertedSetting[]; dropped: DroppedSetting[] } {
+): { converted: ConvertedSetting[]; dropped: DroppedSetting[] } {
   const byPath = new Map(leaves.map((leaf) => [currentKeyName(leaf.path), leaf]));
   const value = (path: string) => byPath.get(path)?.value;
   const context: ConversionContext = {
@@ -156,7 +156,7 @@ function translate(
     isSingle: isSingle(value('engine.centerRegistry')),
     peersPort: Number(value('engine.meshPoint.port') ?? 6788),
   };
-  const kept: ConvertedSetting[] = [];
+  const converted: ConvertedSetting[] = [];
   const dropped: DroppedSetting[] = [];
   for (const { path: written, value, line } of leaves) {
     // Before 1.0.3, CONNMIX had a single Redis server instead of a list.
@@ -169,10 +169,10 @@ function translate(
     if ('dropped' in outcome) dropped.push({ from: written, value, why: outcome.dropped });
     else {
       const to = indexes.reduce((text, index) => text.replace('*', index), outcome.to);
-      kept.push({ path: to, value: outcome.value ?? value, from: written, line, why: outcome.why });
+      converted.push({ path: to, value: outcome.value ?? value, from: written, line, why: outcome.why });
     }
   }
-  return { kept: [...reconcile(kept, from, folder), ...additions(kept)], dropped };
+  return { converted: [...reconcile(converted, from, folder), ...additions(converted)], dropped };
 }
 
 /** Returns true for an empty value, such as `password:` or `users:`, which needs no conversion. */
@@ -181,13 +181,13 @@ function isEmpty(value: unknown): boolean {
 }
 
 /** Keeps only the shortest reload interval of all servers, and makes script paths relative to the output directory. */
-function reconcile(kept: readonly ConvertedSetting[], from: string, folder: string): ConvertedSetting[] {
-  const seconds = kept.filter(({ path }) => path === 'lua.reloadSeconds');
+function reconcile(converted: readonly ConvertedSetting[], from: string, folder: string): ConvertedSetting[] {
+  const seconds = converted.filter(({ path }) => path === 'lua.reloadSeconds');
   const least = seconds.reduce<ConvertedSetting | null>(
     (a, b) => (a === null || Number(b.value) < Number(a.value) ? b : a),
     null,
   );
-  return kept
+  return converted
     .filter((one) => one.path !== 'lua.reloadSeconds' || one === least)
     .map((one) => {
       if (!/^servers\.\d+\.entry$/.test(one.path)) return one;
@@ -201,7 +201,7 @@ function reconcile(kept: readonly ConvertedSetting[], from: string, folder: stri
 }
 
 /** Returns the settings that lumesh requires but the source file lacks. */
-function additions(kept: readonly ConvertedSetting[]): ConvertedSetting[] {
+function additions(converted: readonly ConvertedSetting[]): ConvertedSetting[] {
   const add = (path: string, value: unknown, why: string): ConvertedSetting => ({
     path,
     value,
@@ -210,7 +210,7 @@ function additions(kept: readonly ConvertedSetting[]): ConvertedSetting[] {
     why,
   });
   const added: ConvertedSetting[] = [];
-  const has = (path: string) => kept.find((one) => one.path === path);
+  const has = (path: string) => converted.find((one) => one.path === path);
   const bind = has('cluster.bind')?.value;
   if (bind !== undefined && !/^(localhost|127\.|::1)/.test(String(bind))) {
     const secret = randomBytes(24).toString('base64url');
@@ -222,7 +222,7 @@ function additions(kept: readonly ConvertedSetting[]): ConvertedSetting[] {
       ),
     );
   }
-  for (const { path } of kept) {
+  for (const { path } of converted) {
     const server = /^servers\.\d+(?=\.entry$)/.exec(path)?.[0];
     if (server !== undefined && !has(`${server}.protocol`)) {
       added.push(add(`${server}.protocol`, 'socket', 'before CONNMIX 1.0.3, all protocols were implemented in Lua'));
@@ -232,22 +232,22 @@ function additions(kept: readonly ConvertedSetting[]): ConvertedSetting[] {
 }
 
 /** Validates the converted settings and reports errors with the source file's keys and line numbers. */
-function check(kept: readonly ConvertedSetting[], file: string): Config {
+function check(converted: readonly ConvertedSetting[], file: string): Config {
   try {
-    return loadConfig({ settings: treeOf(kept) }).config;
+    return loadConfig({ settings: treeOf(converted) }).config;
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     const texts = error.problems.map(({ path, text }) => {
-      const one = kept.find((one) => one.path === path || path.startsWith(`${one.path}.`));
+      const one = converted.find((one) => one.path === path || path.startsWith(`${one.path}.`));
       return one === undefined || one.line === 0 ? `  ${path}: ${text}` : `  line ${one.line}: ${one.from}: ${text}`;
     });
     throw new CommandError(EXIT.usage, `cannot convert ${file}; nothing was written:\n${texts.join('\n')}`);
   }
 }
 
-function treeOf(kept: readonly ConvertedSetting[]): Record<string, unknown> {
+function treeOf(converted: readonly ConvertedSetting[]): Record<string, unknown> {
   const tree: Record<string, unknown> = {};
-  for (const { path, value } of kept) {
+  for (const { path, value } of converted) {
     const parts = path.split('.');
     let at = tree;
     parts.slice(0, -1).forEach((part, i) => {
@@ -259,9 +259,9 @@ function treeOf(kept: readonly ConvertedSetting[]): Record<string, unknown> {
   return tree;
 }
 
-function written(file: string, kept: readonly ConvertedSetting[], dropped: readonly DroppedSetting[]): string {
-  const document = new Document(treeOf(kept));
-  const comments = new Map(kept.flatMap(({ path, why }) => (why === undefined ? [] : [[path, why] as const])));
+function written(file: string, converted: readonly ConvertedSetting[], dropped: readonly DroppedSetting[]): string {
+  const document = new Document(treeOf(converted));
+  const comments = new Map(converted.flatMap(({ path, why }) => (why === undefined ? [] : [[path, why] as const])));
   comment(document.contents, '', comments);
   const head = [
     `# Converted from ${file} by \`lumesh migrate\`. Other settings use their defaults; see \`lumesh config print\`.`,

@@ -40,10 +40,10 @@ export const liveFile = (doc: string) => z.string().default('').meta({ doc, live
 export const SECRET_FILE =
   'File to read the secret from, instead of setting it directly. Surrounding blank lines are ignored.';
 
-export function serverTls(who: string) {
+export function serverTls(subject: string) {
   return z
     .strictObject({
-      cert: file(`PEM file with the certificate chain presented to ${who}. If empty, TLS is disabled.`),
+      cert: file(`PEM file with the certificate chain presented to ${subject}. If empty, TLS is disabled.`),
       key: file('PEM file with the private key for `cert`.'),
     })
     .prefault({});

@@ -30,7 +30,7 @@ export interface Connection extends Subscriber {
   /** False once the socket is closing or closed. */
   readonly isOpen: boolean;
   /** True if this node is closing the connection (script, API call or limit). Further client input is ignored. */
-  readonly isEnding: boolean;
+  readonly isClosing: boolean;
   /** State owned by the script. The gateway does not read it. */
   scriptState: unknown;
   /** The protocol adapter that tracks this connection's subscriptions, or null if there is none. */

@@ -120,9 +120,9 @@ export interface Tuning {
   readonly resumeMs: number;
 
   /** The timeout of a request to another node. */
-  readonly askTimeoutMs: number;
+  readonly requestTimeoutMs: number;
   /** The maximum number of pending requests to one peer. Further requests fail. */
-  readonly maxAsks: number;
+  readonly maxPendingRequests: number;
   /**
    * The interval between canaries, which go to each peer in turn. A new session gets one immediately. Lower values give
    * fresher round-trip times but wake an idle process more often.
@@ -218,8 +218,8 @@ export const DEFAULTS: Tuning = {
   stalledMs: 10_000,
   watchMs: 250,
   resumeMs: 5000,
-  askTimeoutMs: 2000,
-  maxAsks: 65_536,
+  requestTimeoutMs: 2000,
+  maxPendingRequests: 65_536,
   canaryEveryMs: 5000,
   leaveStepMs: 5000,
   historyBytes: 268_435_456,

@@ -137,12 +137,12 @@ export interface Delivered {
 
 /** The core's interface to the node's client connections. */
 export interface LocalDelivery {
-  /** Delivers the message to every subscriber in `audience`, preserving order per subscriber and channel. */
-  deliver(audience: ChannelSubscribers, message: Message): Delivered;
-  /** Called after a subscriber is added to `audience`. */
-  joined(audience: ChannelSubscribers, subscriber: Subscriber): void;
-  /** Called after a subscriber is removed from `audience`. */
-  left(audience: ChannelSubscribers, subscriber: Subscriber): void;
+  /** Delivers the message to every subscriber in `localSubscribers`, preserving order per subscriber and channel. */
+  deliver(localSubscribers: ChannelSubscribers, message: Message): Delivered;
+  /** Called after a subscriber is added to `localSubscribers`. */
+  joined(localSubscribers: ChannelSubscribers, subscriber: Subscriber): void;
+  /** Called after a subscriber is removed from `localSubscribers`. */
+  left(localSubscribers: ChannelSubscribers, subscriber: Subscriber): void;
   /** Returns the client IDs of all connections, subscribed or not. If absent, only subscribers have IDs. */
   ids?(): Iterable<string>;
 }

@@ -64,8 +64,8 @@ export class FairScheduler {
   }
 
   /** Records the size of the sender's partial request. */
-  keeps(sender: InboundSource, bytes: number): void {
-    this.inboundBudget.keeps(sender, bytes);
+  recordPartial(sender: InboundSource, bytes: number): void {
+    this.inboundBudget.update(sender, bytes);
   }
 
   /** Removes a closed connection. */

@@ -9,11 +9,11 @@ import type { Log, Meter } from '../core/ports.js';
 export interface InboundSource {
   readonly remoteAddress?: string;
   /** Rejects the partial request and frees its memory. The argument is the error message for the client. */
-  refuseUnfinished(reason: string): void;
+  rejectPartial(reason: string): void;
 }
 
 /** Approximate memory overhead of each buffered chunk, which dominates when chunks are small. */
-export const PIECE_BYTES = 128;
+export const CHUNK_OVERHEAD_BYTES = 128;
 /** Smaller requests are not tracked, because the connection itself uses about this much memory. */
 const MIN_TRACKED_BYTES = 4096;
 
@@ -28,7 +28,7 @@ export class InboundBudget {
   ) {}
 
   /** Records the size of the sender's partial request. Pass 0 when the request is complete. */
-  keeps(sender: InboundSource, bytes: number): void {
+  update(sender: InboundSource, bytes: number): void {
     if (bytes < MIN_TRACKED_BYTES && this.senders.size === 0) return;
     const before = this.senders.get(sender) ?? 0;
     const now = bytes < MIN_TRACKED_BYTES ? 0 : bytes;
@@ -42,7 +42,7 @@ export class InboundBudget {
 
   /** Releases the bytes of a closed connection. */
   forget(sender: unknown): void {
-    this.keeps(sender as InboundSource, 0);
+    this.update(sender as InboundSource, 0);
   }
 
   private evictOldest(): void {
@@ -51,7 +51,7 @@ export class InboundBudget {
       this.senders.delete(sender);
       this.totalBytes -= bytes;
       if (this.reporter) recordDrop(this.reporter, 'unfinished', { address: sender.remoteAddress, bytes });
-      sender.refuseUnfinished(
+      sender.rejectPartial(
         `unfinished requests on this node exceed ${this.maxBytes} bytes (maxBufferedBytes), and this request is the oldest`,
       );
     }

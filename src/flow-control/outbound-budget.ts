@@ -10,7 +10,7 @@ export interface BufferedConnection {
   /** Buffered bytes that closing this connection would free. */
   readonly socketBufferedBytes: number;
   /** Closes the connection without a close handshake and frees its send buffer. */
-  cutOff(): void;
+  evict(): void;
 }
 
 /**
@@ -23,7 +23,7 @@ const CLOSING_FRACTION = 0.25;
 const CLOSING_TIMEOUT_MS = 20_000;
 
 /** The part of the budget that listeners outside the gateway use. */
-export type SharedBudget = Pick<OutboundBudget, 'track' | 'gave'>;
+export type SharedBudget = Pick<OutboundBudget, 'track' | 'recordWrite'>;
 
 export class OutboundBudget {
   /** Bytes that can be written before the total must be recomputed. */
@@ -45,7 +45,7 @@ export class OutboundBudget {
   }
 
   /** Records bytes that were written to sockets and may still be buffered. */
-  gave(bytes: number): void {
+  recordWrite(bytes: number): void {
     this.headroom -= bytes;
     if (this.headroom < 0) this.enforce();
   }
@@ -72,7 +72,7 @@ export class OutboundBudget {
       buffers.sort((a, b) => b.bytes - a.bytes);
       for (const { client, bytes } of buffers) {
         if (sum <= this.maxBytes * LOW_WATER_FRACTION || bytes === 0) break;
-        client.cutOff();
+        client.evict();
         sum -= bytes;
       }
     }

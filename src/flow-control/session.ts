@@ -86,7 +86,7 @@ export abstract class Session implements BufferedConnection {
     return true;
   }
 
-  cutOff(): void {
+  evict(): void {
     this.markSlow('waiting_bytes');
     this.abort();
   }

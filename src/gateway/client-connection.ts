@@ -45,7 +45,7 @@ export abstract class ClientConnection<Script extends ServerScript> extends Sess
   get ageSeconds(): number {
     return this.shared.second - this.connectedAt;
   }
-  get isEnding(): boolean {
+  get isClosing(): boolean {
     return this.closeReason !== null;
   }
 
@@ -84,7 +84,7 @@ export abstract class ClientConnection<Script extends ServerScript> extends Sess
   }
 
   /** A connection that is already closing keeps its close reason. */
-  override cutOff(): void {
-    if (this.closeReason === null) super.cutOff();
+  override evict(): void {
+    if (this.closeReason === null) super.evict();
   }
 }

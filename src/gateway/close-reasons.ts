@@ -16,7 +16,7 @@ export const SLOW_CONSUMER: CloseReason = { code: 1013, reason: 'slow consumer',
 export const BUDGET_EXCEEDED: CloseReason = { ...SLOW_CONSUMER };
 export const IDLE: CloseReason = { code: 1001, reason: 'idle timeout', error: 'idle timeout' };
 export const TOO_LARGE: CloseReason = { code: 1009, reason: 'message too large', error: '1009 message too large' };
-export const UNREAD: CloseReason = {
+export const INBOUND_OVERFLOW: CloseReason = {
   code: 1008,
   reason: 'too many unanswered messages',
   error: 'too many unanswered messages',

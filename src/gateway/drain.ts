@@ -3,7 +3,7 @@ import type { Clock, Random } from '../core/ports.js';
 import { type CloseReason, RESTART } from './close-reasons.js';
 
 export interface Closable {
-  end(ending: CloseReason): void;
+  end(closeReason: CloseReason): void;
 }
 
 const STEP_MS = 20;

@@ -25,7 +25,7 @@ export interface Codec extends MessageEncoder {
   /** Encodes a direct message. */
   sent(data: Uint8Array, binary: boolean): { readonly data: Uint8Array; readonly binary: boolean };
   /** Translates a close reason to the protocol's own code and text. */
-  ending(ending: CloseReason): CloseReason;
+  closeReason(closeReason: CloseReason): CloseReason;
 }
 
 /** A codec for HTTP streaming, in which frames must be self-delimiting. */
@@ -34,7 +34,7 @@ export interface StreamCodec extends Codec {
   /** A no-op frame. */
   readonly filler: Uint8Array;
   /** Returns the final frame, which carries the close reason. */
-  farewell(ending: CloseReason): Uint8Array;
+  encodeClose(closeReason: CloseReason): Uint8Array;
 }
 
 /** Subscribes a connection. Missed messages are replayed before `done` is called. */
@@ -45,12 +45,12 @@ export type Subscribe = (
   options?: ClientSubscribeOptions,
 ) => void;
 
-export type HandshakeVerdict =
+export type HandshakeOutcome =
   /**
-   * `protocol` is one of the subprotocols that the client offered, if any. `idiom` is the adapter's codec. `first` is
+   * `protocol` is one of the subprotocols that the client offered, if any. `codec` is the adapter's codec. `first` is
    * data from the request URL, handled as the client's first message.
    */
-  | { readonly accept: true; readonly protocol?: string; readonly idiom?: Codec; readonly first?: Uint8Array }
+  | { readonly accept: true; readonly protocol?: string; readonly codec?: Codec; readonly first?: Uint8Array }
   /** `drop` is the drop reason to count if the rejection did not come from the script. */
   | { readonly accept: false; readonly status: number; readonly body: string; readonly drop?: string };
 
@@ -91,7 +91,7 @@ export interface WebSocketHandler extends ServerScript {
   /** Reports that the channel's subscribers missed messages that cannot be recovered. */
   missed?(channel: string): void;
   /** Must call `done` exactly once, possibly synchronously. Sends fail until the connection is accepted. */
-  handshake(connection: FramedConnection, request: HandshakeRequest, done: (verdict: HandshakeVerdict) => void): void;
+  handshake(connection: FramedConnection, request: HandshakeRequest, done: (decision: HandshakeOutcome) => void): void;
   /** Runs after the WebSocket upgrade and before the first message, so that the adapter can send a greeting or close. */
   opened?(connection: FramedConnection): void;
   /** Like `handshake`, for an SSE request. Handlers without SSE support omit it. */
@@ -99,7 +99,7 @@ export interface WebSocketHandler extends ServerScript {
     connection: FramedConnection,
     request: HandshakeRequest,
     channels: readonly string[],
-    done: (verdict: HandshakeVerdict) => void,
+    done: (decision: HandshakeOutcome) => void,
   ): void;
   /** `data` is valid only during the call. */
   message(connection: FramedConnection, data: Uint8Array, binary: boolean): void;

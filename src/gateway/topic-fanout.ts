@@ -127,7 +127,7 @@ class NativeTopic {
   publish(message: Message, excluded?: WebSocketConnection): void {
     // A publish through a socket skips that socket. A socket that has closed is no longer on the topic.
     (excluded?.native ?? this.app).publish(this.name, message.data, message.binary);
-    this.shared.outboundBudget.gave(message.data.length * this.members.size);
+    this.shared.outboundBudget.recordWrite(message.data.length * this.members.size);
   }
 
   /**

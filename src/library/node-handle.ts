@@ -1,6 +1,6 @@
 /** Implements the promise-based LumeshNode interface on top of the mesh's callbacks. */
 
-import { notThere } from '../api/operations.js';
+import { presenceError } from '../api/operations.js';
 import { validateChannelName } from '../core/channel-name.js';
 import { validateExclude } from '../core/exclusion.js';
 import { parseHistoryQuery, validateKey } from '../core/history/client/query.js';
@@ -180,7 +180,7 @@ function presence({ mesh }: RunningNode, channel: string, options: { limit?: num
     if (problem !== null) return reject(new MeshError('invalid_argument', problem));
     mesh.presence(channel, options, (outcome) => {
       if (outcome.ok) resolve(toPresenceResult(outcome));
-      else reject(notThere(channel, outcome.reason));
+      else reject(presenceError(channel, outcome.reason));
     });
   });
 }
@@ -198,7 +198,7 @@ function watchPresence(
       (change) => invokeUserCallback(() => onChange({ ...change, info: infoOf(change.info) })),
       (outcome) => {
         if (outcome.ok) resolve({ ...toPresenceResult(outcome), close: () => close() });
-        else reject(notThere(channel, outcome.reason));
+        else reject(presenceError(channel, outcome.reason));
       },
     );
   });

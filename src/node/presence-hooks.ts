@@ -15,8 +15,8 @@ export function createPresenceSink(
   for (const webhook of webhooks) takedown.add(() => webhook.stop());
   const listening = () => scripts.find((one) => one.loaded && one.defines('on_presence'));
   return {
-    isThere: () => webhooks.length > 0 || listening() !== undefined,
-    tell(events, done) {
+    isActive: () => webhooks.length > 0 || listening() !== undefined,
+    deliver(events, done) {
       const shown = events.map(shownAs);
       let left = 1 + webhooks.length;
       const ended = (): void => {

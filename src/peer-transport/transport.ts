@@ -187,15 +187,15 @@ export class GrpcTransport implements Links {
     this.emit((events) => events.opened(id, dialed, peer));
   }
 
-  private denied(who: {
+  private denied(peer: {
     readonly remote?: string;
     readonly address?: string;
     readonly peer: string;
     readonly why: string;
   }): void {
     this.meter.count('drops_total', 1, 'peer_denied');
-    const text = who.remote === undefined ? 'peer link denied' : 'peer refused';
-    this.log.warn(text, { event: 'limit', reason: 'peer_denied', ...who });
+    const text = peer.remote === undefined ? 'peer link denied' : 'peer refused';
+    this.log.warn(text, { event: 'limit', reason: 'peer_denied', ...peer });
   }
 
   private emit(event: (events: LinkEvents) => void): void {

@@ -107,7 +107,7 @@ export class CallbackQueue {
   /** Reports the connection's queued and partial-packet bytes to the inbound budget, and returns their number. */
   updateBudget(state: ConnectionState): number {
     const bytes = state.queuedBytes + (state.framing?.length ?? 0);
-    this.host.unfinished?.keeps(state, state.closed ? 0 : bytes);
+    this.host.unfinished?.update(state, state.closed ? 0 : bytes);
     return bytes;
   }
 

@@ -12,10 +12,10 @@ export interface ThrottleLimits {
   /** This many callbacks per connection may start even after the tick's time is up, within a fixed grace period. */
   readonly burst: number;
   /** Time per tick during which new events are handled immediately. */
-  readonly atOnceMs: number;
+  readonly immediateMs: number;
 }
 
-export const DEFAULT_THROTTLE: ThrottleLimits = { share: 256, burst: 16, atOnceMs: 10 };
+export const DEFAULT_THROTTLE: ThrottleLimits = { share: 256, burst: 16, immediateMs: 10 };
 /** The grace period by which a tick may overrun for each connection's first few callbacks. */
 const GRACE_MS = 40;
 /** Maximum number of callbacks for one connection in one pass over the run queue. */
@@ -88,7 +88,7 @@ export class CallbackThrottle {
   private schedule(): void {
     if (this.scheduled) return;
     this.scheduled = true;
-    this.begin(this.limits.share, this.limits.atOnceMs);
+    this.begin(this.limits.share, this.limits.immediateMs);
     setImmediate(this.end);
   }
 

@@ -80,7 +80,7 @@ export class Callbacks {
     state.acceptEarly = () => {
       state.acceptEarly = null;
       done({ accept: true });
-      wasDisconnected = !connection.isOpen && !connection.isEnding;
+      wasDisconnected = !connection.isOpen && !connection.isClosing;
     };
     this.runHandshake(state, request, undefined, (decision) => {
       state.acceptEarly = null;
@@ -178,7 +178,7 @@ export class Callbacks {
   /**
    * Returns true if another packet or adapter command from the same read may be handled in this event-loop iteration.
    */
-  mayGoOn(connection: ScriptConnection): boolean {
+  canContinue(connection: ScriptConnection): boolean {
     return this.queue.canContinue(connection.scriptState as ConnectionState);
   }
 
@@ -193,7 +193,7 @@ export class Callbacks {
     this.deps.connections.add(connection).closeCallback = null;
   }
   /** Marks the client as accepted, so that `on_disconnect` runs when it closes, even if it has closed already. */
-  letIn(connection: ScriptConnection): void {
+  markAccepted(connection: ScriptConnection): void {
     (connection.scriptState as ConnectionState).closeCallback = 'on_disconnect';
   }
 

@@ -76,7 +76,7 @@ export class ConnectionState implements InboundSource {
    * Disconnects the client and frees its unprocessed input immediately, because its callback may stay suspended for a
    * long time.
    */
-  refuseUnfinished(why: string): void {
+  rejectPartial(why: string): void {
     this.framing?.clear();
     this.queue = this.queue?.filter(({ kind }) => kind !== 'message' && kind !== 'bytes') ?? null;
     this.queuedBytes = 0;
@@ -161,13 +161,13 @@ export class Connections {
   private createMetatable(methods: number, name: string): number {
     const { L, stack } = this;
     stack.createTable(L, 0, 3);
-    stack.pushKept(L, methods);
+    stack.pushRef(L, methods);
     stack.setField(L, '__index');
     stack.pushBoolean(L, 0);
     stack.setField(L, '__metatable');
     stack.pushText(L, name);
     stack.setField(L, '__name');
-    return stack.keep(L);
+    return stack.ref(L);
   }
 
   has(state: ConnectionState): boolean {
@@ -220,10 +220,10 @@ export class Connections {
     lua.lua_setiuservalue(L, -2, ID_VALUE);
     stack.pushText(L, state.connection.remoteAddress);
     lua.lua_setiuservalue(L, -2, ADDRESS_VALUE);
-    stack.pushKept(L, this.connectionMetatable);
+    stack.pushRef(L, this.connectionMetatable);
     lua.lua_setmetatable(L, -2);
     stack.pushValue(L, -1);
-    state.ref = BigInt(stack.keep(L));
+    state.ref = BigInt(stack.ref(L));
   }
 
   /** Pushes the connection's `buf`. */
@@ -236,10 +236,10 @@ export class Connections {
     const userdata = stack.lua.lua_newuserdatauv(L, USERDATA_BYTES, 0);
     stack.setInt32At(userdata, BUFFER_MARK);
     stack.setInt32At(userdata + 4, state.handle);
-    stack.pushKept(L, this.bufferMetatable);
+    stack.pushRef(L, this.bufferMetatable);
     stack.lua.lua_setmetatable(L, -2);
     stack.pushValue(L, -1);
-    state.bufferRef = BigInt(stack.keep(L));
+    state.bufferRef = BigInt(stack.ref(L));
   }
 
   /** Returns the connection whose `buf` is the first argument, or undefined if it has been released. */

@@ -22,8 +22,8 @@ export class Environments {
     pushGuards(vm, L);
     this.compileWithoutLines('strings');
     vm.call(L, 2, 2);
-    this.activateRef = stack.keep(L);
-    this.createRef = stack.keep(L);
+    this.activateRef = stack.ref(L);
+    this.createRef = stack.ref(L);
   }
 
   /**
@@ -31,7 +31,7 @@ export class Environments {
    */
   activate(generation: number): void {
     const { L, stack } = this.vm;
-    stack.pushKept(L, this.activateRef);
+    stack.pushRef(L, this.activateRef);
     stack.pushCount(L, generation);
     this.vm.call(L, 1, 0);
   }
@@ -39,7 +39,7 @@ export class Environments {
   /** Pushes a new global table for a version onto the main thread's stack. */
   push(generation: number): void {
     const { L, stack } = this.vm;
-    stack.pushKept(L, this.createRef);
+    stack.pushRef(L, this.createRef);
     stack.pushCount(L, generation);
     this.vm.call(L, 1, 1);
     const env = stack.getTop(L);
@@ -84,6 +84,6 @@ export class Environments {
   }
 
   private compileWithoutLines(name: string): void {
-    this.vm.compileOwn(luaFile(name), name);
+    this.vm.compileInternal(luaFile(name), name);
   }
 }

@@ -20,7 +20,7 @@ export interface HookCall {
    * If true, a returned table is encoded as one JSON text. Otherwise it becomes a map of its fields, with nested tables
    * as JSON.
    */
-  readonly whole?: boolean;
+  readonly rawResult?: boolean;
   /** Starts the function without waiting for the connection's other callbacks. The caller must await it before it reports the close. */
   readonly concurrent?: boolean;
   /** Called once, possibly synchronously. Null means that the hook failed and the error was logged. */
@@ -49,13 +49,13 @@ export class HookResultReader {
   }
 
   /** Converts the top `results` values, or returns an error message if one cannot be converted. */
-  read(L: number, results: number, { name, whole = false }: HookCall): HookResult[] | string {
+  read(L: number, results: number, { name, rawResult = false }: HookCall): HookResult[] | string {
     const first = this.stack.getTop(L) - results + 1;
     const values: HookResult[] = [];
     try {
       for (let at = first; at < first + results; at++) {
         const isTable = this.stack.type(L, at) === LUA_TYPE.table;
-        values.push(isTable && !whole ? this.fields(L, at) : this.plain(L, at));
+        values.push(isTable && !rawResult ? this.fields(L, at) : this.plain(L, at));
       }
       return values;
     } catch (problem) {

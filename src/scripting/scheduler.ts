@@ -328,7 +328,7 @@ export class Scheduler<Owner> {
     let ref = 0;
     const made = this.vm.attempt(() => {
       thread = stack.lua.lua_newthread(L);
-      ref = stack.keep(L);
+      ref = stack.ref(L);
     });
     if (made) {
       const generation = this.generation;

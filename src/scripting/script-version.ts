@@ -65,7 +65,7 @@ export function loadVersion(deps: VersionDeps, generation: number, files: Script
       return problem;
     }
     stack.pushValue(L, env);
-    return versionOf(vm, generation, entries, stack.keep(L));
+    return versionOf(vm, generation, entries, stack.ref(L));
   } finally {
     stack.setTop(L, top);
   }
@@ -82,7 +82,7 @@ function versionOf(
     generation,
     entries,
     defines(name) {
-      stack.pushKept(L, env);
+      stack.pushRef(L, env);
       const type = stack.getField(L, -1, name);
       stack.setTop(L, -3);
       return type === LUA_TYPE.function;
@@ -90,7 +90,7 @@ function versionOf(
     callbacks() {
       const names: string[] = [];
       const before = stack.getTop(L);
-      stack.pushKept(L, env);
+      stack.pushRef(L, env);
       stack.pushNil(L);
       while (stack.next(L, before + 1) !== 0) {
         const isNamed =
@@ -104,7 +104,7 @@ function versionOf(
     },
     finds(name) {
       const before = stack.getTop(L);
-      stack.pushKept(L, env);
+      stack.pushRef(L, env);
       const found = name
         .split('.')
         .every((part) => stack.type(L, -1) === LUA_TYPE.table && stack.getField(L, -1, part) > LUA_TYPE.nil);
@@ -127,7 +127,7 @@ function pushEntries(
   vm.pushFunctions(L, dispatching);
   vm.call(L, 1, ENTRIES.length);
   const refs = {} as Record<EntryName, bigint>;
-  for (const name of [...ENTRIES].reverse()) refs[name] = BigInt(stack.keep(L));
+  for (const name of [...ENTRIES].reverse()) refs[name] = BigInt(stack.ref(L));
   return refs;
 }
 

@@ -68,7 +68,7 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
     vm,
     scheduler: scheduler as Scheduler<unknown>,
     environments: new Environments(vm, modules),
-    dispatchFunctions: dispatchFunctions(stack, connections, host, ({ connection }) => script.mayGoOn(connection)),
+    dispatchFunctions: dispatchFunctions(stack, connections, host, ({ connection }) => script.canContinue(connection)),
     requireHost: requireFunctions(vm, () => reloader.files),
   };
   const reloader: Reloader = new Reloader(options, host.log, versionDeps, timers, access);
@@ -127,7 +127,7 @@ export class Script extends Callbacks {
     const { vm, reloader } = this.deps;
     if (!name.startsWith('conn:')) return reloader.running.finds(name);
     const { stack, L } = vm;
-    stack.pushKept(L, this.components.methods.connectionMethodsRef);
+    stack.pushRef(L, this.components.methods.connectionMethodsRef);
     const type = stack.getField(L, -1, name.slice('conn:'.length));
     stack.setTop(L, -3);
     return type === LUA_TYPE.function;
@@ -180,18 +180,18 @@ function makeMethods(
   contextBytes: number,
 ): Methods {
   const { L, stack } = vm;
-  vm.compileOwn(luaFile('context'), 'context');
+  vm.compileInternal(luaFile('context'), 'context');
   vm.pushFunctions(L, contextFunctions(moduleHost, connections));
   stack.pushCount(L, contextBytes);
   stack.setField(L, 'max_bytes');
   vm.pushFunctions(L, connectionMethods(moduleHost, connections, host));
   stack.pushValue(L, -1);
-  const connectionMethodsRef = stack.keep(L);
+  const connectionMethodsRef = stack.ref(L);
   vm.call(L, 2, 2);
-  const setAll = stack.keep(L);
-  const setValue = stack.keep(L);
+  const setAll = stack.ref(L);
+  const setValue = stack.ref(L);
   vm.pushFunctions(L, bufferMethods(stack, connections));
-  connections.setMethods(connectionMethodsRef, stack.keep(L));
+  connections.setMethods(connectionMethodsRef, stack.ref(L));
   return { connectionMethodsRef, setAll, setValue };
 }
 

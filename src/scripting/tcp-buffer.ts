@@ -21,7 +21,7 @@ export function dispatchFunctions(
     begin(L) {
       const state = connections.bufferAt(L);
       // Input that a client sent before it disconnected is still handled.
-      let ready = state !== undefined && !state.connection.isEnding && state.framing?.begin() === true;
+      let ready = state !== undefined && !state.connection.isClosing && state.framing?.begin() === true;
       if (ready && !canContinue(state!)) {
         ready = false;
         state!.hasDeferredPackets = true;

@@ -57,7 +57,7 @@ export class Simulation {
   readonly time: VirtualTime;
   readonly network: Network;
   readonly names: NameService;
-  readonly ledger: DeliveryModel;
+  readonly oracle: DeliveryModel;
   readonly cluster: Cluster;
   readonly workload: Workload;
   readonly nemesis: Nemesis;
@@ -85,30 +85,30 @@ export class Simulation {
     this.time = new VirtualTime(swarm.turns.timersFirst);
     this.network = new Network(this.time, stream('network'), swarm.latency, swarm.laneBatches);
     this.names = new NameService(this.time, stream('names'), swarm.faults.names > 0);
-    this.ledger = new DeliveryModel(
+    this.oracle = new DeliveryModel(
       () => this.time.now,
       this.trace,
       (publication) => {
         // The result may arrive in the same turn as a view change.
         this.views.observe(publication.node);
-        publication.doneAt = this.ledger.moment();
+        publication.doneAt = this.oracle.moment();
         this.deliveryChecker.check(publication);
       },
     );
     this.cluster = new Cluster(this.world(without), stream('cluster'), swarm.slowestClock, swarm.fastestClock);
-    this.views = new ViewHistory(this.cluster, this.ledger);
-    this.deliveryChecker = new DeliveryChecker(this.ledger, this.views, swarm.lossless);
-    this.workload = new Workload(load, this.time, this.ledger, stream, swarm.nodes);
+    this.views = new ViewHistory(this.cluster, this.oracle);
+    this.deliveryChecker = new DeliveryChecker(this.oracle, this.views, swarm.lossless);
+    this.workload = new Workload(load, this.time, this.oracle, stream, swarm.nodes);
     this.nemesis = new Nemesis(swarm, this.cluster, this.workload, this.time, stream('faults'));
-    this.limitChecker = new LimitChecker(this.time, this.ledger, tuning, load.maxPayload + 200);
+    this.limitChecker = new LimitChecker(this.time, this.oracle, tuning, load.maxPayload + 200);
     const named = (nodeId: string): SimNode => this.cluster.sites.find((site) => site.nodeId === nodeId)!.node!;
-    this.leaseChecker = new LeaseChecker(this.time, this.ledger, named, tuning);
+    this.leaseChecker = new LeaseChecker(this.time, this.oracle, named, tuning);
     const running = (nodeId: string): SimNode | undefined => this.cluster.nodes.find((node) => node.nodeId === nodeId);
-    this.directoryChecker = new DirectoryChecker(this.ledger, running, (node) => this.workload.subscribersOf(node));
+    this.directoryChecker = new DirectoryChecker(this.oracle, running, (node) => this.workload.subscribersOf(node));
     const nodes = (): readonly SimNode[] => this.cluster.nodes;
     if (presence !== null) {
-      this.presence = new PresenceLoad(presence, this.time, this.ledger, stream('presence'), nodes);
-      this.presenceChecker = new PresenceChecker(this.cluster, this.presence, this.ledger, presence.hooks, tuning);
+      this.presence = new PresenceLoad(presence, this.time, this.oracle, stream('presence'), nodes);
+      this.presenceChecker = new PresenceChecker(this.cluster, this.presence, this.oracle, presence.hooks, tuning);
       this.workload.others.push(this.presence);
     }
     if (history !== null) {
@@ -122,8 +122,8 @@ export class Simulation {
       const windows = forgets
         ? { key: 0, once: 0 }
         : { key: history.size, once: Math.max(history.size, historyRecent) };
-      this.history = new HistoryLoad(history, windows, this.time, this.ledger, this.trace, stream('history'), nodes);
-      this.historyChecker = new HistoryChecker(this.cluster, this.history, this.ledger, tuning, 20_000);
+      this.history = new HistoryLoad(history, windows, this.time, this.oracle, this.trace, stream('history'), nodes);
+      this.historyChecker = new HistoryChecker(this.cluster, this.history, this.oracle, tuning, 20_000);
       this.workload.others.push(this.history);
     }
     this.connect();
@@ -149,9 +149,9 @@ export class Simulation {
       uptimeMs,
       without,
       events: {
-        delivered: (node, message, audience) => this.workload.deliver(node, message, audience),
+        delivered: (node, message, localSubscribers) => this.workload.deliver(node, message, localSubscribers),
         gap: (node, channel, peer, why) => {
-          this.ledger.gap(node, channel, peer, why);
+          this.oracle.gap(node, channel, peer, why);
           if (peer === '' && channel !== null) {
             this.history?.model.gap(node, channel);
             this.presence?.gap(node, channel);
@@ -162,7 +162,7 @@ export class Simulation {
         replaced: (node) => this.cluster.endItself(node),
         ready: (node) => {
           this.cluster.note(node.name, 'is ready');
-          this.ledger.ready(node);
+          this.oracle.ready(node);
           this.views.observe(node);
           this.views.ready(node);
         },
@@ -217,7 +217,7 @@ export class Simulation {
     } catch (error) {
       if (!(error instanceof Error)) throw error;
       const invariant = error instanceof InvariantError ? 'internal assertion' : 'no exception';
-      this.ledger.reportViolation(invariant, error.stack ?? error.message);
+      this.oracle.reportViolation(invariant, error.stack ?? error.message);
     }
     return this.outcome();
   }
@@ -238,7 +238,7 @@ export class Simulation {
 
   /** Runs events until `end`, checking invariants periodically. Stops and returns false on a violation. */
   runUntil(end: number): boolean {
-    const { time, ledger } = this;
+    const { time, oracle: ledger } = this;
     while (time.now < end && ledger.violations.length === 0) {
       const next = Math.min(end, time.now + CHECK_MS);
       while (ledger.violations.length === 0 && time.step(next));
@@ -250,7 +250,7 @@ export class Simulation {
   private check(): void {
     for (const node of this.cluster.nodes) {
       this.limitChecker.check(node);
-      this.leaseChecker.check(node, this.ledger.channels);
+      this.leaseChecker.check(node, this.oracle.channels);
     }
     this.directoryChecker.check(this.cluster.nodes);
     this.historyChecker?.check();
@@ -266,7 +266,7 @@ export class Simulation {
     if (this.swarm.faults.slow > 0) this.runUntil(this.time.now + SLOWEST_MS);
     const converged = this.awaitConvergence(
       () =>
-        convergenceBlocker(this.cluster, this.ledger, this.workload) ??
+        convergenceBlocker(this.cluster, this.oracle, this.workload) ??
         this.historyChecker?.convergenceBlocker() ??
         this.presenceChecker?.convergenceBlocker() ??
         null,
@@ -287,7 +287,7 @@ export class Simulation {
       if (!this.runUntil(this.time.now + CHECK_MS)) return false;
       reason = findBlocker();
     }
-    if (reason !== null) this.ledger.reportViolation('convergence', reason);
+    if (reason !== null) this.oracle.reportViolation('convergence', reason);
     return reason === null;
   }
 
@@ -295,12 +295,12 @@ export class Simulation {
     if (this.presenceChecker === null) return;
     this.presenceChecker.queryAll();
     if (!this.runUntil(this.time.now + FINAL_PUBLISH_MS)) return;
-    this.presenceChecker.checkFinal((from) => this.views.wasSplit(from, this.ledger.moment()));
+    this.presenceChecker.checkFinal((from) => this.views.wasSplit(from, this.oracle.moment()));
   }
 
   /** Publishes from each node to each channel with history, then runs the final history checks. */
   private checkHistories(): void {
-    const { history, historyChecker: histories, cluster, time, ledger } = this;
+    const { history, historyChecker: histories, cluster, time, oracle: ledger } = this;
     if (history === null || histories === null) return;
     const { failed } = history.model;
     for (const node of cluster.nodes.slice(0, 40)) {
@@ -329,17 +329,17 @@ export class Simulation {
   private checkGraceful(): void {
     this.history?.model.checkPatterns();
     if (this.history?.model.rejectedPositions.some(({ since, at }) => !this.views.hadNoReadyNode(since, at)))
-      this.ledger.reportViolation('no history reset in graceful runs', 'a position was not recoverable');
+      this.oracle.reportViolation('no history reset in graceful runs', 'a position was not recoverable');
     for (const node of this.cluster.nodes) {
       for (const reason of ['diverged', 'rules'])
         if (node.counters.has(`history_roots_total ${reason}`))
-          this.ledger.reportViolation('no history reset in graceful runs', `${node.name} reset a history: ${reason}`);
+          this.oracle.reportViolation('no history reset in graceful runs', `${node.name} reset a history: ${reason}`);
     }
   }
 
   /** Publishes from each node to each channel. After convergence, every result must be exact. */
   private publishEverywhere(): void {
-    const { cluster, workload, time, ledger } = this;
+    const { cluster, workload, time, oracle: ledger } = this;
     this.deliveryChecker.lossless = this.isFastNetwork();
     const floods = (node: SimNode): number => node.counters.get('floods_total') ?? 0;
     const before = cluster.nodes.map(floods);
@@ -366,7 +366,7 @@ export class Simulation {
   }
 
   outcome(): SimResult {
-    const { ledger, trace, time } = this;
+    const { oracle: ledger, trace, time } = this;
     return {
       violations: ledger.violations,
       hash: trace.hash,

@@ -51,11 +51,11 @@ for (const [transport, [count, stall]] of Object.entries(CASES)) {
       const data = 'x'.repeat(MIB / 4);
       let receivers = '';
       for (let sent = 0; sent < 200 && receivers !== ':1\r\n'; sent++) {
-        receivers = await publisher.tell(words('PUBLISH', 'news', data));
+        receivers = await publisher.exchange(words('PUBLISH', 'news', data));
         await reader.expect(words('message', 'news', data));
       }
       t.equal(receivers, ':1\r\n');
-      await until(async () => (await publisher.tell('PUBSUB NUMSUB news\r\n')).endsWith(':1\r\n'));
+      await until(async () => (await publisher.exchange('PUBSUB NUMSUB news\r\n')).endsWith(':1\r\n'));
       const metrics = await (await fetch(`http://${node.addresses.api}/metrics`)).text();
       t.strictSame(metrics.match(/^lumesh_drops_total.* [1-9]\d*$/gm), [
         `lumesh_drops_total{reason="waiting_bytes"} ${count}`,

@@ -156,7 +156,7 @@ t.test('CLI: exits with 3 after the timeout if the node accepts connections but 
 async function runInChild(t: Test, ...args: string[]): Promise<{ code: unknown; said: string }> {
   const running = new Running(spawn(process.execPath, [MAIN, ...args], { stdio: ['pipe', 'pipe', 'pipe'] }), false);
   t.teardown(() => running.child.kill('SIGKILL'));
-  return { code: await running.ended, said: running.said };
+  return { code: await running.ended, said: running.output };
 }
 
 t.test('CLI: exits if the node hangs after accepting a WebSocket', async (t) => {
@@ -299,11 +299,11 @@ t.test(
     for (const end of ['q', '\x03', 'SIGTERM'] as const) {
       const terminal = new Running(spawn('script', ['-qec', `${top}`, '/dev/null']), false);
       t.teardown(() => terminal.child.kill('SIGKILL'));
-      await until(() => terminal.said.includes('\x1b[?1049h'));
+      await until(() => terminal.output.includes('\x1b[?1049h'));
       if (end === 'SIGTERM') for (const shell of childrenOf(terminal.child)) process.kill(shell, end);
       else terminal.child.stdin?.write(end);
       t.equal(await terminal.ended, end === 'SIGTERM' ? 143 : 0, end);
-      t.ok(terminal.said.endsWith('\x1b[?7h\x1b[?25h\x1b[?1049l'), 'the original screen is restored');
+      t.ok(terminal.output.endsWith('\x1b[?7h\x1b[?25h\x1b[?1049l'), 'the original screen is restored');
     }
   },
 );

@@ -26,8 +26,8 @@ t.test('demo: exits with 2 and names the setting if a port is in use', async (t)
   const demo = new Running(spawn(process.execPath, [MAIN, 'demo'], { env }), false);
   t.teardown(() => demo.child.kill('SIGKILL'));
   t.equal(await demo.ended, 2);
-  t.match(demo.said, `servers.0: port ${clients + 10} on 127.0.0.1 is taken by another process`);
-  t.match(demo.said, 'node-2 failed to start');
+  t.match(demo.output, `servers.0: port ${clients + 10} on 127.0.0.1 is taken by another process`);
+  t.match(demo.output, 'node-2 failed to start');
 });
 
 t.test('demo: accepts port 0 for every port except cluster.port', async (t) => {
@@ -38,8 +38,8 @@ t.test('demo: accepts port 0 for every port except cluster.port', async (t) => {
     new Running(spawn(process.execPath, [MAIN, 'demo', '--nodes', `${nodes}`], { env: { ...env, ...more } }), false);
   const demo = start({ LUMESH_CLUSTER_PORT: `${peers}` });
   t.teardown(() => demo.child.kill('SIGKILL'));
-  await until(() => demo.said.includes('2 nodes are ready'), 'both are ready');
-  const pids = [...demo.said.matchAll(/^ {2}node-\d {2}PID (\d+) /gm)].map(([, pid]) => Number(pid));
+  await until(() => demo.output.includes('2 nodes are ready'), 'both are ready');
+  const pids = [...demo.output.matchAll(/^ {2}node-\d {2}PID (\d+) /gm)].map(([, pid]) => Number(pid));
   t.strictSame(pids, childrenOf(demo.child), 'the process IDs are printed');
   demo.child.kill('SIGTERM');
   t.equal(await demo.ended, 0);
@@ -47,12 +47,12 @@ t.test('demo: accepts port 0 for every port except cluster.port', async (t) => {
   // Simulate a closed terminal. `ended` resolves only when the node has also exited and closed the shared pipe.
   const alone = start({ LUMESH_CLUSTER_PORT: `${peers}` }, 1);
   t.teardown(() => alone.child.kill('SIGKILL'));
-  await until(() => alone.said.includes('1 node is ready'), 'it is ready');
+  await until(() => alone.output.includes('1 node is ready'), 'it is ready');
   alone.child.kill('SIGHUP');
   t.equal(await alone.ended, 'SIGHUP');
 
   const folder = t.testdir({ 'lumesh.yaml': 'cluster: { port: 0 }' });
   const refused = start({ LUMESH_CONFIG: join(folder, 'lumesh.yaml') });
   t.equal(await refused.ended, 2);
-  t.match(refused.said, 'cluster.port must not be 0');
+  t.match(refused.output, 'cluster.port must not be 0');
 });

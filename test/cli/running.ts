@@ -42,7 +42,7 @@ export interface Line extends Readonly<Record<string, unknown>> {
 
 /** A child process and its captured output. */
 export class Running {
-  said = '';
+  output = '';
   /** Resolves when the process has exited and all its output has been read. */
   readonly ended: Promise<number | NodeJS.Signals>;
   private outputEnded = false;
@@ -54,7 +54,7 @@ export class Running {
   ) {
     for (const stream of [child.stdout, child.stderr]) {
       stream?.on('data', (bytes: Buffer) => {
-        this.said += bytes;
+        this.output += bytes;
         this.wakeWaiters();
       });
     }
@@ -74,7 +74,7 @@ export class Running {
 
   /** Returns the JSON log lines written so far. */
   lines(): Line[] {
-    const found = this.said.split('\n').slice(0, -1);
+    const found = this.output.split('\n').slice(0, -1);
     return found.filter((line) => line.startsWith('{')).map((line) => JSON.parse(line) as Line);
   }
 
@@ -83,7 +83,7 @@ export class Running {
     for (;;) {
       const found = this.lines().find(matches);
       if (found !== undefined) return found;
-      if (this.outputEnded) throw new Error(`ended with ${await this.ended}:\n${this.said}`);
+      if (this.outputEnded) throw new Error(`ended with ${await this.ended}:\n${this.output}`);
       await new Promise<void>((resolve) => this.waiting.add(resolve));
     }
   }

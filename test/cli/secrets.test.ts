@@ -62,5 +62,5 @@ access: { users: [{ username: ann, passwordFile: ../secret/api }] }`,
     problems: [{ path: 'cluster.secretFile' }],
   });
   t.equal(await status('two'), 200);
-  t.notMatch(first.said, /secret-of-the-cluster/, 'the log contains no secret');
+  t.notMatch(first.output, /secret-of-the-cluster/, 'the log contains no secret');
 });

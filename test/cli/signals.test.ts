@@ -73,7 +73,7 @@ t.test('start: keeps running and counts dropped lines if the log cannot be writt
   t.match(metrics, /^lumesh_log_lines_dropped_total [1-9][0-9]*$/m);
   running.signal('SIGTERM');
   t.equal(await running.ended, 0);
-  t.equal(running.said, '', 'standard error is empty');
+  t.equal(running.output, '', 'standard error is empty');
 });
 
 const TERMINAL = ['bash', '-c', 'exec script -qec "exec $(printf "%q " "$@")" /dev/null', 'bash'];

@@ -263,7 +263,7 @@ t.test('Supervisor: restarts a worker that is killed during startup, and stops a
     return running.isOver;
   });
   t.equal(await running.ended, 1);
-  t.match(running.said, /lumesh: w\.2 exited 5 times in a row, most recently with SIGKILL/);
+  t.match(running.output, /lumesh: w\.2 exited 5 times in a row, most recently with SIGKILL/);
   const again = running.lines().filter(({ msg }) => msg === 'worker exited; restarting it');
   t.strictSame(
     again.map(({ node, inMs }) => [node, inMs]),
@@ -308,14 +308,14 @@ t.test('Supervisor: kills a hung worker during shutdown', async (t) => {
   process.kill(pidOf(running, 'w.2'), 'SIGSTOP');
   process.kill(running.child.pid as number, 'SIGTERM');
   t.equal(await running.ended, 1);
-  t.match(running.said, /lumesh: w\.2 exited with SIGKILL during shutdown/);
+  t.match(running.output, /lumesh: w\.2 exited with SIGKILL during shutdown/);
   t.ok(running.lines().some(({ msg, node }) => msg === 'left the cluster' && node === 'w'));
 });
 
 t.test('Supervisor: exits with 2 if the first worker cannot start', async (t) => {
   const running = run(t, [...ALONE, 'servers.0.entry=no/such/file.lua'], TWO);
   t.equal(await running.ended, 2);
-  t.match(running.said, /no\/such\/file\.lua/);
+  t.match(running.output, /no\/such\/file\.lua/);
 });
 
 t.test('Supervisor: reassigns or closes API connections queued for a frozen worker when it dies', async (t) => {
@@ -354,6 +354,6 @@ t.test('Supervisor: routes around a frozen worker, and exits with 4 if another p
   await until(async () => (await Promise.all([isAnswered(), isAnswered()])).every((one) => one));
   process.kill(frozen, 'SIGCONT');
   t.equal(await running.ended, 4);
-  t.match(running.said, /lumesh: node ID w\.2 is in use by another process/);
+  t.match(running.output, /lumesh: node ID w\.2 is in use by another process/);
   t.notOk(other.isOver);
 });

@@ -2,8 +2,8 @@
 import t from 'tap';
 import { PROFILES } from '../../src/core/membership/timing-profiles.js';
 import { patternName } from '../../src/core/pattern.js';
-import { KeptStage } from '../sim/kept-stage.js';
-import { Flock } from './membership/flock.js';
+import { HistoryStage } from '../sim/history-stage.js';
+import { TestCluster } from './membership/test-cluster.js';
 
 /** Returns the size of each collection reachable from `root`, by path, ignoring the objects in `outside`. */
 function sizes(root: object, outside: readonly unknown[]): Map<string, number> {
@@ -39,7 +39,7 @@ const CACHES = /prober\.round|view|presence\.liveInstances|streams\.packQueue|bl
 const ENDED = /tombstones|changedAt|lostInstances/;
 
 t.test('Mesh: retains no state after nodes, clients, channels and requests are gone', async (t) => {
-  const stage = new KeptStage({ nodes: 4, tuning: TUNING }).ready();
+  const stage = new HistoryStage({ nodes: 4, tuning: TUNING }).ready();
   const { cluster } = stage.sim;
   const { mesh } = stage.node(0);
   let rounds = 0;
@@ -49,14 +49,14 @@ t.test('Mesh: retains no state after nodes, clients, channels and requests are g
       const channel = name === 'pattern' ? patternName(`c${rounds}*`) : `${name}${rounds}`;
       const clients = [0, 1, 2].map((node) => stage.client(node, { presence: { user: 'u', info: '' } }));
       clients.forEach((client, node) => void stage.join(node, client, channel));
-      if (name !== 'pattern') for (let i = 0; i < 10; i++) stage.run(20).say(0, channel, 'text');
+      if (name !== 'pattern') for (let i = 0; i < 10; i++) stage.run(20).publishTexts(0, channel, 'text');
       const late = stage.client(0, { hasRoom: () => true });
       stage.join(0, late, channel, { since: { epoch: '', offset: -5 } });
       if (name === 'c') cluster.crash(stage.site(3), false);
-      stage.answer(0, ({ history }, done) => history.call(mesh, channel, {}, done));
-      stage.answer(0, ({ request: ask }, done) => ask.call(mesh, 'n2', 'unknown', new Uint8Array(0), done));
+      stage.call(0, ({ history }, done) => history.call(mesh, channel, {}, done));
+      stage.call(0, ({ request: ask }, done) => ask.call(mesh, 'n2', 'unknown', new Uint8Array(0), done));
       let unfollow = (): void => {};
-      stage.answer(0, (_, done) => {
+      stage.call(0, (_, done) => {
         unfollow = mesh.followPresence(channel, () => {}, done);
       });
       unfollow();
@@ -108,7 +108,7 @@ t.test('Mesh: retains no state after nodes, clients, channels and requests are g
 });
 
 t.test('Membership: remembers no more departed members than the tombstone limit', async (t) => {
-  const flock = new Flock({ ...PROFILES.lan, tombstones: 10 });
+  const flock = new TestCluster({ ...PROFILES.lan, tombstones: 10 });
   const [a] = flock.addAll(2);
   const { deps } = a as unknown as { deps: object };
   let names = 0;

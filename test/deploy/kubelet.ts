@@ -145,7 +145,7 @@ export class Pod {
   async passes(name: 'startup' | 'readiness' | 'liveness'): Promise<void> {
     const running = this.running as Running;
     while (!(await this.probe(name))) {
-      if (running.isOver) throw new Error(`${this.name} ended:\n${running.said}`);
+      if (running.isOver) throw new Error(`${this.name} ended:\n${running.output}`);
       await new Promise((resolve) => setTimeout(resolve, 100));
     }
   }

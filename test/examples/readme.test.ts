@@ -104,28 +104,28 @@ t.test('README: the quick start works in a fresh clone', { skip: missing('curl',
   const folder = freshCopy(t);
   const unbuilt = runCommand(t, folder, 'npx lumesh members');
   t.equal(await unbuilt.ended, 2);
-  t.match(unbuilt.said, 'npm run build', 'the command asks for a build first');
+  t.match(unbuilt.output, 'npm run build', 'the command asks for a build first');
 
   const demo = runCommand(t, folder, startBlock.replace('npm ci && ', ''));
-  await until(() => demo.said.includes('Ctrl-C') || demo.isOver);
+  await until(() => demo.output.includes('Ctrl-C') || demo.isOver);
 
   const [subscribe, publish] = [subscribeBlock, publishBlock].map(parseSession);
   const runPublish = (): string => execSync(publish.command, { encoding: 'utf8', stdio: 'pipe' }).trim();
   const subscriber = runCommand(t, folder, `${subscribe.command} --silent`);
-  await until(() => subscriber.said.endsWith('\n\n') || subscriber.isOver);
+  await until(() => subscriber.output.endsWith('\n\n') || subscriber.isOver);
   t.equal(runPublish(), publish.output);
-  await until(() => subscriber.said.length > subscribe.output.length || subscriber.isOver);
-  t.equal(withoutRetry(subscriber.said.trim()), withoutRetry(subscribe.output));
+  await until(() => subscriber.output.length > subscribe.output.length || subscriber.isOver);
+  t.equal(withoutRetry(subscriber.output.trim()), withoutRetry(subscribe.output));
 
   const clients = await Promise.all([6800, 6810].map((port) => Client.open(`127.0.0.1:${portOf(port)}`)));
   for (const client of clients) t.match(await client.ask({ op: 'subscribe', channel: 'news' }), { success: true });
   t.match(JSON.parse(runPublish()), { delivered: 3, failed: 0 });
   for (const client of clients) t.equal(await client.text(), 'Hello');
 
-  const expectDeliveryToPage = await openDemoPage(t, folder, demo.said);
+  const expectDeliveryToPage = await openDemoPage(t, folder, demo.output);
   await expectDeliveryToPage?.('before the crash');
   process.kill(nodesOf(demo)[0], 'SIGKILL');
-  await until(() => demo.said.includes('SIGKILL'));
+  await until(() => demo.output.includes('SIGKILL'));
   await expectDeliveryToPage?.('after the crash');
   demo.child.stdin?.write('1\n');
   await until(async () => (await status(`127.0.0.1:${portOf(6789)}`, '/readyz')) === 200);
@@ -135,6 +135,6 @@ t.test('README: the quick start works in a fresh clone', { skip: missing('curl',
   demo.signal('SIGINT');
   for (const client of clients) t.equal((await client.closed).code, 1012);
   await demo.ended;
-  t.notMatch(demo.said, /lumesh: /, 'the demo reports no error');
+  t.notMatch(demo.output, /lumesh: /, 'the demo reports no error');
   for (const pid of nodes) t.throws(() => process.kill(pid, 0), { code: 'ESRCH' }, 'the node has exited');
 });

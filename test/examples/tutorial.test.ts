@@ -55,7 +55,7 @@ function start(t: Test, command: string): Running {
 async function startBackend(t: Test, command: string, port: number): Promise<void> {
   const backend = start(t, command);
   await until(async () => backend.isOver || (await status(`127.0.0.1:${portOf(port)}`, '/')) === 200);
-  t.equal(backend.said, '', `${command} starts without errors`);
+  t.equal(backend.output, '', `${command} starts without errors`);
 }
 
 async function openTab(t: Test, browser: Browser, port: number, user: string): Promise<Page> {
@@ -83,7 +83,7 @@ t.test('Tutorial', { skip }, async (t) => {
   const demo = start(t, demoCommand);
   const browser = await startBrowser();
   t.teardown(() => browser.close());
-  await until(() => demo.said.includes('Ctrl-C') || demo.isOver);
+  await until(() => demo.output.includes('Ctrl-C') || demo.isOver);
   t.notOk(demo.isOver, 'the demo starts with the configuration');
 
   await t.test('notifications: reach only the tabs of their user and are recovered after a crash', async (t) => {

@@ -31,7 +31,7 @@ t.test('Session: disconnects a client over the limit and records one drop', asyn
   const session = new TestSession(LIMIT);
   const outcomes = [60, 40, 1, 1].map((bytes) => session.send(bytes));
   t.strictSame(outcomes, ['sent', 'sent', 'slow_consumer', 'slow_consumer']);
-  session.cutOff();
+  session.evict();
   t.strictSame(session.events, ['slow_consumer', 'disconnect', 'abort']);
 });
 

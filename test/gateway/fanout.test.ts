@@ -14,21 +14,21 @@ const LARGE = 'l'.repeat(16 * 1024);
 
 async function clientsOn(count: number, onSlow: 'close' | 'drop' = 'close', servers = 1) {
   const set = setup();
-  const audience = new TestAudience('news', set.gateway);
+  const localSubscribers = new TestAudience('news', set.gateway);
   const clients: Client[] = [];
   for (let s = 0; s < servers; s++) {
     const config = { ...CONFIG, onSlow, maxBackpressureBytes: BUFFER_LIMIT };
     const { port } = await set.gateway.listenWebSocket(config, set.script);
     for (let i = 0; i < count; i++) clients.push(await Client.open(port));
   }
-  for (const { connection } of set.script.handshakes.all) audience.join(connection);
-  return { ...set, audience, clients };
+  for (const { connection } of set.script.handshakes.all) localSubscribers.join(connection);
+  return { ...set, localSubscribers, clients };
 }
 
 /** Publishes until `done` returns true, yielding between messages so that reading clients keep up. */
-async function flood(audience: TestAudience, done: (counts: { success: number; fail: number }) => boolean) {
+async function flood(localSubscribers: TestAudience, done: (counts: { success: number; fail: number }) => boolean) {
   for (let i = 0; i < 4000; i++) {
-    const counts = audience.publish(CHUNK);
+    const counts = localSubscribers.publish(CHUNK);
     if (done(counts)) return counts;
     await turn();
   }
@@ -39,10 +39,10 @@ for (const size of [NARROW, WIDE]) {
   t.test(
     `Fanout: closes a slow consumer with 1013 and delivers everything to the others (${size} subscribers)`,
     async (t) => {
-      const { gateway, script, counts, log, audience, clients } = await clientsOn(size);
+      const { gateway, script, counts, log, localSubscribers, clients } = await clientsOn(size);
       t.teardown(() => gateway.close());
       clients[0].socket.pause();
-      const refused = await flood(audience, ({ fail }) => fail > 0);
+      const refused = await flood(localSubscribers, ({ fail }) => fail > 0);
       t.strictSame(refused, { success: size - 1, fail: 1 });
       await turn();
       t.equal(script.closes.all[0].error, 'slow consumer');
@@ -50,8 +50,8 @@ for (const size of [NARROW, WIDE]) {
       const [{ connection }] = script.closes.all;
       t.match(log.warnings, [{ event: 'limit', reason: 'slow_consumer', client: connection.id }]);
       t.notOk(connection.isOpen);
-      audience.leave(connection);
-      t.strictSame(audience.publish('end'), { success: size - 1, fail: 0 });
+      localSubscribers.leave(connection);
+      t.strictSame(localSubscribers.publish('end'), { success: size - 1, fail: 0 });
       const sent = counts.get('deliveries_total');
       clients[0].socket.resume();
       t.match(await clients[0].closed, { code: 1013, reason: 'slow consumer' });
@@ -67,16 +67,16 @@ for (const size of [NARROW, WIDE]) {
   t.test(
     `Fanout: skips and counts messages for a slow consumer under the drop policy (${size} subscribers)`,
     async (t) => {
-      const { gateway, counts, audience, clients } = await clientsOn(size, 'drop');
+      const { gateway, counts, localSubscribers, clients } = await clientsOn(size, 'drop');
       t.teardown(() => gateway.close());
       clients[0].socket.pause();
-      await flood(audience, ({ fail }) => fail > 0);
-      t.strictSame(audience.publish(CHUNK), { success: size - 1, fail: 1 });
+      await flood(localSubscribers, ({ fail }) => fail > 0);
+      t.strictSame(localSubscribers.publish(CHUNK), { success: size - 1, fail: 1 });
       t.ok(counts.get('drops_total:slow_consumer_skipped') >= 2);
       t.equal(gateway.count(), size);
       clients[0].socket.resume();
-      await flood(audience, ({ fail }) => fail === 0);
-      t.strictSame(audience.publish('caught up'), { success: size, fail: 0 });
+      await flood(localSubscribers, ({ fail }) => fail === 0);
+      t.strictSame(localSubscribers.publish('caught up'), { success: size, fail: 0 });
       let received = 0;
       for (const client of clients) {
         while (client.received.all.at(-1) !== 'caught up') await turn();
@@ -96,14 +96,14 @@ for (const text of [CHUNK, LARGE]) {
       const { port } = await gateway.listenWebSocket({ ...CONFIG, maxBackpressureBytes: 100 * BUFFER_LIMIT }, script);
       const clients: Client[] = [];
       for (let i = 0; i < WIDE; i++) clients.push(await Client.open(port));
-      const audience = new TestAudience('news', gateway);
-      for (const { connection } of script.handshakes.all) audience.join(connection);
+      const localSubscribers = new TestAudience('news', gateway);
+      for (const { connection } of script.handshakes.all) localSubscribers.join(connection);
       const silent = clients.slice(0, WIDE / 2);
       for (const { socket } of silent) socket.pause();
       const reading = clients.slice(WIDE / 2);
       let sent = 0;
       while (script.closes.all.length < silent.length) {
-        audience.publish(text);
+        localSubscribers.publish(text);
         sent++;
         while (reading.some(({ received }) => received.all.length < sent)) await turn();
       }
@@ -120,11 +120,11 @@ for (const text of [CHUNK, LARGE]) {
 }
 
 t.test('Fanout: reports exact counts when a burst exceeds the buffer limit within one tick', async (t) => {
-  const { gateway, counts, audience, clients } = await clientsOn(WIDE, 'drop');
+  const { gateway, counts, localSubscribers, clients } = await clientsOn(WIDE, 'drop');
   t.teardown(() => gateway.close());
   for (const client of clients) client.socket.pause();
   let success = 0;
-  for (let i = 0; i < 500; i++) success += audience.publish(CHUNK).success;
+  for (let i = 0; i < 500; i++) success += localSubscribers.publish(CHUNK).success;
   t.ok(success < 500 * WIDE, 'some messages are skipped');
   t.equal(counts.get('deliveries_total'), success);
   t.equal(counts.get('drops_total:slow_consumer_skipped'), 500 * WIDE - success);
@@ -141,16 +141,16 @@ t.test('Fanout: reports exact counts when a burst exceeds the buffer limit withi
 
 t.test('Fanout: delivers a message larger than the limit to a client with an empty buffer', async (t) => {
   for (const size of [NARROW, WIDE]) {
-    const { gateway, audience, clients } = await clientsOn(size);
+    const { gateway, localSubscribers, clients } = await clientsOn(size);
     const large = 'y'.repeat(3 * BUFFER_LIMIT);
-    t.strictSame(audience.publish(large), { success: size, fail: 0 });
+    t.strictSame(localSubscribers.publish(large), { success: size, fail: 0 });
     for (const client of clients) t.strictSame(await client.received.first(1), [large]);
     gateway.close();
   }
 });
 
 t.test('Fanout: delivers to clients of several listeners and to in-process subscribers', async (t) => {
-  const { gateway, audience, clients } = await clientsOn(WIDE, 'close', 2);
+  const { gateway, localSubscribers, clients } = await clientsOn(WIDE, 'close', 2);
   t.teardown(() => gateway.close());
   const taken: Message[] = [];
   const taker = {
@@ -161,41 +161,41 @@ t.test('Fanout: delivers to clients of several listeners and to in-process subsc
       return this.willing;
     },
   };
-  audience.join(taker);
-  t.strictSame(audience.publish('both', true), { success: 2 * WIDE + 1, fail: 0 });
+  localSubscribers.join(taker);
+  t.strictSame(localSubscribers.publish('both', true), { success: 2 * WIDE + 1, fail: 0 });
   for (const client of clients) t.strictSame(await client.received.first(1), ['b:both']);
   t.equal(taken.length, 1);
   t.equal(taken[0].binary, true);
   taker.willing = false;
-  t.strictSame(audience.publish('again'), { success: 2 * WIDE, fail: 1 });
-  audience.leave(taker);
-  t.strictSame(audience.publish('third'), { success: 2 * WIDE, fail: 0 });
+  t.strictSame(localSubscribers.publish('again'), { success: 2 * WIDE, fail: 1 });
+  localSubscribers.leave(taker);
+  t.strictSame(localSubscribers.publish('third'), { success: 2 * WIDE, fail: 0 });
 });
 
 t.test('Fanout: counts a closing or closed client as a failure', async (t) => {
-  const { gateway, script, audience, clients } = await clientsOn(NARROW);
+  const { gateway, script, localSubscribers, clients } = await clientsOn(NARROW);
   t.teardown(() => gateway.close());
   const [{ connection }] = script.handshakes.all;
   connection.close();
-  t.strictSame(audience.publish('x'), { success: 1, fail: 1 });
+  t.strictSame(localSubscribers.publish('x'), { success: 1, fail: 1 });
   await clients[0].closed;
-  t.strictSame(audience.publish('y'), { success: 1, fail: 1 });
-  audience.leave(connection);
-  t.strictSame(audience.publish('z'), { success: 1, fail: 0 });
+  t.strictSame(localSubscribers.publish('y'), { success: 1, fail: 1 });
+  localSubscribers.leave(connection);
+  t.strictSame(localSubscribers.publish('z'), { success: 1, fail: 0 });
   t.strictSame(clients[0].received.all, []);
 });
 
 t.test('Fanout: delivers a topic message to a client that closes in the same tick', async (t) => {
-  const { gateway, script, audience, clients } = await clientsOn(WIDE);
+  const { gateway, script, localSubscribers, clients } = await clientsOn(WIDE);
   t.teardown(() => gateway.close());
-  t.strictSame(audience.publish('last'), { success: WIDE, fail: 0 });
+  t.strictSame(localSubscribers.publish('last'), { success: WIDE, fail: 0 });
   script.handshakes.all[0].connection.close();
   await clients[0].closed;
   t.strictSame(clients[0].received.all, ['last']);
 });
 
 t.test("Fanout: preserves a publisher's order across individual and topic deliveries", async (t) => {
-  const { gateway, script, audience: wide, clients } = await clientsOn(WIDE);
+  const { gateway, script, localSubscribers: wide, clients } = await clientsOn(WIDE);
   t.teardown(() => gateway.close());
   const narrow = new TestAudience('a.1', gateway);
   const [{ connection }] = script.handshakes.all;
@@ -215,19 +215,19 @@ t.test("Fanout: preserves a publisher's order across individual and topic delive
 });
 
 t.test('Fanout: preserves the order of large and small messages on a topic', async (t) => {
-  const { gateway, audience, clients } = await clientsOn(WIDE);
+  const { gateway, localSubscribers, clients } = await clientsOn(WIDE);
   t.teardown(() => gateway.close());
   const messages = [`1${LARGE}`, `2${LARGE}`, '3', `4${LARGE}`, '5', '6', `7${LARGE}`];
-  for (const text of messages) t.strictSame(audience.publish(text), { success: WIDE, fail: 0 });
+  for (const text of messages) t.strictSame(localSubscribers.publish(text), { success: WIDE, fail: 0 });
   for (const client of clients) t.strictSame(await client.received.first(messages.length), messages);
 });
 
 t.test('Fanout: preserves order for the client whose message triggered the publishes and a reply', async (t) => {
-  const { gateway, script, audience, clients } = await clientsOn(WIDE);
+  const { gateway, script, localSubscribers, clients } = await clientsOn(WIDE);
   t.teardown(() => gateway.close());
   const messages = ['1', `2${LARGE}`, '3'];
   script.message = (connection) => {
-    for (const text of messages) audience.publish(text);
+    for (const text of messages) localSubscribers.publish(text);
     connection.send(Buffer.from('answer'), false);
   };
   clients[0].socket.send('go');
@@ -236,7 +236,7 @@ t.test('Fanout: preserves order for the client whose message triggered the publi
 });
 
 t.test("Fanout: uses the native topic until one tick's messages exceed half the buffer limit", async (t) => {
-  const { gateway, script, audience, clients } = await clientsOn(WIDE);
+  const { gateway, script, localSubscribers, clients } = await clientsOn(WIDE);
   t.teardown(() => gateway.close());
   let taken = 0;
   for (const { connection } of script.handshakes.all) {
@@ -247,34 +247,34 @@ t.test("Fanout: uses the native topic until one tick's messages exceed half the 
     };
   }
   const half = Math.floor(BUFFER_LIMIT / 2 / (CHUNK.length + 10));
-  for (let i = 0; i < half; i++) t.strictSame(audience.publish(CHUNK), { success: WIDE, fail: 0 });
+  for (let i = 0; i < half; i++) t.strictSame(localSubscribers.publish(CHUNK), { success: WIDE, fail: 0 });
   t.equal(taken, 0, 'no message is sent individually');
-  audience.publish('end');
+  localSubscribers.publish('end');
   for (const client of clients) t.equal((await client.received.first(half + 1)).at(-1), 'end');
   t.equal(taken, 0);
   await turn();
-  for (let i = 0; i <= half; i++) audience.publish(CHUNK);
+  for (let i = 0; i <= half; i++) localSubscribers.publish(CHUNK);
   t.equal(taken, WIDE, 'the message over the limit is sent individually');
 });
 
 for (const size of [NARROW, WIDE]) {
   t.test(`Fanout: applies on_publish only for subscribers that requested it (${size} subscribers)`, async (t) => {
-    const { gateway, script, counts, audience, clients } = await clientsOn(0);
+    const { gateway, script, counts, localSubscribers, clients } = await clientsOn(0);
     t.teardown(() => gateway.close());
     const { port } = await gateway.listenWebSocket(CONFIG, script);
     for (let i = 0; i < 2 * size; i++) clients.push(await Client.open(port));
     const connections = script.handshakes.all.map(({ connection }) => connection);
     for (const [i, connection] of connections.entries()) {
       if (i >= size) connection.setPublishHook('news', true);
-      audience.join(connection);
+      localSubscribers.join(connection);
     }
-    t.strictSame(audience.publish('one'), { success: 2 * size, fail: 0 });
-    t.strictSame(audience.publish('unpresentable'), { success: size, fail: size });
+    t.strictSame(localSubscribers.publish('one'), { success: 2 * size, fail: 0 });
+    t.strictSame(localSubscribers.publish('unpresentable'), { success: size, fail: size });
     t.equal(script.presented, 2, 'on_publish runs once per message');
     t.equal(counts.get('drops_total:on_publish_failed') > 0, true);
-    audience.leave(connections[size]);
-    audience.join(connections[size]);
-    audience.publish('two');
+    localSubscribers.leave(connections[size]);
+    localSubscribers.join(connections[size]);
+    localSubscribers.publish('two');
     for (const [i, client] of clients.entries()) {
       const expected = i < size ? ['one', 'unpresentable', 'two'] : ['<one>', i === size ? 'two' : '<two>'];
       t.strictSame(
@@ -287,35 +287,39 @@ for (const size of [NARROW, WIDE]) {
 }
 
 t.test('Fanout: lets a replay exceed the buffer limit, and restores the limit afterwards', async (t) => {
-  const { gateway, script, audience, clients } = await clientsOn(1);
+  const { gateway, script, localSubscribers, clients } = await clientsOn(1);
   t.teardown(() => gateway.close());
   const [{ connection }] = script.handshakes.all;
   clients[0].socket.pause();
   const missed = Array.from({ length: 400 }, () => ({ channel: 'news', data: Buffer.from(CHUNK), binary: false }));
   connection.replay(missed);
-  t.strictSame(audience.publish('live'), { success: 1, fail: 0 }, 'live messages are accepted during the replay');
+  t.strictSame(
+    localSubscribers.publish('live'),
+    { success: 1, fail: 0 },
+    'live messages are accepted during the replay',
+  );
   clients[0].socket.resume();
   t.equal((await clients[0].received.first(401)).at(-1), 'live');
   clients[0].socket.pause();
-  t.strictSame(await flood(audience, ({ fail }) => fail > 0), { success: 0, fail: 1 });
+  t.strictSame(await flood(localSubscribers, ({ fail }) => fail > 0), { success: 0, fail: 1 });
 });
 
 t.test('WriteBatcher: resumes throttled publishers in round-robin order', async (t) => {
   const { gateway } = setup();
-  const audience = new TestAudience('news', gateway);
-  for (let i = 0; i < 1000; i++) audience.join({ id: String(i), onMessage: () => true } as Subscriber);
+  const localSubscribers = new TestAudience('news', gateway);
+  for (let i = 0; i < 1000; i++) localSubscribers.join({ id: String(i), onMessage: () => true } as Subscriber);
   const { outflow } = gateway;
   const turns: string[] = [];
   const source = (name: string) => {
     let times = 0;
     const go = () => {
       if (!outflow.isFull) turns.push(name);
-      while (!outflow.isFull) audience.publish('x');
+      while (!outflow.isFull) localSubscribers.publish('x');
       if (++times < 4) outflow.whenFree(go);
     };
     return go;
   };
-  audience.publish('x');
+  localSubscribers.publish('x');
   t.notOk(outflow.isFull, 'one message does not fill the throttle');
   source('a')();
   source('b')();

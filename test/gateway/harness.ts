@@ -8,7 +8,7 @@ import type { Connection, ContextStore, HandshakeRequest } from '../../src/core/
 import type { Message } from '../../src/core/message.js';
 import type { ChannelSubscribers, Clock, Log, LogFields, Meter, Subscriber } from '../../src/core/ports.js';
 import { Gateway } from '../../src/gateway/gateway.js';
-import type { HandshakeVerdict, Subscribe, WebSocketHandler } from '../../src/gateway/handlers.js';
+import type { HandshakeOutcome, Subscribe, WebSocketHandler } from '../../src/gateway/handlers.js';
 import { Arrivals } from '../arrivals.js';
 
 /** A clock with real event-loop ticks, whose timers fire only in `advance`. */
@@ -87,10 +87,10 @@ export class RecordingScript implements WebSocketHandler {
   readonly messages = new Arrivals<{ connection: Connection; text: string; binary: boolean }>();
   readonly closes = new Arrivals<{ connection: Connection; error: string | null }>();
 
-  authorize: (request: HandshakeRequest, done: (verdict: HandshakeVerdict) => void) => void = (_request, done) =>
+  authorize: (request: HandshakeRequest, done: (decision: HandshakeOutcome) => void) => void = (_request, done) =>
     done({ accept: true });
 
-  handshake(connection: Connection, request: HandshakeRequest, done: (verdict: HandshakeVerdict) => void): void {
+  handshake(connection: Connection, request: HandshakeRequest, done: (decision: HandshakeOutcome) => void): void {
     this.handshakes.push({ connection, request });
     this.authorize(request, done);
   }
@@ -99,7 +99,7 @@ export class RecordingScript implements WebSocketHandler {
     connection: Connection,
     request: HandshakeRequest,
     channels: readonly string[],
-    done: (verdict: HandshakeVerdict) => void,
+    done: (decision: HandshakeOutcome) => void,
   ): void {
     this.handshakes.push({ connection, request });
     if (!channels.some((channel) => channel.startsWith('secret'))) return this.authorize(request, done);

@@ -85,9 +85,9 @@ t.test('TLS: delivers to clients that connected before and after a certificate r
   install(folder, 'two');
   gateway.reloadTls();
   for (let i = 0; i < 10; i++) await open();
-  const audience = new TestAudience('c', gateway);
-  for (const { connection } of script.handshakes.all) audience.join(connection);
-  t.strictSame(audience.publish('to all'), { success: 20, fail: 0 });
+  const localSubscribers = new TestAudience('c', gateway);
+  for (const { connection } of script.handshakes.all) localSubscribers.join(connection);
+  t.strictSame(localSubscribers.publish('to all'), { success: 20, fail: 0 });
   while (received.length < 20) await turn();
   t.equal(gateway.count(), 20);
   gateway.reloadTls();

@@ -26,7 +26,7 @@ t.test('Presence: retains no state for a channel that is empty or was only queri
   for (const channel of ['a', 'b', 'c']) await until(async () => (await there(channel)) === 0);
   t.equal(await there('nobody'), 0);
   // Hooks are notified at the end of the event-loop iteration.
-  await until(() => mesh.presenceCounts()?.telling === 0);
+  await until(() => mesh.presenceCounts()?.notifying === 0);
   await new Promise(setImmediate);
   t.equal(mesh.presenceCounts()?.recorded, 0);
 });

@@ -107,7 +107,7 @@ t.test('Unusual strings: a publish through any protocol arrives unchanged or is 
         publish.publish({ channel, data: Buffer.from(d), key }, (error) => resolve(error?.message ?? null)),
       ),
     redis: async (c, d) => {
-      const answer = await redis.tell(words('PUBLISH', latin1(c), latin1(d)));
+      const answer = await redis.exchange(words('PUBLISH', latin1(c), latin1(d)));
       return answer.startsWith('-') ? answer : null;
     },
   };
@@ -121,7 +121,7 @@ t.test('Unusual strings: a publish through any protocol arrives unchanged or is 
   const stream = subscribeByGrpc(farRpc, [], new grpc.Metadata(), ['*']).on('error', () => undefined);
   stream.on('data', ({ channel, data }) => heard.grpc.push([channel, String(data)]));
   await once(stream, 'metadata');
-  await farRedis.tell(words('PSUBSCRIBE', '*'));
+  await farRedis.exchange(words('PSUBSCRIBE', '*'));
 
   let count = 0;
   const used = new Set<string>();

@@ -17,7 +17,7 @@ export class FakeConnection implements ScriptConnection {
   user = '';
   info = '';
   isOpen = true;
-  isEnding = false;
+  isClosing = false;
   scriptState: unknown = null;
   readonly sent: { text: string; bytes: Buffer; binary: boolean }[] = [];
   readonly closes: { code: number | undefined; reason: string | undefined }[] = [];
@@ -39,7 +39,7 @@ export class FakeConnection implements ScriptConnection {
   close(code?: number, reason?: string): void {
     if (!this.isOpen) return;
     this.isOpen = false;
-    this.isEnding = true;
+    this.isClosing = true;
     this.closes.push({ code, reason });
     this.onClose?.();
   }

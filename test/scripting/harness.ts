@@ -31,7 +31,7 @@ const defaults = schema.parse({});
 const UNTHROTTLED: ThrottleLimits = {
   share: Number.POSITIVE_INFINITY,
   burst: Number.POSITIVE_INFINITY,
-  atOnceMs: Number.POSITIVE_INFINITY,
+  immediateMs: Number.POSITIVE_INFINITY,
 };
 
 export async function loadScript(

@@ -25,7 +25,7 @@ t.test('Address change: all nodes reconnect directly after every address changes
 
 t.test('Address change: queued messages are delivered when the peer is reached at another address', async (t) => {
   const stage = new Stage({ nodes: 2, aliases: true, tuning }).ready();
-  const { cluster, ledger } = stage.sim;
+  const { cluster, oracle: ledger } = stage.sim;
   stage.subscribed(0, 'c');
   stage.subscribed(1, 'c');
   for (const site of cluster.sites) cluster.move(site);

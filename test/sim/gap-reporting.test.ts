@@ -6,7 +6,7 @@ import t from 'tap';
 import { Stage } from './stage.js';
 
 const gaps = ({ sim }: Stage): string[] =>
-  sim.ledger.gaps.map(({ node, peer, channel }) => `${node.nodeId} ${peer} ${channel}`);
+  sim.oracle.gaps.map(({ node, peer, channel }) => `${node.nodeId} ${peer} ${channel}`);
 
 t.test('Gap: is reported if a node is unreachable for longer than messages stay queued', async (t) => {
   const stage = new Stage({ nodes: 2, tuning: { resumeMs: 500, profile: 'lan', redialMaxMs: 300 } }).ready();

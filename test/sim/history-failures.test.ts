@@ -4,22 +4,22 @@ import t from 'tap';
 import type { Tuning } from '../../src/core/mesh-options.js';
 import type { Position } from '../../src/core/message.js';
 import type { Site, World } from '../../src/sim/world/sim-node.js';
-import { bytes, KeptStage, textOf } from './kept-stage.js';
+import { bytes, HistoryStage, textOf } from './history-stage.js';
 
 /**
  * Five nodes, three of which are replicas of channel `h` (leader first). A client has received the first message and
  * disconnected.
  */
 class Scenario {
-  readonly stage: KeptStage;
-  readonly cluster: KeptStage['sim']['cluster'];
+  readonly stage: HistoryStage;
+  readonly cluster: HistoryStage['sim']['cluster'];
   readonly replicas: readonly Site[];
   readonly others: readonly Site[];
   readonly gaps = new Set<string>();
   private readonly position: Position;
 
   constructor(tuning: Partial<Tuning> = {}) {
-    this.stage = new KeptStage({ nodes: 5, tuning: { profile: 'local', healMs: 1000, ...tuning } }).ready();
+    this.stage = new HistoryStage({ nodes: 5, tuning: { profile: 'local', healMs: 1000, ...tuning } }).ready();
     this.cluster = this.stage.sim.cluster;
     const { sites, nodes } = this.cluster;
     const { keepers } = this.stage.node(0).mesh.explainHistory('h')!;
@@ -31,7 +31,7 @@ class Scenario {
   }
 
   publish({ index }: Site, text: string, channel = 'h'): void {
-    this.stage.say(index, channel, text);
+    this.stage.publishTexts(index, channel, text);
   }
   /** Kills the nodes and waits until the others have removed them. */
   kill(...sites: readonly Site[]): void {
@@ -47,7 +47,7 @@ class Scenario {
   split(then: (one: Site, other: Site) => void): void {
     const [side, rest] = [this.replicas.slice(0, 2), [this.replicas[2], ...this.others]];
     const [these, those] = [side, rest].map((sites) => sites.map(({ index }) => index));
-    this.stage.part(these, those);
+    this.stage.partition(these, those);
     for (const sites of [side, rest]) this.agree(sites.map(({ node }) => node!));
     then(side[0], rest[0]);
     this.stage.heal();

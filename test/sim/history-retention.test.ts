@@ -4,23 +4,23 @@ import type { HistoryQuery } from '../../src/core/history/client/query.js';
 import type { HistoryOutcome, Message, Position, PublishResult, SubscribeOutcome } from '../../src/core/message.js';
 import type { Swarm } from '../../src/sim/scenario/swarm.js';
 import { drawHistory } from '../../src/sim/scenario/workloads.js';
-import { bytes, KeptStage, textOf } from './kept-stage.js';
+import { bytes, HistoryStage, textOf } from './history-stage.js';
 
 const CHANNEL = 'h-room';
 const BEGINNING = { epoch: '', offset: 0 };
 
-function start(rule: { size: number; ttlMs?: number }, swarm: Partial<Swarm> = {}): KeptStage {
+function start(rule: { size: number; ttlMs?: number }, swarm: Partial<Swarm> = {}): HistoryStage {
   const idle = { channels: 0, roamers: 0, publishMs: 1e12 };
-  return new KeptStage({ history: { ...drawHistory(1, 'history', 3), ...idle, ...rule }, ...swarm }).ready();
+  return new HistoryStage({ history: { ...drawHistory(1, 'history', 3), ...idle, ...rule }, ...swarm }).ready();
 }
 
-function publish(stage: KeptStage, node: number, text: string): Position {
-  return stage.answer<PublishResult>(node, (mesh, done) => mesh.publish(CHANNEL, bytes(text), false, done)).position!;
+function publish(stage: HistoryStage, node: number, text: string): Position {
+  return stage.call<PublishResult>(node, (mesh, done) => mesh.publish(CHANNEL, bytes(text), false, done)).position!;
 }
 
 /** Returns the message payloads, or the reason why there are none. */
-function read(stage: KeptStage, node: number, question: HistoryQuery = {}): string[] | string {
-  const outcome = stage.answer<HistoryOutcome>(node, (mesh, done) => mesh.history(CHANNEL, question, done));
+function read(stage: HistoryStage, node: number, question: HistoryQuery = {}): string[] | string {
+  const outcome = stage.call<HistoryOutcome>(node, (mesh, done) => mesh.history(CHANNEL, question, done));
   return outcome.ok ? (outcome.reason ?? outcome.messages.map(textOf)) : outcome.reason;
 }
 
@@ -28,7 +28,7 @@ const reasonOf = (outcome: SubscribeOutcome): string | null => (outcome.ok ? out
 const numbers = (from: number, to: number): string[] => Array.from({ length: to - from + 1 }, (_, i) => `${from + i}`);
 
 /** Starts a subscribe for a client whose send buffer is full after each page, until the test empties it. */
-function recoverSlowly(stage: KeptStage, since: Position) {
+function recoverSlowly(stage: HistoryStage, since: Position) {
   const state = { hasRoom: true, outcome: null as SubscribeOutcome | null };
   const replay = (messages: readonly Message[]): void => {
     client.got.push(...messages.map(textOf));
@@ -52,18 +52,22 @@ function recoverSlowly(stage: KeptStage, since: Position) {
 
 t.test('History: refuses a publish while all nodes are shutting down', async (t) => {
   for (const nodes of [1, 3]) {
-    const stage = start({ size: 10 }, { nodes }).say(0, CHANNEL, 'one');
+    const stage = start({ size: 10 }, { nodes }).publishTexts(0, CHANNEL, 'one');
     const neverDrains = (): void => {};
     for (const node of stage.sim.cluster.nodes) stage.sim.time.turn(node, () => node.mesh.leave(neverDrains, t.fail));
     stage.run(500);
-    const refused = stage.answer(0, (mesh, done) => done(mesh.publish(CHANNEL, bytes('two'), false, null)));
+    const refused = stage.call(0, (mesh, done) => done(mesh.publish(CHANNEL, bytes('two'), false, null)));
     t.match(refused, /all nodes are shutting down/);
     t.equal(read(stage, 0), 'unavailable');
   }
 });
 
 t.test('History: keeps messages for their TTL when the metadata TTL is shorter', async (t) => {
-  const stage = start({ size: 10, ttlMs: 40_000 }, { tuning: { historyMetaTtlMs: 2000 } }).say(0, CHANNEL, 'one');
+  const stage = start({ size: 10, ttlMs: 40_000 }, { tuning: { historyMetaTtlMs: 2000 } }).publishTexts(
+    0,
+    CHANNEL,
+    'one',
+  );
   t.strictSame(read(stage.run(38_000), 1), ['one']);
   t.strictSame(read(stage.run(2100), 1), []);
   stage.run(45_000);
@@ -84,30 +88,30 @@ t.test('History: readers see exactly `size` messages after a burst', async (t) =
 t.test('Recovery: reads the next page only when the subscriber has room, and then continues live', async (t) => {
   const stage = start({ size: 100 }, { tuning: { historyHeld: 5 } });
   const since = publish(stage, 0, '0');
-  stage.say(0, CHANNEL, ...numbers(1, 30));
+  stage.publishTexts(0, CHANNEL, ...numbers(1, 30));
   const { got, readAll } = recoverSlowly(stage, since);
-  stage.run(20_000).say(0, CHANNEL, ...numbers(31, 42));
+  stage.run(20_000).publishTexts(0, CHANNEL, ...numbers(31, 42));
   t.strictSame(got, numbers(1, 5));
   t.match(readAll(), { history: { recovered: true, streamed: 40 } });
-  stage.say(2, CHANNEL, '43');
+  stage.publishTexts(2, CHANNEL, '43');
   t.strictSame(got, numbers(1, 43));
 });
 
 t.test('Recovery: reports too_old when the history overtakes a slow subscriber', async (t) => {
   const stage = start({ size: 20 }, { tuning: { historyHeld: 5, historyRecent: 0 } });
   const since = publish(stage, 0, '0');
-  stage.say(0, CHANNEL, ...numbers(1, 20));
+  stage.publishTexts(0, CHANNEL, ...numbers(1, 20));
   const { got, readAll } = recoverSlowly(stage, since);
-  stage.run(500).say(0, CHANNEL, ...numbers(21, 30));
+  stage.run(500).publishTexts(0, CHANNEL, ...numbers(21, 30));
   t.equal(reasonOf(readAll()), 'too_old');
-  stage.say(2, CHANNEL, '31');
+  stage.publishTexts(2, CHANNEL, '31');
   t.strictSame(got, [...numbers(1, 5), '31']);
 });
 
 t.test('Recovery: gives up on a subscriber that stops reading', async (t) => {
   const stage = start({ size: 20 }, { tuning: { historyHeld: 5 } });
   const since = publish(stage, 0, '0');
-  const { state } = recoverSlowly(stage.say(0, CHANNEL, ...numbers(1, 20)), since);
+  const { state } = recoverSlowly(stage.publishTexts(0, CHANNEL, ...numbers(1, 20)), since);
   stage.run(61_000);
   t.equal(reasonOf(state.outcome!), 'held_too_much');
 });
@@ -122,7 +126,7 @@ for (const nodes of [3, 5]) {
         const others = all.filter((node) => node !== alone);
         const positions = ['one', 'two'].map((text) => publish(stage, 0, text));
         stage
-          .part([alone], others)
+          .partition([alone], others)
           .until(
             'both sides have their own view',
             () =>

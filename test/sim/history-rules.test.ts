@@ -4,7 +4,7 @@ import t from 'tap';
 import type { SubscribeOutcome } from '../../src/core/message.js';
 import { EXPECTED_VIOLATION, findCounterexample } from '../../src/sim/rule-necessity.js';
 import { RULE_NAMES, RULES, type SafetyRule } from '../../src/sim/safety-rules.js';
-import { KeptStage, textOf } from './kept-stage.js';
+import { HistoryStage, textOf } from './history-stage.js';
 
 for (const rule of RULE_NAMES.filter((name) => typeof RULES[name].rule === 'string')) {
   t.test(`Safety rule ${rule}: an invariant is violated if ${RULES[rule].without}`, async (t) => {
@@ -17,12 +17,12 @@ for (const rule of RULE_NAMES.filter((name) => typeof RULES[name].rule === 'stri
 
 /** Recovers a client while its node's registration is delayed, publishes during the delay, and returns what the client receives. */
 function recoverWithDelayedRegistration(without?: SafetyRule): { recovered: unknown; received: string[] } {
-  const stage = new KeptStage({}, without).ready().run(100);
+  const stage = new HistoryStage({}, without).ready().run(100);
   const leader = stage.sim.cluster.sites.findIndex(
     ({ nodeId }) => nodeId === stage.node(0).mesh.explainHistory('h0')!.keepers[0],
   );
   const node = (leader + 1) % 3;
-  stage.say(leader, 'h0', 'before');
+  stage.publishTexts(leader, 'h0', 'before');
   const since = stage.node(leader).mesh.explainHistory('h0')!.position!;
   const client = stage.client(node);
   const outcomes: SubscribeOutcome[] = [];
@@ -31,7 +31,7 @@ function recoverWithDelayedRegistration(without?: SafetyRule): { recovered: unkn
   stage.sim.time.turn(stage.node(node), () =>
     stage.node(node).mesh.subscribe(client, 'h0', (outcome) => outcomes.push(outcome), { since }),
   );
-  stage.run(20).say(leader, 'h0', 'during').release(node, leader).run(5000);
+  stage.run(20).publishTexts(leader, 'h0', 'during').release(node, leader).run(5000);
   const history = outcomes[0].ok ? outcomes[0].history : undefined;
   return { recovered: history?.recovered, received: [...(history?.replay ?? []).map(textOf), ...client.got] };
 }

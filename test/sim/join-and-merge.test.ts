@@ -23,12 +23,12 @@ t.test('Join: a node does not bootstrap while its seed cannot be resolved, and j
   const stage = new Stage({ nodes: 1, tuning: QUICK }).ready();
   stage.subscribed(0, 'news');
   const { cluster, names } = stage.sim;
-  names.story = () => NO_SUCH_NAME;
+  names.override = () => NO_SUCH_NAME;
   const node = cluster.start(cluster.addSite(), [stage.site(0)]);
   stage.run(120_000);
   t.match(reasonsOf(stage, 1), /^seed n1 cannot be resolved \(ENOTFOUND\), tried \d+ times$/);
   t.match(node.mesh.publish('news', new Uint8Array(8), false, null), /^not ready: seed n1 cannot be resolved/);
-  names.story = () => resolvesTo(stage.site(0));
+  names.override = () => resolvesTo(stage.site(0));
   stage.until('the node is ready', () => node.mesh.phase === 'ready');
   t.equal(stage.published(1, 'news').success, 1);
   t.strictSame(stage.end(), []);
@@ -54,7 +54,7 @@ t.test('Join: a node bootstraps if no seed is running or if it is configured to 
   const [stopped, alone] = [cluster.addSite(), cluster.addSite()];
   cluster.start(stopped, []);
   cluster.crash(stopped, false);
-  names.story = () => resolvesTo(stopped, alone);
+  names.override = () => resolvesTo(stopped, alone);
   const node = cluster.start(alone, []);
   cluster.crash(stage.site(0), false);
   stage.run(1000);
@@ -62,7 +62,7 @@ t.test('Join: a node bootstraps if no seed is running or if it is configured to 
   stage.until('the node is ready', () => node.mesh.phase === 'ready', 3000);
   t.strictSame(stage.end(), []);
   const first = new Stage({ nodes: 0, faults: BY_NAME, tuning: { ...QUICK, beginAlone: 'always' } });
-  first.sim.names.story = () => NO_SUCH_NAME;
+  first.sim.names.override = () => NO_SUCH_NAME;
   const bootstrapper = first.sim.cluster.start(first.sim.cluster.addSite(), []);
   first.run(9000);
   t.equal(bootstrapper.mesh.phase, 'joining');
@@ -72,16 +72,16 @@ t.test('Join: a node bootstraps if no seed is running or if it is configured to 
 
 t.test('Merge: two clusters become one when DNS starts to return all nodes', async (t) => {
   const stage = new Stage({ nodes: 0, faults: BY_NAME, tuning: QUICK });
-  const { cluster, names, ledger } = stage.sim;
+  const { cluster, names, oracle: ledger } = stage.sim;
   const sites = Array.from({ length: 4 }, () => cluster.addSite());
   const [a, b, c, d] = sites;
-  names.story = (requester) =>
+  names.override = (requester) =>
     requester === a.address || requester === b.address ? resolvesTo(a, b) : resolvesTo(c, d);
   for (const site of sites) cluster.start(site, []);
   stage.until('all nodes are ready', () => ledger.readyAt.size === 4);
   stage.subscribed(3, 'news');
   t.strictSame(stage.published(0, 'news'), { success: 0, fail: 0, unconfirmed: [] }, 'the clusters are separate');
-  names.story = () => resolvesTo(a, b, c, d);
+  names.override = () => resolvesTo(a, b, c, d);
   stage.until('the clusters merge', () =>
     cluster.nodes.every(({ mesh }) => mesh.members().length === 3 && mesh.isViewAcked()),
   );
@@ -143,10 +143,10 @@ for (const nodes of [2, 3]) {
       `Partition: a gap is reported if a publisher on the other side ${how} and restarts (${nodes} nodes)`,
       async (t) => {
         const stage = new Stage({ nodes, tuning: QUICK }).ready();
-        const { cluster, ledger } = stage.sim;
+        const { cluster, oracle: ledger } = stage.sim;
         const last = nodes - 1;
         stage.subscribed(last, 'news');
-        stage.part([last], Array.from(Array(last).keys()));
+        stage.partition([last], Array.from(Array(last).keys()));
         const members = (index: number) => stage.node(index).mesh.members().length;
         stage.until('both sides have removed each other', () => members(0) === nodes - 2 && members(last) === 0);
         t.strictSame(
@@ -171,7 +171,7 @@ for (const nodes of [2, 3]) {
 
 t.test('Restart: a publisher that leaves gracefully and returns causes no gap', async (t) => {
   const stage = new Stage({ nodes: 3, tuning: QUICK }).ready();
-  const { cluster, ledger } = stage.sim;
+  const { cluster, oracle: ledger } = stage.sim;
   stage.subscribed(2, 'news');
   const next = cluster.start(stage.left(0).site(0), [stage.site(1)]);
   stage.until('the node has rejoined', () => next.mesh.phase === 'ready');
@@ -226,7 +226,7 @@ t.test('Node ID conflict: a new process waits and does not disturb the running o
 t.test('Node ID conflict: the older process exits when a partition with one process on each side heals', async (t) => {
   const stage = new Stage({ nodes: 3, tuning: QUICK }).ready();
   const { cluster } = stage.sim;
-  stage.part([1], [0, 2]);
+  stage.partition([1], [0, 2]);
   stage.until('the node is declared dead', () => [0, 2].every((i) => stage.node(i).mesh.members().length === 1));
   const old = stage.node(1);
   const next = cluster.start(cluster.addSite('n2'), [stage.site(0)]);
@@ -269,7 +269,7 @@ t.test('Partition: a node that was isolated for a minute rejoins within 10 secon
   for (let seed = 1; seed <= 10; seed++) {
     const stage = new Stage({ nodes: 3, seed, tuning: { profile: 'lan' } }).ready();
     const membersOf = () => stage.sim.cluster.nodes.map(({ mesh }) => mesh.members().length);
-    stage.part([0], [1, 2]).run(60_000);
+    stage.partition([0], [1, 2]).run(60_000);
     t.strictSame(membersOf(), [0, 1, 1]);
     stage.heal().until('the clusters merge', () => membersOf().every((count) => count === 2), 10_000);
     t.strictSame(stage.end(), []);

@@ -105,7 +105,7 @@ proveRule(
   'a node receives the patterns of every member that its seed lists before it becomes ready',
   (without) => {
     const stage = startThirdNode(without);
-    stage.until('n3 is ready', () => stage.sim.ledger.readyAt.size === 3);
+    stage.until('n3 is ready', () => stage.sim.oracle.readyAt.size === 3);
     stage.publish(2, 'room.1');
     return stage.run(50);
   },

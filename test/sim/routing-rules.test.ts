@@ -286,7 +286,7 @@ proveRoutingRule(
   'a node connects to every member that its seed lists before it becomes ready',
   (without) => {
     const stage = startThirdNode(without);
-    stage.until('n3 is ready', () => stage.sim.ledger.readyAt.size === 3);
+    stage.until('n3 is ready', () => stage.sim.oracle.readyAt.size === 3);
     stage.publish(2, 'news');
     return stage.run(50);
   },

@@ -32,12 +32,12 @@ for (const nodes of [5, 12]) {
         lossless: true,
         tuning: { profile: 'local', lingerMs: 200, ...tuning },
       });
-      stage.until('all nodes are ready', () => stage.sim.ledger.readyAt.size === nodes);
+      stage.until('all nodes are ready', () => stage.sim.oracle.readyAt.size === nodes);
       stage.run(1000);
       rollAll(stage);
       stage.run(1000);
       t.strictSame(stage.end(), []);
-      const { publications } = stage.sim.ledger;
+      const { publications } = stage.sim.oracle;
       const withSubscribers = publications.filter(
         ({ expected, result }) => expected.length > 0 && result!.unconfirmed[0] !== 'refused',
       );
@@ -54,9 +54,9 @@ for (const nodes of [5, 12]) {
 t.test('Partition: both sides of a 2/3 split keep working and report gaps after it heals', async (t) => {
   const stage = new Stage({ nodes: 5, tuning: { profile: 'local', healMs: 1000, lingerMs: 200 } }).ready();
   for (const node of [0, 4]) stage.subscribed(node, 'news');
-  const { cluster, ledger } = stage.sim;
+  const { cluster, oracle: ledger } = stage.sim;
   stage
-    .part([0, 1], [2, 3, 4])
+    .partition([0, 1], [2, 3, 4])
     .until('both sides have removed each other', () =>
       cluster.nodes.every(({ mesh }) => mesh.members().length === (mesh.nodeId < 'n3' ? 1 : 2)),
     );
@@ -74,13 +74,13 @@ t.test('Partition: both sides of a 2/3 split keep working and report gaps after 
 t.test('Partition: the return of an isolated node causes no gaps among the other nodes', async (t) => {
   const stage = new Stage({ nodes: 5 }).ready();
   const others = [1, 2, 3, 4];
-  stage.part([0], others).until('both sides have removed each other', () => {
+  stage.partition([0], others).until('both sides have removed each other', () => {
     const counts = [0, ...others].map((i) => stage.node(i).mesh.members().length);
     return counts.join() === '0,3,3,3,3';
   });
   t.strictSame(stage.heal().end(), []);
   const cutOff = stage.site(0).nodeId;
-  const { gaps } = stage.sim.ledger;
+  const { gaps } = stage.sim.oracle;
   t.ok(gaps.length > 0, 'gaps are reported across the partition');
   t.strictSame(
     gaps.filter(({ node, peer }) => node.nodeId !== cutOff && peer !== cutOff),
@@ -95,7 +95,7 @@ t.test('Join: no acknowledged subscriber misses a message when 20 nodes join a t
     load: { ...BUSY, churnMs: 100, publishMs: 60 },
     tuning: { profile: 'local', replicateAllUpTo: 8, lingerMs: 200 },
   });
-  const { cluster, ledger } = stage.sim;
+  const { cluster, oracle: ledger } = stage.sim;
   stage.until('two are ready', () => ledger.readyAt.size === 2);
   stage.run(1000);
   const first = [...cluster.sites];

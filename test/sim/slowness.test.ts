@@ -2,7 +2,7 @@
 import t from 'tap';
 import type { Frame } from '../../src/core/frames/index.js';
 import type { PublishResult, RpcOutcome, SubscribeOutcome } from '../../src/core/message.js';
-import { KeptStage } from './kept-stage.js';
+import { HistoryStage } from './history-stage.js';
 import { Stage } from './stage.js';
 
 t.test('Slow link: finding a peer at a second address does not restart the session', async (t) => {
@@ -34,7 +34,7 @@ t.test('Busy node: reads lookup responses before timing them out and does not fl
 t.test('Paused node: responses that arrived in time are not reported as timeouts', async (t) => {
   const latency = { minMs: 20, jitterMs: 0, slowShare: 0, slowMs: 0, spread: 1 };
   const turns = { longShare: 0, spanMs: 0, timersFirst: true };
-  const stage = new KeptStage({ nodes: 2, latency, turns }).ready();
+  const stage = new HistoryStage({ nodes: 2, latency, turns }).ready();
   const { mesh } = stage.node(1);
   stage.join(1, stage.client(1), 'c');
   mesh.handle('op', (body, reply) => reply(true, body));

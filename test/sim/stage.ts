@@ -26,7 +26,7 @@ export class Stage {
     return this.sim.time.now;
   }
   get violations(): string[] {
-    return this.sim.ledger.violations.map(({ invariant, text }) => `${invariant}: ${text}`);
+    return this.sim.oracle.violations.map(({ invariant, text }) => `${invariant}: ${text}`);
   }
 
   /** Returns the latest process at the site with this index. */
@@ -48,7 +48,7 @@ export class Stage {
   }
 
   /** Blocks traffic between two groups of sites in both directions. */
-  part(sites: readonly number[], others: readonly number[]): this {
+  partition(sites: readonly number[], others: readonly number[]): this {
     for (const a of sites) for (const b of others) this.hold(a, b).hold(b, a);
     return this;
   }
@@ -80,7 +80,7 @@ export class Stage {
   until(description: string, condition: () => boolean, ms = 30_000): this {
     const end = this.now + ms;
     while (!condition()) {
-      if (this.sim.ledger.violations.length > 0)
+      if (this.sim.oracle.violations.length > 0)
         throw new Error(`invariant violated while waiting until ${description}: ${this.violations[0]}`);
       if (!this.sim.time.step(end)) throw new Error(`timed out waiting until ${description}`);
     }
@@ -117,7 +117,7 @@ export class Stage {
   ): { readonly subscription: Subscription; outcome(): SubscribeOutcome | null } {
     const node = this.node(index);
     const subscriber = this.sim.workload.subscribersOf(node)[client];
-    const { ledger, time } = this.sim;
+    const { oracle: ledger, time } = this.sim;
     const subscription = ledger.subscribing(subscriber, channel);
     let result: SubscribeOutcome | null = null;
     time.turn(node, () =>
@@ -145,7 +145,7 @@ export class Stage {
 
   publish(index: number, channel: string): Publication {
     const node = this.node(index);
-    const { publications } = this.sim.ledger;
+    const { publications } = this.sim.oracle;
     this.sim.time.turn(node, () => this.sim.workload.publish(node, channel));
     return publications[publications.length - 1];
   }

@@ -30,7 +30,7 @@ const MAX_CONCURRENCY = 1024;
 type HandshakeResult = {
   readonly accept: true;
   readonly protocol?: string;
-  readonly idiom: ProtocolCodec;
+  readonly codec: ProtocolCodec;
   readonly first?: Uint8Array;
 };
 
@@ -84,7 +84,7 @@ export class CentrifugeAdapter {
     };
   }
 
-  handshake(socket: Socket, request: Request, done: (verdict: HandshakeResult) => void): void {
+  handshake(socket: Socket, request: Request, done: (decision: HandshakeResult) => void): void {
     const { format, protocol, first, emulated = false } = transportOf(request);
     this.context.script.begin(socket);
     const client = new Client(socket, format, request.headers, this.clientDeps);
@@ -92,7 +92,7 @@ export class CentrifugeAdapter {
     if (emulated) client.session = `${socket.id}.${this.secret()}`;
     socket.adapter = client;
     this.context.schedule(client);
-    done({ accept: true, protocol, idiom: format, first });
+    done({ accept: true, protocol, codec: format, first });
   }
 
   /** Authorizes a `GET /sse` request. The gateway serves the stream. */

@@ -153,7 +153,7 @@ export class Client implements Expirable, TimerEntry {
     this.running = true;
     while (this.next < this.backlog.length && !this.held && this.ended === null) {
       if (this.inFlight.length > 0 && this.mustWait(this.backlog[this.next])) this.unblock = this.hold();
-      else if (this.deps.script.mayGoOn(this.socket)) this.execute(this.backlog[this.next++]);
+      else if (this.deps.script.canContinue(this.socket)) this.execute(this.backlog[this.next++]);
       else this.deps.clock.defer(this.hold());
     }
     this.running = false;

@@ -147,7 +147,7 @@ export class Commands {
   rpc(client: Client, id: number, { method, data }: Requests['rpc']): void {
     const release = client.occupy();
     const event = { ...client.identity, method, data: data?.data };
-    client.callHook('on_rpc', { args: [event], whole: true }, (decision) => {
+    client.callHook('on_rpc', { args: [event], rawResult: true }, (decision) => {
       if (decision === null) client.fail(id, ERRORS.notAvailable);
       else if (!decision.yes) client.deny(id, decision);
       else client.reply(id, 'rpc', { data: decision.payload ?? undefined });

@@ -76,7 +76,7 @@ export class ConnectHandler {
     client.callHook('on_connect', { args: [client.socket.id, event], headers: client.headers }, (decision) => {
       if (decision !== null && !decision.yes) return this.refuse(pending, decision);
       // The script accepted the client, so it must get `on_disconnect` even if the client has already disconnected.
-      this.context.script.letIn(client.socket);
+      this.context.script.markAccepted(client.socket);
       if (client.phase !== 'gone') this.accept(pending, decision);
     });
   }

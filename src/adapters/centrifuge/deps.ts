@@ -37,17 +37,17 @@ export interface Script<Client = Socket> {
   /** Must be called before the first callback for a client. */
   begin(socket: Client): void;
   /** Marks the client as accepted, so that `on_disconnect` is called when it closes. */
-  letIn(socket: Client): void;
+  markAccepted(socket: Client): void;
   defines(callback: string): boolean;
   /** Returns false if the client has used up its share of commands for this event-loop iteration. */
-  mayGoOn(socket: Client): boolean;
+  canContinue(socket: Client): boolean;
   ask(
     socket: Client,
     call: {
       readonly name: string;
       readonly args: readonly unknown[];
       readonly headers?: Headers;
-      readonly whole?: boolean;
+      readonly rawResult?: boolean;
       readonly concurrent?: boolean;
       /** Receives null if the callback failed. The error has been logged. */
       done(results: readonly HookValue[] | null): void;

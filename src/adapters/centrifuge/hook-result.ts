@@ -57,7 +57,7 @@ export interface HookCall {
   readonly args: readonly unknown[];
   readonly headers?: Headers;
   /** Treats a returned table as one JSON payload instead of a set of fields. */
-  readonly whole?: boolean;
+  readonly rawResult?: boolean;
   /** The callback may overlap with other callbacks of the same connection. */
   readonly concurrent?: boolean;
 }

@@ -70,7 +70,7 @@ export class SseAuthorizer {
   constructor(private readonly context: AdapterContext) {}
 
   /** Calls `done` once, possibly synchronously. */
-  begin(socket: Socket, request: Request, channels: readonly string[], done: (verdict: SseDecision) => void): void {
+  begin(socket: Socket, request: Request, channels: readonly string[], done: (decision: SseDecision) => void): void {
     const { script, tokens } = this.context;
     const client = new SseClient(socket, this.context);
     const decide = (denial: Deny | null, expireAt = Number.POSITIVE_INFINITY): void => {
@@ -82,15 +82,16 @@ export class SseAuthorizer {
     };
     script.begin(socket);
     const token = tokenOf(request);
-    if (tokens.none || (token === '' && tokens.optional)) return this.ask(client, request, null, channels, decide);
+    if (tokens.none || (token === '' && tokens.optional))
+      return this.authorize(client, request, null, channels, decide);
     if (token === '') return decide(deny(ERRORS.unauthorized, tokens.reportMissing(socket).error));
     tokens.connect(token, socket).then((claims) => {
       if (claims instanceof Rejected) decide(rejection(claims));
-      else this.ask(client, request, claims, channels, decide);
+      else this.authorize(client, request, claims, channels, decide);
     });
   }
 
-  private ask(
+  private authorize(
     client: SseClient,
     request: Request,
     claims: ConnectClaims | null,
@@ -109,7 +110,7 @@ export class SseAuthorizer {
     const event = { ...client.identity, ...connection, token: tokenOf(request), claims: claims?.all };
     client.callHook('on_connect', { args: [socket.id, event], headers: request.headers }, (decision) => {
       if (decision !== null && !decision.yes) return decide(decision);
-      this.context.script.letIn(socket);
+      this.context.script.markAccepted(socket);
       socket.user = decision?.text('user') ?? socket.user;
       socket.info = infoText(decision?.data('info') ?? claims?.info ?? null, null);
       const granted = new Map([...(claims?.subs ?? []), ...grantsOf(decision?.json('channels'))]);

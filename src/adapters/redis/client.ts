@@ -79,7 +79,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
   private isClosed = false;
   private isDeferred = false;
   /** No further requests will run. In contrast, `isInputEnded` still lets the received requests run. */
-  private isEnding = false;
+  private isClosing = false;
   private isInputEnded = false;
   /** The monotonic time of the last input, in milliseconds. */
   lastInputAt = 0;
@@ -125,7 +125,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
   }
 
   received(bytes: Buffer, now: number): void {
-    if (this.isClosed || this.isEnding) return;
+    if (this.isClosed || this.isClosing) return;
     this.lastInputAt = now;
     this.parser.push(bytes);
     this.needsInput = false;
@@ -161,13 +161,13 @@ export class Client implements CommandClient, Schedulable, InboundSource {
   }
 
   closeAfterReply(): void {
-    this.isEnding = true;
+    this.isClosing = true;
   }
 
   /** Stops accepting requests, and closes after the commands in flight have been answered. */
   end(): void {
     if (this.isClosed) return;
-    this.isEnding = true;
+    this.isClosing = true;
     this.socket.pause();
     if (this.inFlight > 0 || this.isBusy) return;
     this.output.flush();
@@ -203,7 +203,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
   }
 
   private schedule(): void {
-    if (!this.isClosed && !this.isEnding) this.context.host.shares.wake(this);
+    if (!this.isClosed && !this.isClosing) this.context.host.shares.wake(this);
   }
 
   /** Runs the next batch of requests. Returns true if more may be ready. */
@@ -213,11 +213,11 @@ export class Client implements CommandClient, Schedulable, InboundSource {
   }
 
   endSlice(): void {
-    if (this.isClosed || this.isEnding) return;
+    if (this.isClosed || this.isClosing) return;
     if (!this.needsInput) this.readAhead();
     if (this.needsInput) this.socket.resume();
     else this.socket.pause();
-    this.context.host.shares.keeps(this, this.needsInput ? this.parser.bufferedBytes : 0);
+    this.context.host.shares.recordPartial(this, this.needsInput ? this.parser.bufferedBytes : 0);
   }
 
   /**
@@ -267,11 +267,11 @@ export class Client implements CommandClient, Schedulable, InboundSource {
   }
 
   private runNext(): boolean {
-    if (this.isBusy || this.isClosed || this.isEnding) return false;
+    if (this.isBusy || this.isClosed || this.isClosing) return false;
     const request = this.nextRequest();
     this.needsInput = request === null;
     if (request === null) {
-      if (this.isInputEnded && this.inFlight === 0 && !this.isEnding) this.end();
+      if (this.isInputEnded && this.inFlight === 0 && !this.isClosing) this.end();
       return false;
     }
     const command = this.commandOf(request[0]);
@@ -324,7 +324,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     return this.address;
   }
 
-  refuseUnfinished(cause: string): void {
+  rejectPartial(cause: string): void {
     this.parser = new RespParser();
     this.context.host.failed(new MeshError('overloaded', cause));
     this.replyQueue.fill(this.replyQueue.reserve(), this.encoded(failure(`ERR ${cause}`)));
@@ -342,7 +342,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
       if (command?.isConcurrent) this.inFlight--;
       else this.isBusy = false;
       this.replyQueue.fill(place, isSkipped ? NOTHING : this.encoded(reply));
-      if (this.isEnding) this.end();
+      if (this.isClosing) this.end();
       else if (!this.needsInput || this.isInputEnded || this.queued.length > 0) this.schedule();
     };
     if (intercepted === null && command !== undefined) {

@@ -30,7 +30,7 @@ export class OutputBatcher {
   private rows: Row[] = [{ ...EMPTY }];
   private written: OutputBuffer[] = [];
 
-  constructor(readonly budget: Pick<SharedBudget, 'gave'>) {}
+  constructor(readonly budget: Pick<SharedBudget, 'recordWrite'>) {}
 
   /** Schedules a flush of `output` at the end of this event-loop iteration. */
   add(output: OutputBuffer): void {
@@ -113,7 +113,7 @@ export class OutputBuffer extends Session {
     this.row = 0;
     const bytes = this.outputs.bytesOf(row);
     socket.write(bytes);
-    if (socket.writableLength > 0) this.outputs.budget.gave(bytes.length);
+    if (socket.writableLength > 0) this.outputs.budget.recordWrite(bytes.length);
   }
 
   /** Discards the output of this tick and accepts no more. */

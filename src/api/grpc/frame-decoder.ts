@@ -3,7 +3,7 @@
  */
 import { gunzipSync, inflateSync } from 'node:zlib';
 import { MeshError } from '../../errors.js';
-import { PIECE_BYTES } from '../../flow-control/inbound-budget.js';
+import { CHUNK_OVERHEAD_BYTES } from '../../flow-control/inbound-budget.js';
 import { ByteReader } from '../../wire/protobuf.js';
 import { invalid } from '../operations.js';
 
@@ -44,7 +44,7 @@ export class GrpcFrameDecoder {
 
   /** Estimated memory use, including the overhead per chunk. */
   get memoryBytes(): number {
-    return this.length + this.chunks.length * PIECE_BYTES;
+    return this.length + this.chunks.length * CHUNK_OVERHEAD_BYTES;
   }
 
   /** True if enough bytes have arrived for `next` to make progress. */

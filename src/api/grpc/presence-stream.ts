@@ -5,7 +5,7 @@ import type { PresenceOutcome } from '../../core/message.js';
 import type { Cancel } from '../../core/ports.js';
 import type { PresenceChangeEntry } from '../../core/presence/entry-codec.js';
 import type { MeshError } from '../../errors.js';
-import { invalid, notThere } from '../operations.js';
+import { invalid, presenceError } from '../operations.js';
 import { type StreamContext, StreamSession } from './stream-session.js';
 
 export interface FollowPresenceRequest {
@@ -38,7 +38,7 @@ export class GrpcPresence extends StreamSession<GrpcPresenceDeps> {
   }
 
   private began(channel: string, outcome: PresenceOutcome): void {
-    if (!outcome.ok) return this.close(notThere(channel, outcome.reason));
+    if (!outcome.ok) return this.close(presenceError(channel, outcome.reason));
     this.send({ list: { ...outcome, position: formatPosition(outcome.position) } });
   }
 
@@ -50,8 +50,8 @@ export class GrpcPresence extends StreamSession<GrpcPresenceDeps> {
     if (!this.over && this.admit(0) === 'sent') this.write(this.context.encode(event));
   }
 
-  override cutOff(): void {
-    if (!this.over) super.cutOff();
+  override evict(): void {
+    if (!this.over) super.evict();
   }
 
   protected abort(): void {

@@ -75,7 +75,7 @@ export class PublishStream implements Schedulable, InboundSource {
   endSlice(): void {
     if (this.messages.isReady && !this.call.isOver) this.call.stream.pause();
     else this.call.stream.resume();
-    this.deps.shares.keeps(this, this.messages.isReady || this.call.isOver ? 0 : this.messages.memoryBytes);
+    this.deps.shares.recordPartial(this, this.messages.isReady || this.call.isOver ? 0 : this.messages.memoryBytes);
     this.endWhenAnswered();
   }
 
@@ -83,7 +83,7 @@ export class PublishStream implements Schedulable, InboundSource {
     return this.call.stream.session?.socket.remoteAddress;
   }
 
-  refuseUnfinished(closeReason: string): void {
+  rejectPartial(closeReason: string): void {
     this.fail(new MeshError('overloaded', closeReason, 1));
   }
 

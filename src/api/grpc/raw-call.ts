@@ -24,7 +24,7 @@ export function dropLongDeadline(headers: IncomingHttpHeaders): void {
 }
 
 export class GrpcCall {
-  private isEnding = false;
+  private isClosing = false;
 
   constructor(
     readonly stream: ServerHttp2Stream,
@@ -48,7 +48,7 @@ export class GrpcCall {
 
   /** True once nothing more can be written. */
   get isOver(): boolean {
-    return this.isEnding || this.stream.closed;
+    return this.isClosing || this.stream.closed;
   }
 
   /** Writes a batch and calls `written` when the stream can accept more. */
@@ -58,7 +58,7 @@ export class GrpcCall {
 
   end(status: StatusObject = OK): void {
     if (this.isOver) return;
-    this.isEnding = true;
+    this.isClosing = true;
     const { code, details, metadata } = status;
     const trailers = { ...metadata.toHttp2Headers(), 'grpc-status': code, 'grpc-message': encodeURI(details) };
     this.stream.once('wantTrailers', () => {

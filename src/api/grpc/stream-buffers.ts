@@ -17,8 +17,8 @@ class StreamBuffer implements BufferedConnection {
   }
 
   /** A status would wait behind the unread data. Only a reset frees that data, and clients report it as RESOURCE_EXHAUSTED. */
-  cutOff(): void {
-    this.call?.cutOff();
+  evict(): void {
+    this.call?.evict();
     this.call = null;
     this.stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
     this.stream.destroy();

@@ -6,7 +6,7 @@ import { constants, type Http2Session, type IncomingHttpHeaders, type ServerHttp
 import type { Server } from '@grpc/grpc-js';
 import { Fifo } from '../../core/util/fifo.js';
 import type { FairScheduler, Schedulable } from '../../flow-control/fair-scheduler.js';
-import { type InboundSource, PIECE_BYTES } from '../../flow-control/inbound-budget.js';
+import { CHUNK_OVERHEAD_BYTES, type InboundSource } from '../../flow-control/inbound-budget.js';
 import { detachStreamHandler, type StreamHandler } from './grpc-js-internals.js';
 import { dropLongDeadline } from './raw-call.js';
 
@@ -30,13 +30,13 @@ function watch(stream: ServerHttp2Stream, shares: FairScheduler): void {
   let bytes = 0;
   const sender: InboundSource = {
     remoteAddress: stream.session?.socket.remoteAddress,
-    refuseUnfinished: () => stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM),
+    rejectPartial: () => stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM),
   };
   stream.on('data', (part: Buffer) => {
-    bytes += part.length + PIECE_BYTES;
-    shares.keeps(sender, bytes);
+    bytes += part.length + CHUNK_OVERHEAD_BYTES;
+    shares.recordPartial(sender, bytes);
   });
-  const done = (): void => shares.keeps(sender, 0);
+  const done = (): void => shares.recordPartial(sender, 0);
   stream.once('end', done).once('close', done);
 }
 

@@ -47,7 +47,7 @@ export abstract class StreamSession<Context extends StreamContext = StreamContex
 
   protected write(encoded: Framed): void {
     this.writer.add(encoded);
-    this.context.outbound.gave(encoded.length);
+    this.context.outbound.recordWrite(encoded.length);
   }
 
   protected disconnectSlow(): void {

@@ -12,7 +12,7 @@ import { createServer, IncomingMessage, type Server, type ServerResponse, STATUS
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import type { FairScheduler, Schedulable } from '../../flow-control/fair-scheduler.js';
-import { type InboundSource, PIECE_BYTES } from '../../flow-control/inbound-budget.js';
+import { CHUNK_OVERHEAD_BYTES, type InboundSource } from '../../flow-control/inbound-budget.js';
 import { type Endpoint, endpointText } from '../../net/address.js';
 import { type Reply, Request } from './request.js';
 
@@ -275,7 +275,8 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
     // Chunk framing extends the deadline only for a discarded body, which is limited to maxBodyBytes below.
     this.deadline += (this.responded ? sliceBytes : chunk.length) / MIN_BYTES_PER_MS;
     if (chunk.length > 0) request.pushBody(chunk, false);
-    if (!this.responded && chunk.length > 0) this.setBufferedBody(this.bufferedBodyBytes + chunk.length + PIECE_BYTES);
+    if (!this.responded && chunk.length > 0)
+      this.setBufferedBody(this.bufferedBodyBytes + chunk.length + CHUNK_OVERHEAD_BYTES);
     else if (this.responded && this.bodyBytes > this.deps.limits.maxBodyBytes) this.closeGracefully();
   }
 
@@ -291,7 +292,7 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
   private setBufferedBody(bytes: number): void {
     if (bytes === this.bufferedBodyBytes) return;
     this.bufferedBodyBytes = bytes;
-    this.deps.shares.keeps(this, bytes);
+    this.deps.shares.recordPartial(this, bytes);
   }
 
   private nextRequest(): void {
@@ -339,7 +340,7 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
     this.closeGracefully();
   }
 
-  refuseUnfinished(reason: string): void {
+  rejectPartial(reason: string): void {
     this.reject({ status: 429, text: reason });
   }
 

@@ -8,7 +8,7 @@ import type { Backplane } from '../backplane.js';
 import { SUCCESS } from '../envelope.js';
 import { changeJson, presenceJson } from '../message-json.js';
 import type { JsonCallback } from '../methods.js';
-import { invalid, notThere } from '../operations.js';
+import { invalid, presenceError } from '../operations.js';
 
 const MAX_WATCHES = 1000;
 
@@ -45,7 +45,7 @@ export class PresenceWatches {
         follow.respond = null;
         if (outcome.ok) return respond(null, presenceJson(outcome));
         this.follows.delete(name);
-        respond(notThere(name, outcome.reason), '');
+        respond(presenceError(name, outcome.reason), '');
       },
     );
   }

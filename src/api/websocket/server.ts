@@ -110,7 +110,7 @@ export class WebSocketApi {
     const webSocket = new ServerWebSocket(socket, this.socketLimits, shares, now, {
       message: (bytes, isBinary) => connection.received(bytes, isBinary),
       drained: () => connection.drained(),
-      buffered: (bytes) => this.deps.outbound.gave(bytes),
+      buffered: (bytes) => this.deps.outbound.recordWrite(bytes),
       tooSlow: () => connection.markSlow(),
       timedOut: () => connection.recordDrop('silent_back_end'),
       closing: () => connection.closing(),

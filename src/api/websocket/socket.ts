@@ -223,7 +223,7 @@ export class ServerWebSocket implements Schedulable, InboundSource {
     // Unlike push(), emit() is always synchronous, so the scheduler measures the work.
     this.stream?.emit('data', slice);
     this.partialBytes = this.sliceMessages > 0 ? 0 : this.partialBytes + slice.length;
-    this.shares.keeps(this, this.partialBytes);
+    this.shares.recordPartial(this, this.partialBytes);
     const bytesPerMessage = slice.length / Math.max(1, this.sliceMessages);
     this.sliceBytes = Math.min(SLICE_BYTES, Math.ceil(bytesPerMessage * SLICE_MESSAGES));
     return this.canRead();
@@ -317,7 +317,7 @@ export class ServerWebSocket implements Schedulable, InboundSource {
     return this.socket.remoteAddress;
   }
 
-  refuseUnfinished(reason: string): void {
+  rejectPartial(reason: string): void {
     this.end(TRY_AGAIN_LATER, reason);
     this.stopParsing();
     this.applyBackpressure();

@@ -127,7 +127,7 @@ export class History {
 
   /** Returns the number of local subscribers of the channel, not counting pattern subscribers. */
   subscriberCount(channel: string): number {
-    return this.node.channels.find(channel)?.audience?.subscribers.size ?? 0;
+    return this.node.channels.find(channel)?.localSubscribers?.subscribers.size ?? 0;
   }
 
   private interestedPeers(channel: string): Peer[] {

@@ -92,8 +92,8 @@ export function isPrefix(a: LogRange, b: LogRange): boolean {
  * except the first epoch.
  */
 export function continued(epochHistory: EpochHistory, lastOffset: number, epoch: Epoch): Epoch[] {
-  const kept = [...epochHistory];
-  while (kept.length > 1 && kept[kept.length - 1].from > lastOffset) kept.pop();
-  kept.push(epoch);
-  return kept.slice(-MAX_EPOCHS);
+  const retained = [...epochHistory];
+  while (retained.length > 1 && retained[retained.length - 1].from > lastOffset) retained.pop();
+  retained.push(epoch);
+  return retained.slice(-MAX_EPOCHS);
 }

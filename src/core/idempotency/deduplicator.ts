@@ -6,7 +6,7 @@ import type { Tuning } from '../mesh-options.js';
 import { bytesOf, type Message, type PublishResult } from '../message.js';
 import type { Ports } from '../ports.js';
 import type { Claim, KeyReplicas } from './key-replicas.js';
-import { RESERVATION_MS, type Verdict } from './key-store.js';
+import { type ClaimResult, RESERVATION_MS } from './key-store.js';
 
 type Done = ((result: PublishResult) => void) | null;
 
@@ -101,7 +101,7 @@ export class Deduplicator {
     const replicas = keys.length === 0 ? [] : this.replicas.of(channel);
     const claim: Claim = { boot: this.boot, attempt: ++this.attempts, channel, keys };
     const startedAt = clock.now();
-    const decided = (verdicts: Verdict[] | null): void => {
+    const decided = (verdicts: ClaimResult[] | null): void => {
       // If this process was paused, its reservations may have expired.
       if (verdicts === null || verdicts.includes('busy') || clock.now() - startedAt > RESERVATION_MS / 2) {
         this.replicas.release(replicas, claim);
@@ -127,12 +127,18 @@ export class Deduplicator {
     }
   }
 
-  private resolve(item: QueuedPublish, key: string, verdict: Verdict, replicas: readonly string[], claim: Claim): void {
+  private resolve(
+    item: QueuedPublish,
+    key: string,
+    claimResult: ClaimResult,
+    replicas: readonly string[],
+    claim: Claim,
+  ): void {
     const { meter } = this.ports;
-    if (typeof verdict === 'object') {
+    if (typeof claimResult === 'object') {
       meter.count('idempotency_keys_total', 1, 'duplicate');
       meter.count('publishes_total');
-      const { position } = verdict;
+      const { position } = claimResult;
       item.done?.({ success: 0, fail: 0, unconfirmed: [], known: true, ...(position === null ? {} : { position }) });
       return;
     }

@@ -9,7 +9,7 @@ import type { PeerTable } from '../peers/peer-table.js';
 import type { PeerRpc } from '../peers/rpc.js';
 import type { Cancel, Ports } from '../ports.js';
 import { timeoutAfterIo } from '../util/timeout.js';
-import { type Claimant, KeyStore, type StoredKey, type UsedKey, type Verdict } from './key-store.js';
+import { type Claimant, type ClaimResult, KeyStore, type StoredKey, type UsedKey } from './key-store.js';
 
 /** One attempt to reserve keys of one channel. */
 export interface Claim extends Claimant {
@@ -30,7 +30,7 @@ const ignore = (): void => {};
 
 export class KeyReplicas {
   readonly store: KeyStore;
-  private readonly reserveRequest: JsonRequest<Claim, Verdict[]>;
+  private readonly reserveRequest: JsonRequest<Claim, ClaimResult[]>;
   private readonly releaseRequest: JsonRequest<Claim, true>;
   private readonly commitRequest: JsonRequest<Commit, true>;
   /** The commits of this turn, by node ID. */
@@ -89,8 +89,8 @@ export class KeyReplicas {
   private readonly canHold = (nodeId: string): boolean => this.peers.find(nodeId)?.features?.has(IDEMPOTENCY) ?? true;
 
   /** Calls `done` once, possibly at once, with one verdict for each key, or with null if no majority responded. */
-  reserve(replicas: readonly string[], claim: Claim, done: (verdicts: Verdict[] | null) => void): void {
-    const responses: Verdict[][] = [];
+  reserve(replicas: readonly string[], claim: Claim, done: (verdicts: ClaimResult[] | null) => void): void {
+    const responses: ClaimResult[][] = [];
     let pending = replicas.length;
     let waitForAll = true;
     let finished = false;
@@ -233,6 +233,8 @@ export class KeyReplicas {
 }
 
 /** One replica that knows the key proves a duplicate. Otherwise every replica that responded must have granted it. */
-function combine(verdicts: readonly Verdict[]): Verdict {
-  return verdicts.find((verdict) => typeof verdict === 'object') ?? (verdicts.includes('busy') ? 'busy' : 'granted');
+function combine(verdicts: readonly ClaimResult[]): ClaimResult {
+  return (
+    verdicts.find((claimResult) => typeof claimResult === 'object') ?? (verdicts.includes('busy') ? 'busy' : 'granted')
+  );
 }

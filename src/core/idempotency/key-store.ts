@@ -23,7 +23,7 @@ export interface Claimant {
 }
 
 /** The key is now reserved for the claimant, is reserved for another one, or was used by an earlier publish. */
-export type Verdict = 'granted' | 'busy' | { readonly position: Position | null };
+export type ClaimResult = 'granted' | 'busy' | { readonly position: Position | null };
 
 interface Reservation extends Claimant {
   readonly expiresAt: number;
@@ -63,7 +63,7 @@ export class KeyStore {
     return this.used.values();
   }
 
-  reserve(channel: string, key: string, claimant: Claimant): Verdict {
+  reserve(channel: string, key: string, claimant: Claimant): ClaimResult {
     const id = idOf(channel, key);
     const now = this.clock.now();
     const used = this.used.get(id);

@@ -35,7 +35,7 @@ export interface JoinGateDeps {
    * Clears the members' acknowledgements and announces the view again. Each response carries the records that its
    * sender has learned.
    */
-  askAgain(): void;
+  reannounceView(): void;
 }
 
 /** The result of the last dial to a seed address. */
@@ -104,7 +104,7 @@ export class JoinGate {
     )
       return;
     this.reannounced = true;
-    this.deps.askAgain();
+    this.deps.reannounceView();
   }
 
   /**

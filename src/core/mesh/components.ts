@@ -56,7 +56,7 @@ export class MeshComponents {
   readonly gate: JoinGate;
   readonly dialer: Dialer;
   readonly announcer: ViewAnnouncer;
-  readonly turn: FlushScheduler;
+  readonly flusher: FlushScheduler;
   readonly owners: Owners;
   readonly leases: LeaseGrants;
   readonly interests: Interests;
@@ -109,8 +109,8 @@ export class MeshComponents {
     });
     this.gate = this.createJoinGate();
     this.dialer = this.createDialer();
-    this.announcer = new ViewAnnouncer(this.peers, this.membership, () => this.turn.checkSoon());
-    this.turn = this.createFlushScheduler();
+    this.announcer = new ViewAnnouncer(this.peers, this.membership, () => this.flusher.checkSoon());
+    this.flusher = this.createFlushScheduler();
     this.owners = new Owners(this.peers);
     this.leases = new LeaseGrants(this.channels, this.peers, clock, tuning);
     this.interests = this.createInterests();
@@ -180,7 +180,7 @@ export class MeshComponents {
         clock: ports.clock,
         selfAddress: options.node.address,
         failureAt: (address) => this.dialer.failureAt(address),
-        askAgain: () => this.peerLifecycle.askAgain(),
+        reannounceView: () => this.peerLifecycle.reannounceView(),
       },
       tuning,
     );
@@ -193,7 +193,7 @@ export class MeshComponents {
       wanted: (address) => this.isWanted(address),
       isDialing: (address) => this.sessions.isDialing(address),
       dial: (address) => this.sessions.dial(address),
-      strays: () => this.reconnectCandidates(),
+      reconnectCandidates: () => this.reconnectCandidates(),
     });
   }
 
@@ -260,7 +260,7 @@ export class MeshComponents {
       this.peers,
       this.owners,
       this.leases,
-      (peer) => this.turn.wake(peer),
+      (peer) => this.flusher.wake(peer),
       ports.clock,
       tuning,
     );

@@ -16,7 +16,7 @@ export class FlushScheduler {
   private awake: Peer[] = [];
   /** The peers that are owed delivery counts. */
   private delivered: Peer[] = [];
-  private ending = false;
+  private flushScheduled = false;
   private checking = false;
   private gathering = false;
 
@@ -77,13 +77,13 @@ export class FlushScheduler {
   }
 
   private endSoon(): void {
-    if (this.ending) return;
-    this.ending = true;
+    if (this.flushScheduled) return;
+    this.flushScheduled = true;
     this.clock.defer(() => this.end());
   }
 
   end(): void {
-    this.ending = false;
+    this.flushScheduled = false;
     this.membership.reportNow();
     this.announcer.acknowledge();
     if (this.checking) {

@@ -33,7 +33,7 @@ export interface DispatchTargets {
   readonly relays: RelayedLinks;
   readonly rpc: PeerRpc;
   readonly canaries: Canaries;
-  readonly turn: FlushScheduler;
+  readonly flusher: FlushScheduler;
   readonly history: History | null;
   needHistory(): History;
   needPresence(): Presence;
@@ -87,7 +87,7 @@ export class FrameDispatcher {
       case 'announce':
         to.announcer.onAnnounce(peer, frame);
         to.history?.announced(peer);
-        return to.turn.checkSoon();
+        return to.flusher.checkSoon();
       case 'announceAck':
         return to.announcer.onAnnounceAck(peer, frame);
       case 'sync':
@@ -98,12 +98,12 @@ export class FrameDispatcher {
         return to.directory.onRegister(peer, frame);
       case 'registerAck':
         to.interests.onRegisterAck(peer, frame.runs);
-        return to.turn.checkSoon();
+        return to.flusher.checkSoon();
       case 'lookup':
         return to.directory.onLookup(peer, frame);
       case 'lookupAnswer':
         to.lookups.onAnswer(peer, frame);
-        if (this.deps.leave() !== null) to.turn.checkSoon();
+        if (this.deps.leave() !== null) to.flusher.checkSoon();
         return;
       case 'leaseUpdate':
         return to.lookups.onLeaseUpdate(peer, frame);
@@ -111,14 +111,14 @@ export class FrameDispatcher {
         return to.lookups.onLeaseRevoke(peer, frame);
       case 'leaseAck':
         to.leases.onAck(frame.id);
-        return to.turn.checkSoon();
+        return to.flusher.checkSoon();
       case 'goodbye':
         to.membership.merge(frame.members);
         to.lostInstances.saidGoodbye(peer.record);
-        return to.turn.answerGoodbye(peer);
+        return to.flusher.answerGoodbye(peer);
       case 'goodbyeAck':
         this.deps.leave()?.onGoodbyeAck(peer, frame);
-        return to.turn.checkSoon();
+        return to.flusher.checkSoon();
       case 'relay':
         return to.relays.onRelay(peer, frame);
       case 'relayEnd':
@@ -144,7 +144,7 @@ export class FrameDispatcher {
     }
     if (!peer.outbox.takesData && frames.some(({ kind }) => RESPONSE_KINDS.has(kind)))
       peer.outbox.answered(this.deps.now());
-    this.to.turn.countSoon(peer);
+    this.to.flusher.countSoon(peer);
   }
 
   private dataFrame(peer: Peer, frame: DataFrame): void {
@@ -156,7 +156,7 @@ export class FrameDispatcher {
         return to.router.onPublish(peer, frame);
       case 'publishAck':
         if (!peer.outbox.delivered(frame.seq, frame.counts)) this.resetOnUnexpected(peer, frame);
-        if (this.deps.leave() !== null) to.turn.checkSoon();
+        if (this.deps.leave() !== null) to.flusher.checkSoon();
         return;
       case 'dropped':
         if (!peer.inbox.accepts(frame.seq)) return this.resetOnUnexpected(peer, frame);

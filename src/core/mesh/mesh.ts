@@ -119,8 +119,19 @@ export class Mesh implements LinkEvents {
   stop(): void {
     if (this.phase === 'left') return;
     this.phase = 'left';
-    const { seeds, dialer, membership, router, canaries, lookups, subscribers, traffic, turn, sessions, history } =
-      this.parts;
+    const {
+      seeds,
+      dialer,
+      membership,
+      router,
+      canaries,
+      lookups,
+      subscribers,
+      traffic,
+      flusher: turn,
+      sessions,
+      history,
+    } = this.parts;
     this.parts.deduplicator.stop();
     this.parts.keyReplicas.stop();
     history?.stop();
@@ -217,10 +228,10 @@ export class Mesh implements LinkEvents {
   }
   /** Returns the number of confirmed local subscribers of a channel or pattern. */
   subscribersOf(name: string): number {
-    const audience = this.parts.channels.find(name)?.audience;
-    if (!audience) return 0;
-    const waits = [...(audience.waits?.values() ?? [])].flat();
-    return audience.subscribers.size - waits.filter(({ fresh }) => fresh).length;
+    const localSubscribers = this.parts.channels.find(name)?.localSubscribers;
+    if (!localSubscribers) return 0;
+    const waits = [...(localSubscribers.waits?.values() ?? [])].flat();
+    return localSubscribers.subscribers.size - waits.filter(({ fresh }) => fresh).length;
   }
 
   /** Returns the local subscribers that would receive a message on the channel, directly or through a pattern. */
@@ -370,7 +381,7 @@ export class Mesh implements LinkEvents {
    * reported once in the cluster, but is repeated with the same ID if the leader fails before `done`.
    */
   onPresence(outside: PresenceSink): void {
-    if (this.parts.presence !== null) this.parts.presence.herald.outside = outside;
+    if (this.parts.presence !== null) this.parts.presence.notifier.sink = outside;
   }
   presenceCounts(): PresenceCounts | null {
     return this.parts.presence?.counts() ?? null;
@@ -451,7 +462,7 @@ export class Mesh implements LinkEvents {
    * Returns this node's busiest channels. Counting starts with the first call and continues while calls keep coming.
    */
   traffic(): readonly ChannelTraffic[] {
-    return this.parts.traffic.look();
+    return this.parts.traffic.sample();
   }
   counts(): MeshCounts {
     return countsOf(this.parts);
@@ -520,7 +531,7 @@ export class Mesh implements LinkEvents {
       this.dialSeeds();
       this.notReadyLogger?.tick();
     }
-    if (this.phase !== 'ready') this.parts.turn.checkSoon();
+    if (this.phase !== 'ready') this.parts.flusher.checkSoon();
     this.parts.peerLifecycle.checkLanes();
     this.parts.peerLifecycle.relayAround();
   }

@@ -41,7 +41,7 @@ export interface PeerLifecycleDeps {
   readonly rpc: PeerRpc;
   readonly canaries: Canaries;
   readonly relays: RelayedLinks;
-  readonly turn: FlushScheduler;
+  readonly flusher: FlushScheduler;
   readonly history: History | null;
   readonly presence: Presence | null;
 }
@@ -69,7 +69,7 @@ export class PeerLifecycle {
       return known;
     }
     const { random, links } = this.ports;
-    const wake = (): void => this.parts.turn.wake(peer);
+    const wake = (): void => this.parts.flusher.wake(peer);
     const outbox = new Outbox(record.nodeId, random.uint32() || 1, this.limits, links, wake);
     const peer: Peer = new Peer(record, outbox, this.ports.clock.now());
     this.parts.peers.add(peer);
@@ -77,7 +77,7 @@ export class PeerLifecycle {
   }
 
   viewChanged({ view, gone, returned }: ViewChange): void {
-    const { peers, gate, lostInstances, interests, leases, lookups, turn } = this.parts;
+    const { peers, gate, lostInstances, interests, leases, lookups, flusher: turn } = this.parts;
     const before = new Map(gone.map(({ member }) => [member, peers.find(member.nodeId)]));
     for (const record of view.members) if (record.nodeId !== peers.selfId) this.adopt(record);
     peers.installView(view, returned);
@@ -106,7 +106,7 @@ export class PeerLifecycle {
   }
 
   /** Makes all members acknowledge the current view again. */
-  askAgain(): void {
+  reannounceView(): void {
     this.parts.peers.forgetAcks();
     this.announceSoon();
   }
@@ -129,7 +129,7 @@ export class PeerLifecycle {
   }
 
   sessionBegan(peer: Peer): void {
-    const { membership, announcer, interests, canaries, turn } = this.parts;
+    const { membership, announcer, interests, canaries, flusher: turn } = this.parts;
     interests.registerPatterns(peer);
     this.parts.history?.sessionBegan(peer);
     this.parts.keyReplicas.rebalance();
@@ -156,7 +156,7 @@ export class PeerLifecycle {
   }
 
   sessionLost(peer: Peer, end: LinkEnd): void {
-    const { membership, announcer, interests, directory, lookups, rpc, canaries, turn, peers } = this.parts;
+    const { membership, announcer, interests, directory, lookups, rpc, canaries, flusher: turn, peers } = this.parts;
     announcer.sessionLost(peer);
     interests.sessionLost(peer);
     directory.sessionLost(peer);
@@ -176,7 +176,7 @@ export class PeerLifecycle {
   }
 
   dialEnded(address: string, end: DialEnd, why: string): void {
-    const { gate, dialer, peers, membership, turn } = this.parts;
+    const { gate, dialer, peers, membership, flusher: turn } = this.parts;
     gate.dialEnded(address, end, why);
     dialer.ended(address, end === 'open' || end === 'self', why || end);
     const member = peers.inView.find((peer) => peer.record.address === address && peer.session === null);
@@ -188,7 +188,7 @@ export class PeerLifecycle {
 
   /** Dials newly resolved seed addresses immediately. From then on they are reconnect candidates. */
   seedsFound(addresses: readonly string[]): void {
-    const { dialer, peers, turn } = this.parts;
+    const { dialer, peers, flusher: turn } = this.parts;
     const members = new Set(peers.inView.map(({ record }) => record.address));
     for (const address of addresses) if (!members.has(address)) dialer.tryOnce(address);
     turn.checkSoon();

@@ -15,7 +15,7 @@ export interface DialerDeps {
   isDialing(address: string): boolean;
   dial(address: string): void;
   /** Returns addresses that may lead to the other side of a partition. */
-  strays(): readonly string[];
+  reconnectCandidates(): readonly string[];
 }
 
 /** The retry state of one address. */
@@ -109,9 +109,9 @@ export class Dialer {
   private heal(): void {
     if (this.stopped) return;
     this.deps.clock.after(this.limits.healMs, () => this.heal());
-    const strays = this.deps.strays();
-    if (strays.length === 0) return;
-    const address = strays[Math.floor(this.deps.random.fraction() * strays.length)];
+    const reconnectCandidates = this.deps.reconnectCandidates();
+    if (reconnectCandidates.length === 0) return;
+    const address = reconnectCandidates[Math.floor(this.deps.random.fraction() * reconnectCandidates.length)];
     this.tryOnce(address);
   }
 }

@@ -31,7 +31,7 @@ export class PeerRpc {
   constructor(
     private readonly clock: Clock,
     /** `queueBytes` limits the pending request bytes per peer. The last accepted request may exceed it. */
-    private readonly limits: Pick<Tuning, 'askTimeoutMs' | 'maxAsks' | 'queueBytes'>,
+    private readonly limits: Pick<Tuning, 'requestTimeoutMs' | 'maxPendingRequests' | 'queueBytes'>,
   ) {}
 
   handle(op: string, fn: RpcHandler): void {
@@ -42,7 +42,7 @@ export class PeerRpc {
   request(peer: Peer, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
     const usage = this.usageByPeer.get(peer) ?? { count: 0, bytes: 0 };
     if (peer.session === null) return this.refuse(done, 'unreachable', `no session with ${peer.nodeId}`);
-    if (usage.count >= this.limits.maxAsks || usage.bytes >= this.limits.queueBytes)
+    if (usage.count >= this.limits.maxPendingRequests || usage.bytes >= this.limits.queueBytes)
       return this.refuse(
         done,
         'queue_full',
@@ -52,9 +52,9 @@ export class PeerRpc {
     usage.bytes += body.length;
     this.usageByPeer.set(peer, usage);
     const id = ++this.lastId;
-    this.pending.set(id, { peer, bytes: body.length, deadline: this.clock.now() + this.limits.askTimeoutMs, done });
+    this.pending.set(id, { peer, bytes: body.length, deadline: this.clock.now() + this.limits.requestTimeoutMs, done });
     peer.outbox.sendUnsequenced({ kind: 'rpcRequest', id, op, body });
-    if (!this.timerRunning) this.startTimer(this.limits.askTimeoutMs);
+    if (!this.timerRunning) this.startTimer(this.limits.requestTimeoutMs);
   }
 
   /** Sends a request to this node's own handler. */

@@ -50,15 +50,15 @@ export class Confirmations {
   }
 
   private check(channel: string, pending: PendingChannel): void {
-    const asked = new Map([...pending.clients].filter(([, { sent }]) => sent).slice(0, MAX_CHECKED_CLIENTS));
-    pending.checking = asked.size > 0;
+    const checked = new Map([...pending.clients].filter(([, { sent }]) => sent).slice(0, MAX_CHECKED_CLIENTS));
+    pending.checking = checked.size > 0;
     if (pending.clients.size === 0) this.pending.delete(channel);
     if (!pending.checking) return;
-    this.checkRecorded(channel, [...asked.keys()], (recorded) => {
+    this.checkRecorded(channel, [...checked.keys()], (recorded) => {
       for (const client of recorded)
-        if (pending.clients.get(client) === asked.get(client)) pending.clients.delete(client);
+        if (pending.clients.get(client) === checked.get(client)) pending.clients.delete(client);
       if (recorded.length > 0) this.confirmed(channel);
-      if (recorded.length === asked.size) {
+      if (recorded.length === checked.size) {
         pending.retryMs = FIRST_RETRY_MS;
         return this.check(channel, pending);
       }

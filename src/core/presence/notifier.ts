@@ -14,9 +14,9 @@ import type { PresenceLog } from './presence-log.js';
 
 export interface PresenceSink {
   /** Returns true if a hook is configured. This can change on reload, and delivery then starts with the next event. */
-  isThere(): boolean;
+  isActive(): boolean;
   /** Delivers events of one channel in order. Calls `done` once they need not be delivered again. */
-  tell(events: readonly PresenceEvent[], done: () => void): void;
+  deliver(events: readonly PresenceEvent[], done: () => void): void;
 }
 
 export interface NotifierDeps {
@@ -29,10 +29,10 @@ export interface NotifierDeps {
 /** The maximum number of events per batch. */
 const BATCH_SIZE = 100;
 
-const NO_SINK: PresenceSink = { isThere: () => false, tell: (_events, done) => done() };
+const NO_SINK: PresenceSink = { isActive: () => false, deliver: (_events, done) => done() };
 
 export class PresenceNotifier {
-  outside: PresenceSink = NO_SINK;
+  sink: PresenceSink = NO_SINK;
   /** The channels with a batch in flight. */
   private readonly inFlight = new Set<string>();
   /** The channels with newly committed entries, each with the first new offset. */
@@ -48,7 +48,7 @@ export class PresenceNotifier {
   opened(presenceLog: PresenceLog): void {
     const { led, channel } = presenceLog;
     const { stream } = led;
-    const isActive = this.outside.isThere();
+    const isActive = this.sink.isActive();
     this.deps.streams.setNotifyOffset(led, isActive ? stream.notifyOffset || stream.lastOffset + 1 : 0);
     if (!isActive) return;
     this.deps.corrections.opened(presenceLog);
@@ -64,7 +64,7 @@ export class PresenceNotifier {
   private readonly flush = (): void => {
     const channels = [...this.pending];
     this.pending.clear();
-    const isActive = this.outside.isThere();
+    const isActive = this.sink.isActive();
     for (const [channel, offset] of channels) {
       const led = this.inFlight.has(channel) ? null : this.deps.streams.ledStream(presenceStreamOf(channel));
       if (led === null) continue;
@@ -91,7 +91,7 @@ export class PresenceNotifier {
     this.inFlight.add(channel);
     if (events.length === 0) return this.batchDelivered(channel, last);
     const delivered = this.deps.corrections.delivering(channel, events, last);
-    this.outside.tell(events, () => {
+    this.sink.deliver(events, () => {
       delivered();
       this.batchDelivered(channel, last);
     });

@@ -35,7 +35,7 @@ export interface PresenceCounts {
   readonly recorded: number;
   readonly members: number;
   /** The number of channels with hook notifications or corrections in flight. */
-  readonly telling: number;
+  readonly notifying: number;
 }
 
 export interface PresenceDeps {
@@ -68,7 +68,7 @@ export interface PresenceSubscriptions {
 
 export class Presence {
   readonly localPresence: LocalPresence;
-  readonly herald: PresenceNotifier;
+  readonly notifier: PresenceNotifier;
   readonly views: LocalViews;
   readonly corrections: Corrections;
   readonly reconciler: PresenceReconciler;
@@ -122,11 +122,11 @@ export class Presence {
         digest: () => peers.digest,
         isAlive: (process) => this.isAlive(process),
         requestResync: (process, channel) => this.requestResync(process, channel),
-        opened: (presenceLog) => this.herald.opened(presenceLog),
+        opened: (presenceLog) => this.notifier.opened(presenceLog),
       },
       tuning,
     );
-    this.herald = new PresenceNotifier({ meter, streams, defer, corrections: this.corrections });
+    this.notifier = new PresenceNotifier({ meter, streams, defer, corrections: this.corrections });
   }
 
   private leaderOf(channel: string): string | undefined {
@@ -295,7 +295,7 @@ export class Presence {
   }
   committed(message: Message): boolean {
     const channel = channelOfPresenceStream(message.channel)!;
-    this.herald.committed(channel, message.position!.offset);
+    this.notifier.committed(channel, message.position!.offset);
     return this.reconciler.committed(channel, message);
   }
   readonly members = (name: string, limit: number): Uint8Array | null =>
@@ -305,7 +305,7 @@ export class Presence {
     return {
       clients: this.localPresence.size,
       ...this.reconciler.counts(),
-      telling: this.herald.busy + this.corrections.outstanding,
+      notifying: this.notifier.busy + this.corrections.outstanding,
     };
   }
 }

@@ -14,7 +14,7 @@ export class ChannelState {
   ownersDigest = '';
   owned = false;
   /** The local subscribers (subscription-registry.ts) and their registration with the owners (interest.ts). */
-  audience: LocalSubscribers | null = null;
+  localSubscribers: LocalSubscribers | null = null;
   interest: Interest | null = null;
   /** On an owner, the interested peers (directory.ts) and the leases granted on that list (lease-grants.ts). */
   rows: readonly RouteEntry[] = NO_ROWS;
@@ -30,8 +30,10 @@ export class ChannelState {
 
   /** True if no component has state here, so the entry can be deleted. */
   get isEmpty(): boolean {
-    const { audience, interest, rows, granted, publisher } = this;
-    return audience === null && interest === null && rows.length === 0 && granted === null && publisher === null;
+    const { localSubscribers, interest, rows, granted, publisher } = this;
+    return (
+      localSubscribers === null && interest === null && rows.length === 0 && granted === null && publisher === null
+    );
   }
 }
 
@@ -65,7 +67,7 @@ export interface PendingSubscribe {
   readonly subscriber: Subscriber;
   readonly channel: ChannelState;
   /** The set that holds this subscribe. The channel may have replaced it since. */
-  readonly audience: LocalSubscribers;
+  readonly localSubscribers: LocalSubscribers;
   readonly deadline: number;
   /**
    * True if this call created the subscription, so a failure removes it. An earlier confirmed subscription stays (rule
@@ -123,9 +125,9 @@ export interface LookupState {
   /** When the current lookup started, or null if there is none. */
   startedAt: number | null;
   /** The ID of the latest lookup. IDs are never reused, so a late response or timer cannot affect a later lookup. */
-  look: number;
+  lookupId: number;
   /** The owners that the current lookup has been sent to. */
-  readonly asked: Set<string>;
+  readonly queriedOwners: Set<string>;
   /** The number of publishes in the second that began at `since`. */
   count: number;
   since: number;

@@ -36,7 +36,7 @@ export class ChannelStats {
   constructor(private readonly clock: Clock) {}
 
   /** Returns the busiest channels of the last window and keeps counting on. The first call returns none. */
-  look(): readonly ChannelTraffic[] {
+  sample(): readonly ChannelTraffic[] {
     this.windowsLeft = WINDOWS;
     if (this.counts === null) this.begin();
     return this.last;

@@ -28,8 +28,9 @@ export class ChannelTable {
   }
   /** Yields each channel and pattern that has local subscribers, with their number. */
   *subscriberCounts(): Iterable<readonly [name: string, subscribers: number]> {
-    for (const { name, audience } of this.byName.values())
-      if (audience !== null && channelOfPresenceStream(name) === null) yield [name, audience.subscribers.size];
+    for (const { name, localSubscribers } of this.byName.values())
+      if (localSubscribers !== null && channelOfPresenceStream(name) === null)
+        yield [name, localSubscribers.subscribers.size];
   }
   /** Returns the patterns of all nodes that match the channel. */
   matching(name: string): readonly ChannelState[] {

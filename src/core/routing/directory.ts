@@ -27,7 +27,7 @@ export class Directory {
   /** The number of (channel, node) entries. */
   size = 0;
   private readonly registered = new Map<Peer, Registered>();
-  private ending = false;
+  private removalScheduled = false;
 
   constructor(
     private readonly channels: ChannelTable,
@@ -96,7 +96,7 @@ export class Directory {
     const { channels, stale: old } = registered;
     for (const channel of old) channels.add(channel);
     this.registered.set(peer, { channels: new Set(), runs: [], stale: channels, isSynced: false });
-    if (!this.ending) this.removeStale();
+    if (!this.removalScheduled) this.removeStale();
   }
 
   /** Removes the stale entries that the peer did not register again. */
@@ -104,17 +104,17 @@ export class Directory {
     const registered = this.registered.get(peer);
     if (!registered?.stale.size) return;
     registered.isSynced = true;
-    if (!this.ending) this.removeStale();
+    if (!this.removalScheduled) this.removeStale();
   }
 
   private removeStale(): void {
-    this.ending = false;
+    this.removalScheduled = false;
     let left = this.limits.walkChannels;
     for (const [peer, { stale: old, isSynced: isWhole }] of this.registered) {
       if (peer.session !== null && !isWhole) continue;
       for (const channel of old) {
         if (left-- === 0) {
-          this.ending = true;
+          this.removalScheduled = true;
           this.clock.after(0, () => this.removeStale());
           return;
         }

@@ -23,7 +23,7 @@ interface LookupRequest {
   readonly owner: Peer;
   readonly session: Session;
   readonly sentAt: number;
-  readonly look: number;
+  readonly lookupId: number;
   readonly covers: number;
 }
 
@@ -137,8 +137,8 @@ export class Lookups {
         queue: [],
         left: 0,
         startedAt: null,
-        look: 0,
-        asked: new Set(),
+        lookupId: 0,
+        queriedOwners: new Set(),
         count: 0,
         since: now,
       };
@@ -160,35 +160,35 @@ export class Lookups {
     this.ports.meter.count('lookups_total');
     this.inProgress.add(channel);
     state.startedAt = this.ports.clock.now();
-    const look = ++this.lastLookupId;
-    state.look = look;
-    state.asked.clear();
+    const lookupId = ++this.lastLookupId;
+    state.lookupId = lookupId;
+    state.queriedOwners.clear();
     const { lookupHedgeMs, lookupGiveUpMs } = this.limits;
     const ifOpen = (then: () => void) => () => {
-      if (state.look === look && state.startedAt !== null) then();
+      if (state.lookupId === lookupId && state.startedAt !== null) then();
     };
     this.ports.clock.after(
       lookupHedgeMs,
-      ifOpen(() => this.ask(channel, state)),
+      ifOpen(() => this.sendLookup(channel, state)),
     );
     timeoutAfterIo(
       this.ports.clock,
       lookupGiveUpMs,
       ifOpen(() => this.flood(channel, state)),
     );
-    this.ask(channel, state);
+    this.sendLookup(channel, state);
   }
 
   /** Asks the next owner in the current view, or routes locally if this node is an owner. */
-  private ask(channel: ChannelState, state: LookupState): void {
+  private sendLookup(channel: ChannelState, state: LookupState): void {
     if (this.owners.owns(channel)) {
       this.serve(channel, state, state.queue.length, (queued) => this.forwarding.forwardAsOwner(channel, queued));
       return;
     }
     for (const ownerId of this.owners.of(channel)) {
       const owner = this.peers.find(ownerId);
-      if (!owner?.session || state.asked.has(ownerId)) continue;
-      state.asked.add(ownerId);
+      if (!owner?.session || state.queriedOwners.has(ownerId)) continue;
+      state.queriedOwners.add(ownerId);
       const id = ++this.lastRequestId;
       const { session } = owner;
       const sentAt = this.ports.clock.now();
@@ -197,7 +197,7 @@ export class Lookups {
         owner,
         session,
         sentAt,
-        look: state.look,
+        lookupId: state.lookupId,
         covers: state.left + state.queue.length,
       });
       this.ports.clock.after(this.limits.publishTimeoutMs, () => this.requests.delete(id));
@@ -211,11 +211,11 @@ export class Lookups {
     const request = this.requests.get(id);
     if (request === undefined || request.session !== peer.session) return;
     this.requests.delete(id);
-    const { channel, covers, look, sentAt } = request;
+    const { channel, covers, lookupId, sentAt } = request;
     const state = channel.publisher;
-    if (state === null || state.look !== look || state.startedAt === null) return;
+    if (state === null || state.lookupId !== lookupId || state.startedAt === null) return;
     if (!valid || !this.fits(digest)) {
-      this.ask(channel, state);
+      this.sendLookup(channel, state);
       return;
     }
     const rows = this.rowsOf(nodes);
@@ -257,18 +257,18 @@ export class Lookups {
    */
   private flood(channel: ChannelState, state: LookupState): void {
     const tooOld = this.ports.clock.now() - this.limits.publishTimeoutMs;
-    const { look } = state;
+    const { lookupId } = state;
     this.serve(channel, state, state.queue.length, (queued) => {
       if (this.forwarding.forwardToAll(queued)) return true;
       if (queued.at > tooOld) return false;
       this.forwarding.giveUp(queued);
       return true;
     });
-    if (state.look !== look || state.startedAt === null) return;
-    state.asked.clear();
-    this.ask(channel, state);
+    if (state.lookupId !== lookupId || state.startedAt === null) return;
+    state.queriedOwners.clear();
+    this.sendLookup(channel, state);
     this.ports.clock.after(this.limits.lookupHedgeMs, () => {
-      if (state.look === look && state.startedAt !== null) this.flood(channel, state);
+      if (state.lookupId === lookupId && state.startedAt !== null) this.flood(channel, state);
     });
   }
 
@@ -304,7 +304,7 @@ export class Lookups {
       if (request.owner !== peer) continue;
       this.requests.delete(id);
       const state = request.channel.publisher;
-      if (state?.look === request.look && state.startedAt !== null) this.ask(request.channel, state);
+      if (state?.lookupId === request.lookupId && state.startedAt !== null) this.sendLookup(request.channel, state);
     }
   }
 
@@ -321,8 +321,8 @@ export class Lookups {
 
   private restart(channel: ChannelState): void {
     const state = channel.publisher!;
-    state.asked.clear();
-    this.ask(channel, state);
+    state.queriedOwners.clear();
+    this.sendLookup(channel, state);
   }
 
   /** Schedules the removal of state for channels without recent publishes. */

@@ -13,36 +13,36 @@ export interface RoutePlan {
   readonly rows: readonly RouteEntry[];
   /** The reason reported for the nodes in `rows`. */
   readonly why: RouteReason;
-  readonly doubtful: readonly Peer[];
+  readonly uncertain: readonly Peer[];
   /** The view that this plan is valid in. */
   readonly digest: string;
 }
 
 /** An owner's plan: its directory entries and every member that has not synced this view (rule 6). */
 export function planAsOwner(channel: ChannelState | undefined, peers: PeerTable): RoutePlan {
-  return { rows: channel?.rows ?? NO_ROWS, why: 'interest', doubtful: peers.unsynced(), digest: peers.digest };
+  return { rows: channel?.rows ?? NO_ROWS, why: 'interest', uncertain: peers.unsynced(), digest: peers.digest };
 }
 
 /** The plan after a lookup: the response's entries and every member that announced another view (rule 7). */
 export function planFromLookup(rows: readonly RouteEntry[], peers: PeerTable): RoutePlan {
-  return { rows, why: 'lease', doubtful: peers.mismatched(), digest: peers.digest };
+  return { rows, why: 'lease', uncertain: peers.mismatched(), digest: peers.digest };
 }
 
 /** The plan without a response: all members (rule 17). */
 export function planFlood(peers: PeerTable): RoutePlan {
-  return { rows: NO_ROWS, why: 'no owner answered', doubtful: peers.inView, digest: peers.digest };
+  return { rows: NO_ROWS, why: 'no owner answered', uncertain: peers.inView, digest: peers.digest };
 }
 
 /** Calls `each` once per recipient. `patterns` are those that match the channel. */
 export function recipients(
-  { rows, why, doubtful, digest }: RoutePlan,
+  { rows, why, uncertain, digest }: RoutePlan,
   patterns: readonly ChannelState[],
   each: (peer: Peer, row: RouteEntry | null, why: RouteReason) => void,
 ): void {
   const matching = patterns.length === 0 ? NO_ROWS : rowsOfPatterns(rows, patterns);
   for (const row of rows) if (row.peer.isRoutable) each(row.peer, row, why);
   for (const row of matching) if (row.peer.isRoutable) each(row.peer, row, 'pattern');
-  for (const peer of doubtful) {
+  for (const peer of uncertain) {
     if (!peer.isRoutable || hasPeer(rows, peer) || hasPeer(matching, peer)) continue;
     each(peer, null, peer.announced === digest ? 'no sync mark' : 'other view');
   }

@@ -115,7 +115,7 @@ export class Router implements Forwarding {
   }
 
   forwardInBudget(plan: RoutePlan, queued: Queued): boolean {
-    if (this.isWide(plan.doubtful) && !this.mayFlood()) return false;
+    if (this.isWide(plan.uncertain) && !this.mayFlood()) return false;
     this.forwardBy(plan, queued);
     return true;
   }
@@ -137,7 +137,7 @@ export class Router implements Forwarding {
   private forwardBy(plan: RoutePlan, { message, pending, allNodes }: Queued): void {
     const patterns = this.channels.matching(message.channel);
     if (allNodes) this.forwardToOthers(plan, patterns, message);
-    if (plan.rows.length === 0 && plan.doubtful.length === 0 && patterns.length === 0) return;
+    if (plan.rows.length === 0 && plan.uncertain.length === 0 && patterns.length === 0) return;
     this.watch();
     recipients(plan, patterns, (peer, row) => this.forward(peer, row, message, pending));
   }

@@ -77,7 +77,7 @@ export class SubscriptionRegistry {
     done: (outcome: SubscribeOutcome) => void,
   ): void {
     const known = this.channels.find(name);
-    const fresh = !known?.audience?.subscribers.has(subscriber);
+    const fresh = !known?.localSubscribers?.subscribers.has(subscriber);
     if (fresh && !this.mayHaveMore(subscriber, done)) return;
     if (
       fresh &&
@@ -86,7 +86,7 @@ export class SubscriptionRegistry {
     ) {
       return this.refuse(subscriber, 'too_many_patterns', 'pattern_limit', done);
     }
-    if (!known?.audience && isPatternName(name) && this.patternCount >= this.limits.maxPatterns)
+    if (!known?.localSubscribers && isPatternName(name) && this.patternCount >= this.limits.maxPatterns)
       return this.refuse(subscriber, 'too_many_patterns', 'node_limit', done);
     if (fresh && this.isFull) return this.refuse(subscriber, 'too_many_channels', 'node_limit', done);
     const channel = known ?? this.channels.get(name);
@@ -97,18 +97,18 @@ export class SubscriptionRegistry {
   private wait(
     subscriber: Subscriber,
     channel: ChannelState,
-    audience: LocalSubscribers,
+    localSubscribers: LocalSubscribers,
     fresh: boolean,
     allowDegraded: boolean,
     done: (outcome: SubscribeOutcome) => void,
   ): void {
     if (this.registrar.acknowledged(channel) && this.registrar.isListed(channel, subscriber)) return done(KNOWN);
     const deadline = this.clock.now() + this.limits.subscribeTimeoutMs;
-    const wait = { subscriber, channel, audience, deadline, fresh, allowDegraded, done, over: false };
-    audience.waits ??= new Map();
-    const mine = audience.waits.get(subscriber);
+    const wait = { subscriber, channel, localSubscribers, deadline, fresh, allowDegraded, done, over: false };
+    localSubscribers.waits ??= new Map();
+    const mine = localSubscribers.waits.get(subscriber);
     if (mine) mine.push(wait);
-    else audience.waits.set(subscriber, [wait]);
+    else localSubscribers.waits.set(subscriber, [wait]);
     this.waits.add(wait);
     if (!this.watching) this.watch(this.limits.subscribeTimeoutMs);
   }
@@ -149,29 +149,29 @@ export class SubscriptionRegistry {
     allowDegraded: boolean,
     done: (outcome: SubscribeOutcome) => void,
   ): Cancel {
-    if (!this.channels.find(name)?.audience && this.isFull) {
+    if (!this.channels.find(name)?.localSubscribers && this.isFull) {
       this.refuse(subscriber, 'too_many_channels', 'node_limit', done);
       return () => {};
     }
     const placeholder: Placeholder = { id: '', principal: subscriber.principal ?? subscriber, onMessage: () => false };
     const channel = this.channels.get(name);
-    const audience = this.audienceOf(channel);
-    audience.guests++;
+    const localSubscribers = this.localSubscribersOf(channel);
+    localSubscribers.guests++;
     this.registrar.joined(channel, subscriber);
-    this.wait(placeholder, channel, audience, false, allowDegraded, done);
+    this.wait(placeholder, channel, localSubscribers, false, allowDegraded, done);
     let here = true;
     return () => {
       if (!here) return;
       here = false;
       this.registrar.left(channel, subscriber);
-      this.leave(placeholder, channel, audience);
+      this.leave(placeholder, channel, localSubscribers);
     };
   }
 
-  private leave(placeholder: Subscriber, channel: ChannelState, audience: LocalSubscribers): void {
-    audience.guests--;
-    this.endWaitsOf(placeholder, audience, CLOSED);
-    this.endIfEmpty(channel, audience);
+  private leave(placeholder: Subscriber, channel: ChannelState, localSubscribers: LocalSubscribers): void {
+    localSubscribers.guests--;
+    this.endWaitsOf(placeholder, localSubscribers, CLOSED);
+    this.endIfEmpty(channel, localSubscribers);
   }
 
   /**
@@ -179,9 +179,9 @@ export class SubscriptionRegistry {
    * subscribers.
    */
   matching(name: string, byPattern = false): ReadonlySet<Subscriber> {
-    const all = new Set(byPattern ? null : this.channels.find(name)?.audience?.subscribers);
-    for (const { audience } of this.channels.matching(name))
-      for (const one of audience?.subscribers ?? []) all.add(one);
+    const all = new Set(byPattern ? null : this.channels.find(name)?.localSubscribers?.subscribers);
+    for (const { localSubscribers } of this.channels.matching(name))
+      for (const one of localSubscribers?.subscribers ?? []) all.add(one);
     return all;
   }
 
@@ -196,7 +196,7 @@ export class SubscriptionRegistry {
   }
 
   isSubscribed(subscriber: Subscriber, name: string): boolean {
-    return this.channels.find(name)?.audience?.subscribers.has(subscriber) ?? false;
+    return this.channels.find(name)?.localSubscribers?.subscribers.has(subscriber) ?? false;
   }
 
   private get isFull(): boolean {
@@ -210,9 +210,9 @@ export class SubscriptionRegistry {
   }
 
   private add(subscriber: Subscriber, channel: ChannelState): LocalSubscribers {
-    const audience = this.audienceOf(channel);
-    if (audience.subscribers.has(subscriber)) return audience;
-    audience.subscribers.add(subscriber);
+    const localSubscribers = this.localSubscribersOf(channel);
+    if (localSubscribers.subscribers.has(subscriber)) return localSubscribers;
+    localSubscribers.subscribers.add(subscriber);
     this.subscriptionCount++;
     let channels = this.joined.get(subscriber);
     if (channels === undefined) {
@@ -221,18 +221,18 @@ export class SubscriptionRegistry {
     }
     channels.add(channel);
     if (subscriber.gap !== undefined) this.gapListeners.add(subscriber);
-    this.sockets.joined(audience, subscriber);
+    this.sockets.joined(localSubscribers, subscriber);
     this.registrar.joined(channel, subscriber);
-    return audience;
+    return localSubscribers;
   }
 
-  private audienceOf(channel: ChannelState): LocalSubscribers {
-    if (channel.audience === null) {
-      channel.audience = new LocalSubscribers(channel.name);
+  private localSubscribersOf(channel: ChannelState): LocalSubscribers {
+    if (channel.localSubscribers === null) {
+      channel.localSubscribers = new LocalSubscribers(channel.name);
       this.countAudience(channel, 1);
       this.registrar.want(channel);
     }
-    return channel.audience;
+    return channel.localSubscribers;
   }
 
   /**
@@ -262,18 +262,23 @@ export class SubscriptionRegistry {
   }
 
   private remove(subscriber: Subscriber, channel: ChannelState, why: SubscribeOutcome): void {
-    const audience = channel.audience!;
-    audience.subscribers.delete(subscriber);
+    const localSubscribers = channel.localSubscribers!;
+    localSubscribers.subscribers.delete(subscriber);
     this.subscriptionCount--;
-    this.sockets.left(audience, subscriber);
+    this.sockets.left(localSubscribers, subscriber);
     this.registrar.left(channel, subscriber);
-    this.endIfEmpty(channel, audience);
-    this.endWaitsOf(subscriber, audience, why);
+    this.endIfEmpty(channel, localSubscribers);
+    this.endWaitsOf(subscriber, localSubscribers, why);
   }
 
-  private endIfEmpty(channel: ChannelState, audience: LocalSubscribers): void {
-    if (audience.subscribers.size > 0 || audience.guests > 0 || channel.audience !== audience) return;
-    channel.audience = null;
+  private endIfEmpty(channel: ChannelState, localSubscribers: LocalSubscribers): void {
+    if (
+      localSubscribers.subscribers.size > 0 ||
+      localSubscribers.guests > 0 ||
+      channel.localSubscribers !== localSubscribers
+    )
+      return;
+    channel.localSubscribers = null;
     this.countAudience(channel, -1);
     this.registrar.unwant(channel);
   }
@@ -290,10 +295,10 @@ export class SubscriptionRegistry {
   }
 
   deliverToChannel(channel: ChannelState | undefined, message: Message): Delivered {
-    const audience = channel?.audience ?? null;
-    return audience === null || audience.subscribers.size === 0
+    const localSubscribers = channel?.localSubscribers ?? null;
+    return localSubscribers === null || localSubscribers.subscribers.size === 0
       ? NOBODY
-      : this.sockets.deliver(audience, decodeExclusion(message));
+      : this.sockets.deliver(localSubscribers, decodeExclusion(message));
   }
 
   /** Delivers to pattern subscribers and adds their counts to `before`. */
@@ -301,9 +306,9 @@ export class SubscriptionRegistry {
     const patterns = this.channels.matching(message.channel);
     if (patterns.length === 0) return before;
     let { success, fail } = before;
-    for (const { audience } of patterns) {
-      if (audience === null) continue;
-      const delivered = this.sockets.deliver(audience, decodeExclusion(message));
+    for (const { localSubscribers } of patterns) {
+      if (localSubscribers === null) continue;
+      const delivered = this.sockets.deliver(localSubscribers, decodeExclusion(message));
       success += delivered.success;
       fail += delivered.fail;
     }
@@ -312,10 +317,10 @@ export class SubscriptionRegistry {
 
   /** Confirms the channel's pending subscribes if its registration is now acknowledged. */
   reevaluate(channel: ChannelState): void {
-    const audience = channel.audience;
-    if (!audience?.waits || !this.registrar.acknowledged(channel)) return;
-    for (const subscriber of audience.waits.keys())
-      if (this.registrar.isListed(channel, subscriber)) this.endWaitsOf(subscriber, audience, KNOWN);
+    const localSubscribers = channel.localSubscribers;
+    if (!localSubscribers?.waits || !this.registrar.acknowledged(channel)) return;
+    for (const subscriber of localSubscribers.waits.keys())
+      if (this.registrar.isListed(channel, subscriber)) this.endWaitsOf(subscriber, localSubscribers, KNOWN);
   }
 
   /** Re-evaluates all pending subscribes after the view is acknowledged or the owners change. */
@@ -323,19 +328,19 @@ export class SubscriptionRegistry {
     for (const wait of [...this.waits]) if (!wait.over) this.reevaluate(wait.channel);
   }
 
-  private endWaitsOf(subscriber: Subscriber, audience: LocalSubscribers, outcome: SubscribeOutcome): void {
-    for (const wait of [...(audience.waits?.get(subscriber) ?? [])]) this.end(wait, outcome);
+  private endWaitsOf(subscriber: Subscriber, localSubscribers: LocalSubscribers, outcome: SubscribeOutcome): void {
+    for (const wait of [...(localSubscribers.waits?.get(subscriber) ?? [])]) this.end(wait, outcome);
   }
 
   private end(wait: PendingSubscribe, outcome: SubscribeOutcome): void {
     if (wait.over) return;
     wait.over = true;
     this.waits.delete(wait);
-    const { audience, subscriber } = wait;
-    const mine = audience.waits!.get(subscriber)!;
+    const { localSubscribers, subscriber } = wait;
+    const mine = localSubscribers.waits!.get(subscriber)!;
     mine.splice(mine.indexOf(wait), 1);
-    if (mine.length === 0) audience.waits!.delete(subscriber);
-    if (audience.waits!.size === 0) audience.waits = null;
+    if (mine.length === 0) localSubscribers.waits!.delete(subscriber);
+    if (localSubscribers.waits!.size === 0) localSubscribers.waits = null;
     wait.done(outcome);
   }
 

@@ -46,8 +46,8 @@ export class HttpStreamConnection extends StreamConnection {
   /** Does nothing, because the adapter sends its own pings. */
   ping(): void {}
 
-  protected closeFrame(ending: CloseReason): Buffer {
-    return bufferOf(this.codec.farewell(this.codec.ending(ending)));
+  protected closeFrame(closeReason: CloseReason): Buffer {
+    return bufferOf(this.codec.encodeClose(this.codec.closeReason(closeReason)));
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import { endpointText } from '../../net/address.js';
-import type { HandshakeVerdict, HttpEndpoints, HttpRoute, StreamCodec, WebSocketHandler } from '../handlers.js';
+import type { HandshakeOutcome, HttpEndpoints, HttpRoute, StreamCodec, WebSocketHandler } from '../handlers.js';
 import type { ListenerContext, ServerOptions } from '../listener-context.js';
 import { headerSizeRefusal, originRefusal, remoteOf, requestOf } from '../websocket/handshake.js';
 import { HttpStreamConnection } from './adapter-connection.js';
@@ -82,7 +82,7 @@ export class HttpStreamHandler {
       const onClosed = (): void => void this.connections.delete(id);
       const stream = new HttpStreamConnection(id, remoteAddress, app, res, this.shared, onClosed);
       this.connections.set(id, stream);
-      this.shared.script.handshake(stream, request, (verdict) => this.decide(stream, verdict, res, head, body));
+      this.shared.script.handshake(stream, request, (decision) => this.decide(stream, decision, res, head, body));
     };
     if (request.method === 'GET') begin(null);
     else this.read(res, req, head, remoteAddress, this.shared.maxPayload, begin);
@@ -90,18 +90,18 @@ export class HttpStreamHandler {
 
   private decide(
     stream: HttpStreamConnection,
-    verdict: HandshakeVerdict,
+    decision: HandshakeOutcome,
     res: HttpResponse,
     head: HeaderList,
     body: Buffer | null,
   ) {
     if (!stream.isPending) return;
-    if (!verdict.accept) {
+    if (!decision.accept) {
       stream.cleanUp();
-      return refuseStream(res, verdict.status, verdict.body, head);
+      return refuseStream(res, decision.status, decision.body, head);
     }
-    stream.begin(verdict.idiom as StreamCodec, [...head, ...STREAM_HEADERS]);
-    const first = body ?? verdict.first;
+    stream.begin(decision.codec as StreamCodec, [...head, ...STREAM_HEADERS]);
+    const first = body ?? decision.first;
     if (first !== undefined) this.shared.script.message(stream, first, false);
   }
 

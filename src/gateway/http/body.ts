@@ -1,6 +1,6 @@
 /** Reads or discards an HTTP request body. */
 import type { HttpRequest, HttpResponse } from 'uWebSockets.js';
-import { InboundBudget, type InboundSource, PIECE_BYTES } from '../../flow-control/inbound-budget.js';
+import { CHUNK_OVERHEAD_BYTES, InboundBudget, type InboundSource } from '../../flow-control/inbound-budget.js';
 
 /**
  * Maximum bytes to discard from a rejected body. A client that is disconnected while sending never reads the response.
@@ -31,7 +31,7 @@ export function readBody(
   let chunkCount = 0;
   let finished = false;
   const sender: InboundSource = {
-    refuseUnfinished() {
+    rejectPartial() {
       finished = true;
       chunks = [];
       res.close();
@@ -49,7 +49,7 @@ export function readBody(
     // Copy the chunk, which is valid only during the call.
     if (bytes <= maxBytes) chunks.push(Buffer.from(new Uint8Array(chunk)));
     else chunks = [];
-    budget.keeps(sender, finished || chunks.length === 0 ? 0 : bytes + chunks.length * PIECE_BYTES);
+    budget.update(sender, finished || chunks.length === 0 ? 0 : bytes + chunks.length * CHUNK_OVERHEAD_BYTES);
     if (finished) done(bytes > maxBytes ? null : chunks.length === 1 ? chunks[0] : Buffer.concat(chunks));
   });
 }

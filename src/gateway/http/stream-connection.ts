@@ -40,7 +40,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   /** A no-op frame. */
   protected abstract readonly filler: Buffer;
   /** Returns the final frame, which carries the close reason. */
-  protected abstract closeFrame(ending: CloseReason): Buffer;
+  protected abstract closeFrame(closeReason: CloseReason): Buffer;
 
   /** Writes a message and returns false on failure. The send buffer limit applies only if `bounded` is true. */
   protected abstract writeMessage(message: Message, bounded: boolean): boolean;
@@ -82,7 +82,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     if (!bounded) this.addReplayCredit(chunk.length);
     else if (this.admit(chunk.length) !== 'sent') return 'slow_consumer';
     this.response.add(chunk);
-    this.shared.outboundBudget.gave(chunk.length);
+    this.shared.outboundBudget.recordWrite(chunk.length);
     return 'sent';
   }
 
@@ -100,19 +100,19 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   resume(): void {}
 
   /** Closes the stream at the end of the tick, after earlier messages. */
-  end(ending: CloseReason): void {
+  end(closeReason: CloseReason): void {
     if (this.closeReason !== null || this.phase === 'over') return;
-    this.closeReason = ending;
+    this.closeReason = closeReason;
     // A slow consumer is detected during a delivery, when the subscriber set must not change.
-    if (ending !== SLOW_CONSUMER) this.shared.unsubscribe(this);
-    this.shared.batcher.atEnd(() => this.finish(ending));
+    if (closeReason !== SLOW_CONSUMER) this.shared.unsubscribe(this);
+    this.shared.batcher.atEnd(() => this.finish(closeReason));
   }
 
-  private finish(ending: CloseReason): void {
-    if (this.phase !== 'open' || ending === SLOW_CONSUMER) return this.cut();
+  private finish(closeReason: CloseReason): void {
+    if (this.phase !== 'open' || closeReason === SLOW_CONSUMER) return this.cut();
     const { bufferedBytes: waiting } = this;
     if (waiting > 0 && !this.shared.outboundBudget.reserveForClose(waiting)) return this.cut();
-    this.response.add(this.closeFrame(ending));
+    this.response.add(this.closeFrame(closeReason));
     this.response.end();
     this.cleanUp();
   }

@@ -6,7 +6,7 @@
 import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import { endpointText } from '../../net/address.js';
-import type { HandshakeVerdict, WebSocketHandler } from '../handlers.js';
+import type { HandshakeOutcome, WebSocketHandler } from '../handlers.js';
 import {
   corsHeaders,
   type HeaderList,
@@ -73,18 +73,18 @@ export class SseHandler {
       onClosed,
     );
     this.connections.set(id, stream);
-    const decide = (verdict: HandshakeVerdict): void => this.decide(stream, verdict, cors, res);
+    const decide = (decision: HandshakeOutcome): void => this.decide(stream, decision, cors, res);
     this.shared.callHandler(
       () => stream.isPending && this.shared.script.events?.(stream, request, eventRequest.channels, decide),
     );
   }
 
-  private decide(stream: SseConnection, verdict: HandshakeVerdict, cors: HeaderList, res: HttpResponse): void {
+  private decide(stream: SseConnection, decision: HandshakeOutcome, cors: HeaderList, res: HttpResponse): void {
     if (!stream.isPending) return;
-    if (!verdict.accept) {
+    if (!decision.accept) {
       stream.cleanUp();
-      this.shared.refused(stream.remoteAddress, verdict);
-      return refuseStream(res, verdict.status, verdict.body, cors);
+      this.shared.refused(stream.remoteAddress, decision);
+      return refuseStream(res, decision.status, decision.body, cors);
     }
     const head = [...SSE_HEADERS, ...cors];
     stream.accepted(head);

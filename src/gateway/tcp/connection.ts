@@ -100,7 +100,7 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
     }
     this.bytesSinceActivity += data.length;
     socket.write(data);
-    shared.outboundBudget.gave(data.length);
+    shared.outboundBudget.recordWrite(data.length);
     return 'sent';
   }
 
@@ -110,14 +110,14 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
   };
 
   /** Closes after flushing queued output. Slow and idle clients are aborted, because they would never read it. */
-  end(ending: CloseReason): void {
+  end(closeReason: CloseReason): void {
     if (!this.isOpen) return;
-    this.closeReason = ending;
+    this.closeReason = closeReason;
     this.lastActivityTick = this.shared.tick;
     // A slow consumer is detected during a delivery, when the subscriber set must not change.
-    if (ending !== SLOW_CONSUMER) this.shared.unsubscribe(this);
+    if (closeReason !== SLOW_CONSUMER) this.shared.unsubscribe(this);
     this.shared.batcher.atEnd(() => {
-      if (ending === SLOW_CONSUMER || ending === IDLE) this.socket.destroy();
+      if (closeReason === SLOW_CONSUMER || closeReason === IDLE) this.socket.destroy();
       // Keep reading and discarding input. Unread bytes would make the kernel send a reset and lose the final output.
       else this.socket.resume().end();
     });
@@ -129,8 +129,8 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
   }
 
   /** Also aborts a closing connection, which may still have buffered output. */
-  override cutOff(): void {
-    if (this.closeReason === null) super.cutOff();
+  override evict(): void {
+    if (this.closeReason === null) super.evict();
     else this.cut();
   }
 

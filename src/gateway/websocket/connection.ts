@@ -15,10 +15,10 @@ import {
   type CloseReason,
   classifyClose,
   IDLE,
+  INBOUND_OVERFLOW,
   SLOW_CONSUMER,
   TOO_LARGE,
   TOO_MANY_PINGS,
-  UNREAD,
 } from '../close-reasons.js';
 import type { Codec, MessageEncoder, WebSocketHandler } from '../handlers.js';
 import { InboundBuffer } from '../inbound-buffer.js';
@@ -221,12 +221,12 @@ export class WebSocketConnection
       ws.cork(() => sendAll(ws, first));
       this.chargeBudget(before - this.queuedBytes);
       // A result of 1 means that nothing was buffered, which saves a native call.
-    } else if (ws.send(first.data, first.binary) !== 1) this.shared.outboundBudget.gave(first.data.length);
+    } else if (ws.send(first.data, first.binary) !== 1) this.shared.outboundBudget.recordWrite(first.data.length);
   }
 
   /** Charges written bytes to the node-wide budget if the socket is buffering. */
   private chargeBudget(bytes: number): void {
-    if (this.socketBufferedBytes > 0) this.shared.outboundBudget.gave(bytes);
+    if (this.socketBufferedBytes > 0) this.shared.outboundBudget.recordWrite(bytes);
   }
 
   /**
@@ -239,16 +239,16 @@ export class WebSocketConnection
   }
 
   /** Closes at the end of the tick, after earlier messages. */
-  end(ending: CloseReason): void {
+  end(closeReason: CloseReason): void {
     if (!this.isOpen) return;
-    this.closeReason = ending;
+    this.closeReason = closeReason;
     // A slow consumer is detected during a delivery, when the subscriber set must not change.
-    if (ending !== SLOW_CONSUMER) this.shared.unsubscribe(this);
-    this.shared.batcher.atEnd(() => this.finish(ending));
+    if (closeReason !== SLOW_CONSUMER) this.shared.unsubscribe(this);
+    this.shared.batcher.atEnd(() => this.finish(closeReason));
   }
 
-  private finish(ending: CloseReason): void {
-    const { code, reason } = this.codec === null ? ending : this.codec.ending(ending);
+  private finish(closeReason: CloseReason): void {
+    const { code, reason } = this.codec === null ? closeReason : this.codec.closeReason(closeReason);
     this.flush();
     // Resume reading in order to receive the client's close frame and FIN.
     if (this.stopped) this.shared.readThrottle.start(this);
@@ -290,16 +290,16 @@ export class WebSocketConnection
     held.push(data, binary);
     this.burst++;
     shared.readThrottle.recordBuffered(this);
-    shared.unfinished.keeps(this, held.size);
+    shared.unfinished.update(this, held.size);
     if (this.closeReason !== null) return;
     // Input in the tick of the pause was already in the kernel and is tolerated. Input in a later tick means that a
     // partial send resumed reading.
     const isRestarted = held.pausedInTick !== 0 && held.pausedInTick !== shared.batcher.number;
     if ((isRestarted && held.bytes > shared.maxBufferedBytes) || this.burst > MAX_BURST_MESSAGES) {
       shared.recordClientDrop('unanswered', this);
-      this.end(UNREAD);
+      this.end(INBOUND_OVERFLOW);
       // Close immediately, or the library would still deliver the rest of this read.
-      return this.finish(UNREAD);
+      return this.finish(INBOUND_OVERFLOW);
     }
     if (held.count < PAUSE_AT_MESSAGES && held.bytes < PAUSE_AT_BYTES) return;
     if (held.pausedInTick === shared.batcher.number) return;
@@ -310,12 +310,12 @@ export class WebSocketConnection
   /**
    * Discards buffered input and closes immediately, because a pending callback could retain the memory for a long time.
    */
-  refuseUnfinished(reason: string): void {
+  rejectPartial(reason: string): void {
     if (!this.isOpen) return;
     this.inbound = null;
-    const ending = { ...UNREAD, reason, error: reason };
-    this.end(ending);
-    this.finish(ending);
+    const closeReason = { ...INBOUND_OVERFLOW, reason, error: reason };
+    this.end(closeReason);
+    this.finish(closeReason);
   }
 
   pause(): void {
@@ -331,7 +331,7 @@ export class WebSocketConnection
       const { data, binary } = held.shift();
       this.shared.script.message(this, data, binary);
     }
-    if (this.ws !== null) this.shared.unfinished.keeps(this, held.count > 0 ? held.size : 0);
+    if (this.ws !== null) this.shared.unfinished.update(this, held.count > 0 ? held.size : 0);
     if (held.count > 0 && this.closeReason === null) return;
     this.inbound = null;
     if (this.stopped) this.shared.readThrottle.restart(this);

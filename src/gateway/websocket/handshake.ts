@@ -7,7 +7,7 @@ import type { HandshakeRequest } from '../../core/connection.js';
 import { type Endpoint, ipOfBytes } from '../../net/address.js';
 import { matchesOrigin } from '../../net/origins.js';
 import type { TrustedProxies } from '../../net/trusted-proxies.js';
-import type { HandshakeVerdict } from '../handlers.js';
+import type { HandshakeOutcome } from '../handlers.js';
 import { readBody } from '../http/body.js';
 import type { SocketData, WebSocketConnection } from './connection.js';
 
@@ -185,16 +185,16 @@ export class Handshake {
     return this.over;
   }
 
-  decide(verdict: HandshakeVerdict): void {
+  decide(decision: HandshakeOutcome): void {
     if (!this.finish()) return;
     const res = this.res;
-    if (!verdict.accept) {
-      this.connection.shared.refused(this.connection.remoteAddress, verdict);
-      return refuse(res, verdict.status, verdict.body);
+    if (!decision.accept) {
+      this.connection.shared.refused(this.connection.remoteAddress, decision);
+      return refuse(res, decision.status, decision.body);
     }
     const attached: SocketData = { connection: this.connection };
-    const { protocol = '', idiom = null, first } = verdict;
-    this.connection.codec = idiom;
+    const { protocol = '', codec = null, first } = decision;
+    this.connection.codec = codec;
     this.connection.pauser.prime(res);
     const reclaimed: Buffer[] = [];
     res.cork(() => {

@@ -16,7 +16,7 @@ import type { Cancel } from '../../core/ports.js';
 import { endpointText } from '../../net/address.js';
 import { listenOn, openPort } from '../../net/listen.js';
 import { readCertificate } from '../../net/tls.js';
-import type { HandshakeVerdict, WebSocketHandler } from '../handlers.js';
+import type { HandshakeOutcome, WebSocketHandler } from '../handlers.js';
 import { HttpStreamHandler, type Serve } from '../http/adapter-handler.js';
 import type { StreamConnection } from '../http/stream-connection.js';
 import { maxIdleSeconds, SWEEPS, sweepIdle } from '../idle-timeout.js';
@@ -209,7 +209,7 @@ export class WebSocketListener {
       opened: () => this.opened(),
     });
     this.handshakes.add(handshake);
-    const decide = (verdict: HandshakeVerdict): void => handshake.decide(verdict);
+    const decide = (decision: HandshakeOutcome): void => handshake.decide(decision);
     this.shared.callHandler(() => handshake.isFinished || this.shared.script.handshake(connection, request, decide), 1);
   }
 

@@ -69,7 +69,7 @@ export class Timers {
     const ms = Math.max(MIN_DELAY_MS, seconds * 1000);
     const id = ++this.last;
     stack.pushValue(L, 2);
-    const ref = stack.keep(L);
+    const ref = stack.ref(L);
     const timer: Timer = { generation, ref, stop: () => {} };
     const wait = (): void => {
       timer.stop = setLongTimeout(ms, repeats ? next : () => this.fire(id));

@@ -305,10 +305,10 @@ export class Stack {
   }
 
   /** Pops a value into the registry and returns its reference. `release` frees the reference. */
-  keep(L: number): number {
+  ref(L: number): number {
     return this.lua.luaL_ref(L, REGISTRY);
   }
-  pushKept(L: number, ref: number): void {
+  pushRef(L: number, ref: number): void {
     this.lua.lua_rawgeti(L, REGISTRY, BigInt(ref));
   }
   unref(L: number, ref: number): void {

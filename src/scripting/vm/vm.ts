@@ -139,7 +139,7 @@ export class Vm {
    */
   collectIfNeeded(): void {
     if (this.cpu.running !== 0 || !(this.isOutOfMemory || this.wasm.used() > this.collectAbove || this.isDue())) return;
-    this.stack.pushKept(this.L, this.collector);
+    this.stack.pushRef(this.L, this.collector);
     this.call(this.L, 0, 0);
     this.isOutOfMemory = false;
     // Set the threshold halfway to the limit, so that a VM with much live data is not collected constantly.
@@ -177,7 +177,7 @@ export class Vm {
   }
 
   /** Compiles one of the runtime's files without debug information, so that errors never point to its lines. */
-  compileOwn(text: Uint8Array, name: string): void {
+  compileInternal(text: Uint8Array, name: string): void {
     const problem = this.compile(this.L, text, `=${name}`);
     if (problem !== null) throw new Error(problem);
     this.strip(this.L);
@@ -240,8 +240,8 @@ export class Vm {
     const problem = this.compile(this.L, luaFile('start'), '=start');
     if (problem !== null) throw new Error(problem);
     this.call(this.L, 0, 2);
-    this.collector = this.stack.keep(this.L);
-    this.stripper = this.stack.keep(this.L);
+    this.collector = this.stack.ref(this.L);
+    this.stripper = this.stack.ref(this.L);
   }
 
   private allocateText(text: string): number {

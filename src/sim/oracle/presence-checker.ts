@@ -30,7 +30,7 @@ export class PresenceChecker {
     const { nodes } = this.cluster;
     for (const { name, mesh } of nodes) {
       const counts = mesh.presenceCounts();
-      if (counts !== null && counts.telling > 0) return `${name} still has pending presence notifications`;
+      if (counts !== null && counts.notifying > 0) return `${name} still has pending presence notifications`;
     }
     for (const channel of this.load.channels) {
       const reason = replicaMismatch(nodes, presenceStreamOf(channel), true) ?? this.watcherMismatch(channel);

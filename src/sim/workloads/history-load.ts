@@ -225,8 +225,8 @@ export class HistoryLoad {
 
   // ── Receiving ──
 
-  deliver(node: SimNode, message: Message, audience: ChannelSubscribers): Delivered {
-    const { size } = audience.subscribers;
+  deliver(node: SimNode, message: Message, localSubscribers: ChannelSubscribers): Delivered {
+    const { size } = localSubscribers.subscribers;
     const id = new DataView(message.data.buffer, message.data.byteOffset).getUint32(0);
     if (message.position === undefined)
       this.oracle.reportViolation(
@@ -237,8 +237,8 @@ export class HistoryLoad {
     if (message.binary !== (id % 2 === 0) || !this.model.isMessage(id))
       this.oracle.reportViolation('message integrity', `${node.name} delivered h#${id} with different content`);
     this.model.countDeliveries(message, size);
-    for (const subscriber of audience.subscribers as ReadonlySet<SimSubscriber>) {
-      if (isPatternName(audience.channel)) this.model.gotByPattern(id, audience.channel, subscriber);
+    for (const subscriber of localSubscribers.subscribers as ReadonlySet<SimSubscriber>) {
+      if (isPatternName(localSubscribers.channel)) this.model.gotByPattern(id, localSubscribers.channel, subscriber);
       else this.deliverTo(node, message, subscriber);
     }
     return { success: size, fail: 0 };

@@ -15,7 +15,7 @@ const ID_BYTES = 4;
 export interface OtherLoad {
   /** Returns true if this workload handles deliveries on the channel. */
   has(channel: string): boolean;
-  deliver(node: SimNode, message: Message, audience: ChannelSubscribers): Delivered;
+  deliver(node: SimNode, message: Message, localSubscribers: ChannelSubscribers): Delivered;
   drain(node: SimNode): void;
   end(node: SimNode): void;
   subscribersOf(node: SimNode): SimSubscriber[];
@@ -149,11 +149,11 @@ export class Workload {
   }
 
   /** Delivers a message to the node's subscribers. */
-  deliver(node: SimNode, message: Message, audience: ChannelSubscribers): Delivered {
-    const { subscribers } = audience;
+  deliver(node: SimNode, message: Message, localSubscribers: ChannelSubscribers): Delivered {
+    const { subscribers } = localSubscribers;
     const { data, channel, binary } = message;
     const other = this.others.find((one) => one.has(channel));
-    if (other !== undefined) return other.deliver(node, message, audience);
+    if (other !== undefined) return other.deliver(node, message, localSubscribers);
     const id = new DataView(data.buffer, data.byteOffset).getUint32(0);
     const publication = this.oracle.publications[id];
     if (publication?.channel !== channel || binary !== (id % 2 === 0))
@@ -162,7 +162,9 @@ export class Workload {
     for (const subscriber of subscribers) {
       // The oracle tracks only SimSubscribers. Subscribers that a test creates receive the message directly.
       const tracked = subscriber instanceof SimSubscriber;
-      if (tracked ? this.oracle.delivered(node, id, audience.channel, subscriber) : subscriber.onMessage(message))
+      if (
+        tracked ? this.oracle.delivered(node, id, localSubscribers.channel, subscriber) : subscriber.onMessage(message)
+      )
         success++;
     }
     return { success, fail: subscribers.size - success };

@@ -35,7 +35,7 @@ export class NameService {
   private readonly distortions = new Map<Host, Distortion>();
   private isAccurate = false;
   /** Lets a test script the response for the node at address `asker`. */
-  story: ((requester: string) => Resolution) | null = null;
+  override: ((requester: string) => Resolution) | null = null;
 
   constructor(
     private readonly time: VirtualTime,
@@ -69,7 +69,7 @@ export class NameService {
   of(host: Host, requester: string): Resolver {
     return {
       resolve: (seed, done) => {
-        if (this.story !== null && !this.isAccurate) return done(this.story(requester));
+        if (this.override !== null && !this.isAccurate) return done(this.override(requester));
         if (!this.isUsed && !this.isAccurate) return done({ ok: true, addresses: [seed] });
         const { delayMs } = this.distortionOf(host);
         this.time.at(this.time.now + delayMs, host, () => done(this.answer(host)));

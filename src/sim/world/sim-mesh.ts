@@ -53,7 +53,7 @@ const OVERRIDES: Readonly<Record<SafetyRule, (node: MeshComponents) => void>> = 
   },
   'unsynced-members-included': ({ router, directory, peers }) => {
     router.forwardAsOwner = (channel, queued) =>
-      router.forwardInBudget({ ...planAsOwner(channel, peers), doubtful: peers.mismatched() }, queued);
+      router.forwardInBudget({ ...planAsOwner(channel, peers), uncertain: peers.mismatched() }, queued);
     directory.interested = (channel) => [...directory.registeredNodes(channel)];
   },
   'owner-check': ({ directory }) => override(directory, 'mayAnswer', alwaysTrue),
@@ -64,7 +64,7 @@ const OVERRIDES: Readonly<Record<SafetyRule, (node: MeshComponents) => void>> = 
   },
   'mismatched-announcements-included': ({ router, peers }) => {
     router.forwardTo = (rows, queued) =>
-      router.forwardInBudget({ ...planFromLookup(rows, peers), doubtful: [] }, queued);
+      router.forwardInBudget({ ...planFromLookup(rows, peers), uncertain: [] }, queued);
   },
   'lease-wait': ({ leases }) =>
     override(leases, 'added', (added) => (channel, nodeId, done) => {

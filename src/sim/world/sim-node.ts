@@ -30,7 +30,7 @@ export interface Site {
 
 /** The events that a node reports to the simulation. */
 export interface NodeEvents {
-  delivered(node: SimNode, message: Message, audience: ChannelSubscribers): Delivered;
+  delivered(node: SimNode, message: Message, localSubscribers: ChannelSubscribers): Delivered;
   gap(node: SimNode, channel: string | null, peer: string, why: string): void;
   ready(node: SimNode): void;
   /** Called when another process has taken the node's ID and the node must exit. */
@@ -91,8 +91,8 @@ export class SimNode implements Host {
     this.mesh.onNameTaken(() => world.events.replaced(this));
     if (world.hooks)
       this.mesh.onPresence({
-        isThere: () => true,
-        tell: (events, done) => world.events.presenceHook(this, events, done),
+        isActive: () => true,
+        deliver: (events, done) => world.events.presenceHook(this, events, done),
       });
     this.mesh.onGap((channel, peer, why) => world.events.gap(this, channel, peer, why));
   }
@@ -147,7 +147,8 @@ export class SimNode implements Host {
       links: this.endpoint,
       names: this.world.names.of(this, this.site.address),
       sockets: {
-        deliver: (audience: ChannelSubscribers, message: Message) => events.delivered(this, message, audience),
+        deliver: (localSubscribers: ChannelSubscribers, message: Message) =>
+          events.delivered(this, message, localSubscribers),
         joined: () => {},
         left: () => {},
       },

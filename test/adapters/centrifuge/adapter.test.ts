@@ -7,7 +7,14 @@ import { PLAIN } from '../../../src/adapters/centrifuge/grant.js';
 import { JsonFormat } from '../../../src/adapters/centrifuge/wire/codec.js';
 import type { Requests } from '../../../src/adapters/centrifuge/wire/frames.js';
 import { readJson } from '../../../src/adapters/centrifuge/wire/json.js';
-import { IDLE, RESTART, requestedClose, SLOW_CONSUMER, TOO_LARGE, UNREAD } from '../../../src/gateway/close-reasons.js';
+import {
+  IDLE,
+  INBOUND_OVERFLOW,
+  RESTART,
+  requestedClose,
+  SLOW_CONSUMER,
+  TOO_LARGE,
+} from '../../../src/gateway/close-reasons.js';
 import fc from '../../property.js';
 import { FakeNode, FakeSocket } from './fake-node.js';
 import { SECRET, sign } from './servers.js';
@@ -247,16 +254,16 @@ t.test('Centrifuge adapter: preserves the exact JSON text of payloads', async (t
 });
 
 t.test("Centrifuge codec: maps the gateway's close reasons to Centrifugo's disconnect codes", async (t) => {
-  for (const [ending, code] of [
+  for (const [closeReason, code] of [
     [RESTART, 3001],
     [SLOW_CONSUMER, 3008],
     [IDLE, 3012],
-    [UNREAD, 3013],
+    [INBOUND_OVERFLOW, 3013],
     [TOO_LARGE, 1009],
     [requestedClose(1000, ''), 3503],
     [requestedClose(4001, 'again'), 4001],
   ] as const)
-    t.match(new JsonFormat().ending(ending), { code });
+    t.match(new JsonFormat().closeReason(closeReason), { code });
 });
 
 t.test('Centrifuge adapter: closes a client that never sends connect, and pings a connected one', async (t) => {

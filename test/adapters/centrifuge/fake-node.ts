@@ -187,9 +187,9 @@ export class FakeNode {
   private script(callbacks: Callbacks): Script {
     return {
       begin: () => undefined,
-      letIn: () => undefined,
+      markAccepted: () => undefined,
       defines: (name) => name in callbacks,
-      mayGoOn: () => {
+      canContinue: () => {
         if (this.inTurn === 0) {
           this.clock.defer(() => {
             this.inTurn = 0;

@@ -12,10 +12,10 @@ t.test(
     for (const client of [subscriber, publisher]) await client.ask('PING\r\n', '+PONG\r\n');
     for (let i = 1; i <= 9; i++) {
       subscriber.socket.write(`SUBSCRIBE c${i}\r\n`);
-      await publisher.tell(`PUBLISH c${i} early\r\n`);
+      await publisher.exchange(`PUBLISH c${i} early\r\n`);
       await subscriber.expect(`*3\r\n$9\r\nsubscribe\r\n$2\r\nc${i}\r\n:${i}\r\n${words('message', `c${i}`, 'early')}`);
     }
-    t.equal(await publisher.tell('PUBLISH c1 late\r\n'), ':1\r\n');
+    t.equal(await publisher.exchange('PUBLISH c1 late\r\n'), ':1\r\n');
     await subscriber.ask('PING\r\n', words('message', 'c1', 'late') + words('pong', ''));
   },
 );

@@ -37,7 +37,7 @@ t.test('Redis listener: accepts a PROXY protocol header from a trusted proxy, fo
     await once(socket, 'secureConnect');
     const client = new Raw(socket);
     await client.ask('AUTH p\r\n', login);
-    if (header !== '') t.match(await client.tell('CLIENT INFO\r\n', '\n\r\n'), / addr=198\.51\.100\.9:56324 /);
+    if (header !== '') t.match(await client.exchange('CLIENT INFO\r\n', '\n\r\n'), / addr=198\.51\.100\.9:56324 /);
   }
 });
 

@@ -43,14 +43,14 @@ async function runSteps(
 ): Promise<string[][]> {
   const received: string[][] = [];
   for (const [speaker, request] of steps) {
-    const first = await clients[speaker].tell(words(...request) + words('PING', 'end'), 'end\r\n');
+    const first = await clients[speaker].exchange(words(...request) + words('PING', 'end'), 'end\r\n');
     const others = clients.filter((client) => client !== clients[speaker]);
     received.push([
       first,
-      ...(await Promise.all(others.map((client) => client.tell(words('PING', 'end'), 'end\r\n')))),
+      ...(await Promise.all(others.map((client) => client.exchange(words('PING', 'end'), 'end\r\n')))),
     ]);
   }
-  for (const client of clients) await client.tell(words('RESET'), '+RESET\r\n');
+  for (const client of clients) await client.exchange(words('RESET'), '+RESET\r\n');
   return received.map((texts) => texts.map(comparable));
 }
 
@@ -100,7 +100,7 @@ t.test(
     t.teardown(() => node.close());
     const answers = async (address: string): Promise<string[]> => {
       const client = await Raw.open(t, address);
-      const ask = (request: string) => client.tell(`${request}\r\nECHO end\r\n`, '$3\r\nend\r\n');
+      const ask = (request: string) => client.exchange(`${request}\r\nECHO end\r\n`, '$3\r\nend\r\n');
       const found: string[] = [];
       for (const index of ['0', '15', '16', '-1', '01', '+1', 'x']) found.push(await ask(`SELECT ${index}`));
       for (const protocol of [2, 3]) {

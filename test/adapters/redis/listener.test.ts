@@ -100,27 +100,27 @@ t.test('Redis listener: runs all requests of a client that disconnects without r
 t.test('SUBSCRIBE: thousands of channels do not block the event loop and are removed on disconnect', async (t) => {
   const [client, other] = [await open(t), await open(t)];
   const names = Array.from({ length: 5000 }, (_, i) => `many:${i}`);
-  await client.tell(words('SUBSCRIBE', ...names), 'many:4999\r\n:5000\r\n');
-  t.ok((await turnsOf(client.tell(words('UNSUBSCRIBE', ...names), 'many:4999\r\n:0\r\n'))) >= 50);
-  await client.tell(words('SUBSCRIBE', ...names), 'many:4999\r\n:5000\r\n');
+  await client.exchange(words('SUBSCRIBE', ...names), 'many:4999\r\n:5000\r\n');
+  t.ok((await turnsOf(client.exchange(words('UNSUBSCRIBE', ...names), 'many:4999\r\n:0\r\n'))) >= 50);
+  await client.exchange(words('SUBSCRIBE', ...names), 'many:4999\r\n:5000\r\n');
   client.socket.destroy();
-  await until(async () => (await other.tell('PUBSUB CHANNELS many:*\r\n')) === '*0\r\n');
+  await until(async () => (await other.exchange('PUBSUB CHANNELS many:*\r\n')) === '*0\r\n');
 });
 
 t.test('PUBSUB CHANNELS: a long pattern over long names does not block the event loop', async (t) => {
   const client = await open(t);
   const names = Array.from({ length: 150 }, (_, i) => `${'a'.repeat(1000)}${i}`);
-  await client.tell(words('SUBSCRIBE', ...names), '149\r\n:150\r\n');
+  await client.exchange(words('SUBSCRIBE', ...names), '149\r\n:150\r\n');
   const asker = await open(t);
-  t.ok((await turnsOf(asker.tell(words('PUBSUB', 'CHANNELS', `*${'a'.repeat(500)}b`), '*0\r\n'))) >= 75);
+  t.ok((await turnsOf(asker.exchange(words('PUBSUB', 'CHANNELS', `*${'a'.repeat(500)}b`), '*0\r\n'))) >= 75);
 });
 
 t.test('PSUBSCRIBE and RESET: thousands of patterns do not block the event loop', async (t) => {
   const client = await open(t);
   const patterns = Array.from({ length: 4000 }, (_, i) => `many:${i}:*`);
-  t.ok((await turnsOf(client.tell(words('PSUBSCRIBE', ...patterns), 'many:3999:*\r\n:4000\r\n'))) >= 40);
-  t.ok((await turnsOf(client.tell('RESET\r\n', '+RESET\r\n'))) >= 40);
-  t.equal(await client.tell('PUBSUB NUMPAT\r\n'), ':0\r\n');
+  t.ok((await turnsOf(client.exchange(words('PSUBSCRIBE', ...patterns), 'many:3999:*\r\n:4000\r\n'))) >= 40);
+  t.ok((await turnsOf(client.exchange('RESET\r\n', '+RESET\r\n'))) >= 40);
+  t.equal(await client.exchange('PUBSUB NUMPAT\r\n'), ':0\r\n');
 });
 
 t.test('Redis listener: channel names and payloads may be any bytes', async (t) => {
@@ -179,7 +179,7 @@ t.test('PUBSUB: reports on the entire cluster', async (t) => {
     '*6\r\n$6\r\nmesh.x\r\n:2\r\n$6\r\nmesh.y\r\n:1\r\n$4\r\nnone\r\n:0\r\n',
   );
   await asker.ask('PUBSUB NUMPAT\r\n', ':1\r\n');
-  const stats = await (await open(t, two)).tell('INFO stats\r\n', 'pubsubshard_channels:0\r\n\r\n');
+  const stats = await (await open(t, two)).exchange('INFO stats\r\n', 'pubsubshard_channels:0\r\n\r\n');
   t.match(stats, /\npubsub_channels:2\r\npubsub_patterns:1\r/, 'INFO reports only this node');
   asker.socket.write('PUBSUB CHANNELS mesh.*\r\n');
   await until(() => asker.text.length >= '*2\r\n$6\r\nmesh.x\r\n$6\r\nmesh.y\r\n'.length);
@@ -224,7 +224,7 @@ t.test("EVAL: runs Laravel's broadcast script and rejects other scripts", async 
   );
   await subscriber.expect(words('message', 'l1', 'to many') + words('message', 'l1', 'next'));
   t.match(
-    await publisher.tell('EVAL "return 1" 0\r\n'),
+    await publisher.exchange('EVAL "return 1" 0\r\n'),
     /^-ERR lumesh is a message bus, not a store, and runs no scripts/,
   );
 });
@@ -253,7 +253,7 @@ t.test("Redis listener: supports ActionCable's single connection with changing s
   const [listener, publisher] = [await open(t), await open(t, two)];
   // redis-client pipelines these commands without waiting for replies.
   const login = [words('HELLO', '3'), words('SELECT', '1'), words('CLIENT', 'SETNAME', 'ActionCable-PID-7')];
-  t.match(await listener.tell(login.join(''), '+OK\r\n+OK\r\n'), /^%7\r\n/);
+  t.match(await listener.exchange(login.join(''), '+OK\r\n+OK\r\n'), /^%7\r\n/);
   const push = (kind: string, channel: string, count: number) =>
     `>3\r\n$${kind.length}\r\n${kind}\r\n$${channel.length}\r\n${channel}\r\n:${count}\r\n`;
   await listener.ask(words('subscribe', '_action_cable_internal'), push('subscribe', '_action_cable_internal', 1));
@@ -273,16 +273,16 @@ t.test('CLUSTER: with api.redisCluster, a node claims all slots at the address t
   const client = await open(t, node);
   const port = client.socket.remotePort;
   await client.ask('READONLY\r\n', '+OK\r\n');
-  const id = /[0-9a-f]{40}/.exec(await client.tell('CLUSTER MYID\r\n', '\r\n'))?.[0] ?? '';
+  const id = /[0-9a-f]{40}/.exec(await client.exchange('CLUSTER MYID\r\n', '\r\n'))?.[0] ?? '';
   const place = `$9\r\n127.0.0.1\r\n:${port}\r\n$40\r\n${id}\r\n*0\r\n`;
   await client.ask('CLUSTER SLOTS\r\n', `*1\r\n*3\r\n:0\r\n:16383\r\n*4\r\n${place}`);
   t.match(
-    await client.tell('CLUSTER NODES\r\n', '\n\r\n'),
+    await client.exchange('CLUSTER NODES\r\n', '\n\r\n'),
     `${id} 127.0.0.1:${port}@0 myself,master - 0 0 0 connected 0-16383`,
   );
-  t.match(await client.tell('CLUSTER INFO\r\n', 'cluster_size:1\r\n\r\n'), 'cluster_state:ok\r\n');
-  t.match(await client.tell('CLUSTER SHARDS\r\n', 'online\r\n'), `$2\r\nip\r\n$9\r\n127.0.0.1\r\n`);
-  t.match(await client.tell('CLUSTER MEET a 1\r\n'), /^-ERR unknown subcommand/);
+  t.match(await client.exchange('CLUSTER INFO\r\n', 'cluster_size:1\r\n\r\n'), 'cluster_state:ok\r\n');
+  t.match(await client.exchange('CLUSTER SHARDS\r\n', 'online\r\n'), `$2\r\nip\r\n$9\r\n127.0.0.1\r\n`);
+  t.match(await client.exchange('CLUSTER MEET a 1\r\n'), /^-ERR unknown subcommand/);
   await client.ask(
     'COMMAND INFO spublish\r\n',
     '*1\r\n*10\r\n$8\r\nspublish\r\n:3\r\n*2\r\n+pubsub\r\n+fast\r\n:1\r\n:1\r\n:1\r\n*0\r\n*0\r\n*0\r\n*0\r\n',
@@ -297,20 +297,20 @@ t.test('SENTINEL: a node reports itself as the master and lists no other sentine
   await client.ask(words('SENTINEL', 'sentinels', 'any') + words('ROLE'), '*0\r\n*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n');
   // redis-py searches all masters for its name, and node-redis asks for one master.
   const [all, one] = [words('SENTINEL', 'MASTERS'), words('SENTINEL', 'MASTER', 'mymaster')];
-  const state = await client.tell(one, '$6\r\nquorum\r\n$1\r\n1\r\n');
+  const state = await client.exchange(one, '$6\r\nquorum\r\n$1\r\n1\r\n');
   t.match(
     state,
     `$4\r\nname\r\n$8\r\nmymaster\r\n$2\r\nip\r\n$9\r\n127.0.0.1\r\n$4\r\nport\r\n$${port.length}\r\n${port}\r\n`,
   );
   t.match(state, '$5\r\nflags\r\n$6\r\nmaster\r\n');
   await client.ask(all, `*1\r\n${state}`);
-  t.match(await client.tell('SENTINEL MASTER\r\n'), /^-ERR wrong number of arguments/);
-  t.match(await client.tell('SENTINEL FAILOVER a\r\n'), /^-ERR unknown subcommand/);
+  t.match(await client.exchange('SENTINEL MASTER\r\n'), /^-ERR wrong number of arguments/);
+  t.match(await client.exchange('SENTINEL FAILOVER a\r\n'), /^-ERR unknown subcommand/);
 });
 
 t.test('Redis listener: provides the INFO totals and empty SLOWLOG that monitoring agents need', async (t) => {
   const client = await open(t);
-  const totals = await client.tell('PING\r\nINFO stats\r\n', 'pubsubshard_channels:0\r\n\r\n');
+  const totals = await client.exchange('PING\r\nINFO stats\r\n', 'pubsubshard_channels:0\r\n\r\n');
   t.match(totals, /\ntotal_connections_received:[1-9]\d*\r\ntotal_commands_processed:[1-9]\d*\r/);
   // The Datadog agent fails if any of these is missing.
   await client.ask(
@@ -376,7 +376,7 @@ t.test('SELECT: accepts the 16 databases that CONFIG GET reports', async (t) => 
 
 t.test('CLIENT TRACKING: accepts ON and OFF', async (t) => {
   const client = await open(t);
-  await client.tell('HELLO 3\r\n', '*0\r\n');
+  await client.exchange('HELLO 3\r\n', '*0\r\n');
   await client.ask('CLIENT TRACKING ON OPTIN\r\nCLIENT TRACKING OFF\r\n', '+OK\r\n+OK\r\n');
   await client.ask('CLIENT TRACKING maybe\r\n', '-ERR syntax error\r\n');
 });
@@ -415,11 +415,11 @@ t.test('Redis listener: rejects commands in the wrong mode, invalid arguments an
   await client.ask('RESET\r\nPUBLISH place x\r\n', '+RESET\r\n:0\r\n');
   await client.ask('CLIENT REPLY SKIP\r\nPING\r\nECHO on\r\n', '$2\r\non\r\n');
   t.match(
-    await client.tell(words('SUBSCRIBE', 'x'.repeat(9000))),
+    await client.exchange(words('SUBSCRIBE', 'x'.repeat(9000))),
     /^-ERR cannot subscribe to 'x+': a channel may have at most \d+ bytes/,
   );
   for (const store of ['SET a b', 'LPUSH a b', 'XADD a * b c', 'REPLICAOF NO ONE', 'FLUSHALL'])
-    t.match(await client.tell(`${store}\r\n`), /^-ERR unknown command .*message bus, not a store/, store);
+    t.match(await client.exchange(`${store}\r\n`), /^-ERR unknown command .*message bus, not a store/, store);
   for (const [bytes, problem] of [
     ['*1\r\n$9223372036854775807\r\n', 'invalid bulk length: the request limit is 1048576 bytes'],
     ['*9223372036854775807\r\n', 'invalid multibulk length'],
@@ -496,9 +496,9 @@ t.test('CLIENT KILL: aborts a closing client that does not read its replies', as
   const address = `127.0.0.1:${stuck.socket.localPort}`;
   stuck.socket.pause();
   stuck.socket.write(`${words('ECHO', 'x'.repeat(1_000_000)).repeat(12)}QUIT\r\n`);
-  await until(async () => (await other.tell('CLIENT LIST\r\n', '\n\r\n')).includes('cmd=quit'));
+  await until(async () => (await other.exchange('CLIENT LIST\r\n', '\n\r\n')).includes('cmd=quit'));
   await other.ask(`CLIENT KILL ${address}\r\n`, '+OK\r\n');
-  await until(async () => !(await other.tell('CLIENT LIST\r\n', '\n\r\n')).includes(address));
+  await until(async () => !(await other.exchange('CLIENT LIST\r\n', '\n\r\n')).includes(address));
 });
 
 t.test('Redis listener: an oversized PUBLISH fails alone and aborts a transaction', async (t) => {

@@ -28,7 +28,7 @@ async function start(t: Test, overrides: Partial<AdapterHost> = {}) {
   } as unknown as Mesh;
   const host: AdapterHost = {
     shares: new FairScheduler(() => 0),
-    outbound: { track() {}, gave() {} },
+    outbound: { track() {}, recordWrite() {} },
     accept: (socket, taken) => taken(socket, { ip: '127.0.0.1', port: 1 }),
     open: true,
     login() {},

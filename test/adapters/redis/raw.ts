@@ -49,7 +49,7 @@ export class Raw {
   }
 
   /** Sends the bytes and returns the reply, up to and including `end`. */
-  async tell(bytes: string, end = '\r\n'): Promise<string> {
+  async exchange(bytes: string, end = '\r\n'): Promise<string> {
     this.socket.write(Buffer.from(bytes, 'latin1'));
     await until(() => this.text.endsWith(end));
     const { text } = this;

@@ -287,7 +287,7 @@ t.test('gRPC Subscribe: a complete request no longer counts as a partial request
   const call = subscribe(client, channels);
   const ended = once(call, 'error');
   await Promise.race([once(call, 'metadata'), ended]);
-  unfinished.keeps({ refuseUnfinished() {} }, 60_000);
+  unfinished.update({ rejectPartial() {} }, 60_000);
   mesh.publish(channels[0], Buffer.from('x'), false, null);
   t.match(await Promise.race([once(call, 'data'), ended]), [{ data: Buffer.from('x') }]);
   call.cancel();

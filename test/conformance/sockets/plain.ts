@@ -12,10 +12,10 @@ export class PlainSubscriber implements Subscriber {
 }
 
 export class PlainSockets implements LocalDelivery {
-  deliver(audience: ChannelSubscribers, message: Message): Delivered {
+  deliver(localSubscribers: ChannelSubscribers, message: Message): Delivered {
     let success = 0;
-    for (const subscriber of audience.subscribers) if (subscriber.onMessage(message)) success++;
-    return { success, fail: audience.subscribers.size - success };
+    for (const subscriber of localSubscribers.subscribers) if (subscriber.onMessage(message)) success++;
+    return { success, fail: localSubscribers.subscribers.size - success };
   }
   joined(): void {}
   left(): void {}

@@ -3,18 +3,18 @@ import t from 'tap';
 import type { Tuning } from '../../../src/core/mesh-options.js';
 import type { HistoryOutcome, PublishResult, SubscribeOutcome } from '../../../src/core/message.js';
 import { patternName } from '../../../src/core/pattern.js';
-import { bytes, KeptStage, textOf } from '../../sim/kept-stage.js';
+import { bytes, HistoryStage, textOf } from '../../sim/history-stage.js';
 
 /**
  * Creates three nodes and a channel that the second one leads. `request` makes the first node read, subscribe and
  * publish.
  */
 function setup(tuning: Partial<Tuning> = {}) {
-  const stage = new KeptStage({ nodes: 3, tuning: { redialMinMs: 1, ...tuning } }).ready();
+  const stage = new HistoryStage({ nodes: 3, tuning: { redialMinMs: 1, ...tuning } }).ready();
   const { mesh } = stage.node(0);
   const names = Array.from({ length: 100 }, (_, i) => `h${i}`);
   const channel = names.find((name) => mesh.explainHistory(name)!.keepers[0] === 'n2')!;
-  stage.say(2, channel, 'before').run(100);
+  stage.publishTexts(2, channel, 'before').run(100);
   const events: string[] = [];
   /** Starts all three operations in one tick. */
   const request = (): void => {
@@ -55,7 +55,7 @@ t.test('History: completes in-flight operations on the next leader after the lea
   stage.sim.cluster.crash(stage.site(1), false);
   stage.until('all operations finish', () => events.length === 3);
   t.notMatch(events.join(), /problem|unavailable|timeout/);
-  const stored = stage.answer<HistoryOutcome>(2, (mesh, done) => mesh.history(channel, {}, done));
+  const stored = stage.call<HistoryOutcome>(2, (mesh, done) => mesh.history(channel, {}, done));
   t.strictSame(stored.ok && stored.messages.map(textOf), ['before', 'now']);
 });
 
@@ -87,14 +87,14 @@ t.test(
 );
 
 t.test('History: a leader that was stalled confirms its leadership before it rejects a position', async (t) => {
-  const stage = new KeptStage({ nodes: 5, tuning: { profile: 'local', redialMinMs: 1 } }).ready();
+  const stage = new HistoryStage({ nodes: 5, tuning: { profile: 'local', redialMinMs: 1 } }).ready();
   const replicas = (name: string): string => `${stage.node(4).mesh.explainHistory(name)!.keepers}`;
   const channel = Array.from({ length: 300 }, (_, i) => `h${i}`).find((name) => replicas(name) === 'n2,n3,n4')!;
-  stage.say(4, channel, 'before');
+  stage.publishTexts(4, channel, 'before');
   stage.sim.cluster.stall(stage.site(1), 10_000);
-  stage.until('another node leads', () => !replicas(channel).includes('n2')).say(4, channel, 'one');
+  stage.until('another node leads', () => !replicas(channel).includes('n2')).publishTexts(4, channel, 'one');
   const since = stage.node(2).mesh.explainHistory(channel)!.position!;
-  stage.say(4, channel, 'two');
+  stage.publishTexts(4, channel, 'two');
   // The stalled node is back, but only the fifth node, which is not a replica, can reach it.
   for (const other of [0, 2, 3]) stage.hold(1, other).hold(other, 1);
   stage.until('the stalled node leads again', () => replicas(channel) === 'n2,n3,n4');
@@ -157,21 +157,21 @@ t.test('History: fails all pending operations when the node stops', async (t) =>
 t.test('History: a leaving node transfers its streams before it exits', async (t) => {
   const { stage, channel } = setup({ replicas: 1 });
   const names = Array.from({ length: 20 }, (_, i) => `h${i}`);
-  for (const name of names) stage.say(0, name, name);
+  for (const name of names) stage.publishTexts(0, name, name);
   const began = stage.now;
   t.ok(stage.left(1).now - began < 1000, 'the node leaves without waiting for a timeout');
   for (const name of [channel, ...names]) {
-    const stored = stage.answer<HistoryOutcome>(0, (mesh, done) => mesh.history(name, {}, done));
+    const stored = stage.call<HistoryOutcome>(0, (mesh, done) => mesh.history(name, {}, done));
     t.match(stored.ok && stored.messages.map(textOf).at(-1), name === channel ? /./ : name);
   }
 });
 
 t.test('History: a single node stores history and can leave immediately', async (t) => {
-  const stage = new KeptStage({ nodes: 1 }).ready();
+  const stage = new HistoryStage({ nodes: 1 }).ready();
   const { mesh } = stage.node(0);
   const client = stage.client(0);
   stage.join(0, client, 'h');
-  stage.say(0, 'h', 'one');
+  stage.publishTexts(0, 'h', 'one');
   t.strictSame([mesh.hasHistory('h'), mesh.positionOf('h')?.offset], [true, 1]);
   stage.sim.time.turn(stage.node(0), () => void mesh.unsubscribe(client, 'h'));
   t.equal(mesh.positionOf('h'), null, 'the position is null without subscribers');
@@ -189,7 +189,7 @@ t.test('History: a single node stores history and can leave immediately', async 
 });
 
 t.test('History: a single node delivers a publish made from a publish callback without delay', async (t) => {
-  const stage = new KeptStage({ nodes: 1 }).ready();
+  const stage = new HistoryStage({ nodes: 1 }).ready();
   const { mesh } = stage.node(0);
   const client = stage.client(0);
   stage.join(0, client, 'h');
@@ -202,7 +202,7 @@ t.test('History: a single node delivers a publish made from a publish callback w
 });
 
 t.test('History: rejects recoveries beyond the subscription limit', async (t) => {
-  const stage = new KeptStage({ nodes: 1 }).ready();
+  const stage = new HistoryStage({ nodes: 1 }).ready();
   const { mesh } = stage.node(0);
   const client = stage.client(0, { maxSubscriptions: 100, hasRoom: () => true });
   const outcomes = { ok: 0, limit: 0 };
@@ -216,8 +216,8 @@ t.test('History: rejects recoveries beyond the subscription limit', async (t) =>
 });
 
 t.test('History: runs no timers after the node has stopped', async (t) => {
-  const stage = new KeptStage({ nodes: 1 }).ready();
-  stage.say(0, 'h', 'one');
+  const stage = new HistoryStage({ nodes: 1 }).ready();
+  stage.publishTexts(0, 'h', 'one');
   stage.sim.time.turn(stage.node(0), () => stage.node(0).mesh.stop());
   stage.run(10_000);
   const { steps } = stage.sim.time;

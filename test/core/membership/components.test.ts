@@ -10,7 +10,7 @@ import { sample, shuffled } from '../../../src/core/util/random.js';
 import { SeededRandom } from '../../../src/sim/world/random.js';
 import { record as recordOf } from '../record.js';
 import { testClock } from '../test-clock.js';
-import { name } from './flock.js';
+import { name } from './test-cluster.js';
 
 const record = (nodeId: string, incarnation = 0): MemberRecord => recordOf(nodeId, { incarnation });
 

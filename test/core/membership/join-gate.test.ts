@@ -28,7 +28,7 @@ function createGate(addresses: string[], limits: Partial<JoinGateLimits> = {}) {
       clock: { now: () => now, after: () => () => {}, defer: () => {} },
       selfAddress: 'me:1',
       failureAt: (address) => (address === 'dead:1' ? 'refused' : null),
-      askAgain: () => void events.push(`asked again at ${now}`),
+      reannounceView: () => void events.push(`asked again at ${now}`),
     },
     { ...LIMITS, ...limits },
   );

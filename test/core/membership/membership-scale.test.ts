@@ -2,12 +2,12 @@ import t from 'tap';
 import { PROFILES } from '../../../src/core/membership/timing-profiles.js';
 import { View } from '../../../src/core/peers/view.js';
 import { record } from '../record.js';
-import { Flock, name } from './flock.js';
+import { name, TestCluster } from './test-cluster.js';
 
 /** Returns the control messages per member per second in an idle mesh. */
 function idleMessageRate(count: number): number {
   // The low multiplier sends each initial update only once, so that the mesh becomes idle quickly.
-  const cluster = new Flock({ ...PROFILES.lan, retransmitMultiplier: 0.1 });
+  const cluster = new TestCluster({ ...PROFILES.lan, retransmitMultiplier: 0.1 });
   cluster.addAll(count);
   cluster.run(3000);
   for (const node of cluster.nodes.values()) node.sent = 0;
@@ -25,7 +25,7 @@ t.test('Membership: the idle message rate per member is the same with 10 and 500
 });
 
 t.test('Membership: 500 joins in one event-loop iteration cause one view change', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   const a = cluster.add('a');
   for (let i = 0; i < 500; i++) a.merge([record(name(i), { boot: i + 1 })]);
   cluster.endTurn();

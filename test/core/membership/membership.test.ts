@@ -1,12 +1,12 @@
 import t from 'tap';
 import type { MemberRecord } from '../../../src/core/frames/index.js';
 import { PROFILES } from '../../../src/core/membership/timing-profiles.js';
-import { Flock, name } from './flock.js';
+import { name, TestCluster } from './test-cluster.js';
 
 const names = (members: readonly MemberRecord[]): string[] => members.map((member) => member.nodeId);
 
 t.test('Membership: adds gossiped members to the view and reports one change per event-loop iteration', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   const a = cluster.add('a');
   const records = ['b', 'c', 'd'].map((id) => cluster.add(id).self());
   for (const record of records) a.merge([record]);
@@ -23,7 +23,7 @@ t.test('Membership: adds gossiped members to the view and reports one change per
 });
 
 t.test('Membership: gossip spreads updates until all views have the same digest', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   for (let i = 0; i < 12; i++) cluster.add(name(i));
   for (let i = 1; i < 12; i++) cluster.meet(name(0), name(i));
   cluster.run(3000);
@@ -33,7 +33,7 @@ t.test('Membership: gossip spreads updates until all views have the same digest'
 });
 
 t.test('Membership: a role change alters the digest, but a suspicion does not', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   const [a, b] = cluster.addAll(3);
   t.ok(b.turnInto('full'), 'the role changes for a joining member');
   t.notOk(b.turnInto('full'));
@@ -53,7 +53,7 @@ t.test('Membership: a role change alters the digest, but a suspicion does not', 
 });
 
 t.test('Membership: a suspect refutes the suspicion with a higher incarnation', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   const [a, b, c] = cluster.addAll(3);
   a.merge([{ ...b.self(), state: 'suspect', accuser: name(2) }]);
   cluster.run(3000);
@@ -68,7 +68,7 @@ t.test('Membership: a suspect refutes the suspicion with a higher incarnation', 
 });
 
 t.test('Membership: a node resends its refutation to a member that gossips an outdated suspicion', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   const [a, b] = cluster.addAll(2);
   const suspected: MemberRecord = { ...b.self(), state: 'suspect', accuser: name(0) };
   b.merge([suspected]);
@@ -81,7 +81,7 @@ t.test('Membership: a node resends its refutation to a member that gossips an ou
 });
 
 t.test('Membership: a dead member can return only with the next generation', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   const [a, b] = cluster.addAll(3);
   cluster.disconnect(0, 1);
   const identity = b.self();
@@ -110,7 +110,7 @@ t.test('Membership: a dead member can return only with the next generation', asy
 t.test(
   'Membership: keeps a connected member that another node declared dead, and lets it refute the death',
   async (t) => {
-    const cluster = new Flock();
+    const cluster = new TestCluster();
     const [a, b] = cluster.addAll(3);
     a.merge([{ ...b.self(), state: 'dead', accuser: name(2) }]);
     cluster.endTurn();
@@ -132,7 +132,7 @@ t.test(
 );
 
 t.test('Membership: probes a member immediately when it is reported dead, even in a large mesh', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   const [a, b] = cluster.addAll(100);
   cluster.of(name(1)).silent = true;
   a.merge([{ ...b.self(), state: 'dead', accuser: name(2) }]);
@@ -141,7 +141,7 @@ t.test('Membership: probes a member immediately when it is reported dead, even i
 });
 
 t.test('Membership: a node refutes its own death with the next generation', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   const [a, b, c] = cluster.addAll(4);
   c.merge([{ ...a.self(), state: 'dead', accuser: name(3) }]);
   cluster.run(5000);
@@ -153,7 +153,7 @@ t.test('Membership: a node refutes its own death with the next generation', asyn
 
 t.test('Membership: no generation or incarnation value can lock out a member or its restarted process', async (t) => {
   for (const count of [2 ** 20, 2 ** 50, 2 ** 52 - 1, Number.MAX_SAFE_INTEGER, 2 ** 63, 2 ** 64]) {
-    const cluster = new Flock(PROFILES.local);
+    const cluster = new TestCluster(PROFILES.local);
     const [a, b] = cluster.addAll(3);
     const isBack = (what: string): void => {
       for (let round = 0; round < 5; round++) {
@@ -184,7 +184,7 @@ t.test('Membership: a restarted process replaces its predecessor regardless of i
     [5, 9],
     [9, 5],
   ]) {
-    const cluster = new Flock();
+    const cluster = new TestCluster();
     const a = cluster.add('a', 1);
     cluster.add('b', old);
     cluster.add('c', 2);
@@ -208,7 +208,7 @@ t.test('Membership: a restarted process replaces its predecessor regardless of i
 
 t.test('Membership: all nodes remove a killed process within one second if its host refuses connections', async (t) => {
   for (const count of [2, 3, 10]) {
-    const cluster = new Flock();
+    const cluster = new TestCluster();
     cluster.addAll(count);
     cluster.run(5000);
     cluster.kill(name(1), true);
@@ -225,7 +225,7 @@ t.test('Membership: all nodes remove a killed process within one second if its h
 });
 
 t.test('Membership: refused connections from one node do not remove a member that others can reach', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   const [a] = cluster.addAll(5);
   cluster.noSession.add(`${name(0)}>${name(1)}`);
   cluster.noSession.add(`${name(1)}>${name(0)}`);
@@ -250,7 +250,7 @@ for (const [profile, count, limitMs] of [
     `Membership: removes an unresponsive host from a mesh of ${count} within ${limitMs} ms in profile ${profile}`,
     async (t) => {
       for (let seed = 1; seed <= 30; seed++) {
-        const cluster = new Flock(PROFILES[profile], seed);
+        const cluster = new TestCluster(PROFILES[profile], seed);
         cluster.addAll(count);
         cluster.run(20_000 + 37 * seed);
         cluster.of(name(1)).silent = true;
@@ -265,7 +265,7 @@ for (const [profile, count, limitMs] of [
 }
 
 t.test('Membership: declares no member dead in an idle mesh with high latency', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   cluster.latencyMs = 100;
   cluster.addAll(10);
   cluster.run(300_000);
@@ -281,7 +281,7 @@ t.test('Membership: sends about one probe per pair every three intervals in a sm
     [2, 1],
     [3, 3],
   ]) {
-    const cluster = new Flock(PROFILES.lan);
+    const cluster = new TestCluster(PROFILES.lan);
     cluster.addAll(count);
     cluster.run(20_000);
     const sent = (): number => [...cluster.nodes.values()].reduce((sum, node) => sum + node.sent, 0);
@@ -294,7 +294,7 @@ t.test('Membership: sends about one probe per pair every three intervals in a sm
 });
 
 t.test('Membership: indirect probes keep two members alive that cannot reach each other', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   cluster.addAll(4);
   cluster.noSession.add(`${name(0)}>${name(1)}`);
   cluster.noSession.add(`${name(1)}>${name(0)}`);
@@ -307,7 +307,7 @@ t.test('Membership: indirect probes keep two members alive that cannot reach eac
 });
 
 t.test('Membership: declares a member dead if it can receive but not send', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   cluster.addAll(4);
   for (let i = 1; i < 4; i++) cluster.cut.add(`${name(0)}>${name(i)}`);
   cluster.run(15_000);
@@ -315,7 +315,7 @@ t.test('Membership: declares a member dead if it can receive but not send', asyn
 });
 
 t.test('Membership: declares no member dead after the local process was paused', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   const [a] = cluster.addAll(3);
   a.merge([{ ...cluster.of(name(1)).membership.self(), state: 'suspect', accuser: name(2) }]);
   cluster.run(10);
@@ -328,7 +328,7 @@ t.test('Membership: declares no member dead after the local process was paused',
 });
 
 t.test('Membership: a graceful leave changes the role to leaving and then the state to left', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   const [a, b] = cluster.addAll(5);
   b.turnInto('full');
   cluster.run(2000);
@@ -354,7 +354,7 @@ t.test(
   'Membership: reports a member that refutes its death as returned, and ignores failed probes of its old generation',
   async (t) => {
     for (let ms = 50; ms < 3000; ms += 50) {
-      const cluster = new Flock(PROFILES.lan, ms);
+      const cluster = new TestCluster(PROFILES.lan, ms);
       const [a, b] = cluster.addAll(2);
       cluster.of(name(1)).silent = true;
       cluster.run(ms);
@@ -375,7 +375,7 @@ t.test(
 t.test(
   'Membership: reconnect candidates are dead members and seeds, except the addresses of live members',
   async (t) => {
-    const cluster = new Flock();
+    const cluster = new TestCluster();
     const [a, b] = cluster.addAll(3);
     cluster.disconnect(0, 1);
     a.merge([{ ...b.self(), state: 'dead', accuser: name(2) }]);
@@ -385,7 +385,7 @@ t.test(
 
 t.test('Membership: all views converge after a partition heals', async (t) => {
   for (let seed = 1; seed <= 20; seed++) {
-    const cluster = new Flock(PROFILES.local, seed);
+    const cluster = new TestCluster(PROFILES.local, seed);
     cluster.addAll(6);
     const left = [0, 1, 2].map(name);
     const right = [3, 4, 5].map(name);
@@ -413,7 +413,7 @@ t.test('Membership: all views converge after a partition heals', async (t) => {
 });
 
 t.test('Membership: recordsSince() returns the changed records, or all records for a count of 0', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   const [a, b] = cluster.addAll(4);
   const count = a.changeCount();
   t.strictSame(a.recordsSince(count), []);
@@ -433,7 +433,7 @@ t.test('Membership: recordsSince() returns the changed records, or all records f
 t.test(
   'Membership: a joining node starts 1,000 generations above its predecessor and ignores older records',
   async (t) => {
-    const cluster = new Flock();
+    const cluster = new TestCluster();
     const a = cluster.add('a', 5);
     cluster.of('a').ready = false;
     const earlier: MemberRecord = { ...a.self(), boot: 9, gen: 3, state: 'dead' };
@@ -448,7 +448,7 @@ t.test(
 );
 
 t.test('Membership: a ready node is replaced only by an overriding live process at another address', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   const a = cluster.add('a', 5);
   const other: MemberRecord = { ...a.self(), boot: 4, address: 'elsewhere:1' };
   a.merge([other]);
@@ -465,7 +465,7 @@ t.test('Membership: a ready node is replaced only by an overriding live process 
 t.test(
   "Membership: admits a node ID's current identity, its next generation, and a new process 1,000 generations higher",
   async (t) => {
-    const cluster = new Flock();
+    const cluster = new TestCluster();
     const a = cluster.add('a');
     const b: MemberRecord = { ...a.self(), nodeId: 'b', boot: 5, gen: 2 };
     t.notOk(a.isTombstoned(b), 'an unknown node ID is admitted');
@@ -479,7 +479,7 @@ t.test(
 );
 
 t.test('Membership: notifies a suspect when its session is restored, so that it refutes immediately', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   const [a, b] = cluster.addAll(3);
   cluster.run(20_000);
   a.merge([{ ...b.self(), state: 'suspect', accuser: name(2) }]);
@@ -491,7 +491,7 @@ t.test('Membership: notifies a suspect when its session is restored, so that it 
 });
 
 t.test('Membership: a node that has left sends nothing and refutes nothing', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   const [a, b] = cluster.addAll(2);
   a.left();
   const { sent } = cluster.of(name(0));
@@ -505,7 +505,7 @@ t.test('Membership: a node that has left sends nothing and refutes nothing', asy
 });
 
 t.test('Membership: stores the tombstone of an unknown node but does not pass it on', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   const [a, b] = cluster.addAll(2);
   const ghost: MemberRecord = { ...b.self(), nodeId: 'ghost', boot: 99, state: 'dead' };
   a.merge([ghost]);
@@ -516,7 +516,7 @@ t.test('Membership: stores the tombstone of an unknown node but does not pass it
 });
 
 t.test('Membership: limits the number of tombstones', async (t) => {
-  const cluster = new Flock({ ...PROFILES.lan, tombstones: 10 });
+  const cluster = new TestCluster({ ...PROFILES.lan, tombstones: 10 });
   const a = cluster.add('a');
   for (let i = 0; i < 50; i++) {
     const record: MemberRecord = { ...a.self(), nodeId: name(i), boot: i + 1 };
@@ -533,7 +533,7 @@ t.test('Membership: confirmations shorten a suspicion, and each accuser counts o
     [['x', 'x', 'x'], false],
     [['x', 'y', 'z'], true],
   ] as const) {
-    const cluster = new Flock();
+    const cluster = new TestCluster();
     const [a, b] = cluster.addAll(10);
     cluster.of(name(0)).silent = true;
     cluster.disconnect(0, 1);
@@ -548,7 +548,7 @@ t.test('Membership: confirmations shorten a suspicion, and each accuser counts o
 
 t.test('Membership: a restored session cancels the short timeout after a refused connection', async (t) => {
   for (const isBack of [true, false]) {
-    const cluster = new Flock();
+    const cluster = new TestCluster();
     const [a] = cluster.addAll(2);
     cluster.cut.add(`${name(0)}>${name(1)}`).add(`${name(1)}>${name(0)}`);
     a.linkLost(name(1), 'refused');
@@ -562,7 +562,7 @@ t.test('Membership: a restored session cancels the short timeout after a refused
 });
 
 t.test('Membership: merges a pushed state and responds with its own', async (t) => {
-  const cluster = new Flock();
+  const cluster = new TestCluster();
   const [a, b] = [cluster.add('a'), cluster.add('b')];
   a.apiAt('api:1');
   b.merge([{ ...b.self(), nodeId: 'c', boot: 3 }]);

@@ -1,16 +1,16 @@
 import t from 'tap';
 import type { HistoryOutcome, Message } from '../../../src/core/message.js';
-import { bytes, KeptStage } from '../../sim/kept-stage.js';
+import { bytes, HistoryStage } from '../../sim/history-stage.js';
 
 t.test("Exclusion: subscribers and history readers get the publisher's headers unchanged", async (t) => {
-  const stage = new KeptStage({ nodes: 3 }).ready();
+  const stage = new HistoryStage({ nodes: 3 }).ready();
   const received: Message[] = [];
   stage.join(0, stage.client(0, { onMessage: (message) => received.push(message) > 0 }), 'h1');
   const exclude = stage.client(2).id;
   const all = ['', '{"tags":{"exclude":"x"}}'];
   for (const headers of all)
-    stage.answer(1, (mesh, done) => mesh.publish('h1', bytes('a'), false, done, { exclude, headers }));
-  const read = stage.answer<HistoryOutcome>(2, (mesh, done) => mesh.history('h1', {}, done));
+    stage.call(1, (mesh, done) => mesh.publish('h1', bytes('a'), false, done, { exclude, headers }));
+  const read = stage.call<HistoryOutcome>(2, (mesh, done) => mesh.history('h1', {}, done));
   for (const messages of [received, read.ok ? read.messages : []])
     t.strictSame(
       messages.map((message) => [message.exclude, message.headers]),
@@ -19,14 +19,14 @@ t.test("Exclusion: subscribers and history readers get the publisher's headers u
 });
 
 t.test('Exclusion: a publish is refused while a member does not support it', async (t) => {
-  const olderId = new KeptStage({ nodes: 3 }).ready().node(2).mesh.nodeId;
-  const stage = new KeptStage({ nodes: 3, olderNodes: [olderId] }).ready();
+  const olderId = new HistoryStage({ nodes: 3 }).ready().node(2).mesh.nodeId;
+  const stage = new HistoryStage({ nodes: 3, olderNodes: [olderId] }).ready();
   const client = stage.client(2);
   stage.join(2, client, 'plain');
-  const refusal = stage.answer(0, (mesh, done) =>
+  const refusal = stage.call(0, (mesh, done) =>
     done(mesh.publish('plain', bytes('a'), false, null, { exclude: client.id })),
   );
   t.match(refusal, `node ${olderId} does not support it`);
-  stage.say(0, 'plain', 'b');
+  stage.publishTexts(0, 'plain', 'b');
   t.strictSame(client.got, ['b']);
 });

@@ -2,7 +2,7 @@
 import t from 'tap';
 import type { SubscribeOutcome } from '../../../src/core/message.js';
 import { patternName } from '../../../src/core/pattern.js';
-import { bytes, KeptStage } from '../../sim/kept-stage.js';
+import { bytes, HistoryStage } from '../../sim/history-stage.js';
 import { Stage } from '../../sim/stage.js';
 
 const complete = (success: number) => ({ success, fail: 0, unconfirmed: [] });
@@ -47,7 +47,7 @@ t.test("GracefulLeave: delivers the node's last publish and then stops promptly"
   });
   const drainedAt = stage.now;
   stage.run(1000);
-  t.strictSame(stage.sim.ledger.publications.at(-1)!.result, complete(1));
+  t.strictSame(stage.sim.oracle.publications.at(-1)!.result, complete(1));
   t.ok(state.leftAt - drainedAt < 20, `${state.leftAt - drainedAt} ms`);
 });
 
@@ -82,7 +82,7 @@ t.test('GracefulLeave: after GOODBYE, waits for in-flight messages and opens no 
 });
 
 t.test('GracefulLeave: accepts subscribes until draining starts and publishes until it ends', async (t) => {
-  const stage = new KeptStage({ nodes: 2 }).ready();
+  const stage = new HistoryStage({ nodes: 2 }).ready();
   const { mesh } = stage.node(0);
   const client = stage.client(0);
   const said = (): unknown[] => {
@@ -119,7 +119,7 @@ t.test('GracefulLeave: accepts subscribes until draining starts and publishes un
 });
 
 t.test('GracefulLeave: reconnects a lost link while clients remain', async (t) => {
-  const stage = new KeptStage({ nodes: 2 }).ready();
+  const stage = new HistoryStage({ nodes: 2 }).ready();
   const { mesh } = stage.node(0);
   const isLinked = (): boolean => mesh.members()[0].connected;
   leaving(stage, 0);
@@ -129,7 +129,7 @@ t.test('GracefulLeave: reconnects a lost link while clients remain', async (t) =
 });
 
 t.test('GracefulLeave: an unresponsive member delays each step only until its timeout', async (t) => {
-  const stage = new KeptStage({ nodes: 2, tuning: { leaveStepMs: 300, profile: 'wan' } }).ready();
+  const stage = new HistoryStage({ nodes: 2, tuning: { leaveStepMs: 300, profile: 'wan' } }).ready();
   const { mesh } = stage.node(0);
   stage.join(0, stage.client(0), 'c');
   stage.hold(1, 0);

@@ -2,11 +2,11 @@ import t from 'tap';
 import type { PublishOptions, PublishResult } from '../../../src/core/message.js';
 import type { Swarm } from '../../../src/sim/scenario/swarm.js';
 import { SeededRandom } from '../../../src/sim/world/random.js';
-import { bytes, KeptStage } from '../../sim/kept-stage.js';
+import { bytes, HistoryStage } from '../../sim/history-stage.js';
 
 /** Starts a mesh with one subscriber of `channel` on its first node. */
 function setUp(channel: string, overrides: Partial<Swarm> = {}) {
-  const stage = new KeptStage({ nodes: 4, ...overrides }).ready();
+  const stage = new HistoryStage({ nodes: 4, ...overrides }).ready();
   const client = stage.client(0);
   stage.join(0, client, channel);
   const start = (index: number, text: string, options: PublishOptions, done: (result: PublishResult) => void): void =>
@@ -45,7 +45,7 @@ for (const [title, channel, options] of [
 t.test('Idempotency: a duplicate gets the original position after the history has moved on', async (t) => {
   const { stage, got, publish } = setUp('h1');
   const { position } = publish(1, 'first', { key: 'k' });
-  stage.say(2, 'h1', ...Array.from({ length: 250 }, () => 'filler')).run(10_000);
+  stage.publishTexts(2, 'h1', ...Array.from({ length: 250 }, () => 'filler')).run(10_000);
   t.strictSame(publish(3, 'again', { key: 'k' }), { success: 0, fail: 0, unconfirmed: [], known: true, position });
   t.notOk(got.includes('again'));
 });
@@ -119,7 +119,7 @@ t.test('Idempotency: keys survive the replacement of every node', async (t) => {
 
 t.test('Idempotency: an unreachable replica does not fail a publish, and no majority is an error', async (t) => {
   const { stage, got, publish } = setUp('plain', { nodes: 3, tuning: { profile: 'wan' } });
-  stage.part([2], [0, 1]);
+  stage.partition([2], [0, 1]);
   t.equal(publish(1, 'first', { key: 'k' }).success, 1);
   t.equal(publish(0, 'again', { key: 'k' }).known, true);
   t.match(publish(2, 'isolated', { key: 'other' }).problem, /could not be reserved on .* retry with the same key/);

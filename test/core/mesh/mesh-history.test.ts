@@ -5,15 +5,15 @@ import type { HistoryOutcome, PresenceOutcome, PublishResult, SubscribeOutcome }
 import type { PresenceChangeEntry } from '../../../src/core/presence/entry-codec.js';
 import { presenceStreamOf } from '../../../src/core/presence-stream-name.js';
 import type { World } from '../../../src/sim/world/sim-node.js';
-import { bytes, KeptStage, textOf } from '../../sim/kept-stage.js';
+import { bytes, HistoryStage, textOf } from '../../sim/history-stage.js';
 
 const ALL = [0, 1, 2, 3];
 
 t.test('Mesh history: every node can read a history that only the replicas store', async (t) => {
-  const stage = new KeptStage({ nodes: 4, tuning: { replicas: 2 } }).ready();
-  stage.say(0, 'h', 'one', 'two').say(1, 'h', 'three').run(100);
+  const stage = new HistoryStage({ nodes: 4, tuning: { replicas: 2 } }).ready();
+  stage.publishTexts(0, 'h', 'one', 'two').publishTexts(1, 'h', 'three').run(100);
   for (const node of ALL) {
-    const outcome = stage.answer<HistoryOutcome>(node, (mesh, done) => mesh.history('h', {}, done));
+    const outcome = stage.call<HistoryOutcome>(node, (mesh, done) => mesh.history('h', {}, done));
     t.match(outcome, { ok: true, position: { offset: 3 }, recovered: true, reason: null });
     t.strictSame(outcome.ok && outcome.messages.map(textOf), ['one', 'two', 'three']);
   }
@@ -36,11 +36,11 @@ t.test('Mesh history: every node can read a history that only the replicas store
 });
 
 t.test('Mesh history: replays missed messages after a position, then delivers live ones', async (t) => {
-  const stage = new KeptStage({ nodes: 4 }).ready();
+  const stage = new HistoryStage({ nodes: 4 }).ready();
   const first = stage.client(1);
   const joined = stage.join(1, first, 'h');
   t.match(joined, { ok: true, degraded: false, history: { recovered: null, replay: [] } });
-  stage.say(0, 'h', 'one', 'two', 'three');
+  stage.publishTexts(0, 'h', 'one', 'two', 'three');
   t.strictSame(first.got, ['one', 'two', 'three']);
   const position = stage.node(1).mesh.positionOf('h')!;
   t.equal(position.offset, 3);
@@ -49,7 +49,7 @@ t.test('Mesh history: replays missed messages after a position, then delivers li
   const outcome = stage.join(2, back, 'h', { since: { ...position, offset: 1 } });
   t.match(outcome, { ok: true, history: { position, recovered: true, reason: null } });
   t.strictSame(outcome.ok && outcome.history!.replay.map(textOf), ['two', 'three']);
-  stage.say(3, 'h', 'four');
+  stage.publishTexts(3, 'h', 'four');
   t.strictSame(back.got, ['four']);
   const again = stage.join(2, back, 'h', { since: { ...position, offset: 1 } });
   t.match(
@@ -59,16 +59,16 @@ t.test('Mesh history: replays missed messages after a position, then delivers li
   );
   t.strictSame(stage.node(2).mesh.channelsOf(back), ['h']);
   t.ok(stage.node(2).mesh.unsubscribe(back, 'h'));
-  stage.say(3, 'h', 'five');
+  stage.publishTexts(3, 'h', 'five');
   t.strictSame(back.got, ['four']);
 });
 
 t.test('Mesh history: continues after lost sessions and a leader crash', async (t) => {
-  const stage = new KeptStage({ nodes: 4, tuning: { redialMinMs: 1 } }).ready();
+  const stage = new HistoryStage({ nodes: 4, tuning: { redialMinMs: 1 } }).ready();
   const { cluster } = stage.sim;
   const reader = stage.client(0);
   stage.join(0, reader, 'h');
-  stage.say(0, 'h', 'first');
+  stage.publishTexts(0, 'h', 'first');
   const since = stage.node(0).mesh.positionOf('h')!;
   const texts = ['first'];
   const say = (text: string): void => {
@@ -98,17 +98,17 @@ t.test('Mesh history: continues after lost sessions and a leader crash', async (
 });
 
 t.test('Mesh history: raises no gap when a long-idle channel gets a message', async (t) => {
-  const stage = new KeptStage({ nodes: 4, tuning: { historyMetaTtlMs: 3000 } }).ready();
+  const stage = new HistoryStage({ nodes: 4, tuning: { historyMetaTtlMs: 3000 } }).ready();
   const gaps: unknown[] = [];
   for (const { mesh } of stage.sim.cluster.nodes) mesh.onGap((...gap) => void gaps.push(gap));
   const client = stage.client(0);
   stage.join(0, client, 'h');
-  stage.run(10_000).say(1, 'h', 'one').run(10_000).say(2, 'h', 'two').run(1000);
+  stage.run(10_000).publishTexts(1, 'h', 'one').run(10_000).publishTexts(2, 'h', 'two').run(1000);
   t.strictSame([client.got, gaps], [['one', 'two'], []]);
 });
 
 t.test('Mesh history: reports no_history for a channel without history', async (t) => {
-  const stage = new KeptStage({ nodes: 2 }).ready();
+  const stage = new HistoryStage({ nodes: 2 }).ready();
   const since = { epoch: 'a-1', offset: 1 };
   t.match(stage.join(1, stage.client(1), 'c', { since }), {
     ok: true,
@@ -119,10 +119,10 @@ t.test('Mesh history: reports no_history for a channel without history', async (
     [mesh.hasHistory('h'), mesh.hasHistory('c'), mesh.hasPresence('p'), mesh.hasPresence('h')],
     [true, false, true, false],
   );
-  const history = (channel: string) => stage.answer(1, (_, done) => mesh.history(channel, {}, done));
+  const history = (channel: string) => stage.call(1, (_, done) => mesh.history(channel, {}, done));
   t.strictSame(history('c'), { ok: false, reason: 'no_history' });
   t.strictSame(
-    stage.answer(1, (_, done) => mesh.presence('c', {}, done)),
+    stage.call(1, (_, done) => mesh.presence('c', {}, done)),
     { ok: false, reason: 'no_presence' },
   );
 });
@@ -136,9 +136,8 @@ t.test('HistoryPolicies: invalid channel names have neither history nor presence
 });
 
 t.test('Mesh presence: any node can list members and watch joins, updates and leaves', async (t) => {
-  const stage = new KeptStage({ nodes: 3 }).ready();
-  const list = (limit?: number) =>
-    stage.answer<PresenceOutcome>(2, (mesh, done) => mesh.presence('p', { limit }, done));
+  const stage = new HistoryStage({ nodes: 3 }).ready();
+  const list = (limit?: number) => stage.call<PresenceOutcome>(2, (mesh, done) => mesh.presence('p', { limit }, done));
   const ann = stage.client(0, { presence: { user: 'ann', info: 'x' } });
   const bob = stage.client(1, { presence: { user: 'bob', info: '' } });
   stage.join(0, ann, 'p');
@@ -152,7 +151,7 @@ t.test('Mesh presence: any node can list members and watch joins, updates and le
   });
   const changes: PresenceChangeEntry[] = [];
   let end = (): void => {};
-  stage.answer(2, (mesh, done) => {
+  stage.call(2, (mesh, done) => {
     end = mesh.followPresence('p', (change) => changes.push(change), done);
   });
   stage.join(1, bob, 'p');
@@ -175,9 +174,9 @@ t.test('Mesh presence: any node can list members and watch joins, updates and le
 });
 
 t.test("Mesh presence: delays a user's leave event by the grace period, or until the user reconnects", async (t) => {
-  const stage = new KeptStage({ nodes: 3, tuning: { presenceGraceMs: 1000 } }).ready();
+  const stage = new HistoryStage({ nodes: 3, tuning: { presenceGraceMs: 1000 } }).ready();
   const changes: string[] = [];
-  stage.answer(2, (mesh, done) => {
+  stage.call(2, (mesh, done) => {
     mesh.followPresence(
       'p',
       ({ event, user, info, clients }) => changes.push(`${event} ${user}${info} ${clients}`),
@@ -212,13 +211,13 @@ t.test("Mesh presence: delays a user's leave event by the grace period, or until
 });
 
 t.test('Mesh presence: lists and watchers converge after lost sessions and a crash', async (t) => {
-  const stage = new KeptStage({ nodes: 4, tuning: { redialMinMs: 1 } }).ready();
+  const stage = new HistoryStage({ nodes: 4, tuning: { redialMinMs: 1 } }).ready();
   const there = new Set<string>();
-  stage.answer<PresenceOutcome>(3, (mesh, done) => {
+  stage.call<PresenceOutcome>(3, (mesh, done) => {
     mesh.followPresence('p', ({ event, user }) => there[event === 'leave' ? 'delete' : 'add'](user), done);
   });
   const users = (node: number): string[] => {
-    const outcome = stage.answer<PresenceOutcome>(node, (mesh, done) => mesh.presence('p', {}, done));
+    const outcome = stage.call<PresenceOutcome>(node, (mesh, done) => mesh.presence('p', {}, done));
     return outcome.ok ? outcome.members.map(({ user }) => user).sort() : [];
   };
   const clients = ALL.map((node) => stage.client(node, { presence: { user: `${node}`, info: '' } }));
@@ -242,27 +241,27 @@ t.test('Mesh presence: lists and watchers converge after lost sessions and a cra
 });
 
 t.test('Mesh presence: suppresses events and truncates lists above their limits', async (t) => {
-  const stage = new KeptStage({ nodes: 2, tuning: { presenceChangesUpTo: 3, presenceListed: 4 } }).ready();
+  const stage = new HistoryStage({ nodes: 2, tuning: { presenceChangesUpTo: 3, presenceListed: 4 } }).ready();
   const heard: number[] = [];
-  stage.answer(1, (mesh, done) => {
+  stage.call(1, (mesh, done) => {
     mesh.followPresence('p', ({ clients }) => heard.push(clients), done);
   });
   const clients = Array.from({ length: 6 }, (_, i) => stage.client(0, { presence: { user: `u${i % 2}`, info: '' } }));
   for (const client of clients) stage.join(0, client, 'p');
   stage.run(1000);
   t.strictSame(heard, [1, 2, 3, 4], 'the join that exceeds the limit is the last event');
-  const outcome = stage.answer<PresenceOutcome>(1, (mesh, done) => mesh.presence('p', {}, done));
+  const outcome = stage.call<PresenceOutcome>(1, (mesh, done) => mesh.presence('p', {}, done));
   t.match(outcome, { clients: 6, users: 2, complete: false });
   t.equal(outcome.ok && outcome.members.length, 4);
 });
 
 t.test('Mesh history: delivers messages but refuses recovery while history settings differ', async (t) => {
-  const stage = new KeptStage({ nodes: 2 }).ready();
+  const stage = new HistoryStage({ nodes: 2 }).ready();
   const { cluster } = stage.sim;
   const world = cluster.world as { history?: World['history'] };
   const first = stage.client(0);
   stage.join(0, first, 'h');
-  stage.say(1, 'h', 'before');
+  stage.publishTexts(1, 'h', 'before');
   const before = stage.node(0).mesh.positionOf('h')!;
   const { history } = world;
   world.history = [{ channels: ['h*'], size: 5, ttlMs: 1000 }];
@@ -270,7 +269,7 @@ t.test('Mesh history: delivers messages but refuses recovery while history setti
   cluster.start(other, [stage.site(0)]);
   world.history = history;
   stage.until('three are ready', () => cluster.nodes.every(({ mesh }) => mesh.phase === 'ready' && mesh.isViewAcked()));
-  stage.run(500).say(1, 'h', 'meanwhile');
+  stage.run(500).publishTexts(1, 'h', 'meanwhile');
   t.strictSame(first.got, ['before', 'meanwhile']);
   const back = () => {
     const outcome = stage.join(1, stage.client(1), 'h', { since: before });
@@ -279,17 +278,17 @@ t.test('Mesh history: delivers messages but refuses recovery while history setti
   t.strictSame(back(), [false, 'rules_differ']);
   cluster.crash(other, false);
   stage.until('two are left', () => stage.node(0).mesh.members().length === 1);
-  stage.run(1000).say(1, 'h', 'after');
+  stage.run(1000).publishTexts(1, 'h', 'after');
   t.strictSame(first.got, ['before', 'meanwhile', 'after']);
   const after = stage.node(0).mesh.positionOf('h')!;
-  stage.say(1, 'h', 'last');
+  stage.publishTexts(1, 'h', 'last');
   t.match(stage.join(1, stage.client(1), 'h', { since: after }), { ok: true, history: { recovered: true } });
   t.equal(back() && (back() as unknown[])[0], false, 'recovery across the period of differing settings fails');
 });
 
 t.test('Mesh history: unsubscribing during recovery fails the subscribe with closed', async (t) => {
-  const stage = new KeptStage({ nodes: 3 }).ready();
-  stage.say(0, 'h', 'one');
+  const stage = new HistoryStage({ nodes: 3 }).ready();
+  stage.publishTexts(0, 'h', 'one');
   const node = stage.node(1);
   const outcomes: SubscribeOutcome[] = [];
   for (const more of [{}, { hasRoom: () => false }]) {
@@ -309,9 +308,9 @@ t.test('Mesh history: unsubscribing during recovery fails the subscribe with clo
 });
 
 t.test('Mesh history: stores a repeated idempotency key once and reports the duplicate', async (t) => {
-  const stage = new KeptStage({ nodes: 3 }).ready();
+  const stage = new HistoryStage({ nodes: 3 }).ready();
   const publish = (node: number, key?: string) =>
-    stage.answer<PublishResult>(node, (mesh, done) => {
+    stage.call<PublishResult>(node, (mesh, done) => {
       t.equal(mesh.publish('h', new Uint8Array(1), false, done, { key }), null);
     });
   const first = publish(0, 'k');
@@ -331,11 +330,11 @@ t.test('Mesh history: stores a repeated idempotency key once and reports the dup
 });
 
 t.test('Mesh history: reports why a position cannot be recovered', async (t) => {
-  const stage = new KeptStage({ nodes: 3 }).ready();
-  for (let i = 0; i < 103; i++) stage.say(0, 'h', `${i}`);
+  const stage = new HistoryStage({ nodes: 3 }).ready();
+  for (let i = 0; i < 103; i++) stage.publishTexts(0, 'h', `${i}`);
   const position = stage.node(0).mesh.explainHistory('h')!.position!;
   const since = (offset: number, epoch = position.epoch) => {
-    const outcome = stage.answer<HistoryOutcome>(1, (mesh, done) =>
+    const outcome = stage.call<HistoryOutcome>(1, (mesh, done) =>
       mesh.history('h', { since: { epoch, offset } }, done),
     );
     return outcome.ok && (outcome.reason ?? outcome.messages.length);
@@ -343,21 +342,21 @@ t.test('Mesh history: reports why a position cannot be recovered', async (t) => 
   t.equal(position.offset, 103);
   t.strictSame([since(2), since(3), since(103), since(104)], ['too_old', 100, 0, 'future']);
   t.strictSame([since(50, 'x-1'), since(0, ''), since(-7, '')], ['unknown_epoch', 'too_old', 7]);
-  stage.say(0, 'h2', 'one', 'two');
-  const all = stage.answer<HistoryOutcome>(1, (mesh, done) =>
+  stage.publishTexts(0, 'h2', 'one', 'two');
+  const all = stage.call<HistoryOutcome>(1, (mesh, done) =>
     mesh.history('h2', { since: { epoch: '', offset: 0 } }, done),
   );
   t.strictSame(all.ok && all.messages.map(textOf), ['one', 'two'], 'offset 0 without an epoch reads from the start');
 });
 
 t.test('Mesh: history and presence queries fail if the leader is unreachable or the node is not ready', async (t) => {
-  const stage = new KeptStage({ nodes: 2, tuning: { subscribeTimeoutMs: 300 } }).ready();
+  const stage = new HistoryStage({ nodes: 2, tuning: { subscribeTimeoutMs: 300 } }).ready();
   const channel = Array.from({ length: 50 }, (_, i) => `p${i}`).find(
     (name) => stage.node(0).mesh.explainHistory(`presence ${name}`)!.keepers[0] === 'n2',
   )!;
   stage.hold(1, 0);
   t.strictSame(
-    stage.answer(0, (mesh, done) => mesh.presence(channel, {}, done)),
+    stage.call(0, (mesh, done) => mesh.presence(channel, {}, done)),
     { ok: false, reason: 'unavailable' },
   );
   const { mesh } = stage.sim.cluster.start(stage.sim.cluster.addSite(), [stage.site(0)]);
@@ -370,23 +369,23 @@ t.test('Mesh: history and presence queries fail if the leader is unreachable or 
     (outcome) => outcomes.push(outcome),
   )();
   t.strictSame(outcomes, Array(3).fill({ ok: false, reason: 'not_ready' }));
-  const plain = new KeptStage({ nodes: 1, history: null, presence: null }).ready().node(0).mesh;
-  plain.onPresence({ isThere: () => true, tell: () => {} });
+  const plain = new HistoryStage({ nodes: 1, history: null, presence: null }).ready().node(0).mesh;
+  plain.onPresence({ isActive: () => true, deliver: () => {} });
   t.strictSame([plain.hasHistory('h'), plain.hasPresence('p'), plain.presenceCounts()], [false, false, null]);
 });
 
-const kept = (stage: KeptStage, node: number, channel: string): string[] | string => {
-  const outcome = stage.answer<HistoryOutcome>(node, (mesh, done) => mesh.history(channel, {}, done));
+const kept = (stage: HistoryStage, node: number, channel: string): string[] | string => {
+  const outcome = stage.call<HistoryOutcome>(node, (mesh, done) => mesh.history(channel, {}, done));
   return outcome.ok ? outcome.messages.map(textOf) : outcome.reason;
 };
-const remove = (stage: KeptStage, node: number, channel: string): string | null =>
-  stage.answer<string | null>(node, (mesh, done) => mesh.removeHistory(channel, done));
+const remove = (stage: HistoryStage, node: number, channel: string): string | null =>
+  stage.call<string | null>(node, (mesh, done) => mesh.removeHistory(channel, done));
 
 t.test('Mesh history: a purge clears all replicas while offsets and live delivery continue', async (t) => {
-  const stage = new KeptStage({ nodes: 4 }).ready();
+  const stage = new HistoryStage({ nodes: 4 }).ready();
   const live = stage.client(1);
   stage.join(1, live, 'h');
-  stage.say(0, 'h', 'one', 'two');
+  stage.publishTexts(0, 'h', 'one', 'two');
   const two = stage.node(1).mesh.positionOf('h')!;
   t.equal(remove(stage, 2, 'h'), null);
   const copies = ALL.flatMap((node) => stage.node(node).mesh.explainHistory('h')!.copy ?? []);
@@ -407,7 +406,7 @@ t.test('Mesh history: a purge clears all replicas while offsets and live deliver
       [true, null, 0],
     ],
   );
-  stage.say(0, 'h', 'three');
+  stage.publishTexts(0, 'h', 'three');
   t.strictSame(live.got, ['one', 'two', 'three']);
   t.strictSame(stage.node(1).mesh.positionOf('h'), { ...two, offset: 3 });
   t.strictSame(kept(stage, 3, 'h'), ['three']);
@@ -424,9 +423,9 @@ t.test('Mesh history: a purge clears all replicas while offsets and live deliver
 
 for (const place of [0, 1]) {
   t.test(`Mesh history: purged messages do not return when partitioned replica ${place + 1} rejoins`, async (t) => {
-    const stage = new KeptStage({ nodes: 3 }).ready();
+    const stage = new HistoryStage({ nodes: 3 }).ready();
     const { cluster } = stage.sim;
-    stage.say(0, 'h', 'one', 'two').run(100);
+    stage.publishTexts(0, 'h', 'one', 'two').run(100);
     const { keepers } = stage.node(0).mesh.explainHistory('h')!;
     const sites = keepers.map((name) => cluster.sites.find(({ nodeId }) => nodeId === name)!);
     const [away] = sites.splice(place, 1);

@@ -2,10 +2,10 @@
 import t from 'tap';
 import type { SubscribeOutcome } from '../../../src/core/message.js';
 import { quietSwarm } from '../../../src/sim/scenario/baseline.js';
-import { bytes, KeptStage } from '../../sim/kept-stage.js';
+import { bytes, HistoryStage } from '../../sim/history-stage.js';
 
 t.test('Mesh join: rejects publishes and subscribes with a reason until the node is ready', async (t) => {
-  const stage = new KeptStage({ nodes: 2 }).ready();
+  const stage = new HistoryStage({ nodes: 2 }).ready();
   const { cluster } = stage.sim;
   const { mesh } = cluster.start(cluster.addSite(), [stage.site(0)]);
   t.match(mesh.publish('c', bytes('x'), false, null), /^not ready: .*n1:6788/);
@@ -17,7 +17,7 @@ t.test('Mesh join: rejects publishes and subscribes with a reason until the node
 });
 
 t.test('Mesh join: a ready node is an owner on all members and knows their API addresses', async (t) => {
-  const stage = new KeptStage({ nodes: 1 }).ready();
+  const stage = new HistoryStage({ nodes: 1 }).ready();
   const { cluster } = stage.sim;
   stage.node(0).mesh.setApiAddress('n1:80');
   const { mesh } = cluster.start(cluster.addSite(), [stage.site(0)]);
@@ -27,10 +27,10 @@ t.test('Mesh join: a ready node is an owner on all members and knows their API a
 });
 
 t.test('Mesh join: a node owns no channels until it has reached every member', async (t) => {
-  const stage = new KeptStage({ nodes: 2 }).ready();
+  const stage = new HistoryStage({ nodes: 2 }).ready();
   const { cluster } = stage.sim;
   const site = cluster.addSite();
-  stage.part([2], [0]);
+  stage.partition([2], [0]);
   const { mesh } = cluster.start(site, [stage.site(1)]);
   const role = () => stage.node(1).mesh.members().at(-1)?.role;
   stage.until('it is known', () => stage.node(1).mesh.members().length === 2).run(500);
@@ -43,7 +43,7 @@ t.test('Mesh join: a node owns no channels until it has reached every member', a
 });
 
 t.test('Mesh join: starts a new cluster after the seed refuses connections for two seconds', async (t) => {
-  const stage = new KeptStage({ nodes: 1 }).ready();
+  const stage = new HistoryStage({ nodes: 1 }).ready();
   const { cluster } = stage.sim;
   cluster.crash(stage.site(0), false);
   const began = stage.now;
@@ -54,7 +54,7 @@ t.test('Mesh join: starts a new cluster after the seed refuses connections for t
 });
 
 t.test('Mesh join: dials the seed again after all known nodes are gone', async (t) => {
-  const stage = new KeptStage({ nodes: 1, tuning: { seedsRefusedMs: 20_000, healMs: 1e9 } }).ready();
+  const stage = new HistoryStage({ nodes: 1, tuning: { seedsRefusedMs: 20_000, healMs: 1e9 } }).ready();
   const { cluster } = stage.sim;
   const seed = stage.site(0);
   cluster.crash(seed, false);
@@ -70,7 +70,7 @@ t.test('Mesh join: dials the seed again after all known nodes are gone', async (
 });
 
 t.test('Mesh join: confirms a subscribe as soon as all members acknowledge the view', async (t) => {
-  const stage = new KeptStage({ nodes: 3, tuning: { replicateAllUpTo: 0, replicas: 1 } }).ready();
+  const stage = new HistoryStage({ nodes: 3, tuning: { replicateAllUpTo: 0, replicas: 1 } }).ready();
   const channel = stage.channelOwnedBy(1);
   stage.hold(2, 0);
   const { cluster } = stage.sim;
@@ -88,7 +88,7 @@ t.test('Mesh join: confirms a subscribe as soon as all members acknowledge the v
 t.test(
   'Mesh join: resolves seeds every second while joining, every five when alone, and rarely in a cluster',
   async (t) => {
-    const stage = new KeptStage({
+    const stage = new HistoryStage({
       nodes: 1,
       faults: { ...quietSwarm().faults, names: 1 },
       tuning: { lookUpMs: 60_000 },
@@ -97,7 +97,7 @@ t.test(
     const site = cluster.addSite();
     let asked = 0;
     let known = ['nobody:1'];
-    names.story = (asker) => {
+    names.override = (asker) => {
       if (asker !== site.address) return { ok: true, addresses: [asker] };
       asked++;
       return { ok: true, addresses: known };

@@ -2,10 +2,10 @@
 import t from 'tap';
 import type { RpcOutcome, SubscribeOutcome } from '../../../src/core/message.js';
 import { patternName } from '../../../src/core/pattern.js';
-import { bytes, KeptStage } from '../../sim/kept-stage.js';
+import { bytes, HistoryStage } from '../../sim/history-stage.js';
 
 t.test("Mesh: reports each member's address, state and queue", async (t) => {
-  const stage = new KeptStage({ nodes: 3 }).ready();
+  const stage = new HistoryStage({ nodes: 3 }).ready();
   stage.run(60_000);
   const [peer] = stage.node(0).mesh.members();
   const { boot } = stage.node(1).mesh;
@@ -29,7 +29,7 @@ t.test("Mesh: reports each member's address, state and queue", async (t) => {
 });
 
 t.test('Mesh: lists departed members with a cause, most recent first', async (t) => {
-  const stage = new KeptStage({ nodes: 4 }).ready();
+  const stage = new HistoryStage({ nodes: 4 }).ready();
   const { cluster } = stage.sim;
   t.strictSame(stage.node(0).mesh.departedMembers(), []);
   cluster.crash(stage.site(2), true);
@@ -46,7 +46,7 @@ t.test('Mesh: lists departed members with a cause, most recent first', async (t)
 });
 
 t.test('Mesh: routes requests by node ID or instance ID, and rejects unknown nodes and operations', async (t) => {
-  const stage = new KeptStage({ nodes: 2 }).ready();
+  const stage = new HistoryStage({ nodes: 2 }).ready();
   const other = stage.node(1).mesh;
   for (const { mesh } of stage.sim.cluster.nodes)
     mesh.handle('who', (_, reply) => {
@@ -54,7 +54,7 @@ t.test('Mesh: routes requests by node ID or instance ID, and rejects unknown nod
       reply(true, bytes('twice'));
     });
   const ask = (target: string | number, op = 'who'): string => {
-    const outcome = stage.answer<RpcOutcome>(0, (mesh, done) => mesh.request(target, op, bytes(''), done));
+    const outcome = stage.call<RpcOutcome>(0, (mesh, done) => mesh.request(target, op, bytes(''), done));
     return outcome.ok ? new TextDecoder().decode(outcome.body) : `${outcome.reason}: ${outcome.text}`;
   };
   const { mesh } = stage.node(0);
@@ -73,7 +73,7 @@ t.test('Mesh: routes requests by node ID or instance ID, and rejects unknown nod
 });
 
 t.test('Mesh: reports the local subscribers of channels and patterns', async (t) => {
-  const stage = new KeptStage({ nodes: 2 }).ready();
+  const stage = new HistoryStage({ nodes: 2 }).ready();
   const { mesh } = stage.node(0);
   for (const name of ['chat', patternName('ch*'), 'h', 'chat']) stage.join(0, stage.client(0), name);
   t.strictSame(
@@ -94,7 +94,7 @@ t.test('Mesh: reports the local subscribers of channels and patterns', async (t)
 });
 
 t.test('Mesh: notifies subscribers of gaps that history does not backfill', async (t) => {
-  const stage = new KeptStage({ nodes: 2, tuning: { queueFrames: 2, replicas: 1 } }).ready();
+  const stage = new HistoryStage({ nodes: 2, tuning: { queueFrames: 2, replicas: 1 } }).ready();
   const { mesh } = stage.node(0);
   const kept = Array.from({ length: 100 }, (_, i) => `h${i}`).find(
     (name) => mesh.explainHistory(name)!.keepers[0] === 'n2',
@@ -123,7 +123,7 @@ t.test('Mesh: notifies subscribers of gaps that history does not backfill', asyn
 });
 
 t.test('Mesh: a queue overflow raises a gap for the affected channel on the receiver', async (t) => {
-  const stage = new KeptStage({ nodes: 2, tuning: { queueFrames: 2 } }).ready();
+  const stage = new HistoryStage({ nodes: 2, tuning: { queueFrames: 2 } }).ready();
   const gaps: string[] = [];
   stage.node(1).mesh.onGap((channel, peer) => void gaps.push(`${channel} of ${peer}`));
   for (const channel of ['a', 'b', 'c']) stage.join(1, stage.client(1), channel);
@@ -136,12 +136,12 @@ t.test('Mesh: a queue overflow raises a gap for the affected channel on the rece
   t.equal(stage.node(1).counters.get('gaps_total'), 1);
   t.equal(counters.get('drops_total peer_queue_full'), 3);
   t.equal(mesh.members()[0].dropped, 3);
-  stage.say(0, 'a', 'later');
+  stage.publishTexts(0, 'a', 'later');
   t.equal(gaps.length, 1);
 });
 
 t.test('Mesh: stops and reports the address when another process takes its node ID', async (t) => {
-  const stage = new KeptStage({ nodes: 2 }).ready();
+  const stage = new HistoryStage({ nodes: 2 }).ready();
   const { mesh, endpoint } = stage.node(0);
   let ends = 0;
   mesh.onNameTaken(() => ends++);
@@ -158,7 +158,7 @@ t.test('Mesh: stops and reports the address when another process takes its node 
 });
 
 t.test('Mesh: resets the session after an out-of-sequence frame, then reconnects', async (t) => {
-  const stage = new KeptStage({ nodes: 2 }).ready();
+  const stage = new HistoryStage({ nodes: 2 }).ready();
   const { mesh, endpoint } = stage.node(0);
   const isLinked = (): boolean => mesh.members()[0].connected;
   const publish = {
@@ -179,7 +179,7 @@ t.test('Mesh: resets the session after an out-of-sequence frame, then reconnects
 });
 
 t.test('Mesh: becomes ready after a canary echo from each peer, and stays ready if a link is lost', async (t) => {
-  const stage = new KeptStage({ nodes: 2 }).ready();
+  const stage = new HistoryStage({ nodes: 2 }).ready();
   const { mesh } = stage.node(0);
   const isLinked = (): boolean => mesh.members()[0].connected;
   const newLink = (): string[] => {
@@ -195,7 +195,7 @@ t.test('Mesh: becomes ready after a canary echo from each peer, and stays ready 
 });
 
 t.test('Mesh: counts confirmed subscribers and reports channel traffic', async (t) => {
-  const stage = new KeptStage({ nodes: 2 }).ready();
+  const stage = new HistoryStage({ nodes: 2 }).ready();
   const { mesh } = stage.node(0);
   const counts: number[] = [];
   stage.sim.time.turn(stage.node(0), () => {
@@ -206,21 +206,21 @@ t.test('Mesh: counts confirmed subscribers and reports channel traffic', async (
   stage.run(100);
   t.strictSame([...counts, mesh.subscribersOf('c')], [0, 2]);
   t.strictSame(mesh.traffic(), []);
-  stage.say(0, 'c', 'x');
+  stage.publishTexts(0, 'c', 'x');
   stage.run(10_000);
   t.strictSame(
     mesh.traffic().map(({ channel }) => channel),
     [],
     'an idle channel is not reported',
   );
-  stage.say(0, 'c', 'x').say(1, 'c', 'x');
+  stage.publishTexts(0, 'c', 'x').publishTexts(1, 'c', 'x');
   stage.until('the next look', () => mesh.traffic().length > 0);
   const [{ publishes, deliveries }] = mesh.traffic();
   t.equal(deliveries, 4 * publishes);
 });
 
 t.test('Mesh: stop flushes pending messages and closes the links', async (t) => {
-  const stage = new KeptStage({ nodes: 2 }).ready();
+  const stage = new HistoryStage({ nodes: 2 }).ready();
   const { mesh } = stage.node(0);
   const client = stage.client(1);
   stage.join(1, client, 'c');
@@ -235,7 +235,7 @@ t.test('Mesh: stop flushes pending messages and closes the links', async (t) => 
 
 t.test('Mesh: a slow node takes longer to declare a peer dead', async (t) => {
   const [usual, slow] = [0, 10_000].map((late) => {
-    const stage = new KeptStage({ nodes: 2, tuning: { profile: 'local' } }).ready();
+    const stage = new HistoryStage({ nodes: 2, tuning: { profile: 'local' } }).ready();
     const { mesh } = stage.node(0);
     stage.sim.cluster.crash(stage.site(1), true);
     const began = stage.now;
@@ -246,7 +246,7 @@ t.test('Mesh: a slow node takes longer to declare a peer dead', async (t) => {
 });
 
 t.test('Mesh: unsubscribeAll cancels a recovery unless it is limited to patterns', async (t) => {
-  const stage = new KeptStage({ nodes: 2 }).ready();
+  const stage = new HistoryStage({ nodes: 2 }).ready();
   const { mesh } = stage.node(0);
   const client = stage.client(0);
   const outcomes: SubscribeOutcome[] = [];
@@ -260,7 +260,7 @@ t.test('Mesh: unsubscribeAll cancels a recovery unless it is limited to patterns
 });
 
 t.test('Mesh: a member falsely declared dead stays connected and rejoins with a new generation', async (t) => {
-  const stage = new KeptStage({ nodes: 3 }).ready();
+  const stage = new HistoryStage({ nodes: 3 }).ready();
   const { cluster } = stage.sim;
   const digests = (): string[] => [...new Set(cluster.nodes.map(({ mesh }) => mesh.digest()))];
   const [before] = digests();

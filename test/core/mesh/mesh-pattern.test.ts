@@ -28,7 +28,7 @@ t.test('Mesh patterns: a message is delivered and counted once per matching subs
   const channel = stage.subscribed(1, 'room.1');
   for (const pattern of ['room.*', '*']) stage.subscribed(1, patternName(pattern));
   t.strictSame(stage.published(0, 'room.1'), complete(3));
-  stage.sim.ledger.ended(channel);
+  stage.sim.oracle.ended(channel);
   stage.sim.time.turn(stage.node(1), () => mesh.unsubscribeAll(channel.subscriber, 'channel'));
   t.strictSame(mesh.channelsOf(channel.subscriber), [' room.*', ' *'], 'the patterns remain subscribed');
   stage.unsubscribe(1, patternName('*'));

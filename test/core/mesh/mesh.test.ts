@@ -27,7 +27,7 @@ t.test('Mesh: a publish reaches a subscriber on each of three nodes with exact c
 t.test('Mesh: sequential and concurrent joins raise no gap', async (t) => {
   for (let nodes = 2; nodes <= 8; nodes++) {
     const stage = new Stage({ nodes, lossless: true }).ready();
-    const { cluster, ledger } = stage.sim;
+    const { cluster, oracle: ledger } = stage.sim;
     t.strictSame(ledger.gaps, [], `${nodes} nodes`);
     for (let late = 0; late < 3; late++) cluster.start(cluster.addSite(), [stage.site(0)]);
     stage.run(20_000);

@@ -1,13 +1,13 @@
 import t from 'tap';
 import type { SubscribeOutcome } from '../../../src/core/message.js';
-import { KeptStage, textOf } from '../../sim/kept-stage.js';
+import { HistoryStage, textOf } from '../../sim/history-stage.js';
 
 for (const profile of ['local', 'lan', 'wan'] as const) {
   t.test(`Subscribe: a paused node fails no subscribe or recovery elsewhere with the ${profile} profile`, async (t) => {
     for (const [seed, nodes] of [2, 3, 3, 5, 10].entries()) {
-      const stage = new KeptStage({ seed, nodes, tuning: { profile } }).ready();
+      const stage = new HistoryStage({ seed, nodes, tuning: { profile } }).ready();
       const channels = ['h1', 'h2', 'h3', 'h4', 'h5', 'h6'];
-      for (const channel of channels) stage.say(0, channel, 'missed');
+      for (const channel of channels) stage.publishTexts(0, channel, 'missed');
       stage.run(1000 * seed).node(1).stalledUntil = stage.now + 600_000;
       const { mesh } = stage.node(0);
       const outcomes = new Map<string, SubscribeOutcome>();

@@ -7,7 +7,7 @@ import type { Peer, Session } from '../../../src/core/peers/peer.js';
 import { PeerTable } from '../../../src/core/peers/peer-table.js';
 import { compareViews, View } from '../../../src/core/peers/view.js';
 import type { DialEnd } from '../../../src/core/ports.js';
-import { KeptStage } from '../../sim/kept-stage.js';
+import { HistoryStage } from '../../sim/history-stage.js';
 import { record as recordOf } from '../record.js';
 import { testClock } from '../test-clock.js';
 
@@ -277,14 +277,14 @@ t.test(
     t.equal(announced(see(names)), 1);
     run(2000);
     for (const peer of peers.inView) peers.acked(peer, peers.digest);
-    lifecycle.askAgain();
+    lifecycle.reannounceView();
     t.equal(announced(run(0)), 1);
     t.notOk(peers.isViewAcked(), 'all members must acknowledge again');
   },
 );
 
 t.test("PeerLifecycle: calls every component's view and session handlers", async (t) => {
-  const stage = new KeptStage({ nodes: 2 }).ready();
+  const stage = new HistoryStage({ nodes: 2 }).ready();
   const { parts } = stage.node(0).mesh as unknown as { parts: Record<string, Record<string, unknown> | null> };
   const uncalled = new Set<string>();
   for (const [name, part] of Object.entries(parts)) {

@@ -21,7 +21,7 @@ function createDialer(wanted: (address: string) => boolean) {
         open.add(address);
         dials.push(`${clock.now()} ${address}`);
       },
-      strays: () => ['x', 'y', 'z'],
+      reconnectCandidates: () => ['x', 'y', 'z'],
     },
   );
   const end = (address: string, success: boolean): void => {

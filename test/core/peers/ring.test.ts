@@ -2,7 +2,7 @@ import HashRing from 'hashring';
 import t from 'tap';
 import { hash128 } from '../../../src/core/peers/hash128.js';
 import { Ring } from '../../../src/core/peers/ring.js';
-import { name } from '../membership/flock.js';
+import { name } from '../membership/test-cluster.js';
 
 const shape = { replicateAllUpTo: 8, replicas: 3 };
 const ids = (count: number): string[] => Array.from({ length: count }, (_, i) => name(i));

@@ -12,9 +12,9 @@ const empty = new Uint8Array();
  * Creates a PeerRpc that allows two pending requests per peer by default. `run` advances the clock and returns the
  * outcomes.
  */
-function createRpc(limits = { maxAsks: 2, queueBytes: 100 }) {
+function createRpc(limits = { maxPendingRequests: 2, queueBytes: 100 }) {
   const { time, clock, pass } = testClock();
-  const rpc = new PeerRpc(clock, { askTimeoutMs: 2000, ...limits });
+  const rpc = new PeerRpc(clock, { requestTimeoutMs: 2000, ...limits });
   const sent: RpcRequest[] = [];
   const peer = (nodeId: string) =>
     ({
@@ -47,7 +47,7 @@ t.test('PeerRpc: limits the pending requests per peer and accepts another after 
 });
 
 t.test('PeerRpc: accepts a request of any size while the pending bytes are below queueBytes', async (t) => {
-  const { asks: rpc, peer, ask: request, sent, run } = createRpc({ maxAsks: 100, queueBytes: 100 });
+  const { asks: rpc, peer, ask: request, sent, run } = createRpc({ maxPendingRequests: 100, queueBytes: 100 });
   const one = peer('one');
   request(one, 'a', 99);
   request(one, 'b', 1000);

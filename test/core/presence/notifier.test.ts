@@ -51,9 +51,9 @@ function setup() {
   const world = { listens: false };
   const received: string[] = [];
   const sizes: number[] = [];
-  notifier.outside = {
-    isThere: () => world.listens,
-    tell: (events, done) => {
+  notifier.sink = {
+    isActive: () => world.listens,
+    deliver: (events, done) => {
       sizes.push(events.length);
       received.push(...events.map(({ client }) => client));
       done();

@@ -1,16 +1,16 @@
 import t from 'tap';
 import type { PresenceOutcome } from '../../../src/core/message.js';
 import type { PresenceEvent } from '../../../src/core/presence/entry-codec.js';
-import { KeptStage } from '../../sim/kept-stage.js';
+import { HistoryStage } from '../../sim/history-stage.js';
 
-const listed = (stage: KeptStage, node: number, channel: string): string => {
-  const outcome = stage.answer<PresenceOutcome>(node, (mesh, done) => mesh.presence(channel, {}, done));
+const listed = (stage: HistoryStage, node: number, channel: string): string => {
+  const outcome = stage.call<PresenceOutcome>(node, (mesh, done) => mesh.presence(channel, {}, done));
   return outcome.ok ? outcome.members.map(({ user }) => user).join() : outcome.reason;
 };
 const named = (user: string) => ({ presence: { user, info: '' } });
 
 t.test('Presence: notifies hooks of each change once across a leader failure', async (t) => {
-  const stage = new KeptStage({ nodes: 4 }).ready();
+  const stage = new HistoryStage({ nodes: 4 }).ready();
   const received: string[] = [];
   const ids = new Set<string>();
   let listens = true;
@@ -21,7 +21,7 @@ t.test('Presence: notifies hooks of each change once across a leader failure', a
     }
     done();
   };
-  for (const { mesh } of stage.sim.cluster.nodes) mesh.onPresence({ isThere: () => listens, tell });
+  for (const { mesh } of stage.sim.cluster.nodes) mesh.onPresence({ isActive: () => listens, deliver: tell });
   const ann = stage.client(0, named('ann'));
   stage.join(0, ann, 'p');
   stage.run(500);
@@ -43,7 +43,7 @@ t.test('Presence: notifies hooks of each change once across a leader failure', a
 });
 
 t.test('Presence: a query lists clients that have just joined, even during a burst of joins', async (t) => {
-  const stage = new KeptStage({ nodes: 2 }).ready();
+  const stage = new HistoryStage({ nodes: 2 }).ready();
   const { mesh } = stage.node(0);
   const crowd = stage.client(0, named('crowd'));
   stage.sim.time.turn(stage.node(0), () => {
@@ -58,7 +58,7 @@ t.test('Presence: a query lists clients that have just joined, even during a bur
 });
 
 t.test('Presence: sets an identity on one channel, or on all current and future channels', async (t) => {
-  const stage = new KeptStage({ nodes: 2 }).ready();
+  const stage = new HistoryStage({ nodes: 2 }).ready();
   const { mesh } = stage.node(0);
   const client = stage.client(0, named('ann'));
   for (const channel of ['p1', 'p2', 'c']) stage.join(0, client, channel);

@@ -20,16 +20,16 @@ t.test('ChannelStats: counts only while being read and reports the busiest chann
     }
   };
   load();
-  t.strictSame(traffic.look(), [], 'nothing is counted before the first read');
+  t.strictSame(traffic.sample(), [], 'nothing is counted before the first read');
   load();
   run(2000);
-  const [first, second, third, ...others] = traffic.look();
+  const [first, second, third, ...others] = traffic.sample();
   t.strictSame(first, { channel: 'wide', publishes: 1, deliveries: 500 });
   t.strictSame(second, { channel: 'busy', publishes: 20, deliveries: 20 });
   t.match([third.channel, others.length], ['quiet', 197], 'channels after the first 20,000 are ignored');
   run(2000);
-  t.strictSame(traffic.look(), [], 'an idle window reports no channels');
+  t.strictSame(traffic.sample(), [], 'an idle window reports no channels');
   load();
   run(10_000);
-  t.strictSame(traffic.look(), [], 'counting stops after five windows without a read');
+  t.strictSame(traffic.sample(), [], 'counting stops after five windows without a read');
 });

@@ -139,7 +139,15 @@ t.test('Router: a non-owner uses lookups and reports overload, and a single node
   t.strictSame(asked, ['c', 'c', 'c', 'c']);
   t.equal(results.length, 3);
   state.owns = true;
-  const side = { lease: null, left: 0, startedAt: 0, look: 1, asked: new Set<string>(), count: 0, since: 0 };
+  const side = {
+    lease: null,
+    left: 0,
+    startedAt: 0,
+    lookupId: 1,
+    queriedOwners: new Set<string>(),
+    count: 0,
+    since: 0,
+  };
   channels.get('c').publisher = {
     ...side,
     queue: [{ message: { channel: 'c', binary: false, data: new Uint8Array() }, pending: null, at: 0 }],

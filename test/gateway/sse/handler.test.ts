@@ -178,14 +178,14 @@ t.test('SSE: sends keep-alives, closes a slow consumer, and lets a replay exceed
   const { open, counts, clock, gateway } = await listening(t, { maxBackpressureBytes: 100_000, onSlow: 'drop' });
   const long = 'x'.repeat(50_000);
   const { reader, connection } = await open('channel=a', [subscribed()]);
-  const audience = new TestAudience('a', gateway);
-  audience.join(connection);
+  const localSubscribers = new TestAudience('a', gateway);
+  localSubscribers.join(connection);
   await reader.until('retry');
   await clock.advance(31_000);
   await reader.until('\n\n:\n');
   reader.response.pause();
   let taken = 0;
-  while (audience.publish(long).success === 1) {
+  while (localSubscribers.publish(long).success === 1) {
     taken++;
     await turn();
   }

@@ -92,7 +92,7 @@ t.test(
     const { gateway, script, port, websocketScript } = await listening(t);
     const { port: webPort } = await gateway.listenWebSocket(CONFIG, websocketScript);
     for (const size of [1, 20]) {
-      const audience = new TestAudience(`c${size}`, gateway);
+      const localSubscribers = new TestAudience(`c${size}`, gateway);
       const sockets: Socket[] = [];
       const clients: Client[] = [];
       for (let i = 0; i < size; i++) {
@@ -100,12 +100,12 @@ t.test(
         clients.push(await Client.open(webPort));
       }
       await script.connections.first(size === 1 ? 1 : 21);
-      for (const connection of script.connections.all.slice(-size)) audience.join(connection);
-      for (const { connection } of websocketScript.handshakes.all.slice(-size)) audience.join(connection);
-      t.strictSame(audience.publish('hello'), { success: 2 * size, fail: 0 });
+      for (const connection of script.connections.all.slice(-size)) localSubscribers.join(connection);
+      for (const { connection } of websocketScript.handshakes.all.slice(-size)) localSubscribers.join(connection);
+      t.strictSame(localSubscribers.publish('hello'), { success: 2 * size, fail: 0 });
       for (const socket of sockets) t.equal(await read(socket, 7), '<hello>');
       for (const client of clients) t.strictSame(await client.received.first(1), ['hello']);
-      t.strictSame(audience.publish('!'), { success: size, fail: size });
+      t.strictSame(localSubscribers.publish('!'), { success: size, fail: size });
     }
   },
 );

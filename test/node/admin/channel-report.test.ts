@@ -12,7 +12,7 @@ const ASK_TIMEOUT_MS = 50;
 
 /** Creates a simulated cluster of twelve nodes, three of which own channel `c`. */
 function twelve() {
-  const stage = new Stage({ nodes: 12, tuning: { lingerMs: 1000, askTimeoutMs: ASK_TIMEOUT_MS } }).ready();
+  const stage = new Stage({ nodes: 12, tuning: { lingerMs: 1000, requestTimeoutMs: ASK_TIMEOUT_MS } }).ready();
   const reports = stage.sim.cluster.nodes.map(({ mesh }: SimNode): Reports['channel'] => reportChannel(mesh));
   const owners = stage.owners('c');
   const others = reports.map((_, i) => i).filter((i) => !owners.includes(i));

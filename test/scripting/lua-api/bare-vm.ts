@@ -50,7 +50,7 @@ export class BareVm {
     const { stack, L } = this;
     const { lua } = this.wasm;
     const co = lua.lua_newthread(L);
-    const kept = stack.keep(L);
+    const kept = stack.ref(L);
     try {
       this.load(co, code, '=chunk');
       for (const arg of args) stack.pushBytes(co, Buffer.from(arg as string));
@@ -111,7 +111,7 @@ export class BareVm {
     const { stack, L } = this;
     const { lua } = this.wasm;
     const co = lua.lua_newthread(L);
-    const kept = stack.keep(L);
+    const kept = stack.ref(L);
     this.load(co, code, '=start');
     push(co);
     if (lua.lua_resume(co, 0, 1, this.counts) !== 0) throw new Error(stack.describe(co, -1));

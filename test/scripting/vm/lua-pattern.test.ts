@@ -47,9 +47,9 @@ async function createComparer(): Promise<
     pushSandbox(vm),
     1,
   );
-  const compare = stack.keep(L);
+  const compare = stack.ref(L);
   return (call, args) => {
-    stack.pushKept(L, compare);
+    stack.pushRef(L, compare);
     stack.pushText(L, call);
     for (const arg of args) {
       if (typeof arg === 'string') stack.pushBytes(L, Buffer.from(arg, 'latin1'));
@@ -69,9 +69,9 @@ function pushSandbox(vm: Vm): 1 {
   const strings = luaFile('strings').toString();
   const eager = strings.replace('STEPS, FEW_STEPS = 5e6, 2e3', 'STEPS, FEW_STEPS = -1, -1');
   if (eager === strings) throw new Error('cannot find the step budgets in strings.lua');
-  vm.compileOwn(luaFile('sandbox'), 'sandbox');
+  vm.compileInternal(luaFile('sandbox'), 'sandbox');
   pushGuards(vm, L);
-  vm.compileOwn(Buffer.from(eager), 'strings');
+  vm.compileInternal(Buffer.from(eager), 'strings');
   vm.call(L, 2, 1);
   stack.pushCount(L, 1);
   vm.call(L, 1, 1);

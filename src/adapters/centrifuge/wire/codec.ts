@@ -57,11 +57,11 @@ export abstract class ProtocolCodec {
     return { data: this.write({ push: { message: { data: new Payload(data, binary) } } }), binary: this.binary };
   }
 
-  ending(ending: CloseReason): CloseReason {
-    if (ending.error !== null) return { ...ending, ...GATEWAY_DISCONNECTS.get(ending.code) };
-    if (ending.code !== 1000) return ending;
+  closeReason(closeReason: CloseReason): CloseReason {
+    if (closeReason.error !== null) return { ...closeReason, ...GATEWAY_DISCONNECTS.get(closeReason.code) };
+    if (closeReason.code !== 1000) return closeReason;
     const { code, reason } = DISCONNECTS.forceNoReconnect;
-    return { ...ending, code, reason: ending.reason || reason };
+    return { ...closeReason, code, reason: closeReason.reason || reason };
   }
 
   // Keepalive and close frames for transports other than WebSocket
@@ -69,7 +69,7 @@ export abstract class ProtocolCodec {
   get filler(): Uint8Array {
     return this.write({});
   }
-  farewell({ code, reason }: DisconnectCode): Uint8Array {
+  encodeClose({ code, reason }: DisconnectCode): Uint8Array {
     return this.write({ push: { disconnect: { code, reason } } });
   }
 }

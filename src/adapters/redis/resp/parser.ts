@@ -3,7 +3,7 @@
  * (https://redis.io/docs/reference/protocol-spec) and inline commands. It accepts arbitrarily split input and limits
  * the size of a request.
  */
-import { PIECE_BYTES } from '../../../flow-control/inbound-budget.js';
+import { CHUNK_OVERHEAD_BYTES } from '../../../flow-control/inbound-budget.js';
 
 /**
  * A protocol violation. The client receives the message, in Redis's wording where there is one, and is disconnected.
@@ -66,8 +66,8 @@ export class RespParser {
 
   /** The memory used by unparsed input and the partial request, in bytes. */
   get bufferedBytes(): number {
-    const ofArguments = this.left > 0 ? this.argBytes + this.args.length * PIECE_BYTES : 0;
-    return this.bytes.length - this.at + this.waiting + this.chunks.length * PIECE_BYTES + ofArguments;
+    const ofArguments = this.left > 0 ? this.argBytes + this.args.length * CHUNK_OVERHEAD_BYTES : 0;
+    return this.bytes.length - this.at + this.waiting + this.chunks.length * CHUNK_OVERHEAD_BYTES + ofArguments;
   }
 
   /** Appends input and takes ownership of the chunk. */

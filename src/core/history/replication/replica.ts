@@ -96,7 +96,7 @@ export class Replica {
     }
     if (range !== undefined) this.sendAck(peer, range);
     this.pendingAcks.set(peer, { session: peer.session, first: id, last: id, fits });
-    if (this.pendingAcks.size === 1) this.history.node.turn.gatherSoon();
+    if (this.pendingAcks.size === 1) this.history.node.flusher.gatherSoon();
   }
 
   private sendAck(peer: Peer, { session, first, last, fits }: AckRange): void {

@@ -238,7 +238,7 @@ export class Replicator {
   appended(stream: Stream, leaderState: LeaderState): void {
     if (leaderState.isDirty || leaderState.replicaIds.length === 0) return;
     leaderState.isDirty = true;
-    if (this.dirty.push(stream) === 1) this.history.node.turn.gatherSoon();
+    if (this.dirty.push(stream) === 1) this.history.node.flusher.gatherSoon();
   }
 
   flush(): void {

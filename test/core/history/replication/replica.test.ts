@@ -31,7 +31,7 @@ function setup() {
       streams,
       peers: { view: { ring }, find: peerOf },
       leadership: { close: ({ name }) => void closed.push(name) },
-      node: { turn: { gatherSoon: () => void flushes++ } },
+      node: { flusher: { gatherSoon: () => void flushes++ } },
     }),
   );
   let id = 0;

@@ -49,7 +49,7 @@ function setup(...synced: string[]) {
     stubHistory({
       peers: { digest: 'd', find: (nodeId) => nodes.get(nodeId) as unknown as Peer | undefined },
       leader: { commit: () => void progress++ },
-      node: { turn: { gatherSoon: () => void flushes++ } },
+      node: { flusher: { gatherSoon: () => void flushes++ } },
       replica: { toWireEntries: (entries) => entries as never },
     }),
   );

@@ -29,7 +29,7 @@ const decoder = new TextDecoder();
 export const bytes = (text: string): Uint8Array => encoder.encode(text);
 export const textOf = ({ data }: Message): string => decoder.decode(data);
 
-export class KeptStage extends Stage {
+export class HistoryStage extends Stage {
   constructor(overrides: Partial<Swarm> = {}, without?: SafetyRule) {
     super({ history: HISTORY, presence: PRESENCE, ...overrides }, without);
     // Deliver directly to the subscribers, bypassing the oracle.
@@ -47,7 +47,7 @@ export class KeptStage extends Stage {
   }
 
   /** Runs `act` on the node, advances time until it calls `done`, and returns the result. */
-  answer<Result>(
+  call<Result>(
     index: number,
     act: (mesh: Stage['sim']['cluster']['nodes'][0]['mesh'], done: (result: Result) => void) => void,
   ): Result {
@@ -59,12 +59,12 @@ export class KeptStage extends Stage {
   }
 
   join(index: number, client: Subscriber, channel: string, options?: SubscribeOptions): SubscribeOutcome {
-    return this.answer(index, (mesh, done) => mesh.subscribe(client, channel, done, options));
+    return this.call(index, (mesh, done) => mesh.subscribe(client, channel, done, options));
   }
 
-  say(index: number, channel: string, ...texts: string[]): this {
+  publishTexts(index: number, channel: string, ...texts: string[]): this {
     for (const text of texts)
-      this.answer(index, (mesh, done) => {
+      this.call(index, (mesh, done) => {
         const refused = mesh.publish(channel, bytes(text), false, done);
         if (refused !== null) throw new Error(refused);
       });

@@ -31,7 +31,7 @@ export interface TestNode {
   readonly counters: Map<string, number>;
 }
 
-export class Flock {
+export class TestCluster {
   readonly random: SeededRandom;
   readonly nodes = new Map<string, TestNode>();
   /**
