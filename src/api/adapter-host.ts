@@ -10,7 +10,7 @@ import type { TlsContext } from './tls-context.js';
 
 export interface AdapterHost {
   /** The scheduler that all API connections share. */
-  readonly shares: Pick<FairScheduler, 'wake' | 'forget' | 'recordPartial'>;
+  readonly scheduler: Pick<FairScheduler, 'wake' | 'forget' | 'recordPartial'>;
   /** The node-wide limit of send buffers. */
   readonly outbound: SharedBudget;
   /** Reads the PROXY header, if any, sets up TLS, and then calls `taken`. The socket may be paused at that point. */
@@ -49,12 +49,12 @@ export interface AdapterListener {
 export function createAdapterHost(
   guard: RequestGuard,
   certificate: TlsContext,
-  shares: FairScheduler,
+  scheduler: FairScheduler,
   outbound: SharedBudget,
   transport: Transport,
 ): AdapterHost {
   return {
-    shares,
+    scheduler,
     outbound,
     accept: (raw, taken) => guard.clients.accept(raw, (client) => taken(certificate.secured(raw), client)),
     get open() {

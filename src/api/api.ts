@@ -44,7 +44,7 @@ export interface ApiOptions {
   /** Proxies that are trusted to report the client's address. */
   readonly trustedProxies?: readonly string[];
   /** Creates the listeners of protocol adapters, which use the API's authentication. */
-  adapters?(entrance: (transport: Transport) => AdapterHost): readonly AdapterListener[];
+  adapters?(createHost: (transport: Transport) => AdapterHost): readonly AdapterListener[];
   /** Compatibility HTTP APIs to serve on the API port. */
   readonly httpAdapters?: readonly HttpAdapter[];
   /** Monotonic clock, in milliseconds. */
@@ -91,19 +91,19 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   );
   const guard = new RequestGuard(api, access, backplane, now, clients);
   const operations = new Operations(backplane);
-  const shares = new FairScheduler(now, options.outflow, options.unfinished);
+  const scheduler = new FairScheduler(now, options.outflow, options.unfinished);
   const outbound = options.outbound ?? UNLIMITED;
-  const parts = { outbound, gate: guard, operations, backplane, limits: api, shares, now };
-  const sockets = new WebSocketApi({ ...parts, queue });
+  const deps = { outbound, guard, operations, backplane, limits: api, scheduler, now };
+  const sockets = new WebSocketApi({ ...deps, queue });
   const certificate = new TlsContext(api.tls);
-  const listener = createListener(options, { guard, certificate, operations, sockets, shares, now });
+  const listener = createListener(options, { guard, certificate, operations, sockets, scheduler, now });
   const discover = serveDiscovery(guard, options.discovery ?? new Map());
   const http1: ConnectionHandler = (socket, client) => listener.adopt(socket, client, discover);
   const grpcAdapters = (options.httpAdapters ?? []).flatMap((adapter) => adapter.grpc ?? []);
-  const rpc = new GrpcApi({ ...parts, certificate, http1, adapters: grpcAdapters });
+  const rpc = new GrpcApi({ ...deps, certificate, http1, adapters: grpcAdapters });
   listener.ticking.add(sockets);
   const adapters =
-    options.adapters?.((transport) => createAdapterHost(guard, certificate, shares, outbound, transport)) ?? [];
+    options.adapters?.((transport) => createAdapterHost(guard, certificate, scheduler, outbound, transport)) ?? [];
   return {
     queue,
     async listen(open = (_setting, listen) => listen()) {
@@ -127,22 +127,9 @@ export async function createApi(options: ApiOptions): Promise<Api> {
       ]),
     reloadAccess(changed) {
       guard.access.reload(changed);
-      for (const part of [sockets, rpc, ...adapters]) part.recheck();
+      for (const component of [sockets, rpc, ...adapters]) component.recheck();
     },
-    reloadTls() {
-      try {
-        certificate.reload();
-        return true;
-      } catch (error) {
-        const reason = (error as Error).message;
-        backplane.log.error('cannot reload the certificate; keeping the current one', {
-          event: 'certificate_refused',
-          port: listener.port,
-          reason,
-        });
-        return false;
-      }
-    },
+    reloadTls: () => reloadCertificate(certificate, backplane, listener.port),
     drain() {
       guard.draining = true;
       sockets.drain(false);
@@ -151,9 +138,23 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     stopAdapters: () => adapters.flatMap((adapter) => adapter.stopListening()),
     async close() {
       guard.draining = true;
-      await Promise.all([sockets, listener, rpc, ...adapters].map((part) => part.close(CLOSE_MS)));
+      await Promise.all([sockets, listener, rpc, ...adapters].map((component) => component.close(CLOSE_MS)));
     },
   };
+}
+
+function reloadCertificate(certificate: TlsContext, { log }: Backplane, port: number): boolean {
+  try {
+    certificate.reload();
+    return true;
+  } catch (error) {
+    log.error('cannot reload the certificate; keeping the current one', {
+      event: 'certificate_refused',
+      port,
+      reason: (error as Error).message,
+    });
+    return false;
+  }
 }
 
 interface ListenerDeps {
@@ -161,35 +162,35 @@ interface ListenerDeps {
   readonly certificate: TlsContext;
   readonly operations: Operations;
   readonly sockets: WebSocketApi;
-  readonly shares: FairScheduler;
+  readonly scheduler: FairScheduler;
   readonly now: () => number;
 }
 
 /** Creates the API port's listener with all its routes. */
 function createListener(
   { api, backplane, asset, sharePort, httpAdapters }: ApiOptions,
-  parts: ListenerDeps,
+  deps: ListenerDeps,
 ): HttpListener {
-  const { guard: gate, certificate, operations, sockets, shares, now } = parts;
+  const { guard, certificate, operations, sockets, scheduler, now } = deps;
   const routes = createRoutes();
   sockets.route(routes);
-  routeCalls(routes, { gate, operations, maxBodyBytes: api.maxBodyBytes });
-  routePages(routes, gate, backplane);
-  for (const adapter of httpAdapters ?? []) routeAdapter(routes, gate, api.maxBodyBytes, adapter);
+  routeCalls(routes, { guard, operations, maxBodyBytes: api.maxBodyBytes });
+  routePages(routes, guard, backplane);
+  for (const adapter of httpAdapters ?? []) routeAdapter(routes, guard, api.maxBodyBytes, adapter);
   return new HttpListener({
     bind: api.bind,
     port: api.port,
     certificate,
     shared: sharePort ?? false,
-    clients: gate.clients,
+    clients: guard.clients,
     maxConnections: api.http.maxConnections,
     maxHeaderBytes: api.http.maxHeadBytes,
     limits: connectionLimits(api),
-    shares,
+    scheduler,
     now,
-    serve: serveBy(routes, gate, serveOther(asset ?? (() => null))),
-    errorReply: (error) => protocolErrorReply(gate, error),
-    draining: () => gate.draining,
+    serve: serveBy(routes, guard, serveOther(asset ?? (() => null))),
+    errorReply: (error) => protocolErrorReply(guard, error),
+    draining: () => guard.draining,
     refused: (address) => recordDrop(backplane, 'connection_limit', { address, limit: 'api.http.maxConnections' }),
   });
 }

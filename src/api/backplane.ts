@@ -1,4 +1,4 @@
-/** The interface through which the API uses the node. node/backplane.ts implements it. */
+/** The interface through which the API uses the node. node/build.ts implements it. */
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { CallOutcome } from '../core/message.js';
 import type { Log, Meter } from '../core/ports.js';
@@ -260,7 +260,7 @@ export interface Reports {
 }
 
 /** The members of `Mesh` that the API uses directly. */
-type OfMesh =
+type MeshMethods =
   | 'nodeId'
   | 'publish'
   | 'subscribe'
@@ -271,7 +271,7 @@ type OfMesh =
   | 'followPresence'
   | 'newClientId';
 
-export interface Backplane extends Reports, Pick<Mesh, OfMesh> {
+export interface Backplane extends Reports, Pick<Mesh, MeshMethods> {
   readonly version: string;
   readonly log: Log;
   readonly meter: Meter;

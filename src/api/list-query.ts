@@ -5,15 +5,15 @@ import type { ChannelQuery, ConnectionFilter, ConnectionQuery } from './backplan
 import { excerpt, type Params } from './envelope.js';
 
 /** The default and maximum page sizes. */
-export const PAGE = 100;
-export const LARGEST_PAGE = 1000;
-const LONGEST_TEXT = 1024;
+export const DEFAULT_PAGE_SIZE = 100;
+export const MAX_PAGE_SIZE = 1000;
+const MAX_TEXT_LENGTH = 1024;
 
 /** The parsed value, or a validation error message. */
-export type Read<Query> = Query | string;
+export type Parsed<Query> = Query | string;
 
-export function channelQuery(params: Params): Read<ChannelQuery> {
-  const read = new Reader(params);
+export function channelQuery(params: Params): Parsed<ChannelQuery> {
+  const read = new ParamReader(params);
   const query = {
     prefix: read.text('prefix'),
     match: read.pattern('match'),
@@ -23,35 +23,35 @@ export function channelQuery(params: Params): Read<ChannelQuery> {
   return read.problem ?? query;
 }
 
-export function limitOf(params: Params): Read<number> {
-  const read = new Reader(params);
+export function limitOf(params: Params): Parsed<number> {
+  const read = new ParamReader(params);
   const limit = read.limit();
   return read.problem ?? limit;
 }
 
-export function connectionQuery(params: Params): Read<ConnectionQuery> {
-  const read = new Reader(params);
+export function connectionQuery(params: Params): Parsed<ConnectionQuery> {
+  const read = new ParamReader(params);
   const query = { ...filterOf(read), after: read.id('after'), limit: read.limit() };
   return read.problem ?? query;
 }
 
-const CLOSING = ['c', 'node', 'user', 'channel', 'address', 'code', 'reason'];
+const CLOSE_PARAMS = ['c', 'node', 'user', 'channel', 'address', 'code', 'reason'];
 
 /**
  * Parses the filter for closing connections, which must select more than a node. Unknown parameters are rejected,
  * because ignoring a misspelled filter would close too many connections.
  */
-export function connectionFilter(params: Params): Read<ConnectionFilter> {
-  const unknown = Object.keys(params).find((name) => !CLOSING.includes(name));
-  if (unknown !== undefined) return `${excerpt(unknown)} is unknown; known: ${CLOSING.join(', ')}`;
-  const read = new Reader(params);
+export function connectionFilter(params: Params): Parsed<ConnectionFilter> {
+  const unknown = Object.keys(params).find((name) => !CLOSE_PARAMS.includes(name));
+  if (unknown !== undefined) return `${excerpt(unknown)} is unknown; known: ${CLOSE_PARAMS.join(', ')}`;
+  const read = new ParamReader(params);
   const filter = filterOf(read);
   if (read.problem !== null) return read.problem;
   const { id, user, channel, address } = filter;
   return id + user + channel + address === '' ? 'say whom to close: c, user, channel or address' : filter;
 }
 
-function filterOf(read: Reader): ConnectionFilter {
+function filterOf(read: ParamReader): ConnectionFilter {
   return {
     id: read.id('c'),
     node: read.text('node'),
@@ -62,16 +62,16 @@ function filterOf(read: Reader): ConnectionFilter {
 }
 
 /** Reads parameters one at a time and records the first validation error. */
-class Reader {
+class ParamReader {
   problem: string | null = null;
 
   constructor(private readonly params: Params) {}
 
   text(name: string): string {
     const value = this.params[name] ?? '';
-    if (typeof value === 'string' && value.length <= LONGEST_TEXT) return value;
-    const wrong = typeof value === 'string' ? `${value.length} characters` : excerpt(value);
-    return this.fail(`${name} must be text of at most ${LONGEST_TEXT} characters, not ${wrong}`);
+    if (typeof value === 'string' && value.length <= MAX_TEXT_LENGTH) return value;
+    const actual = typeof value === 'string' ? `${value.length} characters` : excerpt(value);
+    return this.fail(`${name} must be text of at most ${MAX_TEXT_LENGTH} characters, not ${actual}`);
   }
 
   channel(name: string): string {
@@ -91,15 +91,15 @@ class Reader {
   }
 
   limit(): number {
-    const value = this.params.limit ?? PAGE;
-    if (Number.isInteger(value) && (value as number) >= 1 && (value as number) <= LARGEST_PAGE) return value as number;
-    this.fail(`limit must be a whole number from 1 to ${LARGEST_PAGE}, not ${excerpt(value)}`);
-    return PAGE;
+    const value = this.params.limit ?? DEFAULT_PAGE_SIZE;
+    if (Number.isInteger(value) && (value as number) >= 1 && (value as number) <= MAX_PAGE_SIZE) return value as number;
+    this.fail(`limit must be a whole number from 1 to ${MAX_PAGE_SIZE}, not ${excerpt(value)}`);
+    return DEFAULT_PAGE_SIZE;
   }
 
   private checked(name: string, value: string, problem: (value: string) => string | null): string {
-    const wrong = value === '' ? null : problem(value);
-    return wrong === null ? value : this.fail(`${name}: ${wrong}`);
+    const actual = value === '' ? null : problem(value);
+    return actual === null ? value : this.fail(`${name}: ${actual}`);
   }
 
   private fail(text: string): string {

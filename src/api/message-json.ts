@@ -3,7 +3,7 @@ import { formatPosition } from '../core/history/position.js';
 import type { HistoryOutcome, Message, PresenceOutcome } from '../core/message.js';
 import { infoOf, type PresenceChangeEntry, type PresenceMember } from '../core/presence/entry-codec.js';
 import { SUCCESS } from './envelope.js';
-import type { Beginnings } from './subscriber-session.js';
+import type { SubscribePositions } from './subscriber-session.js';
 
 /** Returns a message's `t` and `d` fields, and its `position` if it has one. */
 function bodyJson({ data, binary, position }: Message): string {
@@ -32,7 +32,7 @@ export function gapJson(channel: string | null, pattern: string | null): string 
 }
 
 /** Encodes a subscribe result, with the position and recovery result of each channel that has history. */
-export function subscribedJson(began: Beginnings): string {
+export function subscribedJson(began: SubscribePositions): string {
   if (began.size === 0) return SUCCESS;
   const history = [...began].map(([channel, { position, recovered, reason }]) => [
     channel,
@@ -47,9 +47,9 @@ export function subscribedJson(began: Beginnings): string {
 
 export function historyJson(outcome: Extract<HistoryOutcome, { ok: true }>): string {
   const { position, recovered, reason, messages } = outcome;
-  const why = reason === null ? '' : `,"reason":"${reason}"`;
+  const reasonField = reason === null ? '' : `,"reason":"${reason}"`;
   const list = messages.map((message) => `{${bodyJson(message)}}`).join(',');
-  return `{"position":"${formatPosition(position)}","recovered":${recovered}${why},"messages":[${list}]}`;
+  return `{"position":"${formatPosition(position)}","recovered":${recovered}${reasonField},"messages":[${list}]}`;
 }
 
 export function presenceJson(outcome: Extract<PresenceOutcome, { ok: true }>): string {

@@ -213,8 +213,8 @@ export class Operations {
   presence(channel: unknown, { limit }: Params, done: Done<PresenceResult | null>): void {
     const problem = validateChannel(channel) ?? validateLimit(limit);
     if (problem !== null) return done(invalid(problem), null);
-    const most = (limit as number | null) ?? undefined;
-    this.backplane.presence(channel as string, { limit: most }, (outcome) => {
+    const maxMembers = (limit as number | null) ?? undefined;
+    this.backplane.presence(channel as string, { limit: maxMembers }, (outcome) => {
       if (outcome.ok) done(null, outcome);
       else done(presenceError(channel as string, outcome.reason), null);
     });

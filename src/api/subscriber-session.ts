@@ -26,12 +26,12 @@ export interface MessageSink {
 
 /** The starting position and recovery result of a subscription to a channel with history. */
 export type SubscribeResult = Pick<RecoveryResult, 'position' | 'recovered' | 'reason'>;
-export type Beginnings = ReadonlyMap<string, SubscribeResult>;
-const NONE: Beginnings = new Map();
+export type SubscribePositions = ReadonlyMap<string, SubscribeResult>;
+const NONE: SubscribePositions = new Map();
 
 /** A subscription, with the number of successful or pending calls that requested it. */
 interface SharedSubscription {
-  readonly what: SubscriptionKind;
+  readonly type: SubscriptionKind;
   readonly text: string;
   /** The subscription's name in the mesh. */
   readonly name: string;
@@ -72,41 +72,41 @@ export class SubscriberSession {
    * Calls `done` once the cluster has confirmed them and the messages after the `since` positions are written.
    */
   subscribe(
-    what: SubscriptionKind,
+    type: SubscriptionKind,
     texts: unknown,
-    done: (error: MeshError | null, began: Beginnings) => void,
+    done: (error: MeshError | null, began: SubscribePositions) => void,
     since?: unknown,
   ): void {
-    const problem = validateList(what, texts) ?? validateSince(since, texts as string[]);
+    const problem = validateList(type, texts) ?? validateSince(since, texts as string[]);
     if (problem !== null) return done(invalid(problem), NONE);
     const named = [...new Set(texts as string[])];
-    const added = named.filter((text) => !this.subscriptions.has(what.name(text)));
-    const full = this.checkLimits(what, added.length);
+    const added = named.filter((text) => !this.subscriptions.has(type.name(text)));
+    const full = this.checkLimits(type, added.length);
     if (full !== null) return done(new MeshError('overloaded', full), NONE);
     // Count the subscriptions before they are confirmed, so that concurrent calls cannot exceed the limit.
-    const wanted = named.map((text) => this.retain(what, text));
+    const wanted = named.map((text) => this.retain(type, text));
     this.subscribeAll(wanted, (since ?? {}) as Record<string, string>, (failed, began) => {
       if (failed !== null) for (const subscription of wanted) this.release(subscription);
       done(failed, failed === null ? began : NONE);
     });
   }
 
-  /** Returns an error message if `more` additional subscriptions would exceed a limit, or null. */
-  private checkLimits({ kind }: SubscriptionKind, more: number): string | null {
-    if (this.subscriptions.size + more > MAX_SUBSCRIPTIONS)
+  /** Returns an error message if `added` additional subscriptions would exceed a limit, or null. */
+  private checkLimits({ kind }: SubscriptionKind, added: number): string | null {
+    if (this.subscriptions.size + added > MAX_SUBSCRIPTIONS)
       return `at most ${MAX_SUBSCRIPTIONS} channels and patterns on one connection`;
-    if (kind === 'channel' || this.patterns + more <= this.maxPatterns) return null;
+    if (kind === 'channel' || this.patterns + added <= this.maxPatterns) return null;
     return `at most ${this.maxPatterns} patterns on one connection (api.maxPatterns)`;
   }
 
-  private retain(what: SubscriptionKind, text: string): SharedSubscription {
-    const name = what.name(text);
+  private retain(type: SubscriptionKind, text: string): SharedSubscription {
+    const name = type.name(text);
     let subscription = this.subscriptions.get(name);
     if (subscription === undefined) {
-      const subscriber = what.kind === 'channel' ? this.channelSubscriber : this.subscriber(text);
-      subscription = { what, text, name, subscriber, calls: 0 };
+      const subscriber = type.kind === 'channel' ? this.channelSubscriber : this.subscriber(text);
+      subscription = { type, text, name, subscriber, calls: 0 };
       this.subscriptions.set(name, subscription);
-      if (what.kind === 'pattern') this.patterns++;
+      if (type.kind === 'pattern') this.patterns++;
     }
     subscription.calls++;
     return subscription;
@@ -116,7 +116,7 @@ export class SubscriberSession {
   private subscribeAll(
     wanted: readonly SharedSubscription[],
     since: Readonly<Record<string, string>>,
-    done: (failed: MeshError | null, began: Beginnings) => void,
+    done: (failed: MeshError | null, began: SubscribePositions) => void,
   ): void {
     let waiting = wanted.length;
     let failed = false;
@@ -138,7 +138,7 @@ export class SubscriberSession {
   }
 
   /** Refreshes the positions, because live messages may have arrived while other channels were pending. */
-  private withCurrentPositions(began: ReadonlyMap<string, RecoveryResult>): Beginnings {
+  private withCurrentPositions(began: ReadonlyMap<string, RecoveryResult>): SubscribePositions {
     return new Map(
       [...began].map(([channel, { position, recovered, reason }]) => [
         channel,
@@ -157,16 +157,16 @@ export class SubscriberSession {
    * Unsubscribes from the given names, or from all of that kind if `texts` is omitted. Returns an error if `texts` is
    * invalid.
    */
-  unsubscribe(what: SubscriptionKind, texts: unknown): MeshError | null {
+  unsubscribe(type: SubscriptionKind, texts: unknown): MeshError | null {
     if (texts === undefined || texts === null) {
       for (const subscription of this.subscriptions.values())
-        if (subscription.what.kind === what.kind) this.end(subscription);
+        if (subscription.type.kind === type.kind) this.end(subscription);
       return null;
     }
-    const problem = validateList(what, texts);
+    const problem = validateList(type, texts);
     if (problem !== null) return invalid(problem);
     for (const text of texts as string[]) {
-      const subscription = this.subscriptions.get(what.name(text));
+      const subscription = this.subscriptions.get(type.name(text));
       if (subscription !== undefined) this.end(subscription);
     }
     return null;
@@ -176,9 +176,9 @@ export class SubscriberSession {
     for (const subscription of this.subscriptions.values()) this.end(subscription);
   }
 
-  private end({ what, name, subscriber }: SharedSubscription): void {
+  private end({ type, name, subscriber }: SharedSubscription): void {
     this.subscriptions.delete(name);
-    if (what.kind === 'pattern') this.patterns--;
+    if (type.kind === 'pattern') this.patterns--;
     this.backplane.unsubscribe(subscriber, name);
   }
 }

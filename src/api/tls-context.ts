@@ -1,3 +1,4 @@
+/** Loads and reloads the TLS certificate that the API ports share. */
 import type { Socket } from 'node:net';
 import { MeshError } from '../errors.js';
 import { type PortCertificate, readCertificate, type TlsFiles, wrapTls } from '../net/tls.js';

@@ -10,7 +10,7 @@ import { type Loaded, loadConfig, type Origins } from '../config/load.js';
 import { isSecretName, redactUrls } from '../config/redact.js';
 import { documentedPath } from '../config/renamed.js';
 import type { Config } from '../config/schema.js';
-import { memoryBounds, memoryFor } from '../node/memory-limits.js';
+import { memoryFor, memoryLimits } from '../node/mesh-settings.js';
 import { CommandError, EXIT } from './exit.js';
 import { comment } from './yaml-comments.js';
 
@@ -70,7 +70,7 @@ interface SettingRow {
 
 /** Yields every setting. A setting inside a list is yielded once for each item. */
 function* shown({ config, sources, secretPaths }: Loaded): Generator<SettingRow> {
-  const limits: Readonly<Record<string, number>> = { ...memoryBounds(config, memoryFor(1)) };
+  const limits: Readonly<Record<string, number>> = { ...memoryLimits(config, memoryFor(1)) };
   for (const { path, expected, unit, doc, live, secret, shownAs } of settings()) {
     for (const full of expand(path.split('.'), config, [])) {
       const value = valueAt(full, config);

@@ -31,7 +31,7 @@ import type {
 
 /** Wraps a running node. `maxBytes` is the largest payload that it accepts. */
 export function createHandle(running: RunningNode, maxBytes: number): LumeshNode {
-  const { mesh, reach } = running;
+  const { mesh, router } = running;
   return {
     addresses: running.addresses,
     publish: (channel, payload, options) =>
@@ -61,7 +61,7 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
             'invalid_argument',
             `a client ID must be a string, not ${typeof clientId}; a number cannot hold its 19 digits`,
           );
-        reach.send(clientId, bytes, binary, (outcome) => {
+        router.send(clientId, bytes, binary, (outcome) => {
           if (outcome.ok) resolve();
           else reject(new MeshError('send_failed', outcome.text));
         });

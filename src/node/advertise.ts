@@ -19,8 +19,8 @@ export function advertised(cluster: { readonly advertise: string; readonly bind:
  * that family that is neither loopback nor link-local. Because :: also accepts IPv4, it falls back to the IPv4 address.
  */
 export function reachable(bind: string): string {
-  if (bind === '0.0.0.0') return firstOwn('IPv4') ?? '127.0.0.1';
-  if (bind === '::') return bracketed(firstOwn('IPv6') ?? firstOwn('IPv4') ?? '::1');
+  if (bind === '0.0.0.0') return firstLocalAddress('IPv4') ?? '127.0.0.1';
+  if (bind === '::') return bracketed(firstLocalAddress('IPv6') ?? firstLocalAddress('IPv4') ?? '::1');
   return bracketed(bind);
 }
 
@@ -28,7 +28,7 @@ export function reachable(bind: string): string {
  * Returns true if the node advertises a loopback address although its bind address or seeds imply peers on other
  * machines.
  */
-export function isHidden(
+export function isUnreachableLoopback(
   { bind, seeds }: { readonly bind: string; readonly seeds: readonly string[] },
   address: string,
 ): boolean {
@@ -42,15 +42,15 @@ export function isHidden(
 export function hasMoved(
   { advertise, bind }: { readonly advertise: string; readonly bind: string },
   address: string,
-  own: readonly { readonly address: string }[] = ownAddresses(),
+  localAddresses: readonly { readonly address: string }[] = ownAddresses(),
 ): boolean {
-  const isFound = advertise === '' && (bind === '0.0.0.0' || bind === '::') && !isLoopback(hostOf(address));
-  return isFound && !own.some((one) => one.address === hostOf(address));
+  const isDetected = advertise === '' && (bind === '0.0.0.0' || bind === '::') && !isLoopback(hostOf(address));
+  return isDetected && !localAddresses.some((entry) => entry.address === hostOf(address));
 }
 
 /** Returns true if a port is bound to 0.0.0.0 although the host is reachable only over IPv6. */
-export function lacksIPv6(binds: readonly string[], reach = reachable): boolean {
-  return binds.includes('0.0.0.0') && reach('0.0.0.0') === '127.0.0.1' && reach('::') !== '[::1]';
+export function lacksIPv6(binds: readonly string[], resolve = reachable): boolean {
+  return binds.includes('0.0.0.0') && resolve('0.0.0.0') === '127.0.0.1' && resolve('::') !== '[::1]';
 }
 
 /** Returns the host of an address, without port and brackets. */
@@ -58,9 +58,10 @@ export function hostOf(address: string): string {
   return address.slice(0, address.lastIndexOf(':')).replace(/^\[|\]$/g, '');
 }
 
-function firstOwn(family: 'IPv4' | 'IPv6'): string | undefined {
-  const isFar = (address: string): boolean => !/^fe[89ab]/i.test(address) && !address.startsWith('169.254.');
-  return ownAddresses().find((one) => one.family === family && !one.internal && isFar(one.address))?.address;
+function firstLocalAddress(family: 'IPv4' | 'IPv6'): string | undefined {
+  const isRoutable = (address: string): boolean => !/^fe[89ab]/i.test(address) && !address.startsWith('169.254.');
+  return ownAddresses().find((entry) => entry.family === family && !entry.internal && isRoutable(entry.address))
+    ?.address;
 }
 
 /** Puts an IPv6 address in brackets and in canonical form, so that equal addresses compare equal as strings. */

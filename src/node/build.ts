@@ -2,13 +2,14 @@
  * Creates and connects a node's components in dependency order: peer transport, mesh, scripts and API. The node does
  * not join the cluster or accept clients yet. Protocol adapters are registered in src/adapters/index.ts.
  */
+
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { NodeContext } from '../adapters/adapter.js';
 import { createDiscovery } from '../adapters/connmix/discovery.js';
 import { ADAPTERS } from '../adapters/index.js';
 import { type Api, createApi } from '../api/api.js';
-import type { Backplane } from '../api/backplane.js';
+import type { Backplane, Reports } from '../api/backplane.js';
 import { Queue } from '../api/queue/queue.js';
 import { shareQueue } from '../api/queue/worker-sharing.js';
 import type { Loaded } from '../config/load.js';
@@ -29,45 +30,42 @@ import type { Script } from '../scripting/script.js';
 import { EventLog } from './admin/event-log.js';
 import type { SelfReport } from './admin/node-list.js';
 import { createReports } from './admin/reports.js';
-import { advertised, hasMoved, isHidden, lacksIPv6, reachable } from './advertise.js';
-import { createBackplane } from './backplane.js';
+import { advertised, hasMoved, isUnreachableLoopback, lacksIPv6, reachable } from './advertise.js';
 import { CertificateMonitor } from './certificate-monitor.js';
 import type { CleanupStack } from './cleanup-stack.js';
 import { ClientRouter } from './client-router.js';
 import { guardImplicitListener } from './implicit-listener.js';
 import { createLocalConnections } from './local-connections.js';
-import { type MemoryLimits, memoryBounds, memoryFor } from './memory-limits.js';
-import { meshSettings } from './mesh-settings.js';
+import { type MemoryLimits, memoryFor, memoryLimits, meshSettings } from './mesh-settings.js';
 import { createPortOpener, type PortOpener } from './optional-ports.js';
 import type { NodeOptions } from './running-node.js';
-import { createScriptHost, subscribeClient } from './script-host.js';
-import { loadScripts } from './scripts.js';
-import { collectStats, logStall, type OwnFigures } from './stats.js';
-import { createSubscribing } from './subscription-dispatch.js';
+import { createScriptHost, loadScripts, subscribeClient } from './scripts.js';
+import { collectStats, logStall, type StatsCollector } from './stats.js';
+import { createSubscriptionDispatch } from './subscription-dispatch.js';
 import { traced, tracedScripts } from './tracing.js';
 import { aggregateWorkers } from './workers/backplane.js';
 
 /** The mesh and the components that it depends on. */
-interface MeshParts {
+interface MeshComponents {
   readonly config: Config;
   readonly log: NodeLog;
   readonly events: EventLog;
   readonly metrics: Metrics;
   readonly clock: Clock;
   readonly unfinished: InboundBudget;
-  readonly bounds: MemoryLimits;
+  readonly limits: MemoryLimits;
   readonly links: GrpcTransport;
   readonly gateway: Gateway;
   readonly mesh: Mesh;
 }
 
-export interface NodeParts extends MeshParts {
-  readonly reach: ClientRouter;
+export interface NodeComponents extends MeshComponents {
+  readonly router: ClientRouter;
   /** One script per entry of `servers`, in the same order. */
   readonly scripts: readonly Script[];
   /** Why the implicit Centrifugo listener must stay closed, or null. The answer changes when a script is reloaded. */
   readonly implicitBypass: (index: number) => string | null;
-  readonly figures: OwnFigures;
+  readonly figures: StatsCollector;
   readonly certificates: CertificateMonitor;
   readonly api: Api;
   readonly adapterContext: NodeContext;
@@ -75,8 +73,8 @@ export interface NodeParts extends MeshParts {
   readonly state: NodeState;
 }
 
-const A_DAY_MS = 86_400_000;
-const ADDRESS_WATCH_MS = 30_000;
+const DAY_MS = 86_400_000;
+const ADDRESS_CHECK_INTERVAL_MS = 30_000;
 
 /** Process state that affects readiness but is unknown to the mesh. */
 export interface NodeState {
@@ -85,86 +83,86 @@ export interface NodeState {
   leaving: boolean;
 }
 
-export async function build(loaded: Loaded, options: NodeOptions, takedown: CleanupStack): Promise<NodeParts> {
-  const meshParts = await buildMesh(loaded.config, options, takedown);
-  const { config, mesh, gateway, clock, metrics, events, log, unfinished, bounds } = meshParts;
+export async function build(loaded: Loaded, options: NodeOptions, cleanup: CleanupStack): Promise<NodeComponents> {
+  const meshComponents = await buildMesh(loaded.config, options, cleanup);
+  const { config, mesh, gateway, clock, metrics, events, log, unfinished, limits } = meshComponents;
   const connection = gateway.connection.bind(gateway);
-  const subscribing = createSubscribing(mesh);
-  const reach = new ClientRouter(mesh, createLocalConnections({ mesh: subscribing, connection }));
+  const subscribing = createSubscriptionDispatch(mesh);
+  const router = new ClientRouter(mesh, createLocalConnections({ mesh: subscribing, connection }));
   const queue = new Queue(mesh.nodeId, config.lua.queue, clock, { log, meter: metrics });
-  const toMesh = mesh.publish.bind(mesh);
-  const host = createScriptHost(mesh, subscribing, reach, {
+  const publish = mesh.publish.bind(mesh);
+  const host = createScriptHost(mesh, subscribing, router, {
     log,
     meter: metrics,
     unfinished,
-    publish: config.api.tracing ? tracedScripts(toMesh) : toMesh,
+    publish: config.api.tracing ? tracedScripts(publish) : publish,
     connection,
     queuePush: queue.push.bind(queue),
   });
-  const scripts = await loadScripts(config, loaded.folder, host, takedown);
-  const figures = collectStats(metrics, bounds, (worst) => {
+  const scripts = await loadScripts(config, loaded.folder, host, cleanup);
+  const figures = collectStats(metrics, limits, (worst) => {
     mesh.loopDelay(worst.lateMs);
     logStall(worst, log);
-    events.lookAtDrops(metrics.sums('drops_total'), log);
+    events.logDrops(metrics.sums('drops_total'), log);
   });
-  takedown.add(figures.stop);
+  cleanup.add(figures.stop);
   const certificates = new CertificateMonitor(config);
-  metrics.gauge('certificate_ends_seconds', () => certificates.ends());
-  certificates.tellEnds(log);
-  takedown.add(setSharedInterval(A_DAY_MS, () => certificates.tellEnds(log)));
+  metrics.gauge('certificate_ends_seconds', () => certificates.secondsToExpiry());
+  certificates.logExpiry(log);
+  cleanup.add(setSharedInterval(DAY_MS, () => certificates.logExpiry(log)));
   const implicitBypass = guardImplicitListener(loaded, scripts);
-  const parts = {
-    ...meshParts,
+  const components = {
+    ...meshComponents,
     certificates,
-    reach,
+    router,
     scripts,
     implicitBypass,
     figures,
     state: { open: false, leaving: false },
   };
-  const backplane = buildBackplane(parts, queue, options);
-  const onClose = (cleanup: () => void): void => takedown.add(cleanup);
+  const backplane = buildBackplane(components, queue, options);
+  const onClose = (step: () => void): void => cleanup.add(step);
   const adapterContext = { config, mesh, gateway, backplane, subscribing, clock, log, meter: metrics, onClose };
   const api = await buildApi(adapterContext, unfinished, queue, options);
-  takedown.add(() => tellLeft(queue, log));
-  takedown.add(() => api.close());
+  cleanup.add(() => logDiscardedValues(queue, log));
+  cleanup.add(() => api.close());
   const openPort = createPortOpener(loaded, log);
   if (options.api !== false) {
     await api.listen(openPort);
     mesh.setApiAddress(`${reachable(config.api.bind)}:${api.httpPort}`);
   }
-  return { ...parts, api, adapterContext, openPort };
+  return { ...components, api, adapterContext, openPort };
 }
 
 /** Logs the unacknowledged queue values that are lost when the process exits. */
-function tellLeft(queue: Queue, log: NodeLog): void {
+function logDiscardedValues(queue: Queue, log: NodeLog): void {
   const topics = Object.fromEntries([...queue.depths()].filter(([, values]) => values > 0));
   if (Object.keys(topics).length > 0) log.warn('shutdown discarded queued values that no backend consumed', { topics });
 }
 
-async function buildMesh(config: Config, options: NodeOptions, takedown: CleanupStack): Promise<MeshParts> {
+async function buildMesh(config: Config, options: NodeOptions, cleanup: CleanupStack): Promise<MeshComponents> {
   const { cluster } = config;
   const nodeId = config.node.id || defaultName(cluster.port);
   const metrics = createMetrics();
-  takedown.add(metrics.loop.stop);
+  cleanup.add(metrics.loop.stop);
   const events = new EventLog(config.logging.events, options.onEvent);
-  const log = events.keepOf(options.log ?? createLog(config.logging, { node: nodeId }, metrics));
+  const log = events.wrap(options.log ?? createLog(config.logging, { node: nodeId }, metrics));
   const clock = createClock();
   const random = createRandom();
-  const bounds = memoryBounds(config, memoryFor(options.processes ?? 1));
-  const unfinished = new InboundBudget(bounds.waitingBytes, { log, meter: metrics });
+  const limits = memoryLimits(config, memoryFor(options.processes ?? 1));
+  const unfinished = new InboundBudget(limits.waitingBytes, { log, meter: metrics });
   const gateway = new Gateway({
     clock,
     random,
     log,
     meter: metrics,
     newClientId: () => mesh.newClientId(),
-    subscribe: (...wish) => subscribeClient(mesh, ...wish),
+    subscribe: (...args) => subscribeClient(mesh, ...args),
     unsubscribe: (subscriber) => mesh.unsubscribeAll(subscriber),
     share: options.share ?? false,
     trustedProxies: config.trustedProxies,
     maxHeaderBytes: Math.max(0, ...config.servers.map((server) => server.maxHeaderBytes)),
-    waitingBytes: bounds.waitingBytes,
+    waitingBytes: limits.waitingBytes,
     unfinished,
   });
   const linksOptions = {
@@ -175,40 +173,40 @@ async function buildMesh(config: Config, options: NodeOptions, takedown: Cleanup
     outflow: gateway.outflow,
   };
   const links = await createLinks(linksOptions, log, metrics);
-  takedown.add(() => links.closeAll());
-  const bound = links.address();
-  const address = advertised(cluster, Number(bound.slice(bound.lastIndexOf(':') + 1)));
-  if (isHidden(cluster, address))
+  cleanup.add(() => links.closeAll());
+  const listenAddress = links.address();
+  const address = advertised(cluster, Number(listenAddress.slice(listenAddress.lastIndexOf(':') + 1)));
+  if (isUnreachableLoopback(cluster, address))
     log.warn(
       'the advertised loopback address is unreachable from other machines; set cluster.bind or cluster.advertise',
       {
         address,
       },
     );
-  takedown.add(tellMove(cluster, address, log));
+  cleanup.add(monitorAddress(cluster, address, log));
   if (lacksIPv6([config.api.bind, ...config.servers.map(({ bind }) => bind)]))
     log.warn('ports bound to 0.0.0.0 are unreachable on this IPv6-only host; set servers.0.bind to ::');
   const names = options.names ?? createResolver();
   const mesh: Mesh = new Mesh(
-    { node: { nodeId, address, api: '', version }, ...meshSettings(config, bounds) },
+    { node: { nodeId, address, api: '', version }, ...meshSettings(config, limits) },
     { clock, random, links, names, sockets: gateway.sockets, log, meter: metrics },
   );
   links.attach(mesh);
-  takedown.add(() => mesh.stop());
-  return { config, log, events, metrics, clock, unfinished, bounds, links, gateway, mesh };
+  cleanup.add(() => mesh.stop());
+  return { config, log, events, metrics, clock, unfinished, limits, links, gateway, mesh };
 }
 
 /** Logs one warning each time the machine loses the advertised address. Returns a function that stops the check. */
-function tellMove(cluster: Config['cluster'], address: string, log: NodeLog): () => void {
-  let isTold = false;
-  return setSharedInterval(ADDRESS_WATCH_MS, () => {
+function monitorAddress(cluster: Config['cluster'], address: string, log: NodeLog): () => void {
+  let warned = false;
+  return setSharedInterval(ADDRESS_CHECK_INTERVAL_MS, () => {
     const isMoved = hasMoved(cluster, address);
-    if (isMoved && !isTold)
+    if (isMoved && !warned)
       log.warn('the advertised address no longer belongs to this machine; restart this node', {
         event: 'moved',
         address,
       });
-    isTold = isMoved;
+    warned = isMoved;
   });
 }
 
@@ -221,12 +219,12 @@ function defaultName(port: number): string {
 }
 
 function buildBackplane(
-  parts: Omit<NodeParts, 'api' | 'adapterContext' | 'openPort'>,
+  components: Omit<NodeComponents, 'api' | 'adapterContext' | 'openPort'>,
   queue: Queue,
   { siblings }: NodeOptions,
 ): Backplane {
-  const { mesh, gateway, reach, log, metrics: meter, figures, state } = parts;
-  const reasons = (): string[] => notReadyReasons(parts);
+  const { mesh, gateway, router, log, metrics: meter, figures, state } = components;
+  const reasons = (): string[] => notReadyReasons(components);
   const self = (): SelfReport => {
     const { channels, subscriptions } = mesh.counts();
     return {
@@ -239,11 +237,11 @@ function buildBackplane(
     };
   };
   if (siblings !== undefined) {
-    shareQueue(queue, siblings, (fn) => parts.clock.defer(fn));
+    shareQueue(queue, siblings, (fn) => components.clock.defer(fn));
     siblings.report(() => ({ reasons: reasons(), leaving: state.leaving }));
   }
-  const given = { log, meter, version, notReadyReasons: reasons, metrics: () => meter.text() };
-  return createBackplane(mesh, reach, { ...createReports(parts, queue, self), ...given });
+  const passThrough = { log, meter, version, notReadyReasons: reasons, metrics: () => meter.text() };
+  return createBackplane(mesh, router, { ...createReports(components, queue, self), ...passThrough });
 }
 
 function buildApi(
@@ -282,7 +280,7 @@ export function notReadyReasons({
   mesh,
   state,
 }: {
-  readonly mesh: Pick<NodeParts['mesh'], 'notReadyReasons'>;
+  readonly mesh: Pick<NodeComponents['mesh'], 'notReadyReasons'>;
   readonly state: NodeState;
 }): string[] {
   const reasons = mesh.notReadyReasons();
@@ -292,4 +290,24 @@ export function notReadyReasons({
   // ready.
   else if (!state.open && reasons.length === 0) reasons.push('client listeners are not open yet');
   return reasons;
+}
+
+/** Members of the backplane that are passed through unchanged. */
+type PassThrough = Reports & Pick<Backplane, 'log' | 'meter' | 'version' | 'notReadyReasons' | 'metrics'>;
+
+function createBackplane(mesh: Mesh, router: ClientRouter, passThrough: PassThrough): Backplane {
+  return {
+    ...passThrough,
+    nodeId: mesh.nodeId,
+    publish: (channel, payload, binary, done, options) => mesh.publish(channel, payload, binary, done, options),
+    subscribe: mesh.subscribe.bind(mesh),
+    unsubscribe: mesh.unsubscribe.bind(mesh),
+    positionOf: mesh.positionOf.bind(mesh),
+    history: mesh.history.bind(mesh),
+    presence: mesh.presence.bind(mesh),
+    followPresence: mesh.followPresence.bind(mesh),
+    newClientId: mesh.newClientId.bind(mesh),
+    send: router.send.bind(router),
+    call: router.call.bind(router),
+  };
 }

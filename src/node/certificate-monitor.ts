@@ -4,23 +4,23 @@ import { readFileSync } from 'node:fs';
 import type { Config } from '../config/schema.js';
 import type { Log } from '../core/ports.js';
 
-interface Seen {
+interface CertificateInfo {
   readonly hash: string;
   /** Expiry as Unix time in milliseconds. */
-  readonly endsAt: number;
+  readonly expiresAt: number;
 }
 
 /**
  * The expiry warning starts this long in advance. That leaves time for a manual renewal, and automatic renewals happen
  * earlier.
  */
-const SOON_MS = 7 * 86_400_000;
+const EXPIRY_WARNING_MS = 7 * 86_400_000;
 
 export class CertificateMonitor {
-  private seen: ReadonlyMap<string, Seen>;
+  private certificates: ReadonlyMap<string, CertificateInfo>;
 
   constructor(private readonly config: Config) {
-    this.seen = this.read();
+    this.certificates = this.read();
   }
 
   /**
@@ -28,50 +28,52 @@ export class CertificateMonitor {
    * peer transport logs its changes.
    */
   changed(): string[] {
-    const before = this.seen;
-    this.seen = this.read();
+    const before = this.certificates;
+    this.certificates = this.read();
     const { cert } = this.config.cluster.tls;
-    return [...this.seen.keys()].filter(
-      (file) => file !== cert && before.get(file)?.hash !== this.seen.get(file)?.hash,
+    return [...this.certificates.keys()].filter(
+      (file) => file !== cert && before.get(file)?.hash !== this.certificates.get(file)?.hash,
     );
   }
 
   /** Returns the seconds until each certificate expires, by file. The value is negative after expiry. */
-  ends(): ReadonlyMap<string, number> {
-    return new Map([...this.seen].map(([file, { endsAt }]) => [file, Math.round((endsAt - Date.now()) / 1000)]));
+  secondsToExpiry(): ReadonlyMap<string, number> {
+    return new Map(
+      [...this.certificates].map(([file, { expiresAt }]) => [file, Math.round((expiresAt - Date.now()) / 1000)]),
+    );
   }
 
   /**
    * Logs certificates that have expired or expire soon. Clients reject an expired certificate without any error on the
    * node.
    */
-  tellEnds(log: Pick<Log, 'warn' | 'error'>): void {
-    for (const [cert, { endsAt }] of this.seen) {
+  logExpiry(log: Pick<Log, 'warn' | 'error'>): void {
+    for (const [cert, { expiresAt }] of this.certificates) {
       const fields = {
         event: 'certificate_ends' as const,
         cert,
-        at: new Date(endsAt).toISOString(),
+        at: new Date(expiresAt).toISOString(),
       };
-      if (endsAt <= Date.now()) log.error('TLS certificate has expired', fields);
-      else if (endsAt - Date.now() < SOON_MS) log.warn('TLS certificate expires soon', fields);
+      if (expiresAt <= Date.now()) log.error('TLS certificate has expired', fields);
+      else if (expiresAt - Date.now() < EXPIRY_WARNING_MS) log.warn('TLS certificate expires soon', fields);
     }
   }
 
-  private read(): ReadonlyMap<string, Seen> {
+  private read(): ReadonlyMap<string, CertificateInfo> {
     const { api, servers, cluster } = this.config;
     const files = [api, ...servers, cluster].map(({ tls }) => tls.cert).filter((file) => file !== '');
-    return new Map([...new Set(files)].flatMap((file) => seenOf(file)));
+    return new Map([...new Set(files)].flatMap((file) => readCertificateInfo(file)));
   }
 }
 
 /**
  * Reads a certificate's hash and expiry. Returns no entry for a missing or invalid file, which the listener reports.
  */
-function seenOf(file: string): [string, Seen][] {
+function readCertificateInfo(file: string): [string, CertificateInfo][] {
   try {
     const text = readFileSync(file);
-    const endsAt = Date.parse(new X509Certificate(text).validTo);
-    return [[file, { hash: createHash('sha256').update(text).digest('hex'), endsAt }]];
+    const expiresAt = Date.parse(new X509Certificate(text).validTo);
+    return [[file, { hash: createHash('sha256').update(text).digest('hex'), expiresAt }]];
   } catch {
     return [];
   }

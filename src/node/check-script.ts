@@ -22,11 +22,11 @@ export interface ScriptCheck {
 }
 
 /** Scripts may add entries to these tables, so unknown names in them are not errors. */
-const OPEN_ENDED = /^package\.(loaded|preload)\./;
+const DYNAMIC_NAMES = /^package\.(loaded|preload)\./;
 
 /** Checks the script at the path `entry`. Its top-level code runs against a no-op host. */
 export async function checkScript(lua: LuaConfig, server: ServerConfig, entry: string): Promise<ScriptCheck> {
-  return { problem: await problemOf(lua, server, entry), missing: await missingIn(lua, server, entry) };
+  return { problem: await loadError(lua, server, entry), missing: await findMissingNames(lua, server, entry) };
 }
 
 /** Loads every listener's script. `warnings` holds what a node would log while it loads them, such as mistyped callbacks. */
@@ -40,20 +40,20 @@ export async function checkScripts({ config, folder, file, sources }: Loaded): P
     const path = `servers.${i}.entry`;
     const entry = entryFile(server, folder);
     const warn = (message: string) => void warnings.push(`${entry}: ${message}`);
-    const text = await problemOf(config.lua, { ...server, clients: config.clients }, entry, {
-      ...NOWHERE,
-      log: { ...NOWHERE.log, warn },
+    const text = await loadError(config.lua, { ...server, clients: config.clients }, entry, {
+      ...NULL_HOST,
+      log: { ...NULL_HOST.log, warn },
     });
     if (text !== null) problems.push({ path, source: sources.get(path) ?? file ?? 'default', text });
   }
   return { problems, warnings };
 }
 
-async function problemOf(
+async function loadError(
   lua: LuaConfig,
   server: ServerConfig & { readonly clients?: ClientsConfig },
   entry: string,
-  host = NOWHERE,
+  host = NULL_HOST,
 ): Promise<string | null> {
   try {
     const script = await createScript({ ...lua, ...server, reloadSeconds: 0, entry }, host);
@@ -69,16 +69,19 @@ async function problemOf(
   }
 }
 
-async function missingIn(lua: LuaConfig, server: ServerConfig, entry: string): Promise<string[]> {
+async function findMissingNames(lua: LuaConfig, server: ServerConfig, entry: string): Promise<string[]> {
   // All scripts see the same API, so names are resolved in the default script, which is known to load.
-  const known = packagePath(`lua/entry.${server.protocol}.lua`);
-  const script = await createScript({ ...lua, ...server, options: [], reloadSeconds: 0, entry: known }, NOWHERE);
+  const bundledEntry = packagePath(`lua/entry.${server.protocol}.lua`);
+  const script = await createScript(
+    { ...lua, ...server, options: [], reloadSeconds: 0, entry: bundledEntry },
+    NULL_HOST,
+  );
   try {
-    const used = textsOf(entry).map(({ name, text }) => ({ name, ...usedNames(text) }));
-    const made = new Set(used.flatMap((file) => file.made));
-    const isThere = (name: string) => made.has(name) || OPEN_ENDED.test(name) || script.finds(name);
+    const used = readSources(entry).map(({ name, text }) => ({ name, ...usedNames(text) }));
+    const defined = new Set(used.flatMap((file) => file.made));
+    const isDefined = (name: string) => defined.has(name) || DYNAMIC_NAMES.test(name) || script.finds(name);
     return used.flatMap(({ name, names }) =>
-      names.filter((one) => !isThere(one.name)).map((one) => `${name}:${one.line}: ${one.name}`),
+      names.filter((one) => !isDefined(one.name)).map((one) => `${name}:${one.line}: ${one.name}`),
     );
   } finally {
     script.close();
@@ -86,7 +89,7 @@ async function missingIn(lua: LuaConfig, server: ServerConfig, entry: string): P
 }
 
 /** Returns the source of the entry script and of the user modules that it requires. Bundled modules are skipped. */
-function textsOf(entry: string): { readonly name: string; readonly text: string }[] {
+function readSources(entry: string): { readonly name: string; readonly text: string }[] {
   const files = new ScriptFiles(entry);
   const texts = new Map<string, { name: string; text: string }>();
   const paths = [entry];
@@ -104,17 +107,17 @@ function textsOf(entry: string): { readonly name: string; readonly text: string 
   return [...texts.values()];
 }
 
-const nothing = (): void => undefined;
+const noop = (): void => undefined;
 
 /** A script host whose operations do nothing or fail. */
-const NOWHERE: ScriptHost = {
-  log: { debug: nothing, info: nothing, warn: nothing, error: nothing },
-  meter: { count: nothing, observe: nothing },
+const NULL_HOST: ScriptHost = {
+  log: { debug: noop, info: noop, warn: noop, error: noop },
+  meter: { count: noop, observe: noop },
   subscribe: (_connection, _channel, done) => done({ ok: false, reason: 'not_ready' }),
   positionOf: () => null,
   history: (_channel, _question, done) => done({ ok: false, reason: 'not_ready' }),
-  unsubscribe: nothing,
-  unsubscribeAll: nothing,
+  unsubscribe: noop,
+  unsubscribeAll: noop,
   publish: () => 'no node is running',
   send: (_client, _payload, _binary, done) => done('no node is running'),
   presence: (_channel, _limit, done) => done({ ok: false, reason: 'not_ready' }),

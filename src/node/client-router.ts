@@ -19,7 +19,7 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** Header size of a `send` request: one byte of flags and one byte for the length of the ID. */
-const SEND_HEAD = 2;
+const SEND_HEADER_BYTES = 2;
 
 export class ClientRouter {
   constructor(
@@ -27,9 +27,9 @@ export class ClientRouter {
     private readonly local: LocalConnections,
   ) {
     mesh.handle('send', (body, reply) => {
-      const idEnd = SEND_HEAD + body[1];
-      const outcome = this.sendHere(
-        decoder.decode(body.subarray(SEND_HEAD, idEnd)),
+      const idEnd = SEND_HEADER_BYTES + body[1];
+      const outcome = this.sendLocal(
+        decoder.decode(body.subarray(SEND_HEADER_BYTES, idEnd)),
         body.subarray(idEnd),
         body[0] === 1,
       );
@@ -37,66 +37,66 @@ export class ClientRouter {
     });
     mesh.handle('call', (body, reply) => {
       const { id, name, args } = JSON.parse(decoder.decode(body)) as { id: string; name: string; args: unknown[] };
-      this.callHere(id, name, args, (outcome) => reply(true, encodeJson(outcome)));
+      this.callLocal(id, name, args, (outcome) => reply(true, encodeJson(outcome)));
     });
   }
 
   /** Sends a payload to a client on any node. Calls `done` once, possibly synchronously. */
   send(clientId: string, payload: Uint8Array, binary: boolean, done: (outcome: CallOutcome) => void): void {
     const boot = bootOfClientId(clientId);
-    if (boot === null) return done(notAnId(clientId));
-    if (boot === this.mesh.boot) return done(this.sendHere(clientId, payload, binary));
+    if (boot === null) return done(invalidId(clientId));
+    if (boot === this.mesh.boot) return done(this.sendLocal(clientId, payload, binary));
     const id = encoder.encode(clientId);
-    const body = new Uint8Array(SEND_HEAD + id.length + payload.length);
+    const body = new Uint8Array(SEND_HEADER_BYTES + id.length + payload.length);
     body[0] = binary ? 1 : 0;
     body[1] = id.length;
-    body.set(id, SEND_HEAD);
-    body.set(payload, SEND_HEAD + id.length);
-    this.mesh.request(boot, 'send', body, (answer) => done(outcomeOf(answer, clientId)));
+    body.set(id, SEND_HEADER_BYTES);
+    body.set(payload, SEND_HEADER_BYTES + id.length);
+    this.mesh.request(boot, 'send', body, (response) => done(outcomeOf(response, clientId)));
   }
 
   /** Runs a call on a connection on any node. `args` must be JSON values. */
   call(clientId: string, name: string, args: readonly unknown[], done: (outcome: CallOutcome) => void): void {
     const boot = bootOfClientId(clientId);
-    if (boot === null) return done(notAnId(clientId));
-    if (boot === this.mesh.boot) return this.callHere(clientId, name, args, done);
-    this.mesh.request(boot, 'call', encodeJson({ id: clientId, name, args }), (answer) =>
-      done(outcomeOf(answer, clientId)),
+    if (boot === null) return done(invalidId(clientId));
+    if (boot === this.mesh.boot) return this.callLocal(clientId, name, args, done);
+    this.mesh.request(boot, 'call', encodeJson({ id: clientId, name, args }), (response) =>
+      done(outcomeOf(response, clientId)),
     );
   }
 
-  private sendHere(clientId: string, payload: Uint8Array, binary: boolean): CallOutcome {
-    return this.local.send(clientId, payload, binary) ?? gone(clientId);
+  private sendLocal(clientId: string, payload: Uint8Array, binary: boolean): CallOutcome {
+    return this.local.send(clientId, payload, binary) ?? noConnection(clientId);
   }
 
-  private callHere(
+  private callLocal(
     clientId: string,
     name: string,
     args: readonly unknown[],
     done: (outcome: CallOutcome) => void,
   ): void {
-    if (!this.local.call(clientId, name, args, done)) done(gone(clientId));
+    if (!this.local.call(clientId, name, args, done)) done(noConnection(clientId));
   }
 }
 
-function outcomeOf(answer: RpcOutcome, clientId: string): CallOutcome {
-  const outcome = readAnswer(answer) as CallOutcome | null;
+function outcomeOf(response: RpcOutcome, clientId: string): CallOutcome {
+  const outcome = readAnswer(response) as CallOutcome | null;
   if (outcome !== null) return outcome;
-  if (!answer.ok && answer.reason === 'no_such_node')
+  if (!response.ok && response.reason === 'no_such_node')
     return {
       ok: false,
       reason: 'no_connection',
       text: `the node of connection ${clientId} is no longer in the cluster`,
     };
-  const why = answer.ok ? 'the response is not valid JSON' : answer.text;
-  return { ok: false, reason: 'unreachable', text: `request to the node of connection ${clientId} failed: ${why}` };
+  const cause = response.ok ? 'the response is not valid JSON' : response.text;
+  return { ok: false, reason: 'unreachable', text: `request to the node of connection ${clientId} failed: ${cause}` };
 }
 
-function gone(clientId: string): CallOutcome {
+function noConnection(clientId: string): CallOutcome {
   return { ok: false, reason: 'no_connection', text: `connection ${clientId} does not exist` };
 }
 
-function notAnId(clientId: string): CallOutcome {
+function invalidId(clientId: string): CallOutcome {
   return {
     ok: false,
     reason: 'no_connection',

@@ -1,7 +1,7 @@
 /** Connects the gauges of /metrics to the components that provide their values. */
-import type { NodeParts } from './build.js';
+import type { NodeComponents } from './build.js';
 
-export function registerGauges({ metrics, mesh, gateway, scripts, api }: NodeParts): void {
+export function registerGauges({ metrics, mesh, gateway, scripts, api }: NodeComponents): void {
   metrics.gauge('connections', () => gateway.counts());
   metrics.gauge('subscriptions', () => mesh.counts().subscriptions);
   metrics.gauge('channels', () => mesh.counts().channels);

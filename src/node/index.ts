@@ -15,11 +15,11 @@ setLogVerbosity(logVerbosity.NONE);
 
 /** Builds a node and starts joining the cluster. If a component cannot start, cleans up and throws a StartError. */
 export async function createNodeFrom(loaded: Loaded, options: NodeOptions = {}): Promise<RunningNode> {
-  const takedown = new CleanupStack();
+  const cleanup = new CleanupStack();
   try {
-    return run(await build(loaded, options, takedown), takedown);
+    return run(await build(loaded, options, cleanup), cleanup);
   } catch (error) {
-    await takedown.run();
+    await cleanup.run();
     if (error instanceof MeshError || isSystemError(error)) throw new StartError((error as Error).message);
     throw error;
   }

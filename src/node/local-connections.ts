@@ -6,7 +6,7 @@ import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../
 import type { LocalConnections } from './client-router.js';
 import type { SubscriptionDispatch } from './subscription-dispatch.js';
 
-const WHY_NOT: Readonly<Record<Exclude<SendOutcome, 'sent'>, string>> = {
+const SEND_ERRORS: Readonly<Record<Exclude<SendOutcome, 'sent'>, string>> = {
   dropped: 'the send buffer is full and the message was dropped',
   slow_consumer: 'the send buffer is full and the connection is closing',
   closed: 'the connection is closing',
@@ -15,25 +15,25 @@ const WHY_NOT: Readonly<Record<Exclude<SendOutcome, 'sent'>, string>> = {
 
 const OK: CallOutcome = { ok: true };
 
-export interface LocalParts {
+export interface LocalConnectionDeps {
   readonly mesh: SubscriptionDispatch;
   connection(clientId: string): Connection | undefined;
 }
 
-export function createLocalConnections(parts: LocalParts): LocalConnections {
+export function createLocalConnections(deps: LocalConnectionDeps): LocalConnections {
   return {
     send(clientId, payload, binary) {
-      const found = parts.connection(clientId);
-      if (!found) return null;
-      const outcome = found.deliver(payload, binary);
+      const connection = deps.connection(clientId);
+      if (!connection) return null;
+      const outcome = connection.deliver(payload, binary);
       return outcome === 'sent'
         ? OK
-        : { ok: false, reason: 'refused', text: `connection ${clientId}: ${WHY_NOT[outcome]}` };
+        : { ok: false, reason: 'refused', text: `connection ${clientId}: ${SEND_ERRORS[outcome]}` };
     },
     call(clientId, name, args, done) {
-      const found = parts.connection(clientId);
-      if (!found) return false;
-      CALLS[name as ConnectionCall](found, args, parts, done);
+      const connection = deps.connection(clientId);
+      if (!connection) return false;
+      CALLS[name as ConnectionCall](connection, args, deps, done);
       return true;
     },
   };
@@ -42,19 +42,19 @@ export function createLocalConnections(parts: LocalParts): LocalConnections {
 type Call = (
   connection: Connection,
   args: readonly unknown[],
-  parts: LocalParts,
+  deps: LocalConnectionDeps,
   done: (outcome: CallOutcome) => void,
 ) => void;
 
-function subscribe(what: SubscriptionKind): Call {
+function subscribe(type: SubscriptionKind): Call {
   return (connection, texts, { mesh }, done) => {
-    const problem = texts.map(what.problem).find((text) => text !== null);
+    const problem = texts.map(type.problem).find((text) => text !== null);
     if (problem) return done({ ok: false, reason: 'invalid', text: problem });
     let open = texts.length;
     let failed: string | null = null;
-    if (open === 0) return done({ ok: false, reason: 'invalid', text: `at least one ${what.kind} is required` });
+    if (open === 0) return done({ ok: false, reason: 'invalid', text: `at least one ${type.kind} is required` });
     for (const text of texts as readonly string[]) {
-      mesh.subscribe(connection, what.name(text), (outcome) => {
+      mesh.subscribe(connection, type.name(text), (outcome) => {
         if (!outcome.ok) failed ??= `${text}: ${SUBSCRIBE_ERRORS[outcome.reason]}`;
         open -= 1;
         if (open === 0) done(failed === null ? OK : { ok: false, reason: 'refused', text: failed });
@@ -71,24 +71,24 @@ function unsubscribe({ kind, name }: SubscriptionKind): Call {
   };
 }
 
-const tell =
+const toOutcome =
   (done: (outcome: CallOutcome) => void) =>
   (problem: string | null): void =>
     done(problem === null ? OK : { ok: false, reason: 'refused', text: problem });
 
 /** The functions of `conn.call`. The API has already validated their names and arguments (api/operations.ts). */
 const CALLS: Readonly<Record<ConnectionCall, Call>> = {
-  set_context_value(connection, [key, value], _parts, done) {
-    connection.contexts.setContextValue(connection, String(key), value, tell(done));
+  set_context_value(connection, [key, value], _deps, done) {
+    connection.contexts.setContextValue(connection, String(key), value, toOutcome(done));
   },
-  set_context(connection, [value], _parts, done) {
-    connection.contexts.setContext(connection, value as Readonly<Record<string, unknown>>, tell(done));
+  set_context(connection, [value], _deps, done) {
+    connection.contexts.setContext(connection, value as Readonly<Record<string, unknown>>, toOutcome(done));
   },
   subscribe: subscribe(CHANNELS),
   unsubscribe: unsubscribe(CHANNELS),
   psubscribe: subscribe(PATTERNS),
   punsubscribe: unsubscribe(PATTERNS),
-  close(connection, [code, reason], _parts, done) {
+  close(connection, [code, reason], _deps, done) {
     connection.close(typeof code === 'number' ? code : undefined, typeof reason === 'string' ? reason : undefined);
     done(OK);
   },

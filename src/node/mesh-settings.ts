@@ -1,10 +1,11 @@
 /**
- * Maps the configuration to the core's options. Both define defaults, and test/config/hot-reload.test.ts checks that
- * they agree.
+ * Maps the configuration to the core's options and derives unset memory limits from the available memory. The
+ * configuration and the core both define defaults, and test/config/hot-reload.test.ts checks that they agree.
  */
+import { totalmem } from 'node:os';
+import { getHeapStatistics } from 'node:v8';
 import type { Config } from '../config/schema.js';
 import type { MeshOptions } from '../core/mesh-options.js';
-import { type MemoryLimits, subscriptionBytes } from './memory-limits.js';
 
 export function meshSettings(
   config: Config,
@@ -30,4 +31,31 @@ export function meshSettings(
       idempotencyBytes: config.idempotency.maxBytes,
     },
   };
+}
+
+const MAX_DEFAULT_HISTORY_BYTES = 268_435_456;
+
+export interface MemoryLimits {
+  readonly historyBytes: number;
+  readonly waitingBytes: number;
+}
+
+/** Defaults the history and send buffer limits to a quarter each of `memory`, the bytes available to the process. */
+export function memoryLimits(config: Config, memory: number): MemoryLimits {
+  const quarter = Math.floor(memory / 4);
+  return {
+    historyBytes: config.historyBytes || Math.min(quarter, MAX_DEFAULT_HISTORY_BYTES),
+    waitingBytes: config.waitingBytes || quarter,
+  };
+}
+
+/**
+ * Returns the memory limit for channels and subscriptions. They live in the V8 heap, and the process crashes if that is
+ * full.
+ */
+export const subscriptionBytes = (): number => Math.floor(getHeapStatistics().heap_size_limit / 4);
+
+/** Returns one process's share of the container's memory, or of the machine's memory outside a container. */
+export function memoryFor(processes: number): number {
+  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY) / processes;
 }

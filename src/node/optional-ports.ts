@@ -15,7 +15,7 @@ export type PortOpener = (setting: string, listen: () => Promise<unknown>) => Pr
 
 export function createPortOpener({ sources }: Loaded, log: Log): PortOpener {
   // A listener is implicit only if the list is the default one and none of the listener's settings was given.
-  const isGiven = (setting: string): boolean =>
+  const isConfigured = (setting: string): boolean =>
     setting.startsWith('servers.')
       ? [...sources.keys()].some((path) => path === 'servers' || path.startsWith('servers.1.'))
       : sources.has(setting);
@@ -24,7 +24,7 @@ export function createPortOpener({ sources }: Loaded, log: Log): PortOpener {
       await listen();
     } catch (error) {
       const optional = OPTIONAL_PORTS[setting];
-      if (optional === undefined || isGiven(setting) || !isPortInUse(error)) throw error;
+      if (optional === undefined || isConfigured(setting) || !isPortInUse(error)) throw error;
       log.warn(
         `the default port of the ${optional.name} listener is in use, so the node starts without that listener; set ${setting}, or ${optional.off}`,
         { setting, reason: (error as Error).message },

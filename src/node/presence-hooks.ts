@@ -3,36 +3,36 @@
 import { infoOf, type PresenceEvent } from '../core/presence/entry-codec.js';
 import type { PresenceSink } from '../core/presence/notifier.js';
 import { parseBigIntJson } from '../core/util/bigint-json.js';
-import type { NodeParts } from './build.js';
+import type { NodeComponents } from './build.js';
 import type { CleanupStack } from './cleanup-stack.js';
 import { Webhook } from './webhook.js';
 
 export function createPresenceSink(
-  { config, scripts, log, metrics, mesh }: NodeParts,
-  takedown: CleanupStack,
+  { config, scripts, log, metrics, mesh }: NodeComponents,
+  cleanup: CleanupStack,
 ): PresenceSink {
-  const webhooks = config.presence.webhooks.map((one) => new Webhook(one, mesh.nodeId, log, metrics));
-  for (const webhook of webhooks) takedown.add(() => webhook.stop());
-  const listening = () => scripts.find((one) => one.loaded && one.defines('on_presence'));
+  const webhooks = config.presence.webhooks.map((item) => new Webhook(item, mesh.nodeId, log, metrics));
+  for (const webhook of webhooks) cleanup.add(() => webhook.stop());
+  const findHookScript = () => scripts.find((item) => item.loaded && item.defines('on_presence'));
   return {
-    isActive: () => webhooks.length > 0 || listening() !== undefined,
+    isActive: () => webhooks.length > 0 || findHookScript() !== undefined,
     deliver(events, done) {
-      const shown = events.map(shownAs);
-      let left = 1 + webhooks.length;
-      const ended = (): void => {
-        if (--left === 0) done();
+      const hookEvents = events.map(toHookEvent);
+      let remaining = 1 + webhooks.length;
+      const onDelivered = (): void => {
+        if (--remaining === 0) done();
       };
-      for (const webhook of webhooks) webhook.tell(shown, ended);
-      const script = listening();
+      for (const webhook of webhooks) webhook.send(hookEvents, onDelivered);
+      const script = findHookScript();
       const next = (i: number): void => {
-        if (script === undefined || i === shown.length) return ended();
-        script.presence(shown[i].channel, shown[i], () => next(i + 1));
+        if (script === undefined || i === hookEvents.length) return onDelivered();
+        script.presence(hookEvents[i].channel, hookEvents[i], () => next(i + 1));
       };
       next(0);
     },
   };
 }
 
-function shownAs(event: PresenceEvent): Omit<PresenceEvent, 'info'> & { readonly info: unknown } {
+function toHookEvent(event: PresenceEvent): Omit<PresenceEvent, 'info'> & { readonly info: unknown } {
   return { ...event, info: infoOf(event.info, parseBigIntJson) };
 }

@@ -1,34 +1,92 @@
 /** Applies a changed configuration to a running node. */
+import { isDeepStrictEqual } from 'node:util';
+import { ACCESS_OPTIONS, mergeOptions } from '../access/listener-options.js';
 import { applyReloadable, differences, settingsNeedingRestart } from '../config/hot-reload.js';
-import type { Config } from '../config/schema.js';
-import { reloadAccess } from './access-reload.js';
-import type { NodeParts } from './build.js';
+import type { Config, ServerConfig } from '../config/schema.js';
+import { MeshError } from '../errors.js';
+import type { Script } from '../scripting/script.js';
+import type { NodeComponents } from './build.js';
 
 /**
  * Applies the reloadable settings and logs those that need a restart. Some components are updated here. Others read the
  * running configuration on use, such as the drain time and Redis passwords.
  */
-export function applyConfig(parts: NodeParts, requested: Config): void {
-  const { config, log, api, gateway, links, certificates } = parts;
+export function applyConfig(components: NodeComponents, requested: Config): void {
+  const { config, log, api, gateway, links, certificates } = components;
   const before = structuredClone(config);
-  const after = reloadAccess(parts, requested) ? requested : { ...requested, clients: config.clients };
+  const after = reloadAccess(components, requested) ? requested : { ...requested, clients: config.clients };
   for (const { path, text } of applyReloadable(config, after))
     log.error('cannot apply a changed setting', { event: 'settings_refused', setting: path, reason: text });
   log.change(config.logging);
   api.reloadAccess(config.access);
-  const good = [api.reloadTls(), gateway.reloadTls()].every((one) => one);
+  const reloaded = [api.reloadTls(), gateway.reloadTls()].every((ok) => ok);
   // Check only after a successful reload, so that a certificate whose key is replaced later is still reported as new.
-  if (good)
+  if (reloaded)
     for (const cert of certificates.changed())
       log.info('certificate replaced', { event: 'certificate_replaced', cert });
   links.reloadCertificates();
   void links.changeSecret(config.cluster.secret, config.cluster.previousSecret);
   const changed = differences(before, config);
-  const waits = settingsNeedingRestart(config, after);
+  const needRestart = settingsNeedingRestart(config, after);
   // Log a warning if an operator needs to restart the node.
-  log[waits.length > 0 ? 'warn' : 'info']('configuration reloaded', {
+  log[needRestart.length > 0 ? 'warn' : 'info']('configuration reloaded', {
     event: 'settings_changed',
     ...(changed.length > 0 ? { changed } : {}),
-    ...(waits.length > 0 ? { restartNeededFor: waits } : {}),
+    ...(needRestart.length > 0 ? { restartNeededFor: needRestart } : {}),
   });
+}
+
+type Options = ServerConfig['options'];
+
+/** Applies the change to all listeners or to none. Returns false, and logs the reason, if it was refused. */
+function reloadAccess({ config, scripts, log }: NodeComponents, requested: Config): boolean {
+  const updates: (() => void)[] = [];
+  for (const [i, server] of config.servers.entries()) {
+    // Other changes to the list wait for a restart. Until then, a listener that was moved or removed keeps its own options.
+    const match = [requested.servers[i], ...requested.servers].find(
+      (other) => other?.port === server.port && other.protocol === server.protocol,
+    );
+    try {
+      const options = reloadedOptions(server.options, match?.options ?? server.options);
+      updates.push(prepare(server, scripts[i], options, requested));
+    } catch (error) {
+      if (!(error instanceof MeshError)) throw error;
+      log.error('cannot apply the changed client access settings; the previous settings stay in effect', {
+        event: 'settings_refused',
+        setting: `servers.${i}`,
+        reason: error.message,
+      });
+      return false;
+    }
+  }
+  for (const update of updates) update();
+  return true;
+}
+
+/** Takes the access options from `requested`. All other options keep their values until a restart. */
+function reloadedOptions(running: Options, requested: Options): Options {
+  const isReloadable = ({ name }: Options[number]): boolean => ACCESS_OPTIONS.includes(name);
+  const fixed = (options: Options): Options => options.filter((option) => !isReloadable(option));
+  if (isDeepStrictEqual(fixed(running), fixed(requested))) return requested;
+  return [...fixed(running), ...requested.filter(isReloadable)];
+}
+
+function prepare(server: ServerConfig, script: Script, options: Options, { clients }: Config): () => void {
+  const { listener, usage } = script.access;
+  const before = listener.options;
+  const after = mergeOptions({ protocol: server.protocol, options }, clients);
+  const changed = [...before.keys(), ...after.keys()].filter(
+    (name) => before.get(name)?.value !== after.get(name)?.value,
+  );
+  if (changed.length === 0) return () => void Object.assign(server, { options });
+  const problem = script.access.problemWith(after);
+  if (problem !== null) throw new MeshError('invalid_argument', problem);
+  const needsReload = changed.some((name) => usage.optionsRead.has(name));
+  const apply = listener.prepareUpdate(after);
+  return () => {
+    apply();
+    server.options = options;
+    // A script that read an option at its top level would otherwise keep the old key or rule.
+    if (needsReload) script.reload();
+  };
 }

@@ -6,10 +6,10 @@
 import { clientProtocol } from '../adapters/index.js';
 import { channelOfPresenceStream } from '../core/presence-stream-name.js';
 import { MeshError } from '../errors.js';
+import { DescriptorWatch, descriptorLimit } from '../runtime/file-descriptors.js';
 import { reachable } from './advertise.js';
-import type { NodeParts } from './build.js';
+import type { NodeComponents } from './build.js';
 import type { CleanupStack } from './cleanup-stack.js';
-import { guardDescriptors } from './descriptor-guard.js';
 import { registerGauges } from './gauges.js';
 import { logListeners, type OpenListener } from './listener-log.js';
 import { createPresenceSink } from './presence-hooks.js';
@@ -18,12 +18,12 @@ import { type Addresses, type RunningNode, StartError } from './running-node.js'
 import { leave } from './shutdown.js';
 
 /** Starts joining the cluster and returns the node's handle. */
-export function run(parts: NodeParts, takedown: CleanupStack): RunningNode {
-  const { config, log, mesh, gateway, scripts, reach } = parts;
-  registerGauges(parts);
-  takedown.add(guardDescriptors(parts));
-  takedown.add(() => gateway.close());
-  mesh.onPresence(createPresenceSink(parts, takedown));
+export function run(components: NodeComponents, cleanup: CleanupStack): RunningNode {
+  const { config, log, mesh, gateway, scripts, router } = components;
+  registerGauges(components);
+  cleanup.add(guardDescriptors(components));
+  cleanup.add(() => gateway.close());
+  mesh.onPresence(createPresenceSink(components, cleanup));
   mesh.onGap((channel, peer) => {
     // Presence watchers recover from gaps on their own.
     if (channel !== null && channelOfPresenceStream(channel) !== null) return;
@@ -35,17 +35,17 @@ export function run(parts: NodeParts, takedown: CleanupStack): RunningNode {
     if (inHistory) gateway.missed(channel);
   });
 
-  let ended: (() => void) | undefined;
+  let resolveClosed: (() => void) | undefined;
   const closed = new Promise<void>((resolve) => {
-    ended = resolve;
+    resolveClosed = resolve;
   });
-  let closedEarly: ((error: MeshError) => void) | undefined;
+  let rejectReady: ((error: MeshError) => void) | undefined;
   const end = async (): Promise<void> => {
-    await leave(parts);
-    await takedown.run();
+    await leave(components);
+    await cleanup.run();
     log.info('left the cluster');
-    ended?.();
-    closedEarly?.(new MeshError('not_ready', 'the node was closed before it was ready'));
+    resolveClosed?.();
+    rejectReady?.(new MeshError('not_ready', 'the node was closed before it was ready'));
   };
   let closing: Promise<void> | undefined;
   const close = (): Promise<void> => {
@@ -56,10 +56,10 @@ export function run(parts: NodeParts, takedown: CleanupStack): RunningNode {
 
   const clients: string[] = [];
   const ready = new Promise<void>((resolve, reject) => {
-    closedEarly = reject;
+    rejectReady = reject;
     mesh.start(config.cluster.seeds, resolve);
   })
-    .then(() => openClients(parts, clients))
+    .then(() => openClients(components, clients))
     .catch(async (error) => {
       await close();
       throw error;
@@ -67,11 +67,11 @@ export function run(parts: NodeParts, takedown: CleanupStack): RunningNode {
   // Callers need not await `ready`, so prevent an unhandled rejection.
   ready.catch(() => undefined);
 
-  const reload: RunningNode['reload'] = (changed) => applyConfig(parts, changed.config);
-  return { log, mesh, reach, addresses: addressesOf(parts, clients), ready, closed, reload, close };
+  const reload: RunningNode['reload'] = (changed) => applyConfig(components, changed.config);
+  return { log, mesh, router, addresses: addressesOf(components, clients), ready, closed, reload, close };
 }
 
-function addressesOf({ config, mesh, api }: NodeParts, clients: readonly string[]): Addresses {
+function addressesOf({ config, mesh, api }: NodeComponents, clients: readonly string[]): Addresses {
   const at = (port: number): string => (port === 0 ? '' : `${reachable(config.api.bind)}:${port}`);
   return {
     id: mesh.nodeId,
@@ -84,11 +84,11 @@ function addressesOf({ config, mesh, api }: NodeParts, clients: readonly string[
 }
 
 /** Opens the client listeners. The node must be ready to accept publishes. */
-async function openClients(parts: NodeParts, clients: string[]) {
-  const { config, scripts, log, mesh, api, state } = parts;
+async function openClients(components: NodeComponents, clients: string[]) {
+  const { config, scripts, log, mesh, api, state } = components;
   const listeners: OpenListener[] = [];
   for (const [i, server] of config.servers.entries()) {
-    const bypass = parts.implicitBypass(i);
+    const bypass = components.implicitBypass(i);
     if (bypass !== null) {
       log.warn(
         `the default Centrifugo listener on port ${server.port} stays closed because it would bypass ${bypass}; to enable it, add { port: ${server.port}, protocol: centrifuge } to an explicit servers list`,
@@ -96,8 +96,8 @@ async function openClients(parts: NodeParts, clients: string[]) {
       continue;
     }
     try {
-      await parts.openPort(`servers.${i}.port`, async () => {
-        const { port } = await clientProtocol(server).listen(parts.adapterContext, server, scripts[i]);
+      await components.openPort(`servers.${i}.port`, async () => {
+        const { port } = await clientProtocol(server).listen(components.adapterContext, server, scripts[i]);
         clients.push(`${reachable(server.bind)}:${port}`);
         listeners.push({ server, port, script: scripts[i] });
       });
@@ -116,4 +116,31 @@ async function openClients(parts: NodeParts, clients: string[]) {
     peers: mesh.self().address,
     members: mesh.members().length + 1,
   });
+}
+
+/** Starts monitoring and returns a function that stops it. */
+function guardDescriptors({ config, log, metrics, gateway }: NodeComponents): () => void {
+  const limit = descriptorLimit();
+  const maxConnections = config.servers.reduce((sum, server) => sum + server.maxConnections, 0);
+  if (limit !== null && maxConnections >= limit) {
+    log.warn('the open-file limit is too low for maxConnections; raise it with ulimit -n or lower maxConnections', {
+      openFiles: limit,
+      maxConnections,
+    });
+  }
+  const watch = new DescriptorWatch({
+    ranOut() {
+      metrics.count('drops_total', 1, 'no_descriptors');
+      log.error('out of file descriptors; client listeners are paused until descriptors are available', {
+        openFiles: limit,
+        connections: gateway.count(),
+      });
+      gateway.pause();
+    },
+    recovered() {
+      gateway.resume();
+      log.info('file descriptors are available again; client listeners resumed', { connections: gateway.count() });
+    },
+  });
+  return () => watch.stop();
 }

@@ -29,7 +29,7 @@ export interface NodeEvent {
 export interface RunningNode {
   readonly log: NodeLog;
   readonly mesh: Mesh;
-  readonly reach: ClientRouter;
+  readonly router: ClientRouter;
   readonly addresses: Addresses;
   /**
    * Resolves when the node is ready and its client listeners are open. If a listener cannot be opened, the node closes

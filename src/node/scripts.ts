@@ -1,23 +1,28 @@
-/** Loads a node's scripts, with one Lua VM per client listener. */
+/** Loads a node's scripts, with one Lua VM per client listener, and implements the ScriptHost that they call. */
+
 import { existsSync } from 'node:fs';
 import { isAbsolute, resolve } from 'node:path';
 import type { Config, ServerConfig } from '../config/schema.js';
+import type { Mesh } from '../core/mesh/mesh.js';
+import type { ClientSubscribeOptions, SubscribeOutcome } from '../core/message.js';
 import { packagePath } from '../runtime/package-path.js';
-import type { ScriptHost } from '../scripting/host.js';
+import type { ScriptConnection, ScriptHost } from '../scripting/host.js';
 import { createScript, type Script } from '../scripting/script.js';
 import type { CleanupStack } from './cleanup-stack.js';
+import type { ClientRouter } from './client-router.js';
+import type { SubscriptionDispatch } from './subscription-dispatch.js';
 
 /** Returns the scripts in the order of `servers`. Throws a MeshError if a script is missing or invalid. */
 export async function loadScripts(
   { lua, servers, clients }: Config,
   folder: string,
   host: ScriptHost,
-  takedown: CleanupStack,
+  cleanup: CleanupStack,
 ): Promise<Script[]> {
   const scripts: Script[] = [];
   for (const server of servers) {
     const script = await createScript({ ...lua, ...server, clients, entry: entryFile(server, folder) }, host);
-    takedown.add(() => script.close());
+    cleanup.add(() => script.close());
     scripts.push(script);
   }
   return scripts;
@@ -29,8 +34,54 @@ export async function loadScripts(
  */
 export function entryFile(server: ServerConfig, folder: string): string {
   const entry = server.entry || `lua/entry.${server.protocol}.lua`;
-  const own = isAbsolute(entry) ? entry : resolve(folder, entry);
-  if (existsSync(own) || isAbsolute(entry)) return own;
-  const ours = packagePath(entry);
-  return entry.startsWith('lua/') && existsSync(ours) ? ours : own;
+  const local = isAbsolute(entry) ? entry : resolve(folder, entry);
+  if (existsSync(local) || isAbsolute(entry)) return local;
+  const bundled = packagePath(entry);
+  return entry.startsWith('lua/') && existsSync(bundled) ? bundled : local;
+}
+
+/** Members of the host that are passed through unchanged. */
+type PassThrough = Pick<ScriptHost, 'log' | 'meter' | 'unfinished' | 'publish' | 'connection' | 'queuePush'>;
+
+export function createScriptHost(
+  mesh: Mesh,
+  subscriptions: SubscriptionDispatch,
+  router: ClientRouter,
+  passThrough: PassThrough,
+): ScriptHost {
+  return {
+    ...passThrough,
+    subscribe: (connection, channel, done, options) =>
+      subscribeClient(subscriptions, connection, channel, done, options),
+    positionOf: mesh.positionOf.bind(mesh),
+    history: mesh.history.bind(mesh),
+    presence: mesh.presence.bind(mesh),
+    shown: (connection) => mesh.setPresence(connection, { user: connection.user, info: connection.info }),
+    unsubscribe: (connection, channel) => void subscriptions.unsubscribe(connection, channel),
+    unsubscribeAll: (connection, kind) => subscriptions.unsubscribeAll(connection, kind),
+    send: (clientId, payload, binary, done) =>
+      router.send(clientId, payload, binary, (outcome) => done(outcome.ok ? null : outcome.text)),
+  };
+}
+
+/** Subscribes a connection and replays its missed messages before calling `done`. */
+export function subscribeClient(
+  mesh: SubscriptionDispatch,
+  connection: ScriptConnection,
+  channel: string,
+  done: (outcome: SubscribeOutcome) => void,
+  { since, positions = false }: ClientSubscribeOptions = {},
+): void {
+  if (!connection.isOpen) return done({ ok: false, reason: 'closed' });
+  // Whether a subscription uses `on_publish` is fixed when it starts, because sockets are grouped by that. To change
+  // it, unsubscribe first. Other nodes do not notice, because the node's interest lingers.
+  const hookChanged = connection.usesPublishHook(channel) !== positions;
+  if (hookChanged) mesh.unsubscribe(connection, channel);
+  connection.setPublishHook(channel, positions);
+  const onSubscribed = (outcome: SubscribeOutcome): void => {
+    if (outcome.ok) connection.replay(outcome.history?.replay ?? []);
+    else if (hookChanged) connection.setPublishHook(channel, false);
+    done(outcome);
+  };
+  mesh.subscribe(connection, channel, onSubscribed, { since });
 }

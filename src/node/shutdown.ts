@@ -3,12 +3,12 @@
  * because load balancers react with a delay. The node then leaves the cluster (rule 18 in docs/internals/routing.md),
  * closes its clients and waits for their `on_close` callbacks.
  */
-import type { NodeParts } from './build.js';
+import type { NodeComponents } from './build.js';
 
-const LOOK_MS = 50;
+const POLL_INTERVAL_MS = 50;
 
-export async function leave(parts: NodeParts): Promise<void> {
-  const { config, log, mesh, api, gateway, state } = parts;
+export async function leave(components: NodeComponents): Promise<void> {
+  const { config, log, mesh, api, gateway, state } = components;
   state.leaving = true;
   const { drainSeconds, acceptWhileDrainingSeconds } = config;
   log.info('leaving the cluster', {
@@ -19,14 +19,14 @@ export async function leave(parts: NodeParts): Promise<void> {
   });
   // If another node took this node's ID, it is already out of the cluster and its clients receive nothing, so skip the
   // drain.
-  const isOver = mesh.phase === 'left';
-  if (state.open && !isOver) await waitUntil(() => config.acceptWhileDrainingSeconds);
+  const isDone = mesh.phase === 'left';
+  if (state.open && !isDone) await waitUntil(() => config.acceptWhileDrainingSeconds);
   api.drain();
   const closeClients = async (seconds: number): Promise<void> => {
     await gateway.drain(seconds, api.stopAdapters());
-    await waitForCloseCallbacks(parts);
+    await waitForCloseCallbacks(components);
   };
-  if (isOver) await closeClients(0);
+  if (isDone) await closeClients(0);
   else
     await new Promise<void>((resolve) =>
       mesh.leave((drained) => void closeClients(config.drainSeconds).then(drained), resolve),
@@ -34,13 +34,13 @@ export async function leave(parts: NodeParts): Promise<void> {
 }
 
 /** Waits for the callbacks of closed connections, which may still be calling Redis, a backend or the mesh. */
-async function waitForCloseCallbacks({ config, log, scripts }: NodeParts): Promise<void> {
-  const left = () => scripts.reduce((sum, script) => sum + script.stats().connections, 0);
+async function waitForCloseCallbacks({ config, log, scripts }: NodeComponents): Promise<void> {
+  const remaining = () => scripts.reduce((sum, script) => sum + script.stats().connections, 0);
   await waitUntil(
     () => config.lua.farewellSeconds,
-    () => left() === 0,
+    () => remaining() === 0,
   );
-  const clients = left();
+  const clients = remaining();
   if (clients > 0)
     log.warn('shutdown abandoned pending Lua callbacks of disconnected clients after lua.shutdownGraceSeconds', {
       clients,
@@ -51,13 +51,13 @@ async function waitForCloseCallbacks({ config, log, scripts }: NodeParts): Promi
  * Waits until the condition holds or the timeout expires. The timeout is reread on each poll, because a reload can
  * change it.
  */
-function waitUntil(seconds: () => number, isOver = () => false): Promise<void> {
-  const begun = performance.now();
+function waitUntil(seconds: () => number, isDone = () => false): Promise<void> {
+  const startedAt = performance.now();
   return new Promise((resolve) => {
-    const look = () => {
-      if (isOver() || performance.now() - begun >= seconds() * 1000) resolve();
-      else setTimeout(look, LOOK_MS);
+    const poll = () => {
+      if (isDone() || performance.now() - startedAt >= seconds() * 1000) resolve();
+      else setTimeout(poll, POLL_INTERVAL_MS);
     };
-    look();
+    poll();
   });
 }

@@ -7,31 +7,36 @@ import type { Metrics } from '../observability/prometheus.js';
 import { setSharedInterval } from '../runtime/timers.js';
 
 /** Interval at which the maximum event-loop delay is sampled. */
-const LOOP_WATCH_MS = 1000;
+const LOOP_CHECK_INTERVAL_MS = 1000;
 
 /** An event-loop delay of at least this length is logged as a stall. */
 const STALLED_MS = 1000;
 
-export interface OwnFigures {
+export interface StatsCollector {
   read(): NodeStats;
   stop(): void;
 }
 
 /** Starts collecting. The callback receives the maximum event-loop delay once per second. */
-export function collectStats(metrics: Metrics, bounds: NodeStats['bounds'], late: (worst: Delay) => void): OwnFigures {
-  const began = performance.now();
+export function collectStats(
+  metrics: Metrics,
+  bounds: NodeStats['bounds'],
+  onDelay: (worst: Delay) => void,
+): StatsCollector {
+  const startedAt = performance.now();
   let loopDelayMs = 0;
-  const stop = setSharedInterval(LOOP_WATCH_MS, () => {
+  const stop = setSharedInterval(LOOP_CHECK_INTERVAL_MS, () => {
     const worst = metrics.loop.takeWorst();
     loopDelayMs = worst.lateMs;
-    late(worst);
+    onDelay(worst);
   });
-  const sum = (name: CounterName): number => [...metrics.sums(name).values()].reduce((all, one) => all + one, 0);
+  const sum = (name: CounterName): number =>
+    [...metrics.sums(name).values()].reduce((total, count) => total + count, 0);
   return {
     read() {
       const { user, system } = process.cpuUsage();
       return {
-        seconds: (performance.now() - began) / 1000,
+        seconds: (performance.now() - startedAt) / 1000,
         publishes: sum('publishes_total'),
         deliveries: sum('deliveries_total'),
         received: sum('messages_received_total'),

@@ -9,7 +9,7 @@ import type { Subscriber } from '../core/ports.js';
 
 export type SubscriptionDispatch = Pick<Mesh, 'subscribe' | 'unsubscribe' | 'unsubscribeAll'>;
 
-export function createSubscribing(mesh: SubscriptionDispatch): SubscriptionDispatch {
+export function createSubscriptionDispatch(mesh: SubscriptionDispatch): SubscriptionDispatch {
   const adapterOf = (subscriber: Subscriber) => (subscriber as Connection).adapter;
   return {
     subscribe(subscriber, channel, done, options) {

@@ -11,7 +11,7 @@ export function traced(backplane: Backplane): Backplane {
     ...backplane,
     traced(traceparent) {
       const caller = callerOf(traceparent);
-      return caller && { ...backplane, publish: publishOf(caller, backplane.publish) };
+      return caller && { ...backplane, publish: tracedPublish(caller, backplane.publish) };
     },
   };
 }
@@ -20,12 +20,12 @@ export function traced(backplane: Backplane): Backplane {
 export function tracedScripts(publish: Publish): ScriptHost['publish'] {
   return (channel, data, binary, done, options) => {
     const caller = options?.traceparent === undefined ? null : callerOf(options.traceparent);
-    const way = caller === null ? publish : publishOf(caller, publish);
-    return way(channel, data, binary, done, options);
+    const send = caller === null ? publish : tracedPublish(caller, publish);
+    return send(channel, data, binary, done, options);
   };
 }
 
-function publishOf(caller: Context, publish: Publish): Publish {
+function tracedPublish(caller: Context, publish: Publish): Publish {
   return (channel, data, binary, done, options) => {
     const span = new PublishSpan(caller, { channel, bytes: data.length });
     const steps = options?.steps ?? [];

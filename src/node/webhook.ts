@@ -9,7 +9,7 @@ import type { Log, Meter } from '../core/ports.js';
 import { stringifyBigIntJson } from '../core/util/bigint-json.js';
 import { connectionErrorText, HttpConnections, takeBasicCredentials } from '../net/http-connections.js';
 
-interface Waiting {
+interface PendingEvents {
   readonly events: readonly object[];
   readonly done: () => void;
 }
@@ -20,21 +20,21 @@ interface DeliveryFailure {
 }
 
 /** Maximum number of events that are combined into one request. */
-const AT_ONCE = 500;
-const FIRST_PAUSE_MS = 250;
-const LONGEST_PAUSE_MS = 30_000;
+const MAX_BATCH_EVENTS = 500;
+const INITIAL_BACKOFF_MS = 250;
+const MAX_BACKOFF_MS = 30_000;
 const MAX_RETRY_AFTER_MS = 3_600_000;
 const GONE = 410;
 
 export class Webhook {
-  private readonly waiting: Waiting[] = [];
+  private readonly pending: PendingEvents[] = [];
   private posting = false;
-  private readonly ended = new AbortController();
+  private readonly stopped = new AbortController();
   /**
    * Aborts the request in flight. Each request has its own controller, because `AbortSignal.any` leaks memory in a
    * long-lived signal.
    */
-  private underWay = new AbortController();
+  private inFlight = new AbortController();
   private readonly connections = new HttpConnections(1);
   /** The earliest time for the next request, from the endpoint's last `Retry-After`. It also applies to later batches. */
   private notBefore = 0;
@@ -52,24 +52,24 @@ export class Webhook {
    * Queues events and calls `done` when they are delivered or dropped. The presence notifier limits the queue to one
    * batch per channel.
    */
-  tell(events: readonly object[], done: () => void): void {
-    this.waiting.push({ events, done });
+  send(events: readonly object[], done: () => void): void {
+    this.pending.push({ events, done });
     if (!this.posting) void this.post();
   }
 
   stop(): void {
-    this.ended.abort();
-    this.underWay.abort();
+    this.stopped.abort();
+    this.inFlight.abort();
     this.connections.close();
   }
 
   private async post(): Promise<void> {
     this.posting = true;
-    while (this.waiting.length > 0 && !this.ended.signal.aborted) {
-      const batch: Waiting[] = [];
+    while (this.pending.length > 0 && !this.stopped.signal.aborted) {
+      const batch: PendingEvents[] = [];
       let count = 0;
-      while (this.waiting.length > 0 && (count === 0 || count + this.waiting[0].events.length <= AT_ONCE)) {
-        const next = this.waiting.shift()!;
+      while (this.pending.length > 0 && (count === 0 || count + this.pending[0].events.length <= MAX_BATCH_EVENTS)) {
+        const next = this.pending.shift()!;
         batch.push(next);
         count += next.events.length;
       }
@@ -91,28 +91,28 @@ export class Webhook {
     }
     const id = `msg_${randomUUID()}`;
     let nextAt = this.notBefore;
-    for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
+    for (let backoffMs = INITIAL_BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS)) {
       if (nextAt > performance.now()) await this.pause(nextAt - performance.now());
-      if (this.ended.signal.aborted) return false;
+      if (this.stopped.signal.aborted) return false;
       const failure = await this.request(id, body);
-      if (this.ended.signal.aborted) return false;
+      if (this.stopped.signal.aborted) return false;
       if (failure === null) {
         this.meter.count('webhook_requests_total', 1, 'delivered');
         return true;
       }
       this.disabled = failure.status === GONE;
-      nextAt = Math.max(performance.now() + pauseMs * (0.5 + Math.random() / 2), this.notBefore);
-      const isOver = this.disabled || nextAt > deadline;
-      this.report(failure, isOver);
-      if (isOver) return true;
+      nextAt = Math.max(performance.now() + backoffMs * (0.5 + Math.random() / 2), this.notBefore);
+      const isFinal = this.disabled || nextAt > deadline;
+      this.report(failure, isFinal);
+      if (isFinal) return true;
     }
   }
 
-  private report({ problem }: DeliveryFailure, isOver: boolean): void {
-    this.meter.count('webhook_requests_total', 1, isOver ? 'given_up' : 'failed');
+  private report({ problem }: DeliveryFailure, isFinal: boolean): void {
+    this.meter.count('webhook_requests_total', 1, isFinal ? 'given_up' : 'failed');
     const outcome = this.disabled
       ? 'the endpoint is gone and receives no more events until this node restarts'
-      : isOver
+      : isFinal
         ? 'dropping its events (maxRetrySeconds)'
         : 'retrying';
     // Only the origin is logged, because the credentials, path and query may be secret.
@@ -131,9 +131,9 @@ export class Webhook {
       ...(authorization === null ? {} : { authorization }),
       ...signatureHeaders(secret, id, body),
     };
-    this.underWay = new AbortController();
-    const { signal } = this.underWay;
-    const late = setTimeout(() => this.underWay.abort(), timeoutSeconds * 1000);
+    this.inFlight = new AbortController();
+    const { signal } = this.inFlight;
+    const timeout = setTimeout(() => this.inFlight.abort(), timeoutSeconds * 1000);
     try {
       const response = await this.connections.send({ method: 'POST', url, headers, body: Buffer.from(body), signal });
       // Only the status matters. The connection is reused if the whole body has already arrived.
@@ -148,7 +148,7 @@ export class Webhook {
     } catch (error) {
       return { problem: signal.aborted ? `timed out after ${timeoutSeconds} s` : connectionErrorText(error as Error) };
     } finally {
-      clearTimeout(late);
+      clearTimeout(timeout);
     }
   }
 
@@ -156,11 +156,11 @@ export class Webhook {
     return new Promise((resolve) => {
       const end = (): void => {
         clearTimeout(timer);
-        this.ended.signal.removeEventListener('abort', end);
+        this.stopped.signal.removeEventListener('abort', end);
         resolve();
       };
       const timer = setTimeout(end, ms);
-      this.ended.signal.addEventListener('abort', end);
+      this.stopped.signal.addEventListener('abort', end);
     });
   }
 }

@@ -1,4 +1,4 @@
-/** The interface between a script and the rest of the node. node/script-host.ts implements it. */
+/** The interface between a script and the rest of the node. node/scripts.ts implements it. */
 import type { Connection } from '../core/connection.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { ClientSubscribeOptions, PublishResult, SubscribeOutcome } from '../core/message.js';

@@ -46,14 +46,14 @@ t.test('Rate limit: applies across transports and returns 429 with Retry-After',
 
 t.test('Rate limit: without users, applies per IPv4 address and per IPv6 /64', async (t) => {
   const api = schema.shape.api.parse({ requestsPerSecond: 1 });
-  const gate = new RequestGuard(
+  const guard = new RequestGuard(
     api,
     accessOf({}),
     new FakeBackplane(),
     () => 0,
     new ClientAddressResolver([], () => {}),
   );
-  const refused = (address: string) => gate.refusal('http', ANONYMOUS, address, 'write')?.kind;
+  const refused = (address: string) => guard.refusal('http', ANONYMOUS, address, 'write')?.kind;
   t.strictSame(['10.0.0.1', '10.0.0.2', '10.0.0.1', '2001:db8::1', '2001:db8::2', '2001:db8:0:1::1'].map(refused), [
     undefined,
     undefined,

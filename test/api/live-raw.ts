@@ -13,7 +13,7 @@ export class RawHttp {
   private pieces: Buffer[] = [];
   private size = 0;
   private wake: () => void = () => {};
-  private over = false;
+  private finished = false;
   /** Resolves when the server closes or resets the connection. */
   readonly closed: Promise<void>;
 
@@ -26,7 +26,7 @@ export class RawHttp {
     socket.on('error', () => {});
     this.closed = new Promise((resolve) => {
       const end = (): void => {
-        this.over = true;
+        this.finished = true;
         this.wake();
         resolve();
       };
@@ -60,7 +60,7 @@ export class RawHttp {
   }
 
   private async more(): Promise<void> {
-    if (this.over)
+    if (this.finished)
       throw new Error(`the connection ended after ${JSON.stringify(this.bytes.toString('utf8', 0, 1000))}`);
     await new Promise<void>((resolve) => {
       this.wake = resolve;

@@ -3,8 +3,7 @@ import t from 'tap';
 import { applyReloadable, differences, settingsNeedingRestart } from '../../src/config/hot-reload.js';
 import { type Config, schema } from '../../src/config/schema.js';
 import { DEFAULTS } from '../../src/core/mesh-options.js';
-import { memoryBounds } from '../../src/node/memory-limits.js';
-import { meshSettings } from '../../src/node/mesh-settings.js';
+import { memoryLimits, meshSettings } from '../../src/node/mesh-settings.js';
 import { DEFAULT_LIMITS } from '../../src/peer-transport/options.js';
 
 const BEFORE = schema.parse({ lua: { redis: [{ name: 'a', password: 'one' }] } });
@@ -90,16 +89,16 @@ t.test('applyReloadable: skips a section that would become invalid and applies t
 
 t.test('memoryBounds: derives limits from available memory unless they are configured', (t) => {
   const small = 256 * 2 ** 20;
-  t.strictSame(memoryBounds(schema.parse({}), small), { historyBytes: small / 4, waitingBytes: small / 4 });
-  t.equal(memoryBounds(schema.parse({}), 2 ** 36).historyBytes, 2 ** 28);
+  t.strictSame(memoryLimits(schema.parse({}), small), { historyBytes: small / 4, waitingBytes: small / 4 });
+  t.equal(memoryLimits(schema.parse({}), 2 ** 36).historyBytes, 2 ** 28);
   const given = { historyBytes: 2 ** 29, waitingBytes: 2 ** 30 };
-  t.strictSame(memoryBounds(schema.parse(given), small), given);
+  t.strictSame(memoryLimits(schema.parse(given), small), given);
   t.end();
 });
 
 t.test('schema: has the same defaults as the core', async (t) => {
   const config = schema.parse({});
-  const { history, tuning } = meshSettings(config, memoryBounds(config, 2 ** 30));
+  const { history, tuning } = meshSettings(config, memoryLimits(config, 2 ** 30));
   t.strictSame(history, []);
   // This limit is derived from available memory.
   const { subscriptionBytes, ...said } = tuning ?? {};

@@ -32,15 +32,15 @@ const nextTurn = () => new Promise<void>((resolve) => setImmediate(resolve));
 
 t.test('FairScheduler: runs short work immediately and queues work that exceeds a time slice', async (t) => {
   const clock = { now: 0 };
-  const shares = new FairScheduler(() => clock.now);
+  const scheduler = new FairScheduler(() => clock.now);
   const light = new Work(clock, 1, 0.1);
-  shares.wake(light);
+  scheduler.wake(light);
   t.equal(light.done, 1);
   const heavy = new Work(clock, 1000, 0.1);
-  shares.wake(heavy);
+  scheduler.wake(heavy);
   t.equal(heavy.done, 5);
   const other = new Work(clock, 1, 0.1);
-  shares.wake(other);
+  scheduler.wake(other);
   t.equal(other.done, 1, 'short work does not wait for the queued connection');
   let turns = 0;
   for (; heavy.done < heavy.pieces; turns++) {
@@ -55,13 +55,13 @@ t.test(
   "FairScheduler: gives the run queue a quarter of other connections' time, and more while they are idle",
   async (t) => {
     const clock = { now: 0 };
-    const shares = new FairScheduler(() => clock.now);
+    const scheduler = new FairScheduler(() => clock.now);
     const heavy = new Work(clock, Number.POSITIVE_INFINITY, 0.0625);
-    shares.wake(heavy);
+    scheduler.wake(heavy);
     await nextTurn();
     const turn = async (others: number): Promise<number> => {
       const before = heavy.done;
-      for (let i = 0; i < others; i++) shares.wake(new Work(clock, 1, 0.25));
+      for (let i = 0; i < others; i++) scheduler.wake(new Work(clock, 1, 0.25));
       await nextTurn();
       return heavy.done - before;
     };
@@ -69,16 +69,16 @@ t.test(
     t.equal(await turn(8), 8);
     t.strictSame([await turn(0), await turn(0), await turn(0)], [16, 32, 32]);
     t.equal(await turn(1), 1, 'the budget shrinks when another connection has work');
-    shares.forget(heavy);
+    scheduler.forget(heavy);
   },
 );
 
 t.test('FairScheduler: does not throttle the only active connection', async (t) => {
   const clock = { now: 0 };
-  const shares = new FairScheduler(() => clock.now);
+  const scheduler = new FairScheduler(() => clock.now);
   for (let i = 0; i < 10; i++) {
     const heavy = new Work(clock, 40, 0.0625);
-    shares.wake(heavy);
+    scheduler.wake(heavy);
     await nextTurn();
     t.equal(heavy.done, 40);
   }
@@ -86,29 +86,29 @@ t.test('FairScheduler: does not throttle the only active connection', async (t) 
 
 t.test('FairScheduler: gives a longer slice to a connection that is served twice in a row', async (t) => {
   const clock = { now: 0 };
-  const shares = new FairScheduler(() => clock.now);
+  const scheduler = new FairScheduler(() => clock.now);
   const heavy = new Work(clock, 20, 0.0625);
   const atOnce = async (): Promise<number> => {
     heavy.done = 0;
-    shares.wake(heavy);
+    scheduler.wake(heavy);
     const { done } = heavy;
     await nextTurn();
     return done;
   };
   t.strictSame([await atOnce(), await atOnce(), await atOnce()], [8, 20, 20]);
-  shares.wake(new Work(clock, 1, 0.25));
+  scheduler.wake(new Work(clock, 1, 0.25));
   t.equal(await atOnce(), 8);
 });
 
 t.test('FairScheduler: does not let new input starve a deferred connection', async (t) => {
   const clock = { now: 0 };
-  const shares = new FairScheduler(() => clock.now);
+  const scheduler = new FairScheduler(() => clock.now);
   const flood = () => {
-    for (let i = 0; i < 20; i++) shares.wake(new Work(clock, 1, 1));
+    for (let i = 0; i < 20; i++) scheduler.wake(new Work(clock, 1, 1));
   };
   flood();
   const late = new Work(clock, 1, 1);
-  shares.wake(late);
+  scheduler.wake(late);
   t.equal(late.done, 0);
   for (let i = 0; i < 5; i++) {
     await nextTurn();
@@ -119,30 +119,30 @@ t.test('FairScheduler: does not let new input starve a deferred connection', asy
 
 t.test('FairScheduler: divides time evenly among 50 busy connections', async (t) => {
   const clock = { now: 0 };
-  const shares = new FairScheduler(() => clock.now);
+  const scheduler = new FairScheduler(() => clock.now);
   const all = Array.from({ length: 50 }, () => new Work(clock, 100, 1));
-  for (const one of all) shares.wake(one);
+  for (const one of all) scheduler.wake(one);
   for (let i = 0; i < 1000; i++) {
-    for (const one of all) if (one.done < one.pieces) shares.wake(one);
+    for (const one of all) if (one.done < one.pieces) scheduler.wake(one);
     await nextTurn();
     const counts = all.map(({ done }) => done);
     const spread = Math.max(...counts) - Math.min(...counts);
     if (spread > 5) t.fail(`progress differs by ${spread} units between connections`);
   }
   t.ok(all[0].done > 10);
-  for (const one of all) shares.forget(one);
+  for (const one of all) scheduler.forget(one);
 });
 
 t.test('FairScheduler: pauses connections while the output throttle is full', async (t) => {
   const clock = { now: 0 };
   const waiting: (() => void)[] = [];
   const outflow = { isFull: false, whenFree: (go: () => void) => void waiting.push(go) };
-  const shares = new FairScheduler(() => clock.now, outflow);
+  const scheduler = new FairScheduler(() => clock.now, outflow);
   const [heavy, light] = [new Work(clock, 100, 0.01), new Work(clock, 1, 0.01)];
-  shares.wake(heavy);
+  scheduler.wake(heavy);
   t.equal(heavy.done, 50);
   outflow.isFull = true;
-  shares.wake(light);
+  scheduler.wake(light);
   for (let i = 0; i < 10; i++) await nextTurn();
   t.strictSame([heavy.done, light.done, waiting.length], [51, 0, 1], 'only one more unit of work runs');
   outflow.isFull = false;
@@ -153,8 +153,8 @@ t.test('FairScheduler: pauses connections while the output throttle is full', as
 
 t.test('FairScheduler: closes a deferred connection that ended with a partial request', async (t) => {
   const clock = { now: 0 };
-  const shares = new FairScheduler(() => clock.now);
-  shares.wake(new Work(clock, 1, 100));
+  const scheduler = new FairScheduler(() => clock.now);
+  scheduler.wake(new Work(clock, 1, 100));
   const socket = new PassThrough();
   const times = { keepAliveMs: 1000, requestMs: 1000, lingerMs: 1000 };
   new HttpConnection(
@@ -163,7 +163,7 @@ t.test('FairScheduler: closes a deferred connection that ended with a partial re
     {
       server: createHttpServer(1000),
       limits: { ...times, maxBodyBytes: 1000, lingerBytes: 1000 },
-      shares,
+      scheduler,
       now: () => clock.now,
       serve() {},
       errorReply: () => ({ status: 408, type: '', body: '' }),

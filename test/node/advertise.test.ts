@@ -1,7 +1,7 @@
 import { networkInterfaces } from 'node:os';
 import t from 'tap';
 import { ownAddresses } from '../../src/net/listen.js';
-import { advertised, hasMoved, isHidden, lacksIPv6, reachable } from '../../src/node/advertise.js';
+import { advertised, hasMoved, isUnreachableLoopback, lacksIPv6, reachable } from '../../src/node/advertise.js';
 
 t.test('advertised: normalizes a configured IPv6 address and removes brackets around IPv4', async (t) => {
   const told = (advertise: string) => advertised({ advertise, bind: '::' }, 1);
@@ -23,10 +23,13 @@ t.test('reachable: resolves a wildcard to the first external address of its fami
 
 t.test('Advertised address: detects a loopback address when peers are on other machines', async (t) => {
   const bind = '127.0.0.1';
-  t.notOk(isHidden({ bind, seeds: ['localhost:6788', '[::1]:6789'] }, '127.0.0.1:6788'));
-  t.ok(isHidden({ bind, seeds: ['127.0.0.1:6788', '10.0.0.2:6788'] }, '127.0.0.1:6788'));
-  t.notOk(isHidden({ bind, seeds: ['10.0.0.2:6788'] }, '10.0.0.1:6788'), 'a forwarded external address is accepted');
-  t.ok(isHidden({ bind: '0.0.0.0', seeds: [] }, '127.0.0.1:6788'));
+  t.notOk(isUnreachableLoopback({ bind, seeds: ['localhost:6788', '[::1]:6789'] }, '127.0.0.1:6788'));
+  t.ok(isUnreachableLoopback({ bind, seeds: ['127.0.0.1:6788', '10.0.0.2:6788'] }, '127.0.0.1:6788'));
+  t.notOk(
+    isUnreachableLoopback({ bind, seeds: ['10.0.0.2:6788'] }, '10.0.0.1:6788'),
+    'a forwarded external address is accepted',
+  );
+  t.ok(isUnreachableLoopback({ bind: '0.0.0.0', seeds: [] }, '127.0.0.1:6788'));
 });
 
 t.test('hasMoved: is true when the machine has lost the detected address', async (t) => {

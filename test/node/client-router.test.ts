@@ -12,7 +12,7 @@ type Answer = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void)
 function nodes(...boots: number[]) {
   const answers = new Map<string, Answer>();
   const said: unknown[] = [];
-  const reaches = boots.map((boot) => {
+  const routers = boots.map((boot) => {
     const mine = formatClientId(boot, 1);
     const local: LocalConnections = {
       send(id, payload, binary) {
@@ -34,17 +34,17 @@ function nodes(...boots: number[]) {
     };
     return new ClientRouter({ boot, request: ask, handle: (op, fn) => void answers.set(`${boot} ${op}`, fn) }, local);
   });
-  return { reaches, said };
+  return { routers, said };
 }
 
 t.test("ClientRouter: routes text, binary and calls to the client's node from any node", async (t) => {
-  const { reaches, said } = nodes(7, 8);
-  for (const reach of reaches) {
+  const { routers, said } = nodes(7, 8);
+  for (const router of routers) {
     const outcomes: CallOutcome[] = [];
     const done = (outcome: CallOutcome) => void outcomes.push(outcome);
-    reach.send(formatClientId(7, 1), Buffer.from('grüße'), false, done);
-    reach.send(formatClientId(7, 1), Buffer.from(''), true, done);
-    reach.call(formatClientId(7, 1), 'close', [1000, 'x'], done);
+    router.send(formatClientId(7, 1), Buffer.from('grüße'), false, done);
+    router.send(formatClientId(7, 1), Buffer.from(''), true, done);
+    router.call(formatClientId(7, 1), 'close', [1000, 'x'], done);
     t.strictSame(outcomes, [{ ok: true }, { ok: true }, { ok: false, reason: 'refused', text: 'not today' }]);
     t.strictSame(said.splice(0), [
       [7, 'grüße', false],
@@ -55,12 +55,12 @@ t.test("ClientRouter: routes text, binary and calls to the client's node from an
 });
 
 t.test('ClientRouter: reports an unknown connection, a departed node and an invalid ID', async (t) => {
-  const { reaches } = nodes(7, 8);
+  const { routers } = nodes(7, 8);
   const texts: string[] = [];
   const done = (outcome: CallOutcome) => void texts.push(outcome.ok ? 'ok' : `${outcome.reason}: ${outcome.text}`);
   for (const id of [formatClientId(7, 2), formatClientId(8, 2), formatClientId(9, 1), 'somebody']) {
-    reaches[0].send(id, Buffer.from('x'), false, done);
-    reaches[0].call(id, 'close', [], done);
+    routers[0].send(id, Buffer.from('x'), false, done);
+    routers[0].call(id, 'close', [], done);
   }
   const gone = [7, 8].map((boot) => `no_connection: connection ${formatClientId(boot, 2)} does not exist`);
   const left = `no_connection: the node of connection ${formatClientId(9, 1)} is no longer in the cluster`;
@@ -74,8 +74,8 @@ t.test('ClientRouter: reports an unknown connection, a departed node and an inva
 t.test('ClientRouter: reports a response that is not JSON as unreachable', async (t) => {
   const ask = (_to: number, _op: string, _body: Uint8Array, done: (outcome: RpcOutcome) => void): void =>
     done({ ok: true, body: Buffer.from('{') });
-  const reach = new ClientRouter({ boot: 7, request: ask, handle() {} }, { send: () => null, call: () => false });
+  const router = new ClientRouter({ boot: 7, request: ask, handle() {} }, { send: () => null, call: () => false });
   const outcomes: CallOutcome[] = [];
-  reach.call(formatClientId(8, 1), 'close', [], (outcome) => void outcomes.push(outcome));
+  router.call(formatClientId(8, 1), 'close', [], (outcome) => void outcomes.push(outcome));
   t.match(outcomes, [{ ok: false, reason: 'unreachable', text: /failed: the response is not valid JSON/ }]);
 });

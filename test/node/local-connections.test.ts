@@ -3,11 +3,11 @@ import t from 'tap';
 import type { Connection, ContextStore } from '../../src/core/connection.js';
 import type { CallOutcome } from '../../src/core/message.js';
 import { patternName } from '../../src/core/pattern.js';
-import { createLocalConnections, type LocalParts } from '../../src/node/local-connections.js';
+import { createLocalConnections, type LocalConnectionDeps } from '../../src/node/local-connections.js';
 
 t.test('Local connections: if one subscription fails, the others remain and the result gives the reason', (t) => {
   const joined = new Set<string>();
-  const mesh: LocalParts['mesh'] = {
+  const mesh: LocalConnectionDeps['mesh'] = {
     subscribe(_subscriber, channel, done) {
       if (joined.size >= 3) return done({ ok: false, reason: 'limit' });
       joined.add(channel);
@@ -43,7 +43,7 @@ t.test('Local connections: returns the error when a context value cannot be set'
     setContext: (_, __, done) => done('no room for all'),
   };
   const local = createLocalConnections({
-    mesh: {} as LocalParts['mesh'],
+    mesh: {} as LocalConnectionDeps['mesh'],
     connection: () => ({ contexts }) as Connection,
   });
   const outcomes: CallOutcome[] = [];

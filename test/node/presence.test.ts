@@ -44,7 +44,7 @@ t.test('Webhook: leaks no abort listeners and logs a request timeout', async (t)
     const { webhooks } = schema.parse({ presence: { webhooks: [{ url, timeoutSeconds, giveUpSeconds: 0 }] } }).presence;
     const webhook = new Webhook(webhooks[0], 'n1', log, { count() {}, observe() {} });
     t.teardown(() => webhook.stop());
-    return { webhook, tell: () => new Promise<void>((done) => webhook.tell([{}], done)) };
+    return { webhook, tell: () => new Promise<void>((done) => webhook.send([{}], done)) };
   };
   const { webhook, tell } = telling(300);
   for (let i = 0; i < 20; i++) await tell();

@@ -94,7 +94,7 @@ t.test('Reload: logs a replaced, invalid or expiring API certificate', async (t)
   const said = [8, 6, -1].map((days) => {
     const clock = t.intercept(Date, 'now', { value: () => endsAt - days * 86_400_000 });
     const told: string[] = [];
-    certificates.tellEnds({ warn: (text) => told.push(text), error: (text) => told.push(text) });
+    certificates.logExpiry({ warn: (text) => told.push(text), error: (text) => told.push(text) });
     clock.restore();
     return told;
   });

@@ -26,7 +26,7 @@ async function setUp(t: Test, respond: Respond, settings: object = {}, credentia
   const [config] = schema.parse({ presence: { webhooks: [{ url, ...settings }] } }).presence.webhooks;
   const webhook = new Webhook(config, 'n1', log, meter);
   t.teardown(() => webhook.stop());
-  const send = () => new Promise<void>((done) => webhook.tell([{ user: 'Zoë' }], done));
+  const send = () => new Promise<void>((done) => webhook.send([{ user: 'Zoë' }], done));
   return { requests, lines, outcomes, send };
 }
 

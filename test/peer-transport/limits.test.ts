@@ -76,7 +76,7 @@ t.test('Link: frames with an unknown enum value are counted and logged once, and
   const written: unknown[] = [];
   const write = (_message: string, fields?: LogFields) =>
     void written.push([fields?.reason, fields?.peer, fields?.why]);
-  const limited = events.keepOf({ debug: write, info: write, warn: write, error: write, change: () => {} });
+  const limited = events.wrap({ debug: write, info: write, warn: write, error: write, change: () => {} });
   const newer = await openRawLink(t, b.links.address());
   await until('the link is open', () => b.events.opens.length === 1);
   const read = { kind: 'read', what: 77 } as unknown as Frame;

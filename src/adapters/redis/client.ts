@@ -197,13 +197,13 @@ export class Client implements CommandClient, Schedulable, InboundSource {
 
   private release(): void {
     this.isClosed = true;
-    this.context.host.shares.forget(this);
+    this.context.host.scheduler.forget(this);
     this.output.close();
     this.subscriptions.close();
   }
 
   private schedule(): void {
-    if (!this.isClosed && !this.isClosing) this.context.host.shares.wake(this);
+    if (!this.isClosed && !this.isClosing) this.context.host.scheduler.wake(this);
   }
 
   /** Runs the next batch of requests. Returns true if more may be ready. */
@@ -217,7 +217,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     if (!this.needsInput) this.readAhead();
     if (this.needsInput) this.socket.resume();
     else this.socket.pause();
-    this.context.host.shares.recordPartial(this, this.needsInput ? this.parser.bufferedBytes : 0);
+    this.context.host.scheduler.recordPartial(this, this.needsInput ? this.parser.bufferedBytes : 0);
   }
 
   /**

@@ -207,9 +207,9 @@ export class Authenticator {
     done: CheckDone,
   ): void {
     if (user !== undefined && user.digest !== null) {
-      const right = timingSafeEqual(user.digest, digest);
-      if (!right) this.throttle.failed(throttleKey);
-      return done(right ? 'right' : 'wrong');
+      const isCorrect = timingSafeEqual(user.digest, digest);
+      if (!isCorrect) this.throttle.failed(throttleKey);
+      return done(isCorrect ? 'right' : 'wrong');
     }
     const hash = (user ?? this.anyHashedUser())?.passwordHash ?? '';
     const key = `${throttleKey} ${name} ${digest.toString('base64')} ${hash}`;
@@ -221,9 +221,9 @@ export class Authenticator {
     if (hash === '') return done('wrong');
     const waiting = [done];
     this.checks.set(key, waiting);
-    verifyScrypt(password, hash).then((right) => {
+    verifyScrypt(password, hash).then((isCorrect) => {
       this.checks.delete(key);
-      for (const notify of waiting) notify(right ? 'right' : 'wrong');
+      for (const notify of waiting) notify(isCorrect ? 'right' : 'wrong');
     });
   }
 

@@ -34,7 +34,7 @@ export class ClientAddressResolver {
         if (client !== null) this.announce(proxy, client, socket);
         taken(client ?? proxy);
       },
-      (why) => this.broken(proxy, why),
+      (reason) => this.broken(proxy, reason),
     );
   }
 

@@ -6,9 +6,9 @@
 import { setBounded } from '../../core/util/bounded-map.js';
 
 const FREE_FAILURES = 5;
-const FIRST_WAIT_MS = 1_000;
-const LONGEST_WAIT_MS = 10_000;
-const FORGET_AFTER_MS = 600_000;
+const INITIAL_DELAY_MS = 1_000;
+const MAX_DELAY_MS = 10_000;
+const RECORD_TTL_MS = 600_000;
 const MAX_KEYS = 10_000;
 /** Maximum number of queued attempts per key. */
 const MAX_WAITING = 8;
@@ -40,7 +40,7 @@ export class LoginThrottle {
   failed(key: string): void {
     const now = this.now();
     let record = this.records.get(key);
-    if (record === undefined || now - record.last > FORGET_AFTER_MS) record = { failures: 0, next: 0, last: now };
+    if (record === undefined || now - record.last > RECORD_TTL_MS) record = { failures: 0, next: 0, last: now };
     record.failures++;
     record.last = now;
     record.next = Math.max(record.next, now + pauseMs(record.failures));
@@ -55,5 +55,5 @@ export class LoginThrottle {
 /** Returns the delay after the given number of failures. */
 function pauseMs(failures: number): number {
   const excess = failures - FREE_FAILURES;
-  return excess <= 0 ? 0 : Math.min(LONGEST_WAIT_MS, FIRST_WAIT_MS * 2 ** Math.min(excess - 1, 16));
+  return excess <= 0 ? 0 : Math.min(MAX_DELAY_MS, INITIAL_DELAY_MS * 2 ** Math.min(excess - 1, 16));
 }

@@ -18,7 +18,7 @@ const LOOPBACK = /^(localhost|127(\.[0-9]{1,3}){3}|\[::1\])$/;
 const ADDRESS = /^([0-9]{1,3}(\.[0-9]{1,3}){3}|\[[0-9a-f:.%]+\]|localhost|)$/;
 
 /** Minimum interval between log lines about failed logins. */
-const WRONG_LOGINS_MS = 1000;
+const FAILED_LOGIN_LOG_INTERVAL_MS = 1000;
 
 /** The `transport` label of API metrics: `http`, `websocket`, `grpc`, or the name that an adapter chose. */
 export type Transport = string;
@@ -140,7 +140,7 @@ export class RequestGuard {
   /** Logs failed logins, at most once per WRONG_LOGINS_MS. */
   private logFailedLogin(user: string, address: string, why?: string): void {
     this.failedLogins++;
-    if (this.now() - this.lastFailureLogAt < WRONG_LOGINS_MS) return;
+    if (this.now() - this.lastFailureLogAt < FAILED_LOGIN_LOG_INTERVAL_MS) return;
     const fields = { event: 'wrong_login', user, address, logins: this.failedLogins } as const;
     if (why === undefined) this.backplane.log.warn('wrong login', fields);
     else this.backplane.log.warn('request denied: the user lacks the required role', { ...fields, why });

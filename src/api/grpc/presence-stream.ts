@@ -33,7 +33,7 @@ export class GrpcPresence extends StreamSession<GrpcPresenceDeps> {
       (outcome) => this.began(channel, outcome),
     );
     // The stream may have ended synchronously during the call.
-    if (this.over) cancel();
+    if (this.finished) cancel();
     else this.cancel = cancel;
   }
 
@@ -47,11 +47,11 @@ export class GrpcPresence extends StreamSession<GrpcPresenceDeps> {
   }
 
   private send(event: object): void {
-    if (!this.over && this.admit(0) === 'sent') this.write(this.context.encode(event));
+    if (!this.finished && this.admit(0) === 'sent') this.write(this.context.encode(event));
   }
 
   override evict(): void {
-    if (!this.over) super.evict();
+    if (!this.finished) super.evict();
   }
 
   protected abort(): void {
@@ -65,8 +65,8 @@ export class GrpcPresence extends StreamSession<GrpcPresenceDeps> {
   }
 
   private end(error: MeshError | null): void {
-    if (this.over) return;
-    this.over = true;
+    if (this.finished) return;
+    this.finished = true;
     this.cancel();
     this.ended(error);
   }

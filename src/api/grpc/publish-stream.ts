@@ -24,7 +24,7 @@ const REQUESTS_PER_SLICE = 16;
 
 export interface PublishStreamDeps {
   readonly operations: Operations;
-  readonly shares: FairScheduler;
+  readonly scheduler: FairScheduler;
   /** Applies the role and rate limits to the next request. Returns an error, or null if it is allowed. */
   refusal(): MeshError | null;
   /** Counts an error. */
@@ -64,7 +64,7 @@ export class PublishStream implements Schedulable, InboundSource {
       this.ended = true;
       this.endWhenAnswered();
     });
-    call.stream.on('close', () => deps.shares.forget(this));
+    call.stream.on('close', () => deps.scheduler.forget(this));
   }
 
   runSlice(): boolean {
@@ -73,9 +73,12 @@ export class PublishStream implements Schedulable, InboundSource {
   }
 
   endSlice(): void {
-    if (this.messages.isReady && !this.call.isOver) this.call.stream.pause();
+    if (this.messages.isReady && !this.call.isFinished) this.call.stream.pause();
     else this.call.stream.resume();
-    this.deps.shares.recordPartial(this, this.messages.isReady || this.call.isOver ? 0 : this.messages.memoryBytes);
+    this.deps.scheduler.recordPartial(
+      this,
+      this.messages.isReady || this.call.isFinished ? 0 : this.messages.memoryBytes,
+    );
     this.endWhenAnswered();
   }
 
@@ -100,12 +103,12 @@ export class PublishStream implements Schedulable, InboundSource {
       this.messages.isReady &&
       this.slots.length < MAX_IN_FLIGHT &&
       this.writer.queuedBytes < MAX_QUEUED_BYTES &&
-      !this.call.isOver
+      !this.call.isFinished
     );
   }
 
   private schedule(): void {
-    if (this.canRead()) this.deps.shares.wake(this);
+    if (this.canRead()) this.deps.scheduler.wake(this);
   }
 
   private readNext(): void {
@@ -151,7 +154,7 @@ export class PublishStream implements Schedulable, InboundSource {
   }
 
   private endWhenAnswered(): void {
-    if (this.slots.length > 0 || !this.writer.isIdle || this.call.isOver) return;
+    if (this.slots.length > 0 || !this.writer.isIdle || this.call.isFinished) return;
     if (this.closeReason !== null) this.fail(this.closeReason);
     else if (this.ended && !this.messages.isReady) this.call.end();
   }

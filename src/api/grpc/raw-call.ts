@@ -41,23 +41,27 @@ export class GrpcCall {
     );
     const timeoutMs = timeoutOf(headers);
     if (timeoutMs === undefined) return;
-    const late = { code: grpc.status.DEADLINE_EXCEEDED, details: 'Deadline exceeded', metadata: new grpc.Metadata() };
-    const timer = setTimeout(() => this.end(late), timeoutMs);
+    const deadlineExceeded = {
+      code: grpc.status.DEADLINE_EXCEEDED,
+      details: 'Deadline exceeded',
+      metadata: new grpc.Metadata(),
+    };
+    const timer = setTimeout(() => this.end(deadlineExceeded), timeoutMs);
     stream.once('close', () => clearTimeout(timer));
   }
 
   /** True once nothing more can be written. */
-  get isOver(): boolean {
+  get isFinished(): boolean {
     return this.isClosing || this.stream.closed;
   }
 
   /** Writes a batch and calls `written` when the stream can accept more. */
   write(batch: Batch, written: () => void): void {
-    if (!this.isOver) this.stream.write(batch.toBuffer(), written);
+    if (!this.isFinished) this.stream.write(batch.toBuffer(), written);
   }
 
   end(status: StatusObject = OK): void {
-    if (this.isOver) return;
+    if (this.isFinished) return;
     this.isClosing = true;
     const { code, details, metadata } = status;
     const trailers = { ...metadata.toHttp2Headers(), 'grpc-status': code, 'grpc-message': encodeURI(details) };

@@ -43,11 +43,11 @@ import { interceptStreams } from './stream-dispatcher.js';
 import { GrpcSubscription, type SubscribeRequest } from './subscribe-stream.js';
 
 export interface GrpcDeps {
-  readonly gate: RequestGuard;
+  readonly guard: RequestGuard;
   readonly operations: Operations;
   readonly backplane: Backplane;
   readonly limits: ApiConfig;
-  readonly shares: FairScheduler;
+  readonly scheduler: FairScheduler;
   readonly outbound: SharedBudget;
   readonly certificate: TlsContext;
   /** Takes over connections that use HTTP/1.1. */
@@ -56,9 +56,9 @@ export interface GrpcDeps {
 }
 
 /** A deserialized request, or the error to respond with if the message is malformed or too large. */
-type Read<T> = T | MeshError;
-type Unary = (call: ServerUnaryCall<Read<unknown>, unknown>, answer: sendUnaryData<unknown>) => void;
-type Done = (error: MeshError | null, response: object | null) => void;
+type Decoded<T> = T | MeshError;
+type Unary = (call: ServerUnaryCall<Decoded<unknown>, unknown>, callback: sendUnaryData<unknown>) => void;
+type UnaryCallback = (error: MeshError | null, response: object | null) => void;
 
 /** The session of a server-streaming call. */
 interface ServerStream<Q> extends Session {
@@ -112,14 +112,14 @@ export class GrpcApi {
   private readonly buffers: StreamBuffers;
 
   constructor(private readonly deps: GrpcDeps) {
-    const { limits, gate } = deps;
+    const { limits, guard } = deps;
     this.server = new grpc.Server({
       // A message of up to twice the limit gets the API's error. grpc-js rejects a larger one with the same status code.
       'grpc.max_receive_message_length': limits.maxBodyBytes * 2,
       'grpc.max_concurrent_streams': MAX_STREAMS_PER_CONNECTION,
       'grpc.keepalive_time_ms': limits.grpcKeepAliveSeconds * 1000,
       'grpc.keepalive_timeout_ms': limits.grpcKeepAliveTimeoutSeconds * 1000,
-      interceptors: [loginInterceptor(gate, this.callers, () => this.updateHealth())],
+      interceptors: [loginInterceptor(guard, this.callers, () => this.updateHealth())],
     });
     this.buffers = new StreamBuffers(deps.outbound);
     const notePath = this.addServices();
@@ -133,7 +133,7 @@ export class GrpcApi {
     const publishStream: StreamHandler = (stream, headers) => this.publishStream(stream, headers);
     this.sessions = interceptStreams(
       this.server,
-      deps.shares,
+      deps.scheduler,
       new Map([[`/${SERVICE}/PublishStream`, publishStream]]),
       beforeCall,
     );
@@ -141,7 +141,7 @@ export class GrpcApi {
       bind: limits.bind,
       port: limits.grpcPort,
       certificate: deps.certificate,
-      clients: gate.clients,
+      clients: guard.clients,
       maxConnections: limits.maxConnections,
       refused: (address) => recordDrop(deps.backplane, 'connection_limit', { address, limit: 'api.maxConnections' }),
       http1: deps.http1,
@@ -174,7 +174,7 @@ export class GrpcApi {
   /** Ends the streams of users that have lost read access. */
   recheck(): void {
     for (const [call, close] of this.subscribed) {
-      const refused = this.deps.gate.access.refusal(callerOf(this.callers, call.metadata).caller, 'read');
+      const refused = this.deps.guard.access.refusal(callerOf(this.callers, call.metadata).caller, 'read');
       if (refused !== null) close(refused);
     }
   }
@@ -206,7 +206,7 @@ export class GrpcApi {
    * Updates the health status only if it changed, because every `setStatus` writes to watchers that may not be reading.
    */
   private updateHealth(): void {
-    const ready = this.deps.gate.notReadyReasons().length === 0;
+    const ready = this.deps.guard.notReadyReasons().length === 0;
     if (ready === this.isServing) return;
     this.isServing = ready;
     const status = ready ? 'SERVING' : 'NOT_SERVING';
@@ -224,10 +224,11 @@ export class GrpcApi {
     this.server.addService(methods, {
       publish: this.unary<PublishRequest>('write', this.publish.bind(this)),
       send: this.unary<SendRequest>('write', this.send.bind(this)),
-      subscribe: (call: ServerWritableStream<Read<SubscribeRequest>, unknown>) => this.subscribe(call),
+      subscribe: (call: ServerWritableStream<Decoded<SubscribeRequest>, unknown>) => this.subscribe(call),
       history: this.unary<HistoryRequest>('read', this.history.bind(this)),
       presence: this.unary<PresenceRequest>('read', this.presence.bind(this)),
-      followPresence: (call: ServerWritableStream<Read<FollowPresenceRequest>, unknown>) => this.followPresence(call),
+      followPresence: (call: ServerWritableStream<Decoded<FollowPresenceRequest>, unknown>) =>
+        this.followPresence(call),
     });
     for (const adapter of this.deps.adapters) this.addAdapter(adapter);
     this.health.addToServer(this.server);
@@ -236,13 +237,13 @@ export class GrpcApi {
 
   private addAdapter(adapter: GrpcAdapter): void {
     const methods = Object.keys(adapter.service).map((name) => {
-      const serve: Unary = (call, answer) => {
-        if (call.request instanceof MeshError) return this.refuse(answer, call.request);
+      const serve: Unary = (call, callback) => {
+        if (call.request instanceof MeshError) return this.refuse(callback, call.request);
         try {
           const authorize = (role: 'read' | 'write') => this.refusal(call, role);
-          adapter.call(name, call.request as object, authorize, (response) => answer(null, response));
+          adapter.call(name, call.request as object, authorize, (response) => callback(null, response));
         } catch (error) {
-          this.refuse(answer, this.deps.gate.bug(error));
+          this.refuse(callback, this.deps.guard.bug(error));
         }
       };
       return [name, serve] as const;
@@ -256,7 +257,7 @@ export class GrpcApi {
   /** Makes the deserializer return an error for a bad message. If it threw, grpc-js would respond with INTERNAL. */
   private withCheckedRequest(method: grpc.MethodDefinition<unknown, unknown>): grpc.MethodDefinition<unknown, unknown> {
     const { maxBodyBytes } = this.deps.limits;
-    const requestDeserialize = (bytes: Buffer): Read<unknown> => {
+    const requestDeserialize = (bytes: Buffer): Decoded<unknown> => {
       if (bytes.length > maxBodyBytes) return tooLarge(maxBodyBytes);
       try {
         return readStrictly(method.requestDeserialize, bytes);
@@ -268,12 +269,15 @@ export class GrpcApi {
   }
 
   /** Wraps a unary handler with the role, rate limit and request checks. */
-  private unary<Q>(role: 'read' | 'write', serve: (request: Q, done: Done, metadata: Metadata) => void): Unary {
-    return (call, answer) => {
+  private unary<Q>(
+    role: 'read' | 'write',
+    serve: (request: Q, done: UnaryCallback, metadata: Metadata) => void,
+  ): Unary {
+    return (call, callback) => {
       const { request, metadata } = call;
-      const done: Done = (error, response) => {
-        if (error !== null) this.refuse(answer, error);
-        else answer(null, response);
+      const done: UnaryCallback = (error, response) => {
+        if (error !== null) this.refuse(callback, error);
+        else callback(null, response);
       };
       const refused = this.refusal(call, role);
       if (refused !== null) done(refused, null);
@@ -282,7 +286,7 @@ export class GrpcApi {
     };
   }
 
-  private publish(request: PublishRequest, done: Done, metadata: Metadata): void {
+  private publish(request: PublishRequest, done: UnaryCallback, metadata: Metadata): void {
     const problem = validatePayload(request);
     if (problem !== null) return done(problem, null);
     const { channel, data, binary, key, traceparent, exclude } = request;
@@ -291,7 +295,7 @@ export class GrpcApi {
     operations.publish(channel, data, binary, true, counted, key || undefined, exclude || undefined);
   }
 
-  private send(request: SendRequest, done: Done): void {
+  private send(request: SendRequest, done: UnaryCallback): void {
     const problem = validatePayload(request);
     if (problem !== null) return done(problem, null);
     const { client_id, data, binary } = request;
@@ -299,31 +303,31 @@ export class GrpcApi {
   }
 
   private publishStream(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
-    const { gate } = this.deps;
+    const { guard } = this.deps;
     this.open++;
     stream.once('close', () => this.open--);
     const call = new GrpcCall(stream, headers);
-    const address = gate.clients.of(remoteEndpoint(stream.session?.socket ?? {}), () => ({
+    const address = guard.clients.of(remoteEndpoint(stream.session?.socket ?? {}), () => ({
       xForwardedFor: String(headers['x-forwarded-for'] ?? ''),
       forwarded: String(headers.forwarded ?? ''),
     }));
-    gate.access.login(headers.authorization ?? '', address, (error, caller) => {
-      const denied = error ?? gate.access.refusal(caller, 'write') ?? (gate.draining ? drainingError() : null);
+    guard.access.login(headers.authorization ?? '', address, (error, caller) => {
+      const denied = error ?? guard.access.refusal(caller, 'write') ?? (guard.draining ? drainingError() : null);
       if (denied === null) return this.readPublishes(call, headers, caller, address);
-      gate.failed(denied);
+      guard.failed(denied);
       call.end(statusOf(denied));
     });
   }
 
   private readPublishes(call: GrpcCall, headers: IncomingHttpHeaders, caller: Principal, address: string): void {
-    const { limits, operations, gate, shares } = this.deps;
-    const rate = gate.connectionRate();
+    const { limits, operations, guard, scheduler } = this.deps;
+    const rate = guard.connectionRate();
     const messages = new GrpcFrameDecoder(limits.maxBodyBytes, String(headers['grpc-encoding'] ?? 'identity'));
     const publishes = new PublishStream(call, messages, {
       operations,
-      shares,
-      refusal: () => gate.refusal('grpc', caller, address, 'write', rate),
-      failed: (error) => gate.failed(error),
+      scheduler,
+      refusal: () => guard.refusal('grpc', caller, address, 'write', rate),
+      failed: (error) => guard.failed(error),
     });
     this.publishing.add(publishes);
     call.stream.once('close', () => this.publishing.delete(publishes));
@@ -331,15 +335,15 @@ export class GrpcApi {
 
   /** Starts a server-streaming call. The call ends if its user loses access or the node drains. */
   private follow<Q>(
-    call: ServerWritableStream<Read<Q>, unknown>,
+    call: ServerWritableStream<Decoded<Q>, unknown>,
     open: (ended: (error: MeshError | null) => void, logFields: LogFields) => ServerStream<Q>,
   ): void {
     const { request } = call;
-    const { gate } = this.deps;
-    const unread = request instanceof MeshError ? request : null;
-    const refused = unread ?? this.refusal(call, 'read') ?? (gate.draining ? drainingError() : null);
+    const { guard } = this.deps;
+    const decodeError = request instanceof MeshError ? request : null;
+    const refused = decodeError ?? this.refusal(call, 'read') ?? (guard.draining ? drainingError() : null);
     const end = (error: MeshError): void => {
-      gate.failed(error);
+      guard.failed(error);
       call.emit('error', statusOf(error));
     };
     if (refused !== null) return end(refused);
@@ -355,24 +359,24 @@ export class GrpcApi {
     stream.begin(request as Q);
   }
 
-  private subscribe(call: ServerWritableStream<Read<SubscribeRequest>, unknown>): void {
+  private subscribe(call: ServerWritableStream<Decoded<SubscribeRequest>, unknown>): void {
     this.follow(call, (ended, logFields) => new GrpcSubscription(call, this.deps, ended, logFields));
   }
 
-  private followPresence(call: ServerWritableStream<Read<FollowPresenceRequest>, unknown>): void {
+  private followPresence(call: ServerWritableStream<Decoded<FollowPresenceRequest>, unknown>): void {
     const { backplane, limits, outbound } = this.deps;
-    const shell = { backplane, limits, outbound, encode: this.encodePresence };
-    this.follow(call, (ended, logFields) => new GrpcPresence(call, shell, ended, logFields));
+    const deps = { backplane, limits, outbound, encode: this.encodePresence };
+    this.follow(call, (ended, logFields) => new GrpcPresence(call, deps, ended, logFields));
   }
 
-  private history({ channel, limit, since, reverse }: HistoryRequest, done: Done): void {
+  private history({ channel, limit, since, reverse }: HistoryRequest, done: UnaryCallback): void {
     const query = { limit: limit || undefined, since: since || undefined, reverse };
     this.deps.operations.history(channel, query, (error, history) =>
       done(error, history && { ...withText(history), messages: history.messages.map(withText) }),
     );
   }
 
-  private presence({ channel, limit, counts_only }: PresenceRequest, done: Done): void {
+  private presence({ channel, limit, counts_only }: PresenceRequest, done: UnaryCallback): void {
     const query = { limit: counts_only ? 0 : limit || undefined };
     this.deps.operations.presence(channel, query, (error, presence) => done(error, presence && withText(presence)));
   }
@@ -383,12 +387,12 @@ export class GrpcApi {
     role: 'read' | 'write',
   ) {
     const { caller, address } = callerOf(this.callers, call.metadata);
-    return this.deps.gate.refusal('grpc', caller, address, role);
+    return this.deps.guard.refusal('grpc', caller, address, role);
   }
 
-  private refuse(answer: sendUnaryData<unknown>, error: MeshError): void {
-    this.deps.gate.failed(error);
-    answer(statusOf(error));
+  private refuse(callback: sendUnaryData<unknown>, error: MeshError): void {
+    this.deps.guard.failed(error);
+    callback(statusOf(error));
   }
 
   private countStream(call: ServerWritableStream<unknown, unknown>): void {

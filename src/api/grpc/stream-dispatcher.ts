@@ -26,7 +26,7 @@ class Calls implements Schedulable {
  * Counts a request that grpc-js is still buffering against the partial-request limit. A rejected client sees
  * RESOURCE_EXHAUSTED.
  */
-function watch(stream: ServerHttp2Stream, shares: FairScheduler): void {
+function watch(stream: ServerHttp2Stream, scheduler: FairScheduler): void {
   let bytes = 0;
   const sender: InboundSource = {
     remoteAddress: stream.session?.socket.remoteAddress,
@@ -34,9 +34,9 @@ function watch(stream: ServerHttp2Stream, shares: FairScheduler): void {
   };
   stream.on('data', (part: Buffer) => {
     bytes += part.length + CHUNK_OVERHEAD_BYTES;
-    shares.recordPartial(sender, bytes);
+    scheduler.recordPartial(sender, bytes);
   });
-  const done = (): void => shares.recordPartial(sender, 0);
+  const done = (): void => scheduler.recordPartial(sender, 0);
   stream.once('end', done).once('close', done);
 }
 
@@ -46,7 +46,7 @@ function watch(stream: ServerHttp2Stream, shares: FairScheduler): void {
  */
 export function interceptStreams(
   server: Server,
-  shares: FairScheduler,
+  scheduler: FairScheduler,
   own: ReadonlyMap<string, StreamHandler>,
   before: StreamHandler,
 ): ReadonlySet<Http2Session> {
@@ -66,7 +66,7 @@ export function interceptStreams(
     if (calls === undefined) {
       calls = new Calls();
       connections.set(session, calls);
-      session.once('close', () => shares.forget(calls as Calls));
+      session.once('close', () => scheduler.forget(calls as Calls));
     }
     const isGrpc = headers['content-type']?.startsWith('application/grpc') && headers[':method'] === 'POST';
     dropLongDeadline(headers);
@@ -78,10 +78,10 @@ export function interceptStreams(
       else {
         before(stream, headers);
         handler(stream, headers);
-        watch(stream, shares);
+        watch(stream, scheduler);
       }
     });
-    shares.wake(calls);
+    scheduler.wake(calls);
   });
   return sessions;
 }

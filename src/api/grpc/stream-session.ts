@@ -17,7 +17,7 @@ export interface StreamContext {
 
 export abstract class StreamSession<Context extends StreamContext = StreamContext> extends Session {
   protected readonly writer: FramedWriter;
-  protected over = false;
+  protected finished = false;
 
   constructor(
     protected readonly call: ServerWritableStream<unknown, unknown>,

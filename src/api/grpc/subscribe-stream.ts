@@ -3,7 +3,7 @@ import grpc from '@grpc/grpc-js';
 import type { Message } from '../../core/message.js';
 import { CHANNELS, PATTERNS, type SubscriptionKind } from '../../core/subscription-kind.js';
 import type { MeshError } from '../../errors.js';
-import { type Beginnings, type MessageSink, SubscriberSession } from '../subscriber-session.js';
+import { type MessageSink, type SubscribePositions, SubscriberSession } from '../subscriber-session.js';
 import { encodeBeginning, encodeGap, encodeMessage } from './codec.js';
 import { StreamSession } from './stream-session.js';
 
@@ -24,7 +24,7 @@ export class GrpcSubscription extends StreamSession implements MessageSink {
   private closeReason: MeshError | null = null;
 
   protected cancelled(): void {
-    this.over = true;
+    this.finished = true;
     this.subscriptions.unsubscribeAll();
     if (this.closeReason !== null) this.markSlow();
     this.closeReason = null;
@@ -37,8 +37,8 @@ export class GrpcSubscription extends StreamSession implements MessageSink {
     // A request with no channels and no patterns is rejected as an empty channel list.
     if (channels.length > 0 || lists.length === 0) lists.push([CHANNELS, channels, since]);
     let waiting = lists.length;
-    const onConfirmed = (error: MeshError | null, began: Beginnings): void => {
-      if (this.over) return;
+    const onConfirmed = (error: MeshError | null, began: SubscribePositions): void => {
+      if (this.finished) return;
       if (error !== null) return this.close(error);
       for (const [channel, beginning] of began)
         if (beginning.recovered !== null) this.writer.add(encodeBeginning(channel, beginning));
@@ -49,8 +49,8 @@ export class GrpcSubscription extends StreamSession implements MessageSink {
 
   /** Ends the stream with an error after the queued messages are written. */
   close(closeReason: MeshError): void {
-    if (this.over) return;
-    this.over = true;
+    if (this.finished) return;
+    this.finished = true;
     this.closeReason = closeReason;
     // Deferred, because this can run during a delivery that is iterating over the subscribers.
     setImmediate(() => this.subscriptions.unsubscribeAll());
@@ -65,19 +65,19 @@ export class GrpcSubscription extends StreamSession implements MessageSink {
   }
 
   take(message: Message, pattern: string | null, missed: boolean): boolean {
-    if (this.over || (!missed && this.admit(0) !== 'sent')) return false;
+    if (this.finished || (!missed && this.admit(0) !== 'sent')) return false;
     const encoded = encodeMessage(message, pattern);
     if (missed) this.addReplayCredit(encoded.length);
     this.write(encoded);
-    return !this.over;
+    return !this.finished;
   }
 
   gap(channel: string | null, pattern: string | null): void {
-    if (!this.over && this.admit(0) === 'sent') this.writer.add(encodeGap(channel, pattern));
+    if (!this.finished && this.admit(0) === 'sent') this.writer.add(encodeGap(channel, pattern));
   }
 
   protected abort(): void {
-    this.over = true;
+    this.finished = true;
     this.writer.discard();
   }
 }

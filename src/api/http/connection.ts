@@ -37,7 +37,7 @@ export interface ProtocolError {
 export interface HttpConnectionDeps {
   readonly server: Server;
   readonly limits: ConnectionLimits;
-  readonly shares: FairScheduler;
+  readonly scheduler: FairScheduler;
   now(): number;
   /** Handles a request. Its body may not have arrived yet. */
   serve(request: Request): void;
@@ -198,7 +198,7 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
   };
 
   private readonly schedule = (): void => {
-    if (this.canRead()) this.deps.shares.wake(this);
+    if (this.canRead()) this.deps.scheduler.wake(this);
     else this.endSlice();
   };
 
@@ -292,7 +292,7 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
   private setBufferedBody(bytes: number): void {
     if (bytes === this.bufferedBodyBytes) return;
     this.bufferedBodyBytes = bytes;
-    this.deps.shares.recordPartial(this, bytes);
+    this.deps.scheduler.recordPartial(this, bytes);
   }
 
   private nextRequest(): void {
@@ -368,7 +368,7 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
     const { socket } = this;
     if (chunk.length > 0 && socket.writable) {
       // Responses that had to wait for another node already arrive in batches.
-      if (this.deps.shares.isServing(this)) corkUntilImmediate(socket);
+      if (this.deps.scheduler.isServing(this)) corkUntilImmediate(socket);
       socket.write(chunk, encoding as BufferEncoding);
       if (socket.writableLength > MAX_BATCHED_BYTES) socket.uncork();
     }
@@ -392,7 +392,7 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
 
   private dropRequest(): void {
     this.request?.end();
-    this.deps.shares.forget(this);
+    this.deps.scheduler.forget(this);
   }
 
   private release(): void {

@@ -18,7 +18,7 @@ export class Exchange {
   /** The value for Access-Control-Allow-Origin, or empty if the request is not from an allowed origin. */
   private readonly origin: string;
 
-  /** Rejects the request immediately if its Host or Origin is not allowed; `isOver` is then true. */
+  /** Rejects the request immediately if its Host or Origin is not allowed; `isFinished` is then true. */
   constructor(
     private readonly guard: RequestGuard,
     readonly request: Request,
@@ -37,8 +37,8 @@ export class Exchange {
   }
 
   /** True once the response has been sent or the client has disconnected. */
-  get isOver(): boolean {
-    return this.request.over;
+  get isFinished(): boolean {
+    return this.request.finished;
   }
 
   respond(reply: Reply): void {
@@ -54,7 +54,7 @@ export class Exchange {
 
   /** Sends an error. Pass `status` if HTTP has a more specific code than the error's own, such as 405, 421 or 426. */
   refuse(error: MeshError, status: number = error.status, headers: Record<string, string> = {}): void {
-    if (this.isOver) return;
+    if (this.isFinished) return;
     this.guard.failed(error);
     this.respond(errorReply(error, status, headers));
   }
@@ -63,7 +63,7 @@ export class Exchange {
   login(onAuthenticated: (caller: Principal) => void, key = ''): void {
     const onLogin: LoginDone = (error, caller) => {
       if (error !== null) this.refuse(error);
-      else if (!this.isOver) onAuthenticated(caller);
+      else if (!this.isFinished) onAuthenticated(caller);
     };
     if (key === '') this.guard.access.login(this.authorization, this.address, onLogin);
     else this.guard.access.loginByKey(textOfHead(key), this.address, onLogin);
@@ -104,7 +104,7 @@ export class Exchange {
    * handler.
    */
   readText(max: number, done: (text: string) => void): void {
-    if (this.isOver) return;
+    if (this.isFinished) return;
     if ((this.request.bodyLength ?? 0) > max) return this.refuse(tooLarge(max));
     const parts: Buffer[] = [];
     let size = 0;
@@ -123,8 +123,12 @@ export class Exchange {
 const JSON_TYPE = 'application/json';
 const MISDIRECTED = 421;
 
-export function errorReply(error: MeshError, status: number = error.status, more: Record<string, string> = {}): Reply {
-  const headers = { ...more };
+export function errorReply(
+  error: MeshError,
+  status: number = error.status,
+  extraHeaders: Record<string, string> = {},
+): Reply {
+  const headers = { ...extraHeaders };
   if (status === 401) headers['www-authenticate'] = 'Basic realm="lumesh", charset="UTF-8"';
   if (error.retryAfter !== undefined) headers['retry-after'] = String(Math.max(1, Math.ceil(error.retryAfter)));
   return { status, type: JSON_TYPE, body: errorEnvelope(error, null), headers };

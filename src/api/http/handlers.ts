@@ -13,7 +13,7 @@ import type { Request as HttpRequest, Reply } from './request.js';
 import type { Routes, Serve } from './routes.js';
 
 export interface HttpDeps {
-  readonly gate: RequestGuard;
+  readonly guard: RequestGuard;
   readonly operations: Operations;
   readonly maxBodyBytes: number;
 }
@@ -29,10 +29,10 @@ export function routeCalls(routes: Routes, deps: HttpDeps): void {
 }
 
 /** Returns a handler that routes each request and passes unknown paths to `other`. */
-export function serveBy(routes: Routes, gate: RequestGuard, other: Serve): (request: HttpRequest) => void {
+export function serveBy(routes: Routes, guard: RequestGuard, other: Serve): (request: HttpRequest) => void {
   return (request) => {
-    const exchange = new Exchange(gate, request);
-    if (exchange.isOver) return;
+    const exchange = new Exchange(guard, request);
+    if (exchange.isFinished) return;
     const { method, path } = request;
     const found = path === '*' ? ['GET', 'POST'] : routes.find(path, method);
     if (typeof found === 'function') found(exchange);
@@ -50,10 +50,10 @@ export function sendAllowedMethods(exchange: Exchange, methods: readonly string[
 }
 
 /** Builds the response for a malformed, oversized or timed-out request. */
-export function protocolErrorReply(gate: RequestGuard, { status, text }: ProtocolError): Reply {
+export function protocolErrorReply(guard: RequestGuard, { status, text }: ProtocolError): Reply {
   const kind = status === 429 ? 'overloaded' : status === 431 ? 'too_large' : 'invalid_argument';
   const error = new MeshError(kind, text, status === 429 ? 1 : undefined);
-  gate.failed(error);
+  guard.failed(error);
   return errorReply(error, status);
 }
 
@@ -69,7 +69,7 @@ function publish(deps: HttpDeps, exchange: Exchange): void {
       const operations = deps.operations.of(() => exchange.request.header('traceparent'));
       publishBody(operations, body, (error, json) => (error === null ? exchange.json(json) : exchange.refuse(error)));
     } catch (error) {
-      exchange.refuse(deps.gate.bug(error));
+      exchange.refuse(deps.guard.bug(error));
     }
   });
 }
@@ -104,7 +104,7 @@ function run(deps: HttpDeps, call: Call, exchange: Exchange, request: Request): 
       else exchange.json(resultEnvelope(json, null));
     });
   } catch (error) {
-    exchange.refuse(deps.gate.bug(error));
+    exchange.refuse(deps.guard.bug(error));
   }
 }
 

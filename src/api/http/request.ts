@@ -25,7 +25,7 @@ export class Request {
   /** The host and port, exactly as the client sent them. */
   readonly host: string;
   /** True once the response has been sent or the connection has closed. */
-  over = false;
+  finished = false;
   private sink: BodySink | null = null;
 
   constructor(
@@ -104,12 +104,12 @@ export class Request {
 
   /** Sends the response. If `close` is true, the connection is closed afterwards. */
   respond(reply: Reply, close = false): void {
-    if (!this.over) this.connection.respond(this, reply, close);
+    if (!this.finished) this.connection.respond(this, reply, close);
   }
 
   /** Marks the request as finished and releases the buffered body. */
   end(): void {
-    this.over = true;
+    this.finished = true;
     this.sink = null;
   }
 
@@ -120,6 +120,6 @@ export class Request {
 
   /** Takes the socket away from the HTTP server for a protocol upgrade. Returns null if the client has disconnected. */
   detachSocket(): DetachedSocket | null {
-    return this.over ? null : this.connection.detachSocket();
+    return this.finished ? null : this.connection.detachSocket();
   }
 }

@@ -13,16 +13,16 @@ export type Asset = (path: string) => { readonly type: string; readonly body: st
 
 const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 
-export function routePages(routes: Routes, gate: RequestGuard, backplane: Backplane): void {
+export function routePages(routes: Routes, guard: RequestGuard, backplane: Backplane): void {
   const document = JSON.stringify(openApi(backplane.version));
   const open = (path: string, serve: Serve): void =>
     routes.add(path, 'GET', (exchange) => {
-      if (gate.access.metricsOpen) serve(exchange);
+      if (guard.access.metricsOpen) serve(exchange);
       else exchange.admit('read', () => serve(exchange));
     });
   open('/healthz', (exchange) => exchange.json('{"alive":true}'));
   open('/readyz', (exchange) => {
-    const reasons = gate.notReadyReasons();
+    const reasons = guard.notReadyReasons();
     const ready = reasons.length === 0;
     const body = JSON.stringify({ ready, reasons });
     exchange.respond({ status: ready ? 200 : 503, type: 'application/json', body });
@@ -30,7 +30,7 @@ export function routePages(routes: Routes, gate: RequestGuard, backplane: Backpl
   open('/metrics', (exchange) => {
     backplane.metrics().then(
       (body) => exchange.respond({ status: 200, type: METRICS_TYPE, body }),
-      (error) => exchange.refuse(gate.bug(error)),
+      (error) => exchange.refuse(guard.bug(error)),
     );
   });
   const versions = JSON.stringify({ apis: ['v1'], version: backplane.version, node: backplane.nodeId });

@@ -1,7 +1,7 @@
 /** JSON schemas of the API's requests and responses, for the OpenAPI document. */
 
 import { CONNECTION_CALLS } from '../backplane.js';
-import { LARGEST_PAGE, PAGE } from '../list-query.js';
+import { DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE } from '../list-query.js';
 import { MAX_NAMES_PER_CALL } from '../operations.js';
 import { CHANNEL, count, object, type Schema, text } from './json-schema.js';
 import { REPORTS } from './report-schemas.js';
@@ -58,8 +58,8 @@ const page = {
   limit: {
     type: 'integer',
     minimum: 1,
-    maximum: LARGEST_PAGE,
-    default: PAGE,
+    maximum: MAX_PAGE_SIZE,
+    default: DEFAULT_PAGE_SIZE,
     description: 'Maximum number of items per page.',
   },
 };

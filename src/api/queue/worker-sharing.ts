@@ -11,8 +11,8 @@ import type { Queue } from './queue.js';
 export interface QueueSiblings {
   others(): readonly { readonly key: string }[];
   onChange(fn: () => void): void;
-  tell(key: string, op: string, body: unknown): void;
-  onTold(op: string, fn: (from: string, body: unknown) => void): void;
+  send(key: string, op: string, body: unknown): void;
+  onMessage(op: string, fn: (from: string, body: unknown) => void): void;
 }
 
 /**
@@ -21,15 +21,15 @@ export interface QueueSiblings {
  */
 const UNLIMITED = 64;
 
-interface Want {
+interface DemandMessage {
   readonly topic: string;
   readonly window: number;
 }
-interface Lent {
+interface LendMessage {
   readonly topic: string;
   readonly values: readonly Value[];
 }
-interface Settled {
+interface SettleMessage {
   readonly topic: string;
   readonly done: readonly number[];
   readonly back: readonly (readonly [number: number, again: boolean])[];
@@ -59,7 +59,8 @@ function announceDemand(siblings: QueueSiblings, queue: Queue, defer: (fn: () =>
       const last = before.get(key) ?? new Map<string, number>();
       for (const topic of new Set([...last.keys(), ...wanted.keys()])) {
         const window = wanted.get(topic) ?? 0;
-        if (window !== (last.get(topic) ?? 0)) siblings.tell(key, 'queue.want', { topic, window } satisfies Want);
+        if (window !== (last.get(topic) ?? 0))
+          siblings.send(key, 'queue.want', { topic, window } satisfies DemandMessage);
       }
     }
   };
@@ -78,20 +79,20 @@ function borrowFrom(siblings: QueueSiblings, queue: Queue, defer: (fn: () => voi
     if (settling.size === 0) {
       defer(() => {
         for (const [to, topics] of settling) {
-          for (const [name, which] of topics)
-            siblings.tell(to, 'queue.settle', { topic: name, ...which } satisfies Settled);
+          for (const [name, batch] of topics)
+            siblings.send(to, 'queue.settle', { topic: name, ...batch } satisfies SettleMessage);
         }
         settling.clear();
       });
     }
     const topics = settling.get(key) ?? new Map();
     settling.set(key, topics);
-    const which = topics.get(topic) ?? { done: [], back: [] };
-    topics.set(topic, which);
-    return which as { done: number[]; back: [number, boolean][] };
+    const batch = topics.get(topic) ?? { done: [], back: [] };
+    topics.set(topic, batch);
+    return batch as { done: number[]; back: [number, boolean][] };
   };
-  siblings.onTold('queue.lend', (from, body) => {
-    const { topic, values } = body as Lent;
+  siblings.onMessage('queue.lend', (from, body) => {
+    const { topic, values } = body as LendMessage;
     for (const value of values) {
       const lender: Lender = {
         done: () => void settle(from, topic).done.push(value.number),
@@ -110,13 +111,13 @@ function lendTo(siblings: QueueSiblings, queue: Queue): Borrowers {
     borrowers.set(key, topics);
     const known = topics.get(topic);
     if (known !== undefined) return known;
-    const made: Consumer = {
+    const created: Consumer = {
       buffered: () => 0,
       writeEvents: () => undefined,
-      borrow: (values) => siblings.tell(key, 'queue.lend', { topic, values } satisfies Lent),
+      borrow: (values) => siblings.send(key, 'queue.lend', { topic, values } satisfies LendMessage),
     };
-    topics.set(topic, made);
-    return made;
+    topics.set(topic, created);
+    return created;
   };
   /** Removes an idle borrower, because the set of topic names is unbounded. */
   const forgetIdle = (key: string, topic: string): void => {
@@ -124,13 +125,13 @@ function lendTo(siblings: QueueSiblings, queue: Queue): Borrowers {
     const consumer = topics?.get(topic);
     if (consumer !== undefined && !queue.remembers(consumer)) topics!.delete(topic);
   };
-  siblings.onTold('queue.want', (from, body) => {
-    const { topic, window } = body as Want;
+  siblings.onMessage('queue.want', (from, body) => {
+    const { topic, window } = body as DemandMessage;
     queue.lend(borrower(from, topic), topic, window);
     forgetIdle(from, topic);
   });
-  siblings.onTold('queue.settle', (from, body) => {
-    const { topic, done, back } = body as Settled;
+  siblings.onMessage('queue.settle', (from, body) => {
+    const { topic, done, back } = body as SettleMessage;
     const consumer = borrower(from, topic);
     queue.acknowledge(consumer, done);
     queue.returned(consumer, back);

@@ -27,18 +27,18 @@ import type { Queue } from '../queue/queue.js';
 import { type MessageSink, SubscriberSession } from '../subscriber-session.js';
 import { CallOrder, type Effect } from './call-order.js';
 import { PresenceWatches } from './presence-watches.js';
-import { encodePublishResponse, readQuickPublish } from './publish-fast-path.js';
+import { encodePublishResponse, parseFastPublish } from './publish-fast-path.js';
 import { exactParams, idOfRefused, paramsOf, requestId } from './request-envelope.js';
 import type { ServerWebSocket } from './socket.js';
 
 /** The dependencies that all WebSocket API connections share. */
 export interface WebSocketDeps {
-  readonly gate: RequestGuard;
+  readonly guard: RequestGuard;
   readonly operations: Operations;
   readonly backplane: Backplane;
   readonly queue: Queue;
   readonly limits: ApiConfig;
-  readonly shares: FairScheduler;
+  readonly scheduler: FairScheduler;
   readonly outbound: SharedBudget;
   now(): number;
 }
@@ -51,7 +51,7 @@ const DRAINING = 1012;
 const SLOW = 1013;
 const NOT_ALLOWED = 1008;
 
-type Run = (connection: ApiConnection, request: Request, answer: JsonCallback) => void;
+type Run = (connection: ApiConnection, request: Request, respond: JsonCallback) => void;
 
 interface Method {
   readonly role: Role;
@@ -65,22 +65,22 @@ for (const call of API_METHODS) {
   METHODS.set(call.method, {
     role: call.role,
     effect: call.effect,
-    run: ({ deps: shell }, request, answer) => call.run(shell.operations.of(request.traceparent), request, answer),
+    run: ({ deps }, request, respond) => call.run(deps.operations.of(request.traceparent), request, respond),
   });
 }
 const reads = (method: string, run: Run) => METHODS.set(method, { role: 'read', run });
-reads('queue.pop', (connection, { params }, answer) => connection.pop(params, answer));
-reads('queue.ack', (connection, { params }, answer) => connection.acknowledge(params.q, answer));
-reads('queue.unpop', (connection, _, answer) => connection.unpop(answer));
+reads('queue.pop', (connection, { params }, respond) => connection.pop(params, respond));
+reads('queue.ack', (connection, { params }, respond) => connection.acknowledge(params.q, respond));
+reads('queue.unpop', (connection, _, respond) => connection.unpop(respond));
 const changes = (method: string, run: Run) => METHODS.set(method, { role: 'read', effect: 'change', run });
-changes('mesh.subscribe', (connection, { params: { c, since } }, answer) =>
-  connection.subscribe(CHANNELS, c, answer, since),
+changes('mesh.subscribe', (connection, { params: { c, since } }, respond) =>
+  connection.subscribe(CHANNELS, c, respond, since),
 );
-changes('mesh.psubscribe', (connection, { params }, answer) => connection.subscribe(PATTERNS, params.p, answer));
-changes('presence.follow', (connection, { params }, answer) => connection.presence().follow(params.c, answer));
-changes('presence.unfollow', (connection, { params }, answer) => connection.presence().unfollow(params.c, answer));
-changes('mesh.unsubscribe', (connection, { params }, answer) => connection.unsubscribe(CHANNELS, params.c, answer));
-changes('mesh.punsubscribe', (connection, { params }, answer) => connection.unsubscribe(PATTERNS, params.p, answer));
+changes('mesh.psubscribe', (connection, { params }, respond) => connection.subscribe(PATTERNS, params.p, respond));
+changes('presence.follow', (connection, { params }, respond) => connection.presence().follow(params.c, respond));
+changes('presence.unfollow', (connection, { params }, respond) => connection.presence().unfollow(params.c, respond));
+changes('mesh.unsubscribe', (connection, { params }, respond) => connection.unsubscribe(CHANNELS, params.c, respond));
+changes('mesh.punsubscribe', (connection, { params }, respond) => connection.unsubscribe(PATTERNS, params.p, respond));
 
 export class ApiConnection extends Session implements Consumer, MessageSink {
   private socket: ServerWebSocket | null = null;
@@ -111,7 +111,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     private readonly flushLater: (connection: ApiConnection) => void,
   ) {
     super(apiSendLimit(deps.limits));
-    this.bucket = deps.gate.connectionRate();
+    this.bucket = deps.guard.connectionRate();
   }
 
   opened(socket: ServerWebSocket): void {
@@ -128,14 +128,14 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
       else if (isBinary && !isUtf8(bytes)) this.refuse(invalid('a message must be UTF-8 encoded JSON'), null);
       else this.handle(bytes);
     } catch (error) {
-      this.refuse(this.deps.gate.bug(error), null);
+      this.refuse(this.deps.guard.bug(error), null);
     } finally {
       this.corked = false;
     }
   }
 
   private handle(bytes: Buffer): void {
-    const publish = readQuickPublish(bytes);
+    const publish = parseFastPublish(bytes);
     if (publish === null) return this.handleText(bytes.toString());
     const { channel, data, id } = publish;
     const refused = this.refusal('write');
@@ -199,7 +199,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
   }
 
   private run({ effect, role, run }: Method, request: Request, id: string | null): void {
-    const answer: JsonCallback = (error, json) => {
+    const respond: JsonCallback = (error, json) => {
       this.inFlight--;
       if (error !== null) this.refuse(error, id);
       else this.write(resultEnvelope(json, id));
@@ -207,16 +207,16 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
       this.afterCall();
     };
     // Skip read calls after a disconnect, so that a closed connection is never subscribed.
-    if (this.socket === null && role === 'read') return answer(null, '');
+    if (this.socket === null && role === 'read') return respond(null, '');
     try {
-      run(this, request, answer);
+      run(this, request, respond);
     } catch (error) {
-      answer(this.deps.gate.bug(error), '');
+      respond(this.deps.guard.bug(error), '');
     }
   }
 
   private refusal(role: Role): MeshError | null {
-    const refused = this.deps.gate.refusal('websocket', this.caller, this.address, role, this.bucket);
+    const refused = this.deps.guard.refusal('websocket', this.caller, this.address, role, this.bucket);
     if (refused !== null) return refused;
     if (this.leaving) return drainingError();
     if (this.inFlight >= MAX_IN_FLIGHT)
@@ -225,7 +225,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
   }
 
   private refuse(error: MeshError, id: string | null): void {
-    this.deps.gate.failed(error);
+    this.deps.guard.failed(error);
     this.write(errorEnvelope(error, id));
   }
 
@@ -246,9 +246,9 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
    * Closes the connection if its credentials are no longer valid, or if it receives events and has lost the read role.
    */
   recheck(): void {
-    const refused = this.deps.gate.access.refusal(this.caller, 'read');
+    const refused = this.deps.guard.access.refusal(this.caller, 'read');
     if (refused === null || (refused.kind === 'forbidden' && !this.receives)) return;
-    this.deps.gate.failed(refused);
+    this.deps.guard.failed(refused);
     this.end(NOT_ALLOWED, refused.message);
   }
 
@@ -284,18 +284,18 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     this.deps.queue.drained(this);
   }
 
-  pop({ t, k }: Params, answer: JsonCallback): void {
+  pop({ t, k }: Params, respond: JsonCallback): void {
     this.receives = true;
-    answer(this.deps.queue.consume(this, t, k), SUCCESS);
+    respond(this.deps.queue.consume(this, t, k), SUCCESS);
   }
 
-  acknowledge(numbers: unknown, answer: JsonCallback): void {
-    answer(this.deps.queue.acknowledge(this, numbers), SUCCESS);
+  acknowledge(numbers: unknown, respond: JsonCallback): void {
+    respond(this.deps.queue.acknowledge(this, numbers), SUCCESS);
   }
 
-  unpop(answer: JsonCallback): void {
+  unpop(respond: JsonCallback): void {
     const done = this.deps.queue.cancel(this);
-    answer(done ? null : new MeshError('cancel_failed', 'this connection is not consuming'), SUCCESS);
+    respond(done ? null : new MeshError('cancel_failed', 'this connection is not consuming'), SUCCESS);
   }
 
   buffered(): number {
@@ -309,13 +309,13 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     });
   }
 
-  subscribe(what: SubscriptionKind, texts: unknown, answer: JsonCallback, since?: unknown): void {
+  subscribe(type: SubscriptionKind, texts: unknown, respond: JsonCallback, since?: unknown): void {
     this.receives = true;
-    this.subscriber().subscribe(what, texts, (error, began) => answer(error, subscribedJson(began)), since);
+    this.subscriber().subscribe(type, texts, (error, began) => respond(error, subscribedJson(began)), since);
   }
 
-  unsubscribe(what: SubscriptionKind, texts: unknown, answer: JsonCallback): void {
-    answer(this.subscriber().unsubscribe(what, texts), SUCCESS);
+  unsubscribe(type: SubscriptionKind, texts: unknown, respond: JsonCallback): void {
+    respond(this.subscriber().unsubscribe(type, texts), SUCCESS);
   }
 
   private subscriber(): SubscriberSession {
@@ -335,8 +335,8 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
   }
 
   recordDrop(reason: string): void {
-    const { caller, address, deps: shell } = this;
-    recordDrop(shell.backplane, reason, { client: address, user: caller.name, transport: 'websocket' });
+    const { caller, address, deps } = this;
+    recordDrop(deps.backplane, reason, { client: address, user: caller.name, transport: 'websocket' });
   }
 
   /** Events of the current tick are not counted, because subscribers share them until they are written. */

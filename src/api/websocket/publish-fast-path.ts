@@ -6,7 +6,7 @@
  * It reads the bytes directly and never decodes the payload. Any other form falls back to JSON.parse.
  */
 
-export interface QuickPublish {
+export interface FastPublish {
   readonly channel: string;
   readonly data: Uint8Array;
   /** The request ID, or null if there is none. */
@@ -38,7 +38,7 @@ let slab = new Uint8Array(memory);
 let slabUsed = 0;
 
 /** Parses valid UTF-8 bytes. Returns null if they are not in the expected form. */
-export function readQuickPublish(bytes: Buffer): QuickPublish | null {
+export function parseFastPublish(bytes: Buffer): FastPublish | null {
   const { length } = bytes;
   if (length > MAX_BYTES || !startsWith(bytes, 0, HEAD)) return null;
   let at = HEAD.length;

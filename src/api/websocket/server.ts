@@ -95,8 +95,8 @@ export class WebSocketApi {
   }
 
   private accept(exchange: Exchange, caller: Principal): void {
-    const { gate, limits, shares, now, backplane } = this.deps;
-    if (gate.draining) return exchange.refuse(drainingError());
+    const { guard, limits, scheduler, now, backplane } = this.deps;
+    if (guard.draining) return exchange.refuse(drainingError());
     if (this.open.size >= limits.maxConnections) {
       recordDrop(backplane, 'connection_limit', { address: exchange.address, limit: 'api.maxConnections' });
       const text = `this node has reached its limit of ${limits.maxConnections} connections (api.maxConnections)`;
@@ -106,8 +106,8 @@ export class WebSocketApi {
     const taken = request.detachSocket();
     if (taken === null) return;
     const { socket, unread } = taken;
-    const connection = new ApiConnection(this.deps, caller, exchange.address, (late) => this.flushLater(late));
-    const webSocket = new ServerWebSocket(socket, this.socketLimits, shares, now, {
+    const connection = new ApiConnection(this.deps, caller, exchange.address, (pending) => this.flushLater(pending));
+    const webSocket = new ServerWebSocket(socket, this.socketLimits, scheduler, now, {
       message: (bytes, isBinary) => connection.received(bytes, isBinary),
       drained: () => connection.drained(),
       buffered: (bytes) => this.deps.outbound.recordWrite(bytes),
@@ -130,7 +130,7 @@ export class WebSocketApi {
     setImmediate(() => {
       const due = this.waiting;
       this.waiting = [];
-      for (const late of due) late.flush();
+      for (const pending of due) pending.flush();
     });
   }
 }

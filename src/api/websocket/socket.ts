@@ -122,7 +122,7 @@ export class ServerWebSocket implements Schedulable, InboundSource {
   constructor(
     private readonly socket: Socket,
     private readonly limits: WebSocketLimits,
-    private readonly shares: FairScheduler,
+    private readonly scheduler: FairScheduler,
     private readonly now: () => number,
     private readonly events: WebSocketEvents,
   ) {
@@ -202,7 +202,7 @@ export class ServerWebSocket implements Schedulable, InboundSource {
   }
 
   private schedule(): void {
-    if (this.canRead()) this.shares.wake(this);
+    if (this.canRead()) this.scheduler.wake(this);
     else this.endSlice();
   }
 
@@ -223,7 +223,7 @@ export class ServerWebSocket implements Schedulable, InboundSource {
     // Unlike push(), emit() is always synchronous, so the scheduler measures the work.
     this.stream?.emit('data', slice);
     this.partialBytes = this.sliceMessages > 0 ? 0 : this.partialBytes + slice.length;
-    this.shares.recordPartial(this, this.partialBytes);
+    this.scheduler.recordPartial(this, this.partialBytes);
     const bytesPerMessage = slice.length / Math.max(1, this.sliceMessages);
     this.sliceBytes = Math.min(SLICE_BYTES, Math.ceil(bytesPerMessage * SLICE_MESSAGES));
     return this.canRead();
@@ -238,7 +238,7 @@ export class ServerWebSocket implements Schedulable, InboundSource {
   private endWhenHandled(): void {
     if (this.unread.length > 0) return;
     if (this.socketClosed) {
-      this.shares.forget(this);
+      this.scheduler.forget(this);
       this.stopParsing();
     } else if (this.clientEnded && !this.closing) this.endSocket();
   }

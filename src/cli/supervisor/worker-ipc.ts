@@ -38,10 +38,10 @@ export class SupervisedNode implements WorkerGroup {
   constructor() {
     process.on('message', (message) => {
       // String messages carry API connections and are handled elsewhere.
-      if (typeof message === 'object') this.onMessage(message as SupervisorMessage);
+      if (typeof message === 'object') this.onSupervisorMessage(message as SupervisorMessage);
     });
-    this.onTold(ASK, (from, body) => void this.respond(from, body as WorkerRequest));
-    this.onTold(ANSWER, (_from, body) =>
+    this.onMessage(ASK, (from, body) => void this.respond(from, body as WorkerRequest));
+    this.onMessage(ANSWER, (_from, body) =>
       this.pending.get((body as WorkerResponse).id)?.((body as WorkerResponse).body),
     );
   }
@@ -62,17 +62,17 @@ export class SupervisedNode implements WorkerGroup {
   onChange(fn: () => void): void {
     this.changed.push(fn);
   }
-  tell(to: string, op: string, body: unknown): void {
+  send(to: string, op: string, body: unknown): void {
     this.post({ kind: 'to', to, op, body });
   }
-  onTold(op: string, fn: (from: string, body: unknown) => void): void {
+  onMessage(op: string, fn: (from: string, body: unknown) => void): void {
     this.messageHandlers.set(op, fn);
   }
-  onAsked(op: string, fn: (body: unknown) => unknown): void {
+  onRequest(op: string, fn: (body: unknown) => unknown): void {
     this.requestHandlers.set(op, fn);
   }
 
-  ask(key: string, op: string, body: unknown): Promise<unknown> {
+  request(key: string, op: string, body: unknown): Promise<unknown> {
     const id = ++this.lastId;
     return new Promise((resolve) => {
       const end = (answer: unknown) => {
@@ -82,7 +82,7 @@ export class SupervisedNode implements WorkerGroup {
       };
       const timer = setTimeout(() => end(null), REQUEST_TIMEOUT_MS);
       this.pending.set(id, end);
-      this.tell(key, ASK, { id, op, body } satisfies WorkerRequest);
+      this.send(key, ASK, { id, op, body } satisfies WorkerRequest);
     });
   }
 
@@ -101,7 +101,7 @@ export class SupervisedNode implements WorkerGroup {
     check();
   }
 
-  private onMessage(message: SupervisorMessage): void {
+  private onSupervisorMessage(message: SupervisorMessage): void {
     if (message.kind === 'from') return this.messageHandlers.get(message.op)?.(message.from, message.body);
     this.machine = message.machine;
     this.ownKey = message.you;
@@ -112,7 +112,7 @@ export class SupervisedNode implements WorkerGroup {
 
   private async respond(from: string, { id, op, body }: WorkerRequest): Promise<void> {
     const answer = await this.requestHandlers.get(op)?.(body);
-    this.tell(from, ANSWER, { id, body: answer ?? null } satisfies WorkerResponse);
+    this.send(from, ANSWER, { id, body: answer ?? null } satisfies WorkerResponse);
   }
 
   private post(message: WorkerMessage): void {

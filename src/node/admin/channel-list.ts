@@ -10,7 +10,7 @@ import { TopK } from './top-k.js';
 
 type Row = readonly [channel: string, subscribers: number];
 
-interface Answer {
+interface ChannelPage {
   readonly rows: readonly Row[];
   /** Number of channels on this node that match the query, across all pages. */
   readonly matching: number;
@@ -21,16 +21,16 @@ const byName = ([a]: Row, [b]: Row): number => (a < b ? -1 : a > b ? 1 : 0);
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
 export function listChannels(mesh: Mesh): (query: ChannelQuery, done: (list: ChannelList) => void) => void {
-  const survey = new ScatterGather<ChannelQuery, Answer>(mesh, 'channels', (query, told) =>
-    own(mesh.subscriberCounts(), query, told),
+  const scatterGather = new ScatterGather<ChannelQuery, ChannelPage>(mesh, 'channels', (query, reply) =>
+    listLocalChannels(mesh.subscriberCounts(), query, reply),
   );
   return (query, done) =>
-    survey.ask(query, (answers) => {
+    scatterGather.ask(query, (responses) => {
       const page = new TopK<Row>(query.limit, byName);
       const nodesOf = new Map<string, number>();
       const sums = new Map<string, number>();
-      for (const answer of answers.values()) {
-        for (const [channel, subscribers] of answer?.rows ?? []) {
+      for (const response of responses.values()) {
+        for (const [channel, subscribers] of response?.rows ?? []) {
           nodesOf.set(channel, (nodesOf.get(channel) ?? 0) + 1);
           sums.set(channel, (sums.get(channel) ?? 0) + subscribers);
         }
@@ -39,30 +39,30 @@ export function listChannels(mesh: Mesh): (query: ChannelQuery, done: (list: Cha
       const channels = page
         .items()
         .map(([channel, subscribers]) => ({ channel, subscribers, nodes: nodesOf.get(channel) as number }));
-      const more = page.cut || [...answers.values()].some((answer) => answer?.more);
+      const more = page.truncated || [...responses.values()].some((response) => response?.more);
       done({
         channels,
         next: more ? (channels.at(-1)?.channel ?? null) : null,
-        matching: Object.fromEntries([...answers].map(([nodeId, answer]) => [nodeId, answer?.matching ?? null])),
+        matching: Object.fromEntries([...responses].map(([nodeId, response]) => [nodeId, response?.matching ?? null])),
       });
     });
 }
 
 /** Computes one node's page of matching channels after the query's cursor. */
-export function own(
+export function listLocalChannels(
   subscriberCounts: Iterable<Row>,
   { prefix, match, after, limit }: ChannelQuery,
-  told: (answer: Answer) => void,
+  reply: (response: ChannelPage) => void,
 ): void {
   const pattern = match === '' ? null : patternOf(patternName(match));
   const page = new TopK<Row>(limit, byName);
   let matching = 0;
-  const look = (row: Row): void => {
+  const visit = (row: Row): void => {
     const [name, subscribers] = row;
     if (subscribers === 0 || isPatternName(name) || !name.startsWith(prefix)) return;
     if (pattern !== null && !pattern.matches(name)) return;
     matching++;
     if (name > after) page.offer(row);
   };
-  forEachBatched(subscriberCounts, look, () => told({ rows: page.items(), matching, more: page.cut }));
+  forEachBatched(subscriberCounts, visit, () => reply({ rows: page.items(), matching, more: page.truncated }));
 }

@@ -8,48 +8,48 @@ import type { ChannelExplanation } from '../../core/mesh-status.js';
 import { explainLookup } from '../../core/routing/explain.js';
 
 /** One node's report on a channel. Older versions omit `history`. */
-type Said = ChannelExplanation & { readonly history?: StreamReport | null };
+type NodeChannelReport = ChannelExplanation & { readonly history?: StreamReport | null };
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
 export function reportChannel(mesh: Mesh): Reports['channel'] {
-  const survey = new ScatterGather<string, Said>(mesh, 'channel', (name, told) =>
-    told({ ...mesh.explain(name), history: mesh.explainHistory(name) }),
+  const scatterGather = new ScatterGather<string, NodeChannelReport>(mesh, 'channel', (name, reply) =>
+    reply({ ...mesh.explain(name), history: mesh.explainHistory(name) }),
   );
-  return (channel, done) => survey.ask(channel, (answers) => done(channelReport(mesh, channel, answers)));
+  return (channel, done) => scatterGather.ask(channel, (responses) => done(channelReport(mesh, channel, responses)));
 }
 
 /**
  * Combines the responses into the route and the subscriber counts. The responses include the owners', so no separate
  * lookup is needed.
  */
-function channelReport(mesh: Mesh, channel: string, answers: Answers<Said>): ChannelReport {
-  const here = mesh.explain(channel);
-  const subscribers = [...answers].map(([nodeId, said]) => [nodeId, said?.subscribers ?? null] as const);
+function channelReport(mesh: Mesh, channel: string, responses: Answers<NodeChannelReport>): ChannelReport {
+  const local = mesh.explain(channel);
+  const subscribers = [...responses].map(([nodeId, report]) => [nodeId, report?.subscribers ?? null] as const);
   const owed = mesh
     .members()
     .filter(({ mayBeOwed }) => mayBeOwed)
     .map(({ nodeId }) => nodeId);
-  const looked = here.lookup ? explainLookup(here, mesh.nodeId, owed, answers) : null;
+  const lookup = local.lookup ? explainLookup(local, mesh.nodeId, owed, responses) : null;
   return {
     channel,
     subscribers: Object.fromEntries(subscribers.filter(([, count]) => count !== 0)),
-    patterns: here.patterns,
-    owners: here.owners,
-    route: looked?.route ?? here.route,
-    lookup: looked && { answeredBy: looked.answeredBy },
-    history: mesh.hasHistory(channel) ? historyReport(mesh, channel, answers) : null,
+    patterns: local.patterns,
+    owners: local.owners,
+    route: lookup?.route ?? local.route,
+    lookup: lookup && { answeredBy: lookup.answeredBy },
+    history: mesh.hasHistory(channel) ? historyReport(mesh, channel, responses) : null,
     presence: mesh.hasPresence(channel),
   };
 }
 
 /** Lists the replicas and their message counts. The position and size come from the leader. */
-function historyReport(mesh: Mesh, channel: string, answers: Answers<Said>): ChannelReport['history'] {
-  const copyOf = (nodeId: string): StreamReport | null => answers.get(nodeId)?.history ?? null;
-  const keepers = mesh.explainHistory(channel)?.keepers ?? [];
-  const first = copyOf(keepers[0]);
+function historyReport(mesh: Mesh, channel: string, responses: Answers<NodeChannelReport>): ChannelReport['history'] {
+  const replicaOf = (nodeId: string): StreamReport | null => responses.get(nodeId)?.history ?? null;
+  const replicas = mesh.explainHistory(channel)?.keepers ?? [];
+  const leader = replicaOf(replicas[0]);
   return {
-    position: first?.position ? formatPosition(first.position) : null,
-    bytes: first?.bytes ?? 0,
-    keepers: keepers.map((nodeId) => ({ nodeId, messages: copyOf(nodeId)?.entries ?? null })),
+    position: leader?.position ? formatPosition(leader.position) : null,
+    bytes: leader?.bytes ?? 0,
+    keepers: replicas.map((nodeId) => ({ nodeId, messages: replicaOf(nodeId)?.entries ?? null })),
   };
 }

@@ -29,20 +29,20 @@ export interface ConnectionCalls {
   close(filter: ConnectionFilter, code: number, reason: string, done: (closed: ConnectionsClosed) => void): void;
 }
 
-interface Answer {
+interface ConnectionPage {
   readonly rows: readonly ConnectionReport[];
   readonly matching: number;
   readonly more: boolean;
 }
 
-interface Closing {
+interface CloseRequest {
   readonly filter: ConnectionFilter;
   readonly code: number;
   readonly reason: string;
 }
 
 /** Maximum number of channel names reported per connection. `subscriptions` has the full count. */
-const NAMED = 5;
+const MAX_LISTED_CHANNELS = 5;
 
 /** Orders client IDs numerically. They are decimal strings, so length is compared first. */
 const byId = (a: { readonly id: string }, b: { readonly id: string }): number =>
@@ -50,48 +50,49 @@ const byId = (a: { readonly id: string }, b: { readonly id: string }): number =>
 
 /** Registers this node's request handlers and returns the cluster-wide operations. */
 export function connectionCalls(mesh: Mesh, clients: Clients): ConnectionCalls {
-  const lists = new ScatterGather<ConnectionQuery, Answer>(mesh, 'connections', (query, told) => {
+  const lists = new ScatterGather<ConnectionQuery, ConnectionPage>(mesh, 'connections', (query, reply) => {
     const page = new TopK<Connection>(query.limit, byId);
     const after = { id: query.after };
     let matching = 0;
-    const look = (connection: Connection): void => {
+    const visit = (connection: Connection): void => {
       matching++;
       if (query.after === '' || byId(connection, after) > 0) page.offer(connection);
     };
-    find(mesh, clients, query, look, () =>
-      told({ rows: page.items().map((one) => reportOf(mesh, one)), matching, more: page.cut }),
+    find(mesh, clients, query, visit, () =>
+      reply({ rows: page.items().map((candidate) => reportOf(mesh, candidate)), matching, more: page.truncated }),
     );
   });
-  const closings = new ScatterGather<Closing, number>(mesh, 'close', ({ filter, code, reason }, told) => {
+  const closeRequests = new ScatterGather<CloseRequest, number>(mesh, 'close', ({ filter, code, reason }, reply) => {
     let closed = 0;
     const close = (connection: Connection): void => {
       connection.close(code, reason);
       closed++;
     };
-    find(mesh, clients, filter, close, () => told(closed));
+    find(mesh, clients, filter, close, () => reply(closed));
   });
   return {
-    list: (query, done) => lists.ask(query, (answers) => done(listOf(answers, query.limit)), query.node || undefined),
+    list: (query, done) =>
+      lists.ask(query, (responses) => done(listOf(responses, query.limit)), query.node || undefined),
     close(filter, code, reason, done) {
-      const told = (answers: ReadonlyMap<string, number | null>): void => {
-        const counts = [...answers.values()];
-        const unconfirmed = [...answers].filter(([, count]) => count === null).map(([nodeId]) => nodeId);
+      const reply = (responses: ReadonlyMap<string, number | null>): void => {
+        const counts = [...responses.values()];
+        const unconfirmed = [...responses].filter(([, count]) => count === null).map(([nodeId]) => nodeId);
         done({ closed: counts.reduce<number>((sum, count) => sum + (count ?? 0), 0), unconfirmed });
       };
-      closings.ask({ filter, code, reason }, told, filter.node || undefined);
+      closeRequests.ask({ filter, code, reason }, reply, filter.node || undefined);
     },
   };
 }
 
-function listOf(answers: ReadonlyMap<string, Answer | null>, limit: number): ConnectionList {
+function listOf(responses: ReadonlyMap<string, ConnectionPage | null>, limit: number): ConnectionList {
   const page = new TopK<ConnectionReport>(limit, byId);
-  for (const answer of answers.values()) for (const row of answer?.rows ?? []) page.offer(row);
+  for (const response of responses.values()) for (const row of response?.rows ?? []) page.offer(row);
   const connections = page.items();
-  const more = page.cut || [...answers.values()].some((answer) => answer?.more);
+  const more = page.truncated || [...responses.values()].some((response) => response?.more);
   return {
     connections,
     next: more ? (connections.at(-1)?.id ?? null) : null,
-    matching: Object.fromEntries([...answers].map(([nodeId, answer]) => [nodeId, answer?.matching ?? null])),
+    matching: Object.fromEntries([...responses].map(([nodeId, response]) => [nodeId, response?.matching ?? null])),
   };
 }
 
@@ -100,21 +101,26 @@ function find(
   mesh: Mesh,
   clients: Clients,
   { id, user, channel, address }: ConnectionFilter,
-  found: (connection: Connection) => void,
+  onMatch: (connection: Connection) => void,
   done: () => void,
 ): void {
   const pattern = address === '' ? null : patternOf(patternName(address));
-  const look = (one: Connection | undefined): void => {
-    if (one === undefined || !one.isOpen) return;
-    if ((user === '' || one.user === user) && (pattern?.matches(hostOf(one.remoteAddress)) ?? true)) found(one);
+  const visit = (candidate: Connection | undefined): void => {
+    if (candidate === undefined || !candidate.isOpen) return;
+    if ((user === '' || candidate.user === user) && (pattern?.matches(hostOf(candidate.remoteAddress)) ?? true))
+      onMatch(candidate);
   };
   if (id !== '') {
-    const one = clients.connection(id);
-    if (one !== undefined && (channel === '' || mesh.subscribersTo(channel).has(one))) look(one);
+    const candidate = clients.connection(id);
+    if (candidate !== undefined && (channel === '' || mesh.subscribersTo(channel).has(candidate))) visit(candidate);
     return done();
   }
-  if (channel === '') return forEachBatched(clients.connections(), look, done);
-  forEachBatched([...mesh.subscribersTo(channel)], (one: Subscriber) => look(clients.connection(one.id)), done);
+  if (channel === '') return forEachBatched(clients.connections(), visit, done);
+  forEachBatched(
+    [...mesh.subscribersTo(channel)],
+    (candidate: Subscriber) => visit(clients.connection(candidate.id)),
+    done,
+  );
 }
 
 function reportOf(mesh: Mesh, connection: Connection): ConnectionReport {
@@ -130,6 +136,6 @@ function reportOf(mesh: Mesh, connection: Connection): ConnectionReport {
     waitingBytes: waiting,
     subscriptions: names.length,
     // The internal name of a pattern starts with a space (core/pattern.ts).
-    channels: names.slice(0, NAMED).map((name) => name.trimStart()),
+    channels: names.slice(0, MAX_LISTED_CHANNELS).map((name) => name.trimStart()),
   };
 }

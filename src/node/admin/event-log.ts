@@ -13,100 +13,111 @@ import { DropLogLimiter } from './drop-log-limiter.js';
 
 type Level = EventReport['level'];
 /** An event as recorded by one node. `at` is Unix time in milliseconds. */
-type Told = Omit<EventReport, 'nodes' | 'at'> & { readonly at: number };
+type RecordedEvent = Omit<EventReport, 'nodes' | 'at'> & { readonly at: number };
 
 /** Events about the same member from different nodes are merged within this window. */
-const TOGETHER_MS = 15_000;
+const MERGE_WINDOW_MS = 15_000;
 /** Repeats of an event within this window increment the first event's count. */
-const AGAIN_MS = 1000;
+const REPEAT_WINDOW_MS = 1000;
 /**
  * Events that recur while their cause persists, mapped to the field that identifies the cause. They are recorded once a
  * minute with a count, so that they do not evict other events.
  */
-const GOES_ON: Readonly<Record<string, string>> = { script_failed: 'error', webhook_failed: 'url', stalled: 'why' };
-const GOES_ON_MS = 60_000;
+const RECURRING_CAUSE_FIELDS: Readonly<Record<string, string>> = {
+  script_failed: 'error',
+  webhook_failed: 'url',
+  stalled: 'why',
+};
+const RECURRING_WINDOW_MS = 60_000;
 /** Maximum length of a string field in an event. Only its first line is stored; the log has the full text. */
-const FIELD_CHARACTERS = 300;
+const MAX_FIELD_LENGTH = 300;
 
 export class EventLog {
-  private readonly kept: Told[] = [];
+  private readonly events: RecordedEvent[] = [];
   private readonly drops = new DropLogLimiter();
   private ready = false;
 
   /** Creates a log that retains a limited number of recent events. */
   constructor(
-    private readonly most: number,
-    private readonly tell: (event: NodeEvent) => void = () => undefined,
+    private readonly capacity: number,
+    private readonly onEvent: (event: NodeEvent) => void = () => undefined,
   ) {}
 
   /** Wraps a logger so that its events are recorded and its lines about individual drops are rate-limited. */
-  keepOf(log: NodeLog): NodeLog {
-    const keep = (level: Level) => (message: string, fields?: LogFields) => {
-      const names = fields?.event === 'limit' && fields.count === undefined;
-      if (names && !this.drops.mayName(String(fields.reason), whose(fields))) return;
+  wrap(log: NodeLog): NodeLog {
+    const record = (level: Level) => (message: string, fields?: LogFields) => {
+      const isSingleDrop = fields?.event === 'limit' && fields.count === undefined;
+      if (isSingleDrop && !this.drops.shouldLog(String(fields.reason), subjectOf(fields))) return;
       if (fields?.event !== undefined) this.add(level, message, fields);
       log[level](message, fields);
     };
     return {
       debug: (message, fields) => log.debug(message, fields),
-      info: keep('info'),
-      warn: keep('warn'),
-      error: keep('error'),
+      info: record('info'),
+      warn: record('warn'),
+      error: record('error'),
       change: (logging) => log.change(logging),
     };
   }
 
   private add(level: Level, text: string, { event, ...all }: LogFields): void {
-    this.tell({ event: event as EventName, level, text, fields: all });
+    this.onEvent({ event: event as EventName, level, text, fields: all });
     // A starting node discovers the existing members. They did not just join, so these events are not recorded.
     if (event === 'joined' && !this.ready) return;
     this.ready ||= event === 'ready';
     const fields = Object.fromEntries(Object.entries(all).map(([name, value]) => [name, firstLine(value)]));
     const at = Date.now();
-    const cause = GOES_ON[event as string];
+    const cause = RECURRING_CAUSE_FIELDS[event as string];
     const i =
       cause === undefined
-        ? this.kept.length - 1
-        : this.kept.findLastIndex((one) => one.event === event && one.fields[cause] === fields[cause]);
-    const last = this.kept[i];
-    const isSameCause = cause !== undefined || (last !== undefined && whose(last.fields) === whose(fields));
+        ? this.events.length - 1
+        : this.events.findLastIndex((one) => one.event === event && one.fields[cause] === fields[cause]);
+    const last = this.events[i];
+    const isSameCause = cause !== undefined || (last !== undefined && subjectOf(last.fields) === subjectOf(fields));
     const same = last?.event === event && last?.text === text && isSameCause;
-    if (same && Math.abs(at - last.at) < (cause === undefined ? AGAIN_MS : GOES_ON_MS)) {
-      this.kept[i] = { ...last, times: last.times + 1, fields };
+    if (same && Math.abs(at - last.at) < (cause === undefined ? REPEAT_WINDOW_MS : RECURRING_WINDOW_MS)) {
+      this.events[i] = { ...last, times: last.times + 1, fields };
       return;
     }
-    this.kept.push({ at, event: event as string, level, text, times: 1, fields });
-    if (this.kept.length > this.most) this.kept.shift();
+    this.events.push({ at, event: event as string, level, text, times: 1, fields });
+    if (this.events.length > this.capacity) this.events.shift();
   }
 
-  newest(limit: number): readonly Told[] {
-    return this.kept.slice(-limit);
+  newest(limit: number): readonly RecordedEvent[] {
+    return this.events.slice(-limit);
   }
 
   /** Logs summaries of unreported drops, given the totals by reason. */
-  lookAtDrops(sums: ReadonlyMap<string, number>, log: NodeLog): void {
-    this.drops.lookAt(sums, log);
+  logDrops(sums: ReadonlyMap<string, number>, log: NodeLog): void {
+    this.drops.logSummaries(sums, log);
   }
 }
 
 /** Returns a key that identifies the subject of an event. */
-const whose = ({ member, client, peer, address, transport, limit, why }: Readonly<Record<string, unknown>>): string =>
-  [member, client || peer || address, transport, limit, why].join(' ');
+const subjectOf = ({
+  member,
+  client,
+  peer,
+  address,
+  transport,
+  limit,
+  why,
+}: Readonly<Record<string, unknown>>): string => [member, client || peer || address, transport, limit, why].join(' ');
 
 const firstLine = (value: unknown): unknown =>
-  typeof value === 'string' ? value.split('\n', 1)[0].slice(0, FIELD_CHARACTERS) : value;
+  typeof value === 'string' ? value.split('\n', 1)[0].slice(0, MAX_FIELD_LENGTH) : value;
 
 /** Registers this node's request handler and returns a function that collects recent events from all nodes. */
 export function listEvents(
   mesh: Mesh,
   events: EventLog,
 ): (limit: number, done: (events: readonly EventReport[]) => void) => void {
-  const survey = new ScatterGather<number, readonly Told[]>(mesh, 'events', (limit, told) =>
-    told(events.newest(limit)),
+  const scatterGather = new ScatterGather<number, readonly RecordedEvent[]>(mesh, 'events', (limit, reply) =>
+    reply(events.newest(limit)),
   );
   return (limit, done) =>
-    survey.ask(limit, (answers) => {
-      const all = [...answers].flatMap(([node, told]) => (told ?? []).map((one) => ({ node, one })));
+    scatterGather.ask(limit, (responses) => {
+      const all = [...responses].flatMap(([node, recorded]) => (recorded ?? []).map((one) => ({ node, one })));
       done(
         mergeEvents(all.sort((a, b) => a.one.at - b.one.at))
           .slice(-limit)
@@ -119,20 +130,20 @@ export function listEvents(
  * Merges events that several nodes reported about the same member. The input must be sorted by time. Clocks may differ
  * by a few seconds, so the earliest report provides the timestamp.
  */
-export function mergeEvents(all: readonly { readonly node: string; readonly one: Told }[]): EventReport[] {
-  const found: (Omit<EventReport, 'at'> & { at: number; readonly nodes: string[] })[] = [];
-  const open = new Map<string, (typeof found)[number]>();
+export function mergeEvents(all: readonly { readonly node: string; readonly one: RecordedEvent }[]): EventReport[] {
+  const merged: (Omit<EventReport, 'at'> & { at: number; readonly nodes: string[] })[] = [];
+  const open = new Map<string, (typeof merged)[number]>();
   for (const { node, one } of all) {
     const { member } = one.fields;
     const key = `${one.event} ${member}`;
     const same = member === undefined ? undefined : open.get(key);
-    if (same !== undefined && one.at - same.at < TOGETHER_MS && !same.nodes.includes(node)) {
+    if (same !== undefined && one.at - same.at < MERGE_WINDOW_MS && !same.nodes.includes(node)) {
       same.nodes.push(node);
       continue;
     }
     const event = { ...one, nodes: [node] };
-    found.push(event);
+    merged.push(event);
     open.set(key, event);
   }
-  return found.map((event) => ({ ...event, at: new Date(event.at).toISOString() }));
+  return merged.map((event) => ({ ...event, at: new Date(event.at).toISOString() }));
 }

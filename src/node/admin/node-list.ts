@@ -14,13 +14,13 @@ export type SelfReport = {
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
 export function listNodes(mesh: Mesh, self: () => SelfReport): Reports['nodes'] {
-  const survey = new ScatterGather<null, SelfReport>(mesh, 'self', (_, told) => told(self()));
+  const scatterGather = new ScatterGather<null, SelfReport>(mesh, 'self', (_, reply) => reply(self()));
   return (gone, done) => {
     const members = mesh.members();
-    survey.ask(null, (answers) => {
-      const living = nodeReports(mesh, members, answers);
-      const ends = gone ? mesh.departedMembers().map(endOf) : [];
-      done([...living, ...ends].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1)));
+    scatterGather.ask(null, (responses) => {
+      const current = nodeReports(mesh, members, responses);
+      const departed = gone ? mesh.departedMembers().map(departedReport) : [];
+      done([...current, ...departed].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1)));
     });
   };
 }
@@ -30,53 +30,53 @@ export function listLinks(mesh: Mesh): Reports['links'] {
 }
 
 /** Combines the member list with each member's own status. */
-function nodeReports(mesh: Mesh, members: readonly PeerReport[], answers: Answers<SelfReport>): NodeReport[] {
+function nodeReports(mesh: Mesh, members: readonly PeerReport[], responses: Answers<SelfReport>): NodeReport[] {
   const me = mesh.self();
-  const told = answers.get(me.nodeId) ?? null;
+  const report = responses.get(me.nodeId) ?? null;
   const own: NodeReport = {
     nodeId: me.nodeId,
-    state: mesh.phase !== 'ready' ? mesh.phase : told?.reasons.length === 0 ? 'alive' : 'starting',
-    role: roleOf(me, told),
+    state: mesh.phase !== 'ready' ? mesh.phase : report?.reasons.length === 0 ? 'alive' : 'starting',
+    role: roleOf(me, report),
     address: me.address,
     api: me.api,
     version: me.version,
     self: true,
-    ...saidBy(told),
+    ...reportedFields(report),
     gone: null,
     link: null,
   };
-  const others = members.map((peer) => reportOf(peer, answers.get(peer.nodeId) ?? null));
+  const others = members.map((peer) => reportOf(peer, responses.get(peer.nodeId) ?? null));
   return [own, ...others];
 }
 
-function endOf({ member, endedMs, why }: DepartedMember): NodeReport {
+function departedReport({ member, endedMs, why }: DepartedMember): NodeReport {
   const { nodeId, state, role, address, api, version } = member;
   const gone = { seconds: Math.round(endedMs / 1000), why };
-  return { nodeId, state, role, address, api, version, self: false, ...saidBy(null), gone, link: null };
+  return { nodeId, state, role, address, api, version, self: false, ...reportedFields(null), gone, link: null };
 }
 
-function reportOf(peer: PeerReport, told: SelfReport | null): NodeReport {
+function reportOf(peer: PeerReport, report: SelfReport | null): NodeReport {
   return {
     nodeId: peer.nodeId,
     state: stateOf(peer),
-    role: roleOf(peer, told),
+    role: roleOf(peer, report),
     address: peer.address,
     api: peer.api,
     version: peer.version,
     self: false,
-    ...saidBy(told),
+    ...reportedFields(report),
     gone: null,
     link: { ...linkOf(peer), digest: peer.announcedDigest },
   };
 }
 
-function roleOf({ role }: Pick<PeerReport, 'role'>, told: SelfReport | null): string {
-  return role === 'leaving' && told?.joining ? 'joining' : role;
+function roleOf({ role }: Pick<PeerReport, 'role'>, report: SelfReport | null): string {
+  return role === 'leaving' && report?.joining ? 'joining' : role;
 }
 
-function saidBy(told: SelfReport | null): Pick<NodeReport, Exclude<keyof SelfReport, 'joining'>> {
-  if (told === null) return { connections: null, channels: null, subscriptions: null, reasons: null, figures: null };
-  const { joining, ...rest } = told;
+function reportedFields(report: SelfReport | null): Pick<NodeReport, Exclude<keyof SelfReport, 'joining'>> {
+  if (report === null) return { connections: null, channels: null, subscriptions: null, reasons: null, figures: null };
+  const { joining, ...rest } = report;
   return rest;
 }
 

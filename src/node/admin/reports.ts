@@ -1,6 +1,6 @@
 /** Assembles the cluster-wide queries of the admin API. */
 
-import type { Reports, TrafficReport } from '../../api/backplane.js';
+import type { QueueReport, Reports, ScriptReport, TrafficReport } from '../../api/backplane.js';
 import type { Queue } from '../../api/queue/queue.js';
 import type { Config } from '../../config/schema.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
@@ -12,8 +12,6 @@ import { reportChannel } from './channel-report.js';
 import { type Clients, connectionCalls } from './connection-list.js';
 import { type EventLog, listEvents } from './event-log.js';
 import { listLinks, listNodes, type SelfReport } from './node-list.js';
-import { listQueues } from './queue-list.js';
-import { listScripts } from './script-list.js';
 
 /** Response types, re-exported for the command-line tool. */
 export type {
@@ -27,7 +25,7 @@ export type {
   TrafficReport,
 } from '../../api/backplane.js';
 
-export interface ReportedParts {
+export interface ReportDeps {
   readonly mesh: Mesh;
   readonly config: Config;
   readonly gateway: Clients;
@@ -35,8 +33,8 @@ export interface ReportedParts {
   readonly scripts: readonly Script[];
 }
 
-export function createReports(parts: ReportedParts, queue: Queue, self: () => SelfReport): Reports {
-  const { mesh, config, gateway, events, scripts } = parts;
+export function createReports(deps: ReportDeps, queue: Queue, self: () => SelfReport): Reports {
+  const { mesh, config, gateway, events, scripts } = deps;
   const connections = connectionCalls(mesh, gateway);
   return {
     nodes: listNodes(mesh, self),
@@ -60,14 +58,68 @@ function listTraffic(mesh: Mesh): Reports['traffic'] {
 /** Sums each channel's rates over all nodes and returns the busiest channels. */
 function busiest(rows: readonly ChannelTraffic[], limit: number): TrafficReport[] {
   const sums = new Map<string, ChannelTraffic>();
-  for (const one of rows) {
-    const { channel } = one;
+  for (const row of rows) {
+    const { channel } = row;
     const { publishes, deliveries } = sums.get(channel) ?? { publishes: 0, deliveries: 0 };
     sums.set(channel, {
       channel,
-      publishes: publishes + one.publishes,
-      deliveries: deliveries + one.deliveries,
+      publishes: publishes + row.publishes,
+      deliveries: deliveries + row.deliveries,
     });
   }
   return [...sums.values()].sort(busier).slice(0, limit);
+}
+
+/** Registers this node's request handler and returns a function that queries all nodes. */
+function listQueues(mesh: Mesh, queue: Queue): (done: (queues: readonly QueueReport[]) => void) => void {
+  const localRows = (): QueueReport[] => {
+    const ages = queue.ages();
+    const unacknowledged = queue.unacknowledged();
+    const consumers = queue.consumers();
+    return [...queue.depths()].map(([topic, waiting]) => ({
+      node: mesh.nodeId,
+      topic,
+      waiting,
+      seconds: ages.get(topic) ?? 0,
+      unacknowledged: unacknowledged.get(topic) ?? 0,
+      consumers: consumers.get(topic) ?? 0,
+    }));
+  };
+  return gatherRows(mesh, 'queues', localRows);
+}
+
+/**
+ * Registers this node's request handler and returns a function that queries all nodes. `scripts` must be in the order
+ * of `servers`.
+ */
+function listScripts(
+  mesh: Mesh,
+  { servers, lua }: Pick<Config, 'servers' | 'lua'>,
+  scripts: readonly Script[],
+): (done: (scripts: readonly ScriptReport[]) => void) => void {
+  const localRows = (): ScriptReport[] =>
+    scripts.map((script, i) => {
+      const { protocol } = servers[i];
+      const { callbacks, errors, waiting, connections, timers, reloads, memoryBytes } = script.stats();
+      const { entry, version, seconds, refused, latest } = script.about();
+      return {
+        node: mesh.nodeId,
+        server: i,
+        protocol,
+        entry,
+        version,
+        seconds,
+        reloads,
+        refused,
+        callbacks,
+        errors,
+        waiting,
+        connections,
+        timers,
+        memoryBytes,
+        memoryLimitBytes: lua.memoryLimitMb * 1024 * 1024,
+        latest: latest.map((error) => ({ ...error, at: new Date(error.at).toISOString() })),
+      };
+    });
+  return gatherRows(mesh, 'scripts', localRows);
 }

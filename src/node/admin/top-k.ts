@@ -2,32 +2,32 @@
 
 /** Retains the k smallest items that it is offered. */
 export class TopK<Item> {
-  private kept: Item[] = [];
+  private candidates: Item[] = [];
   /** The largest item of a full page. Larger items are discarded immediately. */
-  private bound: Item | null = null;
+  private threshold: Item | null = null;
   /** True if at least one item was discarded. */
-  cut = false;
+  truncated = false;
 
   constructor(
-    private readonly most: number,
+    private readonly capacity: number,
     private readonly compare: (a: Item, b: Item) => number,
   ) {}
 
   offer(item: Item): void {
-    if (this.bound !== null && this.compare(item, this.bound) > 0) this.cut = true;
-    else if (this.kept.push(item) >= 2 * this.most) this.trim();
+    if (this.threshold !== null && this.compare(item, this.threshold) > 0) this.truncated = true;
+    else if (this.candidates.push(item) >= 2 * this.capacity) this.trim();
   }
 
   /** Returns the retained items in ascending order. */
   items(): readonly Item[] {
     this.trim();
-    return this.kept;
+    return this.candidates;
   }
 
   private trim(): void {
-    this.kept.sort(this.compare);
-    if (this.kept.length > this.most) this.cut = true;
-    this.kept.length = Math.min(this.kept.length, this.most);
-    if (this.kept.length === this.most) this.bound = this.kept[this.most - 1];
+    this.candidates.sort(this.compare);
+    if (this.candidates.length > this.capacity) this.truncated = true;
+    this.candidates.length = Math.min(this.candidates.length, this.capacity);
+    if (this.candidates.length === this.capacity) this.threshold = this.candidates[this.capacity - 1];
   }
 }

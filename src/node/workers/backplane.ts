@@ -8,40 +8,41 @@ import { mergeMetrics } from '../../observability/merge-metrics.js';
 import type { Sibling, WorkerGroup } from './worker-group.js';
 
 /** Wraps this worker's backplane so that it responds for all workers. */
-export function aggregateWorkers(own: Backplane, siblings: WorkerGroup): Backplane {
-  const nodes = (gone: boolean) => new Promise<readonly NodeReport[]>((resolve) => own.nodes(gone, resolve));
-  const channel = (name: string) => new Promise<ChannelReport>((resolve) => own.channel(name, resolve));
-  siblings.onAsked('metrics', () => own.metrics());
-  siblings.onAsked('nodes', (gone) => nodes(gone as boolean));
-  siblings.onAsked('channel', (name) => channel(name as string));
+export function aggregateWorkers(backplane: Backplane, siblings: WorkerGroup): Backplane {
+  const nodes = (gone: boolean) => new Promise<readonly NodeReport[]>((resolve) => backplane.nodes(gone, resolve));
+  const channel = (name: string) => new Promise<ChannelReport>((resolve) => backplane.channel(name, resolve));
+  siblings.onRequest('metrics', () => backplane.metrics());
+  siblings.onRequest('nodes', (gone) => nodes(gone as boolean));
+  siblings.onRequest('channel', (name) => channel(name as string));
 
   /**
    * Forwards a request to the primary worker. Handles it locally if this is the primary or the primary does not
    * respond.
    */
-  const spoken = async <T>(op: string, body: unknown, answer: () => Promise<T>): Promise<T> => {
-    const speaker = siblings.primary();
-    return ((speaker && (await siblings.ask(speaker.key, op, body))) as T | null) ?? answer();
+  const fromPrimary = async <T>(op: string, body: unknown, local: () => Promise<T>): Promise<T> => {
+    const primary = siblings.primary();
+    return ((primary && (await siblings.request(primary.key, op, body))) as T | null) ?? local();
   };
   return {
-    ...own,
+    ...backplane,
     machine: () => ({
-      name: siblings.machine || own.nodeId,
+      name: siblings.machine || backplane.nodeId,
       nodes: siblings.nodeIds(),
       reasons: siblings.reasons(),
     }),
     nodes(gone, done) {
-      void spoken('nodes', gone, () => nodes(gone)).then((reports) => {
-        const here = new Set([own.nodeId, ...siblings.nodeIds()]);
-        done(reports.map((report) => ({ ...report, self: here.has(report.nodeId) })));
+      void fromPrimary('nodes', gone, () => nodes(gone)).then((reports) => {
+        const localIds = new Set([backplane.nodeId, ...siblings.nodeIds()]);
+        done(reports.map((report) => ({ ...report, self: localIds.has(report.nodeId) })));
       });
     },
-    channel: (name, done) => void spoken('channel', name, () => channel(name)).then(done),
+    channel: (name, done) => void fromPrimary('channel', name, () => channel(name)).then(done),
     async metrics() {
-      const ask = async ({ key, nodeId }: Sibling) => [nodeId, await siblings.ask(key, 'metrics', null)] as const;
-      const others = await Promise.all(siblings.others().map(ask));
+      const request = async ({ key, nodeId }: Sibling) =>
+        [nodeId, await siblings.request(key, 'metrics', null)] as const;
+      const others = await Promise.all(siblings.others().map(request));
       const texts = others.filter((one): one is readonly [string, string] => typeof one[1] === 'string');
-      return mergeMetrics([[own.nodeId, await own.metrics()], ...texts]);
+      return mergeMetrics([[backplane.nodeId, await backplane.metrics()], ...texts]);
     },
   };
 }

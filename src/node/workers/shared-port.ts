@@ -15,30 +15,30 @@ export interface SharedPort {
 }
 
 /** Maximum number of workers tried for one connection. A worker may exit while a connection is being passed to it. */
-const TRIES = 3;
+const MAX_ATTEMPTS = 3;
 
 /**
  * Opens the port, or a free one for 0, and throws a MeshError on failure. `next` selects the worker for each
  * connection. If it returns null, the connection is closed.
  */
 export async function openSharedPort(bind: string, port: number, next: () => ChildProcess | null): Promise<SharedPort> {
-  const hand = (socket: Socket, tries: number): void => {
-    const child = tries > 0 ? next() : null;
+  const handOver = (socket: Socket, attempts: number): void => {
+    const child = attempts > 0 ? next() : null;
     if (child === null) return void socket.destroy();
-    const again = (): void => hand(socket, tries - 1);
+    const retry = (): void => handOver(socket, attempts - 1);
     // If a stalled worker exits, Node.js drops the handles queued for it without calling their callbacks.
-    child.setMaxListeners(0).once('exit', again);
+    child.setMaxListeners(0).once('exit', retry);
     // Node.js would also leak the handle in flight, so the socket is closed here once it has been sent.
     child.send(API_CONNECTION, socket, { keepOpen: true }, (error) => {
-      child.off('exit', again);
+      child.off('exit', retry);
       if (error === null) socket.destroy();
-      else again();
+      else retry();
     });
   };
   // The supervisor reads nothing, so that the worker receives all the data.
   const server = createServer({ pauseOnConnect: true, allowHalfOpen: true }, (socket) => {
     socket.on('error', () => {});
-    hand(socket, TRIES);
+    handOver(socket, MAX_ATTEMPTS);
   });
   try {
     return { port: await openServer(server, bind, port), close: () => void server.close() };

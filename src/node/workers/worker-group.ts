@@ -32,11 +32,11 @@ export interface WorkerGroup {
   /** Registers a listener that is called when another worker starts or exits. */
   onChange(fn: () => void): void;
   /** Sends a JSON message to another worker, preserving order. The message is lost if that worker has exited. */
-  tell(key: string, op: string, body: unknown): void;
-  onTold(op: string, fn: (from: string, body: unknown) => void): void;
+  send(key: string, op: string, body: unknown): void;
+  onMessage(op: string, fn: (from: string, body: unknown) => void): void;
   /** Sends a request to another worker. Resolves to null if it times out after a few seconds. */
-  ask(key: string, op: string, body: unknown): Promise<unknown>;
-  onAsked(op: string, fn: (body: unknown) => unknown): void;
+  request(key: string, op: string, body: unknown): Promise<unknown>;
+  onRequest(op: string, fn: (body: unknown) => unknown): void;
   /** Starts accepting connections from the shared API port and reporting this worker's state. */
   report(state: () => SiblingState): void;
 }

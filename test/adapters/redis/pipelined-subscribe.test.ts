@@ -27,7 +27,7 @@ async function start(t: Test, overrides: Partial<AdapterHost> = {}) {
     unsubscribe: (_: Subscriber, name: string) => subscribers.delete(name),
   } as unknown as Mesh;
   const host: AdapterHost = {
-    shares: new FairScheduler(() => 0),
+    scheduler: new FairScheduler(() => 0),
     outbound: { track() {}, recordWrite() {} },
     accept: (socket, taken) => taken(socket, { ip: '127.0.0.1', port: 1 }),
     open: true,

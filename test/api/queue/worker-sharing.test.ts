@@ -20,11 +20,11 @@ function machine(...keys: string[]) {
     const siblings: QueueSiblings = {
       others: () => [...nodes.keys()].filter((other) => other !== key).map((other) => ({ key: other })),
       onChange: (fn) => void nodes.get(key)?.changed.push(fn),
-      tell(to, op, body) {
+      send(to, op, body) {
         const text = JSON.stringify(body);
         due.push(() => nodes.get(to)?.ops.get(op)?.(key, JSON.parse(text)));
       },
-      onTold: (op, fn) => void nodes.get(key)?.ops.set(op, fn),
+      onMessage: (op, fn) => void nodes.get(key)?.ops.set(op, fn),
     };
     borrowers.set(key, shareQueue(queue, siblings, clock.defer));
     queues.set(key, queue);

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { encodePublishResponse, readQuickPublish } from '../../../src/api/websocket/publish-fast-path.js';
+import { encodePublishResponse, parseFastPublish } from '../../../src/api/websocket/publish-fast-path.js';
 import fc from '../../property.js';
 
 /** Parses the request with JSON.parse, for comparison. */
@@ -10,7 +10,7 @@ function general(text: string) {
 }
 
 const quick = (text: string) => {
-  const read = readQuickPublish(Buffer.from(text));
+  const read = parseFastPublish(Buffer.from(text));
   return read === null ? null : { ...read, data: Buffer.from(read.data).toString() };
 };
 

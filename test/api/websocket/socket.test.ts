@@ -11,15 +11,18 @@ import { live, raw } from '../live.js';
 /** Creates an unstarted connection on a stream, with a clock that the test controls. */
 function webSocketOn(stream: Duplex, events: Partial<WebSocketEvents> = {}, idleMs = 1_000_000) {
   const clock = { now: 0 };
-  const shares = new FairScheduler(() => clock.now);
+  const scheduler = new FairScheduler(() => clock.now);
   const limits = { maxBackpressureBytes: 1000, idleMs };
   const ignored = { message() {}, drained() {}, buffered() {}, tooSlow() {}, timedOut() {}, closing() {}, closed() {} };
-  const webSocket = new ServerWebSocket(stream as Socket, limits, shares, () => clock.now, { ...ignored, ...events });
+  const webSocket = new ServerWebSocket(stream as Socket, limits, scheduler, () => clock.now, {
+    ...ignored,
+    ...events,
+  });
   const request = new IncomingMessage(stream as Socket);
   request.method = 'GET';
   request.headers = { upgrade: 'websocket', 'sec-websocket-version': '13', 'sec-websocket-key': `${'A'.repeat(22)}==` };
   const start = (unread: Buffer = Buffer.alloc(0)) => webSocket.start(createWebSocketServer(1000), request, unread);
-  return { webSocket, start, clock, shares };
+  return { webSocket, start, clock, scheduler };
 }
 
 const nextTurn = () => new Promise<void>((resolve) => setImmediate(resolve));
@@ -59,12 +62,12 @@ t.test('ServerWebSocket: closes exactly at the idle timeout if the ping is not a
 t.test('ServerWebSocket: pauses the socket while it waits for the scheduler', async (t) => {
   const socket = nullSocket();
   const got: string[] = [];
-  const { start, clock, shares } = webSocketOn(socket, { message: (bytes) => void got.push(bytes.toString()) });
+  const { start, clock, scheduler } = webSocketOn(socket, { message: (bytes) => void got.push(bytes.toString()) });
   const longWork = () => {
     clock.now += 100;
     return false;
   };
-  shares.wake({ runSlice: longWork, endSlice() {} });
+  scheduler.wake({ runSlice: longWork, endSlice() {} });
   start();
   socket.emit('data', frame(0x81, 'x'));
   t.ok(socket.isPaused());

@@ -8,7 +8,7 @@ import { quietLog } from '../cluster.js';
 t.test('EventLog: groups recurring events by cause and omits joins seen before the node is ready', async (t) => {
   const events = new EventLog(10);
   const lines: { message: string }[] = [];
-  const log = events.keepOf(quietLog(lines as never));
+  const log = events.wrap(quietLog(lines as never));
   log.info('member joined', { event: 'joined', member: 'was there before this node' });
   log.info('ready', { event: 'ready' });
   const fails = (error: string) => log.error('error in a script', { event: 'script_failed', error });
@@ -16,7 +16,7 @@ t.test('EventLog: groups recurring events by cause and omits joins seen before t
   fails('entry.lua:9: out of milk');
   fails('entry.lua:8: out of tea\nstack traceback:\n\tentry.lua:7');
   log.warn('closed', { event: 'limit', reason: 'slow_consumer', user: 'zoe' });
-  events.lookAtDrops(new Map([['slow_consumer', 1]]), log);
+  events.logDrops(new Map([['slow_consumer', 1]]), log);
   logStall({ lateMs: 900, cpuMs: 900 }, log);
   logStall({ lateMs: 15_000, cpuMs: 100 }, log);
   logStall({ lateMs: 2000, cpuMs: 1990 }, log);
@@ -35,30 +35,30 @@ t.test('EventLog: logs the first clients that exceed a limit individually and su
   const lines: { fields?: { client?: string; count?: number } }[] = [];
   const log = quietLog(lines as never);
   const events = new EventLog(100);
-  const kept = events.keepOf(log);
+  const kept = events.wrap(log);
   const meter = { count() {} };
   for (let i = 0; i < 25; i++) {
     const client = i < 6 ? `c${i % 2}` : `c${i}`;
     recordDrop({ log: kept, meter }, 'too_large', { client });
   }
-  events.lookAtDrops(new Map([['too_large', 25]]), kept);
+  events.logDrops(new Map([['too_large', 25]]), kept);
   const clients = ['c0', 'c1', ...Array.from({ length: 8 }, (_, i) => `c${i + 6}`)];
   const told = lines.map(({ fields }) => fields?.client ?? fields?.count);
   t.strictSame(told, [...clients, 15]);
-  events.lookAtDrops(new Map([['too_large', 25]]), kept);
+  events.logDrops(new Map([['too_large', 25]]), kept);
   t.equal(events.newest(100).length, 11, 'each drop is reported once');
 });
 
 t.test('EventLog: summarizes drops once a minute per reason and merges events about the same member', async (t) => {
   const lines: { level: string; message: string; fields?: unknown }[] = [];
   const events = new EventLog(3);
-  const log = events.keepOf(quietLog(lines));
+  const log = events.wrap(quietLog(lines));
   log.warn('not an event');
   for (const [slow, idle] of [
     [3, 9],
     [5, 9],
   ]) {
-    events.lookAtDrops(
+    events.logDrops(
       new Map([
         ['slow_consumer', slow],
         ['idle_timeout', idle],

@@ -1,7 +1,7 @@
 /** Tests the paginated, cluster-wide lists of the admin API. */
 import t from 'tap';
 import type { ChannelList, ConnectionList, ConnectionReport, ScriptReport } from '../../../src/api/backplane.js';
-import { own } from '../../../src/node/admin/channel-list.js';
+import { listLocalChannels } from '../../../src/node/admin/channel-list.js';
 import { Client, post, startMesh } from '../cluster.js';
 
 const entry = t.testdir({
@@ -133,8 +133,8 @@ t.test('Channel list: scans a million channels in batches and excludes patterns'
     turn = setImmediate(count);
   };
   let turn = setImmediate(count);
-  const { rows, matching, more } = await new Promise<Parameters<Parameters<typeof own>[2]>[0]>((resolve) =>
-    own(many(), { prefix: '', match: '', after: 'c000004', limit: 3 }, resolve),
+  const { rows, matching, more } = await new Promise<Parameters<Parameters<typeof listLocalChannels>[2]>[0]>(
+    (resolve) => listLocalChannels(many(), { prefix: '', match: '', after: 'c000004', limit: 3 }, resolve),
   );
   clearImmediate(turn);
   t.strictSame(rows, [
