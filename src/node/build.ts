@@ -171,6 +171,7 @@ async function buildMesh(config: Config, options: NodeOptions, cleanup: CleanupS
     nodeId,
     limits: { maxFrameBytes: cluster.maxFrameBytes },
     outflow: gateway.outflow,
+    readClientsFirst: config.api.redisPublishToAllNodes,
   };
   const links = await createLinks(linksOptions, log, metrics);
   cleanup.add(() => links.closeAll());

@@ -57,6 +57,9 @@ export class Link {
   private peerCloseReason: string | null = null;
   /** Data frames held back by the output throttle. Later frames stay in the paused stream. */
   private throttled = NO_FRAMES;
+  /** The number of data batches that wait for client sockets to be read, and the end of the stream if it arrived after them. */
+  private deferredBatches = 0;
+  private deferredEnd: StreamEnd | null = null;
   /** The time of the last control batch received, and of the first data batch sent since one was last received. */
   private controlReceivedAt = 0;
   private dataSilentSince: number | null = null;
@@ -71,6 +74,7 @@ export class Link {
     private readonly owner: LinkOwner,
     private readonly meter: Meter,
     private readonly outflow: OutputThrottle,
+    private readonly readClientsFirst: boolean,
   ) {
     for (const lane of LANES) {
       lanes[lane].events = {
@@ -125,8 +129,23 @@ export class Link {
     }
     const last = frames.at(-1);
     if (last?.kind === 'closing') this.peerCloseReason = last.reason;
-    if (lane === 'data') this.deliverThrottled(frames);
-    else this.deliver(lane, frames);
+    if (lane !== 'data') this.deliver(lane, frames);
+    else if (this.readClientsFirst) this.deliverAfterPoll(frames);
+    else this.deliverThrottled(frames);
+  }
+
+  /**
+   * Delivers a batch after every socket that is readable now has been read. That takes the next iteration's poll phase, because the
+   * current one covers only the sockets that were readable when it began.
+   */
+  private deliverAfterPoll(frames: readonly WireFrame[]): void {
+    this.deferredBatches++;
+    const deliver = (): void => {
+      this.deferredBatches--;
+      if (this.throttled === NO_FRAMES) this.deliverThrottled(frames);
+      else this.throttled = this.throttled.concat(frames);
+    };
+    setImmediate(() => setImmediate(deliver));
   }
 
   private deliver(lane: LaneName, frames: readonly WireFrame[]): void {
@@ -143,9 +162,11 @@ export class Link {
     for (; next < frames.length && !this.outflow.isFull; next += FRAMES_PER_SLICE)
       this.deliver('data', frames.slice(next, next + FRAMES_PER_SLICE));
     this.throttled = next < frames.length ? frames.slice(next) : NO_FRAMES;
-    if (this.throttled === NO_FRAMES) return this.lanes.data.resume();
-    this.lanes.data.pause();
-    this.outflow.whenFree(() => this.deliverThrottled(this.throttled));
+    if (this.throttled !== NO_FRAMES) {
+      this.lanes.data.pause();
+      this.outflow.whenFree(() => this.deliverThrottled(this.throttled));
+    } else if (this.deferredEnd === null) this.lanes.data.resume();
+    else this.streamEnded('data', this.deferredEnd);
   }
 
   /** A graceful close waits for both lanes, because earlier frames may still be in flight on the other one. */
@@ -168,6 +189,10 @@ export class Link {
   }
 
   private streamEnded(lane: LaneName, end: StreamEnd): void {
+    if (lane === 'data') {
+      this.deferredEnd = this.deferredBatches > 0 ? end : null;
+      if (this.deferredEnd !== null) return;
+    }
     this.streamOver[lane] = true;
     if (this.state === 'closing') this.releaseIfEnded();
     else if (this.peerCloseReason !== null) this.onLaneClosed(lane);

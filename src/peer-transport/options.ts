@@ -53,6 +53,8 @@ export interface LinksOptions {
   readonly limits?: Partial<LinkLimits>;
   /** Delays messages from peers while client output is backed up. Without it, they are never delayed. */
   readonly outflow?: OutputThrottle;
+  /** Delays messages from peers by one event-loop iteration, so that they cannot overtake a subscribe request that arrived earlier. */
+  readonly readClientsFirst?: boolean;
 }
 
 /** Room for batch framing, so that the largest frame fits within gRPC's message size limit. */

@@ -181,8 +181,11 @@ export class GrpcTransport implements Links {
   }
 
   private opened(id: LinkId, dialed: string | null, peer: string, carrier: Carrier, lanes: Lanes): void {
-    const { outflow = ENDLESS } = this.options;
-    this.links.set(id, new Link(id, peer, carrier, lanes, this.limits, this.owner, this.meter, outflow));
+    const { outflow = ENDLESS, readClientsFirst = false } = this.options;
+    this.links.set(
+      id,
+      new Link(id, peer, carrier, lanes, this.limits, this.owner, this.meter, outflow, readClientsFirst),
+    );
     this.log.debug('peer link opened', { peer, remote: carrier.remote, dialed });
     this.emit((events) => events.opened(id, dialed, peer));
   }

@@ -108,6 +108,8 @@ export class Subscriptions {
   private readonly confirmed: Record<Kind, number> = { channel: 0, pattern: 0, shard: 0 };
   /** Subscriptions whose command has been received but has not run yet, by kind and key. */
   private readonly prepared = new Map<string, Registration>();
+  /** Names in queued subscribe commands that already have a subscription, which a queued unsubscribe may end first. */
+  private readonly repeated = new Set<string>();
   private isClosed = false;
 
   constructor(
@@ -138,13 +140,16 @@ export class Subscriptions {
   /** Calls `done` once, possibly synchronously, with an error message or null. */
   subscribe(kind: Kind, bytes: Buffer, done: (problem: string | null) => void): void {
     if (this.isClosed) return done('closed');
-    if (this.has(kind, bytes)) return done(null);
+    const key = keyOf(kind, bytes);
+    if (this.has(kind, bytes)) {
+      this.repeated.delete(`${kind} ${key}`);
+      return done(null);
+    }
     const full = this.limitError(kind);
     if (full !== null) {
       this.listener.reportDrop(full.reason);
       return done(full.text);
     }
-    const key = keyOf(kind, bytes);
     const registration = this.prepared.get(`${kind} ${key}`) ?? this.register(kind, bytes);
     if (typeof registration === 'string') return done(registration);
     const { subscription } = registration;
@@ -165,7 +170,8 @@ export class Subscriptions {
    */
   prepare(kind: Kind, bytes: Buffer): void {
     const key = `${kind} ${keyOf(kind, bytes)}`;
-    if (this.isClosed || this.has(kind, bytes) || this.prepared.has(key)) return;
+    if (this.isClosed) return;
+    if (this.has(kind, bytes) || this.prepared.has(key)) return void this.repeated.add(key);
     if (this.limitError(kind, this.prepared.size) !== null) return;
     const registration = this.register(kind, bytes);
     if (typeof registration !== 'string') this.prepared.set(key, registration);
@@ -173,9 +179,10 @@ export class Subscriptions {
 
   /** Ends the prepared subscriptions that no command took over. */
   dropPrepared(): void {
-    if (this.prepared.size === 0) return;
+    if (this.prepared.size === 0 && this.repeated.size === 0) return;
     for (const { subscription } of this.prepared.values()) this.mesh.unsubscribe(subscription, subscription.name);
     this.prepared.clear();
+    this.repeated.clear();
   }
 
   /** Subscribes in the mesh, or returns why the name is invalid. */
@@ -223,6 +230,7 @@ export class Subscriptions {
     if (subscription === undefined) return;
     this.forget(subscription);
     this.mesh.unsubscribe(subscription, subscription.name);
+    if (this.repeated.delete(`${kind} ${keyOf(kind, bytes)}`)) this.prepare(kind, bytes);
   }
 
   /** Calls `done` once, possibly synchronously. */

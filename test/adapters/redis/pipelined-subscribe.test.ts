@@ -53,7 +53,8 @@ async function start(t: Test, overrides: Partial<AdapterHost> = {}) {
   const confirmAll = (): void => {
     for (const done of pending.splice(0).reverse()) done({ ok: true, degraded: false });
   };
-  return { client: await Raw.open(t, `127.0.0.1:${adapter.port}`), subscribers, confirmAll };
+  const confirmFirst = (): void => pending.shift()?.({ ok: true, degraded: false });
+  return { client: await Raw.open(t, `127.0.0.1:${adapter.port}`), subscribers, confirmFirst, confirmAll };
 }
 
 t.test(
@@ -72,6 +73,21 @@ t.test(
         reply('subscribe', 'b', 1) +
         words('message', 'b', 'early'),
     );
+  },
+);
+
+t.test(
+  'Redis listener: a queued SUBSCRIBE collects messages after a queued UNSUBSCRIBE of the same channel',
+  async (t) => {
+    const { client, subscribers, confirmFirst, confirmAll } = await start(t);
+    client.socket.write('SUBSCRIBE a\r\nUNSUBSCRIBE a\r\nSUBSCRIBE b\r\nSUBSCRIBE a\r\n');
+    await until(() => subscribers.has('b'));
+    // Only the first command is confirmed, so the last one stays queued behind the subscribe to b.
+    confirmFirst();
+    await client.expect(reply('subscribe', 'a', 1) + reply('unsubscribe', 'a', 0));
+    t.equal(subscribers.get('a')?.onMessage({ channel: 'a', data: Buffer.from('early'), binary: false }), true);
+    confirmAll();
+    await client.expect(reply('subscribe', 'b', 1) + reply('subscribe', 'a', 2) + words('message', 'a', 'early'));
   },
 );
 
