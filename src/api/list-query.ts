@@ -43,12 +43,12 @@ const CLOSE_PARAMS = ['c', 'node', 'user', 'channel', 'address', 'code', 'reason
  */
 export function connectionFilter(params: Params): Parsed<ConnectionFilter> {
   const unknown = Object.keys(params).find((name) => !CLOSE_PARAMS.includes(name));
-  if (unknown !== undefined) return `${excerpt(unknown)} is unknown; known: ${CLOSE_PARAMS.join(', ')}`;
+  if (unknown !== undefined) return `unknown parameter ${excerpt(unknown)}; expected one of ${CLOSE_PARAMS.join(', ')}`;
   const read = new ParamReader(params);
   const filter = filterOf(read);
   if (read.problem !== null) return read.problem;
   const { id, user, channel, address } = filter;
-  return id + user + channel + address === '' ? 'say whom to close: c, user, channel or address' : filter;
+  return id + user + channel + address === '' ? 'a filter is required: c, user, channel or address' : filter;
 }
 
 function filterOf(read: ParamReader): ConnectionFilter {
@@ -87,19 +87,19 @@ class ParamReader {
     const value = this.params[name] ?? '';
     const text = typeof value === 'number' ? String(value) : value;
     if (typeof text === 'string' && /^[0-9]{0,20}$/.test(text)) return text;
-    return this.fail(`${name} must be a client id, a decimal number, not ${excerpt(value)}`);
+    return this.fail(`${name} must be a decimal client ID, not ${excerpt(value)}`);
   }
 
   limit(): number {
     const value = this.params.limit ?? DEFAULT_PAGE_SIZE;
     if (Number.isInteger(value) && (value as number) >= 1 && (value as number) <= MAX_PAGE_SIZE) return value as number;
-    this.fail(`limit must be a whole number from 1 to ${MAX_PAGE_SIZE}, not ${excerpt(value)}`);
+    this.fail(`limit must be an integer from 1 to ${MAX_PAGE_SIZE}, not ${excerpt(value)}`);
     return DEFAULT_PAGE_SIZE;
   }
 
   private checked(name: string, value: string, problem: (value: string) => string | null): string {
-    const actual = value === '' ? null : problem(value);
-    return actual === null ? value : this.fail(`${name}: ${actual}`);
+    const error = value === '' ? null : problem(value);
+    return error === null ? value : this.fail(`${name}: ${error}`);
   }
 
   private fail(text: string): string {

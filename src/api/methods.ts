@@ -201,9 +201,9 @@ function asJson(respond: JsonCallback): Outcome {
 /** Decodes the payload from `d` and `t`, or returns a validation error message. */
 function payload(params: Params): Buffer | string {
   const { d, t } = params;
-  if (d === undefined) return 'd is missing: the data, a string';
+  if (d === undefined) return 'd is required: the message data as a string';
   if (typeof d !== 'string')
-    return `d must be a string, not ${d === null ? 'null' : typeof d}: JSON goes into it as text`;
+    return `d must be a string, not ${d === null ? 'null' : typeof d}; serialize JSON data first`;
   // CONNMIX clients use all of these values for the default type.
   if (t === undefined || t === null || t === '' || t === 'text') {
     const bytes = Buffer.from(d);

@@ -353,7 +353,7 @@ function validateClose(list: readonly unknown[]): string | null {
 
 /** Validates the channel parameter `c`. Returns an error message, or null. */
 const validateChannel = (c: unknown): string | null =>
-  c === undefined ? 'c is missing: the channel, a string' : validateChannelName(c);
+  c === undefined ? 'c is required: the channel name as a string' : validateChannelName(c);
 
 const isServerCloseCode = (code: unknown): boolean =>
   code === 1001 || code === 1003 || (Number.isInteger(code) && (code as number) >= 1008 && (code as number) <= 1013);

@@ -94,9 +94,9 @@ export class SubscriberSession {
   /** Returns an error message if `added` additional subscriptions would exceed a limit, or null. */
   private checkLimits({ kind }: SubscriptionKind, added: number): string | null {
     if (this.subscriptions.size + added > MAX_SUBSCRIPTIONS)
-      return `at most ${MAX_SUBSCRIPTIONS} channels and patterns on one connection`;
+      return `a connection can subscribe to at most ${MAX_SUBSCRIPTIONS} channels and patterns`;
     if (kind === 'channel' || this.patterns + added <= this.maxPatterns) return null;
-    return `at most ${this.maxPatterns} patterns on one connection (api.maxPatterns)`;
+    return `a connection can subscribe to at most ${this.maxPatterns} patterns (api.maxPatterns)`;
   }
 
   private retain(type: SubscriptionKind, text: string): SharedSubscription {
@@ -188,12 +188,12 @@ function validateSince(since: unknown, channels: readonly string[]): string | nu
   if (since === undefined || since === null) return null;
   // PHP encodes an empty object as an empty array.
   if (typeof since !== 'object' || (Array.isArray(since) && since.length > 0))
-    return 'since must be an object of positions by channel';
+    return 'since must be an object that maps channels to positions';
   const named = new Set(channels);
   for (const [channel, position] of Object.entries(since)) {
-    if (!named.has(channel)) return `since names ${excerpt(channel)}, which is no channel of this call`;
+    if (!named.has(channel)) return `since contains ${excerpt(channel)}, which is not a channel of this request`;
     const wrong = validatePosition(position);
-    if (wrong !== null) return `since of ${excerpt(channel)}: ${wrong}`;
+    if (wrong !== null) return `invalid position in since for ${excerpt(channel)}: ${wrong}`;
   }
   return null;
 }

@@ -83,8 +83,7 @@ async function freePort(bind: string): Promise<number> {
 export async function portError(bind: string, port: number, code?: string): Promise<MeshError> {
   const reason = code ?? (await probePort(bind, port));
   const prefix = `cannot listen on ${endpointText({ ip: bind, port })}`;
-  if (reason === 'EADDRINUSE')
-    return new MeshError('invalid_argument', `port ${port} on ${bind} ${IN_USE}. Free it, or set another`);
+  if (reason === 'EADDRINUSE') return new MeshError('invalid_argument', `${prefix}: ${IN_USE}`);
   if (reason === 'EACCES')
     return new MeshError(
       'invalid_argument',
@@ -96,7 +95,7 @@ export async function portError(bind: string, port: number, code?: string): Prom
   return new MeshError('invalid_argument', `${prefix}${typeof reason === 'string' ? `: ${reason}` : ''}`);
 }
 
-const IN_USE = 'is taken by another process';
+const IN_USE = 'address already in use';
 
 /** Returns true if the error, or one whose message it repeats, is portError's report of a port that is in use. */
 export function isPortInUse(error: unknown): boolean {

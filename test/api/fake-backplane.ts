@@ -107,8 +107,8 @@ export class FakeBackplane implements Backplane {
     if (this.published.length === this.watched?.count) this.watched.reached();
     let { success, fail } = this.result;
     for (const [name, subscribers] of this.subscribers) {
-      const meant = patternOf(name)?.matches(channel) ?? name === channel;
-      for (const subscriber of meant ? subscribers : []) {
+      const matches = patternOf(name)?.matches(channel) ?? name === channel;
+      for (const subscriber of matches ? subscribers : []) {
         if (subscriber.onMessage(message)) success++;
         else fail++;
       }
@@ -268,8 +268,8 @@ export class FakeBackplane implements Backplane {
 
   connections(query: ConnectionQuery, done: (list: ConnectionList) => void): void {
     this.queries.push(query);
-    const said = { id: '8589934593', node: this.nodeId, user: '', protocol: 'websocket', address: '127.0.0.1:5' };
-    const connections = [{ ...said, seconds: 7, waitingBytes: 0, subscriptions: 1, channels: ['c'] }];
+    const base = { id: '8589934593', node: this.nodeId, user: '', protocol: 'websocket', address: '127.0.0.1:5' };
+    const connections = [{ ...base, seconds: 7, waitingBytes: 0, subscriptions: 1, channels: ['c'] }];
     done({ connections, next: null, matching: { [this.nodeId]: 1 } });
   }
 

@@ -13,19 +13,19 @@ import { embeddedNode, failure } from './embedded.js';
 
 const SECRET = 'of the webhook';
 
-interface Told {
+interface WebhookRequest {
   readonly signed: boolean;
   readonly events: readonly { event: string; user: string; id: string }[];
 }
 
 /** Requests that the webhook received. The first request is answered with status 503. */
-const told: Told[] = [];
+const webhookRequests: WebhookRequest[] = [];
 const outside = createServer(async (request, response) => {
   const body = await text(request);
   const { 'x-lumesh-time': time, 'x-lumesh-signature': signature } = request.headers;
   const signed = createHmac('sha256', SECRET).update(`${time}.${body}`).digest('hex') === signature;
-  told.push({ signed, events: JSON.parse(body).events });
-  response.writeHead(told.length === 1 ? 503 : 204).end();
+  webhookRequests.push({ signed, events: JSON.parse(body).events });
+  response.writeHead(webhookRequests.length === 1 ? 503 : 204).end();
   outside.emit('told');
 });
 outside.listen(0, '127.0.0.1');
@@ -113,8 +113,8 @@ t.test('Library: history and presence work across three nodes', async (t) => {
   t.match(await failure(two.subscribe('room.1', () => {}, { since: 'nonsense' })), { kind: 'invalid_argument' });
   const forgotten = await failure(two.subscribe('room.1', undefined as never));
   t.match(forgotten, { kind: 'invalid_argument', message: 'onMessage must be a function, not undefined' });
-  const unheard = await failure(two.watchPresence('hall.1', undefined as never));
-  t.match(unheard, { kind: 'invalid_argument', message: 'onChange must be a function, not undefined' });
+  const unhandled = await failure(two.watchPresence('hall.1', undefined as never));
+  t.match(unhandled, { kind: 'invalid_argument', message: 'onChange must be a function, not undefined' });
   t.match(await failure(two.history('plain')), { kind: 'invalid_argument', message: /has no history/ });
 
   const changes: string[] = [];
@@ -139,7 +139,7 @@ t.test('Library: history and presence work across three nodes', async (t) => {
   t.match(await listed.json(), { E: null, r: { clients: 2, users: 2, complete: false, members: [] } });
   ann.close();
   t.match(await there(two, 'hall.1', 1), { members: [{ user: 'ben' }] });
-  const heard = (): readonly { id: string }[] => told.slice(1).flatMap(({ events }) => events);
+  const webhookEvents = (): readonly { id: string }[] => webhookRequests.slice(1).flatMap(({ events }) => events);
   // Watchers are notified independently of presence queries, so the change may arrive later.
   await until(() => changes.length === 3);
   t.strictSame(changes, ['join ann 1', 'join ben 2', 'leave ann 1']);
@@ -154,10 +154,10 @@ t.test('Library: history and presence work across three nodes', async (t) => {
   const [without] = await once(followPresence(backEnd, 'room.1'), 'error');
   t.match(without, { code: 3, details: /has no presence/ });
   backEnd.close();
-  while (heard().length < 3) await once(outside, 'told');
-  t.ok(told.every(({ signed }) => signed));
-  t.strictSame(told[1].events, told[0].events, 'the rejected batch is retried');
-  t.match(heard(), [
+  while (webhookEvents().length < 3) await once(outside, 'told');
+  t.ok(webhookRequests.every(({ signed }) => signed));
+  t.strictSame(webhookRequests[1].events, webhookRequests[0].events, 'the rejected batch is retried');
+  t.match(webhookEvents(), [
     { event: 'join', user: 'ann' },
     { event: 'join', user: 'ben' },
     { event: 'leave', user: 'ann' },

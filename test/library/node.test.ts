@@ -138,7 +138,8 @@ t.test('Library: a logger or event listener that throws does not affect the node
     await until(() => first.members().length === 0);
     await first.close();
   });
-  for (const said of ['ready', 'joined', 'left', 'leaving', 'left the cluster']) t.ok(thrown.includes(said), said);
+  for (const expected of ['ready', 'joined', 'left', 'leaving', 'left the cluster'])
+    t.ok(thrown.includes(expected), expected);
 });
 
 t.test('Library: nodes on one host with port 0 get distinct IDs and form a cluster', async (t) => {

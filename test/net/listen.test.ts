@@ -45,7 +45,7 @@ t.test('openPort: tries a fixed port once and reports that it is in use', async 
     tried++;
     return listenOn(app(t), HERE, named, false) !== null;
   });
-  await t.rejects(opening, { message: `port ${port} on ${HERE} is taken by another process. Free it, or set another` });
+  await t.rejects(opening, { message: `cannot listen on ${HERE}:${port}: address already in use` });
   t.equal(tried, 1);
 });
 

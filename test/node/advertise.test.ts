@@ -4,10 +4,10 @@ import { ownAddresses } from '../../src/net/listen.js';
 import { advertised, hasMoved, isUnreachableLoopback, lacksIPv6, reachable } from '../../src/node/advertise.js';
 
 t.test('advertised: normalizes a configured IPv6 address and removes brackets around IPv4', async (t) => {
-  const told = (advertise: string) => advertised({ advertise, bind: '::' }, 1);
-  t.equal(told('[10.0.0.7]:6788'), '10.0.0.7:6788');
-  t.equal(told('[fd00:0:0:0::11]:6788'), '[fd00::11]:6788');
-  t.equal(told('node-1.example:6788'), 'node-1.example:6788');
+  const addressFor = (advertise: string) => advertised({ advertise, bind: '::' }, 1);
+  t.equal(addressFor('[10.0.0.7]:6788'), '10.0.0.7:6788');
+  t.equal(addressFor('[fd00:0:0:0::11]:6788'), '[fd00::11]:6788');
+  t.equal(addressFor('node-1.example:6788'), 'node-1.example:6788');
 });
 
 t.test('reachable: resolves a wildcard to the first external address of its family', async (t) => {

@@ -11,18 +11,18 @@ type Answer = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void)
  */
 function nodes(...boots: number[]) {
   const answers = new Map<string, Answer>();
-  const said: unknown[] = [];
+  const calls: unknown[] = [];
   const routers = boots.map((boot) => {
-    const mine = formatClientId(boot, 1);
+    const localId = formatClientId(boot, 1);
     const local: LocalConnections = {
       send(id, payload, binary) {
-        if (id !== mine) return null;
-        said.push([boot, Buffer.from(payload).toString(), binary]);
+        if (id !== localId) return null;
+        calls.push([boot, Buffer.from(payload).toString(), binary]);
         return { ok: true };
       },
       call(id, name, args, done) {
-        if (id !== mine) return false;
-        said.push([boot, name, args]);
+        if (id !== localId) return false;
+        calls.push([boot, name, args]);
         done({ ok: false, reason: 'refused', text: 'not today' });
         return true;
       },
@@ -34,11 +34,11 @@ function nodes(...boots: number[]) {
     };
     return new ClientRouter({ boot, request: ask, handle: (op, fn) => void answers.set(`${boot} ${op}`, fn) }, local);
   });
-  return { routers, said };
+  return { routers, calls };
 }
 
 t.test("ClientRouter: routes text, binary and calls to the client's node from any node", async (t) => {
-  const { routers, said } = nodes(7, 8);
+  const { routers, calls } = nodes(7, 8);
   for (const router of routers) {
     const outcomes: CallOutcome[] = [];
     const done = (outcome: CallOutcome) => void outcomes.push(outcome);
@@ -46,7 +46,7 @@ t.test("ClientRouter: routes text, binary and calls to the client's node from an
     router.send(formatClientId(7, 1), Buffer.from(''), true, done);
     router.call(formatClientId(7, 1), 'close', [1000, 'x'], done);
     t.strictSame(outcomes, [{ ok: true }, { ok: true }, { ok: false, reason: 'refused', text: 'not today' }]);
-    t.strictSame(said.splice(0), [
+    t.strictSame(calls.splice(0), [
       [7, 'grüße', false],
       [7, '', true],
       [7, 'close', [1000, 'x']],

@@ -52,8 +52,8 @@ t.test('Discovery: a node with an unresolvable seed is not ready, reports why an
   t.equal(status, 503);
   t.match(reasons, expected);
   t.match(await ownReasons(node), expected, '/v1/nodes reports the same reason');
-  const said = lines.find(({ message }) => message === 'not ready') as { fields: { reasons: string[] } };
-  t.match(said.fields.reasons.join(), expected, 'the log reports the same reason');
+  const logged = lines.find(({ message }) => message === 'not ready') as { fields: { reasons: string[] } };
+  t.match(logged.fields.reasons.join(), expected, 'the log reports the same reason');
   t.match(
     await post(node, '/v1/mesh/publish', { c: 'news', d: 'x' }),
     /not ready: seed nosuch\.test cannot be resolved/,

@@ -23,7 +23,7 @@ const HEADS = [
 const portOf = (address: string) => Number(address.slice(address.lastIndexOf(':') + 1));
 
 /** Writes bytes to a port and disconnects while the server is still processing them. */
-async function throwAt(port: number, head: string, rest: Uint8Array): Promise<void> {
+async function sendRandom(port: number, head: string, rest: Uint8Array): Promise<void> {
   const socket = connect(port, '127.0.0.1');
   socket.on('error', () => {});
   await once(socket, 'connect');
@@ -92,7 +92,7 @@ t.test(
         fc.array(message, { maxLength: 5 }),
         async (head, bytes, messages) => {
           const attack = [
-            ...ports.map((port) => throwAt(port, head, bytes)),
+            ...ports.map((port) => sendRandom(port, head, bytes)),
             sendTo(`ws://${clients[0]}/`, messages),
             sendTo(`ws://${clients[2]}/connection/websocket`, ['{"id":1,"connect":{}}', ...messages]),
             sendTo(`ws://${api}/ws/v1`, messages),
@@ -122,7 +122,7 @@ t.test(
         sum('lumesh_publishes_waiting'),
       ];
     };
-    await until(async () => (await kept()).join() === '1,0,1,0', 'nothing is kept of them');
+    await until(async () => (await kept()).join() === '1,0,1,0', 'the node releases the closed connections');
     t.equal(node.mesh.notReadyReasons().length, 0);
     await until(() => other.mesh.counts().publishesWaiting === 0);
     client.close();
@@ -134,7 +134,7 @@ const MASKED = Buffer.from([0x82, 0xff, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0]);
 const HTTP2 = 'HTTP/2';
 
 /** For each protocol, the port and the first bytes of a request larger than 60,000 bytes. */
-const BEGINNINGS: readonly (readonly [port: string, ...bytes: (string | Uint8Array)[]])[] = [
+const PREFIXES: readonly (readonly [port: string, ...bytes: (string | Uint8Array)[]])[] = [
   ['api', 'POST /v1/mesh/publish HTTP/1.1\r\nHost: localhost\r\nContent-Length: 65000\r\n\r\n'],
   ['api', HEADS[3], MASKED],
   ['redis', '*3\r\n$7\r\nPUBLISH\r\n$1\r\nc\r\n$65000\r\n'],
@@ -153,7 +153,7 @@ t.test('Inbound budget: evicts a partial request on any protocol when other requ
   const { clients, ...others } = node.addresses;
   const ports: Record<string, string> = { ...others, socket: clients[0], centrifuge: clients[1] };
   /** Sends a partial request. The returned `refused` promise resolves when the node rejects it. */
-  const begin = async ([port, first, second]: (typeof BEGINNINGS)[number]): Promise<{ refused: Promise<unknown> }> => {
+  const begin = async ([port, first, second]: (typeof PREFIXES)[number]): Promise<{ refused: Promise<unknown> }> => {
     if (first === HTTP2) {
       const session = connectHttp2(`http://${ports[port]}`).on('error', () => {});
       t.teardown(() => session.destroy());
@@ -172,9 +172,9 @@ t.test('Inbound budget: evicts a partial request on any protocol when other requ
     socket.write(HALF);
     return { refused: new Promise((resolve) => socket.once('data', resolve).once('close', resolve)) };
   };
-  let last = await begin(BEGINNINGS[0]);
-  for (const beginning of [...BEGINNINGS.slice(1), BEGINNINGS[0]]) {
-    const next = await begin(beginning);
+  let last = await begin(PREFIXES[0]);
+  for (const prefix of [...PREFIXES.slice(1), PREFIXES[0]]) {
+    const next = await begin(prefix);
     await last.refused;
     last = next;
   }
@@ -184,5 +184,5 @@ t.test('Inbound budget: evicts a partial request on any protocol when other requ
     'a complete request is served',
   );
   const metrics = await (await fetch(`http://${node.addresses.api}/metrics`)).text();
-  t.match(metrics, `drops_total{reason="unfinished"} ${BEGINNINGS.length}\n`);
+  t.match(metrics, `drops_total{reason="unfinished"} ${PREFIXES.length}\n`);
 });

@@ -13,7 +13,7 @@ import type { RunningNode } from '../../src/node/running-node.js';
 import { lumeshClient, subscribe } from '../api/grpc/lumesh-client.js';
 import { embeddedNode } from '../library/embedded.js';
 import { claimPorts } from '../ports.js';
-import { Breaker } from '../processes/breaker.js';
+import { FaultProxy } from '../processes/fault-proxy.js';
 import { until } from '../until.js';
 import { Client, startNode } from './cluster.js';
 
@@ -41,11 +41,11 @@ const entry = join(folder, 'entry.lua');
 /** Starts two nodes, each behind a fault-injecting proxy, and connects a client to the second node. */
 async function twoNodes(t: Test, entry: string, history: DeepPartial<Config['history']> = []) {
   const [front, otherFront, ...ports] = await claimPorts(4);
-  const breakers = [new Breaker(front, ports[0]), new Breaker(otherFront, ports[1])];
-  await Promise.all(breakers.map((breaker) => breaker.open()));
+  const proxies = [new FaultProxy(front, ports[0]), new FaultProxy(otherFront, ports[1])];
+  await Promise.all(proxies.map((proxy) => proxy.open()));
   const nodes: RunningNode[] = [];
-  for (const [i, { address }] of breakers.entries()) {
-    const seeds = i === 0 ? [] : [breakers[0].address];
+  for (const [i, { address }] of proxies.entries()) {
+    const seeds = i === 0 ? [] : [proxies[0].address];
     const cluster = { port: ports[i], advertise: address, seeds, queueFrames: 256 };
     nodes.push(
       await startNode(`node-${i + 1}`, { cluster, history, servers: [{ port: 0, bind: '127.0.0.1', entry }] }),
@@ -55,9 +55,9 @@ async function twoNodes(t: Test, entry: string, history: DeepPartial<Config['his
   t.teardown(async () => {
     client.close();
     await Promise.all(nodes.map((node) => node.close()));
-    await Promise.all(breakers.map((breaker) => breaker.close()));
+    await Promise.all(proxies.map((proxy) => proxy.close()));
   });
-  return { breakers, nodes, client };
+  return { proxies, nodes, client };
 }
 
 /** Starts two nodes with a client that is subscribed to `room`. */
@@ -72,7 +72,7 @@ async function setUp(t: Test) {
  * Subscribes a WebSocket backend to `room` and a matching pattern, and a gRPC backend to `room`. Returns readers for
  * their next events.
  */
-async function backEnds(t: Test, node: RunningNode) {
+async function backends(t: Test, node: RunningNode) {
   const webSocket = await Client.open(node.addresses.api, '/ws/v1');
   await webSocket.ask({ m: 'mesh.subscribe', p: { c: ['room'] }, i: 1 });
   await webSocket.ask({ m: 'mesh.psubscribe', p: { p: ['ro*'] }, i: 2 });
@@ -92,17 +92,17 @@ async function backEnds(t: Test, node: RunningNode) {
 }
 
 /** Starts an embedded node behind its own proxy and subscribes it to `room`. Returns a promise of its first gap. */
-async function ownNode(t: Test, breakers: Breaker[], history: DeepPartial<Config['history']>) {
+async function ownNode(t: Test, proxies: FaultProxy[], history: DeepPartial<Config['history']>) {
   const [front, port] = await claimPorts(2);
-  const breaker = new Breaker(front, port);
-  await breaker.open();
-  breakers.push(breaker);
-  const cluster = { port, advertise: breaker.address, seeds: [breakers[0].address] };
+  const proxy = new FaultProxy(front, port);
+  await proxy.open();
+  proxies.push(proxy);
+  const cluster = { port, advertise: proxy.address, seeds: [proxies[0].address] };
   const program = await embeddedNode(t, { cluster, history });
   const gaps = new EventEmitter();
-  const told = once(gaps, 'gap').then(([channel]) => channel);
+  const notified = once(gaps, 'gap').then(([channel]) => channel);
   await program.subscribe('room', () => {}, { onGap: (channel) => gaps.emit('gap', channel) });
-  return { told };
+  return { told: notified };
 }
 
 function publish(node: RunningNode, text: string): Promise<PublishResult> {
@@ -126,25 +126,25 @@ t.test('Gaps: on_gap receives the channel, in delivery order, when the peer queu
 });
 
 t.test('Gaps: scripts and backends are notified without a channel when a partition heals', async (t) => {
-  const { breakers, nodes, client } = await setUp(t);
-  const told = await backEnds(t, nodes[1]);
-  for (const breaker of breakers) breaker.cut();
+  const { proxies, nodes, client } = await setUp(t);
+  const notified = await backends(t, nodes[1]);
+  for (const proxy of proxies) proxy.cut();
   await until(() => nodes.every(({ mesh }) => mesh.members().length === 0));
   t.strictSame(
     await publish(nodes[0], 'missed'),
     { success: 0, fail: 0, unconfirmed: [] },
     'the result is complete because the peer was declared dead',
   );
-  for (const breaker of breakers) breaker.heal();
+  for (const proxy of proxies) proxy.heal();
   t.equal(await client.text(), 'gap: nil');
   t.strictSame(
-    [await told.webSocket(), await told.webSocket()],
+    [await notified.webSocket(), await notified.webSocket()],
     [
       { e: 'gap', p: {} },
       { e: 'gap', p: { p: 'ro*' } },
     ],
   );
-  t.match(await told.gRPC(), { channel: '', pattern: '', gap: true });
+  t.match(await notified.gRPC(), { channel: '', pattern: '', gap: true });
   while ((await publish(nodes[0], 'after')).success === 0);
   t.equal(await client.text(), 'after');
   t.strictSame(client.rest(), []);
@@ -152,22 +152,22 @@ t.test('Gaps: scripts and backends are notified without a channel when a partiti
 
 t.test('Gaps: clients and backends are notified when missed messages are no longer in the history', async (t) => {
   const history = [{ channels: ['room'], size: 1 }];
-  const { breakers, nodes, client } = await twoNodes(t, '', history);
+  const { proxies, nodes, client } = await twoNodes(t, '', history);
   client.send('{"op":"subscribe","channel":"room","positions":true}');
   t.match(JSON.parse(await client.text()), { success: true });
-  const told = await backEnds(t, nodes[1]);
-  const own = await ownNode(t, breakers, history);
-  for (const breaker of breakers) breaker.cut();
+  const notified = await backends(t, nodes[1]);
+  const own = await ownNode(t, proxies, history);
+  for (const proxy of proxies) proxy.cut();
   await until(() => nodes.every(({ mesh }) => mesh.members().length === 0));
   // The last 100 messages are retained briefly regardless of the history size.
   for (let left = 101; left > 0; left--) await publish(nodes[0], 'missed');
   await publish(nodes[0], 'kept');
-  for (const breaker of breakers) breaker.heal();
+  for (const proxy of proxies) proxy.heal();
   t.strictSame(JSON.parse(await client.text()), { op: 'gap', channel: 'room' });
-  t.match(await told.gRPC(), { channel: 'room', pattern: '', gap: true, began: null });
+  t.match(await notified.gRPC(), { channel: 'room', pattern: '', gap: true, began: null });
   t.equal(await own.told, 'room');
-  const gaps = [await told.webSocket()];
-  while (gaps.at(-1).p.p === undefined || gaps.at(-1).p.c === undefined) gaps.push(await told.webSocket());
+  const gaps = [await notified.webSocket()];
+  while (gaps.at(-1).p.p === undefined || gaps.at(-1).p.c === undefined) gaps.push(await notified.webSocket());
   // The pattern also gets a gap for the partition itself, because it may match channels without history.
   const ofAny = { e: 'gap', p: { p: 'ro*' } };
   t.strictSame(

@@ -10,7 +10,7 @@ import { until } from '../until.js';
 import { Client, post, startMesh } from './cluster.js';
 
 /** Metrics of failures and backlogs, which the core's tests cover. */
-const OF_TROUBLE = [
+const FAILURE_METRICS = [
   'tokens_rejected_total',
   'jwks_fetch_errors_total',
   'peer_queue_bytes',
@@ -83,10 +83,10 @@ t.test('Metrics: every metric is exported and increases with the activity that i
     client.send('begin');
     t.equal(await client.text(), 'done');
   }
-  const backEnd = await Client.open(one.addresses.api, '/ws/v1');
-  await backEnd.ask({ m: 'queue.pop', p: { t: ['jobs'], k: 1 } });
+  const backend = await Client.open(one.addresses.api, '/ws/v1');
+  await backend.ask({ m: 'queue.pop', p: { t: ['jobs'], k: 1 } });
   const kept = JSON.parse(await post(one, '/v1/mesh/publish', { c: 'kept.a', d: 'x' }));
-  await backEnd.ask({ m: 'mesh.subscribe', p: { c: ['kept.a'], since: { 'kept.a': `${kept.r.ep}:0` } } });
+  await backend.ask({ m: 'mesh.subscribe', p: { c: ['kept.a'], since: { 'kept.a': `${kept.r.ep}:0` } } });
   for (let i = 0; i < 20; i++)
     for (const node of nodes) for (const c of CHANNELS) await post(node, '/v1/mesh/publish', { c, d: 'x' });
   for (let i = 0; i < 100; i++) clients[0].send('its callback waits');
@@ -94,7 +94,7 @@ t.test('Metrics: every metric is exported and increases with the activity that i
   let missing: string[] = [];
   const isWhole = async () => {
     const found = await sums(nodes);
-    missing = Object.keys(METRICS).filter((name) => !(Number(found.get(name)) > 0) && !OF_TROUBLE.includes(name));
+    missing = Object.keys(METRICS).filter((name) => !(Number(found.get(name)) > 0) && !FAILURE_METRICS.includes(name));
     return missing.length === 0;
   };
   // After a timeout, the assertion below lists the missing metrics.

@@ -11,18 +11,18 @@ t.teardown(() => Promise.all(nodes.map((node) => node.close())));
 
 t.test('History: a client of the default script reconnects to another node and recovers all messages', async (t) => {
   const first = await Client.open(nodes[0].addresses.clients[0]);
-  const talker = await Client.open(nodes[2].addresses.clients[0]);
-  const say = (data: string, key?: string) => talker.ask({ op: 'publish', channel: 'room.1', data, key });
+  const publisher = await Client.open(nodes[2].addresses.clients[0]);
+  const publishText = (data: string, key?: string) => publisher.ask({ op: 'publish', channel: 'room.1', data, key });
 
   const began = await first.ask({ op: 'subscribe', channel: 'room.1', positions: true, id: 1 });
   t.match(began, { op: 'subscribe', success: true, position: /:0$/, id: 1 });
-  const { position } = await say('one');
+  const { position } = await publishText('one');
   t.strictSame(JSON.parse(await first.text()), { op: 'message', channel: 'room.1', data: 'one', position });
   first.close();
-  await say('two');
-  const three = await say('three', 'k');
+  await publishText('two');
+  const three = await publishText('three', 'k');
   t.strictSame(
-    await say('three', 'k'),
+    await publishText('three', 'k'),
     { op: 'publish', success: 0, fail: 0, position: three.position },
     'a repeated key is not delivered again',
   );
@@ -35,7 +35,7 @@ t.test('History: a client of the default script reconnects to another node and r
     'payloads are unchanged when positions are not requested',
   );
   t.match(JSON.parse(await second.text()), { success: true, recovered: true, position: three.position });
-  await say('four');
+  await publishText('four');
   t.equal(await second.text(), 'four');
   const again = await second.ask({ op: 'subscribe', channel: 'room.1', since: position });
   t.match(again, { recovered: false, reason: 'subscribed' });
@@ -64,20 +64,20 @@ t.test('History: a client of the default script reconnects to another node and r
 
 t.test('History: switching positions on and off on a high fan-out channel delivers each message once', async (t) => {
   const open = () => Client.open(nodes[0].addresses.clients[0]);
-  const talker = await open();
+  const publisher = await open();
   const clients = await Promise.all(Array.from({ length: 9 }, open));
   for (const client of clients) await client.ask({ op: 'subscribe', channel: 'wide' });
-  const say = (data: string) => talker.ask({ op: 'publish', channel: 'wide', data });
+  const publishText = (data: string) => publisher.ask({ op: 'publish', channel: 'wide', data });
 
   const [one] = clients;
   await one.ask({ op: 'subscribe', channel: 'wide', positions: true });
-  t.match(await say('a'), { success: 9, fail: 0 });
+  t.match(await publishText('a'), { success: 9, fail: 0 });
   t.strictSame(JSON.parse(await one.text()), { op: 'message', channel: 'wide', data: 'a' });
   await one.ask({ op: 'subscribe', channel: 'wide' });
-  t.match(await say('b'), { success: 9, fail: 0 });
+  t.match(await publishText('b'), { success: 9, fail: 0 });
   t.equal(await one.text(), 'b');
   await one.ask({ op: 'unsubscribe', channel: 'wide' });
-  t.match(await say('c'), { success: 8, fail: 0 });
+  t.match(await publishText('c'), { success: 8, fail: 0 });
   t.strictSame(await one.ask({ op: 'ping' }), { op: 'pong' }, 'nothing arrives after unsubscribing');
 });
 
@@ -140,9 +140,9 @@ t.test('History: the WebSocket API replays missed messages per channel before th
   });
   t.notOk('recovered' in r.history['room.b'], 'recovered is present only for channels in since');
   for (const [since, problem] of [
-    [{ 'room.a': 'x' }, /since of "room.a": a position must be/],
-    [{ other: first }, /since names "other", which is no channel of this call/],
-    [first, /since must be an object of positions by channel/],
+    [{ 'room.a': 'x' }, /invalid position in since for "room.a": a position must be/],
+    [{ other: first }, /since contains "other", which is not a channel of this request/],
+    [first, /since must be an object that maps channels to positions/],
   ] as const) {
     call({ c: ['room.a'], since });
     t.match(JSON.parse(await client.text()).E, { c: 101, m: problem });
@@ -222,8 +222,8 @@ t.test('History: server-sent events resume on another node', async (t) => {
   t.match(one, /^id: .*:1,-\ndata: s1\n\nid: .*:2,-\ndata: s2\n\nevent: ready\nid: .*:2,-\nretry: \d+\ndata: {}\n\n$/);
   const last = await publishTexts('room.s', 's3');
   t.equal((await read(1, 'channel=room.s', 'retry', first)).split('\n\n')[0], `id: ${last}\ndata: s3`);
-  const told = await read(2, 'channel=room.s&positions=true', 'retry', first);
-  t.match(told, `data: {"op":"message","channel":"room.s","data":"s3","position":"${last}"}`);
+  const received = await read(2, 'channel=room.s&positions=true', 'retry', first);
+  t.match(received, `data: {"op":"message","channel":"room.s","data":"s3","position":"${last}"}`);
   t.match(
     await read(2, 'channel=plain', 'retry', first),
     /event: reset\ndata: {"channel":"plain","reason":"no_history"}/,
@@ -243,21 +243,21 @@ t.test('History: the command-line tool shows messages and replicas and subscribe
     /cannot recover all messages since b-1:3 \(unknown_epoch\)/,
   );
   await channel(options, 'room.o', print);
-  const keeper = String.raw`node-\d \(3 messages\)`;
+  const replica = String.raw`node-\d \(3 messages\)`;
   t.match(
     lines.splice(0).join('\n'),
-    new RegExp(`History position: ${last}; replicas: ${keeper}, ${keeper}, ${keeper}`),
+    new RegExp(`History position: ${last}; replicas: ${replica}, ${replica}, ${replica}`),
   );
 
-  const told: string[] = [];
+  const received: string[] = [];
   const follow = (since: string) =>
-    void subscribe({ ...options, since }, ['room.o'], print, (line) => void told.push(line)).catch(() => {});
+    void subscribe({ ...options, since }, ['room.o'], print, (line) => void received.push(line)).catch(() => {});
   follow(first);
   await until(() => lines.length === 2);
   t.match(lines.splice(0), [/:2\troom.o\to2$/, `${last}\troom.o\to3\\x1b[2J`]);
   follow('b-1:3');
-  await until(() => told.length === 1);
-  t.match(told[0], /cannot recover all messages since b-1:3 \(unknown_epoch\); continuing with live messages/);
+  await until(() => received.length === 1);
+  t.match(received[0], /cannot recover all messages since b-1:3 \(unknown_epoch\); continuing with live messages/);
   await t.rejects(subscribe({ ...options, since: first }, ['a', 'b'], print), {
     code: 2,
     message: /requires exactly one channel/,

@@ -42,7 +42,7 @@ t.test('node: warns and starts without the implicit ports that are in use', asyn
 t.test('node: fails to start if a port that was set explicitly is in use', async (t) => {
   const port = await portInUse(t);
   for (const setting of ['api.grpcPort', 'api.redisPort', 'servers.1.port'])
-    await t.rejects(startWithDefaultsAt(t, port, [`${setting}=${port}`]), /is taken/, setting);
+    await t.rejects(startWithDefaultsAt(t, port, [`${setting}=${port}`]), /address already in use/, setting);
 });
 
 t.test('node: does not open the gRPC and Redis ports if they are disabled', async (t) => {

@@ -23,7 +23,7 @@ t.teardown(() => Promise.all(nodes.map((node) => node.close())));
 
 const open = (node: number): Promise<Client> => Client.open(nodes[node].addresses.clients[0]);
 
-async function did(client: Client, op: string, ...names: string[]): Promise<void> {
+async function expectOk(client: Client, op: string, ...names: string[]): Promise<void> {
   t.match(await client.ask({ op, names }), { op, err: null });
 }
 
@@ -34,7 +34,7 @@ const counts = (success: number): string => `{"E":null,"r":{"s":${success},"f":0
 
 t.test('Patterns: a subscriber receives publishes to all matching channels from any node', async (t) => {
   const client = await open(1);
-  await did(client, 'psubscribe', 'room.*.chat');
+  await expectOk(client, 'psubscribe', 'room.*.chat');
   for (const node of [0, 1, 2]) {
     t.equal(await publish(node, `room.${node}.chat`, `from ${node}`), counts(1));
     t.equal(await publish(node, `room.${node}.video`, 'not for it'), counts(0));
@@ -43,7 +43,7 @@ t.test('Patterns: a subscriber receives publishes to all matching channels from 
   const report = await fetch(`http://${nodes[0].addresses.api}/v1/channels/room.7.chat`);
   const route = [{ nodeId: 'node-2', why: 'pattern' }];
   t.match(await report.json(), { r: { patterns: ['room.*.chat'], subscribers: { 'node-2': 1 }, route } });
-  await did(client, 'punsubscribe', 'room.*.chat');
+  await expectOk(client, 'punsubscribe', 'room.*.chat');
   t.equal(await publish(0, 'room.1.chat', 'too late'), counts(0));
   t.strictSame(client.rest(), []);
   client.close();
@@ -53,8 +53,8 @@ t.test(
   'Patterns: clients on both a high fan-out pattern and a matching channel receive both copies in order',
   async (t) => {
     const clients = await Promise.all(Array.from({ length: 12 }, () => open(2)));
-    for (const client of clients) await did(client, 'psubscribe', 'wide.*');
-    for (const client of clients.slice(0, 10)) await did(client, 'subscribe', 'wide.1', 'wide.*');
+    for (const client of clients) await expectOk(client, 'psubscribe', 'wide.*');
+    for (const client of clients.slice(0, 10)) await expectOk(client, 'subscribe', 'wide.1', 'wide.*');
     for (let i = 0; i < 20; i++) t.equal(await publish(0, 'wide.1', String(i)), counts(22));
     t.equal(await publish(0, 'wide.2', 'end'), counts(12));
     for (const [at, client] of clients.entries()) {
@@ -80,7 +80,7 @@ for (const count of [1, 10]) {
       const clients = await Promise.all(Array.from({ length: count }, () => open(0)));
       for (const client of clients) {
         t.match(await client.ask({ op: 'subscribe', names: ['as.1', { positions: true }] }), { err: null });
-        await did(client, 'psubscribe', 'as.*');
+        await expectOk(client, 'psubscribe', 'as.*');
       }
       t.equal(await publish(0, 'as.1', 'it'), counts(2 * count));
       for (const client of clients) {
@@ -94,12 +94,12 @@ for (const count of [1, 10]) {
 
 t.test('Patterns: unsubscribe without arguments removes only channels, and punsubscribe only patterns', async (t) => {
   const client = await open(0);
-  await did(client, 'subscribe', 'a.1');
-  await did(client, 'psubscribe', 'a.*', '*.1');
+  await expectOk(client, 'subscribe', 'a.1');
+  await expectOk(client, 'psubscribe', 'a.*', '*.1');
   t.equal(await publish(1, 'a.1', 'three copies'), counts(3));
-  await did(await drained(client, 3), 'unsubscribe');
+  await expectOk(await drained(client, 3), 'unsubscribe');
   t.equal(await publish(1, 'a.1', 'two copies'), counts(2));
-  await did(await drained(client, 2), 'punsubscribe');
+  await expectOk(await drained(client, 2), 'punsubscribe');
   t.equal(await publish(1, 'a.1', 'nobody'), counts(0));
   client.close();
 });
@@ -113,9 +113,9 @@ t.test(
   'Patterns: exceeding maxSubscriptions or cluster.maxPatterns returns an error that names the setting',
   async (t) => {
     const client = await open(0);
-    await did(client, 'psubscribe', 'a*', 'b*', 'c*');
+    await expectOk(client, 'psubscribe', 'a*', 'b*', 'c*');
     t.match(await client.ask({ op: 'psubscribe', names: ['d*'] }), { err: /cluster\.maxPatterns/ });
-    await did(client, 'subscribe', 'a');
+    await expectOk(client, 'subscribe', 'a');
     t.match(await client.ask({ op: 'subscribe', names: ['b'] }), { err: /maxSubscriptions/ });
     t.match(await client.ask({ op: 'psubscribe', names: ['a b*'] }), { err: /a pattern must not contain white space/ });
     const metrics = await (await fetch(`http://${nodes[0].addresses.api}/metrics`)).text();
@@ -147,14 +147,14 @@ t.test('Patterns: cancelling a gRPC stream removes its subscriptions', async (t)
   const stream = subscribe(client, ['order.7'], new grpc.Metadata(), ['order.*']);
   const ended = new Promise((resolve) => stream.on('error', resolve));
   await new Promise((resolve) => stream.once('metadata', resolve));
-  const came: unknown[] = [];
+  const arrived: unknown[] = [];
   const both = new Promise<void>((resolve) =>
-    stream.on('data', (message: unknown) => came.push(message) === 2 && resolve()),
+    stream.on('data', (message: unknown) => arrived.push(message) === 2 && resolve()),
   );
   t.equal(await publish(0, 'order.7', 'paid'), counts(2));
   await both;
   const message = { channel: 'order.7', data: Buffer.from('paid'), binary: false };
-  t.match(came, [
+  t.match(arrived, [
     { ...message, pattern: '' },
     { ...message, pattern: 'order.*' },
   ]);
@@ -182,7 +182,7 @@ t.test('Patterns: conn.call subscribes and unsubscribes a connection on another 
 
 t.test("Patterns: a client's patterns are removed when it disconnects", async (t) => {
   const client = await open(1);
-  await did(client, 'psubscribe', 'gone.*');
+  await expectOk(client, 'psubscribe', 'gone.*');
   client.close();
   await client.closed;
   let answer = '';

@@ -58,7 +58,7 @@ t.test('Reload: disconnects a Redis subscriber whose user loses the read role', 
   const client = connect(Number(port), host);
   client.write('AUTH a b\r\nSUBSCRIBE c\r\n');
   const answers = client.setEncoding('utf8')[Symbol.asyncIterator]();
-  for (let said = ''; !said.endsWith(':1\r\n'); said += (await answers.next()).value);
+  for (let output = ''; !output.endsWith(':1\r\n'); output += (await answers.next()).value);
   reload({ access: { users: [{ ...users[0], roles: ['write'] }] } });
   t.ok((await answers.next()).done);
 });
@@ -91,14 +91,14 @@ t.test('Reload: logs a replaced, invalid or expiring API certificate', async (t)
   const { lines, reload } = await running(t, { api: { tls } });
   const certificates = new CertificateMonitor({ api: { tls }, servers: [], cluster: { tls: { cert: '' } } } as never);
   const endsAt = Date.parse(new X509Certificate(readFileSync(tls.cert)).validTo);
-  const said = [8, 6, -1].map((days) => {
+  const output = [8, 6, -1].map((days) => {
     const clock = t.intercept(Date, 'now', { value: () => endsAt - days * 86_400_000 });
-    const told: string[] = [];
-    certificates.logExpiry({ warn: (text) => told.push(text), error: (text) => told.push(text) });
+    const logged: string[] = [];
+    certificates.logExpiry({ warn: (text) => logged.push(text), error: (text) => logged.push(text) });
     clock.restore();
-    return told;
+    return logged;
   });
-  t.strictSame(said, [[], ['TLS certificate expires soon'], ['TLS certificate has expired']]);
+  t.strictSame(output, [[], ['TLS certificate expires soon'], ['TLS certificate has expired']]);
   const events = () =>
     lines
       .map(({ fields }) => (fields as { event?: string } | undefined)?.event)

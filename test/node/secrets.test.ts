@@ -42,9 +42,9 @@ t.test('Cluster secret: the cluster stays connected while two rolling restarts r
     [{ secret: OLD }, /rejected this node: this node does not know the cluster secret/],
     [{ secret: NEW, name: 'other' }, /rejected this node: .* of another cluster/],
   ] as const) {
-    const stranger = await joiningNode('stranger', { servers: [], cluster: { ...cluster, seeds } });
-    t.teardown(() => stranger.close());
-    await until(() => stranger.mesh.notReadyReasons().filter((reason) => why.test(reason)).length === seeds.length);
-    t.equal(stranger.mesh.members().length, 0);
+    const outsider = await joiningNode('stranger', { servers: [], cluster: { ...cluster, seeds } });
+    t.teardown(() => outsider.close());
+    await until(() => outsider.mesh.notReadyReasons().filter((reason) => why.test(reason)).length === seeds.length);
+    t.equal(outsider.mesh.members().length, 0);
   }
 });

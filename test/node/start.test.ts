@@ -61,7 +61,7 @@ t.test(
         readFileSync('/proc/net/tcp', 'latin1')
           .split(there)[1]
           ?.split(/[\s:]+/);
-      await until(() => timer()?.[3] === '02', `the kernel asks whether the client at ${address} is there`);
+      await until(() => timer()?.[3] === '02', `TCP keep-alive is enabled for the client at ${address}`);
       t.ok(Number.parseInt(timer()?.[4] ?? '', 16) <= 3000);
     }
   },
@@ -103,8 +103,10 @@ t.test('Readiness: a node without seeds rejects publishes until it is ready', as
 
 t.test('Readiness: the leaving reason is reported only once', (t) => {
   const state = { open: true, leaving: true };
-  for (const said of [[], ['this node is leaving']])
-    t.strictSame(notReadyReasons({ mesh: { notReadyReasons: () => [...said] }, state }), ['this node is leaving']);
+  for (const expectedReasons of [[], ['this node is leaving']])
+    t.strictSame(notReadyReasons({ mesh: { notReadyReasons: () => [...expectedReasons] }, state }), [
+      'this node is leaving',
+    ]);
   t.end();
 });
 

@@ -64,7 +64,7 @@ t.test('Tracing: a publish is a child span of the caller, with one span per dest
   t.teardown(() => rpc.close());
   const metadata = new grpc.Metadata();
   metadata.set('traceparent', parent('01'));
-  const ways = {
+  const publishers = {
     HTTP: () => post(parent('01'), 'news'),
     WebSocket: async () => {
       webSocket.send({ m: 'mesh.publish', p: { c: 'news', d: 'hello' }, i: 1, traceparent: parent('01') });
@@ -89,7 +89,7 @@ t.test('Tracing: a publish is a child span of the caller, with one span per dest
       t.equal(await scripted.text(), '1 0');
     },
   };
-  for (const [name, publish] of Object.entries(ways)) {
+  for (const [name, publish] of Object.entries(publishers)) {
     await publish();
     const found = seen();
     const own = found.find((span) => span.name === 'publish');

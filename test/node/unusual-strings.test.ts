@@ -42,9 +42,9 @@ function on_connect()
 end`;
 
 /** The concatenated request bodies that the webhook received. */
-let told = '';
+let hookBodies = '';
 const outside = createServer(async (request, response) => {
-  told += await bodyOf(request);
+  hookBodies += await bodyOf(request);
   response.writeHead(204).end();
 }).listen(0, '127.0.0.1');
 await once(outside, 'listening');
@@ -95,7 +95,7 @@ t.test('Unusual strings: a publish through any protocol arrives unchanged or is 
   const publish = rpc as unknown as Record<'publish', (request: object, done: (error: Error | null) => void) => void>;
 
   /** One publisher per protocol. Each returns null or the error message. Redis does not support keys. */
-  const ins: Record<string, (c: string, d: string, k?: string) => Promise<string | null>> = {
+  const publishers: Record<string, (c: string, d: string, k?: string) => Promise<string | null>> = {
     http: async (c, d, k) => JSON.parse(await post(one, '/v1/mesh/publish', { c, d, k })).E?.m ?? null,
     websocket: async (c, d, k) => {
       const { E } = await api.ask({ m: 'mesh.publish', p: { c, d, k }, i: 1 });
@@ -111,42 +111,50 @@ t.test('Unusual strings: a publish through any protocol arrives unchanged or is 
       return answer.startsWith('-') ? answer : null;
     },
   };
-  const heard = { api: new Arrivals<[string, string]>(), grpc: new Arrivals<[string, string]>() };
+  const inboxes = { api: new Arrivals<[string, string]>(), grpc: new Arrivals<[string, string]>() };
   const listener = await Client.open(two.addresses.api, '/ws/v1');
   await listener.ask({ m: 'mesh.psubscribe', p: { p: ['*'] } });
   listener.socket.on('message', (event) => {
     const { c, d } = JSON.parse(String(event)).p;
-    heard.api.push([c, d]);
+    inboxes.api.push([c, d]);
   });
   const stream = subscribeByGrpc(farRpc, [], new grpc.Metadata(), ['*']).on('error', () => undefined);
-  stream.on('data', ({ channel, data }) => heard.grpc.push([channel, String(data)]));
+  stream.on('data', ({ channel, data }) => inboxes.grpc.push([channel, String(data)]));
   await once(stream, 'metadata');
   await farRedis.exchange(words('PSUBSCRIBE', '*'));
 
   let count = 0;
   const used = new Set<string>();
   await fc.assert(
-    fc.asyncProperty(fc.constantFrom(...Object.keys(ins)), odd, odd, fc.option(odd), async (way, ...given) => {
-      // These protocols cannot carry a lone surrogate, or replace it with U+FFFD.
-      const asBytes = way !== 'http' && way !== 'websocket';
-      const [c, d, k] = asBytes ? given.map((text) => text?.toWellFormed()) : given;
-      const key = way === 'redis' || (way === 'grpc' && k === '') ? undefined : (k ?? undefined);
-      const name = way === 'redis' ? nameOf(Buffer.from(c!)) : c!;
-      const problem = validateChannelName(name) ?? validateKey(key) ?? (d!.isWellFormed() ? null : 'half a character');
-      const refused = await ins[way](c!, d!, key);
-      deepStrictEqual(refused === null, problem === null, `${refused}, ${problem}`);
-      if (refused !== null) return refused.length > 10;
-      const mark = JSON.stringify([name, key]);
-      if (key !== undefined && used.has(mark)) return true;
-      used.add(mark);
-      count++;
-      for (const arrivals of Object.values(heard)) deepStrictEqual((await arrivals.first(count))[count - 1], [name, d]);
-      const message = words('pmessage', '*', way === 'redis' ? latin1(c!) : '', latin1(d!));
-      // Redis patterns never match the empty name, and other protocols' names may be escaped in Redis
-      // (channel-escaping.test.ts).
-      if (way === 'redis' && c !== '') await until(() => farRedis.text.endsWith(message));
-      return true;
-    }),
+    fc.asyncProperty(
+      fc.constantFrom(...Object.keys(publishers)),
+      odd,
+      odd,
+      fc.option(odd),
+      async (transport, ...given) => {
+        // These protocols cannot carry a lone surrogate, or replace it with U+FFFD.
+        const asBytes = transport !== 'http' && transport !== 'websocket';
+        const [c, d, k] = asBytes ? given.map((text) => text?.toWellFormed()) : given;
+        const key = transport === 'redis' || (transport === 'grpc' && k === '') ? undefined : (k ?? undefined);
+        const name = transport === 'redis' ? nameOf(Buffer.from(c!)) : c!;
+        const problem =
+          validateChannelName(name) ?? validateKey(key) ?? (d!.isWellFormed() ? null : 'half a character');
+        const refused = await publishers[transport](c!, d!, key);
+        deepStrictEqual(refused === null, problem === null, `${refused}, ${problem}`);
+        if (refused !== null) return refused.length > 10;
+        const mark = JSON.stringify([name, key]);
+        if (key !== undefined && used.has(mark)) return true;
+        used.add(mark);
+        count++;
+        for (const arrivals of Object.values(inboxes))
+          deepStrictEqual((await arrivals.first(count))[count - 1], [name, d]);
+        const message = words('pmessage', '*', transport === 'redis' ? latin1(c!) : '', latin1(d!));
+        // Redis patterns never match the empty name, and other protocols' names may be escaped in Redis
+        // (channel-escaping.test.ts).
+        if (transport === 'redis' && c !== '') await until(() => farRedis.text.endsWith(message));
+        return true;
+      },
+    ),
     { numRuns: 250 },
   );
   for (const client of [api, lua, listener]) client.close();
@@ -169,9 +177,9 @@ t.test(
     const whole = (value: unknown) => JSON.parse(JSON.stringify(value).replace(/\\ud[89a-f]../g, '\ufffd'));
     let rooms = 0;
     await fc.assert(
-      fc.asyncProperty(odd, value, odd, value, async (who, info, text, data) => {
+      fc.asyncProperty(odd, value, odd, value, async (rawUser, info, text, data) => {
         const c = `room:${rooms++}`;
-        const user = who.toWellFormed();
+        const user = rawUser.toWellFormed();
         const client = await Client.open(one.addresses.clients[0]);
         const [id, as] = (await client.ask(['be', c, user, info])) as unknown as string[];
         if (/at most/.test(id)) return client.close();
@@ -233,7 +241,7 @@ t.test('Unusual strings: integers above 2^53 retain their precision', async (t) 
   const member = /"user":"9007199254740993","info":\{"conn_info":\{"id":9007199254740993\}\}/;
   const there = async () => (await fetch(`http://${two.addresses.api}/v1/channels/long/presence`)).text();
   while (!member.test(await there()));
-  await until(() => member.test(told));
+  await until(() => member.test(hookBodies));
   const lua = await Client.open(two.addresses.clients[0]);
   t.teardown(() => lua.close());
   lua.send(['presence', 'long']);

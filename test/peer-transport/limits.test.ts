@@ -12,7 +12,7 @@ import { deriveKeys } from '../../src/peer-transport/key-derivation.js';
 import type { Lanes } from '../../src/peer-transport/link.js';
 import { DEFAULT_LIMITS, type LinkLimits } from '../../src/peer-transport/options.js';
 import { claimPort } from '../ports.js';
-import { Breaker } from '../processes/breaker.js';
+import { FaultProxy } from '../processes/fault-proxy.js';
 import { until as untilYes } from '../until.js';
 import { startLinks, startRecording, type TestNode, until, wake, waking } from './world.js';
 
@@ -226,9 +226,9 @@ t.test('Dial: fails as unreachable if the listener accepts but never responds', 
 const portOf = (links: TestNode['links']) => Number(links.address().split(':')[1]);
 
 /** Starts a proxy to the node that can block traffic. Its connections are named 1, 2 and so on. */
-async function proxyTo(t: Test, { links }: TestNode): Promise<Breaker & { seen(): number }> {
+async function proxyTo(t: Test, { links }: TestNode): Promise<FaultProxy & { seen(): number }> {
   let seen = 0;
-  const proxy = new Breaker(await claimPort(), portOf(links), () => `${++seen}`);
+  const proxy = new FaultProxy(await claimPort(), portOf(links), () => `${++seen}`);
   await proxy.open();
   t.teardown(() => proxy.close());
   return Object.assign(proxy, { seen: () => seen });

@@ -1,5 +1,5 @@
 /**
- * Records the publishes, results and deliveries of a test run. findings.ts checks the record against the guarantees in
+ * Records the publishes, results and deliveries of a test run. violations.ts checks the record against the guarantees in
  * docs/internals/routing.md. A message is "publisher:number", numbered consecutively from 1. Times are Unix
  * milliseconds, as in the nodes' logs, and ticks give the order of events in this process.
  */
@@ -39,13 +39,13 @@ export interface Subscription {
   /** Null while the subscription is active. */
   until: number | null;
   /** True if the node was killed, so the last messages written to the socket may be lost. */
-  torn: boolean;
+  aborted: boolean;
   /**
    * The last tick at which the subscription is known to have been alive, because its node answered a request sent then.
    */
-  livedAt: number;
+  aliveAt: number;
   /** Received messages by publisher, in arrival order. */
-  readonly got: Map<string, Arrival[]>;
+  readonly arrivalsByPublisher: Map<string, Arrival[]>;
 }
 
 export interface Arrival {
@@ -59,7 +59,7 @@ export class Audit {
   readonly published = new Map<string, Entry[]>();
   readonly subscriptions: Subscription[] = [];
   /** Descriptions of unexpected events. */
-  readonly oddities: string[] = [];
+  readonly anomalies: string[] = [];
 
   constructor(private readonly now: () => number = Date.now) {}
 
@@ -94,7 +94,16 @@ export class Audit {
   /** Records that a subscription was acknowledged. */
   subscribed(name: string, node: string, channel: string): Subscription {
     const since = ++this.tick;
-    const subscription = { name, node, channel, since, until: null, torn: false, livedAt: since, got: new Map() };
+    const subscription = {
+      name,
+      node,
+      channel,
+      since,
+      until: null,
+      aborted: false,
+      aliveAt: since,
+      arrivalsByPublisher: new Map(),
+    };
     this.subscriptions.push(subscription);
     return subscription;
   }
@@ -104,30 +113,30 @@ export class Audit {
     // Ignore probe messages that tests send outside the audit.
     if (!this.published.has(publisher)) return;
     const arrival = { number: Number(number), at: this.now() };
-    const arrivals = subscription.got.get(publisher);
+    const arrivals = subscription.arrivalsByPublisher.get(publisher);
     if (arrivals) arrivals.push(arrival);
-    else subscription.got.set(publisher, [arrival]);
+    else subscription.arrivalsByPublisher.set(publisher, [arrival]);
   }
 
   /** Records that the subscription's node answered a request sent at `tick`. */
-  lived(subscription: Subscription, tick: number): void {
-    subscription.livedAt = tick;
+  markAlive(subscription: Subscription, tick: number): void {
+    subscription.aliveAt = tick;
   }
 
-  ended(subscription: Subscription, torn: boolean): void {
+  ended(subscription: Subscription, aborted: boolean): void {
     subscription.until ??= ++this.tick;
-    subscription.torn = torn;
+    subscription.aborted = aborted;
   }
 
   /**
    * Lists publishes that were incomplete or counted a failure. Publishes that took at least the given time are ignored,
    * because they indicate an overloaded machine.
    */
-  incomplete(patienceMs = Number.POSITIVE_INFINITY): string[] {
+  incomplete(timeoutMs = Number.POSITIVE_INFINITY): string[] {
     const found: string[] = [];
     for (const [publisher, entries] of this.published) {
       entries.forEach(({ outcome, startedAt, endedAt }, i) => {
-        if (endedAt - startedAt >= patienceMs) return;
+        if (endedAt - startedAt >= timeoutMs) return;
         const name = `${publisher}:${i + 1}`;
         if (outcome === undefined) found.push(`${name} has no result`);
         else if (typeof outcome === 'string') found.push(`${name} was ${outcome}`);
@@ -141,7 +150,8 @@ export class Audit {
   /** Total number of messages received by all subscriptions. */
   get deliveries(): number {
     let count = 0;
-    for (const { got } of this.subscriptions) for (const arrivals of got.values()) count += arrivals.length;
+    for (const { arrivalsByPublisher } of this.subscriptions)
+      for (const arrivals of arrivalsByPublisher.values()) count += arrivals.length;
     return count;
   }
 

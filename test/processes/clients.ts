@@ -27,12 +27,12 @@ export class Listener {
     private readonly subscription: Subscription,
     private readonly pongs: (() => void)[],
   ) {
-    const asking = setInterval(() => {
+    const pingTimer = setInterval(() => {
       if (pongs.length === 0) this.ping();
     }, PING_MS);
     this.closed = new Promise((resolve) =>
       socket.on('close', (code) => {
-        clearInterval(asking);
+        clearInterval(pingTimer);
         resolve(code);
       }),
     );
@@ -48,7 +48,7 @@ export class Listener {
       socket.on('error', reject);
       socket.on('close', (code) => {
         if (subscription !== null) audit.ended(subscription, code !== RESTART && !node.isRunning);
-        if (code !== RESTART && node.isRunning) audit.oddities.push(`${name} was closed with ${code}`);
+        if (code !== RESTART && node.isRunning) audit.anomalies.push(`${name} was closed with ${code}`);
         reject(new Error(`${name} was closed with ${code} before its subscribe was answered`));
       });
       socket.on('message', (bytes: Buffer) => {
@@ -73,9 +73,9 @@ export class Listener {
   }
 
   private ping(answered: () => void = () => {}): void {
-    const asked = this.audit.tick;
+    const sentAt = this.audit.tick;
     this.pongs.push(() => {
-      this.audit.lived(this.subscription, asked);
+      this.audit.markAlive(this.subscription, sentAt);
       answered();
     });
     if (this.socket.readyState === WebSocket.OPEN) this.socket.send('{"op":"ping"}');

@@ -2,12 +2,12 @@
 import { claimPorts } from '../ports.js';
 import { MAIN } from '../program.js';
 import { until } from '../until.js';
-import { Breaker } from './breaker.js';
 import { processOf } from './connections.js';
+import { FaultProxy } from './fault-proxy.js';
 import { NodeProcess } from './process.js';
 
 /** A profile that detects a silent member within three seconds. On a busy machine it can cause false positives. */
-export const IMPATIENT = 'cluster.profile=local';
+export const SHORT_TIMEOUTS = 'cluster.profile=local';
 
 export class Cluster {
   readonly nodes: NodeProcess[] = [];
@@ -34,7 +34,7 @@ export class Cluster {
       for (const node of cluster.nodes) node.program = program;
       const [first, ...rest] = cluster.nodes;
       await first.start([]);
-      await Promise.all(rest.map((node) => node.start([first.breaker.address])));
+      await Promise.all(rest.map((node) => node.start([first.proxy.address])));
       await cluster.agrees();
     } catch (error) {
       await cluster.stop();
@@ -46,11 +46,11 @@ export class Cluster {
   /** Adds a node without starting it. */
   async add(id: string): Promise<NodeProcess> {
     const [front, peers, api, grpc, redis, clients] = await claimPorts(6);
-    const breaker = new Breaker(front, peers, (port) => this.dialer(port, front), this.direct);
+    const proxy = new FaultProxy(front, peers, (port) => this.dialer(port, front), this.direct);
     const flags = [
       `node.id=${id}`,
       `cluster.port=${peers}`,
-      `cluster.advertise=${breaker.address}`,
+      `cluster.advertise=${proxy.address}`,
       `api.port=${api}`,
       `api.grpcPort=${grpc}`,
       `api.redisPort=${redis}`,
@@ -58,8 +58,8 @@ export class Cluster {
       'drainSeconds=1',
       ...this.settings,
     ];
-    const others = () => this.nodes.filter((other) => other !== node).map((other) => other.breaker.address);
-    const node: NodeProcess = new NodeProcess(id, flags, others, breaker);
+    const others = () => this.nodes.filter((other) => other !== node).map((other) => other.proxy.address);
+    const node: NodeProcess = new NodeProcess(id, flags, others, proxy);
     this.nodes.push(node);
     return node;
   }
@@ -73,27 +73,27 @@ export class Cluster {
 
   /** Resets the connections between two nodes and refuses new ones in both directions. */
   cut(one: NodeProcess, other: NodeProcess): void {
-    one.breaker.cut(other.id);
-    other.breaker.cut(one.id);
+    one.proxy.cut(other.id);
+    other.proxy.cut(one.id);
   }
 
   /** Blocks traffic from one node to another. The opposite direction stays open. */
   block(from: NodeProcess, to: NodeProcess): void {
-    to.breaker.block('in', from.id);
-    from.breaker.block('out', to.id);
+    to.proxy.block('in', from.id);
+    from.proxy.block('out', to.id);
   }
 
   /** Removes all network faults. */
   heal(): void {
-    for (const { breaker } of this.nodes) breaker.heal();
+    for (const { proxy } of this.nodes) proxy.heal();
   }
 
   /** Lists nodes that were declared dead while they were running, which happens on an overloaded machine. */
   falseDeaths(): { member: string; by: string }[] {
     return this.nodes.flatMap((node) =>
       node
-        .said('"event":"dead"')
-        .filter(({ member, time }) => this.nodes.some((one) => one.id === member && one.livedAt(Date.parse(time))))
+        .logged('"event":"dead"')
+        .filter(({ member, time }) => this.nodes.some((one) => one.id === member && one.aliveAt(Date.parse(time))))
         .map(({ member }) => ({ member, by: node.id })),
     );
   }

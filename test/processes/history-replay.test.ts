@@ -6,7 +6,7 @@ import { WebSocket } from 'ws';
 import { luaFolder } from '../node/cluster.js';
 import { until } from '../until.js';
 import { Cluster } from './cluster.js';
-import { withHistory } from './history/crowd.js';
+import { withHistory } from './history/workload.js';
 import type { NodeProcess } from './process.js';
 
 interface Frame {
@@ -58,7 +58,7 @@ t.test(
     await until(async () => !(await old.isReady()), 'the node drains');
     await t.rejects(publish(old, 'two'), /all nodes are shutting down/);
     const replacement = await cluster.add('node-2');
-    await replacement.start([old.breaker.address]);
+    await replacement.start([old.proxy.address]);
     await until(() => replacement.isReady(), 'the replacement is ready');
     t.equal((await publish(replacement, 'three')).o, 2);
     t.strictSame(await recover(t, replacement, `${one.ep}:1`), { recovered: true, texts: ['three'] });

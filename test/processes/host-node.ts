@@ -51,7 +51,7 @@ export class HostNode {
    * Returns the output of `lumesh members`. The command runs asynchronously, because the name server is in this
    * process.
    */
-  async told(): Promise<string> {
+  async output(): Promise<string> {
     const { stdout } = await promisify(execFile)(process.execPath, [MAIN, 'members', '--api', this.api]);
     return stdout;
   }

@@ -1,10 +1,10 @@
 /** Kills, pauses and replaces real processes under load. The cluster must recover without intervention. */
 import t from 'tap';
 import { until } from '../until.js';
-import { Cluster, IMPATIENT } from './cluster.js';
+import { Cluster, SHORT_TIMEOUTS } from './cluster.js';
 import { Load, probe, reaches, timeToAgree, timeToCount, underLoad } from './load.js';
 
-const cluster = await Cluster.start(3, [IMPATIENT, 'history=[{channels: ["faults"], size: 0, presence: true}]']);
+const cluster = await Cluster.start(3, [SHORT_TIMEOUTS, 'history=[{channels: ["faults"], size: 0, presence: true}]']);
 t.teardown(() => cluster.stop());
 const [first, second, third] = cluster.nodes;
 
@@ -12,7 +12,7 @@ t.test('Node failure: a killed node is removed and rejoins after a restart', asy
   const load = await underLoad(cluster);
   // The node that will be killed has a publisher too.
   await load.publish(second);
-  await until(() => load.audit.count > 100, 'publishes are under way');
+  await until(() => load.audit.count > 100, 'the workload is publishing');
   await timeToCount(third, 3);
   await second.end('SIGKILL');
   const [gone, ...left] = await Promise.all([
@@ -21,12 +21,12 @@ t.test('Node failure: a killed node is removed and rejoins after a restart', asy
     timeToCount(third, 2),
   ]);
   t.comment(`kill -9: node removed after ${gone} ms, its client after ${left.join(' and ')} ms`);
-  await until(async () => (await probe(first)).f === 0, 'publishes count for the living');
+  await until(async () => (await probe(first)).f === 0, 'publishes report no failed deliveries');
   await second.start();
   t.comment(`restart: views agree after ${await timeToAgree(cluster)} ms`);
   await load.listen(second, `again on ${second.id}`);
   await timeToCount(second, 3);
-  const misses = await load.settleUp(t, cluster);
+  const misses = await load.verify(t, cluster);
   // A false failure detection on a busy machine causes legitimate gaps.
   const mistaken = cluster.falseDeaths();
   if (mistaken.length > 0) t.comment(`running nodes declared dead: ${JSON.stringify(mistaken)}`);
@@ -36,15 +36,15 @@ t.test('Node failure: a killed node is removed and rejoins after a restart', asy
 
 t.test('Node failure: a paused node is removed and rejoins when it resumes', async (t) => {
   const load = await underLoad(cluster);
-  await until(() => load.audit.count > 50, 'publishes are under way');
+  await until(() => load.audit.count > 50, 'the workload is publishing');
   third.signal('SIGSTOP');
   t.comment(`SIGSTOP: node removed after ${await timeToAgree(cluster, [first, second])} ms`);
-  await until(async () => (await probe(first)).f === 0, 'publishes count for the living');
+  await until(async () => (await probe(first)).f === 0, 'publishes report no failed deliveries');
   third.signal('SIGCONT');
   t.comment(`SIGCONT: views agree after ${await timeToAgree(cluster)} ms`);
-  await until(() => third.isReady(), 'it is ready again');
+  await until(() => third.isReady(), 'the node is ready again');
   await reaches(first, 3);
-  await load.settleUp(t, cluster);
+  await load.verify(t, cluster);
 });
 
 t.test(
@@ -54,14 +54,14 @@ t.test(
     third.signal('SIGSTOP');
     await cluster.agrees([first, second]);
     const successor = await cluster.add(third.id);
-    await successor.start([first.breaker.address, second.breaker.address]);
+    await successor.start([first.proxy.address, second.proxy.address]);
     // Wait for agreement first. If the other nodes have lost each other on a busy machine, either process could keep the
     // ID.
     await cluster.agrees([first, second, successor]);
     third.signal('SIGCONT');
     t.equal(await listener.closed, 1012);
     t.equal(await third.exited(), 4);
-    const { address } = successor.breaker;
+    const { address } = successor.proxy;
     t.match(third.lines.join('\n'), new RegExp(`another process at ${address} uses the node ID ${third.id}`));
     await cluster.agrees([first, second, successor]);
     t.ok(await successor.isReady(), 'the replacement stays ready');

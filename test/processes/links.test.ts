@@ -4,10 +4,10 @@
  */
 import t from 'tap';
 import { until } from '../until.js';
-import { Cluster, IMPATIENT } from './cluster.js';
+import { Cluster, SHORT_TIMEOUTS } from './cluster.js';
 import { reaches, timeToAgree, underLoad } from './load.js';
 
-const cluster = await Cluster.start(3, [IMPATIENT]);
+const cluster = await Cluster.start(3, [SHORT_TIMEOUTS]);
 t.teardown(() => cluster.stop());
 const [first, second, third] = cluster.nodes;
 
@@ -16,33 +16,33 @@ t.test(
   async (t) => {
     const load = await underLoad(cluster);
     for (let round = 0; round < 3; round++) {
-      for (const { breaker } of cluster.nodes) breaker.reset();
+      for (const { proxy } of cluster.nodes) proxy.reset();
       await reaches(first, 3);
     }
-    for (const deaf of [true, false]) {
+    for (const blockInbound of [true, false]) {
       for (const other of [first, second]) {
-        if (deaf) cluster.block(other, third);
+        if (blockInbound) cluster.block(other, third);
         else cluster.block(third, other);
       }
       const ms = await timeToAgree(cluster, [first, second]);
-      t.comment(`${third.id} cannot ${deaf ? 'receive' : 'send'}: removed after ${ms} ms`);
+      t.comment(`${third.id} cannot ${blockInbound ? 'receive' : 'send'}: removed after ${ms} ms`);
       cluster.heal();
       t.comment(`healed: views agree after ${await timeToAgree(cluster)} ms`);
       await reaches(first, 3);
     }
-    await load.settleUp(t, cluster);
+    await load.verify(t, cluster);
   },
 );
 
 t.test('Link failure: two nodes without a direct link remain members through a relay', async (t) => {
   const load = await underLoad(cluster);
   cluster.cut(first, second);
-  await until(async () => (await first.stateOf(second.id)) === 'alive, not connected', 'the link is gone');
-  await until(async () => (await first.stateOf(second.id)) === `alive, through ${third.id}`, 'the third one relays');
+  await until(async () => (await first.stateOf(second.id)) === 'alive, not connected', 'the link is down');
+  await until(async () => (await first.stateOf(second.id)) === `alive, through ${third.id}`, 'the third node relays');
   await reaches(first, 3);
   t.equal((await first.members()).length, 3);
   cluster.heal();
   await cluster.agrees();
   await reaches(first, 3);
-  await load.settleUp(t, cluster);
+  await load.verify(t, cluster);
 });

@@ -4,8 +4,8 @@ import { until } from '../until.js';
 import { Audit } from './audit.js';
 import { Listener, Publisher } from './clients.js';
 import type { Cluster } from './cluster.js';
-import { findingsOf, type Miss } from './findings.js';
 import type { NodeProcess } from './process.js';
+import { findViolations, type Miss } from './violations.js';
 
 const CHANNEL = 'faults';
 
@@ -34,16 +34,16 @@ export class Load {
    * Stops the workload and asserts that each message was delivered once and in order or reported as missed, and that
    * the counts are correct. Returns the misses.
    */
-  async settleUp(t: Test, cluster: Cluster): Promise<readonly Miss[]> {
+  async verify(t: Test, cluster: Cluster): Promise<readonly Miss[]> {
     const { audit } = this;
     await Promise.all(this.publishers.map((publisher) => publisher.stop()));
     await Promise.all(this.listeners.map((listener) => listener.caughtUp()));
     const gaps = () => cluster.nodes.flatMap((node) => node.gaps());
-    const look = () => findingsOf(audit, gaps());
-    const silent = () => look().misses.filter(({ record }) => record === null);
+    const check = () => findViolations(audit, gaps());
+    const unreported = () => check().misses.filter(({ record }) => record === null);
     // Gaps are read from the logs, which may lag behind the messages.
-    await until(() => silent().length === 0, 'every miss has a record').catch(() => undefined);
-    const { misses, duplicates, disorders, miscounts, oddities } = look();
+    await until(() => unreported().length === 0, 'every missed message is reported').catch(() => undefined);
+    const { misses, duplicates, reorderings, miscounts, anomalies } = check();
     const incomplete = audit.incomplete();
     const refused = incomplete.filter((text) => text.endsWith('refused')).length;
     t.comment(`${audit.count} publishes, ${incomplete.length} incomplete, ${refused} refused`);
@@ -54,11 +54,11 @@ export class Load {
     const joinedAgain = new Set(cluster.falseDeaths().map(({ member }) => member));
     if (!this.publishers.some(({ node }) => joinedAgain.has(node?.id ?? '')))
       t.equal(refused, 0, 'no publish to a ready node is refused');
-    t.strictSame(silent().slice(0, 5), [], 'every miss is reported');
+    t.strictSame(unreported().slice(0, 5), [], 'every miss is reported');
     t.strictSame(duplicates.slice(0, 5), [], 'no message is duplicated');
-    t.strictSame(disorders.slice(0, 5), [], 'messages arrive in order');
+    t.strictSame(reorderings.slice(0, 5), [], 'messages arrive in order');
     t.strictSame(miscounts.slice(0, 5), [], 'counts match the deliveries');
-    t.strictSame(oddities.slice(0, 5), [], 'every publish has a result and no message is misrouted');
+    t.strictSame(anomalies.slice(0, 5), [], 'every publish has a result and no message is misrouted');
     for (const publisher of this.publishers) publisher.close();
     await Promise.all(this.listeners.map((listener) => listener.close()));
     return misses;
@@ -85,11 +85,11 @@ export async function probe(node: NodeProcess): Promise<{ s: number; f: number }
 
 /** Waits until a publish on the node reaches `count` subscribers without failures. */
 export function reaches(node: NodeProcess, count: number): Promise<void> {
-  const does = async () => {
+  const isReached = async () => {
     const { s, f } = await probe(node);
     return s === count && f === 0;
   };
-  return until(does, `a publish at ${node.id} reaches ${count} subscribers`);
+  return until(isReached, `a publish at ${node.id} reaches ${count} subscribers`);
 }
 
 /** Returns the milliseconds until the node reports the given presence count for the workload's channel. */

@@ -23,9 +23,9 @@ interface Change {
 }
 
 /** Reconstructs the member lists from webhook events. */
-class Book {
+class PresenceModel {
   readonly problems: string[] = [];
-  private readonly told = new Map<string, string>();
+  private readonly notified = new Map<string, string>();
   private readonly present = new Map(CHANNELS.map((channel) => [channel, new Set<string>()]));
 
   write(change: Change): void {
@@ -33,9 +33,9 @@ class Book {
     const name = `${channel} ${id}`;
     const text = JSON.stringify(change);
     // An event that was in flight when its node died may be repeated with the same ID.
-    if (this.told.get(name) === text) return;
-    if (this.told.has(name)) this.problems.push(`${name} is both ${this.told.get(name)} and ${text}`);
-    this.told.set(name, text);
+    if (this.notified.get(name) === text) return;
+    if (this.notified.has(name)) this.problems.push(`${name} is both ${this.notified.get(name)} and ${text}`);
+    this.notified.set(name, text);
     const there = this.present.get(channel)!;
     if (id.endsWith(':1')) there.clear();
     if (there.has(client) === (event === 'join')) this.problems.push(`${text}: it was so before`);
@@ -66,10 +66,10 @@ async function join(t: Test, node: NodeProcess): Promise<void> {
 t.test(
   'Presence: the clients of a killed node leave every list, and the webhook reports each leave once',
   async (t) => {
-    const book = new Book();
+    const model = new PresenceModel();
     const outside = createServer(async (request, response) => {
       const { events } = (await json(request)) as { events: Change[] };
-      for (const change of events) book.write(change);
+      for (const change of events) model.write(change);
       response.writeHead(204).end();
     }).listen(0, '127.0.0.1');
     await once(outside, 'listening');
@@ -86,7 +86,7 @@ t.test(
       until(async () => {
         const alive = nodes.filter(({ isUp }) => isUp);
         for (const channel of CHANNELS) {
-          const known = book.on(channel);
+          const known = model.on(channel);
           if (known.split(',').length !== clients) return false;
           for (const node of alive) if ((await listed(node, channel)) !== known) return false;
         }
@@ -101,8 +101,9 @@ t.test(
     await join(t, nodes[1]);
     await nodes[0].start();
     await agree(5);
-    const torn = cluster.falseDeaths();
-    if (torn.length > 0) t.comment('events are not checked because running nodes were declared dead', torn);
-    else t.strictSame(book.problems, []);
+    const falseDeaths = cluster.falseDeaths();
+    if (falseDeaths.length > 0)
+      t.comment('events are not checked because running nodes were declared dead', falseDeaths);
+    else t.strictSame(model.problems, []);
   },
 );

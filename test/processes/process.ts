@@ -2,8 +2,8 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { resolve as resolvePath } from 'node:path';
 import { MAIN } from '../program.js';
-import type { Breaker } from './breaker.js';
-import type { Gap } from './findings.js';
+import type { FaultProxy } from './fault-proxy.js';
+import type { Gap } from './violations.js';
 
 /** The log message of a gap. */
 const GAP = 'messages may have been missed';
@@ -33,7 +33,7 @@ export class NodeProcess {
   /** Log lines of all runs. */
   readonly lines: string[] = [];
   /** The time at which each run started and the time at which it was signaled to exit. */
-  private readonly lives: { readonly from: number; to: number }[] = [];
+  private readonly runs: { readonly from: number; to: number }[] = [];
 
   constructor(
     readonly id: string,
@@ -41,7 +41,7 @@ export class NodeProcess {
     /** Returns the default seeds. */
     private readonly others: () => readonly string[],
     /** The fault proxy in front of the cluster port. It is open while the process runs. */
-    readonly breaker: Breaker,
+    readonly proxy: FaultProxy,
   ) {}
 
   /** False as soon as the process is signaled to exit. */
@@ -66,7 +66,7 @@ export class NodeProcess {
 
   /** Starts the process and waits until the node is ready. */
   async start(seeds = this.others()): Promise<void> {
-    await this.breaker.open();
+    await this.proxy.open();
     const flags = [...this.flags, `cluster.seeds=${seeds.join(',')}`];
     // Run without the test runner's loaders and environment variables.
     const options = { silent: true, execArgv: [], env: { PATH: process.env.PATH } };
@@ -75,7 +75,7 @@ export class NodeProcess {
     const child = fork(this.program, ['start', ...flags.flatMap((flag) => ['--set', flag])], { ...options, cwd });
     this.child = child;
     this.over = new Promise((resolve) => child.once('close', (code, signal) => resolve(code ?? signal ?? 'unknown')));
-    this.lives.push({ from: Date.now(), to: Number.POSITIVE_INFINITY });
+    this.runs.push({ from: Date.now(), to: Number.POSITIVE_INFINITY });
     for (const stream of [child.stdout, child.stderr]) {
       let rest = '';
       stream?.on('data', (bytes: Buffer) => {
@@ -100,24 +100,24 @@ export class NodeProcess {
   /** Sends a signal and waits for the process to exit. Returns the exit code or the signal's name. */
   async end(signal: NodeJS.Signals): Promise<number | string> {
     const { child } = this;
-    const life = this.lives.at(-1);
-    if (child !== null && life !== undefined) life.to = Date.now();
+    const run = this.runs.at(-1);
+    if (child !== null && run !== undefined) run.to = Date.now();
     this.child = null;
     this.current = null;
     child?.kill(signal);
     const how = await this.over;
     // Close the proxy too, so that peers see refused connections.
-    await this.breaker.close();
+    await this.proxy.close();
     return how;
   }
 
   /** Returns true if the process was running at the given Unix time in milliseconds. */
-  livedAt(time: number): boolean {
-    return this.lives.some(({ from, to }) => from <= time && time <= to);
+  aliveAt(time: number): boolean {
+    return this.runs.some(({ from, to }) => from <= time && time <= to);
   }
 
   /** Returns the parsed log lines of all runs that contain `text`. */
-  said(text: string): Record<string, string>[] {
+  logged(text: string): Record<string, string>[] {
     return this.lines.filter((line) => line.includes(text)).map((line) => JSON.parse(line) as Record<string, string>);
   }
 
@@ -128,7 +128,7 @@ export class NodeProcess {
 
   /** Returns the gaps logged in all runs. */
   gaps(): Gap[] {
-    return this.said(GAP).map(({ peer, channel, time }) => ({ node: this.id, peer, channel, at: Date.parse(time) }));
+    return this.logged(GAP).map(({ peer, channel, time }) => ({ node: this.id, peer, channel, at: Date.parse(time) }));
   }
 
   /** Returns the IDs in the node's view, including its own. */

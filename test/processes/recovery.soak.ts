@@ -4,17 +4,17 @@
  */
 import t from 'tap';
 import { Cluster } from './cluster.js';
-import { Crowd, withHistory } from './history/crowd.js';
+import { HistoryWorkload, withHistory } from './history/workload.js';
 
-const size = (name: string, usual: number) => Number(process.env[`SOAK_${name}`] ?? usual);
+const size = (name: string, fallback: number) => Number(process.env[`SOAK_${name}`] ?? fallback);
 const SECONDS = size('SECONDS', 300);
 const KILL_SECONDS = size('KILL_SECONDS', 30);
 const NODES = size('NODES', 5);
 const MESSAGES = size('MESSAGES', 1000);
-const CROWD = {
-  kept: MESSAGES,
+const WORKLOAD = {
+  historySize: MESSAGES,
   channels: size('CHANNELS', 200),
-  followers: size('CLIENTS', 1000),
+  subscribers: size('CLIENTS', 1000),
   writers: 4,
   perSecond: size('PER_SECOND', 2000),
 };
@@ -22,15 +22,15 @@ const CROWD = {
 const pause = (seconds: number) => new Promise((resolve) => setTimeout(resolve, seconds * 1000));
 
 t.test(
-  `Recovery soak: ${CROWD.followers} clients on ${CROWD.channels} channels recover while nodes are killed`,
+  `Recovery soak: ${WORKLOAD.subscribers} clients on ${WORKLOAD.channels} channels recover while nodes are killed`,
   async (t) => {
     const cluster = await Cluster.start(NODES, withHistory(MESSAGES), { direct: true });
     t.teardown(() => cluster.stop());
     const { nodes } = cluster;
-    const crowd = await Crowd.begin(t, cluster, CROWD);
+    const workload = await HistoryWorkload.begin(t, cluster, WORKLOAD);
     const state = (what: string) =>
       t.comment(
-        `${what}: ${crowd.book.accepted} messages, ${crowd.recovered} recovered, ${crowd.unrecovered.length} not`,
+        `${what}: ${workload.model.accepted} messages, ${workload.recovered} recovered, ${workload.unrecovered.length} not`,
       );
 
     for (let second = 0; second < SECONDS; second += KILL_SECONDS) {
@@ -42,8 +42,8 @@ t.test(
       await cluster.agrees();
       state(`kill -9 of ${victim.id}`);
     }
-    const killed = crowd.unrecovered.length;
-    const returns = crowd.recovered + killed;
+    const killed = workload.unrecovered.length;
+    const returns = workload.recovered + killed;
     t.ok(killed <= returns / 1000, `${killed} of ${returns} recoveries failed`);
 
     for (const node of nodes) {
@@ -52,7 +52,7 @@ t.test(
       await cluster.agrees();
       state(`restart of ${node.id}`);
     }
-    t.strictSame(crowd.unrecovered.slice(killed), [], 'every recovery succeeds during a rolling restart');
-    await crowd.settleUp(t);
+    t.strictSame(workload.unrecovered.slice(killed), [], 'every recovery succeeds during a rolling restart');
+    await workload.verify(t);
   },
 );

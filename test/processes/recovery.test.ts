@@ -2,36 +2,36 @@
 import t from 'tap';
 import { until } from '../until.js';
 import { Cluster } from './cluster.js';
-import { Crowd, withHistory } from './history/crowd.js';
+import { HistoryWorkload, withHistory } from './history/workload.js';
 
-const KEPT = 1000;
+const HISTORY_SIZE = 1000;
 
 t.test(
   'Recovery: subscribers continue on other nodes without gaps or duplicates when leaders are killed',
   async (t) => {
-    const cluster = await Cluster.start(4, withHistory(KEPT));
+    const cluster = await Cluster.start(4, withHistory(HISTORY_SIZE));
     t.teardown(() => cluster.stop());
     const [first, second, ...rest] = cluster.nodes;
-    const crowd = await Crowd.begin(t, cluster, {
-      kept: KEPT,
+    const workload = await HistoryWorkload.begin(t, cluster, {
+      historySize: HISTORY_SIZE,
       channels: 16,
-      followers: 32,
+      subscribers: 32,
       writers: 2,
       perSecond: 200,
     });
-    const goOn = () => {
-      const goal = crowd.book.accepted + 100;
-      return until(() => crowd.book.accepted > goal, 'messages are accepted');
+    const awaitProgress = () => {
+      const goal = workload.model.accepted + 100;
+      return until(() => workload.model.accepted > goal, 'messages are accepted');
     };
-    await goOn();
+    await awaitProgress();
     await first.end('SIGKILL');
     await cluster.agrees([second, ...rest]);
     await first.start();
     await cluster.agrees();
-    await goOn();
+    await awaitProgress();
     await second.end('SIGKILL');
-    await goOn();
-    await crowd.settleUp(t);
-    t.ok(crowd.recovered > 0 && crowd.book.successions > 0, 'subscribers recovered and leaders changed');
+    await awaitProgress();
+    await workload.verify(t);
+    t.ok(workload.recovered > 0 && workload.model.leaderChanges > 0, 'subscribers recovered and leaders changed');
   },
 );

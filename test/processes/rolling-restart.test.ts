@@ -28,10 +28,10 @@ t.test('Rolling restart: no message is lost on three nodes under load', async (t
     await Promise.all([moved, load.listen(node, `again on ${node.id}`)]);
     await cluster.agrees();
     const before = audit.count;
-    await until(() => audit.count > before + 100, 'publishes pass through the whole mesh');
+    await until(() => audit.count > before + 100, 'another 100 messages are published');
   }
 
-  const misses = await load.settleUp(t, cluster);
+  const misses = await load.verify(t, cluster);
   t.strictSame(misses.slice(0, 5), [], `${misses.length} missing`);
   const incomplete = audit.incomplete(DEFAULTS.publishTimeoutMs);
   t.strictSame(incomplete.slice(0, 5), [], `${incomplete.length} publishes were incomplete`);

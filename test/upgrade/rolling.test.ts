@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import t, { type Test } from 'tap';
 import { WebSocket } from 'ws';
 import { Cluster } from '../processes/cluster.js';
-import { Crowd, withHistory } from '../processes/history/crowd.js';
+import { HistoryWorkload, withHistory } from '../processes/history/workload.js';
 import type { NodeProcess } from '../processes/process.js';
 import { MAIN } from '../program.js';
 import { until } from '../until.js';
@@ -57,8 +57,8 @@ t.test('Upgrade: a rolling upgrade from 0.1.0 and a rollback lose nothing', { sk
   const { nodes } = cluster;
   const inboxes = new Map<NodeProcess, string[]>();
   for (const node of nodes) inboxes.set(node, await connect(t, node));
-  const size = { kept: HISTORY_SIZE, channels: 6, followers: 12, writers: 2, perSecond: 50 };
-  const crowd = await Crowd.begin(t, cluster, size);
+  const size = { historySize: HISTORY_SIZE, channels: 6, subscribers: 12, writers: 2, perSecond: 50 };
+  const workload = await HistoryWorkload.begin(t, cluster, size);
 
   for (const program of [MAIN, baseline]) {
     for (const node of nodes) {
@@ -81,14 +81,14 @@ t.test('Upgrade: a rolling upgrade from 0.1.0 and a rollback lose nothing', { sk
         await until(() => inbox.length >= expected.length, `${step}: the client on ${id} receives every message`);
         t.strictSame(inbox.splice(0).sort(), expected.sort(), `${step}: the client on ${id} receives each one once`);
       }
-      const goal = crowd.book.accepted + 12;
-      await until(() => crowd.book.accepted >= goal, `${step}: channels with history accept messages`);
+      const goal = workload.model.accepted + 12;
+      await until(() => workload.model.accepted >= goal, `${step}: channels with history accept messages`);
     }
   }
 
-  await crowd.settleUp(t);
-  t.ok(crowd.recovered > 0, 'subscribers reconnected and recovered');
-  t.strictSame(crowd.unrecovered, [], 'no recovery failed');
+  await workload.verify(t);
+  t.ok(workload.recovered > 0, 'subscribers reconnected and recovered');
+  t.strictSame(workload.unrecovered, [], 'no recovery failed');
   const logs = nodes.flatMap(({ lines }) => lines);
   t.strictSame(
     logs.filter((line) => /what no node sends|malformed|peer_denied|"level":"(error|fatal)"/.test(line)),

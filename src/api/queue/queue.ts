@@ -72,7 +72,11 @@ export class Queue {
     const logFields = { topic, client: clientId };
     const { maxTopics, topicSize, maxBytes } = this.limits;
     if (!this.topics.has(topic) && this.topics.size >= maxTopics)
-      return this.refused('queue_topics', logFields, `the queue has ${maxTopics} topics already (lua.queue.maxTopics)`);
+      return this.refused(
+        'queue_topics',
+        logFields,
+        `the queue is limited to ${maxTopics} topics (lua.queue.maxTopics)`,
+      );
     if ((this.topics.get(topic)?.items.length ?? 0) >= topicSize)
       return this.refused(
         'queue_full',
@@ -83,8 +87,8 @@ export class Queue {
     const event = `${head},"t":${JSON.stringify(topic)},"d":${json}${EVENT_END}`;
     const bytes = Buffer.byteLength(event);
     if (this.bytes + bytes > maxBytes) {
-      const held = `${this.bytes} of ${maxBytes} bytes are held (lua.queue.maxBytes)`;
-      return this.refused('queue_bytes', logFields, `the queue has no room for ${bytes} bytes: ${held}`);
+      const held = `${this.bytes} of ${maxBytes} bytes are in use (lua.queue.maxBytes)`;
+      return this.refused('queue_bytes', logFields, `cannot queue ${bytes} bytes: ${held}`);
     }
     this.bytes += bytes;
     const done = (): void => {
@@ -108,7 +112,7 @@ export class Queue {
       if (problem !== null) return new MeshError('invalid_argument', problem);
     }
     if (!isWindow(window)) {
-      return new MeshError('invalid_argument', `k must be a whole number from 1 to ${MAX_WINDOW}, or left out`);
+      return new MeshError('invalid_argument', `k must be an integer from 1 to ${MAX_WINDOW}, or omitted`);
     }
     if ((this.states.get(consumer)?.topics.length ?? 0) > 0)
       return new MeshError('already_consuming', 'this connection is already consuming');
@@ -206,7 +210,10 @@ export class Queue {
     const unknown = list.filter((number) => !acknowledged(state, number));
     if (state !== undefined) this.resume(state);
     if (unknown.length === 0) return null;
-    return new MeshError('invalid_argument', `q: this connection has no value ${excerpt(unknown[0])} to acknowledge`);
+    return new MeshError(
+      'invalid_argument',
+      `q: value ${excerpt(unknown[0])} is not awaiting acknowledgement on this connection`,
+    );
   }
 
   /** Returns true if the consumer is active or still has outstanding values. */

@@ -84,9 +84,10 @@ t.test('Authenticator: metrics and health need no authentication unless configur
   const users = [{ username: 'a', password: 'b', roles: ['read'] }];
   const open = await live(t, { users });
   for (const path of ['/metrics', '/healthz', '/readyz']) t.equal((await fetch(open.url + path)).status, 200, path);
-  const shut = await live(t, { users, metrics: 'users' });
-  for (const path of ['/metrics', '/healthz', '/readyz']) t.equal((await fetch(shut.url + path)).status, 401, path);
-  t.equal((await fetch(`${shut.url}/metrics`, { headers: basic('a:b') })).status, 200);
+  const restricted = await live(t, { users, metrics: 'users' });
+  for (const path of ['/metrics', '/healthz', '/readyz'])
+    t.equal((await fetch(restricted.url + path)).status, 401, path);
+  t.equal((await fetch(`${restricted.url}/metrics`, { headers: basic('a:b') })).status, 200);
 });
 
 t.test('Authenticator: restricts a user to the configured addresses', async (t) => {
@@ -247,19 +248,19 @@ t.test('Authenticator: concurrent logins with the same password all succeed', as
 
 t.test('LoginThrottle: the delay doubles up to ten seconds and resets after ten minutes', async (t) => {
   let now = 0;
-  const brake = new LoginThrottle(() => now);
+  const throttle = new LoginThrottle(() => now);
   const waits = [];
   for (let i = 0; i < 12; i++) {
-    brake.failed('x');
-    const wait = brake.delayMs('x') ?? 0;
+    throttle.failed('x');
+    const wait = throttle.delayMs('x') ?? 0;
     waits.push(wait);
     now += wait + 20_000;
   }
   t.strictSame(waits, [0, 0, 0, 0, 0, 1000, 2000, 4000, 8000, 10_000, 10_000, 10_000]);
-  t.equal(brake.delayMs('y'), 0);
+  t.equal(throttle.delayMs('y'), 0);
   now += 700_000;
-  brake.failed('x');
-  t.equal(brake.delayMs('x'), 0);
+  throttle.failed('x');
+  t.equal(throttle.delayMs('x'), 0);
 });
 
 t.test('LoginThrottle: delays API key guesses but not a cached key', async (t) => {
@@ -270,17 +271,17 @@ t.test('LoginThrottle: delays API key guesses but not a cached key', async (t) =
     (ms) => waited.push(ms),
   );
   const outcomes: string[] = [];
-  const bring = (key: string, address: string) =>
+  const attempt = (key: string, address: string) =>
     access.loginByKey(key, address, (error) => void outcomes.push(error?.kind ?? 'in'));
-  bring('right', '10.0.0.1');
+  attempt('right', '10.0.0.1');
   t.strictSame(outcomes.splice(0), ['in']);
-  for (let i = 0; i < 6; i++) bring(`guess ${i}`, '10.0.0.1');
-  for (let i = 0; i < 6; i++) bring(`guess ${i}`, '10.0.0.2');
+  for (let i = 0; i < 6; i++) attempt(`guess ${i}`, '10.0.0.1');
+  for (let i = 0; i < 6; i++) attempt(`guess ${i}`, '10.0.0.2');
   outcomes.length = 0;
   waited.length = 0;
-  bring('right', '10.0.0.2');
+  attempt('right', '10.0.0.2');
   t.strictSame([outcomes, waited], [[], [1000]], 'delays a correct key from a throttled address');
-  bring('right', '10.0.0.1');
+  attempt('right', '10.0.0.1');
   t.strictSame(outcomes, ['in']);
 });
 

@@ -251,15 +251,15 @@ t.test('gRPC Subscribe: accepts channels and patterns together and reports the m
   const call = subscribe(client, ['room.1'], undefined, ['room.*', '*.1']);
   call.on('error', () => {});
   const metadata = once(call, 'metadata');
-  let told = false;
+  let notified = false;
   call.once('metadata', () => {
-    told = true;
+    notified = true;
   });
   while (known.length < 3) await new Promise(setImmediate);
   known.pop()!();
   known.pop()!();
   await unary(client, 'publish', { channel: 'elsewhere', data: Buffer.from('x') });
-  t.notOk(told, 'withholds the metadata until every subscription is confirmed');
+  t.notOk(notified, 'withholds the metadata until every subscription is confirmed');
   known.pop()!();
   await metadata;
   const messages: unknown[] = [];
@@ -413,12 +413,12 @@ t.test("gRPC health: reflects the node's readiness", async (t) => {
   const watch = (health as unknown as { watch(request: object): grpc.ClientReadableStream<object> }).watch(service);
   watch.on('error', () => undefined);
   const watched = watch.iterator();
-  const heard = async () => (await watched.next()).value;
-  t.strictSame(await heard(), { status: 'SERVING' });
+  const nextStatus = async () => (await watched.next()).value;
+  t.strictSame(await nextStatus(), { status: 'SERVING' });
   for (let i = 0; i < 5; i++) await status();
   mesh.reasons = ['joining'];
   t.strictSame(await status(), { status: 'NOT_SERVING' });
-  t.strictSame(await heard(), { status: 'NOT_SERVING' }, 'notifies a watcher only of changes');
+  t.strictSame(await nextStatus(), { status: 'NOT_SERVING' }, 'notifies a watcher only of changes');
   mesh.reasons = [];
   t.strictSame(await status(), { status: 'SERVING' });
   watch.cancel();

@@ -82,10 +82,10 @@ const BAD: readonly (readonly [string, string, string, RegExp])[] = [
   ['not JSON', '/v1/mesh/publish', '{"c":', /the body must be a JSON object/],
   ['a list', '/v1/mesh/publish', '[]', /the body must be a JSON object/],
   ['nothing', '/v1/mesh/publish', '', /the body must be a JSON object/],
-  ['no channel', '/v1/mesh/publish', '{"d":"x"}', /c is missing: the channel, a string/],
+  ['no channel', '/v1/mesh/publish', '{"d":"x"}', /c is required: the channel name as a string/],
   ['a channel with white space', '/v1/mesh/publish', '{"c":"a b","d":"x"}', /white space/],
   ['a long channel', '/v1/mesh/publish', `{"c":"${'é'.repeat(513)}","d":"x"}`, /at most 1024 bytes/],
-  ['no data', '/v1/mesh/publish', '{"c":"a"}', /d is missing: the data, a string/],
+  ['no data', '/v1/mesh/publish', '{"c":"a"}', /d is required: the message data as a string/],
   ['non-string data', '/v1/mesh/publish', '{"c":"a","d":1}', /d must be a string, not number/],
   ['half a surrogate pair', '/v1/mesh/publish', '{"c":"a","d":"\\ud800"}', /surrogate/],
   ['an unknown type', '/v1/mesh/publish', '{"c":"a","d":"x","t":"blob"}', /t must be/],
@@ -299,7 +299,7 @@ t.test('HTTP API: the origin check ignores ports and exempts Bearer tokens', asy
 t.test('HTTP API: names the setting if the port is already in use', async (t) => {
   const { api } = await live(t);
   await t.rejects(live(t, { api: { port: api.httpPort } }), {
-    message: /api\.port: port \d+ on 127\.0\.0\.1 is taken/,
+    message: /api\.port: cannot listen on 127\.0\.0\.1:\d+: address already in use/,
   });
 });
 

@@ -49,9 +49,9 @@ async function documented(t: import('tap').Test) {
     const path = entry.path.replace('{channel}', encodeURIComponent(entry.operation.parameters?.[0]?.example ?? ''));
     const init = body === undefined ? {} : { body: JSON.stringify(body) };
     const response = await fetch(running.url + path, { method: entry.verb, ...init });
-    const said = entry.operation.responses[response.status];
-    t.ok(said, `${what}: status ${response.status} is documented`);
-    const [type, media] = Object.entries(said?.content ?? {})[0] ?? [];
+    const declared = entry.operation.responses[response.status];
+    t.ok(declared, `${what}: status ${response.status} is documented`);
+    const [type, media] = Object.entries(declared?.content ?? {})[0] ?? [];
     t.ok(response.headers.get('content-type')?.startsWith(type ?? '?'), `${what}: content type`);
     if (type === 'application/json' && media) {
       const result = validator(media.schema, document).safeParse(await response.json());

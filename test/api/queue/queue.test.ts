@@ -220,11 +220,14 @@ t.test('Queue: a consumer can acknowledge values after it cancels', async (t) =>
 t.test('Queue: reports an unknown acknowledgment number and applies the valid ones', async (t) => {
   const { queue, turn } = local();
   const one = new FakeConsumer();
-  t.match(queue.acknowledge(one, 1), { code: 101, message: 'q: this connection has no value 1 to acknowledge' });
+  t.match(queue.acknowledge(one, 1), {
+    code: 101,
+    message: 'q: value 1 is not awaiting acknowledgement on this connection',
+  });
   queue.consume(one, ['a'], 10);
   push(queue, 'a', 1, 2);
   turn();
-  t.match(queue.acknowledge(one, 77), { code: 101, message: /no value 77/ });
+  t.match(queue.acknowledge(one, 77), { code: 101, message: /value 77 is not awaiting acknowledgement/ });
   for (const wrong of ['1', null, undefined, {}, 1.5, [one.numbers.get(1), '1']]) {
     t.match(queue.acknowledge(one, wrong), { code: 101, message: /^q must be the number of a value/ });
   }
@@ -233,7 +236,7 @@ t.test('Queue: reports an unknown acknowledgment number and applies the valid on
   for (const window of [0, -1, 1.5, 10_001, '5', true]) {
     t.match(queue.consume(new FakeConsumer(), ['a'], window), {
       code: 101,
-      message: /^k must be a whole number from 1/,
+      message: /^k must be an integer from 1/,
     });
   }
 });
@@ -291,7 +294,9 @@ t.test('Queue: supports acknowledgment and redelivery over WebSocket', async (t)
   t.equal(await first.next(), '{"e":"queue.pop","p":{"n":"node-1","c":"7","t":"login","d":"ann","q":1},"id":null}');
   await first.next();
   t.equal(await first.ask({ m: 'queue.ack', p: { q: 1 }, i: 5 }), '{"E":null,"r":{"s":true},"i":5}');
-  t.match(JSON.parse(await first.ask({ m: 'queue.ack', p: { q: [1] } })), { E: { c: 101, m: /no value 1/ } });
+  t.match(JSON.parse(await first.ask({ m: 'queue.ack', p: { q: [1] } })), {
+    E: { c: 101, m: /value 1 is not awaiting acknowledgement/ },
+  });
   first.ws.terminate();
   const second = await socket();
   await second.ask({ m: 'queue.pop', p: { t: ['login'], k: 10 } });
@@ -309,7 +314,7 @@ t.test('Queue: enforces the topic size and count limits and rejects invalid topi
     error: 'topic a is full: 2 values are queued (lua.queue.topicSize)',
   });
   push(queue, 'b', 1);
-  t.match(queue.push('c', '1', '1'), { ok: false, error: /2 topics already/ });
+  t.match(queue.push('c', '1', '1'), { ok: false, error: /is limited to 2 topics/ });
   t.match(queue.push('', '1', '1'), { ok: false });
   t.strictSame(drops, ['queue_full', 'queue_topics']);
   t.match(queue.consume(new FakeConsumer(), ['c']), { code: 201 });
@@ -328,7 +333,7 @@ t.test('Queue: counts values against the byte limit until they are complete', as
   t.equal(queue.heldBytes, 2 * size);
   const full = {
     ok: false,
-    error: `the queue has no room for ${size} bytes: ${2 * size} of ${2 * size} bytes are held (lua.queue.maxBytes)`,
+    error: `cannot queue ${size} bytes: ${2 * size} of ${2 * size} bytes are in use (lua.queue.maxBytes)`,
   };
   t.strictSame([queue.push('a', '1', value), queue.push('c', '1', value)], [full, full]);
   t.strictSame(drops, ['queue_bytes', 'queue_bytes']);

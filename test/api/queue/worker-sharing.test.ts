@@ -4,12 +4,14 @@ import type { Consumer } from '../../../src/api/queue/consumer.js';
 import { Queue } from '../../../src/api/queue/queue.js';
 import { type QueueSiblings, shareQueue } from '../../../src/api/queue/worker-sharing.js';
 
-type Told = (from: string, body: unknown) => void;
+type MessageHandler = (from: string, body: unknown) => void;
 
 /** Creates workers that exchange JSON messages through an ordered in-memory list. */
 function machine(...keys: string[]) {
   const due: (() => void)[] = [];
-  const nodes = new Map(keys.map((key) => [key, { ops: new Map<string, Told>(), changed: [] as (() => void)[] }]));
+  const nodes = new Map(
+    keys.map((key) => [key, { ops: new Map<string, MessageHandler>(), changed: [] as (() => void)[] }]),
+  );
   const queues = new Map<string, Queue>();
   const borrowers = new Map<string, ReturnType<typeof shareQueue>>();
   const meter = { count() {}, observe() {} };
@@ -44,7 +46,7 @@ function machine(...keys: string[]) {
   };
 }
 
-class Taker implements Consumer {
+class FakeConsumer implements Consumer {
   readonly got: number[] = [];
   readonly again: number[] = [];
   readonly numbers: number[] = [];
@@ -71,20 +73,20 @@ t.test(
     const { queue, settle } = machine('a', 'b', 'c');
     push(queue('b'), 1, 2, 3);
     push(queue('c'), 11, 12);
-    const taker = new Taker();
-    t.equal(queue('a').consume(taker, ['jobs']), null);
+    const consumer = new FakeConsumer();
+    t.equal(queue('a').consume(consumer, ['jobs']), null);
     settle();
     t.strictSame(
-      taker.got.filter((value) => value < 10),
+      consumer.got.filter((value) => value < 10),
       [1, 2, 3],
     );
     t.strictSame(
-      taker.got.filter((value) => value > 10),
+      consumer.got.filter((value) => value > 10),
       [11, 12],
     );
     push(queue('b'), 4);
     settle();
-    t.equal(taker.got.at(-1), 4);
+    t.equal(consumer.got.at(-1), 4);
     for (const key of ['a', 'b', 'c']) t.strictSame([waiting(queue(key)), lent(queue(key))], [0, 0], key);
   },
 );
@@ -92,44 +94,44 @@ t.test(
 t.test('Queue sharing: borrows at most the window and forwards acknowledgments to the lender', async (t) => {
   const { queue, settle } = machine('a', 'b');
   push(queue('b'), 1, 2, 3, 4, 5);
-  const taker = new Taker();
-  queue('a').consume(taker, ['jobs'], 2);
+  const consumer = new FakeConsumer();
+  queue('a').consume(consumer, ['jobs'], 2);
   settle();
-  t.strictSame(taker.got, [1, 2]);
+  t.strictSame(consumer.got, [1, 2]);
   t.strictSame([waiting(queue('b')), lent(queue('b'))], [3, 2]);
-  queue('a').acknowledge(taker, taker.numbers.shift());
+  queue('a').acknowledge(consumer, consumer.numbers.shift());
   settle();
-  t.strictSame(taker.got, [1, 2, 3]);
+  t.strictSame(consumer.got, [1, 2, 3]);
   t.strictSame([waiting(queue('b')), lent(queue('b'))], [2, 2]);
 });
 
 t.test('Queue sharing: consumers on two workers receive each value exactly once', async (t) => {
   const { queue, settle } = machine('a', 'b');
-  const takers = [new Taker(), new Taker()];
-  queue('a').consume(takers[0], ['jobs']);
-  queue('b').consume(takers[1], ['jobs']);
+  const consumers = [new FakeConsumer(), new FakeConsumer()];
+  queue('a').consume(consumers[0], ['jobs']);
+  queue('b').consume(consumers[1], ['jobs']);
   settle();
   for (let value = 0; value < 20; value++) push(queue(value % 2 === 0 ? 'a' : 'b'), value);
   settle();
   t.strictSame(
-    [...takers[0].got, ...takers[1].got].sort((a, b) => a - b),
+    [...consumers[0].got, ...consumers[1].got].sort((a, b) => a - b),
     Array.from({ length: 20 }, (_, i) => i),
   );
-  for (const { got } of takers) t.ok(got.length > 0);
+  for (const { got } of consumers) t.ok(got.length > 0);
   for (const key of ['a', 'b']) t.strictSame([waiting(queue(key)), lent(queue(key))], [0, 0]);
 });
 
 t.test('Queue sharing: returns incomplete values to the lender for redelivery', async (t) => {
   const { queue, settle } = machine('a', 'b');
   push(queue('b'), 1, 2, 3);
-  const lazy = new Taker();
+  const lazy = new FakeConsumer();
   queue('a').consume(lazy, ['jobs'], 2);
   settle();
   queue('a').gone(lazy);
   settle();
   t.strictSame([waiting(queue('b')), lent(queue('b'))], [3, 0]);
   t.equal(waiting(queue('a')), 0);
-  const next = new Taker();
+  const next = new FakeConsumer();
   queue('b').consume(next, ['jobs'], 10);
   settle();
   t.strictSame(next.got, [1, 2, 3]);
@@ -139,15 +141,15 @@ t.test('Queue sharing: returns incomplete values to the lender for redelivery', 
 t.test('Queue sharing: requeues values if the borrower dies and keeps them if the lender dies', async (t) => {
   const { queue, settle, die } = machine('a', 'b', 'c');
   push(queue('b'), 1, 2);
-  queue('a').consume(new Taker(), ['jobs'], 10);
+  queue('a').consume(new FakeConsumer(), ['jobs'], 10);
   settle();
   t.equal(lent(queue('b')), 2);
   die('a');
-  const taker = new Taker();
-  queue('c').consume(taker, ['jobs'], 10);
+  const consumer = new FakeConsumer();
+  queue('c').consume(consumer, ['jobs'], 10);
   settle();
   t.strictSame(
-    [taker.got, taker.again],
+    [consumer.got, consumer.again],
     [
       [1, 2],
       [1, 2],
@@ -155,38 +157,38 @@ t.test('Queue sharing: requeues values if the borrower dies and keeps them if th
   );
   die('b');
   settle();
-  t.equal(queue('c').acknowledge(taker, taker.numbers), null);
+  t.equal(queue('c').acknowledge(consumer, consumer.numbers), null);
 });
 
 t.test('Queue sharing: a remote consumer can create topics beyond the local limit', async (t) => {
   const { queue, settle } = machine('a', 'b');
   queue('b').push('one', '77', '1');
   queue('b').push('two', '77', '1');
-  const taker = new Taker();
-  queue('a').consume(taker, ['jobs', 'one']);
+  const consumer = new FakeConsumer();
+  queue('a').consume(consumer, ['jobs', 'one']);
   settle();
-  t.strictSame(taker.got, [1]);
+  t.strictSame(consumer.got, [1]);
   push(queue('b'), 5);
   settle();
-  t.strictSame(taker.got, [1, 5]);
+  t.strictSame(consumer.got, [1, 5]);
 });
 
 t.test('Queue sharing: the lender keeps no state for topics that are no longer used', async (t) => {
   const { queue, lends, settle } = machine('a', 'b');
   for (let i = 0; i < 50; i++) {
-    const taker = new Taker();
-    queue('a').consume(taker, [`t${i}`], 10);
+    const consumer = new FakeConsumer();
+    queue('a').consume(consumer, [`t${i}`], 10);
     queue('b').push(`t${i}`, '77', '1');
     settle();
-    t.strictSame([taker.got, lends('b')], [[1], [`t${i}`]]);
-    queue('a').cancel(taker);
+    t.strictSame([consumer.got, lends('b')], [[1], [`t${i}`]]);
+    queue('a').cancel(consumer);
     settle();
     t.strictSame(lends('b'), [`t${i}`], 'keeps the borrower while a value is outstanding');
-    queue('a').acknowledge(taker, taker.numbers);
+    queue('a').acknowledge(consumer, consumer.numbers);
     settle();
     t.strictSame(lends('b'), []);
   }
-  const last = new Taker();
+  const last = new FakeConsumer();
   queue('a').consume(last, ['jobs'], 10);
   push(queue('b'), 1);
   settle();

@@ -35,7 +35,7 @@ t.test('WebSocket API: ignores unknown fields and rejects unknown methods and in
   t.match(JSON.parse(await client.ask('[1]')), { E: { c: 101 } });
   t.match(JSON.parse(await client.ask({ m: 'version', i: {} })), { E: { c: 101 } });
   t.match(JSON.parse(await client.ask({ m: 'version', p: [1], i: 4 })), { E: { c: 101 }, i: 4 });
-  t.match(JSON.parse(await client.ask({ m: 'mesh.publish', i: 5 })), { E: { c: 101, m: /d is missing/ }, i: 5 });
+  t.match(JSON.parse(await client.ask({ m: 'mesh.publish', i: 5 })), { E: { c: 101, m: /d is required/ }, i: 5 });
   t.equal(await client.ask('ping'), 'pong');
 });
 
@@ -186,7 +186,7 @@ t.test('WebSocket API: preserves publish order if the subscriber publishes in th
 t.test('WebSocket API: pattern events name the matching pattern', async (t) => {
   const { socket, mesh } = await live(t);
   const [client, publisher] = [await socket(), await socket()];
-  const said = async () => JSON.parse(await client.next());
+  const nextMessage = async () => JSON.parse(await client.next());
   t.equal(
     await client.ask({ m: 'mesh.psubscribe', p: { p: ['room.*', '*"1'] }, i: 1 }),
     '{"E":null,"r":{"s":true},"i":1}',
@@ -194,12 +194,12 @@ t.test('WebSocket API: pattern events name the matching pattern', async (t) => {
   await client.ask({ m: 'mesh.subscribe', p: { c: ['room."1'] } });
   t.match(JSON.parse(await publisher.ask({ m: 'mesh.publish', p: { c: 'room."1', d: 'hi' } })), { r: { s: 3, f: 0 } });
   const message = { c: 'room."1', t: 'text', d: 'hi' };
-  t.strictSame(await said(), { e: 'mesh.psubscribe', p: { p: 'room.*', ...message } });
-  t.strictSame(await said(), { e: 'mesh.psubscribe', p: { p: '*"1', ...message } });
-  t.strictSame(await said(), { e: 'mesh.subscribe', p: message });
+  t.strictSame(await nextMessage(), { e: 'mesh.psubscribe', p: { p: 'room.*', ...message } });
+  t.strictSame(await nextMessage(), { e: 'mesh.psubscribe', p: { p: '*"1', ...message } });
+  t.strictSame(await nextMessage(), { e: 'mesh.subscribe', p: message });
   await client.ask({ m: 'mesh.unsubscribe' });
   await publisher.ask({ m: 'mesh.publish', p: { c: 'room.2', d: 'AP8=', t: 'binary' } });
-  t.strictSame(await said(), { e: 'mesh.psubscribe', p: { p: 'room.*', c: 'room.2', t: 'binary', d: 'AP8=' } });
+  t.strictSame(await nextMessage(), { e: 'mesh.psubscribe', p: { p: 'room.*', c: 'room.2', t: 'binary', d: 'AP8=' } });
   await client.ask({ m: 'mesh.punsubscribe' });
   t.strictSame(new Set([...mesh.subscribers.values()].map(({ size }) => size)), new Set([0]));
   t.match(JSON.parse(await client.ask({ m: 'mesh.psubscribe', p: { c: ['room.*'] } })), {

@@ -216,7 +216,7 @@ t.test('TcpListener: names the port in the error if it is in use', async (t) => 
   const other = setup();
   t.teardown(() => other.gateway.close());
   await t.rejects(other.gateway.listenSocket({ ...SOCKET, port }, new EchoScript()), {
-    message: `port ${port} on 127.0.0.1 is taken by another process. Free it, or set another`,
+    message: `cannot listen on 127.0.0.1:${port}: address already in use`,
   });
 });
 

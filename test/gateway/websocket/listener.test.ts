@@ -373,7 +373,7 @@ t.test('WebSocketListener: names the port or address in the error if it cannot l
   });
   await one.gateway.listenWebSocket(config, one.script);
   await t.rejects(two.gateway.listenWebSocket(config, two.script), {
-    message: `port ${port} on 127.0.0.1 is taken by another process. Free it, or set another`,
+    message: `cannot listen on 127.0.0.1:${port}: address already in use`,
   });
   await t.rejects(two.gateway.listenWebSocket({ ...config, bind: '192.0.2.1' }, two.script), {
     message: /this machine has no address 192\.0\.2\.1/,

@@ -18,14 +18,14 @@ function twelve() {
   const others = reports.map((_, i) => i).filter((i) => !owners.includes(i));
   const nameOf = (node: number): string => stage.site(node).nodeId;
   const report = (node: number, waitMs = 20): ChannelReport => {
-    let told: ChannelReport | null = null;
+    let result: ChannelReport | null = null;
     stage.sim.time.turn(stage.node(node), () =>
       reports[node]('c', (answer) => {
-        told = answer;
+        result = answer;
       }),
     );
     stage.run(waitMs);
-    return told!;
+    return result!;
   };
   return { stage, owners, others, report, nameOf };
 }
@@ -40,13 +40,13 @@ t.test('Channel report: all twelve nodes report the same subscribers, owners and
   stage.subscribed(owners[1], 'c');
   const subscribers = { [nameOf(others[0])]: 2, [nameOf(others[5])]: 1, [nameOf(owners[1])]: 1 };
   for (let node = 0; node < 12; node++) {
-    const told = report(node);
-    t.strictSame(told.subscribers, subscribers, nameOf(node));
-    t.strictSame(told.owners, owners.map(nameOf));
-    t.strictSame(names(told), Object.keys(subscribers).sort(), `route from ${nameOf(node)}`);
-    for (const { nodeId, why } of told.route)
+    const result = report(node);
+    t.strictSame(result.subscribers, subscribers, nameOf(node));
+    t.strictSame(result.owners, owners.map(nameOf));
+    t.strictSame(names(result), Object.keys(subscribers).sort(), `route from ${nameOf(node)}`);
+    for (const { nodeId, why } of result.route)
       t.equal(why, nodeId === nameOf(node) ? 'subscribers here' : 'interest', `${nodeId} at ${nameOf(node)}`);
-    t.strictSame(told.lookup, owners.includes(node) ? null : { answeredBy: nameOf(owners[0]) });
+    t.strictSame(result.lookup, owners.includes(node) ? null : { answeredBy: nameOf(owners[0]) });
   }
   t.end();
 });
@@ -68,14 +68,14 @@ t.test('Channel report: a channel without subscribers has an empty route and nam
 
 t.test('Channel report: the route includes lingering interest of a member or an owner', (t) => {
   const { stage, owners, others, report, nameOf } = twelve();
-  const [asked, other] = others;
+  const [origin, other] = others;
   for (const node of [owners[0], other]) {
     stage.subscribed(node, 'c');
     stage.unsubscribe(node, 'c');
-    const told = report(asked);
-    t.strictSame([told.subscribers, told.route], [{}, [{ nodeId: nameOf(node), why: 'interest' }]]);
+    const result = report(origin);
+    t.strictSame([result.subscribers, result.route], [{}, [{ nodeId: nameOf(node), why: 'interest' }]]);
     stage.run(1500);
-    t.strictSame(report(asked).route, []);
+    t.strictSame(report(origin).route, []);
   }
   t.end();
 });
@@ -90,40 +90,40 @@ t.test('Channel report: a node that holds a lease needs no lookup', (t) => {
 
 t.test('Channel report: skips unresponsive owners and routes to every member if no owner responds', (t) => {
   const { stage, owners, others, report, nameOf } = twelve();
-  const [asked, other] = others;
+  const [origin, other] = others;
   stage.subscribed(other, 'c');
-  const everybody = [...owners, ...others].filter((node) => node !== asked).map(nameOf);
+  const everybody = [...owners, ...others].filter((node) => node !== origin).map(nameOf);
   for (const [i, owner] of owners.entries()) {
-    stage.hold(owner, asked);
-    const told = report(asked, ASK_TIMEOUT_MS + 1);
-    t.equal(told.subscribers[nameOf(owner)], null);
-    t.strictSame(told.lookup, { answeredBy: i + 1 < owners.length ? nameOf(owners[i + 1]) : null });
-    t.strictSame(names(told), i + 1 < owners.length ? [nameOf(other)] : everybody.sort());
+    stage.hold(owner, origin);
+    const result = report(origin, ASK_TIMEOUT_MS + 1);
+    t.equal(result.subscribers[nameOf(owner)], null);
+    t.strictSame(result.lookup, { answeredBy: i + 1 < owners.length ? nameOf(owners[i + 1]) : null });
+    t.strictSame(names(result), i + 1 < owners.length ? [nameOf(other)] : everybody.sort());
   }
-  t.match(report(asked, ASK_TIMEOUT_MS + 1).route[0], { why: 'no owner answered' });
+  t.match(report(origin, ASK_TIMEOUT_MS + 1).route[0], { why: 'no owner answered' });
   t.end();
 });
 
 t.test('Channel report: omits a member that was never seen ready, whether or not an owner responds', (t) => {
   const { stage, owners, others, report, nameOf } = twelve();
-  const [asked, other] = others;
+  const [origin, other] = others;
   stage.subscribed(other, 'c');
-  const met = [...owners, ...others].filter((node) => node !== asked).map(nameOf);
+  const met = [...owners, ...others].filter((node) => node !== origin).map(nameOf);
   const { cluster } = stage.sim;
   const late = cluster.addSite('late');
-  stage.hold(late.index, asked).hold(asked, late.index);
-  cluster.start(late, [stage.site(asked === 0 ? 1 : 0)]);
+  stage.hold(late.index, origin).hold(origin, late.index);
+  cluster.start(late, [stage.site(origin === 0 ? 1 : 0)]);
   stage.run(100);
   t.ok(
     stage
-      .node(asked)
+      .node(origin)
       .mesh.members()
       .some(({ nodeId }) => nodeId === late.nodeId),
   );
   t.strictSame(stage.owners('c'), owners, 'the owners are unchanged');
-  t.strictSame(names(report(asked)), [nameOf(other)]);
-  for (const owner of owners) stage.hold(owner, asked);
-  t.strictSame(names(report(asked, ASK_TIMEOUT_MS + 1)), met.sort());
+  t.strictSame(names(report(origin)), [nameOf(other)]);
+  for (const owner of owners) stage.hold(owner, origin);
+  t.strictSame(names(report(origin, ASK_TIMEOUT_MS + 1)), met.sort());
   t.end();
 });
 
@@ -139,7 +139,7 @@ t.test(
       route: [row('s', 'interest'), row('me', 'interest'), row('u', 'no sync mark'), row('new', 'no sync mark')],
     };
     const late = { ...owner, digest: 'old', route: [row('x', 'interest')] };
-    const told = explainLookup(
+    const result = explainLookup(
       { ...here, route: [row('m', 'other view'), row('u', 'other view')] },
       'me',
       ['m', 'o1', 'o2', 's', 'u'],
@@ -148,7 +148,7 @@ t.test(
         ['o2', owner],
       ]),
     );
-    t.strictSame(told, {
+    t.strictSame(result, {
       route: [row('s', 'interest'), row('u', 'no sync mark'), row('m', 'other view')],
       answeredBy: 'o2',
     });

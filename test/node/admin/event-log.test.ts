@@ -43,8 +43,8 @@ t.test('EventLog: logs the first clients that exceed a limit individually and su
   }
   events.logDrops(new Map([['too_large', 25]]), kept);
   const clients = ['c0', 'c1', ...Array.from({ length: 8 }, (_, i) => `c${i + 6}`)];
-  const told = lines.map(({ fields }) => fields?.client ?? fields?.count);
-  t.strictSame(told, [...clients, 15]);
+  const logged = lines.map(({ fields }) => fields?.client ?? fields?.count);
+  t.strictSame(logged, [...clients, 15]);
   events.logDrops(new Map([['too_large', 25]]), kept);
   t.equal(events.newest(100).length, 11, 'each drop is reported once');
 });

@@ -104,9 +104,9 @@ t.test('Connection list: closes all connections of a user on all nodes, and no o
     connections.map(({ id }) => id),
     [other.id],
   );
-  t.match(await post(nodes[2], '/v1/connections/close', { node: 'node-2' }), /say whom to close/);
+  t.match(await post(nodes[2], '/v1/connections/close', { node: 'node-2' }), /a filter is required/);
   const mistyped = await post(nodes[2], '/v1/connections/close', { user: 'ann', chanel: 'a' });
-  t.match(mistyped, /chanel.* is unknown; known: c, node, user, channel/);
+  t.match(mistyped, /unknown parameter .*chanel.*; expected one of c, node, user, channel/);
 });
 
 t.test("Script and queue lists: report each node's script version, recent errors and queue depth", async (t) => {

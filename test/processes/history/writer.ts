@@ -4,7 +4,7 @@
  */
 import { WebSocket } from 'ws';
 import type { NodeProcess } from '../process.js';
-import type { HistoryBook } from './book.js';
+import type { HistoryModel } from './model.js';
 
 interface Reply {
   readonly i: number;
@@ -27,7 +27,7 @@ export class Writer {
   constructor(
     private readonly name: string,
     private readonly channels: readonly string[],
-    private readonly book: HistoryBook,
+    private readonly model: HistoryModel,
     /** Returns a running node. */
     private readonly pick: () => NodeProcess,
   ) {
@@ -97,6 +97,6 @@ export class Writer {
     if (channel === undefined) return;
     if (E !== null || r === undefined) return void setTimeout(() => this.again(i), AGAIN_MS);
     this.waiting.delete(i);
-    this.book.accept(channel, `${this.name}-${i}`, { epoch: r.ep, offset: r.o });
+    this.model.accept(channel, `${this.name}-${i}`, { epoch: r.ep, offset: r.o });
   }
 }

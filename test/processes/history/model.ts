@@ -26,10 +26,10 @@ interface Stream {
   readonly offsets: Map<string, number>;
   readonly epochs: Set<string>;
   /** Offset of the last accepted message. */
-  top: number;
+  lastOffset: number;
 }
 
-export class HistoryBook {
+export class HistoryModel {
   readonly problems: Problem[] = [];
   accepted = 0;
   private readonly streams = new Map<string, Stream>();
@@ -37,13 +37,13 @@ export class HistoryBook {
   /** Records that a writer's publish was acknowledged at a position. */
   accept(channel: string, message: string, position: Position): void {
     this.accepted++;
-    this.see(channel, message, position);
+    this.observe(channel, message, position);
     const stream = this.stream(channel);
-    stream.top = Math.max(stream.top, position.offset);
+    stream.lastOffset = Math.max(stream.lastOffset, position.offset);
   }
 
   /** Records that a message was observed at a position. */
-  see(channel: string, message: string, { epoch, offset }: Position): void {
+  observe(channel: string, message: string, { epoch, offset }: Position): void {
     const { messages, offsets, epochs } = this.stream(channel);
     epochs.add(epoch);
     const other = messages[offset];
@@ -56,12 +56,12 @@ export class HistoryBook {
     offsets.set(message, offset);
   }
 
-  topOf(channel: string): number {
-    return this.stream(channel).top;
+  lastOffsetOf(channel: string): number {
+    return this.stream(channel).lastOffset;
   }
 
   /** Number of leader changes over all channels. */
-  get successions(): number {
+  get leaderChanges(): number {
     let count = 0;
     for (const { epochs } of this.streams.values()) count += Math.max(0, epochs.size - 1);
     return count;
@@ -70,7 +70,7 @@ export class HistoryBook {
   private stream(channel: string): Stream {
     let stream = this.streams.get(channel);
     if (stream === undefined) {
-      stream = { messages: [], offsets: new Map(), epochs: new Set(), top: 0 };
+      stream = { messages: [], offsets: new Map(), epochs: new Set(), lastOffset: 0 };
       this.streams.set(channel, stream);
     }
     return stream;

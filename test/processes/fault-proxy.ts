@@ -17,7 +17,7 @@ interface Pair {
 }
 
 /** The set of dialers that a fault applies to. */
-class Some {
+class DialerSet {
   private readonly names = new Set<string>();
   private all = false;
 
@@ -35,10 +35,10 @@ class Some {
   }
 }
 
-export class Breaker {
+export class FaultProxy {
   private readonly pairs = new Set<Pair>();
-  private readonly blocked = { in: new Some(), out: new Some() };
-  private readonly refused = new Some();
+  private readonly blocked = { in: new DialerSet(), out: new DialerSet() };
+  private readonly refused = new DialerSet();
   private readonly server: Server;
 
   constructor(

@@ -4,45 +4,45 @@
  */
 import { WebSocket } from 'ws';
 import type { NodeProcess } from '../process.js';
-import { type HistoryBook, type Position, type Problem, positionOf } from './book.js';
+import { type HistoryModel, type Position, type Problem, positionOf } from './model.js';
 
 /** The response to a subscribe. */
-interface Beginning {
+interface SubscribeResult {
   readonly position: string;
   readonly recovered?: boolean;
   readonly reason?: string;
 }
 
 /** A frame from either protocol, in a common form. */
-interface Heard {
+interface ServerEvent {
   readonly message?: { readonly text: string; readonly position: string };
-  readonly began?: Beginning;
+  readonly began?: SubscribeResult;
   readonly error?: string;
 }
 
 /** A position as text and in parsed form. */
-interface Place {
+interface Cursor {
   readonly text: string;
   readonly at: Position;
 }
 
-export interface Port {
+export interface ClientProtocol {
   address(node: NodeProcess): string;
   subscribe(channel: string, since: string | null): object;
-  read(text: string, channel: string): Heard;
+  read(text: string, channel: string): ServerEvent;
 }
 
-export const script: Port = {
+export const script: ClientProtocol = {
   address: (node) => `ws://${node.addresses.clients[0]}/`,
   subscribe: (channel, since) => ({ op: 'subscribe', channel, positions: true, ...(since && { since }) }),
   read(text) {
-    const said = JSON.parse(text);
-    if (said.op === 'message') return { message: { text: said.data, position: said.position } };
-    return said.success ? { began: said } : { error: text };
+    const frame = JSON.parse(text);
+    if (frame.op === 'message') return { message: { text: frame.data, position: frame.position } };
+    return frame.success ? { began: frame } : { error: text };
   },
 };
 
-export const api: Port = {
+export const api: ClientProtocol = {
   address: (node) => `ws://${node.addresses.api}/ws/v1`,
   subscribe: (channel, since) => ({
     m: 'mesh.subscribe',
@@ -50,35 +50,35 @@ export const api: Port = {
     p: { c: [channel], ...(since && { since: { [channel]: since } }) },
   }),
   read(text, channel) {
-    const said = JSON.parse(text);
-    if (said.e !== undefined) return { message: { text: said.p.d, position: said.p.position } };
-    return said.E === null ? { began: said.r.history[channel] } : { error: text };
+    const frame = JSON.parse(text);
+    if (frame.e !== undefined) return { message: { text: frame.p.d, position: frame.p.position } };
+    return frame.E === null ? { began: frame.r.history[channel] } : { error: text };
   },
 };
 
 /** A failed recovery. */
 export interface Unrecovered {
-  readonly follower: string;
+  readonly subscriber: string;
   readonly channel: string;
   readonly reason: string;
   /** Number of messages published since the subscriber's position. */
   readonly missed: number;
 }
 
-const AGAIN_MS = 50;
+const RECONNECT_DELAY_MS = 50;
 
-export class Follower {
+export class RecoveringSubscriber {
   recovered = 0;
   readonly unrecovered: Unrecovered[] = [];
   private socket: WebSocket | null = null;
-  private position: Place | null = null;
-  private over = false;
+  private position: Cursor | null = null;
+  private closed = false;
 
   constructor(
     readonly name: string,
     readonly channel: string,
-    private readonly port: Port,
-    private readonly book: HistoryBook,
+    private readonly port: ClientProtocol,
+    private readonly model: HistoryModel,
     /** Returns a running node. */
     private readonly pick: () => NodeProcess,
   ) {}
@@ -90,7 +90,7 @@ export class Follower {
 
   /** True if the subscriber has the last accepted message. */
   get isUpToDate(): boolean {
-    return this.offset >= this.book.topOf(this.channel);
+    return this.offset >= this.model.lastOffsetOf(this.channel);
   }
 
   get offset(): number {
@@ -98,61 +98,65 @@ export class Follower {
   }
 
   end(): void {
-    this.over = true;
+    this.closed = true;
     this.socket?.terminate();
   }
 
   private connect(subscribed: () => void): void {
-    const asked = this.position;
+    const requested = this.position;
     /** Offset gaps seen before the subscribe response. They are violations only if the response claims recovery. */
-    let holes: Problem[] | null = [];
+    let gaps: Problem[] | null = [];
     const socket = new WebSocket(this.port.address(this.pick()));
     this.socket = socket;
-    socket.on('open', () => socket.send(JSON.stringify(this.port.subscribe(this.channel, asked?.text ?? null))));
+    socket.on('open', () => socket.send(JSON.stringify(this.port.subscribe(this.channel, requested?.text ?? null))));
     socket.on('message', (bytes: Buffer) => {
       const { message, began, error } = this.port.read(bytes.toString(), this.channel);
-      if (message !== undefined) this.take(message.text, message.position, holes ?? this.book.problems);
+      if (message !== undefined) this.receive(message.text, message.position, gaps ?? this.model.problems);
       // A node that is leaving or isolated rejects the subscribe, so try another node.
       if (error !== undefined) socket.terminate();
       if (began === undefined) return;
-      this.begin(began, asked, holes ?? []);
-      holes = null;
+      this.begin(began, requested, gaps ?? []);
+      gaps = null;
       subscribed();
     });
     socket.on('error', () => {});
     socket.on('close', () => {
-      if (!this.over) setTimeout(() => this.over || this.connect(subscribed), AGAIN_MS);
+      if (!this.closed) setTimeout(() => this.closed || this.connect(subscribed), RECONNECT_DELAY_MS);
     });
   }
 
-  private take(text: string, position: string, holes: Problem[]): void {
+  private receive(text: string, position: string, gaps: Problem[]): void {
     const at = positionOf(position);
-    this.book.see(this.channel, text, at);
+    this.model.observe(this.channel, text, at);
     if (this.position !== null && at.offset !== this.offset + 1)
-      holes.push({ channel: this.channel, text: `${this.name} got ${position} after ${this.position.text}` });
+      gaps.push({ channel: this.channel, text: `${this.name} got ${position} after ${this.position.text}` });
     this.position = { text: position, at };
   }
 
   /** Handles the subscribe response. Live messages may precede it, but never the replayed ones. */
-  private begin({ position, recovered, reason }: Beginning, asked: Place | null, holes: readonly Problem[]): void {
+  private begin(
+    { position, recovered, reason }: SubscribeResult,
+    requested: Cursor | null,
+    gaps: readonly Problem[],
+  ): void {
     const at = positionOf(position);
-    if (asked !== null && recovered) {
+    if (requested !== null && recovered) {
       this.recovered++;
-      this.book.problems.push(...holes);
+      this.model.problems.push(...gaps);
       if (this.offset < at.offset)
-        this.book.problems.push({
+        this.model.problems.push({
           channel: this.channel,
           text: `${this.name} was told to be at ${position}, and is at ${this.offset}`,
         });
       return;
     }
-    if (asked !== null)
+    if (requested !== null)
       this.unrecovered.push({
-        follower: this.name,
+        subscriber: this.name,
         channel: this.channel,
         reason: `${reason}`,
-        missed: at.offset - asked.at.offset,
+        missed: at.offset - requested.at.offset,
       });
-    if (this.position === asked) this.position = { text: position, at };
+    if (this.position === requested) this.position = { text: position, at };
   }
 }

@@ -21,43 +21,46 @@ export interface Miss {
   readonly record: 'unconfirmed' | 'lost' | 'gap' | null;
 }
 
-export interface Findings {
+export interface Violations {
   readonly duplicates: readonly string[];
-  readonly disorders: readonly string[];
+  readonly reorderings: readonly string[];
   readonly misses: readonly Miss[];
   /** Results whose success count differs from the number of actual deliveries. */
   readonly miscounts: readonly string[];
   /** Publishes without a result, unknown or misrouted messages, and unexpected disconnects. */
-  readonly oddities: readonly string[];
+  readonly anomalies: readonly string[];
 }
 
-export function findingsOf(audit: Audit, gaps: readonly Gap[] = []): Findings {
-  const findings = {
+export function findViolations(audit: Audit, gaps: readonly Gap[] = []): Violations {
+  const violations = {
     duplicates: [] as string[],
-    disorders: [] as string[],
+    reorderings: [] as string[],
     misses: [] as Miss[],
     miscounts: [] as string[],
-    oddities: [...audit.oddities],
+    anomalies: [...audit.anomalies],
   };
   for (const [publisher, entries] of audit.published) {
     for (const subscription of audit.subscriptions) {
       const { name, channel } = subscription;
-      const got = (subscription.got.get(publisher) ?? []).map(({ number }) => number);
-      if (new Set(got).size < got.length)
-        findings.duplicates.push(`${name} got ${repeated(got)} of ${publisher} twice`);
-      const drop = got.findIndex((number, i) => i > 0 && number < got[i - 1]);
+      const arrivalsByPublisher = (subscription.arrivalsByPublisher.get(publisher) ?? []).map(({ number }) => number);
+      if (new Set(arrivalsByPublisher).size < arrivalsByPublisher.length)
+        violations.duplicates.push(`${name} got ${repeated(arrivalsByPublisher)} of ${publisher} twice`);
+      const drop = arrivalsByPublisher.findIndex((number, i) => i > 0 && number < arrivalsByPublisher[i - 1]);
       if (drop > 0)
-        findings.disorders.push(`${name} got ${publisher}:${got[drop]} after ${publisher}:${got[drop - 1]}`);
-      const stray = got.find((number) => entries[number - 1]?.channel !== channel);
-      if (stray !== undefined) findings.oddities.push(`${name} got ${publisher}:${stray}, which is not on its channel`);
-      findings.misses.push(...missesOf(subscription, publisher, entries, gaps));
+        violations.reorderings.push(
+          `${name} got ${publisher}:${arrivalsByPublisher[drop]} after ${publisher}:${arrivalsByPublisher[drop - 1]}`,
+        );
+      const stray = arrivalsByPublisher.find((number) => entries[number - 1]?.channel !== channel);
+      if (stray !== undefined)
+        violations.anomalies.push(`${name} got ${publisher}:${stray}, which is not on its channel`);
+      violations.misses.push(...missesOf(subscription, publisher, entries, gaps));
     }
-    findings.miscounts.push(...miscountsOf(audit.subscriptions, publisher, entries));
+    violations.miscounts.push(...miscountsOf(audit.subscriptions, publisher, entries));
     entries.forEach(({ outcome }, i) => {
-      if (outcome === undefined) findings.oddities.push(`${publisher}:${i + 1} has no result`);
+      if (outcome === undefined) violations.anomalies.push(`${publisher}:${i + 1} has no result`);
     });
   }
-  return findings;
+  return violations;
 }
 
 /** Lists the messages that were due to a subscription but did not arrive. */
@@ -68,7 +71,7 @@ function missesOf(
   gaps: readonly Gap[],
 ): Miss[] {
   const { name, node } = subscription;
-  const arrivals = subscription.got.get(publisher) ?? [];
+  const arrivals = subscription.arrivalsByPublisher.get(publisher) ?? [];
   const arrivedAt = new Map(arrivals.map(({ number, at }) => [number, at]));
   const misses: Miss[] = [];
   // Iterate backwards to know when the next message from the same node arrived. By then the two nodes had reconnected.
@@ -77,7 +80,7 @@ function missesOf(
     const entry = entries[number - 1];
     const at = arrivedAt.get(number);
     if (at !== undefined) next.set(entry.node, at);
-    else if (isOwed(entry, subscription, next.size > 0))
+    else if (mustReceive(entry, subscription, next.size > 0))
       misses.push({ subscription: name, node, publisher, number, record: recordOf(entry, node, next, gaps) });
   }
   return misses.reverse();
@@ -88,9 +91,9 @@ function missesOf(
  * ended, the message is due only if a later one from the same publisher arrived, or if the publish completed before the
  * last answered ping.
  */
-function isOwed(entry: Entry, { channel, since, until, livedAt }: Subscription, cameLater: boolean): boolean {
+function mustReceive(entry: Entry, { channel, since, until, aliveAt }: Subscription, receivedLater: boolean): boolean {
   if (entry.channel !== channel || entry.tick < since || entry.outcome === 'refused') return false;
-  return until === null || cameLater || (entry.outcome !== undefined && entry.endTick <= livedAt);
+  return until === null || receivedLater || (entry.outcome !== undefined && entry.endTick <= aliveAt);
 }
 
 /**
@@ -107,13 +110,13 @@ function recordOf(
   if (typeof outcome === 'object' && outcome.unconfirmed.includes(node)) return 'unconfirmed';
   if (outcome === 'lost' && !next.has(peer)) return 'lost';
   const latest = next.get(peer) ?? Number.POSITIVE_INFINITY;
-  const stands = (gap: Gap): boolean =>
+  const explains = (gap: Gap): boolean =>
     gap.node === node &&
     gap.peer === peer &&
     (gap.channel === null || gap.channel === channel) &&
     gap.at >= startedAt &&
     gap.at <= latest;
-  return gaps.some(stands) ? 'gap' : null;
+  return gaps.some(explains) ? 'gap' : null;
 }
 
 /**
@@ -121,21 +124,21 @@ function recordOf(
  * exceed it. Subscribers of a killed node may be counted for messages that were still in flight.
  */
 function miscountsOf(subscriptions: readonly Subscription[], publisher: string, entries: readonly Entry[]): string[] {
-  const came = entries.map(() => 0);
-  const perhaps = entries.map(() => 0);
-  for (const { got, channel, torn, until } of subscriptions) {
-    const numbers = new Set((got.get(publisher) ?? []).map(({ number }) => number));
+  const delivered = entries.map(() => 0);
+  const uncertain = entries.map(() => 0);
+  for (const { arrivalsByPublisher, channel, aborted, until } of subscriptions) {
+    const numbers = new Set((arrivalsByPublisher.get(publisher) ?? []).map(({ number }) => number));
     entries.forEach((entry, i) => {
       if (entry.channel !== channel) return;
-      if (numbers.has(i + 1)) came[i]++;
-      else if (torn && until !== null && until > entry.tick) perhaps[i]++;
+      if (numbers.has(i + 1)) delivered[i]++;
+      else if (aborted && until !== null && until > entry.tick) uncertain[i]++;
     });
   }
   return entries.flatMap(({ outcome }, i) => {
     if (typeof outcome !== 'object') return [];
-    const tooMany = outcome.success > came[i] + perhaps[i];
-    const tooFew = outcome.unconfirmed.length === 0 && outcome.success < came[i];
-    return tooMany || tooFew ? [`${publisher}:${i + 1} counted ${outcome.success}, came to ${came[i]}`] : [];
+    const tooMany = outcome.success > delivered[i] + uncertain[i];
+    const tooFew = outcome.unconfirmed.length === 0 && outcome.success < delivered[i];
+    return tooMany || tooFew ? [`${publisher}:${i + 1} counted ${outcome.success}, came to ${delivered[i]}`] : [];
   });
 }
 

@@ -38,16 +38,19 @@ t.test(
       await publish(cluster, part, `part ${i}`);
     }
     await back;
-    const whole = parts.join('');
-    await until(async () => (await read(page)).text.length >= whole.length, 'the page has it all');
+    const fullText = parts.join('');
+    await until(
+      async () => (await read(page)).text.length >= fullText.length,
+      'the page has received the complete text',
+    );
     const { text, resets, opened } = await read(page);
-    t.equal(text, whole);
+    t.equal(text, fullText);
     t.strictSame(resets, []);
     t.equal(opened, KILLS + 1, 'the page reconnects after each kill');
   },
 );
 
-interface Shown {
+interface PageState {
   text: string;
   resets: string[];
   opened: number;
@@ -63,7 +66,7 @@ async function openPage(t: Test, cluster: Cluster): Promise<Page> {
   await page.route('**/page', (route) => route.fulfill({ contentType: 'text/html', body: '<title>answer</title>' }));
   await page.goto(`${url}/page`);
   await page.evaluate(() => {
-    const shown: Shown = { text: '', resets: [], opened: 0 };
+    const shown: PageState = { text: '', resets: [], opened: 0 };
     Object.assign(globalThis, { shown });
     const events = new EventSource('/sse?channel=ai.answer');
     events.onopen = () => shown.opened++;
@@ -76,7 +79,8 @@ async function openPage(t: Test, cluster: Cluster): Promise<Page> {
   return page;
 }
 
-const read = (page: Page): Promise<Shown> => page.evaluate(() => (globalThis as unknown as { shown: Shown }).shown);
+const read = (page: Page): Promise<PageState> =>
+  page.evaluate(() => (globalThis as unknown as { shown: PageState }).shown);
 
 /** Waits for a node to serve the page's stream and returns it. */
 async function serving(cluster: Cluster): Promise<NodeProcess> {
@@ -103,5 +107,5 @@ async function publish(cluster: Cluster, d: string, k: string): Promise<void> {
       () => ({ E: 'gone' }),
     );
     return answer.E === null;
-  }, `${k} is published`);
+  }, `part ${k} is published`);
 }

@@ -2,10 +2,10 @@ import { once } from 'node:events';
 import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net';
 import t, { type Test } from 'tap';
 import { claimPort } from '../ports.js';
-import { Breaker } from './breaker.js';
+import { FaultProxy } from './fault-proxy.js';
 
 /** Starts an echo server behind a proxy. */
-async function setUp(t: Test): Promise<{ breaker: Breaker; dial: () => Promise<Socket>; received: () => string }> {
+async function setUp(t: Test): Promise<{ proxy: FaultProxy; dial: () => Promise<Socket>; received: () => string }> {
   let received = '';
   const echo = createServer((socket) => {
     socket.on('error', () => {});
@@ -15,23 +15,23 @@ async function setUp(t: Test): Promise<{ breaker: Breaker; dial: () => Promise<S
     });
   });
   await new Promise<void>((resolve) => echo.listen(0, '127.0.0.1', resolve));
-  const breaker = new Breaker(await claimPort(), (echo.address() as AddressInfo).port);
-  await breaker.open();
+  const proxy = new FaultProxy(await claimPort(), (echo.address() as AddressInfo).port);
+  await proxy.open();
   const sockets: Socket[] = [];
   t.teardown(async () => {
     for (const socket of sockets) socket.destroy();
-    await breaker.close();
+    await proxy.close();
     echo.close();
   });
   const dial = async (): Promise<Socket> => {
-    const [host, port] = breaker.address.split(':');
+    const [host, port] = proxy.address.split(':');
     const socket = createConnection(Number(port), host);
     socket.on('error', () => {});
     sockets.push(socket);
     await once(socket, 'connect');
     return socket;
   };
-  return { breaker, dial, received: () => received };
+  return { proxy, dial, received: () => received };
 }
 
 /** Resolves when the socket closes. `once` would reject on a reset. */
@@ -46,51 +46,51 @@ async function ask(socket: Socket, text: string): Promise<string> {
 }
 
 t.test('Fault proxy: forwards bytes in both directions', async (t) => {
-  const { breaker, dial } = await setUp(t);
+  const { proxy, dial } = await setUp(t);
   const socket = await dial();
   t.equal(await ask(socket, 'one'), 'one');
-  t.equal(breaker.size, 1);
+  t.equal(proxy.size, 1);
 });
 
 t.test('Fault proxy: cut resets open and new connections until it is healed', async (t) => {
-  const { breaker, dial } = await setUp(t);
+  const { proxy, dial } = await setUp(t);
   const socket = await dial();
   await ask(socket, 'one');
   const ended = closed(socket);
-  breaker.cut();
+  proxy.cut();
   await ended;
   await dial().then(closed, (error: Error) => t.match(error, { code: 'ECONNRESET' }));
-  t.equal(breaker.size, 0);
-  breaker.heal();
+  t.equal(proxy.size, 0);
+  proxy.heal();
   t.equal(await ask(await dial(), 'two'), 'two');
 });
 
 t.test('Fault proxy: reset closes open connections and accepts new ones', async (t) => {
-  const { breaker, dial } = await setUp(t);
+  const { proxy, dial } = await setUp(t);
   const socket = await dial();
   await ask(socket, 'one');
   const ended = closed(socket);
-  breaker.reset();
+  proxy.reset();
   await ended;
   t.equal(await ask(await dial(), 'two'), 'two');
 });
 
 t.test('Fault proxy: close frees the port until the proxy is reopened', async (t) => {
-  const { breaker, dial } = await setUp(t);
+  const { proxy, dial } = await setUp(t);
   const socket = await dial();
   await ask(socket, 'one');
   const ended = closed(socket);
-  await Promise.all([breaker.close(), ended]);
+  await Promise.all([proxy.close(), ended]);
   await t.rejects(dial(), { code: 'ECONNREFUSED' });
-  await breaker.open();
+  await proxy.open();
   t.equal(await ask(await dial(), 'two'), 'two');
 });
 
 t.test('Fault proxy: an outbound block passes inbound bytes and releases held bytes when healed', async (t) => {
-  const { breaker, dial, received } = await setUp(t);
+  const { proxy, dial, received } = await setUp(t);
   const socket = await dial();
   await ask(socket, 'one');
-  breaker.block('out');
+  proxy.block('out');
   let answered = false;
   socket.on('data', () => {
     answered = true;
@@ -102,21 +102,21 @@ t.test('Fault proxy: an outbound block passes inbound bytes and releases held by
   while (!received().includes('two') || !received().includes('three')) await new Promise((r) => setImmediate(r));
   t.notOk(answered);
   const late = once(socket, 'data');
-  breaker.heal();
+  proxy.heal();
   t.equal(String((await late)[0]), 'two');
 });
 
 t.test('Fault proxy: an inbound block holds the bytes of open and new connections', async (t) => {
-  const { breaker, dial, received } = await setUp(t);
+  const { proxy, dial, received } = await setUp(t);
   const socket = await dial();
   await ask(socket, 'one');
-  breaker.block('in');
+  proxy.block('in');
   socket.write('two');
   const other = await dial();
   other.write('three');
   for (let i = 0; i < 50; i++) await new Promise((r) => setImmediate(r));
   t.equal(received(), 'one');
   const late = once(socket, 'data');
-  breaker.heal();
+  proxy.heal();
   t.equal(String((await late)[0]), 'two');
 });

@@ -4,20 +4,20 @@ import type { AddressInfo } from 'node:net';
 import t, { type Test } from 'tap';
 import { WebSocketServer } from 'ws';
 import type { NodeProcess } from '../process.js';
-import { HistoryBook, positionOf } from './book.js';
-import { Follower, script } from './follower.js';
+import { HistoryModel, positionOf } from './model.js';
+import { RecoveringSubscriber, script } from './subscriber.js';
 
 t.test('History model: reports two messages at one position and one message at two positions', async (t) => {
-  const book = new HistoryBook();
-  book.accept('c', 'a', positionOf('e-1:1'));
-  book.see('c', 'a', positionOf('e-1:1'));
-  book.see('d', 'b', positionOf('e-1:1'));
-  t.strictSame(book.problems, []);
-  book.see('c', 'b', positionOf('e-1:1'));
-  book.see('c', 'a', positionOf('e-2:2'));
-  t.equal(book.problems.length, 2);
-  t.equal(book.successions, 1);
-  t.equal(book.topOf('c'), 1);
+  const model = new HistoryModel();
+  model.accept('c', 'a', positionOf('e-1:1'));
+  model.observe('c', 'a', positionOf('e-1:1'));
+  model.observe('d', 'b', positionOf('e-1:1'));
+  t.strictSame(model.problems, []);
+  model.observe('c', 'b', positionOf('e-1:1'));
+  model.observe('c', 'a', positionOf('e-2:2'));
+  t.equal(model.problems.length, 2);
+  t.equal(model.leaderChanges, 1);
+  t.equal(model.lastOffsetOf('c'), 1);
 });
 
 const message = (offset: number) => ({ op: 'message', data: `m${offset}`, position: `e:${offset}` });
@@ -27,24 +27,27 @@ const began = (offset: number, more = {}) => ({ op: 'subscribe', success: true, 
  * Connects a subscriber to a server that sends one list of frames per connection and closes all connections but the
  * last.
  */
-async function follow(t: Test, ...lives: readonly object[][]): Promise<{ book: HistoryBook; follower: Follower }> {
+async function follow(
+  t: Test,
+  ...sessions: readonly object[][]
+): Promise<{ model: HistoryModel; subscriber: RecoveringSubscriber }> {
   const server = new WebSocketServer({ port: 0, host: '127.0.0.1' });
   await once(server, 'listening');
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const book = new HistoryBook();
+  const model = new HistoryModel();
   const node = { addresses: { clients: [address] } } as unknown as NodeProcess;
-  const follower = new Follower('f', 'c', script, book, () => node);
+  const subscriber = new RecoveringSubscriber('f', 'c', script, model, () => node);
   t.teardown(() => {
-    follower.end();
+    subscriber.end();
     server.close();
   });
   const all = new Promise<void>((resolve) => {
-    let life = 0;
+    let session = 0;
     server.on('connection', (socket) => {
-      const said = lives[life++];
+      const frames = sessions[session++];
       socket.on('message', () => {
-        for (const one of said) socket.send(JSON.stringify(one));
-        if (life < lives.length) socket.close();
+        for (const frame of frames) socket.send(JSON.stringify(frame));
+        if (session < sessions.length) socket.close();
         else {
           socket.on('pong', () => resolve());
           socket.ping();
@@ -52,25 +55,25 @@ async function follow(t: Test, ...lives: readonly object[][]): Promise<{ book: H
       });
     });
   });
-  void follower.follow();
+  void subscriber.follow();
   await all;
-  return { book, follower };
+  return { model, subscriber };
 }
 
 t.test('History model: accepts a complete stream over two connections', async (t) => {
-  const { book, follower } = await follow(
+  const { model, subscriber } = await follow(
     t,
     [began(3), message(4)],
     [message(5), message(6), began(6, { recovered: true }), message(7)],
   );
-  t.strictSame(book.problems, []);
-  t.strictSame([follower.recovered, follower.unrecovered, follower.offset], [1, [], 7]);
-  book.accept('c', 'm8', positionOf('e:8'));
-  t.notOk(follower.isUpToDate);
+  t.strictSame(model.problems, []);
+  t.strictSame([subscriber.recovered, subscriber.unrecovered, subscriber.offset], [1, [], 7]);
+  model.accept('c', 'm8', positionOf('e:8'));
+  t.notOk(subscriber.isUpToDate);
 });
 
 t.test('History model: reports a gap, a duplicate and a false claim of recovery', async (t) => {
-  for (const said of [
+  for (const frames of [
     [[began(3), message(5)]],
     [[began(3), message(4), message(4)]],
     [
@@ -82,17 +85,17 @@ t.test('History model: reports a gap, a duplicate and a false claim of recovery'
       [message(5), began(6, { recovered: true })],
     ],
   ]) {
-    const { book } = await follow(t, ...said);
-    t.equal(book.problems.length, 1);
+    const { model } = await follow(t, ...frames);
+    t.equal(model.problems.length, 1);
   }
 });
 
 t.test('History model: a subscriber continues from the new position after a failed recovery', async (t) => {
-  const { book, follower } = await follow(
+  const { model, subscriber } = await follow(
     t,
     [began(3)],
     [began(9, { recovered: false, reason: 'too_old' }), message(10)],
   );
-  t.strictSame(book.problems, []);
-  t.strictSame(follower.unrecovered, [{ follower: 'f', channel: 'c', reason: 'too_old', missed: 6 }]);
+  t.strictSame(model.problems, []);
+  t.strictSame(subscriber.unrecovered, [{ subscriber: 'f', channel: 'c', reason: 'too_old', missed: 6 }]);
 });
