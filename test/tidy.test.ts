@@ -344,7 +344,8 @@ function folder(name: string): string[] {
 t.test('Comments: every cited document and heading exists', async (t) => {
   const violations: string[] = [];
   for (const { path, text } of [...src, ...sources('test')]) {
-    if (path.endsWith('tidy.test.ts')) continue;
+    // The upgrade tests read documents of the previous release, which had other paths.
+    if (path.endsWith('tidy.test.ts') || path.startsWith('test/upgrade/')) continue;
     for (const [, document, heading] of text.matchAll(/\b([\w/-]+\.md)\b(?: "([^"\n]+)")?/g)) {
       if (!DOCUMENTS.includes(document)) {
         if (/^(docs|bench)\//.test(document) || /^[A-Z_]+\.md$/.test(document))
