@@ -6,7 +6,7 @@ import { Cluster, Redis } from 'ioredis';
 import { createClient, createCluster } from 'redis';
 import t from 'tap';
 import { missing } from '../../missing.js';
-import { startMesh } from '../../node/cluster.js';
+import { startMesh, startNode } from '../../node/cluster.js';
 import { until } from '../../until.js';
 
 const run = promisify(execFile);
@@ -122,6 +122,30 @@ t.test(
   { skip: missing('python3', '-c', 'import redis.asyncio') },
   async (t) => {
     t.equal((await run('python3', ['-c', PYTHON, ...ports.map(String)])).stdout.trim(), 'done');
+  },
+);
+
+const WRONG_PASSWORD = `
+import redis, sys
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+# By default the client also retries 10 times, but it sleeps for several seconds in total.
+def attempt(password):
+    try:
+        return redis.Redis(port=int(sys.argv[1]), username="shop", password=password, retry=Retry(NoBackoff(), 10)).ping()
+    except redis.RedisError as error:
+        return type(error).__name__
+print(attempt("wrong"), attempt("right"))
+`;
+
+t.test(
+  'redis-py: reports a wrong password as an authentication error, and can then log in',
+  { skip: missing('python3', '-c', 'import redis') },
+  async (t) => {
+    const node = await startNode('node-1', { access: { users: [{ username: 'shop', password: 'right' }] } });
+    t.teardown(() => node.close());
+    const { stdout } = await run('python3', ['-c', WRONG_PASSWORD, node.addresses.redis.split(':').at(-1)!]);
+    t.equal(stdout.trim(), 'AuthenticationError True');
   },
 );
 
