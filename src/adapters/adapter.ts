@@ -5,6 +5,7 @@ import type { HttpAdapter } from '../api/http/adapter.js';
 import type { Config, ServerConfig } from '../config/schema.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { Clock, Log, Meter } from '../core/ports.js';
+import type { PresenceSink } from '../core/presence/notifier.js';
 import type { Gateway, Listening } from '../gateway/gateway.js';
 import type { Script } from '../scripting/script.js';
 
@@ -25,7 +26,7 @@ export interface NodeContext {
 }
 
 /** How a listener authenticates clients, for the startup log. `script` means that the listener's own script decides. */
-export type AccessMode = 'token' | 'token or anonymous' | 'connect proxy' | 'script' | 'anonymous';
+export type AccessMode = 'token' | 'token or anonymous' | 'connect proxy' | 'app signature' | 'script' | 'anonymous';
 
 /** A value of `servers[].protocol`. */
 export interface ClientProtocol {
@@ -44,4 +45,9 @@ export interface Adapter {
   apiListener?(node: NodeContext, host: (transport: string) => AdapterHost): AdapterListener;
   /** Creates routes on the API's HTTP and gRPC ports. */
   httpApi?(node: NodeContext): HttpAdapter;
+  /**
+   * Runs on every node before it joins the cluster, because a node may handle requests and lead channels before its listeners open.
+   * The returned sink receives the presence events of the channels that the node leads.
+   */
+  start?(node: NodeContext): { readonly presence?: PresenceSink };
 }

@@ -2,6 +2,7 @@
 import type { ServerConfig } from '../config/schema.js';
 import type { Adapter, ClientProtocol } from './adapter.js';
 import { centrifuge } from './centrifuge/index.js';
+import { pusher } from './pusher/index.js';
 import { redis } from './redis/index.js';
 
 /** WebSocket and TCP listeners whose protocol is implemented by their Lua script. */
@@ -12,7 +13,7 @@ const scripted: Adapter = {
   },
 };
 
-export const ADAPTERS: readonly Adapter[] = [scripted, centrifuge, redis];
+export const ADAPTERS: readonly Adapter[] = [scripted, centrifuge, pusher, redis];
 
 export function clientProtocol({ protocol }: Pick<ServerConfig, 'protocol'>): ClientProtocol {
   const [found] = ADAPTERS.flatMap(({ protocols }) => protocols?.[protocol] ?? []);

@@ -2,6 +2,7 @@
 import { validateProxy } from '../net/trusted-proxies.js';
 import { nearest } from './errors.js';
 import { HOST_PORT } from './fields.js';
+import { pusherHistory, validatePusherApps } from './pusher-schema.js';
 import type { Config } from './schema.js';
 
 export interface ConfigViolation {
@@ -21,12 +22,13 @@ export function crossValidate(config: Config): ConfigViolation[] {
   histories(config, report);
   proxies(config, report);
   pemFiles(config, report);
+  validatePusherApps(config.servers, report);
   return violations;
 }
 
 /** Rejects a pattern that can never apply because an earlier pattern matches all its channels. */
-function histories({ history }: Config, report: Reporter): void {
-  const before: string[] = [];
+function histories({ history, servers }: Config, report: Reporter): void {
+  const before = pusherHistory(servers).flatMap(({ channels }) => channels);
   history.forEach(({ channels }, i) => {
     channels.forEach((pattern, j) => {
       const taken = before.find((one) => covers(one, pattern));

@@ -22,6 +22,7 @@ import {
 import { history, historyBytes, historyMetaTtlSeconds } from './history-schema.js';
 import { idempotency } from './idempotency-schema.js';
 import { presence } from './presence-schema.js';
+import { apps } from './pusher-schema.js';
 
 const cluster = z.strictObject({
   name: text('Cluster name. Nodes with a different cluster name are rejected.', 'lumesh'),
@@ -110,10 +111,10 @@ const server = z.strictObject({
   port: port('Port on which to listen for clients.', 6790),
   bind: text('Address on which to listen for clients.', '0.0.0.0'),
   protocol: z
-    .enum(['websocket', 'socket', 'centrifuge'])
+    .enum(['websocket', 'socket', 'centrifuge', 'pusher'])
     .default('websocket')
     .meta({
-      doc: 'Client protocol: `websocket`, `tcp` (raw TCP with a protocol written in Lua) or `centrifuge` (Centrifugo clients). `socket`, the former name of `tcp`, is also accepted.',
+      doc: 'Client protocol: `websocket`, `tcp` (raw TCP with a protocol written in Lua), `centrifuge` (Centrifugo clients) or `pusher` (Pusher clients and server SDKs). `socket`, the former name of `tcp`, is also accepted.',
       shownAs: { socket: 'tcp' },
     }),
   entry: text(
@@ -189,6 +190,7 @@ const server = z.strictObject({
     'bytes',
   ),
   tls: serverTls('clients'),
+  apps,
 });
 
 const addresses = (doc: string) => z.array(hostPort()).default([]).meta({ doc });

@@ -192,6 +192,10 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     what: 'A script’s HTTP request was rejected because pending requests reached `lua.http.maxPending`.',
     cure: 'Check the HTTP server’s latency.',
   },
+  webhook_queue_full: {
+    what: 'A Pusher webhook event was dropped because undelivered events reached the webhook’s `maxPendingEvents`.',
+    cure: 'Check the endpoint’s availability and latency.',
+  },
   peer_queue_full: {
     what: 'Messages to a peer were dropped because its queue reached `cluster.queueBytes` or `cluster.queueFrames`.',
     cure: 'Find the overloaded link or node with `lumesh members`.',

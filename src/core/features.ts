@@ -8,6 +8,7 @@
 export const EXCLUDE = 'exclude';
 export const IDEMPOTENCY = 'idempotency';
 export const PRESENCE_SYNC = 'presence-sync';
+export const PUSHER = 'pusher';
 
 export const FEATURES: readonly string[] = [
   // One line per feature, with a comment that states what the feature adds.
@@ -15,4 +16,5 @@ export const FEATURES: readonly string[] = [
   EXCLUDE, // The headers of a message can name a connection that must not receive it.
   IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.
   PRESENCE_SYNC, // The requests that confirm members and correct reported events, and correction entries in presence streams.
+  PUSHER, // The request that counts the subscribers of Pusher channels.
 ];

@@ -58,7 +58,7 @@ async function loadError(
   try {
     const script = await createScript({ ...lua, ...server, reloadSeconds: 0, entry }, host);
     const callbacks = callbacksOf(server.protocol);
-    if (!callbacks.some((name) => script.defines(name)))
+    if (server.protocol !== 'pusher' && !callbacks.some((name) => script.defines(name)))
       host.log.warn(`the script defines no callback; expected a global function named one of ${callbacks.join(', ')}`);
     script.close();
     clientProtocol(server).validate?.(server, script);

@@ -4,6 +4,7 @@
  */
 import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
+import { pusherHistory } from '../config/pusher-schema.js';
 import type { Config } from '../config/schema.js';
 import type { MeshOptions } from '../core/mesh-options.js';
 
@@ -13,7 +14,10 @@ export function meshSettings(
 ): Omit<MeshOptions, 'node'> {
   const { profile, ring, queueBytes, queueFrames, maxPatterns, beginAlone } = config.cluster;
   return {
-    history: config.history.map(({ ttlSeconds, ...rule }) => ({ ...rule, ttlMs: ttlSeconds * 1000 })),
+    history: [...pusherHistory(config.servers), ...config.history].map(({ ttlSeconds, ...rule }) => ({
+      ...rule,
+      ttlMs: ttlSeconds * 1000,
+    })),
     tuning: {
       profile,
       ...ring,

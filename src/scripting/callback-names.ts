@@ -5,16 +5,20 @@ import type { ServerConfig } from '../config/schema.js';
 type Protocol = ServerConfig['protocol'];
 
 const SHARED = ['on_message', 'on_close', 'on_publish', 'on_gap', 'on_presence'];
+/** The shared callbacks that a Pusher listener does not call, because its script never sees connections. */
+const PER_CONNECTION = ['on_message', 'on_close', 'on_publish'];
 const BY_PROTOCOL: Readonly<Record<Protocol, readonly string[]>> = {
   websocket: ['on_handshake', 'on_sse'],
   socket: ['on_connect', 'protocol_input', 'protocol_decode', 'protocol_encode'],
   centrifuge: ['on_connect', 'on_disconnect', 'on_subscribe', 'on_rpc', 'on_refresh', 'on_sub_refresh'],
+  pusher: [],
 };
 const KNOWN = new Set([...SHARED, ...Object.values(BY_PROTOCOL).flat()]);
 
 /** Returns the callbacks that a listener of this protocol calls. */
 export function callbacksOf(protocol: Protocol): string[] {
-  return [...SHARED, ...BY_PROTOCOL[protocol]];
+  const shared = protocol === 'pusher' ? SHARED.filter((name) => !PER_CONNECTION.includes(name)) : SHARED;
+  return [...shared, ...BY_PROTOCOL[protocol]];
 }
 
 /** Returns warnings for global functions that are misspelled callbacks or belong to another protocol. */
@@ -26,7 +30,7 @@ export function neverCalled(functions: readonly string[], protocol: Protocol): s
   }
   // One script may serve listeners of several protocols.
   if (functions.some((name) => BY_PROTOCOL[protocol].includes(name))) return problems;
-  const foreign = functions.find((name) => KNOWN.has(name) && !SHARED.includes(name));
+  const foreign = functions.find((name) => KNOWN.has(name) && !callbacksOf(protocol).includes(name));
   if (foreign !== undefined)
     problems.push(
       `script function ${foreign} is never called because the listener's protocol is ${protocol} (servers[].protocol)`,

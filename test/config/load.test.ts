@@ -220,6 +220,11 @@ const NEEDS: Readonly<Record<string, object>> = {
   presence: { LUMESH_PRESENCE_WEBHOOKS_0_URL: 'http://127.0.0.1/' },
   servers: { LUMESH_SERVERS_0_OPTIONS_1_NAME: 'token_hmac_secret' },
 };
+const PUSHER_APP = {
+  LUMESH_SERVERS_0_PROTOCOL: 'pusher',
+  LUMESH_SERVERS_0_APPS_0_ID: '1',
+  LUMESH_SERVERS_0_APPS_0_KEY: 'k',
+};
 
 t.test('loadConfig: merges variables for a list and for one of its items in either order', async (t) => {
   const list = { LUMESH_LUA_REDIS: '[{ name: a, addr: "redis:6379" }, { name: b }]' };
@@ -244,7 +249,8 @@ t.test('schema: every secret has a File companion and an environment variable', 
       twin,
     );
     const variable = `LUMESH_${path.replaceAll('.', '_').toUpperCase()}`;
-    const needs = path === 'cluster.previousSecret' ? { LUMESH_CLUSTER_SECRET: 'new' } : NEEDS[path.split('.')[0]];
+    const section = path.includes('.apps.') ? PUSHER_APP : NEEDS[path.split('.')[0]];
+    const needs = path === 'cluster.previousSecret' ? { LUMESH_CLUSTER_SECRET: 'new' } : section;
     const found = (env: object) =>
       path
         .split('.')

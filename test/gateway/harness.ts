@@ -133,6 +133,7 @@ export const CONFIG: ServerConfig = {
   idleTimeoutSeconds: 60,
   minBytesPerSecond: 8192,
   origins: [],
+  apps: [],
   maxHeaderBytes: 16384,
   maxPayloadBytes: 65536,
   maxBackpressureBytes: 1048576,

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t from 'tap';
+import { Webhook } from '../../src/api/webhook.js';
 import { schema } from '../../src/config/schema.js';
-import { Webhook } from '../../src/node/webhook.js';
 import { until } from '../until.js';
 import { Client, startNode } from './cluster.js';
 
@@ -49,7 +49,7 @@ t.test('Webhook: leaks no abort listeners and logs a request timeout', async (t)
   const { webhook, tell } = telling(300);
   for (let i = 0; i < 20; i++) await tell();
   // Node.js stores a signal's listeners and dependent signals under symbols.
-  const { signal } = (webhook as unknown as { ended: AbortController }).ended;
+  const { signal } = (webhook as unknown as { stopped: AbortController }).stopped;
   const kept = signal as unknown as Record<symbol, { size?: number } | undefined>;
   const full = Object.getOwnPropertySymbols(signal).filter((name) => (kept[name]?.size ?? 0) > 0);
   t.strictSame([problems, full], [[], []]);

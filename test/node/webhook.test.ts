@@ -5,8 +5,8 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { Webhook as Verifier } from 'standardwebhooks';
 import t, { type Test } from 'tap';
+import { Webhook } from '../../src/api/webhook.js';
 import { schema } from '../../src/config/schema.js';
-import { Webhook } from '../../src/node/webhook.js';
 
 type Respond = (response: ServerResponse, attempt: number) => void;
 

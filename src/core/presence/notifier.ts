@@ -9,14 +9,17 @@ import type { Position } from '../message.js';
 import type { Meter } from '../ports.js';
 import { presenceStreamOf } from '../presence-stream-name.js';
 import type { Corrections } from './corrections.js';
-import { type PresenceEvent, presenceEvent, readCorrection } from './entry-codec.js';
+import { type Counts, type PresenceEvent, presenceEvent, readCorrection, readEntry } from './entry-codec.js';
 import type { PresenceLog } from './presence-log.js';
 
 export interface PresenceSink {
   /** Returns true if a hook is configured. This can change on reload, and delivery then starts with the next event. */
   isActive(): boolean;
-  /** Delivers events of one channel in order. Calls `done` once they need not be delivered again. */
-  deliver(events: readonly PresenceEvent[], done: () => void): void;
+  /**
+   * Delivers events of one channel in order. Calls `done` once they need not be delivered again. `before` holds the counts before the
+   * first event, from which a sink can tell whether an event concerns a user's first or last client.
+   */
+  deliver(events: readonly PresenceEvent[], done: () => void, before: Counts): void;
 }
 
 export interface NotifierDeps {
@@ -91,10 +94,11 @@ export class PresenceNotifier {
     this.inFlight.add(channel);
     if (events.length === 0) return this.batchDelivered(channel, last);
     const delivered = this.deps.corrections.delivering(channel, events, last);
-    this.sink.deliver(events, () => {
+    const done = (): void => {
       delivered();
       this.batchDelivered(channel, last);
-    });
+    };
+    this.sink.deliver(events, done, countsAt(led, from - 1));
   }
 
   private batchDelivered(channel: string, last: Position): void {
@@ -102,4 +106,11 @@ export class PresenceNotifier {
     this.deps.streams.markNotified(presenceStreamOf(channel), last);
     this.committed(channel, last.offset + 1);
   }
+}
+
+/** Returns the counts of an entry. The stream keeps the last notified entry, unless it has expired because the channel was empty. */
+function countsAt({ stream }: LedStream, offset: number): Counts {
+  const [entry] = offset < stream.firstOffset ? [] : stream.log.from(offset, 1);
+  const counts = entry === undefined ? null : (readEntry(entry.data) ?? readCorrection(entry.data));
+  return { clients: counts?.clients ?? 0, users: counts?.users ?? 0 };
 }

@@ -114,7 +114,8 @@ export class PresenceLog {
     const { stream } = this.led;
     const next = stream.lastOffset + 1;
     const notifyFrom = stream.notifyOffset === 0 ? next : Math.max(stream.notifyOffset, next - MAX_UNNOTIFIED);
-    const size = Math.max(MIN_ENTRIES, next + 1 - Math.min(this.floor, notifyFrom));
+    // The notifier also reads the entry before `notifyFrom`.
+    const size = Math.max(MIN_ENTRIES, next + 1 - Math.min(this.floor, Math.max(1, notifyFrom - 1)));
     return this.streams.write(this.led, data, { size, ttlMs: this.memberSet.clients > 0 ? FOREVER : EMPTY_TTL_MS });
   }
 

@@ -13,6 +13,7 @@ export const SERVERS = [
   { port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua` },
   { port: 0, bind: '127.0.0.1', protocol: 'socket' as const, entry: `${luaFolder}entry.socket.lua` },
   shipped(),
+  { port: 0, bind: '127.0.0.1', protocol: 'pusher' as const, apps: [{ id: '1', key: 'key', secret: 'secret' }] },
 ];
 
 export interface TestClient {
@@ -131,6 +132,17 @@ export const PROTOCOLS: readonly Protocol[] = [
     repliesFirst: true,
     slowReason: 'slow_consumer',
     ends: { slow: '3008', drain: '3001' },
+  },
+  {
+    name: 'Pusher',
+    subscribe({ addresses }, channel, onFrame) {
+      const request = { event: 'pusher:subscribe', data: { channel } };
+      return webSocket(`ws://${addresses.clients[3]}/app/key?protocol=7`, [request], onFrame);
+    },
+    reply: /^{"event":"pusher_internal:subscription_succeeded"/,
+    repliesFirst: true,
+    slowReason: 'slow_consumer',
+    ends: { slow: '4100', drain: '4200' },
   },
   {
     name: 'Redis',

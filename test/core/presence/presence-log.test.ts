@@ -89,7 +89,7 @@ t.test(
     t.equal(churn(37), 18);
     t.strictSame(lists(), ['20: 1']);
     one.notifyOffset = 10;
-    t.equal(churn(38), 30, 'entries that hooks have not received are retained');
+    t.equal(churn(38), 31, 'entries that hooks have not received are retained, and the one before them');
     t.strictSame(lists(), ['20: 1', '39: 1']);
     presenceLog.write('leave', member(1));
     t.equal(one.ttlMs, 300_000, 'an empty channel has a finite TTL');

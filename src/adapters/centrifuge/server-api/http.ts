@@ -4,10 +4,10 @@
  * cannot be decoded gets status 400, and none of its commands run.
  */
 import { depthProblem } from '../../../core/util/bigint-json.js';
+import { itemTexts, memberText } from '../../raw-json.js';
 import { badRequest, type ErrorCode } from '../codes.js';
 import { type Fields, Malformed } from '../wire/frames.js';
 import { readFields, writeJson } from '../wire/json.js';
-import { itemTexts, memberText } from '../wire/raw-json.js';
 import type { Authorize, Call, MethodDispatcher } from './dispatcher.js';
 import type { ServerGrpc } from './grpc.js';
 import { errorFields, SERVER_METHODS } from './methods.js';

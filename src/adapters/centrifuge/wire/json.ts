@@ -4,6 +4,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { depthProblem } from '../../../core/util/bigint-json.js';
+import { memberText, memberTexts } from '../../raw-json.js';
 import {
   type Command,
   checkRequest,
@@ -19,7 +20,6 @@ import {
   type Value,
 } from './frames.js';
 import { Payload } from './payload.js';
-import { memberText, memberTexts } from './raw-json.js';
 
 /** Decodes the commands of a frame. Throws Malformed. */
 export function readJson(frame: Uint8Array): Command[] {

@@ -3,10 +3,10 @@
  * offsets advance, so any epoch of the same history is accepted from them.
  */
 import type { Message, RecoveryResult, Since } from '../../../core/message.js';
+import { memberText } from '../../raw-json.js';
 import type { Fields } from './frames.js';
 import { writeJson } from './json.js';
 import { Payload } from './payload.js';
-import { memberText } from './raw-json.js';
 
 export function publicationOf({ data, binary, position, headers }: Message): Fields {
   return { data: new Payload(data, binary), offset: position?.offset, ...fieldsOf(headers) };

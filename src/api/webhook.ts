@@ -1,5 +1,5 @@
 /**
- * Posts presence events to one webhook, in order and one signed request at a time. Failed requests are retried with
+ * Posts events to one webhook, in order and one signed request at a time. Failed requests are retried with
  * exponential backoff. Events that are undelivered at shutdown are sent by the channel's next leader with the same IDs
  * (core/presence/notifier.ts).
  */
@@ -12,6 +12,13 @@ import { connectionErrorText, HttpConnections, takeBasicCredentials } from '../n
 interface PendingEvents {
   readonly events: readonly object[];
   readonly done: () => void;
+}
+
+/** The body and the signature of a webhook's requests. */
+export interface WebhookFormat {
+  body(events: readonly object[]): string;
+  /** Returns the headers of one attempt. `id` is the same in all attempts to send a body. */
+  headers(secret: string, id: string, body: string): Record<string, string>;
 }
 
 interface DeliveryFailure {
@@ -42,10 +49,14 @@ export class Webhook {
   private disabled = false;
 
   constructor(
-    private readonly config: WebhookConfig,
-    private readonly nodeId: string,
+    private readonly config: Omit<WebhookConfig, 'secretFile'>,
+    nodeId: string,
     private readonly log: Log,
     private readonly meter: Meter,
+    private readonly format: WebhookFormat = {
+      body: (events) => stringifyBigIntJson({ node: nodeId, events }),
+      headers: signatureHeaders,
+    },
   ) {}
 
   /**
@@ -73,7 +84,7 @@ export class Webhook {
         batch.push(next);
         count += next.events.length;
       }
-      const body = stringifyBigIntJson({ node: this.nodeId, events: batch.flatMap(({ events }) => events) });
+      const body = this.format.body(batch.flatMap(({ events }) => events));
       if (await this.deliver(body)) for (const { done } of batch) done();
     }
     this.posting = false;
@@ -129,7 +140,7 @@ export class Webhook {
       'content-type': 'application/json',
       'user-agent': 'lumesh',
       ...(authorization === null ? {} : { authorization }),
-      ...signatureHeaders(secret, id, body),
+      ...this.format.headers(secret, id, body),
     };
     this.inFlight = new AbortController();
     const { signal } = this.inFlight;

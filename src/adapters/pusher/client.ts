@@ -1,0 +1,166 @@
+/** The protocol state of one Pusher connection. It parses the client's frames and dispatches them. */
+import type { AdapterSession, FramedConnection } from '../../core/connection.js';
+import type { SubscribeOutcome } from '../../core/message.js';
+import type { PresenceIdentity } from '../../core/ports.js';
+import { memberText } from '../raw-json.js';
+import type { AppService } from './app-service.js';
+import { authorizeSignIn, authorizeSubscription } from './authorize.js';
+import { isEncrypted, needsSignature } from './channels.js';
+import { eventHeaders, textOf } from './events.js';
+import { CODES, errorFrame, frame, type JsonObject, limitReached, objectOf, type SubscriptionError } from './frames.js';
+import { socketIdOf } from './socket-id.js';
+import { Subscription } from './subscription.js';
+
+const PONG = frame('pusher:pong');
+const REFUSED: SubscribeOutcome = { ok: false, reason: 'closed' };
+
+export class Client implements AdapterSession {
+  readonly socketId: string;
+  user: PresenceIdentity | null = null;
+  /** Pending and active subscriptions, by the app's channel name. */
+  private readonly subscriptions = new Map<string, Subscription>();
+  /** The start of the current second for the client event rate limit, and the number of events in it. */
+  private windowStart = Number.NEGATIVE_INFINITY;
+  private eventsInWindow = 0;
+
+  constructor(
+    private readonly service: AppService,
+    private readonly connection: FramedConnection,
+  ) {
+    this.socketId = socketIdOf(connection.id);
+  }
+
+  greet(): void {
+    const greeting = { socket_id: this.socketId, activity_timeout: this.service.app.config.activityTimeoutSeconds };
+    this.write(frame('pusher:connection_established', JSON.stringify(greeting)));
+  }
+
+  receive(bytes: Uint8Array, binary: boolean): void {
+    if (!this.connection.isOpen) return;
+    const text = binary ? '' : textOf(bytes);
+    const message = objectOf(text);
+    const event = message?.event;
+    if (message === null || typeof event !== 'string')
+      return this.error('invalid frame: expected JSON text with an object whose event is a string');
+    if (event.startsWith('client-')) return this.clientEvent(event, message, text);
+    const data = objectOf(message.data) ?? {};
+    switch (event) {
+      case 'pusher:ping':
+        return this.write(PONG);
+      case 'pusher:pong':
+        return;
+      case 'pusher:signin':
+        return this.signIn(data);
+      case 'pusher:subscribe':
+      case 'pusher:unsubscribe':
+        if (typeof data.channel !== 'string') return this.error(`invalid ${event}: data.channel must be a string`);
+        return event === 'pusher:subscribe' ? this.subscribeRequest(data.channel, data) : void this.leave(data.channel);
+      default:
+        return this.error(`unknown event ${JSON.stringify(event.slice(0, 64))}; client events begin with "client-"`);
+    }
+  }
+
+  private subscribeRequest(name: string, request: JsonObject): void {
+    const report = (error: SubscriptionError | null): void => {
+      if (error !== null) this.write(frame('pusher:subscription_error', JSON.stringify(error), name));
+    };
+    const result = authorizeSubscription(this.service.app, this, name, request);
+    if ('error' in result) return report(result);
+    const existing = this.subscriptions.get(name);
+    if (existing === undefined) this.join(name, result.member, report);
+    else if (existing.isActive) existing.sendSuccess();
+  }
+
+  private join(name: string, member: PresenceIdentity | null, done: (error: SubscriptionError | null) => void): void {
+    const { maxSubscriptions } = this.connection;
+    if (this.subscriptions.size >= maxSubscriptions)
+      return done(limitReached(`a connection may have at most ${maxSubscriptions} subscriptions (maxSubscriptions)`));
+    const subscription = new Subscription(this.service, this.connection, name, member, (error) => {
+      if (error !== null) this.subscriptions.delete(name);
+      done(error);
+    });
+    this.subscriptions.set(name, subscription);
+    subscription.start();
+  }
+
+  private leave(name: string): boolean {
+    const subscription = this.subscriptions.get(name);
+    this.subscriptions.delete(name);
+    subscription?.end();
+    return subscription !== undefined;
+  }
+
+  private signIn(request: JsonObject): void {
+    const { app } = this.service;
+    const user = authorizeSignIn(app, this, request);
+    if (typeof user === 'string') return this.error(`sign-in failed: ${user}`, CODES.unauthorized);
+    this.user = user;
+    this.connection.user = app.connectionUser(user.user);
+    this.write(frame('pusher:signin_success', JSON.stringify({ user_data: request.user_data })));
+    const watchlist = objectOf(request.user_data)?.watchlist;
+    if (Array.isArray(watchlist) && watchlist.length > 0)
+      this.error('watchlist events are not supported; use a presence channel', CODES.watchlistLimit);
+  }
+
+  private clientEvent(event: string, { channel: name, data: value }: JsonObject, text: string): void {
+    const { app, node, webhooks } = this.service;
+    const refuse = (problem: string, code?: number): void => this.error(`client event rejected: ${problem}`, code);
+    if (!app.config.clientEvents) return refuse('client events are disabled for this app (clientEvents)');
+    if (typeof name !== 'string' || !needsSignature(name) || isEncrypted(name))
+      return refuse('the channel must be a private or presence channel without encryption');
+    const subscription = this.subscriptions.get(name);
+    if (!subscription?.isActive) return refuse('the connection is not subscribed to the channel');
+    if (!this.admitEvent())
+      return refuse(
+        `the limit is ${app.limits.clientEventsPerSecond} per second (clientEventsPerSecond)`,
+        CODES.rateLimited,
+      );
+    const isText = typeof value === 'string';
+    const data = isText ? value : value === undefined ? 'null' : memberText(text, ['data']);
+    const problem = app.validateEventName(event) ?? app.validateDataSize(data);
+    if (problem !== null) return refuse(problem);
+
+    const user_id = subscription.member?.user;
+    const headers = eventHeaders({
+      pusher_event: event,
+      pusher_user_id: user_id,
+      pusher_json: isText ? undefined : '1',
+    });
+    const options = { headers, skipHistory: true, exclude: this.connection.id };
+    const failure = node.mesh.publish(app.toMesh(name), Buffer.from(data), false, null, options);
+    if (failure !== null) return refuse(failure);
+    webhooks.sendLocal({ name: 'client_event', channel: name, event, data, socket_id: this.socketId, user_id });
+  }
+
+  private admitEvent(): boolean {
+    const now = this.service.node.clock.now();
+    if (now - this.windowStart >= 1000) {
+      this.windowStart = now;
+      this.eventsInWindow = 0;
+    }
+    return ++this.eventsInWindow <= this.service.app.limits.clientEventsPerSecond;
+  }
+
+  /** The protocol has no subscriptions that the server starts, so the API and scripts cannot add any. */
+  subscribe(channel: string, done: (outcome: SubscribeOutcome) => void): void {
+    const name = this.service.app.nameOf(channel);
+    done(name !== null && this.subscriptions.get(name)?.isActive ? { ok: true, degraded: false } : REFUSED);
+  }
+
+  unsubscribe(channel: string): boolean {
+    const name = this.service.app.nameOf(channel);
+    return name !== null && this.leave(name);
+  }
+
+  unsubscribeAll(): void {
+    for (const name of [...this.subscriptions.keys()]) this.leave(name);
+  }
+
+  private error(message: string, code?: number): void {
+    this.write(errorFrame(message, code));
+  }
+
+  private write(bytes: Uint8Array): void {
+    if (this.connection.isOpen) this.connection.write(bytes, false);
+  }
+}

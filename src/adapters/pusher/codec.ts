@@ -1,0 +1,39 @@
+/** Encodes an app's channel messages once for all its subscribers, and maps the gateway's close reasons to Pusher's codes. */
+import type { Message } from '../../core/message.js';
+import { type CloseReason, IDLE, RESTART, SLOW_CONSUMER } from '../../gateway/close-reasons.js';
+import type { Codec } from '../../gateway/handlers.js';
+import type { App } from './app.js';
+import { eventFrame } from './events.js';
+import { CODES } from './frames.js';
+
+const CLOSE_CODES = new Map<CloseReason, number>([
+  [RESTART, CODES.reconnect],
+  [IDLE, CODES.pongTimeout],
+  [SLOW_CONSUMER, CODES.overCapacity],
+]);
+
+export class PusherCodec implements Codec {
+  readonly name: string;
+  private last: Message | null = null;
+  private lastEncoded: Message | null = null;
+
+  constructor(private readonly app: App) {
+    this.name = `pusher:${app.config.id}`;
+  }
+
+  published(message: Message): Message | null {
+    if (message !== this.last) {
+      this.last = message;
+      this.lastEncoded = { ...message, data: eventFrame(this.app.fromMesh(message.channel), message), binary: false };
+    }
+    return this.lastEncoded;
+  }
+
+  sent(data: Uint8Array): { readonly data: Uint8Array; readonly binary: boolean } {
+    return { data: eventFrame(undefined, { data }), binary: false };
+  }
+
+  closeReason(reason: CloseReason): CloseReason {
+    return { ...reason, code: CLOSE_CODES.get(reason) ?? reason.code };
+  }
+}

@@ -1,0 +1,51 @@
+/** Encodes the protocol's own frames and parses clients' JSON. */
+
+export const CODES = {
+  unknownApp: 4001,
+  unknownPath: 4005,
+  unsupportedProtocol: 4007,
+  missingProtocol: 4008,
+  unauthorized: 4009,
+  overCapacity: 4100,
+  reconnect: 4200,
+  pongTimeout: 4201,
+  rateLimited: 4301,
+  watchlistLimit: 4302,
+} as const;
+
+/** The reason for a refused subscription. `status` is an HTTP status. */
+export interface SubscriptionError {
+  readonly type: 'AuthError' | 'InvalidChannel' | 'InvalidChannelData' | 'LimitReached' | 'Unavailable';
+  readonly error: string;
+  readonly status: number;
+}
+
+export const limitReached = (error: string): SubscriptionError => ({ type: 'LimitReached', error, status: 403 });
+
+export const unavailable = (reason: string): SubscriptionError => ({
+  type: 'Unavailable',
+  error: `the cluster could not confirm the subscription (${reason}); subscribe again`,
+  status: 503,
+});
+
+/** `json` is sent as a string, which clients parse. */
+export function frame(event: string, json = '{}', channel?: string): Buffer {
+  return Buffer.from(JSON.stringify({ event, channel, data: json }));
+}
+
+/** As on Pusher, errors without a code of their own have the code null. */
+export function errorFrame(message: string, code: number | null = null): Buffer {
+  return Buffer.from(JSON.stringify({ event: 'pusher:error', data: { message, code } }));
+}
+
+export type JsonObject = Readonly<Record<string, unknown>>;
+
+/** Accepts an object or its JSON text. Returns null for anything else. */
+export function objectOf(value: unknown): JsonObject | null {
+  try {
+    const parsed: unknown = typeof value === 'string' ? JSON.parse(value) : value;
+    return typeof parsed === 'object' && !Array.isArray(parsed) ? (parsed as JsonObject | null) : null;
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,101 @@
+/** The HTTP API's requests that publish events. A request is validated completely before anything is sent. */
+import { isUtf8 } from 'node:buffer';
+import * as z from 'zod';
+import type { App } from './app.js';
+import type { AppService } from './app-service.js';
+import { isCache } from './channels.js';
+import { eventHeaders, isReservedEvent, textOf } from './events.js';
+import { objectOf } from './frames.js';
+import { check, HttpError } from './http-error.js';
+import { type Attribute, parseInfo, readAttributes } from './queries.js';
+import { clientIdOf, SOCKET_ID } from './socket-id.js';
+
+const batchItem = z.strictObject({
+  name: z.string(),
+  data: z.string(),
+  channel: z.string(),
+  socket_id: z.string().regex(SOCKET_ID, 'expected digits, a dot and digits').nullish(),
+  info: z.string().nullish(),
+});
+const singleEvent = batchItem.extend({ channel: z.string().nullish(), channels: z.array(z.string()).nullish() });
+const eventBatch = z.strictObject({ batch: z.array(batchItem) });
+
+interface Trigger {
+  readonly name: string;
+  readonly data: Buffer;
+  readonly channels: readonly string[];
+  readonly exclude: string | undefined;
+  readonly info: readonly Attribute[];
+}
+
+export async function triggerEvent(service: AppService, body: Uint8Array): Promise<object> {
+  const trigger = validate(service.app, parse(singleEvent, body));
+  await Promise.all(trigger.channels.map((name) => publish(service, trigger, name)));
+  if (trigger.info.length === 0) return {};
+  const entries = trigger.channels.map(async (name) => [name, await attributesAfter(service, trigger, name)]);
+  return { channels: Object.fromEntries(await Promise.all(entries)) };
+}
+
+export async function triggerBatch(service: AppService, body: Uint8Array): Promise<object> {
+  const { batch } = parse(eventBatch, body);
+  const { maxBatchSize } = service.app.limits;
+  if (batch.length > maxBatchSize)
+    throw new HttpError(400, `a batch may have at most ${maxBatchSize} events (maxBatchSize)`);
+  const triggers = batch.map((event) => validate(service.app, event));
+  await Promise.all(triggers.map((trigger) => publish(service, trigger, trigger.channels[0])));
+  if (triggers.every(({ info }) => info.length === 0)) return {};
+  return {
+    batch: await Promise.all(triggers.map((trigger) => attributesAfter(service, trigger, trigger.channels[0]))),
+  };
+}
+
+/** Returns the size of the largest valid body. JSON can spend six bytes on one byte or character. */
+export function maxBodyBytes({ limits }: App): number {
+  const fieldBytes = 1024;
+  const channel = 6 * (limits.maxChannelNameLength + limits.maxUserIdLength);
+  const event = 6 * (limits.maxDataBytes + limits.maxEventNameLength) + fieldBytes;
+  return Math.max(event + limits.maxChannelsPerEvent * channel, limits.maxBatchSize * (event + channel));
+}
+
+function parse<Body>(schema: z.ZodType<Body>, body: Uint8Array): Body {
+  const fields = isUtf8(body) ? objectOf(textOf(body)) : null;
+  if (fields === null) throw new HttpError(400, 'the body must be a JSON object');
+  const result = schema.safeParse(fields);
+  if (result.success) return result.data;
+  const [{ path, message }] = result.error.issues;
+  throw new HttpError(400, `${path.join('.') || 'body'}: ${message.slice(0, 200)}`);
+}
+
+function validate(app: App, { name, data, channel, channels, socket_id, info }: z.infer<typeof singleEvent>): Trigger {
+  check(app.validateEventName(name));
+  if (isReservedEvent(name)) throw new HttpError(400, 'an event name must not begin with pusher: or pusher_internal:');
+  check(app.validateDataSize(data), 413);
+  if (typeof channel === 'string' && channels) throw new HttpError(400, 'set either channel or channels, not both');
+  const names = channels ?? (typeof channel === 'string' ? [channel] : []);
+  const { maxChannelsPerEvent } = app.limits;
+  if (names.length === 0 || names.length > maxChannelsPerEvent)
+    throw new HttpError(400, `an event must have 1 to ${maxChannelsPerEvent} channels (maxChannelsPerEvent)`);
+  for (const one of names) check(app.validateChannel(one));
+  const exclude = socket_id ? clientIdOf(socket_id) : undefined;
+  return { name, data: Buffer.from(data), channels: [...new Set(names)], exclude, info: parseInfo(info) };
+}
+
+/** Resolves when the event has been delivered and, on a cache channel, stored. */
+function publish({ app, node }: AppService, { name: event, data, exclude }: Trigger, name: string): Promise<void> {
+  const headers = eventHeaders({ pusher_event: event, pusher_time: isCache(name) ? String(Date.now()) : undefined });
+  const options = { headers, exclude };
+  return new Promise((resolve, reject) => {
+    const fail = (problem: string): void => reject(new HttpError(503, `cannot publish to ${name}: ${problem}`));
+    const done = ({ problem }: { readonly problem?: string }): void => (problem ? fail(problem) : resolve());
+    const refusal = node.mesh.publish(app.toMesh(name), data, false, done, options);
+    if (refusal !== null) fail(refusal);
+  });
+}
+
+/** The event has been sent, and an error would make the caller send it again. Attributes that cannot be read are therefore omitted. */
+function attributesAfter(service: AppService, { info }: Trigger, name: string): Promise<object> {
+  return readAttributes(service, name, info).catch((error: unknown) => {
+    if (error instanceof HttpError) return {};
+    throw error;
+  });
+}
