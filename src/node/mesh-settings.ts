@@ -57,7 +57,7 @@ export function memoryLimits(config: Config, memory: number): MemoryLimits {
  * Returns the memory limit for channels and subscriptions. They live in the V8 heap, and the process crashes if that is
  * full.
  */
-export const subscriptionBytes = (): number => Math.floor(getHeapStatistics().heap_size_limit / 4);
+const subscriptionBytes = (): number => Math.floor(getHeapStatistics().heap_size_limit / 4);
 
 /** Returns one process's share of the container's memory, or of the machine's memory outside a container. */
 export function memoryFor(processes: number): number {
