@@ -3,12 +3,12 @@ std = "lua54"
 max_line_length = 140
 -- Callbacks declare all their parameters, used or not.
 unused_args = false
-exclude_files = { "node_modules", "test/connmix" }
+exclude_files = { "node_modules", "test/connmix", "lua/meta" }
 
 -- Callbacks that scripts define, and the libraries that lumesh provides.
 globals = {
   "on_handshake", "on_connect", "on_message", "on_close", "on_gap", "on_sse", "protocol_input", "protocol_decode", "protocol_encode",
-  "on_subscribe", "on_publish", "on_rpc", "on_refresh", "on_sub_refresh", "on_disconnect",
+  "on_subscribe", "on_publish", "on_rpc", "on_refresh", "on_sub_refresh", "on_disconnect", "on_presence",
 }
 read_globals = { "mix", "bit" }
 
@@ -17,3 +17,4 @@ files["src/scripting/lua"].globals = {
   "mix", "bit", "debug", "package", "require", "print", "string", "table", "math", "tonumber",
   "unpack", "loadstring", "getfenv", "setfenv", "module", "newproxy", "gcinfo", "io",
 }
+files["src/testing"].globals = { "package" }

@@ -18,11 +18,14 @@ COPY --from=build /app/dist ./dist
 COPY --from=build /app/src/console/assets ./src/console/assets
 COPY --from=build /app/src/scripting/lua ./src/scripting/lua
 COPY --from=build /app/src/scripting/wasm ./src/scripting/wasm
+COPY --from=build /app/src/testing/test-api.lua ./src/testing/test-api.lua
 COPY package.json ./
 COPY LICENSE ./
 COPY bin ./bin
 COPY proto ./proto
 COPY lua ./lua
+COPY templates ./templates
+COPY lumesh.schema.json ./lumesh.schema.json
 RUN ln -s /app/bin/lumesh.js /usr/local/bin/lumesh
 # Redis 6786, gRPC API 6787, peers 6788, HTTP API and console 6789, clients 6790, Centrifugo clients 6791.
 EXPOSE 6786 6787 6788 6789 6790 6791

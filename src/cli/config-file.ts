@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { readVariable } from '../config/variables.js';
 import { CommandError, EXIT } from './exit.js';
 
-const DEFAULT_FILES = ['lumesh.yaml', 'lumesh.yml'];
+export const DEFAULT_FILES = ['lumesh.yaml', 'lumesh.yml'];
 
 /** Returns the file that was given as an argument or with `--config`. */
 export function fileArgument(argument: string | undefined, option: string | undefined): string | undefined {

@@ -70,6 +70,7 @@ function program(): Command {
     .configureOutput({ outputError: (text, write) => write(redactUrls(text).replace(/(option '--[\w-]+)=.*'/, "$1'")) })
     .showHelpAfterError('(run lumesh --help for usage)');
   nodes(root);
+  application(root);
   clients(root);
   monitoring(root);
   configuration(root);
@@ -127,6 +128,37 @@ function nodes(root: Command): void {
     .description('start a local demo cluster and print commands to try')
     .option('--nodes <n>', 'number of nodes', count, 3)
     .action((file, options) => demo(options.nodes, print, configFile(file, options.config)));
+}
+
+function application(root: Command): void {
+  root
+    .command('init')
+    .description('create an application with a configuration, a script and tests; existing files are kept')
+    .argument('<dir>', 'directory for the application, or . for the working directory')
+    .action(async (directory) => (await import('./init.js')).init(directory, print));
+  root
+    .command('test')
+    .description("run an application's Lua tests against real nodes and print TAP")
+    .argument('[paths...]', 'test files, or directories with *_test.lua files (default: test)')
+    .option('--config <file>', 'YAML configuration file (default: LUMESH_CONFIG, or ./lumesh.yaml if it exists)')
+    .option('--set <path=value>', 'override a setting (repeatable)', collect, [])
+    .option('--filter <text>', 'run only the tests whose names contain this text')
+    .option('--timeout <seconds>', 'time to wait for each expected message or event', seconds, 5)
+    .action(async (paths, options) => {
+      const origins = { file: configFile(undefined, options.config), env: process.env, flags: options.set };
+      await (await import('./test.js')).test(paths, origins, options, print);
+    });
+  withConfigFile(root.command('token'))
+    .description('print a client token (JWT) that is signed with the configured HMAC secret')
+    .requiredOption('--sub <user>', 'user ID')
+    .option('--ttl <duration>', 'time until the token expires, such as 90s, 15m or 7d', '1h')
+    .option('--claims <json>', 'additional claims, as a JSON object')
+    .option('--listener <index>', 'index in servers of the listener whose key is used', count, 0)
+    .option('--set <path=value>', 'override a setting (repeatable)', collect, [])
+    .action(async (given, options) => {
+      const origins = { file: configFile(given, options.config), env: process.env, flags: options.set };
+      print(await (await import('./token.js')).token(origins, options));
+    });
 }
 
 function withConfigFile(command: Command): Command {
@@ -261,6 +293,12 @@ function configuration(root: Command): void {
     .command('docs', { hidden: true })
     .description('print the configuration reference as Markdown')
     .action(() => void process.stdout.write(configurationDoc()));
+  config
+    .command('schema')
+    .description('print the JSON Schema of the configuration file, for editors')
+    .action(async () =>
+      print(JSON.stringify((await import('../config/json-schema.js')).configurationSchema(), null, 2)),
+    );
   config
     .command('hash')
     .description('hash a password for access.users')

@@ -1,0 +1,35 @@
+---@meta access
+-- Lua Language Server annotations for the bundled module that applies the `clients` settings.
+
+local access = {}
+
+---Authenticates an upgrade request. Return its results from `on_handshake`.
+---@param headers table<string, string?>
+---@param server lumesh.Upgrade
+---@return false? accepted
+---@return integer? status
+---@return string? body
+function access.handshake(headers, server) end
+
+---Authenticates a server-sent events request and checks its channels. Use it as `on_sse`.
+---@param client_id string
+---@param request lumesh.SseRequest
+---@return boolean accepted
+---@return integer? status
+---@return string? body
+function access.sse(client_id, request) end
+
+---Authenticates a connection or renews its token.
+---@param conn lumesh.Connection
+---@param token string?
+---@return string? err
+function access.login(conn, token) end
+
+---Returns the reason if the client may not perform the action, and nil if it may.
+---@param conn lumesh.Connection
+---@param action "subscribe"|"publish"
+---@param channel string
+---@return string? err
+function access.refusal(conn, action, channel) end
+
+return access

@@ -1,0 +1,110 @@
+---@meta
+-- Lua Language Server annotations for the callbacks that a script can define.
+
+---@class lumesh.Upgrade
+---@field Method string
+---@field RequestUri string
+---@field ServerProtocol string
+---@field Host string
+---@field RemoteAddr string
+
+---@class lumesh.SseRequest
+---@field channels string[]
+---@field headers table<string, string?>
+---@field uri string
+---@field host string
+---@field remote_addr string
+
+---@class lumesh.PresenceEvent
+---@field event "join"|"update"|"leave"
+---@field client string
+---@field user string
+---@field info any
+---@field id string
+---@field clients integer
+---@field users integer
+
+---A request from a Centrifugo client. The fields that are set depend on the callback.
+---@class lumesh.CentrifugoRequest
+---@field user string
+---@field channel string
+---@field channels string[]
+---@field method string
+---@field data? string
+---@field token any
+---@field claims? table
+---@field meta any
+---@field name? string
+---@field version? string
+---@field transport string
+---@field protocol string
+---@field headers table<string, string?>
+---@field client_headers? table<string, string?>
+---@field remote_addr string
+---@field granted? boolean
+---@field subscribed? boolean
+
+---Runs when a WebSocket client requests an upgrade. Return nothing to accept it, or `false, status, body` to reject it.
+---@type fun(client_id: string, headers: table<string, string?>, server: lumesh.Upgrade): ...
+on_handshake = nil
+
+---Runs when a client requests server-sent events. Return `true` to accept it, or `false, status, body` to reject it.
+---@type fun(client_id: string, request: lumesh.SseRequest): ...
+on_sse = nil
+
+---Runs for each message. A TCP listener passes the result of `protocol_decode`, and a Centrifugo listener passes a string.
+---@type fun(msg: lumesh.Message|any): ...
+on_message = nil
+
+---Runs after a client has disconnected. `err` is nil for a clean close.
+---@type fun(client_id: string, err: string?): ...
+on_close = nil
+
+---Formats a message for the clients that subscribed with `positions = true`. It cannot yield.
+---A Centrifugo listener instead calls `on_publish(request)` to authorize a client's publish.
+---@type fun(channel: string|lumesh.CentrifugoRequest, message: lumesh.Message): ...
+on_publish = nil
+
+---Runs when subscribers may have missed messages. `channel` is nil if any channel may be affected.
+---@type fun(channel: string?): string?
+on_gap = nil
+
+---Runs on one node when the members of a presence channel change.
+---@type fun(channel: string, event: lumesh.PresenceEvent): ...
+on_presence = nil
+
+---Runs when a TCP or Centrifugo client connects. Only a Centrifugo listener passes `request`.
+---@type fun(client_id: string, request: lumesh.CentrifugoRequest): ...
+on_connect = nil
+
+---Returns the length of the first packet in a TCP client's buffer, 0 to wait for more data, or -1 to close the connection.
+---@type fun(buf: lumesh.Buffer): integer
+protocol_input = nil
+
+---Converts a complete packet to the value for `on_message`. Return nil to skip the packet.
+---@type fun(packet: string): any
+protocol_decode = nil
+
+---Converts a published or sent message to the bytes that a TCP client receives.
+---@type fun(data: string): string?
+protocol_encode = nil
+
+---Authorizes a Centrifugo subscription. Return `false, code, reason` to deny it.
+---@type fun(request: lumesh.CentrifugoRequest): ...
+on_subscribe = nil
+
+---Handles a Centrifugo RPC. Return the reply as a table or a JSON string.
+---@type fun(request: lumesh.CentrifugoRequest): ...
+on_rpc = nil
+
+---Extends a Centrifugo connection. Return a table with `expire_at`.
+---@type fun(request: lumesh.CentrifugoRequest): ...
+on_refresh = nil
+
+---Extends a Centrifugo subscription. Return a table with `expire_at`.
+---@type fun(request: lumesh.CentrifugoRequest): ...
+on_sub_refresh = nil
+
+---Runs after an admitted Centrifugo client has disconnected.
+---@type fun(client_id: string, err: string?): ...
+on_disconnect = nil

@@ -1,0 +1,89 @@
+---@meta lumesh.test
+-- Lua Language Server annotations for the tests that `lumesh test` runs.
+
+---@class lumesh.TestOptions
+---@field nodes? integer The number of nodes, 1 to 16. The default is 1.
+---@field set? table<string, any> Settings to override, by path.
+---@field skip? boolean|string Skips the test, optionally with a reason.
+
+---@class lumesh.TokenOptions
+---@field user? string
+---@field claims? table Additional claims.
+---@field listener? integer The position in `servers`, starting at 1.
+
+---@class lumesh.ConnectOptions: lumesh.TokenOptions
+---@field node? integer The node's number, starting at 1.
+---@field token? string A token to send instead of a generated one.
+---@field path? string The URL path and query.
+---@field headers? table<string, string>
+---@field protocols? string[] WebSocket subprotocols to offer.
+
+---@class lumesh.Test
+local t = {}
+
+---Connects a client. With `user` or `claims`, the client sends a valid token.
+---@param options? lumesh.ConnectOptions
+---@return lumesh.TestClient
+function t:connect(options) end
+
+---Asserts that a WebSocket upgrade is rejected, and returns the response body.
+---@param options? lumesh.ConnectOptions
+---@param status? integer
+---@return string
+function t:expect_rejected(options, status) end
+
+---Returns a valid token.
+---@param options? lumesh.TokenOptions
+---@return string
+function t:token(options) end
+
+---Publishes as a backend does, and returns the number of subscribers reached. A table is encoded as JSON.
+---@param channel string
+---@param data string|table
+---@param options? { node?: integer, type?: lumesh.MessageType }
+---@return integer
+function t:publish(channel, data, options) end
+
+---Asserts that two values are deeply equal.
+---@param actual any
+---@param expected any
+function t:equal(actual, expected) end
+
+---@class lumesh.TestClient
+local client = {}
+
+---Sends a message. A table is encoded as JSON.
+---@param data string|table
+---@param message_type? lumesh.MessageType
+function client:send(data, message_type) end
+
+---Waits for the next message. A TCP client reads `length` bytes, or one line.
+---@param length? integer
+---@return string data
+---@return lumesh.MessageType? type
+function client:receive(length) end
+
+---Asserts that the next message equals a string, or is JSON with at least the fields of a table. Returns the message.
+---@param expected string|table
+---@return any
+function client:expect(expected) end
+
+---Asserts that the client is connected and has no unread message after all work in progress has finished.
+function client:expect_nothing() end
+
+---Asserts that the node closes the connection, and returns the reason.
+---@param code? integer
+---@return string?
+function client:expect_close(code) end
+
+---Closes the connection and waits until `on_close` has run.
+function client:close() end
+
+---Declares a test.
+---@param name string
+---@param options lumesh.TestOptions
+---@param body fun(t: lumesh.Test)
+---@overload fun(name: string, body: fun(t: lumesh.Test))
+local function test(name, options, body) end
+
+return test

@@ -1,0 +1,45 @@
+/** Signs client tokens with a listener's HMAC secret, for `lumesh token` and `lumesh test`. */
+import { SignJWT } from 'jose';
+import { KEY_OPTIONS, mergeOptions } from '../access/listener-options.js';
+import type { Config } from '../config/schema.js';
+import { MeshError } from '../errors.js';
+import { importKey, Rejected } from '../jwt/verification-key.js';
+
+export interface TokenRequest {
+  /** An index into `servers`. */
+  readonly listener: number;
+  readonly user?: string;
+  readonly ttlSeconds: number;
+  /** These override the generated claims. */
+  readonly claims?: Readonly<Record<string, unknown>>;
+}
+
+/** Returns a JWT with the listener's issuer, audience and user claim. Throws a MeshError if it has no HMAC secret. */
+export async function signClientToken({ servers, clients }: Config, request: TokenRequest): Promise<string> {
+  const fail = (text: string) => new MeshError('invalid_argument', `cannot sign a token: ${text}`);
+  const server = servers[request.listener];
+  if (server === undefined) throw fail(`servers.${request.listener} does not exist`);
+  const options = mergeOptions(server, clients);
+  const option = (name: string): string | undefined => String(options.get(name)?.value ?? '') || undefined;
+  const secret = option('token_hmac_secret');
+  if (secret === undefined)
+    throw fail(
+      KEY_OPTIONS.some(option)
+        ? `servers.${request.listener} has only public keys; get a token from the issuer that holds the private key`
+        : `servers.${request.listener} does not use tokens; set clients.token.hmacSecret or hmacSecretFile`,
+    );
+  const key = importKey(Buffer.from(secret));
+  if (key instanceof Rejected) throw fail(key.error);
+  if (key.key.type !== 'secret') throw fail('the HMAC secret is a public key');
+  const now = Math.floor(Date.now() / 1000);
+  return new SignJWT({
+    [option('token_user_id_claim') ?? 'sub']: request.user,
+    iss: option('token_issuer'),
+    aud: option('token_audience'),
+    iat: now,
+    exp: now + request.ttlSeconds,
+    ...request.claims,
+  })
+    .setProtectedHeader({ alg: key.algorithms[0], typ: 'JWT' })
+    .sign(key.key);
+}

@@ -1,0 +1,126 @@
+/** Runs an application's configuration as a private cluster in this process, for the duration of one test. */
+import { randomBytes } from 'node:crypto';
+import { ConfigError } from '../config/errors.js';
+import { type Loaded, loadConfig, type Origins } from '../config/load.js';
+import type { Config, ServerConfig } from '../config/schema.js';
+import type { Gateway } from '../gateway/gateway.js';
+import { build, type NodeComponents } from '../node/build.js';
+import { CleanupStack } from '../node/cleanup-stack.js';
+import { run } from '../node/run.js';
+import type { RunningNode } from '../node/running-node.js';
+import type { NodeLog } from '../observability/log.js';
+
+export const LOOPBACK = '127.0.0.1';
+const ROUND_TRIP = 'test.round_trip';
+
+const randomSecret = (): string => randomBytes(32).toString('hex');
+
+/**
+ * Loads the application's configuration. The token and cluster secrets may be missing, as in a fresh clone, because tests
+ * generate their own. An application that uses an identity provider gets an additional HMAC secret to sign test tokens with.
+ */
+export function loadTestConfig(origins: Origins): Loaded {
+  const withSecrets = (paths: readonly string[]): Loaded =>
+    loadConfig({ ...origins, flags: [...paths.map((path) => `${path}=${randomSecret()}`), ...(origins.flags ?? [])] });
+  let loaded: Loaded;
+  try {
+    loaded = loadConfig(origins);
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    const paths = error.problems.map(({ path }) => path.replace(/File$/, ''));
+    loaded = withSecrets(paths.filter((path) => path === 'clients.token.hmacSecret' || path === 'cluster.secret'));
+  }
+  const { token } = loaded.config.clients;
+  if (token.jwksUrl || token.rsaPublicKey || token.ecdsaPublicKey) token.hmacSecret ??= randomSecret();
+  return loaded;
+}
+
+export class TestCluster {
+  private readonly members: { readonly node: RunningNode; readonly components: NodeComponents }[] = [];
+  private readonly secret = randomSecret();
+
+  constructor(
+    private readonly loaded: Loaded,
+    private readonly logFor: (nodeId: string) => NodeLog,
+  ) {}
+
+  get config(): Config {
+    return this.loaded.config;
+  }
+
+  get nodes(): RunningNode[] {
+    return this.members.map(({ node }) => node);
+  }
+
+  /** Starts one more node and waits until it is ready. */
+  async addNode(): Promise<void> {
+    const id = `node-${this.members.length + 1}`;
+    const seeds = this.nodes.map(({ addresses }) => addresses.peers);
+    const loaded = { ...this.loaded, config: isolate(this.config, id, seeds, this.secret) };
+    const cleanup = new CleanupStack();
+    const components = await build(loaded, { api: false, log: this.logFor(id) }, cleanup).catch(async (error) => {
+      await cleanup.run();
+      throw error;
+    });
+    listenOnLoopback(components.gateway);
+    components.mesh.handle(ROUND_TRIP, (body, reply) => reply(true, body));
+    const node = run(components, cleanup);
+    this.members.push({ node, components });
+    await node.ready;
+  }
+
+  /** Resolves after a request and its response have crossed every link between the nodes, in both directions. */
+  async roundTrip(): Promise<void> {
+    const request = (from: RunningNode, to: RunningNode) =>
+      new Promise((resolve) => from.mesh.request(to.addresses.id, ROUND_TRIP, new Uint8Array(), resolve));
+    await Promise.all(this.nodes.flatMap((from) => this.nodes.map((to) => request(from, to))));
+  }
+
+  /** Returns the sum of a statistic over the scripts of all nodes. */
+  total(statistic: 'callbacks' | 'waiting' | 'connections'): number {
+    const scripts = this.members.flatMap(({ components }) => components.scripts);
+    return scripts.reduce((sum, script) => sum + script.stats()[statistic], 0);
+  }
+
+  async close(): Promise<void> {
+    // A graceful leave would wait to transfer state to nodes that are also stopping.
+    for (const { mesh } of this.nodes) mesh.stop();
+    await Promise.all(this.nodes.map((node) => node.close()));
+  }
+}
+
+/** Replaces the settings that could reach a real cluster, collide with a running node or slow a test down. */
+function isolate(config: Config, id: string, seeds: string[], secret: string): Config {
+  const tls = { cert: '', key: '' };
+  return {
+    ...config,
+    node: { id },
+    cluster: {
+      ...config.cluster,
+      bind: LOOPBACK,
+      port: 0,
+      advertise: '',
+      seeds,
+      secret,
+      beginAlone: 'auto',
+      tls: { ...tls, ca: '' },
+    },
+    api: { ...config.api, tls },
+    servers: config.servers.map((server) => ({ ...server, port: 0, tls })),
+    lua: { ...config.lua, reloadSeconds: 0, farewellSeconds: 0 },
+    drainSeconds: 0,
+    acceptWhileDrainingSeconds: 0,
+  };
+}
+
+/**
+ * Binds the client listeners to loopback without changing `servers[].bind`. Scripts and adapters grant more access on a
+ * loopback listener, so changing the setting would let a test pass where production denies the request.
+ */
+function listenOnLoopback(gateway: Gateway): void {
+  const local = <T extends Pick<ServerConfig, 'bind'>>(server: T): T => ({ ...server, bind: LOOPBACK });
+  const listenWebSocket = gateway.listenWebSocket.bind(gateway);
+  const listenSocket = gateway.listenSocket.bind(gateway);
+  gateway.listenWebSocket = (server, ...rest) => listenWebSocket(local(server), ...rest);
+  gateway.listenSocket = (server, ...rest) => listenSocket(local(server), ...rest);
+}

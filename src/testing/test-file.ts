@@ -1,0 +1,161 @@
+/** Loads a Lua test file into its own sandboxed VM, and connects test-api.lua to the running test. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import * as z from 'zod';
+import type { Loaded } from '../config/load.js';
+import { packagePath } from '../runtime/package-path.js';
+import { Environments } from '../scripting/environment.js';
+import { connmix } from '../scripting/lua-api/connmix.js';
+import { luaModule } from '../scripting/lua-api/index.js';
+import { json } from '../scripting/lua-api/json.js';
+import { print } from '../scripting/lua-api/log.js';
+import type { HostFunction, ModuleHost } from '../scripting/lua-api/module.js';
+import { os } from '../scripting/lua-api/os.js';
+import { pure } from '../scripting/lua-api/utilities.js';
+import { Scheduler } from '../scripting/scheduler.js';
+import { ScriptFiles } from '../scripting/script-files.js';
+import { requireFunctions } from '../scripting/script-version.js';
+import { ScriptError } from '../scripting/vm/stack.js';
+import { pushJson } from '../scripting/vm/values.js';
+import { Vm } from '../scripting/vm/vm.js';
+import { parseOptions, type TestCase } from './test-case.js';
+
+const TEST_OPTIONS = z.strictObject({
+  nodes: z.number().int().min(1).max(16).default(1),
+  set: z.record(z.string(), z.unknown()).default({}),
+  skip: z.union([z.boolean(), z.string()]).default(false),
+});
+
+export interface DeclaredTest extends z.output<typeof TEST_OPTIONS> {
+  readonly name: string;
+  /** The file and line of the declaration. */
+  readonly at: string;
+  /** The registry reference of the test's function. */
+  readonly ref: number;
+}
+
+/** The arguments of `call` in test-api.lua. */
+interface Call {
+  readonly id: number;
+  readonly channel: string;
+  readonly options?: unknown;
+  readonly length?: number;
+  readonly binary?: boolean;
+}
+
+const OPERATIONS: Readonly<Record<string, (test: TestCase, call: Call, data: Buffer) => unknown>> = {
+  token: (test, { options }) => test.token(options),
+  connect: (test, { options }) => test.connect(options),
+  publish: (test, { channel, options }, data) => test.publish(channel, data, options),
+  send: (test, { id, binary }, data) => test.send(id, data, binary === true),
+  receive: (test, { id, length }) => test.receive(id, length),
+  unread: (test, { id }) => test.unread(id),
+  close: (test, { id }) => test.awaitClose(id, true),
+  await_close: (test, { id }) => test.awaitClose(id, false),
+};
+
+export class TestFile {
+  readonly tests: DeclaredTest[] = [];
+  private readonly scheduler: Scheduler<TestCase>;
+
+  private constructor(private readonly vm: Vm) {
+    this.scheduler = new Scheduler(vm, 1, () => undefined);
+  }
+
+  /** Runs the file's top level, which declares the tests. Returns the error if that fails. `onPrint` receives `print` output. */
+  static async load(path: string, loaded: Loaded, onPrint: (text: string) => void): Promise<TestFile | string> {
+    const log = { debug: onPrint, info: onPrint, warn: onPrint, error: onPrint };
+    const file = new TestFile(await Vm.create(loaded.config.lua, log));
+    const { vm } = file;
+    const env = file.pushGlobals(loaded.folder);
+    const source = new ScriptFiles(path).entry();
+    const error = typeof source === 'string' ? source : vm.compile(vm.L, source.text, `@${path}`);
+    if (error !== null) return error;
+    vm.stack.pushValue(vm.L, env);
+    vm.stack.lua.lua_setupvalue(vm.L, -2, 1);
+    return (await file.run(vm.stack.ref(vm.L), null)) ?? file;
+  }
+
+  /** Calls a Lua function. Resolves to its error with a traceback, or to null. */
+  run(ref: number, test: TestCase | null): Promise<string | null> {
+    return new Promise((resolve) => {
+      const thread = this.scheduler.take(test, 'test', (_, { error }) => resolve(error));
+      if (thread === null) return resolve('not enough memory (lua.memoryLimitMb)');
+      this.vm.stack.pushRef(thread.L, ref);
+      this.scheduler.start(thread, 0);
+    });
+  }
+
+  /** Pushes the file's global table and returns its index. `require` resolves modules from `folder`. */
+  private pushGlobals(folder: string): number {
+    const { vm, scheduler } = this;
+    const { L, stack } = vm;
+    const host: ModuleHost = {
+      stack,
+      log: vm.log,
+      meter: { count: () => undefined, observe: () => undefined },
+      where: (L) => vm.where(L),
+      wait: (L, start) => scheduler.wait(L, start),
+      connection: () => null,
+    };
+    const dialect = vm.dialect === 'connmix' ? [connmix] : [];
+    const modules = [luaModule('lua51'), ...dialect, luaModule('bit'), os, print, json, pure].map((make) => make(host));
+    const environments = new Environments(vm, modules);
+    scheduler.generation = 1;
+    scheduler.activate = (generation) => environments.activate(generation);
+    environments.push(scheduler.generation);
+    const env = stack.getTop(L);
+
+    const files = new ScriptFiles(join(folder, 'test.lua'));
+    const { find, load, done } = requireFunctions(vm, () => files);
+    environments.compileIn(env, 'require');
+    for (const fn of [find, load, done]) vm.pushFunction(L, fn);
+    vm.call(L, 3, 0);
+
+    // The API has no line information, so a failure points to the line of the test that called it.
+    vm.compileInternal(readFileSync(packagePath('src/testing/test-api.lua')), 'test-api');
+    stack.pushValue(L, env);
+    stack.lua.lua_setupvalue(L, -2, 1);
+    vm.pushFunctions(L, { declare: this.declare, perform: this.perform });
+    vm.call(L, 1, 0);
+    return env;
+  }
+
+  /** declare(name, options as JSON, fn) */
+  private readonly declare: HostFunction = (L) => {
+    const { stack } = this.vm;
+    if (this.scheduler.running?.owner !== null) throw new ScriptError('a test cannot be declared inside another test');
+    const [name, given] = [stack.checkText(L, 1), JSON.parse(stack.checkText(L, 2))];
+    try {
+      this.tests.push({ ...parseOptions(TEST_OPTIONS, given), name, at: this.vm.where(L), ref: stack.ref(L) });
+    } catch (error) {
+      throw new ScriptError((error as Error).message);
+    }
+    return 0;
+  };
+
+  /** perform(operation, arguments as JSON, data) suspends the test and returns the result, or nil and an error. */
+  private readonly perform: HostFunction = (L) => {
+    const { stack } = this.vm;
+    const test = this.scheduler.running?.owner as TestCase;
+    const operation = OPERATIONS[stack.checkText(L, 1)];
+    const [call, data] = [JSON.parse(stack.checkText(L, 2)), stack.copyBytes(L, 3)];
+    return this.scheduler.wait(L, (resume) => {
+      (async () => operation(test, call, data))().then(
+        (result) =>
+          resume((L) => {
+            pushJson(stack, L, withoutNulls(result));
+            return 1;
+          }),
+        (error: Error) => resume((L) => stack.pushFailure(L, error.message)),
+      );
+    });
+  };
+}
+
+/** Removes null fields, which the lua54 dialect would turn into the truthy `mix.null`. */
+function withoutNulls(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;
+  const entries = Object.entries(value).filter(([, field]) => field !== null && field !== undefined);
+  return Object.fromEntries(entries.map(([key, field]) => [key, withoutNulls(field)]));
+}

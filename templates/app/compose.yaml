@@ -1,0 +1,34 @@
+# Runs the application on two nodes: `docker compose up`.
+# Build the image first, in a clone of the lumesh repository: `docker build -t lumesh .`
+x-node: &node
+  image: lumesh
+  command: [start, /srv/app/lumesh.yaml]
+  restart: unless-stopped
+  stop_grace_period: 30s
+  volumes:
+    - ./lumesh.yaml:/srv/app/lumesh.yaml:ro
+    - ./lua:/srv/app/lua:ro
+  secrets: [token, cluster, api]
+  environment:
+    LUMESH_CLIENTS_TOKEN_HMAC_SECRET_FILE: /run/secrets/token
+    LUMESH_CLUSTER_BIND: 0.0.0.0
+    LUMESH_CLUSTER_SEEDS: node-1:6788,node-2:6788
+    LUMESH_CLUSTER_SECRET_FILE: /run/secrets/cluster
+    # Your backend logs in to the API as "backend", with the password in secrets/api.
+    LUMESH_API_BIND: 0.0.0.0
+    LUMESH_ACCESS_USERS_0_USERNAME: backend
+    LUMESH_ACCESS_USERS_0_PASSWORD_FILE: /run/secrets/api
+
+# The ports for clients (6790) and the API (6789) are published only on this machine.
+services:
+  node-1:
+    <<: *node
+    ports: ["127.0.0.1:6790:6790", "127.0.0.1:6789:6789"]
+  node-2:
+    <<: *node
+    ports: ["127.0.0.1:6800:6790", "127.0.0.1:6799:6789"]
+
+secrets:
+  token: { file: ./secrets/token }
+  cluster: { file: ./secrets/cluster }
+  api: { file: ./secrets/api }

@@ -1,0 +1,98 @@
+/** Checks that lumesh.schema.json is current, and that a JSON Schema validator agrees with the loader. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Ajv } from 'ajv';
+import t from 'tap';
+import { parse, stringify } from 'yaml';
+import { type Setting, settings } from '../../src/config/introspection.js';
+import { configurationSchema } from '../../src/config/json-schema.js';
+import { loadConfig } from '../../src/config/load.js';
+import { documentedPath } from '../../src/config/renamed.js';
+import { schema } from '../../src/config/schema.js';
+
+const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
+const validate = new Ajv({ strict: false }).compile(configurationSchema());
+const file = join(t.testdir(), 'lumesh.yaml');
+
+function loads(yaml: string): boolean {
+  writeFileSync(file, yaml);
+  try {
+    loadConfig({ file, env: { ONE: '1' } });
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+t.test('JSON Schema: the committed file is current', async (t) => {
+  const generated = JSON.stringify(configurationSchema());
+  t.ok(JSON.stringify(JSON.parse(read('lumesh.schema.json'))) === generated, 'run `npm run docs` to update it');
+});
+
+t.test('JSON Schema: accepts the defaults and the template', async (t) => {
+  t.ok(validate(schema.parse({})));
+  t.ok(validate(parse(read('templates/app/lumesh.yaml'))));
+});
+
+const VARIABLE = ['$', '{ONE}'].join('');
+const SAMPLES = [
+  ...[
+    null,
+    true,
+    0,
+    1,
+    1.5,
+    5000,
+    '',
+    '5000',
+    '1_000',
+    '1e3',
+    'Yes',
+    'off',
+    'text',
+    'TCP',
+    'socket',
+    ' Warn ',
+    VARIABLE,
+  ],
+  ...['10s', '1h 30m', '2 Minutes', '500ms', '64MB', '1.5 GiB', '64k/s', 'a:1, b:2', [], ['a:1', 5], {}],
+];
+
+t.test('JSON Schema: accepts every sample value that the loader accepts, including former names', async (t) => {
+  // Settings of one type and unit share their schema, so one of each is enough.
+  const kindOf = ({ path, expected, unit }: Setting): string =>
+    documentedPath(path) === path ? `${expected.replace(/\d/g, '')} ${unit} ${path.includes('.0.')}` : path;
+  const examples = new Map(settings().map((setting) => [kindOf(setting), setting.path]));
+  const paths = [...examples.values()].flatMap((path) => [path, documentedPath(path)]);
+  const prefixes = paths.flatMap((path) => path.split('.').map((_, i, parts) => parts.slice(0, i + 1).join('.')));
+  const wronglyRejected: string[] = [];
+  for (const path of new Set(prefixes)) {
+    for (const value of SAMPLES) {
+      const tree = path
+        .split('.')
+        .reduceRight<unknown>((inner, key) => (key === '0' ? [inner] : { [key]: inner }), value);
+      if (!validate(tree) && loads(stringify(tree))) wronglyRejected.push(`${path}: ${JSON.stringify(value)}`);
+    }
+  }
+  t.strictSame(wronglyRejected, []);
+});
+
+t.test('JSON Schema: agrees with the loader on short forms and mistakes', async (t) => {
+  const cases: [string, boolean][] = [
+    ['# only a comment', true],
+    ['servers: { port: 7000, protocol: tcp, onSlow: drop }', true],
+    ['servers: [{ options: { path: /ws, limit: 5, key: { value: x } } }]', true],
+    ['servers: [{ options: [{ name: path, value: /ws }, { limit: 5 }] }]', true],
+    ['servers: [&first { port: 7000 }, { <<: *first, port: 7001 }]', true],
+    ['history: { channels: room.*, ttlSeconds: 1h }', true],
+    ['server: []', false],
+    ['servers: [{ prot: 7000 }]', false],
+    ['servers: [{ port: 70000 }]', false],
+    ['servers: [{ protocol: mqtt }]', false],
+    ['drainSeconds: 10MB', false],
+    ['historyBytes: 10s', false],
+    ['api: { insecure: maybe }', false],
+    ['cluster: text', false],
+  ];
+  for (const [yaml, isValid] of cases) t.strictSame([validate(parse(yaml)), loads(yaml)], [isValid, isValid], yaml);
+});

@@ -1,0 +1,1 @@
+-- This file declares no tests.

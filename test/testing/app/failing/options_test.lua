@@ -1,0 +1,2 @@
+local test = require "lumesh.test"
+test("misspelled option", { node = 2 }, function() end)
