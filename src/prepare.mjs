@@ -1,9 +1,8 @@
-/**
- * Builds the package after `npm ci`, before `npm pack`, and when npm installs it from a git URL. Does nothing without
- * the development dependencies (`--omit=dev`), or with `--ignore-scripts`, which npm 10 does not apply to `npm pack`.
- */
+/** Builds the package after `npm ci`, before `npm pack`, and when npm installs it from a git URL. */
 import { execSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 
-if (existsSync('node_modules/esbuild') && process.env.npm_config_ignore_scripts !== 'true')
-  execSync('npm run --silent build', { stdio: 'inherit' });
+// npm also runs this script for every `npx lumesh` in a clone, and npm 10 runs it for `npm pack --ignore-scripts`.
+const isWanted = process.env.npm_command !== 'exec' && process.env.npm_config_ignore_scripts !== 'true';
+// The build tools are missing after `npm ci --omit=dev`.
+if (isWanted && existsSync('node_modules/esbuild')) execSync('npm run --silent build', { stdio: 'inherit' });
