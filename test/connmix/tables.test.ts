@@ -108,7 +108,7 @@ const LUA: readonly LuaRow[] = [
   ['success, fail = mix.mesh.publish(channel, data)', 'return mix.mesh.publish("nobody", "x")', '0 0'],
   ['err = conn:unsubscribe("channel1", "channel2")', 'return mix.websocket():unsubscribe("channel1", "channel2")', ''],
   ['err = conn:send(data[, type])', 'return mix.websocket():send("\\255")', /UTF-8/],
-  ['err = mix.mesh.send(client_id, data)', 'return mix.mesh.send("1000", "x")', /client id/],
+  ['err = mix.mesh.send(client_id, data)', 'return mix.mesh.send("1000", "x")', /client ID/],
   [
     'n, err = mix.queue.push(topic, data)',
     'return mix.queue.push("full", 1), mix.queue.push("full", 2), mix.queue.push("full", 3)',

@@ -469,7 +469,7 @@ t.test('Centrifuge adapter: truncated or corrupt protobuf closes only its own co
   };
   const named = Buffer.from(complete);
   named[complete.indexOf('x')] = 0xff;
-  t.match(endAfter(named), { code: 3501, reason: /not UTF-8/ });
+  t.match(endAfter(named), { code: 3501, reason: /invalid UTF-8/ });
   const json = node.connected();
   node.adapter.message(json, Buffer.from('{"id":2,"subscribe":{"channel":"\xff"}}', 'latin1'));
   t.match(json.end, { code: 3501, reason: /not UTF-8/ });

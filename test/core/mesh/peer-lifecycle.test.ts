@@ -40,7 +40,7 @@ function setup(...names: string[]) {
   const parts = {
     keyReplicas: { rebalance: () => {} },
     ...Object.fromEntries(
-      ['interests', 'directory', 'leases', 'lookups', 'rpc', 'relays', 'turn'].map((one) => [one, noop]),
+      ['interests', 'directory', 'leases', 'lookups', 'rpc', 'relays', 'flusher'].map((one) => [one, noop]),
     ),
     peers,
     lostInstances: new LostInstances(),
