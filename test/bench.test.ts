@@ -1,11 +1,13 @@
 /** Checks that the benchmark runner works and that published figures match the recorded results. */
+
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import t from 'tap';
+import { NODE } from './program.js';
 
-const bench = (...args: string[]) => promisify(execFile)(process.execPath, ['bench/run.mjs', ...args]);
+const bench = (...args: string[]) => promisify(execFile)(NODE, ['bench/run.mjs', ...args]);
 const load = (path: string) => import(pathToFileURL(path).href);
 const read = (path: string) => readFileSync(path, 'utf8');
 const results: Record<string, { values: Record<string, Record<string, number>> }> = JSON.parse(

@@ -9,6 +9,12 @@ import { transform } from 'esbuild';
 
 const OUTPUT = 'build';
 
+/** The script behind `NODE` in program.ts. It keeps tap's loader if the run measures coverage. */
+const PLAIN_NODE = `#!/bin/sh
+[ "$_TAPJS_PROCESSINFO_COVERAGE_" = 1 ] || unset NODE_OPTIONS
+exec '${process.execPath}' "$@"
+`;
+
 /** Compiles one TypeScript file into the output folder. `text` replaces the file's contents in mutation tests. */
 export async function compile(path, output = OUTPUT, text = readFileSync(path, 'utf8')) {
   const keepAlive = `./${relative(dirname(path), 'test/keep-alive.js')}`;
@@ -34,4 +40,5 @@ if (process.argv[1] === import.meta.filename) {
     readdirSync(folder, { recursive: true }).map((name) => join(folder, name)),
   );
   await Promise.all(paths.filter((path) => path.endsWith('.ts')).map((path) => compile(path)));
+  writeFileSync(join(OUTPUT, 'node'), PLAIN_NODE, { mode: 0o755 });
 }

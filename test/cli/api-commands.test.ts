@@ -7,7 +7,7 @@ import { channels, connections, events } from '../../src/cli/list-commands.js';
 import { subscribe } from '../../src/cli/subscribe.js';
 import { top } from '../../src/cli/top.js';
 import { Client, post, startMesh, startNode } from '../node/cluster.js';
-import { MAIN } from '../program.js';
+import { MAIN, NODE } from '../program.js';
 
 const nodes = await startMesh(2);
 t.teardown(() => Promise.all(nodes.map((node) => node.close())));
@@ -63,7 +63,7 @@ for (const [kind, names, options] of [
 /** Runs a command in a child process with the given standard input. */
 function piped(input: string | Buffer, ...args: string[]): Promise<{ out: string; err: string }> {
   return new Promise((resolve) => {
-    const child = execFile(process.execPath, [MAIN, ...args], (_, out, err) => resolve({ out, err }));
+    const child = execFile(NODE, [MAIN, ...args], (_, out, err) => resolve({ out, err }));
     child.stdin?.end(input);
   });
 }

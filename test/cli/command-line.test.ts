@@ -11,7 +11,7 @@ import { WebSocketServer } from 'ws';
 import { verifyScrypt } from '../../src/api/auth/password.js';
 import { run } from '../../src/cli/program.js';
 import { claimPort } from '../ports.js';
-import { MAIN } from '../program.js';
+import { MAIN, NODE } from '../program.js';
 import { until } from '../until.js';
 import { ALONE, childrenOf, Running, status, trySignal } from './running.js';
 
@@ -19,7 +19,7 @@ const folder = t.testdir({});
 
 function lumesh(...args: string[]): { code: number | null; out: string; err: string } {
   const { LUMESH_USER: _user, ...env } = process.env;
-  const { status, stdout, stderr } = spawnSync(process.execPath, [MAIN, ...args], { encoding: 'utf8', env });
+  const { status, stdout, stderr } = spawnSync(NODE, [MAIN, ...args], { encoding: 'utf8', env });
   return { code: status, out: stdout, err: stderr };
 }
 
@@ -154,7 +154,7 @@ t.test('CLI: exits with 3 after the timeout if the node accepts connections but 
 
 /** Runs a command in a child process, so that a leaked handle would prevent it from exiting. */
 async function runInChild(t: Test, ...args: string[]): Promise<{ code: unknown; said: string }> {
-  const running = new Running(spawn(process.execPath, [MAIN, ...args], { stdio: ['pipe', 'pipe', 'pipe'] }), false);
+  const running = new Running(spawn(NODE, [MAIN, ...args], { stdio: ['pipe', 'pipe', 'pipe'] }), false);
   t.teardown(() => running.child.kill('SIGKILL'));
   return { code: await running.ended, said: running.output };
 }
@@ -241,7 +241,7 @@ t.test('CLI: quotes the response of a server that is not a lumesh node', async (
 });
 
 t.test('CLI: exits quietly when the reader closes the pipe', async (t) => {
-  const { stdout, stderr } = spawnSync('sh', ['-c', `"${process.execPath}" "${MAIN}" config print | head -n 1`], {
+  const { stdout, stderr } = spawnSync('sh', ['-c', `"${NODE}" "${MAIN}" config print | head -n 1`], {
     encoding: 'utf8',
   });
   t.equal(stdout, 'node:\n');
@@ -265,17 +265,17 @@ t.test('config hash: reads the password from standard input', async (t) => {
     ['config', 'hash'],
     ['config', 'hash', '-'],
   ]) {
-    const piped = spawnSync(process.execPath, [MAIN, ...args], { encoding: 'utf8', input: 'pass word\n' });
+    const piped = spawnSync(NODE, [MAIN, ...args], { encoding: 'utf8', input: 'pass word\n' });
     t.match(piped, { status: 0, stderr: '' });
     t.ok(await verifyScrypt('pass word', piped.stdout.trim()), args.join(' '));
   }
-  const empty = spawnSync(process.execPath, [MAIN, 'config', 'hash'], { encoding: 'utf8', input: '\n' });
+  const empty = spawnSync(NODE, [MAIN, 'config', 'hash'], { encoding: 'utf8', input: '\n' });
   t.match(empty, { status: 2, stdout: '', stderr: /no password was given/ });
   t.match(await runHere(t, 'config', 'hash', ''), { code: 2, err: /the password is empty/ });
 });
 
 t.test('config hash: prompts on a terminal without echoing the password', { skip: noTerminal() }, async (t) => {
-  const terminal = spawn('script', ['-qec', `"${process.execPath}" "${MAIN}" config hash`, '/dev/null']);
+  const terminal = spawn('script', ['-qec', `"${NODE}" "${MAIN}" config hash`, '/dev/null']);
   let shown = '';
   terminal.stdout.on('data', (chunk) => {
     const asked = shown.includes('Password: ');
@@ -295,7 +295,7 @@ t.test(
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     t.teardown(() => server.close());
     const place = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-    const top = `exec "${process.execPath}" "${MAIN}" top --timeout 3600 --api ${place}`;
+    const top = `exec "${NODE}" "${MAIN}" top --timeout 3600 --api ${place}`;
     for (const end of ['q', '\x03', 'SIGTERM'] as const) {
       const terminal = new Running(spawn('script', ['-qec', `${top}`, '/dev/null']), false);
       t.teardown(() => terminal.child.kill('SIGKILL'));
@@ -311,7 +311,7 @@ t.test(
 t.test('start: shuts down when its terminal is closed', { skip: noTerminal() }, async (t) => {
   const api = await claimPort();
   const flags = [...ALONE, `api.port=${api}`].map((flag) => `--set '${flag}'`).join(' ');
-  const line = `exec "${process.execPath}" "${MAIN}" start ${flags}`;
+  const line = `exec "${NODE}" "${MAIN}" start ${flags}`;
   const terminal = new Running(spawn('script', ['-qec', line, '/dev/null']), false);
   await until(async () => (await status(`127.0.0.1:${api}`, '/readyz')) === 200);
   const [node] = childrenOf(terminal.child);

@@ -2,11 +2,11 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { MAIN } from '../program.js';
+import { MAIN, NODE } from '../program.js';
 import { ALONE, run } from './running.js';
 
 function lumesh(cwd: string, ...args: string[]) {
-  return spawnSync(process.execPath, [MAIN, ...args], { cwd, encoding: 'utf8', env: {} });
+  return spawnSync(NODE, [MAIN, ...args], { cwd, encoding: 'utf8', env: {} });
 }
 
 t.test('config check: loads the scripts of ./lumesh.yaml and reports each missing or broken one', async (t) => {

@@ -4,7 +4,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
 import { claimPorts } from '../ports.js';
-import { MAIN } from '../program.js';
+import { MAIN, NODE } from '../program.js';
 import { until } from '../until.js';
 import { childrenOf, Running } from './running.js';
 
@@ -23,7 +23,7 @@ t.test('demo: exits with 2 and names the setting if a port is in use', async (t)
     LUMESH_SERVERS_0_PORT: `${clients}`,
     LUMESH_SERVERS_1_PORT: `${centrifuge}`,
   };
-  const demo = new Running(spawn(process.execPath, [MAIN, 'demo'], { env }), false);
+  const demo = new Running(spawn(NODE, [MAIN, 'demo'], { env }), false);
   t.teardown(() => demo.child.kill('SIGKILL'));
   t.equal(await demo.ended, 2);
   t.match(demo.output, `servers.0: cannot listen on 127.0.0.1:${clients + 10}: address already in use`);
@@ -35,7 +35,7 @@ t.test('demo: accepts port 0 for every port except cluster.port', async (t) => {
   const names = ['API_PORT', 'API_GRPCPORT', 'API_REDISPORT', 'SERVERS_0_PORT', 'SERVERS_1_PORT'];
   const env = { PATH: process.env.PATH, ...Object.fromEntries(names.map((name) => [`LUMESH_${name}`, '0'])) };
   const start = (more: object, nodes = 2): Running =>
-    new Running(spawn(process.execPath, [MAIN, 'demo', '--nodes', `${nodes}`], { env: { ...env, ...more } }), false);
+    new Running(spawn(NODE, [MAIN, 'demo', '--nodes', `${nodes}`], { env: { ...env, ...more } }), false);
   const demo = start({ LUMESH_CLUSTER_PORT: `${peers}` });
   t.teardown(() => demo.child.kill('SIGKILL'));
   await until(() => demo.output.includes('2 nodes are ready'), 'both are ready');

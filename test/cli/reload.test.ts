@@ -5,7 +5,7 @@ import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import t, { type Test } from 'tap';
-import { MAIN } from '../program.js';
+import { MAIN, NODE } from '../program.js';
 
 const users = 'users: [{ username: ann, password: secret }]';
 const ann = { authorization: `Basic ${Buffer.from('ann:secret').toString('base64')}` };
@@ -22,6 +22,7 @@ async function running(t: Test) {
   change('');
   const child = fork(MAIN, ['start', '--config', file], {
     silent: true,
+    execPath: NODE,
     execArgv: [],
     env: { PATH: process.env.PATH },
   });

@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, openSync, readFileSync } from 'node:fs';
 import type { Test } from 'tap';
-import { MAIN } from '../program.js';
+import { MAIN, NODE } from '../program.js';
 
 /** Settings for a single node on free ports. */
 export const ALONE = [
@@ -103,7 +103,7 @@ export class Running {
 /** Starts a node with each setting as a `--set` flag. The node is killed when the test ends. */
 export function run(t: Test, settings: readonly string[], options: RunOptions = {}): Running {
   const { args = [], env = {}, stdout, under = [], group = false } = options;
-  const line = [...under, process.execPath, MAIN, 'start', ...args, ...settings.flatMap((flag) => ['--set', flag])];
+  const line = [...under, NODE, MAIN, 'start', ...args, ...settings.flatMap((flag) => ['--set', flag])];
   const child = spawn(line[0], line.slice(1), {
     env: { PATH: process.env.PATH, ...env },
     stdio: ['ignore', stdout === undefined ? 'pipe' : openSync(stdout, 'w'), 'pipe'],

@@ -1,4 +1,5 @@
 /** Runs each client in examples/clients whose language is installed against a two-node cluster. */
+
 import { execFile, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -7,6 +8,7 @@ import t from 'tap';
 import { WebSocket } from 'ws';
 import { createNode, type LumeshNode } from '../../src/index.js';
 import { goBuild } from '../go.js';
+import { NODE } from '../program.js';
 
 const run = promisify(execFile);
 const folder = fileURLToPath(new URL('../../examples/clients/', import.meta.url));
@@ -58,10 +60,10 @@ const LANGUAGES: readonly Language[] = [
   },
   {
     name: 'Node.js',
-    command: [process.execPath, 'node/client.mjs'],
+    command: [NODE, 'node/client.mjs'],
     grpc: true,
     transports: ['http', 'websocket', 'grpc'],
-    needs: [process.execPath, '--version'],
+    needs: [NODE, '--version'],
   },
 ];
 

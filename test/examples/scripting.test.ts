@@ -1,4 +1,5 @@
 /** Runs the examples of docs/scripting.md on a real node. */
+
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -9,6 +10,7 @@ import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import WebSocket from 'ws';
 import { createNode, type Settings } from '../../src/index.js';
+import { NODE } from '../program.js';
 
 const page = readFileSync(new URL('../../docs/scripting.md', import.meta.url), 'utf8');
 
@@ -41,7 +43,7 @@ t.test('Scripting guide: the documented test passes against the chat script', as
     .replace("'lumesh'", `'${new URL('../../dist/index.js', import.meta.url)}'`)
     .replace("'ws'", `'${new URL('../../node_modules/ws/wrapper.mjs', import.meta.url)}'`);
   const cwd = t.testdir({ 'chat.lua': example('local greeting'), 'chat.test.mjs': source });
-  const { stdout } = await promisify(execFile)(process.execPath, ['--test-reporter=tap', 'chat.test.mjs'], {
+  const { stdout } = await promisify(execFile)(NODE, ['--test-reporter=tap', 'chat.test.mjs'], {
     cwd,
     env: {},
   });

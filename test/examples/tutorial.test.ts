@@ -10,7 +10,7 @@ import { childrenOf, Running, status } from '../cli/running.js';
 import { browserPath, startBrowser } from '../console/browser.js';
 import { missing } from '../missing.js';
 import { claimPorts } from '../ports.js';
-import { MAIN } from '../program.js';
+import { MAIN, NODE } from '../program.js';
 import { until } from '../until.js';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
@@ -44,7 +44,7 @@ const env = {
 function start(t: Test, command: string): Running {
   const [program, ...words] = command.split(' ');
   const args = program === 'npx' ? [MAIN, ...words.slice(1)] : words;
-  const running = new Running(spawn(process.execPath, args, { cwd: directory, env }), false);
+  const running = new Running(spawn(NODE, args, { cwd: directory, env }), false);
   t.teardown(async () => {
     if (!running.isOver) running.signal('SIGINT');
     await running.ended;

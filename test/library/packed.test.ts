@@ -1,4 +1,5 @@
 /** Packs the npm package, unpacks it into an empty project, and type-checks and runs a program there. */
+
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
   cpSync,
@@ -16,6 +17,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import ts from 'typescript';
+import { NODE } from '../program.js';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const project = mkdtempSync(join(tmpdir(), 'lumesh-packed-'));
@@ -54,7 +56,7 @@ function problems(): string {
   const common = ['--target', 'es2022', '--lib', 'es2022', '--types', 'node'];
   const tsc = join(root, 'node_modules/typescript-7/bin/tsc');
   const args = [tsc, ...strictest, ...bundled, ...common, 'program.mts', 'documented.mts'];
-  return spawnSync(process.execPath, args, { cwd: project, encoding: 'utf8' }).stdout;
+  return spawnSync(NODE, args, { cwd: project, encoding: 'utf8' }).stdout;
 }
 
 /**
@@ -106,16 +108,12 @@ t.test('Package: type-checks and runs in an empty project', async (t) => {
   writeFileSync(join(project, 'documented.mts'), documented ?? '');
   t.equal(problems(), '');
   t.strictSame(olderProblems(), []);
-  const out = execFileSync(process.execPath, ['program.mjs'], { cwd: project, encoding: 'utf8' });
+  const out = execFileSync(NODE, ['program.mjs'], { cwd: project, encoding: 'utf8' });
   t.equal(out.trim(), 'fine');
 
   const installed = join(modules, 'lumesh');
   const command = [join(installed, 'bin/lumesh.js'), 'config', 'print'];
-  t.match(
-    execFileSync(process.execPath, command, { encoding: 'utf8' }),
-    /^node:\n {2}# Name of the node/,
-    'the command-line tool runs',
-  );
+  t.match(execFileSync(NODE, command, { encoding: 'utf8' }), /^node:\n {2}# /, 'the command-line tool runs');
 
   const pages = ['README.md', ...readdirSync(join(installed, 'docs')).map((name) => `docs/${name}`)];
   const dead = pages

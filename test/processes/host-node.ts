@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import { type Running, run } from '../cli/running.js';
-import { MAIN } from '../program.js';
+import { MAIN, NODE } from '../program.js';
 import type { Hosts } from './hosts.js';
 
 export class HostNode {
@@ -52,7 +52,7 @@ export class HostNode {
    * process.
    */
   async output(): Promise<string> {
-    const { stdout } = await promisify(execFile)(process.execPath, [MAIN, 'members', '--api', this.api]);
+    const { stdout } = await promisify(execFile)(NODE, [MAIN, 'members', '--api', this.api]);
     return stdout;
   }
 

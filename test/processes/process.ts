@@ -1,7 +1,7 @@
 /** Runs nodes as child processes with `lumesh start`. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { resolve as resolvePath } from 'node:path';
-import { MAIN } from '../program.js';
+import { MAIN, NODE } from '../program.js';
 import type { FaultProxy } from './fault-proxy.js';
 import type { Gap } from './violations.js';
 
@@ -69,7 +69,7 @@ export class NodeProcess {
     await this.proxy.open();
     const flags = [...this.flags, `cluster.seeds=${seeds.join(',')}`];
     // Run without the test runner's loaders and environment variables.
-    const options = { silent: true, execArgv: [], env: { PATH: process.env.PATH } };
+    const options = { silent: true, execPath: NODE, execArgv: [], env: { PATH: process.env.PATH } };
     // A node prefers the scripts in its working directory, so each build runs in its own root.
     const cwd = resolvePath(this.program, '../..');
     const child = fork(this.program, ['start', ...flags.flatMap((flag) => ['--set', flag])], { ...options, cwd });

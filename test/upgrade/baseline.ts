@@ -1,9 +1,11 @@
 /** Builds release 0.1.0 from the git history, so that tests can run it beside the current code. */
+
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { missing } from '../missing.js';
+import { NODE } from '../program.js';
 
 const COMMIT = 'dd18a2449c03b6a3972caab4e1a8b8d78e05a389';
 
@@ -28,7 +30,7 @@ export function buildBaseline(): string {
     const paths = ['package.json', 'tsconfig.json', 'src', 'lua', 'proto', 'docs/lua.md'];
     const archive = execFileSync('git', [...GIT, 'archive', COMMIT, ...paths], { maxBuffer: 64 * 2 ** 20 });
     execFileSync('tar', ['-x', '-f', '-'], { cwd: folder, input: archive });
-    execFileSync(process.execPath, ['src/bundle.mjs'], { cwd: folder, env: { PATH: process.env.PATH } });
+    execFileSync(NODE, ['src/bundle.mjs'], { cwd: folder, env: { PATH: process.env.PATH } });
     renameSync(folder, BASELINE);
   } catch (error) {
     if (!existsSync(main)) throw error;

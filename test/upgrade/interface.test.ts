@@ -9,7 +9,7 @@ import { WebSocket } from 'ws';
 import { loadConfig } from '../../src/config/load.js';
 import type * as Library from '../../src/index.js';
 import { Cluster } from '../processes/cluster.js';
-import { MAIN } from '../program.js';
+import { MAIN, NODE } from '../program.js';
 import { BASELINE, baselineMissing, buildBaseline, CHECKOUT } from './baseline.js';
 
 const options = { skip: baselineMissing };
@@ -18,7 +18,7 @@ const matches = (text: string, pattern: RegExp): string[] => [...text.matchAll(p
 const read = (root: string, path: string): string => readFileSync(join(root, path), 'utf8');
 
 function run(program: string, args: readonly string[], env: Record<string, string> = {}): string {
-  return execFileSync(process.execPath, [program, ...args], { encoding: 'utf8', env });
+  return execFileSync(NODE, [program, ...args], { encoding: 'utf8', env });
 }
 
 /** `example` is a known name of the baseline. It proves that the list was extracted correctly. */
@@ -87,7 +87,7 @@ function commandLine(program: string, command: readonly string[] = []): string[]
 /** Detects a flag that the help no longer lists. The parser reports the first unknown option and does not run the command. */
 function isHiddenFlag(entry: string): boolean {
   const args = [MAIN, ...entry.split(' '), '1', '--no-such-flag'];
-  const { stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', env: {} });
+  const { stderr } = spawnSync(NODE, args, { encoding: 'utf8', env: {} });
   return /(^| )-/.test(entry) && stderr.includes("unknown option '--no-such-flag'");
 }
 
