@@ -55,7 +55,7 @@ export default {
           { text: 'Library types', link: '/types/index.html', target: '_self' },
         ],
       },
-      section('Compatibility', inDirectory('compatibility', ['centrifugo', 'redis', 'connmix'])),
+      section('Compatibility', inDirectory('compatibility', ['centrifugo', 'pusher', 'redis', 'connmix'])),
       section('Evaluating lumesh', ['comparison', 'performance']),
       section('Internals', inDirectory('internals', ['architecture', 'routing', 'history', 'peer-protocol', 'dependencies'])),
       { text: 'Project', items: [{ text: 'Contributing', link: '/CONTRIBUTING' }, { text: 'Changelog', link: '/CHANGELOG' }] },

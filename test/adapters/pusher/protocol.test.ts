@@ -4,7 +4,7 @@ import t from 'tap';
 import { Client, post, startMesh, startNode } from '../../node/cluster.js';
 import { until } from '../../until.js';
 import { shipped } from '../centrifuge/servers.js';
-import { APP, backend, listener, portOf, query, RawClient, statusOf } from './harness.js';
+import { APP, backend, listener, portOf, query, RawClient, statusOf, webhookReceiver } from './harness.js';
 
 const OTHER = { id: '2', key: 'key-2', secret: 'secret-2' };
 const limits = { maxPresenceUsers: 3, clientEventsPerSecond: 2 };
@@ -247,4 +247,23 @@ t.test('Pusher: the listener applies its path and limits, and ignores the client
   t.match(JSON.parse((await client.next()).data as string), { socket_id: /^\d+\.\d+$/, activity_timeout: 30 });
   t.strictSame([await client.subscribe('a'), await client.subscribe('b')], ['ok', 'LimitReached 403']);
   t.equal(await client.closed, 4201);
+});
+
+t.test('Pusher: a webhook receives only its events, and drops those beyond maxPendingEvents', async (t) => {
+  const hooks = await webhookReceiver(t);
+  const webhooks = [{ url: hooks.url, events: ['client_event'], maxPendingEvents: 2 }];
+  const own = await startNode('own', { servers: [listener<object>({ ...APP, clientEvents: true, webhooks })] });
+  t.teardown(() => own.close());
+  const client = await RawClient.connect(t, own);
+  await client.subscribe('private-cache-a', sdk.authorizeChannel(client.socketId, 'private-cache-a'));
+  hooks.failures.push(...Array(100).fill(500));
+  for (const data of ['1', '2', '3']) client.send('client-a', data, 'private-cache-a');
+  await client.drain();
+  hooks.failures.length = 0;
+  await until(() => hooks.events.length >= 2);
+  t.strictSame(
+    hooks.events.map(({ data }) => data),
+    ['1', '2'],
+  );
+  t.match(await (await fetch(`http://${own.addresses.api}/metrics`)).text(), /reason="webhook_queue_full"} 1\n/);
 });
