@@ -177,6 +177,7 @@ function frames(config: Config, report: Reporter): void {
     );
   };
   must('api.maxBodyBytes', api.maxBodyBytes);
+  must('presence.maxInfoBytes', config.presence.maxInfoBytes);
   for (const [i, server] of servers.entries()) must(`servers.${i}.maxPayloadBytes`, server.maxPayloadBytes);
 }
 

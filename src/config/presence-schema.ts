@@ -28,6 +28,13 @@ export const presence = z.strictObject({
     'members',
   ),
   listed: integer('Maximum number of members in one presence response.', 10_000, 1, 1_000_000, 'members'),
+  maxInfoBytes: integer(
+    'Maximum size of a member’s `info`. A client with a larger `info` cannot subscribe to presence channels.',
+    16_384,
+    1024,
+    65_536,
+    'bytes',
+  ),
   webhooks: z.array(webhook).max(16).default([]).meta({
     doc: 'Webhooks that receive join and leave events. Each event is sent by one node for the whole cluster.',
   }),

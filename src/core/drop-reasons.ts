@@ -161,8 +161,8 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     cure: 'Raise the limit, or use fewer patterns.',
   },
   presence_too_large: {
-    what: 'A client is listed in presence without its `info`, because `info` is over 1 KB, `user` is over 255 bytes, or one of them is invalid Unicode. An invalid `user` is omitted too.',
-    cure: 'Shorten the `info` or `user` that the token, proxy or script sets.',
+    what: 'A client’s `info` is over `presence.maxInfoBytes` or too deeply nested, its `user` is over 255 bytes, or one of them is invalid Unicode. A Centrifugo client is refused; another client is listed without that data.',
+    cure: 'Shorten the `info` or `user` that the token, proxy or script sets, or raise `presence.maxInfoBytes`.',
   },
   too_many_channels: {
     what: 'A subscription was rejected because subscriptions already fill 25% of the V8 heap.',

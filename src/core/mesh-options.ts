@@ -175,6 +175,8 @@ export interface Tuning {
   readonly presenceChangesUpTo: number;
   /** The maximum number of members in a presence response. */
   readonly presenceListed: number;
+  /** The maximum size of the `info` of a member on this node. Nodes accept any size from their peers, as release 0.1.0 does. */
+  readonly presenceInfoBytes: number;
 
   /** How long an idempotency key suppresses further publishes with that key. */
   readonly idempotencyWindowMs: number;
@@ -235,6 +237,7 @@ export const DEFAULTS: Tuning = {
   presenceGraceMs: 0,
   presenceChangesUpTo: 1000,
   presenceListed: 10_000,
+  presenceInfoBytes: 16_384,
   idempotencyWindowMs: 300_000,
   idempotencyBytes: 67_108_864,
 };

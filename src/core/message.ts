@@ -123,7 +123,15 @@ export type SubscribeOutcome =
   | { readonly ok: true; readonly degraded: boolean; readonly history?: RecoveryResult }
   | {
       readonly ok: false;
-      readonly reason: 'timeout' | 'not_ready' | 'leaving' | 'limit' | 'pattern_limit' | 'node_limit' | 'closed';
+      readonly reason:
+        | 'timeout'
+        | 'not_ready'
+        | 'leaving'
+        | 'limit'
+        | 'pattern_limit'
+        | 'node_limit'
+        | 'presence_too_large'
+        | 'closed';
     };
 
 /** The starting state of a subscription to a channel with history. */

@@ -74,7 +74,7 @@ export interface LinkEvents {
 export interface PresenceIdentity {
   /** The user ID, at most 255 bytes. Empty for an anonymous client. */
   readonly user: string;
-  /** Additional data, at most 1 KB. By convention it is JSON. */
+  /** Additional data, at most `presence.maxInfoBytes`. By convention it is JSON. */
   readonly info: string;
 }
 

@@ -21,6 +21,7 @@ export const SUBSCRIBE_ERRORS: Readonly<Record<Extract<SubscribeOutcome, { ok: f
   leaving: 'this node is leaving the cluster',
   limit: 'too many subscriptions on this connection (maxSubscriptions)',
   pattern_limit: 'too many patterns on this connection (maxPatterns)',
+  presence_too_large: 'the user or info of the client cannot be listed in presence (presence.maxInfoBytes)',
   node_limit: 'too many subscriptions on this node, or too many patterns (cluster.maxPatterns)',
   closed: 'connection closed',
 };

@@ -13,7 +13,7 @@ import type {
   SubscribeOutcome,
 } from '../core/message.js';
 import { infoOf } from '../core/presence/entry-codec.js';
-import { validateIdentity, validateLimit } from '../core/presence/local-presence.js';
+import { validateLimit } from '../core/presence/local-presence.js';
 import { CHANNELS, PATTERNS, type SubscriptionKind } from '../core/subscription-kind.js';
 import { MeshError } from '../errors.js';
 import type { RunningNode } from '../node/running-node.js';
@@ -95,7 +95,7 @@ function subscribe(
       (onGap === undefined ? null : validateCallback('onGap', onGap)) ??
       kind.problem(text) ??
       (since === undefined ? null : validatePosition(since)) ??
-      (identity ? validateIdentity(identity) : null);
+      (identity ? mesh.validatePresence(identity) : null);
     if (problem !== null) return reject(new MeshError('invalid_argument', problem));
     const name = kind.name(text);
     const subscriber = {

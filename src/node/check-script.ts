@@ -115,6 +115,7 @@ const NULL_HOST: ScriptHost = {
   meter: { count: noop, observe: noop },
   subscribe: (_connection, _channel, done) => done({ ok: false, reason: 'not_ready' }),
   positionOf: () => null,
+  validatePresence: () => null,
   history: (_channel, _question, done) => done({ ok: false, reason: 'not_ready' }),
   unsubscribe: noop,
   unsubscribeAll: noop,

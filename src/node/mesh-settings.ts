@@ -31,6 +31,7 @@ export function meshSettings(
       presenceGraceMs: config.presence.graceSeconds * 1000,
       presenceChangesUpTo: config.presence.changesUpTo,
       presenceListed: config.presence.listed,
+      presenceInfoBytes: config.presence.maxInfoBytes,
       idempotencyWindowMs: config.idempotency.windowSeconds * 1000,
       idempotencyBytes: config.idempotency.maxBytes,
     },

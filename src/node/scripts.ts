@@ -56,6 +56,7 @@ export function createScriptHost(
     positionOf: mesh.positionOf.bind(mesh),
     history: mesh.history.bind(mesh),
     presence: mesh.presence.bind(mesh),
+    validatePresence: mesh.validatePresence.bind(mesh),
     shown: (connection) => mesh.setPresence(connection, { user: connection.user, info: connection.info }),
     unsubscribe: (connection, channel) => void subscriptions.unsubscribe(connection, channel),
     unsubscribeAll: (connection, kind) => subscriptions.unsubscribeAll(connection, kind),

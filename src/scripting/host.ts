@@ -16,7 +16,7 @@ export type PushOutcome =
   | { readonly ok: true; readonly length: number }
   | { readonly ok: false; readonly error: string };
 
-export interface ScriptHost extends Pick<Mesh, 'positionOf' | 'history' | 'presence'> {
+export interface ScriptHost extends Pick<Mesh, 'positionOf' | 'history' | 'presence' | 'validatePresence'> {
   readonly log: Log;
   readonly meter: Meter;
   /** The node-wide limit on unprocessed client input. If absent, only per-connection limits apply. */

@@ -163,6 +163,6 @@ t.test('Library: history and presence work across three nodes', async (t) => {
     { event: 'leave', user: 'ann' },
   ]);
   t.match(await failure(two.presence('room.1')), { kind: 'invalid_argument', message: /has no presence/ });
-  const long = two.subscribe('hall.1', () => {}, { presence: { info: 'x'.repeat(2000) } });
-  t.match(await failure(long), { kind: 'invalid_argument', message: /info may have at most 1024 bytes/ });
+  const long = two.subscribe('hall.1', () => {}, { presence: { info: 'x'.repeat(20_000) } });
+  t.match(await failure(long), { kind: 'invalid_argument', message: /info may have at most 16384 bytes/ });
 });

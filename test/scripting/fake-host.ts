@@ -9,6 +9,8 @@ import type {
   PublishResult,
   SubscribeOutcome,
 } from '../../src/core/message.js';
+import type { PresenceIdentity } from '../../src/core/ports.js';
+import { validateIdentity } from '../../src/core/presence/local-presence.js';
 import type { InboundBudget } from '../../src/flow-control/inbound-budget.js';
 import type { ScriptConnection, ScriptHost } from '../../src/scripting/host.js';
 
@@ -143,6 +145,9 @@ export class FakeHost implements ScriptHost {
   }
   presence(_channel: string, _limit: object, done: (outcome: PresenceOutcome) => void): void {
     this.complete(() => done(this.presenceOutcome));
+  }
+  validatePresence(identity: PresenceIdentity): string | null {
+    return validateIdentity(identity, 1024);
   }
   shown({ id, user, info }: ScriptConnection): void {
     this.identities.push(`${id} ${user} ${info}`);

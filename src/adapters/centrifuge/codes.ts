@@ -29,6 +29,7 @@ export const ERRORS = {
 /** Appends details to the standard message of an error. */
 const withDetail = (error: ErrorCode, text: string): ErrorCode => ({ ...error, message: `${error.message}: ${text}` });
 export const badRequest = (cause: string): ErrorCode => withDetail(ERRORS.badRequest, cause);
+export const limitExceeded = (cause: string): ErrorCode => withDetail(ERRORS.limitExceeded, cause);
 export const notAvailable = (what: string): ErrorCode => withDetail(ERRORS.notAvailable, what);
 
 export interface DisconnectCode {

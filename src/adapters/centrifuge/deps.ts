@@ -23,7 +23,15 @@ type ConnectionMembers =
 
 export type Mesh = Pick<
   FullMesh,
-  'subscribe' | 'unsubscribe' | 'publish' | 'hasPresence' | 'setPresence' | 'presence' | 'hasHistory' | 'history'
+  | 'subscribe'
+  | 'unsubscribe'
+  | 'publish'
+  | 'hasPresence'
+  | 'setPresence'
+  | 'validatePresence'
+  | 'presence'
+  | 'hasHistory'
+  | 'history'
 >;
 
 /**

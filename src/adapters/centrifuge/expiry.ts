@@ -2,7 +2,7 @@
 import type { Client } from './client.js';
 import { DISCONNECTS, UNSUBSCRIBES } from './codes.js';
 import type { AdapterContext } from './context.js';
-import { setInfo } from './refresh.js';
+import { newInfoError, setInfo } from './refresh.js';
 import type { Expirable } from './subscription.js';
 import type { Subscriptions } from './subscriptions.js';
 
@@ -70,8 +70,11 @@ export class Expiry {
       term.refreshes = false;
       const until = decision?.yes ? decision.number('expire_at') : null;
       if (until === null || (until !== 0 && until <= this.context.unixTime())) return otherwise();
+      const info = decision?.yes ? decision.data('info') : null;
+      // No command can carry the error. The client receives it when it subscribes again with that info.
+      if (newInfoError(this.context, client, term, info) !== null) return otherwise();
       term.expireAt = until;
-      setInfo(this.context.mesh, client, term, decision?.yes ? decision.data('info') : null);
+      setInfo(this.context.mesh, client, term, info);
       this.schedule(client);
     });
   }

@@ -4,21 +4,37 @@
  */
 
 import { validateChannelName } from '../../core/channel-name.js';
+import { recordDrop } from '../../core/drop-reasons.js';
 import type { Message, PresenceOutcome } from '../../core/message.js';
 import { type PresenceChangeEntry, type PresenceMember, presenceEvent } from '../../core/presence/entry-codec.js';
 import { parseBigIntJson, stringifyBigIntJson } from '../../core/util/bigint-json.js';
-import { badRequest, ERRORS, type ErrorCode } from './codes.js';
-import type { Mesh } from './deps.js';
+import { badRequest, ERRORS, type ErrorCode, limitExceeded } from './codes.js';
+import type { AdapterDeps, Mesh } from './deps.js';
 import type { Fields } from './wire/frames.js';
 import { writeJson } from './wire/json.js';
 import { Payload } from './wire/payload.js';
 
 type PresenceMesh = Pick<Mesh, 'hasPresence' | 'presence'>;
 
-/** Encodes a client's presence info. If the text is too long, the mesh omits it and reports `presence_too_large`. */
+/** Encodes a client's presence info. */
 export function infoText(connection: Payload | null, subscription: Payload | null): string {
   if (connection === null && subscription === null) return '';
   return writeJson({ conn_info: connection ?? undefined, chan_info: subscription ?? undefined });
+}
+
+/** Returns an error, and counts the refusal, if the channel has presence and cannot list the client. */
+export function presenceError(
+  deps: Pick<AdapterDeps, 'mesh' | 'log' | 'meter'>,
+  channel: string,
+  { id: client, user }: { readonly id: string; readonly user: string },
+  connection: Payload | null,
+  subscription: Payload | null,
+): ErrorCode | null {
+  if (!deps.mesh.hasPresence(channel)) return null;
+  const why = deps.mesh.validatePresence({ user, info: infoText(connection, subscription) });
+  if (why === null) return null;
+  recordDrop(deps, 'presence_too_large', { client, channel, why });
+  return limitExceeded(why);
 }
 
 function clientInfo({ client, user, info }: PresenceMember): Fields {

@@ -1,12 +1,12 @@
 /** Handles `refresh` and `sub_refresh`, in which a client sends a new token before the current one expires. */
 import { Rejected } from '../../jwt/verification-key.js';
 import type { Client } from './client.js';
-import { DISCONNECTS, ERRORS } from './codes.js';
+import { DISCONNECTS, ERRORS, type ErrorCode } from './codes.js';
 import type { AdapterContext } from './context.js';
 import type { Mesh } from './deps.js';
 import { type Grant, metaOf } from './grant.js';
 import { type Deny, deny } from './hook-result.js';
-import { infoText } from './presence.js';
+import { infoText, presenceError } from './presence.js';
 import { type Expirable, Subscription } from './subscription.js';
 import type { Subscriptions } from './subscriptions.js';
 import type { ConnectClaims } from './tokens.js';
@@ -68,10 +68,13 @@ export class RefreshHandler {
         if (decision !== null && !decision.yes) return denied(decision);
         const until = decision?.number('expire_at') ?? grant.expireAt;
         if (until !== 0 && until <= this.context.unixTime()) return denied(deny(ERRORS.expired));
+        const info = decision?.data('info') ?? grant.info;
+        const unlisted = newInfoError(this.context, client, term, info, claims?.subs);
+        if (unlisted !== null) return denied(deny(unlisted, unlisted.message));
         term.expireAt = until;
         if (term !== client) client.hasExpiring = true;
         term.refreshes = true;
-        setInfo(this.context.mesh, client, term, decision?.data('info') ?? grant.info);
+        setInfo(this.context.mesh, client, term, info);
         if (claims !== null) this.applyChannels(client, claims);
         const connectionFields =
           method === 'refresh' ? { client: client.socket.id, version: this.context.version } : {};
@@ -100,6 +103,24 @@ export class RefreshHandler {
 function channelsDiffer({ subscriptions, tokenChannels }: Client, { subs }: ConnectClaims): boolean {
   if ([...subs.keys()].some((channel) => !subscriptions.has(channel))) return true;
   return tokenChannels.some((channel) => !subs.has(channel) && subscriptions.get(channel)?.isClientSide === false);
+}
+
+/** Returns an error if presence could not list the client with the new info of `term` and of its token's subscriptions. */
+export function newInfoError(
+  context: AdapterContext,
+  client: Client,
+  term: Expirable,
+  info: Payload | null,
+  subs?: ConnectClaims['subs'],
+): ErrorCode | null {
+  if (term instanceof Subscription)
+    return presenceError(context, term.channel, client.socket, client.info, info ?? term.info);
+  for (const { channel, isClientSide, info: current } of client.subscriptions.values()) {
+    const renewed = isClientSide ? null : subs?.get(channel)?.info;
+    const error = presenceError(context, channel, client.socket, info ?? client.info, renewed ?? current);
+    if (error !== null) return error;
+  }
+  return null;
 }
 
 /** Replaces the info of a connection or subscription and updates presence. Null keeps the current info. */

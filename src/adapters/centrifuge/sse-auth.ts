@@ -10,7 +10,7 @@ import type { AdapterContext } from './context.js';
 import type { Socket } from './deps.js';
 import { grantsOf, hasExpired, metaOf } from './grant.js';
 import { callHook, type Deny, deny, type HookCall, type HookResult } from './hook-result.js';
-import { infoText } from './presence.js';
+import { infoText, presenceError } from './presence.js';
 import { rejection } from './refresh.js';
 import type { TimerEntry } from './timer-wheel.js';
 import type { ConnectClaims } from './tokens.js';
@@ -112,12 +112,17 @@ export class SseAuthorizer {
       if (decision !== null && !decision.yes) return decide(decision);
       this.context.script.markAccepted(socket);
       socket.user = decision?.text('user') ?? socket.user;
-      socket.info = infoText(decision?.data('info') ?? claims?.info ?? null, null);
+      const info = decision?.data('info') ?? claims?.info ?? null;
+      socket.info = infoText(info, null);
       const granted = new Map([...(claims?.subs ?? []), ...grantsOf(decision?.json('channels'))]);
       const requested = channels.filter((channel) => !granted.has(channel));
       const requests = requested.map((channel) => ({ channel, token: '', data: null }));
       authorizeChannels(this.context, client, requests, (grants, refused) => {
         if (refused !== null) return decide(refused);
+        for (const channel of channels) {
+          const unlisted = presenceError(this.context, channel, socket, info, null);
+          if (unlisted !== null) return decide(deny(unlisted, unlisted.message));
+        }
         const ends = channels.map((channel) => (granted.get(channel) ?? grants.get(channel))?.expireAt ?? 0);
         ends.push(decision?.number('expire_at') ?? claims?.expireAt ?? 0);
         if (ends.some((end) => hasExpired(end, this.context.unixTime()))) return decide(deny(ERRORS.expired));

@@ -13,7 +13,7 @@ import { DISCONNECTS, type DisconnectCode, ERRORS, type ErrorCode, UNSUBSCRIBES 
 import type { AdapterContext } from './context.js';
 import { type Delivery, planDelivery } from './delivery.js';
 import type { Grant } from './grant.js';
-import { infoText, presencePush } from './presence.js';
+import { infoText, presenceError, presencePush } from './presence.js';
 import {
   type CommitSubscribe,
   type Expirable,
@@ -32,6 +32,7 @@ const SUBSCRIBE_ERRORS: Readonly<Record<Refused, ErrorCode>> = {
   limit: ERRORS.limitExceeded,
   pattern_limit: ERRORS.limitExceeded,
   node_limit: ERRORS.limitExceeded,
+  presence_too_large: ERRORS.limitExceeded,
   closed: ERRORS.internal,
 };
 
@@ -53,13 +54,15 @@ export class Subscriptions {
     const { channel } = subscription;
     const { grant } = params;
     const delivery = planDelivery(this.context.mesh, this.options, client.format, channel, params);
-    if ('code' in delivery) {
+    const refuse = (error: ErrorCode, reason: Refused): void => {
       // The protocol has no error reply for one channel of a connect command.
-      const { code } = delivery.code === ERRORS.badRequest.code ? DISCONNECTS.badRequest : DISCONNECTS.notAvailable;
-      if (client.phase === 'connecting') client.end({ code, reason: delivery.message });
-      const joined = { error: delivery, reason: 'closed' } as const;
-      return confirmed(() => ({ joined, after: NOTHING }), { ok: false, reason: 'closed' });
-    }
+      const { code } = error.code === ERRORS.notAvailable.code ? DISCONNECTS.notAvailable : DISCONNECTS.badRequest;
+      if (client.phase === 'connecting') client.end({ code, reason: error.message });
+      confirmed(() => ({ joined: { error, reason }, after: NOTHING }), { ok: false, reason });
+    };
+    if ('code' in delivery) return refuse(delivery, 'closed');
+    const unlisted = presenceError(this.context, channel, client.socket, client.info, grant.info);
+    if (unlisted !== null) return refuse(unlisted, 'presence_too_large');
     client.subscriptions.set(channel, subscription);
     subscription.isPositioned = delivery.isPositioned;
     subscription.info = grant.info;

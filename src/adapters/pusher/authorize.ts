@@ -1,6 +1,6 @@
 /** Verifies the signatures that an app's backend issues for subscriptions and sign-ins. */
+import type { Mesh } from '../../core/mesh/mesh.js';
 import type { PresenceIdentity } from '../../core/ports.js';
-import { validateIdentity } from '../../core/presence/local-presence.js';
 import { memberText } from '../raw-json.js';
 import type { App } from './app.js';
 import { isPresence, isUserChannel, needsSignature, USER_CHANNEL } from './channels.js';
@@ -21,6 +21,7 @@ const invalidData = (error: string): SubscriptionError => ({ type: 'InvalidChann
 
 export function authorizeSubscription(
   app: App,
+  mesh: Pick<Mesh, 'validatePresence'>,
   { socketId, user }: Principal,
   name: string,
   { auth, channel_data }: JsonObject,
@@ -46,7 +47,7 @@ export function authorizeSubscription(
   const member = data === '' ? user : readIdentity(app, data, 'channel_data', 'user_id');
   if (member === null) return invalidData('a presence channel requires channel_data or a signed-in user');
   if (typeof member === 'string') return invalidData(member);
-  const tooLarge = validateIdentity(member);
+  const tooLarge = mesh.validatePresence(member);
   return tooLarge === null ? { member } : invalidData(tooLarge);
 }
 

@@ -64,7 +64,7 @@ export class Client implements AdapterSession {
     const report = (error: SubscriptionError | null): void => {
       if (error !== null) this.write(frame('pusher:subscription_error', JSON.stringify(error), name));
     };
-    const result = authorizeSubscription(this.service.app, this, name, request);
+    const result = authorizeSubscription(this.service.app, this.service.node.mesh, this, name, request);
     if ('error' in result) return report(result);
     const existing = this.subscriptions.get(name);
     if (existing === undefined) this.join(name, result.member, report);

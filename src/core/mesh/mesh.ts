@@ -28,6 +28,7 @@ import type { Peer } from '../peers/peer.js';
 import type { RpcHandler } from '../peers/rpc.js';
 import type { Cancel, Lane, LinkEnd, LinkEvents, LinkId, Ports, PresenceIdentity, Subscriber } from '../ports.js';
 import type { PresenceChangeEntry } from '../presence/entry-codec.js';
+import { validateIdentity } from '../presence/local-presence.js';
 import type { PresenceSink } from '../presence/notifier.js';
 import type { PresenceCounts } from '../presence/presence.js';
 import type { ChannelTraffic } from '../routing/channel-stats.js';
@@ -348,6 +349,10 @@ export class Mesh implements LinkEvents {
   /** Returns true if presence is enabled on the channel. */
   hasPresence(channel: string): boolean {
     return this.parts.hasPresence(channel);
+  }
+  /** Returns why the identity cannot be listed in presence, or null. */
+  validatePresence(identity: PresenceIdentity): string | null {
+    return validateIdentity(identity, this.parts.tuning.presenceInfoBytes);
   }
   /**
    * Sets a subscriber's presence identity on one subscribed channel, or on all current and future ones. Null hides the

@@ -8,6 +8,7 @@ import { recordDrop } from '../drop-reasons.js';
 import type { PresenceDigest, PresenceDigestEntry, PresenceFrame, PresenceUpdate } from '../frames/presence.js';
 import type { Clock, Log, Meter, PresenceIdentity, Subscriber } from '../ports.js';
 import type { Placeholder } from '../routing/subscription-registry.js';
+import { depthProblem } from '../util/bigint-json.js';
 import type { Confirmations } from './confirmations.js';
 import type { PresenceMember } from './entry-codec.js';
 import { addToChecksum, EMPTY_CHECKSUM, removeFromChecksum } from './member-set.js';
@@ -22,6 +23,7 @@ export interface LocalPresenceDeps {
   digest(): string;
   readonly clock: Clock;
   readonly confirmations: Pick<Confirmations, 'added' | 'removed' | 'sent'>;
+  readonly maxInfoBytes: number;
 }
 
 /** The local members of one channel. */
@@ -35,6 +37,8 @@ interface LocalChannel {
 /** The maximum number of members per update frame and of channels per digest frame. */
 const FRAME_MEMBERS = 300;
 const FRAME_CHANNELS = 500;
+/** The approximate maximum size of the members in an update frame. It fits the smallest `cluster.maxFrameBytes`. */
+const FRAME_BYTES = 48 * 1024;
 
 /**
  * After sending updates for N channels, the node waits N ms, up to this limit. A frame costs the leader and replicas
@@ -42,17 +46,19 @@ const FRAME_CHANNELS = 500;
  */
 const MAX_BATCH_DELAY_MS = 500;
 
-/** The size limits of a member's fields, in bytes. */
+/** The size limit of a user ID, in bytes. */
 const MAX_USER = 255;
-const MAX_INFO = 1024;
 
 /** Returns an error message if the presence identity is invalid, otherwise null. */
-export function validateIdentity({ user, info }: PresenceIdentity): string | null {
+export function validateIdentity({ user, info }: PresenceIdentity, maxInfoBytes: number): string | null {
   // A lone surrogate does not survive UTF-8 encoding, so the checksums of two nodes would never match.
   if (!user.isWellFormed() || !info.isWellFormed()) return 'user and info must not contain half of a surrogate pair';
   if (utf8Length(user) > MAX_USER) return `user may have at most ${MAX_USER} bytes, this one has ${utf8Length(user)}`;
-  if (utf8Length(info) > MAX_INFO) return `info may have at most ${MAX_INFO} bytes, this one has ${utf8Length(info)}`;
-  return null;
+  if (utf8Length(info) > maxInfoBytes)
+    return `info may have at most ${maxInfoBytes} bytes (presence.maxInfoBytes), this one has ${utf8Length(info)}`;
+  // Every node that lists the member converts its info recursively.
+  const tooDeep = depthProblem(info);
+  return tooDeep === null ? null : `info: ${tooDeep}`;
 }
 
 /** Returns an error message if the limit of a presence query is invalid. Null is treated as omitted. */
@@ -110,10 +116,12 @@ export class LocalPresence {
   }
 
   private put(channel: string, client: string, identity: PresenceIdentity): void {
-    const why = validateIdentity(identity);
+    const { maxInfoBytes } = this.deps;
+    const why = validateIdentity(identity, maxInfoBytes);
     if (why !== null) recordDrop(this.deps, 'presence_too_large', { client, channel, why });
     const info = why === null ? identity.info : '';
-    const user = why === null || validateIdentity({ user: identity.user, info }) === null ? identity.user : '';
+    const user =
+      why === null || validateIdentity({ user: identity.user, info }, maxInfoBytes) === null ? identity.user : '';
     let local = this.channels.get(channel);
     if (local === undefined) {
       local = { members: new Map(), sum: EMPTY_CHECKSUM, changed: new Map() };
@@ -185,9 +193,9 @@ export class LocalPresence {
     gone: readonly string[],
     whole: boolean,
   ): void {
-    for (let i = 0; i === 0 || i < rows.length; i += FRAME_MEMBERS) {
-      const more = i + FRAME_MEMBERS < rows.length;
-      const part = rows.slice(i, i + FRAME_MEMBERS);
+    const parts = splitIntoFrames(rows);
+    for (const part of parts) {
+      const more = part !== parts.at(-1);
       const frame: PresenceUpdate = {
         kind: 'presenceUpdate',
         channel,
@@ -239,6 +247,23 @@ export class LocalPresence {
       }
     }
   }
+}
+
+/** Returns at least one part, which may be empty. */
+function splitIntoFrames(members: readonly PresenceMember[]): PresenceMember[][] {
+  const parts: PresenceMember[][] = [[]];
+  let bytes = 0;
+  for (const member of members) {
+    const size = 40 + utf8Length(member.user) + utf8Length(member.info);
+    const { length } = parts.at(-1)!;
+    if (length === FRAME_MEMBERS || (length > 0 && bytes + size > FRAME_BYTES)) {
+      parts.push([]);
+      bytes = 0;
+    }
+    parts.at(-1)!.push(member);
+    bytes += size;
+  }
+  return parts;
 }
 
 const EMPTY_CHANNEL: LocalChannel = { members: new Map(), sum: EMPTY_CHECKSUM, changed: new Map() };

@@ -107,6 +107,7 @@ export class Presence {
     );
     this.localPresence = new LocalPresence({
       confirmations: this.confirmations,
+      maxInfoBytes: tuning.presenceInfoBytes,
       log,
       meter,
       clock,

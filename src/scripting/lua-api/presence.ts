@@ -6,7 +6,7 @@ import { NOT_UTF8 as NOT_UTF8_CHANNEL, validateChannelName } from '../../core/ch
 import { formatPosition } from '../../core/history/position.js';
 import type { PresenceOutcome } from '../../core/message.js';
 import { infoOf } from '../../core/presence/entry-codec.js';
-import { validateIdentity, validateLimit } from '../../core/presence/local-presence.js';
+import { validateLimit } from '../../core/presence/local-presence.js';
 import { parseBigIntJson } from '../../core/util/bigint-json.js';
 import type { Connections } from '../connection-state.js';
 import type { ScriptHost } from '../host.js';
@@ -31,7 +31,7 @@ export function presenceMethods(
       const user = requestedUser ?? connection?.user ?? '';
       encoder ??= new JsonEncoder(stack);
       const info = readInfo(stack, encoder, L);
-      const problem = typeof info === 'string' ? validateIdentity({ user, info }) : info.problem;
+      const problem = typeof info === 'string' ? host.validatePresence({ user, info }) : info.problem;
       if (problem !== null) return stack.pushTextOrNil(L, problem);
       if (connection === undefined) return stack.pushTextOrNil(L, 'connection closed');
       connection.user = user;

@@ -1,7 +1,7 @@
 /** Converts JSON values to Lua values, for context values from the API and for hook arguments. */
 import type { Stack } from './stack.js';
 
-/** Deeper values become null. Only token claims can be this deep, because presence `info` is limited to 1 KB. */
+/** Deeper values become null. Only token claims can be this deep, because presence `info` has the same depth limit. */
 const MAX_DEPTH = 1000;
 
 /**

@@ -169,6 +169,7 @@ export class FakeNode {
         return true;
       },
       hasPresence: () => false,
+      validatePresence: () => null,
       setPresence: () => undefined,
       presence: () => undefined,
       hasHistory: () => false,

@@ -256,11 +256,10 @@ t.test('Refresh: presence shows the info of the new token', async (t) => {
   t.match(await client.call('presence', { channel: 'kept.info' }), '"conn_info":"new","chan_info":"new"');
 });
 
-t.test('Presence: info over 1 KB is reported, and the user stays listed', async (t) => {
-  const client = await connected(TOKENS, { token: await sign({ sub: 'ann', info: 'x'.repeat(2000) }) });
-  await client.call('subscribe', { channel: 'kept.large' });
-  t.match(await client.call('presence', { channel: 'kept.large' }), '"user":"ann"');
-  t.match(JSON.stringify(logged), /kept\.large.*at most 1024 bytes/);
+t.test('Presence: info over the default limit is refused and logged', async (t) => {
+  const client = await connected(TOKENS, { token: await sign({ sub: 'ann', info: 'x'.repeat(17_000) }) });
+  t.equal(await client.outcome('subscribe', { channel: 'kept.large' }), 'error 106');
+  t.match(JSON.stringify(logged), /kept\.large.*at most 16384 bytes/);
 });
 
 t.test('Scripts: a failure without a code, a past expiry and invalid tags are refusals', async (t) => {

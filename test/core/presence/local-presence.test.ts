@@ -25,6 +25,7 @@ t.test('LocalPresence: sends a single join immediately and batches a burst of jo
   };
   const localPresence = new LocalPresence({
     confirmations,
+    maxInfoBytes: 1024,
     log: quiet,
     meter: { count: () => {} },
     leaderOf: () => 'n1',
@@ -65,6 +66,7 @@ t.test('LocalPresence: splits full lists and digests into frames of limited size
   const frames: PresenceFrame[] = [];
   const localPresence = new LocalPresence({
     confirmations,
+    maxInfoBytes: 1024,
     log: quiet,
     meter: { count: () => {} },
     leaderOf: (channel) => (channel === 'elsewhere' ? 'n2' : 'n1'),
@@ -109,6 +111,7 @@ t.test('LocalPresence: applies identity changes, hides a null identity and omits
   const counted: string[] = [];
   const localPresence = new LocalPresence({
     confirmations,
+    maxInfoBytes: 1024,
     log: quiet,
     meter: { count: (name, _by, label) => void counted.push(`${name}/${label}`) },
     leaderOf: () => 'n1',
@@ -153,4 +156,26 @@ t.test('LocalPresence: applies identity changes, hides a null identity and omits
   localPresence.setIdentity(client, { user: 'u'.repeat(255), info: 'i'.repeat(1024) }, ['a']);
   t.strictSame(counted, Array(3).fill('drops_total/presence_too_large'));
   t.strictSame(flushed(), [`a ${'u'.repeat(255)}/${'i'.repeat(1024)}`, 'b /']);
+});
+
+t.test('LocalPresence: splits members with large info into frames that fit the smallest frame limit', async (t) => {
+  const frames: [rows: number, more: boolean][] = [];
+  const localPresence = new LocalPresence({
+    confirmations,
+    maxInfoBytes: 16_384,
+    log: quiet,
+    meter: { count: () => {} },
+    leaderOf: () => 'n1',
+    send: (_, frame) => void (frame.kind === 'presenceUpdate' && frames.push([frame.rows.length, frame.more])),
+    digest: () => '',
+    clock: { now: () => 0, defer: () => {}, after: () => () => {} },
+  });
+  const presence = { user: '', info: 'é'.repeat(8192) };
+  for (let id = 1; id <= 5; id++) localPresence.joined('a', { id: `${id}`, presence, onMessage: () => true });
+  localPresence.flushChannel('a');
+  t.strictSame(frames, [
+    [2, true],
+    [2, true],
+    [1, false],
+  ]);
 });

@@ -3,6 +3,7 @@
  * of other protocols are also subscribed, unsubscribed and closed, but ignore Centrifugo-specific details.
  */
 import type { SubscribeOutcome } from '../../../core/message.js';
+import { SUBSCRIBE_ERRORS } from '../../../core/subscription-kind.js';
 import { Client } from '../client.js';
 import { DISCONNECTS, type DisconnectCode } from '../codes.js';
 import { readGrant, type SerializedGrant } from '../grant.js';
@@ -57,7 +58,8 @@ export function applyCommand<Connection extends Connected>(
   const client = connection.adapter instanceof Client ? connection.adapter : null;
   switch (command.act) {
     case 'subscribe': {
-      const onSubscribed = (outcome: SubscribeOutcome): void => done(outcome.ok ? null : outcome.reason);
+      const onSubscribed = (outcome: SubscribeOutcome): void =>
+        done(outcome.ok ? null : SUBSCRIBE_ERRORS[outcome.reason]);
       if (client !== null) client.subscribe(command.channel, onSubscribed, readGrant(command.grant));
       else subscribing.subscribe(connection, command.channel, onSubscribed);
       return;
