@@ -13,7 +13,7 @@ export interface Received {
 
 export abstract class TestClient {
   isOpen = false;
-  /** Set when the connection has ended. `status` is the HTTP status of a rejected upgrade. */
+  /** Set when the connection has closed. `status` is the HTTP status of a rejected upgrade. */
   closed: { readonly code?: number; readonly status?: number; readonly reason?: string } | null = null;
   /** The number of messages or chunks received so far. */
   received = 0;

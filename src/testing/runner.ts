@@ -1,5 +1,6 @@
 /** Runs Lua test files and reports the results in TAP version 14 (https://testanything.org). */
 import { stringify } from 'yaml';
+import { isArray, schemaAt, schemaPath } from '../config/introspection.js';
 import type { Origins } from '../config/load.js';
 import { escapeControlChars } from '../observability/escape-control-chars.js';
 import { loadTestConfig } from './cluster.js';
@@ -76,9 +77,7 @@ async function runTest(
   { nodes, set, ref, at }: DeclaredTest,
   { origins, timeoutSeconds }: RunOptions,
 ): Promise<Failure | null> {
-  const overrides = Object.entries(set).map(
-    ([path, value]) => `${path}=${typeof value === 'string' ? value : JSON.stringify(value)}`,
-  );
+  const overrides = Object.entries(set).map(([path, value]) => `${path}=${flagValue(path, value)}`);
   let test: TestCase | undefined;
   let error: string | null;
   try {
@@ -94,6 +93,12 @@ async function runTest(
   await test?.stop();
   error ??= test?.scriptError ?? null;
   return error === null ? null : { error, at, log: test?.logLines };
+}
+
+function flagValue(path: string, value: unknown): string {
+  const text = typeof value === 'string' ? value : JSON.stringify(value);
+  // An empty Lua table is encoded as an object.
+  return text === '{}' && isArray(schemaAt(schemaPath(path.split('.'))).node) ? '[]' : text;
 }
 
 function escapeName(name: string): string {

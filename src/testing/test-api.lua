@@ -117,6 +117,7 @@ end
 
 function client:receive(length)
   if length ~= nil and (math.type(length) ~= "integer" or length < 1) then fail("expected a number of bytes, got %s", show(length)) end
+  if length ~= nil and not self.is_tcp then fail("only a TCP client can receive a number of bytes") end
   return receive(self, length, "a message")
 end
 
@@ -159,7 +160,7 @@ local context = {}
 function context:connect(options)
   local result = call("connect", { options = options })
   if not result.id then fail("cannot connect: %s", describe_close(result)) end
-  return setmetatable({ id = result.id, context = self }, Client)
+  return setmetatable({ id = result.id, is_tcp = result.isTcp, context = self }, Client)
 end
 
 function context:expect_rejected(options, status)

@@ -1,4 +1,5 @@
 /** One running test: its cluster, its clients and the operations that test-api.lua calls. */
+import { isUtf8 } from 'node:buffer';
 import { setTimeout as delay, setImmediate } from 'node:timers/promises';
 import * as z from 'zod';
 import type { Loaded } from '../config/load.js';
@@ -83,10 +84,12 @@ export class TestCase {
   }
 
   /** Returns the new client's index, or the reason why it could not connect. */
-  async connect(given: unknown): Promise<{ readonly id: number } | TestClient['closed']> {
+  async connect(given: unknown): Promise<{ readonly id: number; readonly isTcp: boolean } | TestClient['closed']> {
     const client = await this.createClient(parseOptions(CONNECT, given));
     const id = this.clients.push(client) - 1;
-    const outcome = await this.until(() => (client.isOpen ? { id } : (client.closed ?? undefined)));
+    const outcome = await this.until(() =>
+      client.isOpen ? { id, isTcp: client instanceof TcpClient } : (client.closed ?? undefined),
+    );
     return outcome ?? { reason: `no response within ${this.timeoutSeconds} s` };
   }
 
@@ -94,6 +97,8 @@ export class TestCase {
   publish(channel: string, data: Buffer, given: unknown): Promise<number> {
     const { node, type } = parseOptions(PUBLISH, given);
     const { mesh } = this.node(node);
+    if (type === 'text' && !isUtf8(data))
+      throw new Error('cannot publish invalid UTF-8 as text; pass { type = "binary" }');
     return new Promise((resolve, reject) => {
       const fail = (cause: string) => reject(new Error(`cannot publish: ${cause}`));
       const refused =
@@ -118,7 +123,7 @@ export class TestCase {
     return message ?? { closed: client.closed, timeout: this.timeoutSeconds, unread: client.peek()?.data };
   }
 
-  /** Waits until the connection has ended. With `initiate`, the client closes it and the script's on_close runs. */
+  /** Waits until the connection has closed. With `initiate`, the client closes it and the script's on_close runs. */
   async awaitClose(id: number, initiate: boolean): Promise<object> {
     const client = this.clients[id];
     if (initiate) client.close();

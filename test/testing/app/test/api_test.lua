@@ -70,10 +70,12 @@ test("an identity provider needs no private key", { set = { ["clients.token"] = 
   joined(t, "news")
 end)
 
-test("settings can be overridden", { set = { ["servers.3.options"] = { publish = "news" } } }, function(t)
+test("settings can be overridden", { set = { history = {}, ["servers.3.options"] = { publish = "news" } } }, function(t)
   local client = t:connect { user = "ann", listener = 4 }
   client:send { op = "publish", channel = "news", data = "x" }
   client:expect { op = "publish", success = 0 }
+  client:send { op = "history", channel = "room.1" }
+  assert(client:expect({}).error:find("no history"))
 end)
 
 test("a skipped test # does not run", { skip = "not ready" }, error)
