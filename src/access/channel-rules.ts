@@ -24,7 +24,9 @@ export class ChannelRules {
   }
 }
 
-/** Takes the first occurrence of each part. Unlike a regular expression, this never backtracks. */
+/**
+ * Matches each part at its first occurrence in the channel name. Unlike a regular expression, this never backtracks.
+ */
 function matches(parts: readonly string[], channel: string): boolean {
   const first = parts[0];
   const last = parts[parts.length - 1];

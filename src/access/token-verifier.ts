@@ -119,7 +119,10 @@ export class TokenVerifier {
   }
 }
 
-/** A number keeps all its digits. Returns null if the claim is neither a well-formed string nor a number. */
+/**
+ * Converts a claim to a user ID without losing digits of a large number. Returns null if the claim is neither a
+ * well-formed string nor a number.
+ */
 function userId(claim: unknown): string | null {
   if (claim === null) return '';
   if (typeof claim === 'string') return claim.isWellFormed() ? claim : null;
@@ -142,7 +145,10 @@ function parseUrl(option: ListenerOption): URL {
   throw invalidOption(option, 'expected an http:// or https:// URL');
 }
 
-/** Scripts may define any option, but a misspelled key would leave the listener open. */
+/**
+ * Rejects a misspelled token option, which would leave the listener without authentication. Other unknown options are
+ * allowed, because scripts may define their own.
+ */
 function checkName(name: string, option: ListenerOption): void {
   const alias = CENTRIFUGO_NAMES.get(name.replace(/^token_/, ''));
   if (TOKEN_OPTIONS.includes(name) || (alias === undefined && !/^(subscription_)?token_/.test(name))) return;

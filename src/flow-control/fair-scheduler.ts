@@ -3,8 +3,8 @@
  * checks.
  *
  * New input is handled immediately for one time slice. A connection with work left joins the run queue, which is served
- * last in each tick. The queue gets 25% of the time that the other connections used, or twice its previous time
- * if there were no others. All connections wait while the output throttle is full.
+ * last in each tick. The queue's time budget is 25% of the time that the other connections used, or twice its previous
+ * budget if no others were active. All connections wait while the output throttle is full.
  */
 import { ENDLESS, type OutputThrottle } from '../core/ports.js';
 import { InboundBudget, type InboundSource } from './inbound-budget.js';
@@ -19,9 +19,9 @@ export interface Schedulable {
 
 /** Length of one connection's time slice. */
 const SLICE_MS = 0.5;
-/** Time per tick for new input. Deferred input gets the same amount again. */
+/** The time budget per tick for new input. Deferred input has a separate budget of the same size. */
 const TICK_BUDGET_MS = 5;
-/** The run queue gets this fraction of the time that other connections used, up to the maximum below. */
+/** The run queue gets this fraction of the time that other connections used, up to MAX_QUEUE_MS. */
 const QUEUE_FRACTION = 1 / 4;
 const MAX_QUEUE_MS = 2;
 
@@ -77,8 +77,8 @@ export class FairScheduler {
   }
 
   /**
-   * Gives a longer slice to a connection that was also the last one served, so that its publishes are batched into
-   * fewer writes.
+   * Serves a connection immediately. If it was also the last one served, it gets a longer slice, so that its publishes
+   * are batched into fewer writes.
    */
   private serveNow(task: Schedulable): void {
     const ms = this.runFor(task, task === this.lastServed ? MAX_QUEUE_MS : SLICE_MS);

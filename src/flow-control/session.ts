@@ -22,9 +22,12 @@ export function apiSendLimit({ maxBackpressureBytes }: { readonly maxBackpressur
 }
 
 export abstract class Session implements BufferedConnection {
-  /** True once the client has been dropped for its own limit or for the node-wide limit. */
+  /** True once the client has been disconnected for exceeding its own send buffer limit or the node-wide limit. */
   protected isSlow = false;
-  /** Replayed bytes that may still be buffered. They raise the limit, or a slow client could never catch up with history. */
+  /**
+   * Replayed bytes that may still be buffered. They are added to the limit, because otherwise a slow client could never
+   * catch up with history.
+   */
   private replayCredit = 0;
 
   constructor(private readonly limit: SendLimit) {}
@@ -62,7 +65,10 @@ export abstract class Session implements BufferedConnection {
     return 'slow_consumer';
   }
 
-  /** An empty buffer accepts any message, so a message larger than the limit can still be delivered. */
+  /**
+   * Returns true if `bytes` more fit in the send buffer. An empty buffer accepts any message, so a message larger than
+   * the limit can still be delivered.
+   */
   protected fits(bytes: number): boolean {
     const buffered = this.bufferedBytes;
     if (this.replayCredit > buffered) this.replayCredit = buffered;

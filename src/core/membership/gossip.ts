@@ -62,8 +62,8 @@ export class Gossiper {
   }
 
   /**
-   * Runs one gossip round. If a member has no session, its updates go to the next member, so that no transmission is
-   * wasted.
+   * Runs one gossip round. If a member has no session, the updates chosen for it go to the next member, so that no
+   * transmission is wasted.
    */
   private gossip(): void {
     let left = this.timings.gossipFanout;

@@ -42,7 +42,10 @@ export interface JoinGateDeps {
 interface DialResult {
   readonly end: DialEnd;
   readonly why: string;
-  /** The value of `waitedMs` since which every dial has found no other node at the address. */
+  /**
+   * The value of `waitedMs` when dials began to show that no other node is at the address, or Infinity if the last dial
+   * did not show that.
+   */
   readonly vacantSince: number;
 }
 
@@ -53,7 +56,7 @@ export class JoinGate {
   private readonly results = new Map<string, DialResult>();
   private tickedAt = 0;
   private waitedMs = 0;
-  /** The time to credit at the next tick if the last tick was late. */
+  /** The time to add to `waitedMs` if the next tick is late. It is nonzero only after a late tick. */
   private deferredMs = 0;
   /** True once the wait for other joining nodes has ended and they have been asked for their records again. */
   private reannounced = false;
@@ -76,16 +79,17 @@ export class JoinGate {
     const since = before !== undefined && VACANT.has(before.end) ? before.vacantSince : this.waitedMs;
     const result = isSelf || end === 'self' ? ({ end: 'self', why: '' } as const) : { end, why };
     this.results.set(address, { ...result, vacantSince: vacant ? since : Infinity });
-    // Forget addresses that no seed resolves to. If one returns, it starts with no result.
+    // Forget addresses that no seed resolves to any longer. If such an address reappears, it is treated as not yet
+    // dialed.
     const known = this.deps.seeds.addresses();
     if (this.results.size <= known.length) return;
     for (const other of this.results.keys()) if (!known.includes(other)) this.results.delete(other);
   }
 
   /**
-   * Adds the time since the last call to the time waited. Called every `watchMs`. An interval of twice that or more is
-   * not counted, because the process was stalled and the awaited response may still be unread. If every call is late,
-   * each counts as `watchMs` at the next call.
+   * Adds the time since the last call to `waitedMs`. Called every `watchMs`. An interval of at least twice `watchMs` is
+   * not counted, because the process was stalled and the awaited response may still be unread. Consecutive late calls
+   * after the first add `watchMs` each, so that the wait still ends.
    */
   tick(): void {
     const now = this.deps.clock.now();
@@ -195,8 +199,8 @@ export class JoinGate {
   }
 
   /**
-   * Yields the reasons not to bootstrap alone. A node bootstraps if it has no seeds, or if no seed has had another node
-   * for `seedsRefusedMs`.
+   * Yields the reasons not to bootstrap alone. A node bootstraps if it has no seeds, or if dials have shown for
+   * `seedsRefusedMs` that no other node is at any seed address.
    */
   private *aloneReasons(): Generator<string, void> {
     const { seeds } = this.deps;

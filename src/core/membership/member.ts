@@ -50,14 +50,14 @@ export function serialCompare(a: number, b: number): number {
 
 /**
  * A process starts this many generations above an earlier process with the same node ID. Refuting a death adds only 1,
- * so an earlier process that was paused and resumes cannot override its successor.
+ * so the earlier process cannot override its successor if it resumes after a pause.
  */
 export const RESTART_GENERATION_STEP = 1000;
 
 /**
  * Returns true if `record` declares a member dead that this node considers alive. After a partition, each side reports
- * the other side as dead. If the member has a session, it is sent the record instead, so that it can refute it before
- * it is removed.
+ * the other side as dead. If the member has a session, the caller sends it the record instead of applying it, so that
+ * the member can refute its death.
  */
 export function isUnconfirmedDeath(record: MemberRecord, known: MemberRecord): boolean {
   return record.state === 'dead' && known.state === 'alive' && sameIdentity(record, known);

@@ -40,8 +40,8 @@ export interface MembershipDeps {
   /** Returns true if this node has passed its join gate. */
   isReady(): boolean;
   /**
-   * Called when another live process with this node ID has superseded this one, which must then stop. It may be called
-   * repeatedly.
+   * Called when another live process with the same node ID has superseded this process, which must then stop. The
+   * callback may run more than once.
    */
   replaced(by: MemberRecord): void;
 }
@@ -175,7 +175,8 @@ export class Membership {
   }
 
   /**
-   * Returns true if the identity has died, left or been superseded. Its handshake must then be rejected as `accused`.
+   * Returns true if the identity has died, left or been superseded. A handshake from that identity must be rejected as
+   * `accused`.
    */
   isTombstoned(identity: Identity): boolean {
     const known = this.member(identity.nodeId);
@@ -221,9 +222,9 @@ export class Membership {
   }
 
   /**
-   * Handles a broken link or a failed dial. A refused connection shows that the port is closed, so it starts a short
-   * suspicion immediately, unless another member can still reach the node. For this reason both sides should dial after
-   * a reset.
+   * Handles a broken link or a failed dial. A refused connection shows that the port is closed, so the member is
+   * suspected immediately, with a short timeout unless another member can still reach it. Only a dial reveals a closed
+   * port, so both sides should dial after a reset.
    */
   linkLost(nodeId: string, end: LinkEnd): void {
     if (nodeId === this.me.nodeId || !this.table.has(nodeId)) return;
@@ -254,8 +255,8 @@ export class Membership {
   }
 
   /**
-   * Makes this node an owner (rule 12) or stops it from being one (rule 18). It stays in the view. Returns false if the
-   * role is unchanged.
+   * Changes this node's role, which makes it an owner (rule 12) or ends its ownership (rule 18). The node stays in the
+   * view. Returns false if the role is unchanged.
    */
   turnInto(role: MemberRecord['role']): boolean {
     if (this.me.role === role) return false;
@@ -313,9 +314,9 @@ export class Membership {
   }
 
   /**
-   * Handles a record of another process with this node ID. A joining node is the newer process and takes a higher
-   * generation. A ready node that is overridden by a live record is the older process and has been replaced. The
-   * exception is a record with this node's own address, which can only be late gossip about its predecessor.
+   * Handles a record of another process with the same node ID. If this node is joining, it is the newer process and
+   * takes a higher generation. If it is ready and a live record overrides its own, it has been replaced. The exception
+   * is a record with this node's own address, which can only be late gossip about its predecessor.
    */
   private mergeSameNodeId(record: MemberRecord): void {
     const above = serialAdd(record.gen, RESTART_GENERATION_STEP);
@@ -411,8 +412,8 @@ export class Membership {
   }
 
   /**
-   * Returns the updates to piggyback for a member. A suspect or dead member always gets its own record first, so that
-   * it can refute it (Lifeguard's buddy system).
+   * Returns the updates to piggyback for a member. A suspect or dead member is always sent its own record, so that it
+   * can refute the accusation (Lifeguard's buddy system).
    */
   private updatesFor(nodeId: string): MemberRecord[] {
     const updates = this.gossiper.take();
@@ -429,7 +430,10 @@ export class Membership {
     this.deps.clock.defer(() => this.reportNow());
   }
 
-  /** Reports this iteration's changes immediately. Call this before sending a frame that must reflect them. */
+  /**
+   * Reports the changes of this event-loop iteration immediately. Call this before sending a frame that must reflect
+   * them.
+   */
   reportNow(): void {
     if (!this.reportPending) return;
     this.reportPending = false;

@@ -47,8 +47,8 @@ const MAX_INDIRECT_PROBES = 1024;
  */
 const EXPECTED_WITNESSES = 6;
 /**
- * A member that sent a ping or an ack within this many intervals is skipped, so one probe serves both nodes of a pair.
- * A higher value saves messages in meshes of up to about ten members, but detects failures later.
+ * A member that sent a ping or an ack within this many probe intervals is not probed, so one probe serves both nodes of
+ * a pair. A higher value saves messages in meshes of up to about ten members, but detects failures later.
  */
 const RECENT_CONTACT_INTERVALS = 3;
 /** The number of intervals during which a new member's missing session does not count as a failed probe. */
@@ -173,8 +173,8 @@ export class Prober {
   }
 
   /**
-   * Returns true if the member can be skipped. An unhealthy node skips none, because only successful probes restore its
-   * local health.
+   * Returns true if a recent ping or ack makes it unnecessary to probe the member. An unhealthy node probes every
+   * member, because only successful probes restore its local health.
    */
   private hadRecentContact(nodeId: string): boolean {
     const at = this.lastContact.get(nodeId) ?? Number.NEGATIVE_INFINITY;

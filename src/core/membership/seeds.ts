@@ -21,8 +21,9 @@ interface Seed {
   readonly text: string;
   /** The result of the last successful lookup. A failed lookup does not clear it. */
   addresses: readonly string[];
-  /** The number of consecutive failed lookups, and the cause of the last failure. */
+  /** The number of consecutive failed lookups. */
   failures: number;
+  /** The cause of the last failed lookup. */
   why: string;
 }
 

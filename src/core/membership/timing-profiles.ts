@@ -10,8 +10,8 @@ export interface Timings {
   /** The number of members asked to probe indirectly. */
   readonly indirectProbes: number;
   /**
-   * The minimum suspicion timeout is this * max(1, log10(members)) * probeIntervalMs. A higher value gives fewer false
-   * positives but slower detection.
+   * The minimum suspicion timeout is `suspicionMultiplier * max(1, log10(members)) * probeIntervalMs`. A higher value
+   * gives fewer false positives but slower detection.
    */
   readonly suspicionMultiplier: number;
   /** The timeout of an unconfirmed suspicion, as a multiple of the minimum timeout. */
@@ -25,7 +25,7 @@ export interface Timings {
   readonly gossipFanout: number;
   /** Maximum size of the updates in one frame. With a lower value, a burst of joins takes more rounds. */
   readonly gossipBytes: number;
-  /** Each update is sent ceil(this * log10(members + 1)) times. */
+  /** Each update is sent `ceil(retransmitMultiplier * log10(members + 1))` times. */
   readonly retransmitMultiplier: number;
   /** The interval between push/pull state exchanges, which repair lost updates. */
   readonly stateExchangeMs: number;
@@ -33,8 +33,9 @@ export interface Timings {
   readonly healMs: number;
   /** The interval at which seed names are resolved again, so that separate meshes find each other. */
   readonly lookUpMs: number;
-  /** Maximum age and number of tombstones. A removed identity cannot rejoin while its tombstone exists. */
+  /** Maximum age of a tombstone. A removed identity cannot rejoin while its tombstone exists. */
   readonly tombstoneMs: number;
+  /** Maximum number of tombstones. */
   readonly tombstones: number;
 }
 
@@ -85,12 +86,17 @@ export const PROFILES = {
 
 export type ProfileName = keyof typeof PROFILES;
 
-/** The probe intervals that can pass between the last sign of life from a member and the first suspicion of it. */
+/**
+ * The number of probe intervals that can pass between a member's last response and the first suspicion of that member.
+ */
 const UNSUSPECTED_INTERVALS = 12;
 /** The time for the remaining members to agree on a view and take over the channels of a dead member. */
 const TAKEOVER_MS = 2000;
 
-/** Returns how long a subscribe waits. A paused member acknowledges nothing, so the wait must last until that member is declared dead. */
+/**
+ * Returns the subscribe timeout for a profile. A paused member acknowledges nothing, so a subscribe must be able to
+ * wait until that member is declared dead.
+ */
 export function subscribeTimeoutOf(profile: ProfileName): number {
   const { probeIntervalMs, suspicionMultiplier, suspicionMaxFactor } = PROFILES[profile];
   return (UNSUSPECTED_INTERVALS + suspicionMultiplier * suspicionMaxFactor) * probeIntervalMs + TAKEOVER_MS;

@@ -1,6 +1,6 @@
 /**
- * Sends a canary to each peer in turn. The echo proves that the peer's data lane works. Readiness checks and `lumesh
- * members` use the result.
+ * Sends a canary (a test frame that the receiver echoes) to each peer in turn. The echo proves that the peer's data
+ * lane works. Readiness checks and `lumesh members` use the result.
  */
 
 import type { Cancel, Clock } from '../ports.js';

@@ -24,7 +24,7 @@ interface RetryState {
   /** The cause of the last failure, or an empty string if no dial has failed. */
   lastFailure: string;
   scheduled: boolean;
-  /** The number of dials to make even if the address is not wanted. */
+  /** The number of remaining dials to make even if `wanted` returns false for the address. */
   forcedDials: number;
 }
 

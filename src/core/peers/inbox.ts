@@ -5,8 +5,9 @@
 import type { PublishAck } from '../frames/index.js';
 
 export class Inbox {
-  /** The peer's sequence epoch (0 before the first session) and the last sequence number received. */
+  /** The peer's sequence epoch, or 0 before the first session. */
   epoch = 0;
+  /** The last sequence number received. */
   last = 0;
   /**
    * The highest sequence number received in earlier sessions. Frames can still arrive on the old session after HELLO

@@ -1,7 +1,7 @@
 /**
  * Remembers processes that left the view without a graceful leave. Such a process may have kept publishing messages
  * that this node missed. If the same process returns, its sequence numbers reveal the gap (frame-dispatcher.ts). If it
- * has restarted, only this record does (rule 12 in docs/internals/routing.md).
+ * has restarted, only this class can reveal the gap (rule 12 in docs/internals/routing.md).
  */
 import type { Identity } from '../frames/index.js';
 import { setBounded } from '../util/bounded-map.js';

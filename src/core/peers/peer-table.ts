@@ -83,7 +83,7 @@ export class PeerTable {
 
   // Sessions
 
-  /** `number`: as in frames/index.ts Hello.session. */
+  /** Records a new session. `number` is its session number (Hello.session). */
   sessionBegins(peer: Writable<Peer>, session: Session, number: number, features: readonly string[] = []): void {
     peer.features = new Set(features);
     peer.session = session;
@@ -103,7 +103,7 @@ export class PeerTable {
     peer.acked = '';
     this.invalidate();
   }
-  /** Restarts the peer's time without a session, because another path is being tried. */
+  /** Resets `sessionLostAt`, because another path to the peer is being tried. */
   sessionSought(peer: Writable<Peer>, now: number): void {
     peer.sessionLostAt = now;
   }
@@ -184,7 +184,10 @@ export class PeerTable {
   }
 }
 
-/** A joining node becomes an owner first, and is not ready until this node has acknowledged that change (rule 12). */
+/**
+ * Returns true if the peer is an owner. A joining node becomes an owner first, and is not ready until this node has
+ * acknowledged that change (rule 12).
+ */
 function isOwner({ record }: Peer): boolean {
   return record.role === 'full';
 }

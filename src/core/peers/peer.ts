@@ -24,7 +24,7 @@ export interface Session {
 export interface PendingFlush {
   /** True if the peer is in the list of peers to flush. */
   awake: boolean;
-  /** True if delivery counts are due. They are sent one iteration later. */
+  /** True if delivery counts must be sent to the peer. They are sent one event-loop iteration later. */
   counts: boolean;
   /** True if the peer's goodbye must be acknowledged (rule 18). */
   goodbye: boolean;
@@ -37,8 +37,8 @@ export class Peer {
   /** The number of the latest session, open or lost (Hello.session). A new session must have a higher number. */
   readonly latestSession: number = 0;
   /**
-   * True if this process has had a session while it was ready or an owner. It cannot have clients before that (rule
-   * 12), so it needs no publishes.
+   * True if the peer has had a session while it was ready or an owner. Until then it cannot have clients (rule 12), so
+   * it needs no publishes.
    */
   readonly wasSeenReady: boolean = false;
   /** True while a lost session can still be resumed with the queued frames (rule 16). */
@@ -46,9 +46,11 @@ export class Peer {
   /** The protocol features that both sides listed for the latest session, or null before the first session. */
   readonly features: ReadonlySet<string> | null = null;
 
-  /** The digests that the peer announced, synced and acknowledged in this session. An empty string means none. */
+  /** The view digest that the peer announced in this session, or an empty string. */
   readonly announced: string = '';
+  /** The view digest for which the peer sent its sync barrier in this session, or an empty string. */
   readonly synced: string = '';
+  /** The last digest of this node's view that the peer acknowledged in this session, or an empty string. */
   readonly acked: string = '';
 
   readonly inbox = new Inbox();
@@ -72,7 +74,7 @@ export class Peer {
   get isJoining(): boolean {
     return this.session !== null && !this.wasSeenReady;
   }
-  /** Returns true if this peer may be sent what belongs to `feature` (features.ts). */
+  /** Returns true if the frames, fields and requests of `feature` (features.ts) may be sent to this peer. */
   supports(feature: string): boolean {
     return this.features?.has(feature) ?? false;
   }

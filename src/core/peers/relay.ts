@@ -17,7 +17,7 @@ interface RelayedLink {
   readonly other: string;
 }
 
-/** Maximum number of relayed directions, two for each pair of nodes. Further pairs are refused. */
+/** Maximum number of entries in `pairs`, which has two for each pair of nodes. Further pairs are refused. */
 const MAX_PAIRS = 1024;
 /** The target size of a relay frame. It must fit within `cluster.maxFrameBytes`, whose minimum is 64 KiB. */
 const PIECE_BYTES = 32_768;
@@ -90,7 +90,7 @@ export class RelayedLinks implements Links {
   // Incoming relay frames
 
   onRelay(peer: Peer, frame: Relay): void {
-    // The decoder skips frames of newer versions, which can leave none.
+    // The decoder skips frame types from newer versions, so the list can be empty.
     if (frame.frames.length === 0) return;
     if (frame.to !== this.peers.selfId) return this.forward(peer, frame);
     let relayedLink = this.find(peer, frame.from);

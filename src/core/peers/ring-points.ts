@@ -1,6 +1,6 @@
 /**
  * Builds the sorted points of the hash ring. The hashring library generates each member's points, but it would sort all
- * points again for every view, which is too slow for hundreds of members. This module merges a new ring from the
+ * points again for every view, which is too slow for hundreds of members. This module derives each ring from the
  * previous one, which takes one pass if few members changed.
  */
 import HashRing from 'hashring';

@@ -1,7 +1,7 @@
 /**
- * Maps a channel to the members that own its interest (docs/internals/routing.md). In a small mesh all members are
- * owners. Otherwise the owners are the channel's first `replicas` distinct successors on a consistent hash ring. A Ring
- * is immutable, and each view has its own.
+ * Maps a channel to its owners, the members that track which nodes subscribe to it (docs/internals/routing.md). In a
+ * small mesh all members are owners. Otherwise the owners are the channel's first `replicas` distinct successors on a
+ * consistent hash ring. A Ring is immutable, and each view has its own.
  */
 
 import { hash128 } from './hash128.js';

@@ -51,8 +51,9 @@ interface PendingHandshake {
   readonly dialed: string | null;
   /** The peer's node ID, or an empty string until the link is open. */
   peer: string;
-  /** The identity and readiness that this node sent in HELLO. */
+  /** The identity that this node sent in HELLO. */
   sentIdentity: Identity;
+  /** Whether this node reported itself as ready in HELLO. */
   sentReady: boolean;
   /** Data frames that arrived before ACCEPT. */
   readonly early: DataFrame[];
@@ -102,7 +103,7 @@ export class SessionManager {
     this.handshakes.set(link, handshake);
     if (dialed === null) return;
     const known = this.peers.find(peer);
-    // The peer has connected in the meantime, or this is another of its addresses.
+    // The peer has connected in the meantime, or the dialed address is another address of a connected peer.
     if (known?.session && known.session.relayedBy === null) return this.abort(handshake, 'already connected', 'open');
     this.ports.links.send(link, 'control', [{ kind: 'hello', ...this.handshakeFields(++this.lastNumber, known) }]);
   }
@@ -178,7 +179,7 @@ export class SessionManager {
     if (this.events.hasLeft()) return this.abort(handshake, 'this node has left', 'rejected');
     const rejection = this.validate(hello);
     if (rejection !== null) {
-      // The peer's side may consider this node dead too, in which case this node must refute that.
+      // After a partition, the peer may also consider this node dead. Merging its records lets this node refute that.
       if (rejection.reason === 'accused') this.membership.merge(hello.members);
       // Two ready processes cannot share a node ID. Merging the record tells this node if it has been replaced.
       if (rejection.reason === 'name' && hello.ready) this.membership.merge([hello.self]);
@@ -206,8 +207,8 @@ export class SessionManager {
   }
 
   /**
-   * Returns a new highest session number, which is odd if the lower node ID dialed. If both nodes accept a HELLO at the
-   * same time, the numbers differ and both keep the same session.
+   * Returns a new highest session number, which is odd if the node with the lower ID dialed. If both nodes accept a
+   * HELLO at the same time, the two sessions get different numbers, so both nodes keep the same one.
    */
   private nextNumber(lowerDialed: boolean): number {
     this.lastNumber++;
@@ -333,8 +334,8 @@ export class SessionManager {
       bothReady: remote.ready && this.events.isReady(),
     };
     const features = this.settings.features.filter((feature) => remote.features.includes(feature));
-    // Frames queued between two sessions were built for the features of the previous one. A session through an older relay has
-    // fewer features, and that relay would close its link on a frame that it does not know.
+    // Frames queued between two sessions were built for the features of the previous session. A session through an
+    // older relay has fewer features, and that relay would close its link if it received an unknown frame.
     if ([...(peer.features ?? [])].some((feature) => !features.includes(feature))) peer.outbox.discardUnnumbered();
     this.peers.sessionBegins(peer, session, remote.session, features);
     peer.outbox.sessionBegins(remote.lastEpoch, remote.lastReceived);

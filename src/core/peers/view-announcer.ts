@@ -26,9 +26,9 @@ export class ViewAnnouncer {
   }
 
   /**
-   * Announces the view to a new session. HELLO and ACCEPT carried all records, and any that the dialer learned between
-   * the two arrive by gossip. Until then, the peer sees that the digests differ and sends all publishes to this node
-   * (rule 7).
+   * Announces the view in a new session. HELLO and ACCEPT carried all records, and any that the dialer learned between
+   * those two frames reach the peer by gossip. Until then, the peer sees that the digests differ and sends all
+   * publishes to this node (rule 7).
    */
   sessionBegan(peer: Peer): void {
     this.sentChangeCount.set(peer, this.membership.changeCount());
