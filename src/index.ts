@@ -30,6 +30,7 @@ export type {
   LumeshNode,
   Member,
   Message,
+  OccupancyEvent,
   PresenceAnswer,
   PresenceChange,
   PresenceIdentity,

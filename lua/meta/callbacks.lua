@@ -15,6 +15,11 @@
 ---@field host string
 ---@field remote_addr string
 
+---@class lumesh.OccupancyEvent
+---@field event "occupied"|"vacated"
+---@field channel string
+---@field id string
+
 ---@class lumesh.PresenceEvent
 ---@field event "join"|"update"|"leave"
 ---@field client string
@@ -72,6 +77,10 @@ on_gap = nil
 ---Runs on one node when the members of a presence channel change.
 ---@type fun(channel: string, event: lumesh.PresenceEvent): ...
 on_presence = nil
+
+---Runs on one node when a channel in `occupancy.channels` gains its first subscriber or loses its last.
+---@type fun(channel: string, event: lumesh.OccupancyEvent): ...
+on_occupancy = nil
 
 ---Runs when a TCP or Centrifugo client connects. Only a Centrifugo listener passes `request`.
 ---@type fun(client_id: string, request: lumesh.CentrifugoRequest): ...

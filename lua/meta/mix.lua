@@ -48,6 +48,7 @@ local redis = {}
 
 ---@class lumesh.PublishOptions
 ---@field key? string Idempotency key of 1 to 255 bytes.
+---@field exclude? string The client ID of a connection that does not receive the message.
 ---@field traceparent? string W3C trace context.
 
 ---@class lumesh.Message

@@ -20,6 +20,8 @@ export function crossValidate(config: Config): ConfigViolation[] {
   frames(config, report);
   ports(config, report);
   histories(config, report);
+  if (config.occupancy.webhooks.length > 0 && config.occupancy.channels.length === 0)
+    report('occupancy.channels', 'must list at least one pattern, or occupancy.webhooks receive no events');
   proxies(config, report);
   pemFiles(config, report);
   validatePusherApps(config.servers, report);

@@ -2,13 +2,13 @@
 import * as z from 'zod';
 import { integer } from './fields.js';
 
+export const channelPattern = z
+  .string()
+  .regex(/^[^\s\p{Cc}]{1,255}$/u, 'a channel pattern such as room.*, without white space or control characters');
+
 const rule = z.strictObject({
   channels: z
-    .array(
-      z
-        .string()
-        .regex(/^[^\s\p{Cc}]{1,255}$/u, 'a channel pattern such as room.*, without white space or control characters'),
-    )
+    .array(channelPattern)
     .min(1)
     .meta({ doc: 'Channel patterns that this policy applies to. `*` matches any characters.' }),
   size: integer(

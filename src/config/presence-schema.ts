@@ -2,10 +2,10 @@
 import * as z from 'zod';
 import { integer, liveFile, SECRET_FILE, secret } from './fields.js';
 
-const webhook = z.strictObject({
+export const webhook = z.strictObject({
   url: z
     .url({ protocol: /^https?$/, error: 'an http or https URL' })
-    .meta({ doc: 'URL that receives join and leave events in POST requests.' }),
+    .meta({ doc: 'URL that receives the events in POST requests.' }),
   secret: secret('Secret for signing the requests. If empty, requests are not signed.', true),
   secretFile: liveFile(SECRET_FILE),
   timeoutSeconds: z.number().min(0.1).max(300).default(10).meta({ doc: 'Timeout for each request.', unit: 's' }),

@@ -12,6 +12,7 @@ export const DOCUMENTED_NAMES: ReadonlyMap<string, string> = new Map([
   ['presence.listed', 'maxListSize'],
   ['presence.changesUpTo', 'maxMembersForEvents'],
   ['presence.webhooks.0.giveUpSeconds', 'maxRetrySeconds'],
+  ['occupancy.webhooks.0.giveUpSeconds', 'maxRetrySeconds'],
   ['api.http.maxHeadBytes', 'maxHeaderBytes'],
   ['api.http.requestSeconds', 'requestTimeoutSeconds'],
   ['servers.0.onSlow', 'slowConsumerPolicy'],
@@ -34,7 +35,7 @@ export type DeepPartial<T> = T extends readonly (infer Item)[]
 
 /** The settings of `createNode`. Every part is optional, and a renamed setting may be given under either name, but not both. */
 export type Settings = DeepPartial<
-  Omit<Config, 'servers' | 'presence'> & {
+  Omit<Config, 'servers' | 'presence' | 'occupancy'> & {
     maxBufferedBytes: number;
     cluster: { bootstrap: Config['cluster']['beginAlone'] };
     lua: { shutdownGraceSeconds: number };
@@ -43,6 +44,9 @@ export type Settings = DeepPartial<
       protocol: Config['servers'][number]['protocol'] | 'tcp';
       slowConsumerPolicy: Config['servers'][number]['onSlow'];
     })[];
+    occupancy: Omit<Config['occupancy'], 'webhooks'> & {
+      webhooks: (Config['occupancy']['webhooks'][number] & { maxRetrySeconds: number })[];
+    };
     presence: Omit<Config['presence'], 'webhooks'> & {
       maxListSize: number;
       maxMembersForEvents: number;

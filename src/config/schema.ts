@@ -3,6 +3,7 @@
  * `lumesh config print`, the configuration reference and validation errors are generated from it. Rules that involve
  * several settings are in cross-validation.ts.
  */
+
 import * as z from 'zod';
 import { access, api } from './api-schema.js';
 import { clients } from './clients-schema.js';
@@ -21,6 +22,7 @@ import {
 } from './fields.js';
 import { history, historyBytes, historyMetaTtlSeconds } from './history-schema.js';
 import { idempotency } from './idempotency-schema.js';
+import { occupancy } from './occupancy-schema.js';
 import { presence } from './presence-schema.js';
 import { apps } from './pusher-schema.js';
 
@@ -337,6 +339,7 @@ export const schema = z.strictObject({
   historyBytes,
   historyMetaTtlSeconds,
   presence: presence.prefault({}),
+  occupancy: occupancy.prefault({}),
   idempotency: idempotency.prefault({}),
   waitingBytes: integer(
     'Memory limit for the send buffers of all clients on this node. Above it, the clients with the largest buffers are disconnected, regardless of `slowConsumerPolicy`. The same limit applies separately to partial or unprocessed input from clients and backends, where the oldest is rejected first. 0 means 25% of the memory available to the process.',

@@ -7,6 +7,7 @@
  */
 export const EXCLUDE = 'exclude';
 export const IDEMPOTENCY = 'idempotency';
+export const OCCUPANCY = 'occupancy';
 export const PRESENCE_SYNC = 'presence-sync';
 export const PUSHER = 'pusher';
 
@@ -15,6 +16,7 @@ export const FEATURES: readonly string[] = [
   'centrifuge-override', // A subscribe order of Centrifugo's server API can carry `override`.
   EXCLUDE, // The headers of a message can name a connection that must not receive it.
   IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.
+  OCCUPANCY, // Presence reports and streams under occupancy keys (presence-stream-name.ts).
   PRESENCE_SYNC, // The requests that confirm members and correct reported events, and correction entries in presence streams.
   PUSHER, // The request that counts the subscribers of Pusher channels.
 ];

@@ -258,4 +258,12 @@ export interface MeshOptions {
   readonly tuning?: Partial<Tuning>;
   /** The history policies. Without any, no channel has history. */
   readonly history?: readonly HistoryRule[];
+  readonly occupancy?: OccupancyOptions;
+}
+
+export interface OccupancyOptions {
+  /** Patterns of the channels that have occupied and vacated events. They must be the same on all nodes. */
+  readonly channels: readonly string[];
+  /** How long a channel must be without subscribers before it is reported as vacated. */
+  readonly graceMs: number;
 }

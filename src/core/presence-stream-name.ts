@@ -14,3 +14,19 @@ export function presenceStreamOf(channel: string): string {
 export function channelOfPresenceStream(name: string): string | null {
   return name.startsWith(MARK) && !isPatternName(name) ? name.slice(MARK.length) : null;
 }
+
+const OCCUPANCY_PREFIX = 'occupancy ';
+
+/** Returns the internal channel whose presence members are the nodes with subscribers of `channel`. */
+export function occupancyKeyOf(channel: string): string {
+  return OCCUPANCY_PREFIX + channel;
+}
+
+export function isOccupancyKey(name: string): boolean {
+  return name.startsWith(OCCUPANCY_PREFIX);
+}
+
+/** Returns the channel for an occupancy key, or null for any other name. */
+export function channelOfOccupancyKey(name: string): string | null {
+  return isOccupancyKey(name) ? name.slice(OCCUPANCY_PREFIX.length) : null;
+}

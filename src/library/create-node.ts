@@ -22,13 +22,13 @@ const READY_WITHIN_MS = 60_000;
  */
 export async function createNode(
   settings: Settings = {},
-  { readyWithinMs = READY_WITHIN_MS, signal, log, onEvent, api }: CreateOptions = {},
+  { readyWithinMs = READY_WITHIN_MS, signal, log, onEvent, onOccupancy, api }: CreateOptions = {},
 ): Promise<LumeshNode> {
   signal?.throwIfAborted();
   const origins = { settings };
   const loaded = loadConfig(origins);
   const listener = onEvent && ((event: NodeEvent) => invokeUserCallback(() => onEvent(event)));
-  const running = await createNodeFrom(loaded, { onEvent: listener, api, log: toNodeLog(log) });
+  const running = await createNodeFrom(loaded, { onEvent: listener, onOccupancy, api, log: toNodeLog(log) });
   try {
     await readyWithin(running, readyWithinMs, signal);
   } catch (error) {

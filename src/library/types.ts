@@ -40,12 +40,25 @@ export interface CreateOptions {
   readonly log?: Logger | false;
   /** Called for each operational event, such as a member joining. See docs/reference/metrics.md. */
   readonly onEvent?: (event: NodeEvent) => void;
+  /**
+   * Called when a channel in `occupancy.channels` gains its first subscriber or loses its last. Each event goes to one
+   * node, so every node needs this callback. If it returns a promise, the channel's next event waits for it.
+   */
+  readonly onOccupancy?: (event: OccupancyEvent) => unknown;
   /** If false, the HTTP, gRPC and Redis API ports are not opened. */
   readonly api?: boolean;
   /** Startup timeout in milliseconds, or 0 for none. Defaults to 60,000. */
   readonly readyWithinMs?: number;
   /** Cancels startup. It has no effect once the node is ready. */
   readonly signal?: AbortSignal;
+}
+
+/** A channel gained its first subscriber in the cluster or lost its last. */
+export interface OccupancyEvent {
+  readonly event: 'occupied' | 'vacated';
+  readonly channel: string;
+  /** Identifies the event within its channel. It stays the same if the event is repeated after a failover. */
+  readonly id: string;
 }
 
 /** A logger with one method per level. `fields` contains plain values. */

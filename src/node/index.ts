@@ -17,7 +17,7 @@ setLogVerbosity(logVerbosity.NONE);
 export async function createNodeFrom(loaded: Loaded, options: NodeOptions = {}): Promise<RunningNode> {
   const cleanup = new CleanupStack();
   try {
-    return run(await build(loaded, options, cleanup), cleanup);
+    return run(await build(loaded, options, cleanup), cleanup, options);
   } catch (error) {
     await cleanup.run();
     if (error instanceof MeshError || isSystemError(error)) throw new StartError((error as Error).message);

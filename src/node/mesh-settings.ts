@@ -18,6 +18,7 @@ export function meshSettings(
       ...rule,
       ttlMs: ttlSeconds * 1000,
     })),
+    occupancy: { channels: config.occupancy.channels, graceMs: config.occupancy.graceSeconds * 1000 },
     tuning: {
       profile,
       ...ring,

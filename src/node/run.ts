@@ -12,18 +12,20 @@ import type { NodeComponents } from './build.js';
 import type { CleanupStack } from './cleanup-stack.js';
 import { registerGauges } from './gauges.js';
 import { logListeners, type OpenListener } from './listener-log.js';
+import { addOccupancySinks } from './occupancy-hooks.js';
 import { createPresenceSink } from './presence-hooks.js';
 import { applyConfig } from './reload.js';
-import { type Addresses, type RunningNode, StartError } from './running-node.js';
+import { type Addresses, type NodeOptions, type RunningNode, StartError } from './running-node.js';
 import { leave } from './shutdown.js';
 
 /** Starts joining the cluster and returns the node's handle. */
-export function run(components: NodeComponents, cleanup: CleanupStack): RunningNode {
+export function run(components: NodeComponents, cleanup: CleanupStack, options: NodeOptions = {}): RunningNode {
   const { config, log, mesh, gateway, scripts, router } = components;
   registerGauges(components);
   cleanup.add(guardDescriptors(components));
   cleanup.add(() => gateway.close());
   mesh.onPresence(createPresenceSink(components, cleanup));
+  addOccupancySinks(components, cleanup, options);
   mesh.onGap((channel, peer) => {
     // Presence watchers recover from gaps on their own.
     if (channel !== null && channelOfPresenceStream(channel) !== null) return;

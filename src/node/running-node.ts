@@ -1,8 +1,10 @@
 /** The handle, options and errors of a running node. */
+
 import type { Loaded } from '../config/load.js';
 import type { EventName } from '../core/events.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { Resolver } from '../core/ports.js';
+import type { OccupancyEvent } from '../core/presence/occupancy.js';
 import type { NodeLog } from '../observability/log.js';
 import type { ClientRouter } from './client-router.js';
 import type { WorkerGroup } from './workers/worker-group.js';
@@ -60,6 +62,8 @@ export interface NodeOptions {
   readonly log?: NodeLog;
   /** Called for each event that `/v1/events` reports. */
   readonly onEvent?: (event: NodeEvent) => void;
+  /** Called for the occupied and vacated events of the channels that this node leads. */
+  readonly onOccupancy?: (event: OccupancyEvent) => unknown;
   /** If false, no API ports are opened. */
   readonly api?: boolean;
   /** Resolves the host names of seeds. Defaults to the operating system's resolver. */

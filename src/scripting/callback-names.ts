@@ -4,7 +4,7 @@ import type { ServerConfig } from '../config/schema.js';
 
 type Protocol = ServerConfig['protocol'];
 
-const SHARED = ['on_message', 'on_close', 'on_publish', 'on_gap', 'on_presence'];
+const SHARED = ['on_message', 'on_close', 'on_publish', 'on_gap', 'on_presence', 'on_occupancy'];
 /** The shared callbacks that a Pusher listener does not call, because its script never sees connections. */
 const PER_CONNECTION = ['on_message', 'on_close', 'on_publish'];
 const BY_PROTOCOL: Readonly<Record<Protocol, readonly string[]>> = {

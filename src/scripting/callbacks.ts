@@ -256,10 +256,19 @@ export class Callbacks {
    * not defined.
    */
   presence(channel: string, event: object, done: () => void): void {
+    this.channelEvent('presence', channel, event, done);
+  }
+
+  /** Calls `on_occupancy` in the same way. */
+  occupancy(channel: string, event: object, done: () => void): void {
+    this.channelEvent('occupancy', channel, event, done);
+  }
+
+  private channelEvent(entry: 'presence' | 'occupancy', channel: string, event: object, done: () => void): void {
     const { scheduler, vm } = this.deps;
     scheduler.later(() => {
-      if (!this.defines('on_presence')) return done();
-      this.start(null, 'presence', done, (L) => {
+      if (!this.defines(`on_${entry}`)) return done();
+      this.start(null, entry, done, (L) => {
         vm.stack.pushText(L, channel);
         pushJson(vm.stack, L, event);
         return 2;

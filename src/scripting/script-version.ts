@@ -21,6 +21,7 @@ export const CALLBACK_NAMES = {
   publication: 'on_publish',
   hook: 'a callback',
   presence: 'on_presence',
+  occupancy: 'on_occupancy',
 } as const;
 export type EntryName = keyof typeof CALLBACK_NAMES;
 const ENTRIES = Object.keys(CALLBACK_NAMES) as EntryName[];

@@ -137,6 +137,7 @@ export class Simulation {
     return {
       seed,
       history: rules,
+      occupancy: this.swarm.occupancy,
       hooks: presence?.hooks ?? false,
       time: this.time,
       network: this.network,

@@ -4,7 +4,7 @@
  * map lookups.
  */
 import { validateChannelName } from '../core/channel-name.js';
-import { channelOfPresenceStream } from '../core/presence-stream-name.js';
+import { channelOfOccupancyKey, channelOfPresenceStream } from '../core/presence-stream-name.js';
 import { type ByteReader, MalformedBatch } from './protobuf.js';
 
 /** Must be a power of two. With the length limit below, the cache holds at most 4 MiB. */
@@ -47,7 +47,10 @@ export class ChannelInterner extends StringInterner {
   readonly epochs = new StringInterner(() => null);
 
   constructor() {
-    super((text) => validateChannelName(channelOfPresenceStream(text) ?? text));
+    super((text) => {
+      const channel = channelOfPresenceStream(text);
+      return validateChannelName(channel === null ? text : (channelOfOccupancyKey(channel) ?? channel));
+    });
   }
 }
 

@@ -216,6 +216,7 @@ t.test('loadConfig: reads a secret from a file and rejects setting both forms in
 
 /** Other variables that a secret in each section requires. */
 const NEEDS: Readonly<Record<string, object>> = {
+  occupancy: { LUMESH_OCCUPANCY_CHANNELS_0: 'a', LUMESH_OCCUPANCY_WEBHOOKS_0_URL: 'http://127.0.0.1/' },
   access: { LUMESH_ACCESS_USERS_0_USERNAME: 'ann' },
   presence: { LUMESH_PRESENCE_WEBHOOKS_0_URL: 'http://127.0.0.1/' },
   servers: { LUMESH_SERVERS_0_OPTIONS_1_NAME: 'token_hmac_secret' },

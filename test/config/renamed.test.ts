@@ -11,6 +11,7 @@ const FORMER: Settings = {
   cluster: { beginAlone: 'never' },
   lua: { farewellSeconds: 7 },
   presence: { listed: 8, changesUpTo: 9, webhooks: [{ url, giveUpSeconds: 10 }] },
+  occupancy: { channels: ['a'], webhooks: [{ url, giveUpSeconds: 12 }] },
   api: { http: { maxHeadBytes: 4096, requestSeconds: 11 } },
   servers: [{ onSlow: 'drop', protocol: 'socket' }],
 };
@@ -19,6 +20,7 @@ const DOCUMENTED: Settings = {
   cluster: { bootstrap: 'never' },
   lua: { shutdownGraceSeconds: 7 },
   presence: { maxListSize: 8, maxMembersForEvents: 9, webhooks: [{ url, maxRetrySeconds: 10 }] },
+  occupancy: { channels: ['a'], webhooks: [{ url, maxRetrySeconds: 12 }] },
   api: { http: { maxHeaderBytes: 4096, requestTimeoutSeconds: 11 } },
   servers: [{ slowConsumerPolicy: 'drop', protocol: 'tcp' }],
 };

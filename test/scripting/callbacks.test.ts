@@ -455,7 +455,7 @@ t.test(
     host.immediate = false;
     const [first, second] = [connect(), connect()];
     for (const connection of [first, second]) for (let i = 0; i < 4; i++) say(connection, String(i).repeat(5000));
-    t.match(first.closes, [{ code: 1013, reason: /20000 bytes .* \(maxBufferedBytes\)/ }]);
+    t.match(first.closes, [{ code: 1013, reason: /20000 bytes \(maxBufferedBytes\)/ }]);
     t.equal(host.counts.get('drops_total:unfinished'), 1);
     while (host.held.length > 0) host.release();
     t.equal(

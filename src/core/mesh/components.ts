@@ -73,6 +73,8 @@ export class MeshComponents {
   readonly dispatcher: FrameDispatcher;
   /** True if this node's history policies enable presence on any channel. */
   readonly presenceEnabled: boolean;
+  /** True if any channel has occupied and vacated events. */
+  private readonly occupancyEnabled: boolean;
   /** Exists whenever `history` does, because presence changes are stored as history streams. */
   presence: Presence | null = null;
   /** Null until this node or a peer has history policies, so that unused history costs only a null check. */
@@ -132,7 +134,8 @@ export class MeshComponents {
       gap: (channel, peer, why) => mesh.raiseGap(channel, peer, why),
     });
     this.presenceEnabled = options.history?.some(({ presence }) => presence) ?? false;
-    if (options.history?.length) this.needHistory();
+    this.occupancyEnabled = (options.occupancy?.channels.length ?? 0) > 0;
+    if (options.history?.length || this.occupancyEnabled) this.needHistory();
   }
 
   private createMembership(): Membership {
@@ -240,9 +243,11 @@ export class MeshComponents {
         recovering: (subscriber) => this.history?.recovering(subscriber).size ?? 0,
         joined: ({ name }, subscriber) => {
           if (this.presenceEnabled) this.presence!.joined(name, subscriber);
+          if (this.occupancyEnabled) this.presence!.occupancy.joined(name);
         },
         left: ({ name }, subscriber) => {
           if (this.presenceEnabled) this.presence!.left(name, subscriber);
+          if (this.occupancyEnabled) this.presence!.occupancy.left(name);
         },
         isListed: ({ name }, subscriber) => !this.presenceEnabled || this.presence!.isListed(name, subscriber),
       },
@@ -288,6 +293,7 @@ export class MeshComponents {
     this.presence = new Presence(
       {
         boot: context.boot,
+        occupancy: this.options.occupancy ?? { channels: [], graceMs: 0 },
         peers,
         subscriptions: {
           channelsOf: (subscriber) => subscribers.channelsOf(subscriber),
@@ -320,7 +326,7 @@ export class MeshComponents {
   private preSyncSteps(only: Peer | null): Iterator<null> | null {
     if (this.history === null) return null;
     const replicaStates = this.history.reportReplicaState(only);
-    if (!this.presenceEnabled) return replicaStates;
+    if (!this.presenceEnabled && !this.occupancyEnabled) return replicaStates;
     const presenceDigests = this.presence!.sendDigests(only);
     return {
       next() {

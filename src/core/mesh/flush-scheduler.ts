@@ -6,10 +6,12 @@
  * publisher's node, which competes for the CPU on a shared machine and delays the clients.
  */
 
+import { OCCUPANCY } from '../features.js';
 import type { Membership } from '../membership/membership.js';
 import type { Peer } from '../peers/peer.js';
 import type { ViewAnnouncer } from '../peers/view-announcer.js';
 import type { Clock } from '../ports.js';
+import { withoutOccupancy } from '../presence/occupancy.js';
 import type { Directory } from '../routing/directory.js';
 
 export class FlushScheduler {
@@ -124,6 +126,6 @@ export class FlushScheduler {
     // While the lane is full, counts accumulate in one frame.
     const counts = peer.outbox.takesData && !peer.due.counts ? peer.inbox.takeCounts() : null;
     if (counts !== null) peer.outbox.sendUnsequenced(counts);
-    peer.outbox.flush(peer.session!.link, now);
+    peer.outbox.flush(peer.session!.link, now, peer.supports(OCCUPANCY) ? undefined : withoutOccupancy);
   }
 }

@@ -30,6 +30,7 @@ import type { Cancel, Lane, LinkEnd, LinkEvents, LinkId, Ports, PresenceIdentity
 import type { PresenceChangeEntry } from '../presence/entry-codec.js';
 import { validateIdentity } from '../presence/local-presence.js';
 import type { PresenceSink } from '../presence/notifier.js';
+import type { OccupancySink } from '../presence/occupancy.js';
 import type { PresenceCounts } from '../presence/presence.js';
 import type { ChannelTraffic } from '../routing/channel-stats.js';
 import { explain } from '../routing/explain.js';
@@ -387,6 +388,10 @@ export class Mesh implements LinkEvents {
    */
   onPresence(outside: PresenceSink): void {
     if (this.parts.presence !== null) this.parts.presence.notifier.sink = outside;
+  }
+  /** Adds a consumer of the occupied and vacated events of the channels that this node leads. Call it before `start`. */
+  onOccupancy(sink: OccupancySink): void {
+    this.parts.presence?.occupancy.sinks.push(sink);
   }
   presenceCounts(): PresenceCounts | null {
     return this.parts.presence?.counts() ?? null;

@@ -148,14 +148,14 @@ export class Outbox {
   }
 
   /** Writes queued frames to the link until its lanes are full. */
-  flush(link: LinkId, now: number): void {
+  flush(link: LinkId, now: number, restrict = (frames: Frame[]): Frame[] => frames): void {
     if (this.control.length > 0 && this.controlFull === null) {
-      const batch = this.control;
+      const batch = restrict(this.control);
       this.control = [];
       if (!this.links.send(link, 'control', batch)) this.controlFull = now;
     }
     while (this.dataFull === null && (this.unsequenced.length > 0 || this.nextToSend <= this.lastSeq)) {
-      const batch: Frame[] = this.unsequenced;
+      const batch = restrict(this.unsequenced);
       this.unsequenced = [];
       const last = Math.min(this.lastSeq, this.nextToSend + BATCH_FRAMES - 1);
       let remainingBytes = BATCH_BYTES;
@@ -165,7 +165,7 @@ export class Outbox {
         remainingBytes -= sizeOf(content);
         this.nextToSend++;
       }
-      if (!this.links.send(link, 'data', batch)) this.dataFull = now;
+      if (batch.length > 0 && !this.links.send(link, 'data', batch)) this.dataFull = now;
     }
   }
 

@@ -3,10 +3,12 @@
  * immediately, or in batches under load. Checksums are sent in every new session and view, so that the leader can
  * detect lost updates.
  */
+
 import { utf8Length } from '../channel-name.js';
 import { recordDrop } from '../drop-reasons.js';
 import type { PresenceDigest, PresenceDigestEntry, PresenceFrame, PresenceUpdate } from '../frames/presence.js';
 import type { Clock, Log, Meter, PresenceIdentity, Subscriber } from '../ports.js';
+import { isOccupancyKey } from '../presence-stream-name.js';
 import type { Placeholder } from '../routing/subscription-registry.js';
 import { depthProblem } from '../util/bigint-json.js';
 import type { Confirmations } from './confirmations.js';
@@ -132,7 +134,7 @@ export class LocalPresence {
       if (before.user === user && before.info === info) return;
       local.sum = removeFromChecksum(local.sum, before);
       this.size--;
-    } else this.deps.confirmations.added(channel, client);
+    } else if (!isOccupancyKey(channel)) this.deps.confirmations.added(channel, client);
     const member = { client, user, info };
     local.members.set(client, member);
     local.sum = addToChecksum(local.sum, member);

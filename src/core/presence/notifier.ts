@@ -7,7 +7,7 @@ import type { InternalStreams, LedStream } from '../history/internal-streams.js'
 import { formatPosition, positionAt } from '../history/position.js';
 import type { Position } from '../message.js';
 import type { Meter } from '../ports.js';
-import { presenceStreamOf } from '../presence-stream-name.js';
+import { isOccupancyKey, presenceStreamOf } from '../presence-stream-name.js';
 import type { Corrections } from './corrections.js';
 import { type Counts, type PresenceEvent, presenceEvent, readCorrection, readEntry } from './entry-codec.js';
 import type { PresenceLog } from './presence-log.js';
@@ -26,6 +26,8 @@ export interface NotifierDeps {
   readonly meter: Pick<Meter, 'count'>;
   readonly streams: Pick<InternalStreams, 'ledStream' | 'setNotifyOffset' | 'markNotified'>;
   readonly corrections: Pick<Corrections, 'opened' | 'delivering'>;
+  /** Receives the events of occupancy streams instead of the presence hooks. */
+  readonly occupancy: PresenceSink;
   defer(fn: () => void): void;
 }
 
@@ -51,7 +53,7 @@ export class PresenceNotifier {
   opened(presenceLog: PresenceLog): void {
     const { led, channel } = presenceLog;
     const { stream } = led;
-    const isActive = this.sink.isActive();
+    const isActive = this.sinkOf(channel).isActive();
     this.deps.streams.setNotifyOffset(led, isActive ? stream.notifyOffset || stream.lastOffset + 1 : 0);
     if (!isActive) return;
     this.deps.corrections.opened(presenceLog);
@@ -67,14 +69,17 @@ export class PresenceNotifier {
   private readonly flush = (): void => {
     const channels = [...this.pending];
     this.pending.clear();
-    const isActive = this.sink.isActive();
     for (const [channel, offset] of channels) {
       const led = this.inFlight.has(channel) ? null : this.deps.streams.ledStream(presenceStreamOf(channel));
       if (led === null) continue;
-      if (!isActive) this.deps.streams.setNotifyOffset(led, 0);
+      if (!this.sinkOf(channel).isActive()) this.deps.streams.setNotifyOffset(led, 0);
       else this.deliverBatch(channel, led, offset);
     }
   };
+
+  private sinkOf(channel: string): PresenceSink {
+    return isOccupancyKey(channel) ? this.deps.occupancy : this.sink;
+  }
 
   private deliverBatch(channel: string, led: LedStream, offset: number): void {
     const { stream, leaderState } = led;
@@ -98,7 +103,7 @@ export class PresenceNotifier {
       delivered();
       this.batchDelivered(channel, last);
     };
-    this.sink.deliver(events, done, countsAt(led, from - 1));
+    this.sinkOf(channel).deliver(events, done, countsAt(led, from - 1));
   }
 
   private batchDelivered(channel: string, last: Position): void {

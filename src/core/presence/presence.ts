@@ -5,19 +5,20 @@
  * Join or leave: LocalPresence → (leader) PresenceReconciler → PresenceLog → (commit) → PresenceNotifier and
  * subscribers
  */
+
 import type { CoreContext } from '../context.js';
 import { PRESENCE_SYNC } from '../features.js';
 import type { DataFrame } from '../frames/index.js';
 import type { PresenceFrame } from '../frames/presence.js';
 import type { InternalStreams } from '../history/internal-streams.js';
-import type { Tuning } from '../mesh-options.js';
+import type { OccupancyOptions, Tuning } from '../mesh-options.js';
 import type { Message, Position, PresenceOutcome, SubscribeOutcome } from '../message.js';
 import { JsonRequest } from '../peers/json-requests.js';
 import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import type { PeerRpc } from '../peers/rpc.js';
 import type { Cancel, Ports, PresenceIdentity, Subscriber } from '../ports.js';
-import { channelOfPresenceStream, presenceStreamOf } from '../presence-stream-name.js';
+import { channelOfPresenceStream, isOccupancyKey, presenceStreamOf } from '../presence-stream-name.js';
 import type { Placeholder } from '../routing/subscription-registry.js';
 import { Confirmations } from './confirmations.js';
 import { type CorrectionRequest, type CorrectionResponse, Corrections } from './corrections.js';
@@ -25,6 +26,7 @@ import { type PresenceChangeEntry, readEntry } from './entry-codec.js';
 import { LocalPresence } from './local-presence.js';
 import { LocalViews } from './local-views.js';
 import { PresenceNotifier } from './notifier.js';
+import { Occupancy } from './occupancy.js';
 import { PresenceReconciler } from './reconciler.js';
 import { PresenceWatcher } from './watcher.js';
 
@@ -40,6 +42,7 @@ export interface PresenceCounts {
 
 export interface PresenceDeps {
   readonly boot: number;
+  readonly occupancy: OccupancyOptions;
   readonly peers: PeerTable;
   readonly rpc: PeerRpc;
   readonly streams: InternalStreams;
@@ -69,6 +72,7 @@ export interface PresenceSubscriptions {
 export class Presence {
   readonly localPresence: LocalPresence;
   readonly notifier: PresenceNotifier;
+  readonly occupancy: Occupancy;
   readonly views: LocalViews;
   readonly corrections: Corrections;
   readonly reconciler: PresenceReconciler;
@@ -84,8 +88,9 @@ export class Presence {
 
   constructor(
     private readonly deps: PresenceDeps,
-    { clock, log, meter, tuning }: CoreContext,
+    context: CoreContext,
   ) {
+    const { clock, log, meter, tuning } = context;
     const { peers, streams, rpc, subscriptions } = deps;
     this.clock = clock;
     this.tuning = tuning;
@@ -115,8 +120,11 @@ export class Presence {
       leaderOf: (channel) => this.leaderOf(channel),
       send: (nodeId, frame) => this.send(nodeId, frame),
     });
+    const occupancy = new Occupancy(deps.occupancy, this.localPresence, peers, context);
+    this.occupancy = occupancy;
     this.reconciler = new PresenceReconciler(
       {
+        occupancy,
         clock,
         meter,
         streams,
@@ -127,7 +135,7 @@ export class Presence {
       },
       tuning,
     );
-    this.notifier = new PresenceNotifier({ meter, streams, defer, corrections: this.corrections });
+    this.notifier = new PresenceNotifier({ meter, streams, defer, occupancy, corrections: this.corrections });
   }
 
   private leaderOf(channel: string): string | undefined {
@@ -297,14 +305,15 @@ export class Presence {
   committed(message: Message): boolean {
     const channel = channelOfPresenceStream(message.channel)!;
     this.notifier.committed(channel, message.position!.offset);
-    return this.reconciler.committed(channel, message);
+    // Occupancy streams have no subscribers, so their entries are not routed.
+    return this.reconciler.committed(channel, message) && !isOccupancyKey(channel);
   }
   readonly members = (name: string, limit: number): Uint8Array | null =>
     this.reconciler.members(channelOfPresenceStream(name)!, limit);
 
   counts(): PresenceCounts {
     return {
-      clients: this.localPresence.size,
+      clients: this.localPresence.size - this.occupancy.size,
       ...this.reconciler.counts(),
       notifying: this.notifier.busy + this.corrections.outstanding,
     };

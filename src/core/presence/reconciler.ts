@@ -9,17 +9,19 @@ import { containsPosition } from '../history/position.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Message } from '../message.js';
 import type { Clock, Meter } from '../ports.js';
-import { presenceStreamOf } from '../presence-stream-name.js';
+import { isOccupancyKey, presenceStreamOf } from '../presence-stream-name.js';
 import type { CorrectionRequest, CorrectionResponse } from './corrections.js';
 import { type PresenceChangeEntry, type PresenceMember, readEntry, writeSnapshot } from './entry-codec.js';
 import { EMPTY_CHECKSUM } from './member-set.js';
 import { type MemberUpdate, type NodeDigest, NodeDigests } from './node-digests.js';
+import type { Occupancy } from './occupancy.js';
 import { PresenceLog } from './presence-log.js';
 
 export interface ReconcilerDeps {
   readonly clock: Clock;
   readonly meter: Meter;
   readonly streams: InternalStreams;
+  readonly occupancy: Pick<Occupancy, 'graceMs' | 'isPaused'>;
   digest(): string;
   /** Returns true if the process is in this node's view. */
   isAlive(boot: number): boolean;
@@ -47,6 +49,8 @@ export class PresenceReconciler {
   /** The channels that need to be reconciled. */
   private readonly pending = new Set<string>();
   private stepping = false;
+  /** True if reports were skipped because occupancy was paused. */
+  private skippedReports = false;
   /** The number of changes that may still be written in this tick. */
   private budget = Number.POSITIVE_INFINITY;
 
@@ -57,9 +61,8 @@ export class PresenceReconciler {
 
   /** Returns the number of non-empty channels that this node leads, and their total number of members. */
   counts(): { readonly recorded: number; readonly members: number } {
-    let members = 0;
-    for (const { memberSet } of this.logs.values()) members += memberSet.clients;
-    return { recorded: this.logs.size, members };
+    const logs = [...this.logs.values()].filter(({ channel }) => !isOccupancyKey(channel));
+    return { recorded: logs.length, members: logs.reduce((sum, { memberSet }) => sum + memberSet.clients, 0) };
   }
 
   private cache(presenceLog: PresenceLog): void {
@@ -94,12 +97,18 @@ export class PresenceReconciler {
   }
 
   private handleUpdate(boot: number, report: NodeDigest, update: MemberUpdate): void {
-    if (!this.reports.isCurrent(boot, report)) return;
+    if (!this.reports.isCurrent(boot, report) || this.skipIfPaused(update.channel)) return;
     const presenceLog = this.logOf(update.channel);
     if (presenceLog === null)
       this.deps.streams.acquire(presenceStreamOf(update.channel), () => this.handleUpdate(boot, report, update));
     else if (!this.apply(presenceLog, boot, update)) report.resyncing.delete(update.channel);
     else if (presenceLog.memberSet.checksumOf(boot) !== update.sum) this.resync(boot, report, update.channel);
+  }
+
+  private skipIfPaused(channel: string): boolean {
+    if (!isOccupancyKey(channel) || !this.deps.occupancy.isPaused()) return false;
+    this.skippedReports = true;
+    return true;
   }
 
   private apply(presenceLog: PresenceLog, boot: number, { rows, gone, whole }: MemberUpdate): boolean {
@@ -122,6 +131,11 @@ export class PresenceReconciler {
   /** Handles a digest, which each process sends in every new session and view. */
   onPresenceDigest(boot: number, frame: PresenceDigest): void {
     if (!this.reports.onPresenceDigest(boot, frame)) return;
+    // A new session can end the pause without a view change, if it replaces one through an older relay.
+    if (this.skippedReports && !this.deps.occupancy.isPaused()) {
+      this.skippedReports = false;
+      this.viewChanged();
+    }
     for (const channel of this.reports.of(boot).sums.keys()) this.schedule(channel);
     for (const [channel, { memberSet }] of this.logs)
       if (memberSet.checksumOf(boot) !== EMPTY_CHECKSUM) this.schedule(channel);
@@ -163,6 +177,7 @@ export class PresenceReconciler {
       if (left-- === 0 || this.budget <= 0) break;
       this.pending.delete(channel);
       const presenceLog = this.logOf(channel);
+      if (this.skipIfPaused(channel)) continue;
       if (presenceLog !== null) this.reconcile(presenceLog);
       else if (this.isReported(channel))
         this.deps.streams.acquire(presenceStreamOf(channel), () => this.schedule(channel));
@@ -233,9 +248,10 @@ export class PresenceReconciler {
     const { memberSet, channel } = presenceLog;
     const member = memberSet.find(client);
     if (member === undefined || memberSet.away.has(client)) return true;
-    if (this.limits.presenceGraceMs === 0 || member.user === '') return this.write(presenceLog, 'leave', member);
+    const graceMs = isOccupancyKey(channel) ? this.deps.occupancy.graceMs : this.limits.presenceGraceMs;
+    if (graceMs === 0 || member.user === '') return this.write(presenceLog, 'leave', member);
     memberSet.markAway(member);
-    this.deps.clock.after(this.limits.presenceGraceMs, () => {
+    this.deps.clock.after(graceMs, () => {
       const now = this.logOf(channel);
       if (now?.memberSet.away.get(client) === member) this.write(now, 'leave', member);
     });
@@ -244,7 +260,7 @@ export class PresenceReconciler {
 
   private write(presenceLog: PresenceLog, event: PresenceChangeEntry['event'], member: PresenceMember): boolean {
     this.budget--;
-    this.deps.meter.count('presence_changes_total', 1, event);
+    if (!isOccupancyKey(presenceLog.channel)) this.deps.meter.count('presence_changes_total', 1, event);
     if (presenceLog.write(event, member)) {
       this.cache(presenceLog);
       return true;

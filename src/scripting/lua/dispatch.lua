@@ -111,4 +111,8 @@ local function presence(channel, event)
   return env.on_presence(channel, event)
 end
 
-return message, handshake, events, connected, closed, gap, frame, encode, publication, call_hook, presence
+local function occupancy(channel, event)
+  return env.on_occupancy(channel, event)
+end
+
+return message, handshake, events, connected, closed, gap, frame, encode, publication, call_hook, presence, occupancy

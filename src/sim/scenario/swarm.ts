@@ -7,6 +7,7 @@ import { type ProfileName, PROFILES as SWIM } from '../../core/membership/timing
 import type { Tuning } from '../../core/mesh-options.js';
 import type { LatencyShape } from '../world/network.js';
 import { SeededRandom } from '../world/random.js';
+import type { SimOccupancy } from '../world/sim-node.js';
 import {
   drawDiscoveryFaults,
   drawFaults,
@@ -48,6 +49,7 @@ export interface Swarm {
   readonly aliases?: boolean;
   /** The IDs of the nodes that announce no protocol features, like release 0.1.0. */
   readonly olderNodes?: readonly string[];
+  readonly occupancy?: SimOccupancy;
   readonly slowestClock: number;
   readonly fastestClock: number;
   /**

@@ -6,6 +6,7 @@ import type { HistoryRule, MeshOptions, Tuning } from '../../core/mesh-options.j
 import type { Message } from '../../core/message.js';
 import type { ChannelSubscribers, Delivered, Log, Meter, Ports } from '../../core/ports.js';
 import type { PresenceEvent } from '../../core/presence/entry-codec.js';
+import type { OccupancySink } from '../../core/presence/occupancy.js';
 import type { SafetyRule } from '../safety-rules.js';
 import type { TurnShape } from '../scenario/swarm.js';
 import type { Trace } from '../trace.js';
@@ -55,11 +56,15 @@ export interface World {
   readonly history?: readonly HistoryRule[];
   /** Whether the nodes have presence hooks. */
   readonly hooks: boolean;
+  readonly occupancy?: SimOccupancy;
   readonly turns: TurnShape;
   readonly uptimeMs?: number;
   readonly without?: SafetyRule;
   readonly events: NodeEvents;
 }
+
+/** The occupancy settings of all nodes, and a factory for each node's sink. */
+export type SimOccupancy = NonNullable<MeshOptions['occupancy']> & { sink(node: SimNode): OccupancySink };
 
 export class SimNode implements Host {
   alive = true;
@@ -94,6 +99,7 @@ export class SimNode implements Host {
         isActive: () => true,
         deliver: (events, done) => world.events.presenceHook(this, events, done),
       });
+    if (world.occupancy) this.mesh.onOccupancy(world.occupancy.sink(this));
     this.mesh.onGap((channel, peer, why) => world.events.gap(this, channel, peer, why));
   }
 
@@ -130,12 +136,13 @@ export class SimNode implements Host {
 
   private options(): MeshOptions {
     const { nodeId, address } = this.site;
-    const { tuning, history, olderNodes } = this.world;
+    const { tuning, history, occupancy, olderNodes } = this.world;
     const features = olderNodes?.includes(nodeId) ? [] : undefined;
     return {
       node: { nodeId, address, api: '', version: 'simulated', features },
       tuning,
       history,
+      occupancy: features === undefined ? occupancy : undefined,
     };
   }
 

@@ -23,7 +23,14 @@ function setup() {
     const outbox = { takesData: true, sendControl: send, sendUnsequenced: send, flush: say(`${nodeId} flushed`) };
     const takeCounts = () => (owed-- > 0 ? { kind: 'publishAck' } : null);
     const due = { awake: false, counts: false, goodbye: false };
-    return { nodeId, session: { link: 1 }, due, inbox: { takeCounts }, outbox } as unknown as Peer;
+    return {
+      nodeId,
+      session: { link: 1 },
+      due,
+      inbox: { takeCounts },
+      outbox,
+      supports: () => true,
+    } as unknown as Peer;
   };
   const did = (): string[] => log.splice(0);
   const end = (): string[] => {

@@ -23,6 +23,7 @@ function setup() {
   const ends: (() => void)[] = [];
   const counted: string[] = [];
   const notifier = new PresenceNotifier({
+    occupancy: { isActive: () => false, deliver: () => {} },
     meter: { count: (name, by) => void counted.push(`${by} ${name}`) },
     streams: {
       ledStream: () => led,

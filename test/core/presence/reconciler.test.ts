@@ -56,6 +56,7 @@ function setup(limits: Partial<ReconcilerLimits> = {}) {
   const acquisitions: (() => void)[] = [];
   const reconciler = new PresenceReconciler(
     {
+      occupancy: { graceMs: 0, isPaused: () => false },
       clock,
       meter,
       streams: {

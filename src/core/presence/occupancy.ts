@@ -1,0 +1,136 @@
+/**
+ * Reports when a channel gains its first subscriber in the cluster and loses its last. Occupancy is presence on an
+ * internal channel whose members are nodes: a node is a member while it has subscribers. All nodes share one user ID,
+ * so a subscriber on any node cancels the grace period. See docs/internals/history.md.
+ */
+import { validateChannelName } from '../channel-name.js';
+import { formatClientId } from '../client-id.js';
+import type { CoreContext } from '../context.js';
+import { OCCUPANCY } from '../features.js';
+import type { Frame } from '../frames/index.js';
+import type { OccupancyOptions } from '../mesh-options.js';
+import { Pattern } from '../pattern.js';
+import type { PeerTable } from '../peers/peer-table.js';
+import type { Log, PresenceIdentity, Subscriber } from '../ports.js';
+import {
+  channelOfOccupancyKey,
+  channelOfPresenceStream,
+  isOccupancyKey,
+  occupancyKeyOf,
+} from '../presence-stream-name.js';
+import type { Counts, PresenceEvent } from './entry-codec.js';
+import type { LocalPresence } from './local-presence.js';
+import type { PresenceSink } from './notifier.js';
+
+export interface OccupancyEvent {
+  readonly event: 'occupied' | 'vacated';
+  readonly channel: string;
+  /** Identifies the event within its channel. It stays the same if the event is delivered again, on any node. */
+  readonly id: string;
+}
+
+export interface OccupancySink {
+  /** Returns true if the sink wants the channel's events. */
+  isActive(channel: string): boolean;
+  /** Delivers events of one channel in order. Calls `done` once they need not be delivered again. */
+  deliver(events: readonly OccupancyEvent[], done: () => void): void;
+}
+
+const NODE_IDENTITY: PresenceIdentity = { user: 'node', info: '' };
+
+export class Occupancy implements PresenceSink {
+  readonly sinks: OccupancySink[] = [];
+  readonly graceMs: number;
+  private readonly patterns: readonly Pattern[];
+  /** The number of local subscriptions of each tracked channel that has any. */
+  private readonly subscriptions = new Map<string, number>();
+  /** Represents this node as a member. */
+  private readonly member: Subscriber;
+  private readonly log: Log;
+  private wasPaused = false;
+
+  constructor(
+    { channels, graceMs }: OccupancyOptions,
+    private readonly localPresence: Pick<LocalPresence, 'setIdentityOn'>,
+    private readonly peers: Pick<PeerTable, 'lacking'>,
+    { boot, log }: CoreContext,
+  ) {
+    this.patterns = channels.map((text) => new Pattern(text));
+    this.graceMs = graceMs;
+    this.member = { id: formatClientId(boot, 1), onMessage: () => false };
+    this.log = log;
+  }
+
+  /** The number of tracked channels with local subscribers. */
+  get size(): number {
+    return this.subscriptions.size;
+  }
+
+  /** Called for each new subscription, including those to patterns and presence streams, which are not tracked. */
+  joined(name: string): void {
+    const count = this.subscriptions.get(name) ?? 0;
+    if (count === 0 && !this.isTracked(name)) return;
+    this.subscriptions.set(name, count + 1);
+    if (count > 0) return;
+    this.localPresence.setIdentityOn(this.member, NODE_IDENTITY, [occupancyKeyOf(name)]);
+    // This logs the warning if the leader is an older node, which cannot.
+    this.isPaused();
+  }
+
+  left(name: string): void {
+    const count = this.subscriptions.get(name);
+    if (count === undefined) return;
+    if (count > 1) return void this.subscriptions.set(name, count - 1);
+    this.subscriptions.delete(name);
+    this.localPresence.setIdentityOn(this.member, null, [occupancyKeyOf(name)]);
+  }
+
+  private isTracked(name: string): boolean {
+    return this.patterns.some((pattern) => pattern.matches(name)) && validateChannelName(name) === null;
+  }
+
+  /** Returns true while a member cannot report its subscribers, so that no leader can know if a channel is vacant. */
+  isPaused(): boolean {
+    const members = this.peers.lacking(OCCUPANCY).map(({ nodeId }) => nodeId);
+    const isPaused = members.length > 0;
+    if (isPaused && !this.wasPaused)
+      this.log.warn('occupied and vacated events are paused until all nodes are upgraded', { members });
+    this.wasPaused = isPaused;
+    return isPaused;
+  }
+
+  isActive(): boolean {
+    return true;
+  }
+
+  /** Converts the joins and leaves of nodes to occupancy events and passes them to the sinks. */
+  deliver(changes: readonly PresenceEvent[], done: () => void, before: Counts): void {
+    const channel = channelOfOccupancyKey(changes[0].channel)!;
+    const events: OccupancyEvent[] = [];
+    let previous = before.clients;
+    for (const { clients: nodes, id } of changes) {
+      const event = nodes > 0 ? 'occupied' : 'vacated';
+      // Only a correction leaves the count unchanged. It repeats the current state after a partition.
+      const isReported = nodes === 0 || previous === 0 || nodes === previous;
+      if (isReported && events.at(-1)?.event !== event) events.push({ event, channel, id });
+      previous = nodes;
+    }
+    const sinks = events.length === 0 ? [] : this.sinks.filter((sink) => sink.isActive(channel));
+    let remaining = sinks.length;
+    if (remaining === 0) return done();
+    for (const sink of sinks) sink.deliver(events, () => --remaining === 0 && done());
+  }
+}
+
+/** Removes all references to occupancy streams from frames for an older peer, which would reject their names. */
+export function withoutOccupancy(frames: readonly Frame[]): Frame[] {
+  const isKnown = (name: string): boolean => !isOccupancyKey(channelOfPresenceStream(name) ?? name);
+  return frames.flatMap((frame): Frame | [] => {
+    if (frame.kind === 'replicaState')
+      return { ...frame, entries: frame.entries.filter((one) => isKnown(one.channel)) };
+    if (frame.kind === 'presenceDigest')
+      return { ...frame, entries: frame.entries.filter((one) => isKnown(one.channel)) };
+    if (frame.kind === 'presenceResync') return { ...frame, channels: frame.channels.filter(isKnown) };
+    return 'channel' in frame && !isKnown(frame.channel) ? [] : frame;
+  });
+}
