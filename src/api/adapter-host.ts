@@ -11,7 +11,7 @@ import type { TlsContext } from './tls-context.js';
 export interface AdapterHost {
   /** The scheduler that all API connections share. */
   readonly scheduler: Pick<FairScheduler, 'wake' | 'forget' | 'recordPartial'>;
-  /** The node-wide limit of send buffers. */
+  /** The node-wide limit on the total size of send buffers. */
   readonly outbound: SharedBudget;
   /** Reads the PROXY header, if any, sets up TLS, and then calls `taken`. The socket may be paused at that point. */
   accept(raw: Socket, taken: (socket: Socket, client: Endpoint) => void): void;

@@ -33,7 +33,7 @@ export interface ApiOptions {
   readonly queue: Queue;
   /** Applies backpressure to publishers. Without it, publishers are never paused. */
   readonly outflow?: OutputThrottle;
-  /** The node-wide limit of send buffers (`waitingBytes`). Without it, only the per-connection limit applies. */
+  /** The node-wide limit on the total size of send buffers. Without it, only the per-connection limit applies. */
   readonly outbound?: SharedBudget;
   /** Limits the memory of partial requests. Unlimited by default. */
   readonly unfinished?: InboundBudget;
@@ -54,10 +54,14 @@ export interface ApiOptions {
 }
 
 export interface Api {
-  /** Starts listening. Throws a MeshError that names the setting when a port cannot be opened. `open` may skip a secondary port. */
+  /**
+   * Starts listening. If a port cannot be opened, throws a MeshError that names the setting. Every port except the HTTP
+   * port is opened through `open`, which may skip it.
+   */
   listen(open?: (setting: string, listen: () => Promise<void>) => Promise<void>): Promise<void>;
-  /** The bound ports, available after `listen`. */
+  /** The bound HTTP port, available after `listen`. */
   readonly httpPort: number;
+  /** The bound gRPC port, available after `listen`. */
   readonly grpcPort: number;
   /** Returns an adapter's port, or 0 if there is no such adapter. */
   portOf(transport: Transport): number;
@@ -80,7 +84,9 @@ export interface Api {
 
 const UNLIMITED: SharedBudget = { track: () => {}, recordWrite: () => {} };
 
-/** Longer than the two seconds that a publish waits for its delivery counts. */
+/**
+ * How long `close` waits for in-flight requests. It exceeds the two seconds that a publish waits for delivery counts.
+ */
 const CLOSE_MS = 2500;
 
 export async function createApi(options: ApiOptions): Promise<Api> {

@@ -30,9 +30,11 @@ export interface NodeReport {
   readonly api: string;
   readonly version: string;
   readonly self: boolean;
-  /** Null if the node did not respond in time. */
+  /** Number of client connections, or null if the node did not respond in time. */
   readonly connections: number | null;
+  /** Number of channels with subscribers, or null if the node did not respond in time. */
   readonly channels: number | null;
+  /** Number of subscriptions, or null if the node did not respond in time. */
   readonly subscriptions: number | null;
   /** The reasons that the node's /readyz reports. Empty if it is ready. */
   readonly reasons: readonly string[] | null;
@@ -83,9 +85,11 @@ export interface ScriptReport {
   readonly reloads: number;
   /** The error that prevents the current files from loading, or null. */
   readonly refused: string | null;
-  /** Numbers of started, failed and currently suspended callbacks. */
+  /** Number of callbacks that have started. */
   readonly callbacks: number;
+  /** Number of callbacks that have failed. */
   readonly errors: number;
+  /** Number of callbacks that are currently suspended. */
   readonly waiting: number;
   readonly connections: number;
   readonly timers: number;
@@ -139,8 +143,8 @@ export interface ChannelReport {
   /** The nodes that a publish would be sent to now, each with its `RouteReason`. */
   readonly route: readonly { readonly nodeId: string; readonly why: string }[];
   /**
-   * Null if this node needs no lookup. Otherwise `route` came from the owner `answeredBy`, which is null if no owner
-   * responded.
+   * The directory lookup that produced `route`, or null if this node needs no lookup. `answeredBy` is the directory
+   * owner that responded, or null if none did.
    */
   readonly lookup: { readonly answeredBy: string | null } | null;
   /**
@@ -156,7 +160,7 @@ export interface ChannelReport {
   readonly presence: boolean;
 }
 
-/** Filter and page of a channel list. */
+/** The filter and pagination parameters for listing channels. */
 export interface ChannelQuery {
   /** Channel name prefix. */
   readonly prefix: string;
@@ -168,7 +172,10 @@ export interface ChannelQuery {
 }
 
 export interface ChannelList {
-  /** Sorted by name. `subscribers` is the cluster-wide count without pattern subscribers, spread over `nodes` nodes. */
+  /**
+   * The channels, sorted by name. `subscribers` is the cluster-wide count, excluding pattern subscribers. `nodes` is
+   * the number of nodes that have subscribers.
+   */
   readonly channels: readonly { readonly channel: string; readonly subscribers: number; readonly nodes: number }[];
   /** The `after` value for the next page, or null on the last page. */
   readonly next: string | null;
@@ -206,7 +213,7 @@ export interface ConnectionReport {
   /** Size of the send buffer. */
   readonly waitingBytes: number;
   readonly subscriptions: number;
-  /** The first few subscribed channels and patterns. */
+  /** The first few channels and patterns that the connection is subscribed to. */
   readonly channels: readonly string[];
 }
 

@@ -40,7 +40,9 @@ export function mayBeRounded(value: unknown): boolean {
   return typeof value === 'number' && !Number.isSafeInteger(value);
 }
 
-/** Builds a success response. `idJson` is the request ID as JSON, or null if there is none, as always over HTTP. */
+/**
+ * Builds a success response. `idJson` is the request ID as JSON, or null if there is none. HTTP requests have no ID.
+ */
 export function resultEnvelope(resultJson: string, idJson: string | null): string {
   return idJson === null ? `{"E":null,"r":${resultJson}}` : `{"E":null,"r":${resultJson},"i":${idJson}}`;
 }

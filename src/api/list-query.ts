@@ -4,7 +4,7 @@ import { validatePattern } from '../core/pattern.js';
 import type { ChannelQuery, ConnectionFilter, ConnectionQuery } from './backplane.js';
 import { excerpt, type Params } from './envelope.js';
 
-/** The default and maximum page sizes. */
+/** The page size if the request sets no limit. */
 export const DEFAULT_PAGE_SIZE = 100;
 export const MAX_PAGE_SIZE = 1000;
 const MAX_TEXT_LENGTH = 1024;
@@ -38,8 +38,8 @@ export function connectionQuery(params: Params): Parsed<ConnectionQuery> {
 const CLOSE_PARAMS = ['c', 'node', 'user', 'channel', 'address', 'code', 'reason'];
 
 /**
- * Parses the filter for closing connections, which must select more than a node. Unknown parameters are rejected,
- * because ignoring a misspelled filter would close too many connections.
+ * Parses the filter for closing connections. A filter by node alone is rejected. So are unknown parameters, because
+ * ignoring a misspelled filter would close too many connections.
  */
 export function connectionFilter(params: Params): Parsed<ConnectionFilter> {
   const unknown = Object.keys(params).find((name) => !CLOSE_PARAMS.includes(name));

@@ -14,7 +14,7 @@ function bodyJson({ data, binary, position }: Message): string {
     : `"t":"text","d":${JSON.stringify(bytes.toString())}${at}`;
 }
 
-/** The most recent event, which all subscribers of one message share instead of holding a copy each. */
+/** Caches the most recently encoded event, so that all subscribers of one message share one string. */
 let lastEvent: { readonly message: Message; readonly pattern: string | null; readonly json: string } | null = null;
 
 /** Encodes a message event. `pattern` is the matching pattern, or null for a channel subscription. */

@@ -264,7 +264,7 @@ export class Operations {
   }
 }
 
-/** Returns an error if the message is not known to be stored, because the publisher cannot rely on it. */
+/** Returns an error if the message was not confirmed as stored, because the publisher must not assume that it was. */
 function storageError({ problem }: PublishResult): MeshError | null {
   return problem === undefined ? null : new MeshError('overloaded', problem, 1);
 }
@@ -358,7 +358,7 @@ const validateChannel = (c: unknown): string | null =>
 const isServerCloseCode = (code: unknown): boolean =>
   code === 1001 || code === 1003 || (Number.isInteger(code) && (code as number) >= 1008 && (code as number) <= 1013);
 
-/** Also accepts an empty array, which is how PHP encodes an empty object. */
+/** Returns true for an object or an empty array, which is how PHP encodes an empty object. */
 const isObject = (value: unknown): boolean =>
   typeof value === 'object' && value !== null && (!Array.isArray(value) || value.length === 0);
 

@@ -68,8 +68,9 @@ export class SubscriberSession {
   }
 
   /**
-   * Subscribes to all the names or none; a failed call keeps only the subscriptions that other calls also requested.
-   * Calls `done` once the cluster has confirmed them and the messages after the `since` positions are written.
+   * Subscribes to all of `texts` or to none of them. After a failure, only the subscriptions that other calls also
+   * requested remain. Calls `done` once the cluster has confirmed the subscriptions and the messages after the `since`
+   * positions have been written.
    */
   subscribe(
     type: SubscriptionKind,
@@ -137,7 +138,7 @@ export class SubscriberSession {
     }
   }
 
-  /** Refreshes the positions, because live messages may have arrived while other channels were pending. */
+  /** Updates each channel's position, because live messages may have arrived while other subscriptions were pending. */
   private withCurrentPositions(began: ReadonlyMap<string, RecoveryResult>): SubscribePositions {
     return new Map(
       [...began].map(([channel, { position, recovered, reason }]) => [

@@ -1,6 +1,6 @@
 /**
- * Posts events to one webhook, in order and one signed request at a time. Failed requests are retried with
- * exponential backoff. Events that are undelivered at shutdown are sent by the channel's next leader with the same IDs
+ * Posts events to one webhook, in order and one signed request at a time. Failed requests are retried with exponential
+ * backoff. Events that are undelivered at shutdown are sent again, with the same IDs, by the channel's next leader
  * (core/presence/notifier.ts).
  */
 import { createHmac, randomUUID } from 'node:crypto';
@@ -131,7 +131,7 @@ export class Webhook {
     this.log.warn(`webhook request failed; ${outcome}`, { event: 'webhook_failed', url, problem });
   }
 
-  /** Returns null for a 2xx response. */
+  /** Sends one request. Returns the failure, or null for a 2xx response. */
   private async request(id: string, body: string): Promise<DeliveryFailure | null> {
     const { secret, timeoutSeconds } = this.config;
     const url = new URL(this.config.url);
@@ -183,7 +183,10 @@ function retryAfterMs(header: string | undefined, now: number): number {
   return ms > 0 ? Math.min(ms, MAX_RETRY_AFTER_MS) : 0;
 }
 
-/** The Standard Webhooks headers and lumesh's own. Both signatures cover the time, so a receiver can reject replayed requests. */
+/**
+ * Returns the Standard Webhooks headers and lumesh's own signature headers. Both signatures cover the timestamp, so a
+ * receiver can reject replayed requests.
+ */
 function signatureHeaders(secret: string, id: string, body: string): Record<string, string> {
   const time = String(Math.floor(Date.now() / 1000));
   const unsigned = { 'webhook-id': id, 'webhook-timestamp': time };

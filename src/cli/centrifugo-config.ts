@@ -22,7 +22,7 @@ export function isOldCentrifugoConfig(paths: readonly string[]): boolean {
   return paths.some((path) => /^(token_hmac_secret_key|api_key|allowed_origins|namespaces)\b/.test(path));
 }
 
-/** `values` holds every scalar and list of scalars by its dotted path. */
+/** Converts a configuration. `values` maps the dotted path of each setting to its scalar or list of scalars. */
 export function convertCentrifugoConfig(values: Values): Conversion {
   return new Converter(values).convert();
 }
@@ -60,9 +60,9 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
 ];
 
 interface Namespace {
-  /** The path of its options, with a trailing dot. */
+  /** The dotted path of the namespace's options, with a trailing dot. */
   readonly path: string;
-  /** Null for channels without a namespace. */
+  /** The namespace's channel prefix, such as "chat:". Null for channels without a namespace. */
   readonly name: string | null;
 }
 
@@ -235,7 +235,10 @@ class Converter {
     return this.patterns(setting, (path) => this.take(path + setting));
   }
 
-  /** Returns patterns for the namespaces that pass `test`. No pattern matches only the channels without a namespace. */
+  /**
+   * Returns channel patterns for the namespaces that pass `test`. Channels without a namespace are covered only if
+   * every namespace passes, because a pattern cannot select just those channels.
+   */
   private patterns(setting: string, test: (path: string) => unknown): string[] {
     const matching = this.namespaces.filter(({ path }) => test(path));
     if (matching.length === this.namespaces.length) return ['*'];
@@ -276,7 +279,10 @@ class Converter {
     return this.peek(path);
   }
 
-  /** Returns undefined for zero values, which Centrifugo treats as unset. */
+  /**
+   * Reads a setting without marking it as converted. Returns undefined for zero values, which Centrifugo treats as
+   * unset.
+   */
   private peek(path: string): unknown {
     const value = this.values.get(path);
     return (Array.isArray(value) && value.length === 0) || value === '0s' ? undefined : value || undefined;

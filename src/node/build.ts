@@ -63,7 +63,10 @@ export interface NodeComponents extends MeshComponents {
   readonly router: ClientRouter;
   /** One script per entry of `servers`, in the same order. */
   readonly scripts: readonly Script[];
-  /** Why the implicit Centrifugo listener must stay closed, or null. The answer changes when a script is reloaded. */
+  /**
+   * Returns the reason why the implicit Centrifugo listener must stay closed, or null. The result can change when a
+   * script is reloaded.
+   */
   readonly implicitBypass: (index: number) => string | null;
   readonly figures: StatsCollector;
   readonly certificates: CertificateMonitor;
@@ -287,8 +290,8 @@ export function notReadyReasons({
   const reasons = mesh.notReadyReasons();
   // The mesh reports this reason itself once it starts leaving.
   if (state.leaving && !reasons.includes(LEAVING)) reasons.push(LEAVING);
-  // Test the reasons rather than the mesh's phase, because a bootstrapping mesh has no reasons shortly before it is
-  // ready.
+  // Check the reasons rather than the mesh's phase, because a bootstrapping mesh stops reporting reasons shortly before
+  // its phase becomes ready.
   else if (!state.open && reasons.length === 0) reasons.push('client listeners are not open yet');
   return reasons;
 }

@@ -11,8 +11,9 @@ import { packagePath } from '../runtime/package-path.js';
 import type { Script } from '../scripting/script.js';
 
 /**
- * Fingerprints of the scripts as they are released. Comparing with the installed files would not work, because users edit those in
- * place or mount their own over them. A test fails and prints the new value when the code of one of these scripts changes.
+ * Fingerprints of the bundled scripts as released. Comparing with the installed files would not work, because users
+ * edit those in place or mount their own over them. When the code of one of these scripts changes, a test fails and
+ * prints the new fingerprint.
  */
 export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   '9266f78a6341ca90', // entry.websocket.lua, 0.1.0
@@ -24,7 +25,7 @@ export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   'fbcb70cfab2083b5', // rate.lua
 ]);
 
-/** Ignores comments and whitespace. */
+/** Returns a hash of Lua source that ignores comments and whitespace. */
 export function fingerprint(lua: string): string {
   return createHash('sha256').update(withoutComments(lua).replace(/\s+/g, '')).digest('hex').slice(0, 16);
 }
@@ -33,8 +34,9 @@ const IMPLICIT_INDEX = 1;
 const RESTRICTING_OPTIONS = [...KEY_OPTIONS, 'subscribe'];
 
 /**
- * Returns a function that names what the listener at an index would bypass, or returns null if it may be open. If the WebSocket script
- * is edited after the implicit listener has opened, that listener denies all subscribes and publishes.
+ * Returns a function that takes a listener index and describes the checks that the listener would bypass, or returns
+ * null if the listener may open. If the WebSocket script is edited after the implicit listener has opened, the implicit
+ * listener denies all subscribes and publishes.
  */
 export function guardImplicitListener(
   { config, sources }: Loaded,

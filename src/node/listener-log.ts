@@ -1,4 +1,7 @@
-/** Logs the address and access mode of each client listener, and warns about one that undermines the others. */
+/**
+ * Logs the address and access mode of each client listener, and warns if an anonymous listener exposes channels that
+ * another listener protects.
+ */
 import { isIPv6 } from 'node:net';
 import { KEY_OPTIONS } from '../access/listener-options.js';
 import type { AccessMode } from '../adapters/adapter.js';
@@ -14,7 +17,7 @@ export interface OpenListener {
   readonly script: Script;
 }
 
-/** Returns the addresses that the listeners are bound to. */
+/** Logs the listeners and returns the addresses that they are bound to. */
 export function logListeners(listeners: readonly OpenListener[], log: Log): string[] {
   const described = listeners.map(({ server, port, script }) => ({
     isLocal: isLoopback(server.bind),

@@ -46,7 +46,10 @@ export interface MemoryLimits {
   readonly waitingBytes: number;
 }
 
-/** Defaults the history and send buffer limits to a quarter each of `memory`, the bytes available to the process. */
+/**
+ * Returns the history and send buffer limits. Each defaults to 25% of `memory`, the bytes available to the process, and
+ * the history default is capped at MAX_DEFAULT_HISTORY_BYTES.
+ */
 export function memoryLimits(config: Config, memory: number): MemoryLimits {
   const quarter = Math.floor(memory / 4);
   return {

@@ -1,9 +1,9 @@
-/** Ports that a node opens although nobody asked for them. If one is in use, the node starts without it. */
+/** Handles the ports that a node opens by default. If such a port is in use, the node starts without it. */
 import type { Loaded } from '../config/load.js';
 import type { Log } from '../core/ports.js';
 import { isPortInUse } from '../net/listen.js';
 
-/** Each optional port, by its setting, with the action that removes the warning. */
+/** The optional ports, keyed by setting. `off` is the configuration change that disables the port and its warning. */
 const OPTIONAL_PORTS: Readonly<Record<string, { readonly name: string; readonly off: string }>> = {
   'api.grpcPort': { name: 'gRPC', off: 'api.grpcEnabled: false' },
   'api.redisPort': { name: 'Redis', off: 'api.redisEnabled: false' },
@@ -14,7 +14,7 @@ const OPTIONAL_PORTS: Readonly<Record<string, { readonly name: string; readonly 
 export type PortOpener = (setting: string, listen: () => Promise<unknown>) => Promise<void>;
 
 export function createPortOpener({ sources }: Loaded, log: Log): PortOpener {
-  // A listener is implicit only if the list is the default one and none of the listener's settings was given.
+  // A listener is optional only if `servers` has its default value and none of the listener's settings is configured.
   const isConfigured = (setting: string): boolean =>
     setting.startsWith('servers.')
       ? [...sources.keys()].some((path) => path === 'servers' || path.startsWith('servers.1.'))

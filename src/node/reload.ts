@@ -8,8 +8,8 @@ import type { Script } from '../scripting/script.js';
 import type { NodeComponents } from './build.js';
 
 /**
- * Applies the reloadable settings and logs those that need a restart. Some components are updated here. Others read the
- * running configuration on use, such as the drain time and Redis passwords.
+ * Applies the reloadable settings and logs those that need a restart. Some components are updated here. Other settings,
+ * such as the drain time and Redis passwords, are read from the running configuration each time they are needed.
  */
 export function applyConfig(components: NodeComponents, requested: Config): void {
   const { config, log, api, gateway, links, certificates } = components;
@@ -38,11 +38,15 @@ export function applyConfig(components: NodeComponents, requested: Config): void
 
 type Options = ServerConfig['options'];
 
-/** Applies the change to all listeners or to none. Returns false, and logs the reason, if it was refused. */
+/**
+ * Applies changed client access settings to all listeners or to none. If they are rejected, logs the reason and returns
+ * false.
+ */
 function reloadAccess({ config, scripts, log }: NodeComponents, requested: Config): boolean {
   const updates: (() => void)[] = [];
   for (const [i, server] of config.servers.entries()) {
-    // Other changes to the list wait for a restart. Until then, a listener that was moved or removed keeps its own options.
+    // Other changes to `servers` need a restart. Until then, a listener that was moved or removed keeps its current
+    // options.
     const match = [requested.servers[i], ...requested.servers].find(
       (other) => other?.port === server.port && other.protocol === server.protocol,
     );

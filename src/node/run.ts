@@ -29,8 +29,8 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   mesh.onGap((channel, peer) => {
     // Presence watchers recover from gaps on their own.
     if (channel !== null && channelOfPresenceStream(channel) !== null) return;
-    // A gap without a peer means that the history no longer has the messages. Other gaps on channels with history are
-    // backfilled.
+    // A gap without a peer means that the messages are no longer in history. Other gaps on channels with history are
+    // filled by replaying from history.
     const inHistory = channel !== null && peer === '';
     const isFinal = inHistory || (channel !== null && !mesh.hasHistory(channel));
     for (const script of scripts) script.gap(channel, isFinal);
@@ -120,7 +120,10 @@ async function openClients(components: NodeComponents, clients: string[]) {
   });
 }
 
-/** Starts monitoring and returns a function that stops it. */
+/**
+ * Pauses the client listeners while the process is out of file descriptors. Returns a function that stops the
+ * monitoring.
+ */
 function guardDescriptors({ config, log, metrics, gateway }: NodeComponents): () => void {
   const limit = descriptorLimit();
   const maxConnections = config.servers.reduce((sum, server) => sum + server.maxConnections, 0);

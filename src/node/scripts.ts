@@ -74,8 +74,9 @@ export function subscribeClient(
   { since, positions = false }: ClientSubscribeOptions = {},
 ): void {
   if (!connection.isOpen) return done({ ok: false, reason: 'closed' });
-  // Whether a subscription uses `on_publish` is fixed when it starts, because sockets are grouped by that. To change
-  // it, unsubscribe first. Other nodes do not notice, because the node's interest lingers.
+  // Whether a subscription uses `on_publish` is fixed when it starts, because sockets are grouped by that choice.
+  // Changing it requires unsubscribing first. Other nodes do not notice, because this node stays registered for the
+  // channel for a while after its last unsubscribe.
   const hookChanged = connection.usesPublishHook(channel) !== positions;
   if (hookChanged) mesh.unsubscribe(connection, channel);
   connection.setPublishHook(channel, positions);

@@ -17,8 +17,8 @@ export async function leave(components: NodeComponents): Promise<void> {
     acceptWhileDrainingSeconds,
     connections: gateway.count(),
   });
-  // If another node took this node's ID, it is already out of the cluster and its clients receive nothing, so skip the
-  // drain.
+  // If another node took this node's ID, this node has already left the cluster and its clients receive nothing, so
+  // skip the drain.
   const isDone = mesh.phase === 'left';
   if (state.open && !isDone) await waitUntil(() => config.acceptWhileDrainingSeconds);
   api.drain();

@@ -11,7 +11,7 @@ import type { ScriptHost } from './host.js';
 import type { Scheduler } from './scheduler.js';
 import type { ScriptOptions } from './script-options.js';
 
-/** The limit on queued bytes is a few maximum-size messages, but at least this much. */
+/** The limit on queued bytes is LARGEST_MESSAGES times the maximum message size, but at least MIN_PENDING_BYTES. */
 const MIN_PENDING_BYTES = 1024 * 1024;
 const LARGEST_MESSAGES = 4;
 
@@ -104,7 +104,10 @@ export class CallbackQueue {
     state.connection.pause();
   }
 
-  /** Reports the connection's queued and partial-packet bytes to the inbound budget, and returns their number. */
+  /**
+   * Reports the size of the connection's queued messages and partial packet to the inbound budget, and returns that
+   * size.
+   */
   updateBudget(state: ConnectionState): number {
     const bytes = state.queuedBytes + (state.framing?.length ?? 0);
     this.host.unfinished?.update(state, state.closed ? 0 : bytes);

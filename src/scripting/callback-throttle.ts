@@ -9,7 +9,7 @@ import type { ConnectionState } from './connection-state.js';
 export interface ThrottleLimits {
   /** Maximum number of callbacks for one connection in one tick. */
   readonly share: number;
-  /** This many callbacks per connection may start even after the tick's time is up, within a fixed grace period. */
+  /** Number of callbacks per connection that may start after the tick's time is up, until GRACE_MS has also passed. */
   readonly burst: number;
   /** Time per tick during which new events are handled immediately. */
   readonly immediateMs: number;
@@ -20,12 +20,14 @@ export const DEFAULT_THROTTLE: ThrottleLimits = { share: 256, burst: 16, immedia
 const GRACE_MS = 40;
 /** Maximum number of callbacks for one connection in one pass over the run queue. */
 const ROUND_SHARE = 32;
-/** The run queue earns this fraction of the time that other work takes, and runs once it has earned a minimum slice. */
+/**
+ * The run queue is credited with this fraction of the time that other work takes. It runs once its credit reaches
+ * MIN_SLICE_MS.
+ */
 const QUEUE_FRACTION = 1 / 16;
 const MIN_SLICE_MS = 0.25;
 /**
- * If less time than this passes between two passes over the run queue, the node is otherwise idle and the slice
- * doubles.
+ * If the run queue is checked again within this time, the node is otherwise idle and the queue's time slice doubles.
  */
 const IDLE_MS = 0.05;
 const MAX_SLICE_MS = 5;
@@ -37,16 +39,19 @@ export class CallbackThrottle {
   /** True while the run queue is being served. */
   private isServingQueue = false;
   private share = 0;
-  /** The first flag is set when the tick's time is up, and the second when the grace period is also over. */
+  /** True once the tick's time is up. */
   private isTimeUp = false;
+  /** True once the grace period after the tick's time is also over. */
   private isGraceOver = false;
   private until = 0;
   private started = 0;
   private runQueue: ConnectionState[] = [];
   private scheduled = false;
-  /** When the run queue was last checked, the time it has earned, and its next slice if the node is otherwise idle. */
+  /** The time at which the run queue was last checked. */
   private checkedAt = 0;
+  /** Milliseconds that the run queue may use in its next slice. */
   private credit = 0;
+  /** Length of the run queue's next slice if the node is otherwise idle. */
   private idleSliceMs = MIN_SLICE_MS;
 
   constructor(

@@ -50,11 +50,11 @@ export const ANONYMOUS: Principal = { name: '', credentials: '' };
 const MAX_CACHED_LOGINS = 10_000;
 /** Names are truncated to this length for throttling and logging. Configured names are never longer. */
 const MAX_NAME = 128;
-/** Maximum concurrent scrypt checks. More would starve other users of the thread pool. */
+/** Maximum number of concurrent scrypt checks. More would starve other work on the thread pool. */
 const MAX_CHECKS = 64;
 /**
- * Maximum concurrent checks per address. Throttling is per name, so one address could otherwise use all checks by
- * trying many names.
+ * Maximum number of concurrent checks per address. Throttling is per user name, so one address could otherwise take up
+ * all of MAX_CHECKS by trying many names.
  */
 const MAX_CHECKS_PER_ADDRESS = 16;
 

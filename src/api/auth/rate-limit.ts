@@ -4,7 +4,7 @@ import { TokenBucket } from '../../core/util/token-bucket.js';
 
 const MAX_KEYS = 10_000;
 
-/** Creates a bucket with a burst capacity of one second. `now` is in milliseconds. */
+/** Creates a token bucket that allows a burst of one second's worth of requests. `now` is in milliseconds. */
 export function oneSecond(perSecond: number, now: number): TokenBucket {
   return new TokenBucket(perSecond, perSecond, now);
 }
@@ -47,8 +47,8 @@ export class RateLimit {
 }
 
 /**
- * Returns the key that limits use for an address. IPv6 addresses are grouped by /64, because one client usually
- * controls the entire prefix.
+ * Returns the rate-limit key for an address. IPv6 addresses are grouped by /64, because one client usually controls the
+ * entire prefix.
  */
 export function rateLimitKey(address: string): string {
   if (!address.includes(':')) return address;

@@ -38,8 +38,9 @@ export class RequestGuard {
   /** Requests per transport in this event-loop iteration. Updating the metric for each request would be too slow. */
   private readonly calls: Record<Transport, number> = {};
   private flushScheduled = false;
-  /** Failed logins since the last log line, and the time of that line. */
+  /** Number of failed logins since the last one that was logged. */
   private failedLogins = 0;
+  /** The time at which a failed login was last logged. */
   private lastFailureLogAt = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -72,8 +73,8 @@ export class RequestGuard {
 
   /**
    * Rejects cross-origin browser requests, which could otherwise use cached Basic credentials or reach a node without
-   * users. Backends send no Origin, or the host that they call. Bearer tokens are exempt because browsers never attach
-   * them automatically.
+   * users. Backends pass, because they send no Origin header or one that matches the Host header. Bearer tokens are
+   * exempt because browsers never attach them automatically.
    */
   originRefusal(origin: string, host: string, authorization: string): MeshError | null {
     if (origin === '' || matchesOrigin(this.allowedOrigins, origin)) return null;
@@ -137,7 +138,7 @@ export class RequestGuard {
     });
   }
 
-  /** Logs failed logins, at most once per WRONG_LOGINS_MS. */
+  /** Logs failed logins, at most once per FAILED_LOGIN_LOG_INTERVAL_MS. */
   private logFailedLogin(user: string, address: string, why?: string): void {
     this.failedLogins++;
     if (this.now() - this.lastFailureLogAt < FAILED_LOGIN_LOG_INTERVAL_MS) return;

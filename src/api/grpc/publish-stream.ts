@@ -16,8 +16,9 @@ import type { GrpcFrameDecoder } from './frame-decoder.js';
 import { type Framed, FramedWriter } from './framed-writer.js';
 import type { GrpcCall } from './raw-call.js';
 
-/** Reading pauses at this many in-flight requests, or this many bytes of unsent replies. */
+/** Reading pauses when this many requests are in flight. */
 const MAX_IN_FLIGHT = 8192;
+/** Reading pauses when this many bytes of replies are unsent. */
 const MAX_QUEUED_BYTES = 1024 * 1024;
 /** Requests handled per scheduler slice. */
 const REQUESTS_PER_SLICE = 16;

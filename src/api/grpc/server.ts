@@ -114,7 +114,8 @@ export class GrpcApi {
   constructor(private readonly deps: GrpcDeps) {
     const { limits, guard } = deps;
     this.server = new grpc.Server({
-      // A message of up to twice the limit gets the API's error. grpc-js rejects a larger one with the same status code.
+      // The API itself rejects messages of up to twice maxBodyBytes. grpc-js rejects larger ones with the same status
+      // code.
       'grpc.max_receive_message_length': limits.maxBodyBytes * 2,
       'grpc.max_concurrent_streams': MAX_STREAMS_PER_CONNECTION,
       'grpc.keepalive_time_ms': limits.grpcKeepAliveSeconds * 1000,

@@ -1,10 +1,10 @@
-/** Accounts the send buffers of server-streaming gRPC calls against the node-wide limit (`waitingBytes`). */
+/** Counts the send buffers of server-streaming gRPC calls toward the node-wide limit (`waitingBytes`). */
 import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { Metadata } from '@grpc/grpc-js';
 import type { BufferedConnection, SharedBudget } from '../../flow-control/outbound-budget.js';
 import type { Session } from '../../flow-control/session.js';
 
-/** grpc-js does not expose the HTTP/2 stream of a call, so a request header carries an ID from the one to the other. */
+/** grpc-js does not expose the HTTP/2 stream of a call, so this request header carries an ID that links the two. */
 const STREAM_ID = 'lumesh-internal-stream-id';
 
 class StreamBuffer implements BufferedConnection {
@@ -16,7 +16,10 @@ class StreamBuffer implements BufferedConnection {
     return this.call === null || this.stream.destroyed ? 0 : this.call.bufferedBytes + this.stream.writableLength;
   }
 
-  /** A status would wait behind the unread data. Only a reset frees that data, and clients report it as RESOURCE_EXHAUSTED. */
+  /**
+   * Resets the stream, because a gRPC status would be queued behind the unread data and only a reset frees that data.
+   * Clients report the reset as RESOURCE_EXHAUSTED.
+   */
   evict(): void {
     this.call?.evict();
     this.call = null;
@@ -41,7 +44,7 @@ export class StreamBuffers {
     stream.once('close', () => this.streams.delete(id));
   }
 
-  /** Counts the call until its stream closes, which can be long after the call has ended. */
+  /** Counts the call's buffered bytes until its HTTP/2 stream closes, which can be long after the call has ended. */
   attach(metadata: Metadata, call: Session): void {
     const buffer = this.streams.get(String(metadata.get(STREAM_ID)[0]));
     if (buffer !== undefined) buffer.call = call;

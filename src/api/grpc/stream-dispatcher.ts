@@ -58,7 +58,7 @@ export function interceptStreams(
     session.once('close', () => sessions.delete(session));
   });
   http2.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
-    // Attach this first: a stream can emit an error even if its session has already ended.
+    // Attach the error listener first: a stream can emit an error even if its session has already ended.
     stream.on('error', ignore);
     const { session } = stream;
     if (session === undefined) return;

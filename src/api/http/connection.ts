@@ -17,18 +17,24 @@ import { type Endpoint, endpointText } from '../../net/address.js';
 import { type Reply, Request } from './request.js';
 
 export interface ConnectionLimits {
-  /** An unwanted body larger than this is not discarded; the connection is closed instead. */
+  /**
+   * If a body that the handler does not read exceeds this size, the connection is closed instead of draining the body.
+   */
   readonly maxBodyBytes: number;
   /** Idle timeout between requests. */
   readonly keepAliveMs: number;
-  /** Time allowed for a request to arrive. A body extends it as long as it arrives at MIN_BYTES_PER_MS. */
+  /**
+   * Time allowed for a request to arrive. The deadline is extended while the body arrives at MIN_BYTES_PER_MS or
+   * faster.
+   */
   readonly requestMs: number;
-  /** How long, and for how many bytes, input is discarded after the last response. */
+  /** How long input is read and discarded after the last response. */
   readonly lingerMs: number;
+  /** Maximum number of bytes to read and discard after the last response. */
   readonly lingerBytes: number;
 }
 
-/** A request that is rejected before it is routed or while its body arrives. */
+/** The error for a request that is rejected before it is routed or while its body arrives. */
 export interface ProtocolError {
   readonly status: 400 | 408 | 429 | 431 | 505;
   readonly text: string;
@@ -57,8 +63,9 @@ export interface DetachedSocket {
 
 /** The slowest accepted transfer rate: 16 KB/s. */
 const MIN_BYTES_PER_MS = 16;
-/** Maximum slice of headers or of a chunked body, and of a body with a declared length. */
+/** Maximum number of bytes of headers or of a chunked body to parse in one scheduler slice. */
 const SLICE_BYTES = 4096;
+/** Maximum number of bytes to parse in one scheduler slice if the body has a Content-Length. */
 const BODY_SLICE_BYTES = 65_536;
 /** Output above this size is not held back for batching. */
 const MAX_BATCHED_BYTES = 65_536;
@@ -129,8 +136,9 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
   private bodyChunks: Buffer[] = [];
   /** Estimated memory that the handler holds for the incomplete body. */
   private bufferedBodyBytes = 0;
-  /** Responses that `node:http` has not finished writing, and their approximate size. */
+  /** Number of responses that `node:http` has not finished writing. */
   private unflushed = 0;
+  /** Approximate total size of the unflushed responses. */
   private unflushedBytes = 0;
   private afterFlush: (() => void) | null = null;
   private clientEnded = false;
@@ -367,7 +375,8 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
   override write(chunk: string | Uint8Array, encoding?: unknown, callback?: unknown): boolean {
     const { socket } = this;
     if (chunk.length > 0 && socket.writable) {
-      // Responses that had to wait for another node already arrive in batches.
+      // Batch only responses that are written during this connection's slice. Responses that had to wait for another
+      // node already arrive in batches.
       if (this.deps.scheduler.isServing(this)) corkUntilImmediate(socket);
       socket.write(chunk, encoding as BufferEncoding);
       if (socket.writableLength > MAX_BATCHED_BYTES) socket.uncork();

@@ -38,7 +38,7 @@ const ACCEPT_ITERATIONS = 30;
 
 export class HttpListener {
   port = 0;
-  /** Other users of accepted sockets that need the tick, such as the WebSocket API. */
+  /** Other components whose timeouts are checked on each tick, such as the WebSocket API. */
   readonly ticking = new Set<Ticking>();
   private readonly server: Server;
   private readonly connections = new Set<HttpConnection>();
@@ -124,7 +124,8 @@ export class HttpListener {
 
   /** Stops accepting connections, waits up to `graceMs` for in-flight requests, and aborts the rest. */
   async close(graceMs: number): Promise<void> {
-    // Closing the port resets connections in the accept queue, and each event-loop iteration accepts one of them.
+    // Closing the port resets the connections in the accept queue, so accept them first. Each event-loop iteration
+    // accepts one.
     for (let turn = 0; turn < ACCEPT_ITERATIONS; turn++) await new Promise(setImmediate);
     this.server.close();
     await this.allFinished(IN_TRANSIT_MS);

@@ -44,7 +44,7 @@ const closeCode: Schema = {
   description: 'WebSocket close code: 1000, 1001, 1003, 1008 to 1013, or 3000 to 4999.',
 };
 
-/** The filters for listing and closing connections. */
+/** Builds the schema of an optional string, such as a connection filter. */
 const only = (description: string): Schema => ({ type: ['string', 'null'], description });
 const filter = {
   c: { anyOf: [clientId, { type: 'null' }], description: 'Matches the connection with this client ID.' },

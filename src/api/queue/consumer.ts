@@ -4,13 +4,13 @@
 export interface Consumer {
   /** Returns the size of the consumer's send buffer. */
   buffered(): number;
-  /** Writes events in order. It cannot fail, because the queue writes only when the send buffer is empty. */
+  /** Writes events in order. The write cannot fail, because the queue calls this only when the send buffer is empty. */
   writeEvents(events: readonly string[]): void;
   /** Present if the consumer is another worker, which passes the values on to its own consumers (worker-sharing.ts). */
   borrow?(values: readonly Value[]): void;
 }
 
-/** The end of every event. CONNMIX clients expect a null ID in events. */
+/** The closing text of every encoded event. CONNMIX clients expect a null ID in events. */
 export const EVENT_END = '},"id":null}';
 
 /** A value that is lent to another worker. */
@@ -41,11 +41,11 @@ export interface Lender {
 
 export interface ConsumerState {
   readonly consumer: Consumer;
-  /** Empty after the consumer cancels. Its state remains until its outstanding values are settled. */
+  /** The topics being consumed. Empty after the consumer cancels; the state is kept until no values are outstanding. */
   topics: readonly string[];
   /** Maximum number of unacknowledged values, or 0 if the consumer does not use acknowledgments. */
   window: number;
-  /** Keyed by acknowledgment number, oldest first. */
+  /** Delivered values that await acknowledgment, keyed by acknowledgment number, oldest first. */
   readonly unacknowledged: Map<number, Item>;
   /** Values that need no acknowledgment but may still be in the send buffer, oldest first. */
   unsent: Item[];
@@ -84,7 +84,7 @@ export const hasRoom = ({ window, unacknowledged }: ConsumerState): boolean =>
 export const isReady = (state: ConsumerState): boolean =>
   state.unsent.length === 0 && state.consumer.buffered() === 0 && hasRoom(state);
 
-/** Completes the values that have left the send buffer. */
+/** Marks the values that have left the send buffer as consumed. */
 export function trimUnsent(state: ConsumerState): void {
   let left = state.consumer.buffered();
   let keep = state.unsent.length;
@@ -102,7 +102,10 @@ function frameBytes(text: string): number {
 /** The largest allowed acknowledgment window. */
 export const MAX_WINDOW = 10_000;
 
-/** Accepts null too, which some languages send for an omitted value. */
+/**
+ * Checks for a valid window size or an omitted one. Null is accepted because some languages send it for an omitted
+ * value.
+ */
 export const isWindow = (window: unknown): window is number | null | undefined =>
   window === undefined ||
   window === null ||

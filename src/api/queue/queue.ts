@@ -2,8 +2,8 @@
  * The node's bounded in-memory queue. Lua pushes values with `mix.queue.push`, and backends consume them over the
  * WebSocket API. Each value goes to one consumer of its topic.
  *
- * A value is complete when it is acknowledged or, if the consumer does not use acknowledgments, when it leaves the send
- * buffer. If a consumer disconnects, its incomplete values return to the front of the topic.
+ * A value counts as consumed when it is acknowledged or, if the consumer does not use acknowledgments, when it leaves
+ * the send buffer. If a consumer disconnects, the values that it has not consumed return to the front of the topic.
  */
 
 import type { LuaConfig } from '../../config/schema.js';
@@ -41,7 +41,7 @@ interface Topic {
   readonly items: Fifo<Item>;
   /** Values borrowed from other workers for local consumers. They are older, so they are delivered first. */
   readonly borrowed: Fifo<Item>;
-  /** In round-robin order: a consumer moves to the end after it receives values. */
+  /** The topic's consumers in round-robin order. A consumer moves to the end after it receives values. */
   readonly consumers: ConsumerState[];
 }
 
@@ -162,7 +162,10 @@ export class Queue {
     this.resume(state);
   }
 
-  /** Returns the total window of the local consumers per topic, which limits how many values other workers may lend. */
+  /**
+   * Returns the sum of the local consumers' windows per topic, which limits how many values other workers may lend. A
+   * consumer without acknowledgments counts as a window of `unlimited`.
+   */
   demand(unlimited: number): ReadonlyMap<string, number> {
     const wanted = new Map<string, number>();
     for (const [name, { consumers }] of this.topics) {
@@ -198,8 +201,8 @@ export class Queue {
   }
 
   /**
-   * Acknowledges one number or a list. An unknown number produces an error, but the others still apply. If the list
-   * contains a non-integer, nothing is acknowledged.
+   * Acknowledges the values with the given number or list of numbers. An unknown number produces an error, but the
+   * other values are still acknowledged. If the list contains a non-integer, nothing is acknowledged.
    */
   acknowledge(consumer: Consumer, numbers: unknown): MeshError | null {
     const state = this.states.get(consumer);
@@ -243,7 +246,7 @@ export class Queue {
     this.states.delete(consumer);
   }
 
-  /** Returns values, given oldest first, to the front of their topics. */
+  /** Puts values back at the front of their topics. `items` must be ordered oldest first. */
   private requeue(items: readonly Item[]): void {
     for (const item of [...items].reverse()) {
       const topic = this.topic(item.topic);
@@ -269,7 +272,7 @@ export class Queue {
     if (isReady(state)) for (const name of state.topics) this.wake(name);
   }
 
-  /** Total size of the values that were pushed on this node and are not complete. */
+  /** Total size of the values that were pushed on this node and have not been consumed yet. */
   get heldBytes(): number {
     return this.bytes;
   }
@@ -325,7 +328,9 @@ export class Queue {
     if (isLocal(state)) this.demandChanged?.();
   }
 
-  /** Returns borrowed values if no local consumer remains, and deletes the topic if it is unused. */
+  /**
+   * Gives borrowed values back to their lenders if no local consumer remains, and deletes the topic if it is unused.
+   */
   private cleanUp(name: string, topic: Topic): void {
     if (!topic.consumers.some(isLocal)) {
       for (let item = topic.borrowed.shift(); item !== undefined; item = topic.borrowed.shift()) {
@@ -365,7 +370,7 @@ export class Queue {
       state = candidates.shift()
     ) {
       const item = (isLocal(state) ? topic.borrowed.shift() : undefined) ?? topic.items.shift();
-      // Only borrowed values remain, and they must not be lent on.
+      // Only borrowed values remain, and they must not be lent to another worker.
       if (item === undefined) continue;
       batches.get(state)?.push(this.assign(state, item));
       bytes += item.event.length;
@@ -380,7 +385,7 @@ export class Queue {
     return bytes > 0 && topic.items.length + topic.borrowed.length > 0;
   }
 
-  /** Records that the consumer holds the value until it is complete. */
+  /** Records that the consumer holds the value until it is acknowledged or leaves the send buffer. */
   private assign(state: ConsumerState, item: Item): NumberedItem {
     if (state.window === 0) {
       state.unsent.push(item);

@@ -1,7 +1,8 @@
 /**
- * Shares the queues of the workers on one port (`--workers`), so that a consumer connected to one worker receives the
- * values of all. Each worker announces its demand per topic, the others lend it that many values, and it reports each
- * value as consumed or returned. If a worker dies, the lenders requeue the values that it borrowed.
+ * Shares the queues of the workers on one port (`--workers`), so that a consumer connected to one worker receives
+ * values from all workers. Each worker announces how many values its consumers can take per topic. The other workers
+ * lend it up to that many values, and it reports each one as consumed or returned. If a worker dies, the lenders
+ * requeue the values that it borrowed.
  */
 
 import type { Consumer, Lender, Value } from './consumer.js';
@@ -16,8 +17,8 @@ export interface QueueSiblings {
 }
 
 /**
- * The window assumed for a consumer without acknowledgments. Its values complete as soon as they are written, so a
- * small window is enough.
+ * The window assumed for a consumer without acknowledgments. Its values count as consumed as soon as they are written,
+ * so a small window is enough.
  */
 const UNLIMITED = 64;
 
@@ -35,7 +36,7 @@ interface SettleMessage {
   readonly back: readonly (readonly [number: number, again: boolean])[];
 }
 
-/** Keyed by worker, then by topic. */
+/** The consumers that represent other workers, keyed by worker and then by topic. */
 type Borrowers = ReadonlyMap<string, ReadonlyMap<string, Consumer>>;
 
 /** Starts sharing the queue. Returns the live map of borrowers. */

@@ -253,8 +253,8 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
   }
 
   /**
-   * Closes the connection once its in-flight calls finish. A queue consumer stays until `clientsGone`, because the
-   * queue exists only on this node.
+   * Closes the connection once its in-flight calls finish. A queue consumer stays connected until `clientsGone` is
+   * true, because it cannot consume this node's queue through another node.
    */
   drain(clientsGone: boolean): void {
     this.leaving = clientsGone || !this.deps.queue.consumes(this);
@@ -266,7 +266,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     this.socket?.end(code, reason);
   }
 
-  /** Stops queue, channel and presence delivery as soon as nothing more can be sent. */
+  /** Stops queue, channel and presence delivery. Called as soon as the socket can no longer send. */
   closing(): void {
     this.deps.queue.cancel(this);
     this.subscriptions?.unsubscribeAll();
@@ -339,7 +339,10 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     recordDrop(deps.backplane, reason, { client: address, user: caller.name, transport: 'websocket' });
   }
 
-  /** Events of the current tick are not counted, because subscribers share them until they are written. */
+  /**
+   * Excludes events deferred in this event-loop iteration, because subscribers share their memory until they are
+   * written.
+   */
   override get socketBufferedBytes(): number {
     return this.isCutOff ? 0 : this.buffered();
   }

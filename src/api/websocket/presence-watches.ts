@@ -1,5 +1,6 @@
 /**
- * The presence watches of one WebSocket API connection. The member list is the response, and later changes are events.
+ * The presence watches of one WebSocket API connection. The response to `presence.follow` holds the member list, and
+ * later changes are sent as events.
  */
 import { validateChannelName } from '../../core/channel-name.js';
 import type { Cancel } from '../../core/ports.js';
@@ -14,7 +15,7 @@ const MAX_WATCHES = 1000;
 
 interface Follow {
   cancel: Cancel;
-  /** Null once the response has been sent. */
+  /** Responds to the `presence.follow` call. Null once the response has been sent. */
   respond: JsonCallback | null;
 }
 

@@ -16,7 +16,7 @@ export interface FastPublish {
 const HEAD = Buffer.from('{"m":"mesh.publish","p":{"c":"');
 const MIDDLE = Buffer.from('","d":"');
 const ID = Buffer.from('"},"i":');
-/** JSON.parse is faster for longer messages. */
+/** Maximum message size for the fast path. JSON.parse is faster for longer messages. */
 const MAX_BYTES = 1024;
 /** Integers of up to 15 digits are exact and are printed without an exponent. */
 const MAX_DIGITS = 15;
@@ -84,7 +84,7 @@ function idAt(bytes: Buffer, at: number): number | null | undefined {
   return value;
 }
 
-/** Fits the longest response, with two counts and an ID of 16 digits each. */
+/** The response buffer. It fits the longest response, with two counts and an ID of 16 digits each. */
 const scratch = new Uint8Array(96);
 const PREFIX = '{"E":null,"r":{"s":';
 

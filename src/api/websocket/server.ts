@@ -61,7 +61,9 @@ export class WebSocketApi {
     for (const connection of [...this.open.keys()]) connection.recheck();
   }
 
-  /** Closes each connection once its in-flight calls finish. Queue consumers stay until `clientsGone`. */
+  /**
+   * Closes each connection once its in-flight calls finish. Queue consumers stay connected until `clientsGone` is true.
+   */
   drain(clientsGone: boolean): void {
     for (const connection of [...this.open.keys()]) connection.drain(clientsGone);
   }

@@ -20,7 +20,7 @@ export interface WebSocketLimits {
 }
 
 export interface WebSocketEvents {
-  /** The receiver may retain `bytes`. */
+  /** Delivers a complete message. The receiver may retain `bytes`. */
   message(bytes: Buffer, isBinary: boolean): void;
   /** The send buffer has become empty. */
   drained(): void;
@@ -30,17 +30,24 @@ export interface WebSocketEvents {
   tooSlow(): void;
   /** The client did not answer a ping, and the connection is being closed. */
   timedOut(): void;
-  /** No more messages can be sent. Precedes `closed`, possibly by seconds, unless the connection broke. */
+  /**
+   * No more messages can be sent. This event precedes `closed`, possibly by seconds. It is skipped if the connection
+   * breaks.
+   */
   closing(): void;
   closed(): void;
 }
 
-/** The target size of a slice, in bytes and in messages. */
+/** The target size of a slice, in bytes. */
 const SLICE_BYTES = 2048;
+/** The target number of messages in a slice. */
 const SLICE_MESSAGES = 16;
 /** The first slice is small because the message size is not known yet. */
 const FIRST_SLICE_BYTES = 128;
-/** Each fragment costs memory, so a message may have BASE_FRAGMENTS plus one per FRAGMENT_BYTES of the size limit. */
+/**
+ * Each fragment costs memory, so a message is limited to BASE_FRAGMENTS fragments, plus one for every FRAGMENT_BYTES of
+ * the message size limit.
+ */
 const BASE_FRAGMENTS = 1024;
 const FRAGMENT_BYTES = 1024;
 /** Reading pauses while the send buffer exceeds this size. */
@@ -111,9 +118,9 @@ export class ServerWebSocket implements Schedulable, InboundSource {
   private socketClosed = false;
   private lastActivity: number;
   private pinged = false;
-  /** Bytes that the operating system had accepted at the last tick. */
+  /** Total bytes that the operating system had accepted for sending as of the last tick. */
   private sentBytes = 0;
-  /** Bytes received of the current incomplete message, excluding control frames. */
+  /** Bytes received so far for the current partial message, excluding control frames. */
   private partialBytes = 0;
   /** Messages in the current slice, which determine the size of the next slice. */
   private sliceMessages = 0;
@@ -136,7 +143,7 @@ export class ServerWebSocket implements Schedulable, InboundSource {
     // `ws` ends the stream after the closing handshake or a protocol error.
     stream.once('finish', () => this.endSocket());
     server.handleUpgrade(request, stream, EMPTY, (webSocket) => this.attach(webSocket, stream));
-    // `ws` rejects a few malformed handshakes that the caller accepts, with a plain 400 response.
+    // `ws` responds with a plain 400 to a few malformed handshakes that pass the caller's checks.
     if (this.webSocket === null) this.stopSending();
     this.flush();
     socket.on('data', (bytes: Buffer) => this.onData(bytes));
@@ -172,7 +179,8 @@ export class ServerWebSocket implements Schedulable, InboundSource {
 
   /** Sends pings and enforces the idle and close timeouts. */
   tick(now: number): void {
-    // A client that reads is alive, however slow it is. A ping does not count: the operating system always accepts it.
+    // A client that reads data is alive, however slowly it reads. Sending a ping does not count as activity, because
+    // the operating system always accepts those few bytes.
     const sentBytes = this.socket.bytesWritten - this.socket.writableLength;
     if (sentBytes - this.sentBytes > (this.pinged ? PING_FRAME_BYTES : 0)) this.lastActivity = now;
     this.sentBytes = sentBytes;
@@ -355,7 +363,10 @@ export class ServerWebSocket implements Schedulable, InboundSource {
     this.write(bytes);
   }
 
-  /** The socket's 'drain' event is not enough: it fires only after the high-water mark was reached. */
+  /**
+   * Reports an empty send buffer after a write. The socket's 'drain' event is not enough, because it fires only after
+   * the high-water mark was reached.
+   */
   private readonly onWritten = (error?: Error | null): void => {
     if (!error && this.socket.writableLength === 0) this.events.drained();
   };

@@ -19,8 +19,8 @@ export function reportChannel(mesh: Mesh): Reports['channel'] {
 }
 
 /**
- * Combines the responses into the route and the subscriber counts. The responses include the owners', so no separate
- * lookup is needed.
+ * Combines the responses into the route and the subscriber counts. The channel's directory owners are among the
+ * responding nodes, so no separate lookup is needed.
  */
 function channelReport(mesh: Mesh, channel: string, responses: Answers<NodeChannelReport>): ChannelReport {
   const local = mesh.explain(channel);

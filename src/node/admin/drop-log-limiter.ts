@@ -6,8 +6,9 @@ import { DROPS } from '../../core/drop-reasons.js';
 import type { Log } from '../../core/ports.js';
 import { TokenBucket } from '../../core/util/token-bucket.js';
 
-/** Burst size and refill rate of individual log lines, per drop reason. */
+/** Maximum burst of individual log lines per drop reason. */
 const LOG_BURST = 10;
+/** Sustained rate of individual log lines per drop reason. */
 const LOG_RATE_PER_SECOND = 1 / 30;
 const SUMMARY_INTERVAL_MS = 60_000;
 /** A source is logged individually at most once in this period, so that other sources get a line too. */

@@ -20,8 +20,8 @@ const MERGE_WINDOW_MS = 15_000;
 /** Repeats of an event within this window increment the first event's count. */
 const REPEAT_WINDOW_MS = 1000;
 /**
- * Events that recur while their cause persists, mapped to the field that identifies the cause. They are recorded once a
- * minute with a count, so that they do not evict other events.
+ * Maps each event that recurs while its cause persists to the field that identifies the cause. Such events are recorded
+ * once a minute with a count, so that they do not evict other events.
  */
 const RECURRING_CAUSE_FIELDS: Readonly<Record<string, string>> = {
   script_failed: 'error',

@@ -28,7 +28,8 @@ export async function openSharedPort(bind: string, port: number, next: () => Chi
     const retry = (): void => handOver(socket, attempts - 1);
     // If a stalled worker exits, Node.js drops the handles queued for it without calling their callbacks.
     child.setMaxListeners(0).once('exit', retry);
-    // Node.js would also leak the handle in flight, so the socket is closed here once it has been sent.
+    // Node.js would also leak a handle that is in transit when the worker exits, so the socket is kept open and closed
+    // here once it has been sent.
     child.send(API_CONNECTION, socket, { keepOpen: true }, (error) => {
       child.off('exit', retry);
       if (error === null) socket.destroy();

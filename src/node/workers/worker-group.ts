@@ -25,7 +25,10 @@ export interface WorkerGroup {
   nodeIds(): readonly string[];
   /** Returns the other running workers. */
   others(): readonly Sibling[];
-  /** Returns the worker that handles queries whose result depends on the node, or null if that is this worker. */
+  /**
+   * Returns the primary worker, which handles queries whose result differs between nodes. Returns null if this worker
+   * is the primary.
+   */
   primary(): Sibling | null;
   /** Returns the reasons why other workers are not ready. */
   reasons(): readonly string[];
