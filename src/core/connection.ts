@@ -36,14 +36,14 @@ export interface Connection extends Subscriber {
   /** The protocol adapter that tracks this connection's subscriptions, or null if there is none. */
   readonly adapter: AdapterSession | null;
   /**
-   * Sets whether the channel's messages pass through the script's `on_publish`. Call it before subscribing. The setting
-   * is cleared on unsubscribe.
+   * Sets whether the channel's messages pass through the script's `on_publish`. Call this method before subscribing.
+   * Unsubscribing clears the setting.
    */
   setPublishHook(channel: string, yes: boolean): void;
   usesPublishHook(channel: string): boolean;
   /**
-   * Sends missed messages in order. It ignores the send buffer limit, because a slow client could otherwise never catch
-   * up.
+   * Sends missed messages in order. The send buffer limit does not apply, because a slow client could otherwise never
+   * catch up.
    */
   replay(messages: readonly Message[]): void;
   /**
@@ -79,18 +79,18 @@ export interface AdapterSession {
 
 /** Filters or encodes the messages of one channel for one connection. */
 export interface ChannelView {
-  /** Unwanted messages count neither as delivered nor as failed. */
+  /** Returns false to filter the message out. A filtered message counts neither as delivered nor as failed. */
   wants(message: Message): boolean;
   /** Returns the frame to send, or null to send nothing. It is called once per message, in order. */
   published(message: Message): Message | null;
-  /** Reports that the last frame was not sent. */
+  /** Called if the frame that `published` last returned could not be sent. */
   dropped?(): void;
 }
 
 /** A WebSocket connection with the additional methods that adapters need. */
 export interface FramedConnection extends Connection {
   adapter: AdapterSession | null;
-  /** Sets the view of a channel before subscribing to it. Null removes the view after unsubscribing. */
+  /** Sets the view of a channel. Call this method before subscribing, and again with null after unsubscribing. */
   setView(channel: string, view: ChannelView | null): void;
   /** Writes a frame unchanged, whereas `send` applies the adapter's codec. `data` may be borrowed. */
   write(data: Uint8Array, binary: boolean): SendOutcome;

@@ -7,7 +7,7 @@ import type { Log, LogFields, Meter } from './ports.js';
 export interface Drop {
   readonly what: string;
   readonly cure: string;
-  /** Set if the drop also occurs on healthy nodes. It is counted but not logged. */
+  /** True if this kind of drop also occurs on healthy nodes. Such drops are counted but not logged. */
   readonly routine?: true;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Excludes one connection from a publish. Between nodes and in the history, the client ID travels as the first member
- * of the message's JSON headers, so other messages cost nothing. It is moved to `Message.exclude` before delivery.
+ * Excludes one connection from a publish. Between nodes and in the history, the client ID is stored as the first
+ * property of the message's JSON headers, so messages without an exclusion have no overhead. The ID is moved to
+ * `Message.exclude` before delivery.
  */
 import { bootOfClientId } from './client-id.js';
 import { EXCLUDE } from './features.js';

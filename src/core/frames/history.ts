@@ -25,7 +25,7 @@ export interface HistoryRulesFrame {
 export interface ReplicaStateEntry {
   readonly channel: string;
   readonly epochHistory: readonly Epoch[];
-  /** The newest and oldest stored offsets. `firstOffset` is `lastOffset + 1` if the log is empty. */
+  /** The newest stored offset. `firstOffset` is the oldest, or `lastOffset + 1` if the log is empty. */
   readonly lastOffset: number;
   readonly firstOffset: number;
   /** The first offset that presence hooks have not received, as far as the sender knows. 0 if there are no hooks. */
@@ -34,8 +34,8 @@ export interface ReplicaStateEntry {
   readonly purgedOffset: number;
 }
 /**
- * Reports the logs that the sender holds to their leader in the sender's view. Sent between the view announcement and
- * the sync barrier.
+ * Reports the sender's logs to the node that leads those channels in the sender's view. Sent between the view
+ * announcement and the sync barrier.
  */
 export interface ReplicaState {
   readonly kind: 'replicaState';
@@ -53,8 +53,8 @@ export interface Append {
   readonly binary: boolean;
   readonly data: Uint8Array;
   /**
-   * `seq` numbers the sender's publishes. `after` is the `seq` of the previous unfinished publish on this channel, or
-   * 0. The leader uses them to preserve order.
+   * `seq` numbers the sender's publishes. `after` is the `seq` of the previous unfinished publish on this channel, or 0
+   * if there is none. The leader uses both to preserve order.
    */
   readonly seq: number;
   readonly after: number;
@@ -66,7 +66,11 @@ export interface Append {
 export interface Appended {
   readonly kind: 'appended';
   readonly id: number;
-  /** `accepted`: all replicas have the entry. `known`: it is a duplicate. `refused`: the sender should retry. */
+  /**
+   * - `accepted`: all replicas have the entry.
+   * - `known`: the publish is a duplicate.
+   * - `refused`: the sender should retry.
+   */
   readonly outcome: 'accepted' | 'known' | 'refused';
   readonly epoch: string;
   readonly offset: number;
@@ -76,8 +80,8 @@ export interface Appended {
 }
 export interface StoredEntry {
   /**
-   * The deduplication key: the caller's idempotency key, or else the publishing node's instance ID (0 for entries that
-   * the leader writes itself) and sequence number.
+   * The caller's idempotency key. If it is empty, the entry is deduplicated by `by` (the publishing node's instance ID,
+   * or 0 for entries that the leader writes itself) and `seq` (that node's sequence number).
    */
   readonly key: string;
   readonly by: number;
@@ -155,7 +159,7 @@ export interface FetchLogResponse {
   readonly notifyOffset: number;
   readonly purgedOffset: number;
 }
-/** Requests entries or the current position from the leader. */
+/** Requests a channel's entries or its latest position from the leader. */
 export interface Read {
   readonly kind: 'read';
   readonly id: number;

@@ -49,9 +49,9 @@ export interface Hello {
   readonly digest: string;
   readonly members: readonly MemberRecord[];
   /**
-   * The session number. Of two sessions between the same processes, the higher number is newer. HELLO proposes a number
-   * above all that the dialer has seen, and ACCEPT fixes one that is also above all that its sender has proposed. The
-   * number is odd if the lower node ID dialed.
+   * The session number. Of two sessions between the same processes, the one with the higher number is newer. HELLO
+   * proposes a number higher than any that the dialer has seen. ACCEPT sets the final number, which is also higher than
+   * any that the accepting node has proposed. The number is odd if the node with the lower ID dialed.
    */
   readonly session: number;
   /** The epoch and sequence number of the last sequenced frame received from the peer, or 0 and 0 (rule 16). */
@@ -163,7 +163,7 @@ export interface Register {
 }
 export interface RegisterAck {
   readonly kind: 'registerAck';
-  /** Pairs of a registration number and the count of consecutive registrations acknowledged from it. */
+  /** Ranges of acknowledged registrations, as pairs of (first registration number, count). */
   readonly runs: readonly number[];
 }
 
@@ -224,9 +224,7 @@ export interface RelayEnd {
 }
 
 // ── Data lane ──
-/**
- * The first data frame of every session. It gives the epoch and next number of the sender's sequenced frames (rule 16).
- */
+/** The first data frame of every session. It gives the sender's sequence epoch and next sequence number (rule 16). */
 export interface SequenceStart {
   readonly kind: 'sequenceStart';
   readonly epoch: number;
@@ -247,8 +245,8 @@ export interface Publish {
   readonly headers: string;
 }
 /**
- * Reports `count` messages to the receiver that were dropped since the last report (rule 14). `channels` lists their
- * channels, and is empty if there are too many.
+ * Reports that the sender dropped `count` messages for this peer since the last report (rule 14). `channels` lists the
+ * affected channels, and is empty if there are too many to list.
  */
 export interface Dropped {
   readonly kind: 'dropped';
@@ -257,8 +255,8 @@ export interface Dropped {
   readonly channels: readonly string[];
 }
 /**
- * Delivery counts for the sequenced frames starting at `seq`, as triples of (number of frames, success each, fail
- * each).
+ * Delivery counts for the sequenced frames starting at `seq`, as triples of (number of consecutive frames, successes
+ * per frame, failures per frame).
  */
 export interface PublishAck {
   readonly kind: 'publishAck';
@@ -278,7 +276,7 @@ export interface RpcResponse {
   readonly ok: boolean;
   readonly body: Uint8Array;
 }
-/** Tests the data lane. The receiver responds with CanaryEcho. */
+/** A health check of the data lane. The receiver responds with CanaryEcho. */
 export interface Canary {
   readonly kind: 'canary';
   readonly id: number;

@@ -16,7 +16,7 @@ export interface PresenceUpdate {
   readonly channel: string;
   readonly rows: readonly PresenceUpdateMember[];
   readonly gone: readonly string[];
-  /** The checksum of all of the sender's members on the channel (presence/member-set.ts). */
+  /** The checksum of all of the sender's presence members on the channel (presence/member-set.ts). */
   readonly sum: number;
   /** True if `rows` is the full list rather than a change. Further frames follow while `more` is true. */
   readonly whole: boolean;
@@ -29,8 +29,8 @@ export interface PresenceDigestEntry {
 }
 
 /**
- * Lists the checksums of the channels that the recipient leads and on which the sender has clients. Sent to each member
- * in every new session and view.
+ * Lists a checksum for each channel that the recipient leads and on which the sender has clients. Sent to each node
+ * when a session starts or the view changes.
  */
 export interface PresenceDigest {
   readonly kind: 'presenceDigest';

@@ -153,7 +153,7 @@ export class History {
     this.receivers.onStreamPosition(frame);
   }
 
-  /** Delivers a message that the `StreamReceiver` has put in order to the channel's local subscribers. */
+  /** Delivers a message to the channel's local subscribers. The `StreamReceiver` calls this method in offset order. */
   deliverInOrder(message: Message): Delivered {
     this.presence.views.observe(message);
     return this.node.subscribers.deliverToChannel(this.node.channels.find(message.channel), message);
@@ -201,8 +201,8 @@ export class History {
     return this.recoveries.cancel(subscriber, channel);
   }
   /**
-   * Returns the channels on which the subscriber is recovering. They count as its subscriptions, but receive no live
-   * messages yet.
+   * Returns the channels that the subscriber is recovering. They count as subscriptions but deliver no live messages
+   * yet.
    */
   recovering(subscriber: Subscriber): ReadonlySet<string> {
     return this.recoveries.channelsOf(subscriber);
@@ -289,7 +289,9 @@ export class History {
     this.reader.retry(null);
   }
 
-  /** Called when the peer announces a view, after which it reports its replica state again. */
+  /**
+   * Called when the peer announces a view. Its earlier replica reports are discarded, because it will send new ones.
+   */
   announced(peer: Peer): void {
     this.leadership.clearReports(peer);
   }

@@ -30,8 +30,8 @@ export class InternalStreams {
   }
 
   /**
-   * If this node is assigned to lead the stream but is not ready, starts the takeover. Calls `then` once it is ready or
-   * the stream is reassigned.
+   * Starts the takeover if this node is assigned to lead the stream but is not ready. Calls `then` once this node is
+   * ready or the stream is reassigned.
    */
   acquire(name: string, then: () => void): void {
     const stream = this.streams.get(name);
@@ -45,7 +45,7 @@ export class InternalStreams {
     return this.history.leader.write(stream, leaderState, data, rule);
   }
 
-  /** Sets the first offset that hooks must receive, or 0 if there are no hooks, and replicates it. */
+  /** Sets and replicates the first offset that presence hooks have not received yet (0 if there are no hooks). */
   setNotifyOffset({ stream, leaderState }: LedStream, notifyOffset: number): void {
     if (stream.notifyOffset === notifyOffset) return;
     stream.notifyOffset = notifyOffset;

@@ -5,11 +5,14 @@ import { Pattern } from '../pattern.js';
 import { hash128 } from '../peers/hash128.js';
 import { channelOfPresenceStream } from '../presence-stream-name.js';
 
-/** The default policy of presence streams, used until their leader sets the retention (presence/presence-log.ts). */
+/**
+ * The default policy of presence streams. It applies until a stream's leader sets the retention
+ * (presence/presence-log.ts).
+ */
 const PRESENCE_POLICY: HistoryRule = { channels: [], size: 100, ttlMs: 300_000 };
 
 export class HistoryPolicies {
-  /** Equal on all nodes with the same rules. Empty if there are no rules. */
+  /** A hash of the rules, which nodes compare to detect differences. Empty if there are no rules. */
   readonly hash: string;
   private readonly patterns: readonly { readonly pattern: Pattern; readonly rule: HistoryRule }[];
 
@@ -29,7 +32,7 @@ export class HistoryPolicies {
   of(name: string): HistoryRule | null {
     const channel = channelOfPresenceStream(name);
     // Invalid channel names, such as the internal names of patterns, have no history. A peer closes the link if a
-    // request contains one.
+    // request contains such a name.
     if (validateChannelName(channel ?? name) !== null) return null;
     for (const { pattern, rule } of this.patterns) {
       if (!pattern.matches(channel ?? name)) continue;

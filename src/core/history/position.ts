@@ -59,7 +59,9 @@ export function epochIndexAt(epochHistory: EpochStarts, offset: number): number 
   return at;
 }
 
-/** Returns the position of the offset, using the epoch that wrote it and not a later, empty one. */
+/**
+ * Returns the position of the offset. The position names the epoch that wrote the entry, never a later, empty epoch.
+ */
 export function positionAt(epochHistory: EpochStarts, offset: number): Position {
   return { epoch: epochHistory[epochIndexAt(epochHistory, offset)].epoch, offset };
 }
@@ -88,8 +90,8 @@ export function isPrefix(a: LogRange, b: LogRange): boolean {
 }
 
 /**
- * Returns the epoch history extended by an epoch that starts after `lastOffset`. Trailing empty epochs are removed,
- * except the first epoch.
+ * Returns the epoch history with a new epoch that starts after `lastOffset`. Trailing epochs without entries are
+ * removed first, but the oldest epoch is exempt.
  */
 export function continued(epochHistory: EpochHistory, lastOffset: number, epoch: Epoch): Epoch[] {
   const retained = [...epochHistory];

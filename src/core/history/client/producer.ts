@@ -21,7 +21,7 @@ const LATENCY_SAMPLE_INTERVAL = 16;
 export class Producer {
   waiting = 0;
   private bytes = 0;
-  /** The queues of channels that have pending publishes, or had some since the last tick. */
+  /** The queues of channels that have pending publishes or have had any since the last tick. */
   private readonly queues = new Map<string, PublishQueue>();
   /** Queues with publishes that could not be sent or were refused. */
   private readonly blocked = new Set<PublishQueue>();
@@ -41,7 +41,8 @@ export class Producer {
   ) {}
 
   /**
-   * Returns the reason for a refusal, or null. After null, `done` is called once, possibly before this method returns.
+   * Returns an error message if the publish is refused. Otherwise returns null and calls `done` once, possibly before
+   * returning.
    */
   publish(
     message: Message,
@@ -154,8 +155,8 @@ export class Producer {
     const position = { epoch, offset };
     if (outcome === 'accepted') return this.finish(item, { success, fail, unconfirmed, position });
     if (attempts === 1) return this.finish(item, { success, fail, unconfirmed, position, known: true });
-    // An earlier attempt succeeded, and its delivery counts are lost. Report a failure so that callers who see only
-    // `success` and `fail` know that the counts are incomplete (rule 13).
+    // An earlier attempt succeeded, but its delivery counts are lost. Report a failure so that callers who see only
+    // `success` and `fail` know that some deliveries are unconfirmed (rule 13).
     const leaderId = queue.to?.nodeId ?? this.context.selfId;
     this.finish(item, { success, fail: Math.max(1, fail), unconfirmed: [leaderId], position });
   }

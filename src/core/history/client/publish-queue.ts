@@ -9,7 +9,7 @@ export interface PendingPublish {
   readonly rule: HistoryRule;
   /** The idempotency key, or an empty string. */
   readonly key: string;
-  /** The sequence number among this node's publishes. */
+  /** The sequence number of this publish among all history publishes of this node. */
   readonly seq: number;
   readonly startedAt: number;
   readonly done: ((result: PublishResult) => void) | null;
@@ -23,7 +23,7 @@ export interface PendingPublish {
 }
 
 export class PublishQueue {
-  /** The leader and its session. Null if the leader is this node or nothing has been sent yet. */
+  /** The leader to which the publishes were sent. Null if the leader is this node or nothing has been sent yet. */
   to: Peer | null = null;
   session: Session | null = null;
   /** True if an attempt was refused. The next tick resends the whole queue. */
@@ -44,8 +44,8 @@ export class PublishQueue {
   }
 
   /**
-   * True if a new publish can follow the earlier ones. Leader changes are not checked here, because the producer
-   * revisits all queues after a view change.
+   * True if a new publish can be sent to the same destination as the earlier ones. Leader changes are not checked here,
+   * because the producer revisits all queues after a view change.
    */
   get isOpen(): boolean {
     return this.hasDestination && !this.refused && (this.to === null || this.to.session === this.session);

@@ -76,7 +76,7 @@ export class PagedRead {
 
   constructor(
     private readonly deps: PagedReadDeps,
-    /** A request for all entries after the query's position, or for the current position. */
+    /** The initial request: for all entries after `query.since`, or for the channel's latest position. */
     private readonly request: ReadRequest,
     private readonly query: HistoryQuery,
     private readonly maxBytes: number,
@@ -88,8 +88,7 @@ export class PagedRead {
 
   start(): void {
     const { request, query, maxMessages } = this;
-    // For a negative offset, request that many entries regardless of `limit`, because the result starts at the oldest
-    // of them.
+    // A negative offset -N starts the result N entries before the end, so all N are requested regardless of `limit`.
     if (request.what === 'newest') this.read(request);
     else if (query.since !== undefined) this.read({ ...request, limit: Math.min(request.limit, this.nextPageLimit) });
     else this.read({ ...request, what: maxMessages === 0 ? 'head' : 'newest', limit: maxMessages });

@@ -24,8 +24,8 @@ const NOT_DELIVERED: Delivered = { success: 0, fail: 0 };
 /** The delay before an incomplete backfill is retried. */
 const RETRY_MS = 50;
 /**
- * After this many consecutive reads that do not reach the buffered messages, those messages are considered not to be
- * part of the stream.
+ * If this many consecutive backfills end before the buffered messages, those messages are assumed not to belong to the
+ * leader's stream.
  */
 const MAX_READS = 4;
 /** The maximum number of backfilled messages whose delivery counts are remembered. */
@@ -127,7 +127,7 @@ export class StreamReceiver {
     this.recentBytes = 0;
   }
 
-  /** Raises a gap and continues from `position`, or from the next message if it is null. */
+  /** Reports a gap to the subscribers and continues from `position`, or from the next message if `position` is null. */
   private skipTo(position: Position | null, reason: string): void {
     this.history.node.mesh.raiseGap(this.name, null, reason);
     this.position = position;
@@ -184,7 +184,7 @@ export class StreamReceiver {
 
   // ── backfill ──
 
-  /** Reads the messages after the current position from the leader and delivers them. */
+  /** Reads the messages after the last delivered one from the leader and delivers them. */
   backfill(): void {
     if (this.reading || this.closed || this.position === null) return;
     this.reading = true;
@@ -285,8 +285,8 @@ const BACKFILL_BATCH_SIZE = 500;
 const PAUSE_MS = 10;
 
 /**
- * Holds a `StreamReceiver` for each history channel with local subscribers, and decides when to compare it with the
- * leader.
+ * Holds a `StreamReceiver` for each history channel with local subscribers, and decides when each one checks the leader
+ * for missed messages.
  */
 export class StreamReceivers {
   private readonly byName = new Map<string, StreamReceiver>();
@@ -322,9 +322,8 @@ export class StreamReceivers {
   }
 
   /**
-   * Checks each presence stream whose leader has changed, including a restart under the same node ID. A stream that
-   * lost all its replicas is reset by its next entry, but a presence stream may never get one if its members were lost
-   * too.
+   * Backfills each presence stream whose leader has changed or restarted. On other streams, the next message reveals
+   * that all replicas were lost. A presence stream may never get another entry if its members were lost too.
    */
   viewChanged(): void {
     this.backfill((receiver) => {

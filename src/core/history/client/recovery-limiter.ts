@@ -1,6 +1,7 @@
 /**
- * Limits the concurrent recoveries of each subscriber, and starts none while its send buffer is full. This limits the
- * memory used however many channels it recovers. Subscribers without `hasRoom` are not limited.
+ * Limits the concurrent recoveries of each subscriber, and starts none while its send buffer is full. Memory use is
+ * therefore bounded regardless of how many channels the subscriber recovers. Subscribers without `hasRoom` are not
+ * limited.
  */
 import type { Clock, Subscriber } from '../../ports.js';
 

@@ -33,15 +33,17 @@ interface Recovery {
   readonly since: Since;
   readonly done: Done;
   degraded: boolean;
-  /** Missed messages that have been read but not yet given to the subscriber, and their size. */
+  /** Missed messages that have been read but not yet given to the subscriber. `bytes` is their total size. */
   replay: Message[];
   bytes: number;
-  /** The number of messages already passed to `ReplaySubscriber.replay`, and the position of the last one. */
+  /**
+   * The number of messages already passed to `ReplaySubscriber.replay`. `streamedTo` is the position of the last one.
+   */
   streamed: number;
   streamedTo: Position | null;
   /** Cancels the read timeout, or the timer that polls the subscriber's send buffer. */
   cancelTimer: Cancel;
-  /** The last offset that the reads reached, or null while reading. */
+  /** The offset at which the replay ends, or null while it is still being read. */
   lastOffset: number | null;
   epochHistory: EpochHistory;
   /** Releases the interest that this recovery holds. */
@@ -120,7 +122,10 @@ export class RecoveryCoordinator {
     this.registerInterest(recovery, allowDegraded);
   }
 
-  /** Registers interest in the channel. Reading starts only after the acknowledgement, so that no message falls in between. */
+  /**
+   * Registers interest in the channel. Reading starts only after the registration is acknowledged, so that no message
+   * is missed between the replay and live delivery.
+   */
   registerInterest(recovery: Recovery, allowDegraded: boolean): void {
     const { subscriber, name } = recovery;
     const acknowledged: Done = (outcome) => this.acknowledged(recovery, outcome);
@@ -218,12 +223,12 @@ export class RecoveryCoordinator {
       if (!isPresence && recovery.replay.length > 0 && (reached < response.lastOffset || isTooLarge)) {
         this.history.receivers.find(name)?.begin(response.epochHistory, response.lastOffset);
         if (subscriber.replay !== undefined) return this.streamPage(recovery);
-        // A caller that asked for the newest messages may select among them, so it needs them in one piece.
+        // A caller that asked for the newest messages may select among them, so it cannot use a partial replay.
         if (subscriber.acceptsPartialReplay && since.offset >= 0) return this.endPartial(recovery);
       }
       if (isTooLarge) return this.fail(recovery, 'held_too_much', response);
-      // The leader returns the newest entries without verifying the stream, so follow up with a read from their end,
-      // which is verified.
+      // The leader answers a `newest` read without verifying the stream, so follow it with an `after` read from the
+      // last returned position, which the leader does verify.
       if (reached < response.lastOffset || after.offset < 0)
         return this.readMore(recovery, positionAt(response.epochHistory, reached));
       recovery.lastOffset = response.lastOffset;
@@ -320,8 +325,8 @@ export class RecoveryCoordinator {
   }
 
   /**
-   * Switches to live messages. Removing the recovery first frees its subscription slot, and releasing it last keeps the
-   * interest registered.
+   * Switches to live messages. The recovery is removed first to free its subscription slot, and its interest is
+   * released last so that the channel stays registered throughout.
    */
   private goLive(recovery: Recovery, subscriber: Subscriber, name: string): void {
     this.remove(recovery);
@@ -378,7 +383,10 @@ export class RecoveryCoordinator {
 
 const NO_NAMES: ReadonlySet<string> = new Set();
 
-/** Omits the messages that exclude the subscriber, unless it asked for the newest messages, which is a history read. */
+/**
+ * Returns the replay without the messages that exclude the subscriber. A request for the newest messages is a history
+ * read, so nothing is omitted from it.
+ */
 function replayOf({ subscriber, since, replay }: Recovery): readonly Message[] {
   return since.offset < 0 ? replay : replay.filter((message) => !isExcluded(subscriber, message));
 }

@@ -45,7 +45,7 @@ export class UncommittedEntry {
 export interface ReplicaProgress {
   readonly peer: Peer;
   readonly session: Session;
-  /** The last offset sent to the replica, and the last offset that it acknowledged. */
+  /** The last offset sent to the replica. `acked` is the last offset that the replica acknowledged. */
   sent: number;
   acked: number;
   /** The purge offset that the replica has acknowledged. */
@@ -67,8 +67,8 @@ export function isSessionCurrent({ peer, session }: ReplicaProgress): boolean {
 }
 
 /**
- * Shared by all streams. These are read for every message, and one empty object per stream would cause CPU cache
- * misses.
+ * Empty values shared by all streams. They are read for every message, and a separate empty object per stream would
+ * cause CPU cache misses.
  */
 const NO_DROPS: ReadonlyMap<string, Session | null> = new Map();
 const NO_PURGES: readonly PendingPurge[] = [];
@@ -78,7 +78,9 @@ export class LeaderState {
   ready = false;
   /** The last offset that all replicas have. */
   committed: number;
-  /** The other replicas in the last checked view, and the progress of those whose sync has started. */
+  /**
+   * The other replicas in the most recently checked view. `progress` has an entry for each one whose sync has started.
+   */
   replicaIds: readonly string[] = [];
   progress: readonly ReplicaProgress[] = [];
   /**

@@ -121,8 +121,9 @@ export class Leader {
   }
 
   /**
-   * Removes the sequence numbers of departed processes, since a channel can outlive thousands of them. Processes that
-   * still have entries in the log are kept, because the next leader would know them too.
+   * Removes the sequence numbers of processes that have left the cluster, because a channel can outlive thousands of
+   * processes. Those with entries still in the log are kept, because a new leader would rebuild their numbers from the
+   * log.
    */
   private pruneDeparted(stream: Stream, last: Map<number, number>): void {
     const members = this.history.peers.view.members;
