@@ -20,7 +20,7 @@ export interface Tuning {
   readonly profile: 'local' | 'lan' | 'wan';
   /**
    * Up to this cluster size, every member owns every channel. Higher values cost memory and traffic, and lower values
-   * cause lookups on cold channels. Must be equal on all nodes.
+   * cause lookups for channels without a lease. Must be equal on all nodes.
    */
   readonly replicateAllUpTo: number;
   /**
@@ -30,8 +30,10 @@ export interface Tuning {
   readonly replicas: number;
 
   /**
-   * When this node may start a new cluster: if every seed refuses the connection (`auto`), also if seeds do not respond
-   * (`always`), or `never`.
+   * When this node may start a new cluster:
+   * - `auto`: if every seed refuses the connection.
+   * - `always`: also if seeds do not respond.
+   * - `never`: it only joins an existing cluster.
    */
   readonly beginAlone: 'auto' | 'always' | 'never';
   /**
@@ -40,8 +42,8 @@ export interface Tuning {
    */
   readonly seedsRefusedMs: number;
   /**
-   * How long a group of joining nodes waits for an unresponsive seed before it starts a cluster. Lower values make a
-   * split start more likely.
+   * How long a group of joining nodes waits for an unresponsive seed before it starts a cluster. Lower values make it
+   * more likely that separate clusters form.
    */
   readonly seedsUnreachableMs: number;
   /** The first delay before a failed dial is retried. It doubles up to `redialMaxMs`, with jitter. */
@@ -50,8 +52,8 @@ export interface Tuning {
   /** The handshake timeout of a peer link. If it is too low, slow hosts can never join. */
   readonly handshakeMs: number;
   /**
-   * The intervals for redialing one dead member or seed, and for resolving seed names. They default to the profile's
-   * values.
+   * `healMs` is the interval for redialing one dead member or seed, and `lookUpMs` the interval for resolving seed
+   * names. Both default to the profile's values.
    */
   readonly healMs: number;
   readonly lookUpMs: number;
@@ -85,16 +87,22 @@ export interface Tuning {
    */
   readonly walkChannels: number;
 
-  /** A publish is incomplete if a recipient has not acknowledged it within this time (rule 13). */
+  /** A recipient node is reported as unconfirmed if it has not acknowledged a publish within this time (rule 13). */
   readonly publishTimeoutMs: number;
   /** The maximum number of publishes that wait for one channel's lookup. Further publishes are rejected. */
   readonly lookupQueue: number;
-  /** The same limit for all channels together. */
+  /** The maximum number of publishes that wait for lookups on all channels together. */
   readonly lookupQueueTotal: number;
-  /** The delay before a lookup is also sent to the second owner, and the lookup timeout (rule 17). */
+  /**
+   * `lookupHedgeMs` is the delay before a lookup is also sent to the second owner. `lookupGiveUpMs` is the lookup
+   * timeout (rule 17).
+   */
   readonly lookupHedgeMs: number;
   readonly lookupGiveUpMs: number;
-  /** The rate and burst limits for floods (rule 17). Higher values allow more traffic while views disagree. */
+  /**
+   * The rate and burst limits for floods, which are publishes sent to all or most nodes (rule 17). Higher values allow
+   * more traffic while views disagree.
+   */
   readonly floodsPerSecond: number;
   readonly floodBurst: number;
   /** A publisher requests a lease once a channel reaches this many publishes per second (rule 9). */
@@ -124,8 +132,8 @@ export interface Tuning {
   /** The maximum number of pending requests to one peer. Further requests fail. */
   readonly maxPendingRequests: number;
   /**
-   * The interval between canaries, which go to each peer in turn. A new session gets one immediately. Lower values give
-   * fresher round-trip times but wake an idle process more often.
+   * The interval between canaries (health checks of the data lane), which go to each peer in turn. A new session gets
+   * one immediately. Lower values give fresher round-trip times but wake an idle process more often.
    */
   readonly canaryEveryMs: number;
   /** The timeout of each step of a graceful leave (rule 18). */
@@ -137,9 +145,9 @@ export interface Tuning {
    */
   readonly historyBytes: number;
   /**
-   * Retains up to this many entries from the last two `publishTimeoutMs`, even if the channel's policy retains fewer,
-   * while half of `historyBytes` is free. This reduces duplicated and missed messages when a busy channel changes its
-   * leader.
+   * A channel retains up to this many recent entries even if its policy allows fewer, provided that they are younger
+   * than twice `publishTimeoutMs` and half of `historyBytes` is free. This reduces duplicated and missed messages when
+   * a busy channel changes its leader.
    */
   readonly historyRecent: number;
   /** How long the position of a channel without messages is retained. Higher values use memory for unused channels. */
@@ -149,7 +157,9 @@ export interface Tuning {
    * memory and less CPU.
    */
   readonly historyAwakeMs: number;
-  /** A packed stream is compressed after this long (history/storage/log.ts). The trade-off is the same. */
+  /**
+   * A packed stream is compressed after this long (history/storage/log.ts). Higher values use more memory and less CPU.
+   */
   readonly historyCompressMs: number;
   /** The limits, in messages and bytes, for publishes that wait on the publishing node for a channel's leader. */
   readonly historyQueue: number;
@@ -169,8 +179,8 @@ export interface Tuning {
    */
   readonly presenceGraceMs: number;
   /**
-   * Presence events are suppressed on channels with more members than this, because their traffic grows with members
-   * times changes.
+   * Presence events are suppressed on channels with more members than this, because every change is sent to every
+   * member.
    */
   readonly presenceChangesUpTo: number;
   /** The maximum number of members in a presence response. */

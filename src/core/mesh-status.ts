@@ -16,13 +16,13 @@ export interface PeerReport {
   /** True while a session is open. If it is relayed, `relayedBy` names the third node (rule 15). */
   readonly connected: boolean;
   readonly relayedBy: string | null;
-  /** False until the first session with the member. No publishes are routed to it before then. */
+  /** False until the first session with the member opens. No publishes are routed to the member before then. */
   readonly mayBeOwed: boolean;
-  /** The round-trip time of the last canary, or null before the first echo. */
+  /** The round-trip time of the last health check of the data lane, or null before the first response. */
   readonly roundTripMs: number | null;
-  /** The time since the last canary echo, or null before the first. */
+  /** The time since the member last answered a health check, or null if it never has. */
   readonly lastCanaryMs: number | null;
-  /** The messages that are queued for the member or unacknowledged by it. */
+  /** The size and number of the messages that are queued for the member or not yet acknowledged by it. */
   readonly queueBytes: number;
   readonly queueFrames: number;
   /** The number of messages dropped because the member's queue was full or it was unreachable for too long. */
@@ -30,8 +30,8 @@ export interface PeerReport {
   /** The digest of the member's announced view, or empty before its first announcement. */
   readonly announcedDigest: string;
   /**
-   * Whether the member acknowledged this node's current view (rule 3), and sent all its registrations for that view
-   * (rule 2).
+   * `settled` is true if the member has acknowledged this node's current view (rule 3). `synced` is true if it has sent
+   * all its registrations for that view (rule 2).
    */
   readonly settled: boolean;
   readonly synced: boolean;
@@ -76,19 +76,23 @@ export interface ChannelExplanation {
 }
 
 export interface MeshCounts {
-  /**
-   * The channels and patterns with a local subscriber, their subscriptions, and the number with registered interest.
-   */
+  /** The number of channels with a local subscriber. */
   readonly channels: number;
+  /** The number of patterns with a local subscriber. */
   readonly patterns: number;
+  /** The number of local channel and pattern subscriptions. */
   readonly subscriptions: number;
+  /** The number of channels and patterns in which this node has registered interest. */
   readonly interest: number;
   /** The number of (channel, node) entries that this node stores as an owner. */
   readonly directory: number;
-  /** The leases granted and held, the pending lookups, and the publishes waiting for them. */
+  /** The number of leases that this node has granted as an owner. */
   readonly leasesGranted: number;
+  /** The number of leases that this node holds as a publisher. */
   readonly leasesHeld: number;
+  /** The number of pending lookups. */
   readonly lookups: number;
+  /** The number of publishes waiting for a lookup. */
   readonly publishesWaiting: number;
   /** The number of subscribes waiting for confirmation. */
   readonly subscribesWaiting: number;

@@ -14,7 +14,7 @@ export interface Message {
   readonly exclude?: string;
 }
 
-/** Returns the size that a message counts toward byte limits. */
+/** Returns the message's size for the purpose of byte limits. */
 export function bytesOf({ data, headers }: Pick<Message, 'data' | 'headers'>): number {
   return headers ? data.length + headers.length : data.length;
 }
@@ -24,8 +24,8 @@ export interface Position {
   /** The leader's instance ID and a counter. Empty for a position relative to the start or end of the channel. */
   readonly epoch: string;
   /**
-   * Message offsets start at 1, and 0 is before the first message. Without an epoch, -n is before the last n retained
-   * messages.
+   * Message offsets start at 1, so 0 is the position before the first message. Without an epoch, -n is the position
+   * before the last n retained messages.
    */
   readonly offset: number;
 }
@@ -83,8 +83,11 @@ export interface TraceStep {
   /** The time since the publish began. */
   readonly ms: number;
   /**
-   * `asked` and `answered` are the start and end of a lookup. A node that the message was `sent` to has either
-   * `delivered` it or stayed `silent`.
+   * The kind of step:
+   * - `asked`, `answered`: a lookup started or ended.
+   * - `sent`: the message was sent to `node`.
+   * - `delivered`: the node reported its delivery counts.
+   * - `silent`: the node did not acknowledge the message.
    */
   readonly what: 'asked' | 'answered' | 'sent' | 'delivered' | 'silent';
   /** Null for lookup steps, which any owner may handle. */
@@ -118,7 +121,10 @@ export interface PublishOptions {
   readonly steps?: TraceStep[];
 }
 
-/** The result of a subscribe (rule 5). `limit` is the subscriber's limit, and `node_limit` is the node's. */
+/**
+ * The result of a subscribe (rule 5). The reason `limit` means that the subscriber reached its subscription limit, and
+ * `node_limit` that the node did.
+ */
 export type SubscribeOutcome =
   | { readonly ok: true; readonly degraded: boolean; readonly history?: RecoveryResult }
   | {
@@ -149,11 +155,14 @@ export interface RecoveryResult {
    * The missed messages. The callback must pass them to the subscriber before it returns, because live messages follow.
    */
   readonly replay: readonly Message[];
-  /** The number of missed messages that were passed to `ReplaySubscriber.replay` before `replay`. Absent if there were none. */
+  /**
+   * The number of missed messages that were already passed to `ReplaySubscriber.replay`. They precede those in
+   * `replay`. Absent if there were none.
+   */
   readonly streamed?: number;
   /**
-   * `replay` is only the first page, and the subscriber is not subscribed. The caller must subscribe again from `position`. Set only
-   * for a subscriber with `acceptsPartialReplay`.
+   * True if `replay` is only the first page and the subscriber is not subscribed. The caller must subscribe again from
+   * `position`. Set only for a subscriber with `acceptsPartialReplay`.
    */
   readonly partial?: boolean;
 }
@@ -203,7 +212,7 @@ export type HistoryOutcome =
 export type PresenceOutcome =
   | {
       readonly ok: true;
-      /** The position of the presence stream at the time of the list. Later entries are changes to it. */
+      /** The position of the presence stream when the list was taken. Later entries are changes to the list. */
       readonly position: Position;
       /** The number of clients and of distinct users. All clients without a user ID count as one user. */
       readonly clients: number;
@@ -229,7 +238,9 @@ export type CallOutcome =
   | {
       readonly ok: false;
       /**
-       * `no_connection`: it does not exist. `unreachable`: its node did not respond. `refused`: it rejected the call.
+       * - `no_connection`: the connection does not exist.
+       * - `unreachable`: the connection's node did not respond.
+       * - `refused`: the connection rejected the call.
        */
       readonly reason: 'no_connection' | 'unreachable' | 'refused' | 'invalid';
       readonly text: string;

@@ -49,8 +49,8 @@ export interface Links {
 }
 
 /**
- * Why a link ended. `refused` means that no process is listening, and `denied` a wrong cluster name, secret or
- * certificate.
+ * Why a link ended. `refused` means that no process is listening. `denied` means that the cluster name, secret or
+ * certificate is wrong.
  */
 export type LinkEnd = 'refused' | 'denied' | 'unreachable' | 'reset' | 'ended';
 
@@ -117,7 +117,10 @@ export interface ReplaySubscriber extends Subscriber {
    * method the whole replay is buffered, up to `historyHeld` messages and `historyHeldBytes`.
    */
   replay?(messages: readonly Message[]): void;
-  /** For protocols that must reply before they send messages: a large replay ends after its first page (`SubscribedAt.partial`). */
+  /**
+   * Set by protocols that must reply before they send messages. A large replay then ends after its first page
+   * (`RecoveryResult.partial`).
+   */
   readonly acceptsPartialReplay?: boolean;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Holds a publish with an idempotency key until the key is reserved (key-replicas.ts), and drops it if the key was already used. Later
- * publishes of this node to the same channel wait behind it, which preserves their order.
+ * Holds a publish with an idempotency key until the key is reserved (key-replicas.ts), and drops it if an earlier
+ * publish had the same key. This node's later publishes to the same channel wait behind it, which preserves their
+ * order.
  */
 import type { Tuning } from '../mesh-options.js';
 import { bytesOf, type Message, type PublishResult } from '../message.js';
@@ -48,7 +49,7 @@ export class Deduplicator {
     return this.queued > 0 && this.queues.has(channel);
   }
 
-  /** Returns the reason for a refusal, or null. After null, `done` is called once. */
+  /** Returns an error message if the publish is refused. Otherwise returns null and calls `request.done` once. */
   publish(message: Message, request: PublishRequest): string | null {
     const bytes = bytesOf(message);
     if (this.queued >= this.limits.lookupQueueTotal || this.bytes >= this.limits.queueBytes)
@@ -79,7 +80,10 @@ export class Deduplicator {
     return items;
   }
 
-  /** Processes the queue until it is empty or has to wait. A loop, because a single node grants reservations synchronously. */
+  /**
+   * Processes the queue until it is empty or has to wait. This is a loop rather than recursion, because a single-node
+   * cluster grants reservations synchronously.
+   */
   private advance(channel: string, queue: QueuedPublish[]): void {
     while (queue.length > 0) {
       let returned = false;
@@ -112,7 +116,7 @@ export class Deduplicator {
       const duplicates = keys.filter((_, i) => verdicts[i] !== 'granted');
       this.replicas.release(replicas, { ...claim, keys: duplicates });
       let at = 0;
-      // The batch stays in the queue meanwhile, so a publish made by a callback is ordered behind it.
+      // The batch stays in the queue while it is sent, so a publish made by a callback is ordered behind it.
       for (const item of queue.slice(0, count)) {
         if (item.key === undefined) this.send(item);
         else this.resolve(item, item.key, verdicts[at++], replicas, claim);
@@ -147,7 +151,8 @@ export class Deduplicator {
       meter.count('idempotency_keys_total', 1, 'new');
       this.replicas.commit(replicas, { channel: claim.channel, key, position: position ?? null });
     };
-    // Without a history the key is used as soon as the message is sent. Its delivery counts may take much longer.
+    // Without a history, commit the key as soon as the message is sent, because the delivery counts may take much
+    // longer to arrive.
     if (!item.stored) {
       const refusal = item.send(item.done);
       settle({ problem: refusal ?? undefined });
@@ -166,7 +171,10 @@ export class Deduplicator {
     if (refusal !== null) this.fail(item, refusal);
   }
 
-  /** Fails the publishes with a key that have timed out. Those without a key are sent when they reach the head of the queue. */
+  /**
+   * Fails the timed-out publishes that have a key. Publishes without a key are sent when they reach the head of the
+   * queue.
+   */
   private expire(channel: string, queue: QueuedPublish[]): void {
     const now = this.ports.clock.now();
     const firstInTime = queue.findIndex(({ key, deadline }) => key !== undefined && deadline > now);

@@ -33,11 +33,11 @@ export class KeyReplicas {
   private readonly reserveRequest: JsonRequest<Claim, ClaimResult[]>;
   private readonly releaseRequest: JsonRequest<Claim, true>;
   private readonly commitRequest: JsonRequest<Commit, true>;
-  /** The commits of this turn, by node ID. */
+  /** The commits batched in this event-loop iteration, by node ID. */
   private readonly commits = new Map<string, Commit[number][]>();
   private readonly bootLists = new WeakMap<readonly string[], { digest: string; boots: readonly number[] }>();
   private transferring = false;
-  /** The stored keys must be compared with the replica sets again. */
+  /** True if the replicas may have changed or a transfer failed, so the stored keys must be scanned again. */
   private stale = false;
   private stopped = false;
   private warnedAt = Number.NEGATIVE_INFINITY;
@@ -71,7 +71,7 @@ export class KeyReplicas {
     return !this.transferring && this.commits.size === 0;
   }
 
-  /** Returns the node IDs of a channel's replicas. Members without the feature are skipped. */
+  /** Returns the node IDs of a channel's replicas. Members that do not support idempotency keys are skipped. */
   of(channel: string): readonly string[] {
     const { view } = this.peers;
     const replicas = view.ring.replicas(channel);
@@ -88,7 +88,10 @@ export class KeyReplicas {
 
   private readonly canHold = (nodeId: string): boolean => this.peers.find(nodeId)?.features?.has(IDEMPOTENCY) ?? true;
 
-  /** Calls `done` once, possibly at once, with one verdict for each key, or with null if no majority responded. */
+  /**
+   * Reserves the keys on the replicas. Calls `done` once, possibly synchronously, with one result per key, or with null
+   * if no majority responded.
+   */
   reserve(replicas: readonly string[], claim: Claim, done: (verdicts: ClaimResult[] | null) => void): void {
     const responses: ClaimResult[][] = [];
     let pending = replicas.length;
@@ -121,7 +124,10 @@ export class KeyReplicas {
     if (claim.keys.length > 0) for (const nodeId of replicas) this.releaseRequest.send(nodeId, claim, ignore);
   }
 
-  /** Records a key on the replicas that reserved it and on the current ones. Remote commits are batched until `flush`. */
+  /**
+   * Records a key on the replicas that reserved it and on the channel's current replicas. Remote commits are batched
+   * until `flush`.
+   */
   commit(reservedOn: readonly string[], used: UsedKey): void {
     const entry = { ...used, ttlMs: this.tuning.idempotencyWindowMs };
     for (const nodeId of new Set([...reservedOn, ...this.of(used.channel)])) {
@@ -160,7 +166,10 @@ export class KeyReplicas {
     this.transfer(this.store.keys());
   }
 
-  /** Sends one step of keys and continues when all recipients have responded, so a transfer cannot overflow a peer's queue. */
+  /**
+   * Sends one batch of keys and continues when all recipients have responded, so a transfer cannot overflow a peer's
+   * queue.
+   */
   private transfer(keys: Iterator<StoredKey>): void {
     if (this.stopped) return;
     const { clock } = this.ports;
@@ -211,7 +220,10 @@ export class KeyReplicas {
     return nodeId === this.peers.selfId ? this.boot : (this.peers.find(nodeId)?.record.boot ?? 0);
   }
 
-  /** The ring shares one list among all channels with the same replicas, so their keys share one list of instance IDs. */
+  /**
+   * Returns the instance IDs of the replicas. The result is cached per replica array, which the ring shares among
+   * channels, so their keys share one list.
+   */
   private instanceIdsOf(replicas: readonly string[]): readonly number[] {
     const { digest } = this.peers;
     const cached = this.bootLists.get(replicas);
@@ -232,7 +244,10 @@ export class KeyReplicas {
   }
 }
 
-/** One replica that knows the key proves a duplicate. Otherwise every replica that responded must have granted it. */
+/**
+ * Combines the replicas' results for one key. The publish is a duplicate if any replica has stored the key. Otherwise
+ * the key is granted only if every responding replica granted it.
+ */
 function combine(verdicts: readonly ClaimResult[]): ClaimResult {
   return (
     verdicts.find((claimResult) => typeof claimResult === 'object') ?? (verdicts.includes('busy') ? 'busy' : 'granted')

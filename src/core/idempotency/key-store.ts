@@ -22,7 +22,12 @@ export interface Claimant {
   readonly attempt: number;
 }
 
-/** The key is now reserved for the claimant, is reserved for another one, or was used by an earlier publish. */
+/**
+ * The result of reserving a key:
+ * - `granted`: the key is now reserved for the claimant.
+ * - `busy`: the key is reserved for another claimant, or the replica has too many reservations.
+ * - An object: an earlier publish had this key.
+ */
 export type ClaimResult = 'granted' | 'busy' | { readonly position: Position | null };
 
 interface Reservation extends Claimant {

@@ -322,7 +322,10 @@ export class MeshComponents {
     return this.presenceEnabled && this.history!.has(presenceStreamOf(channel));
   }
 
-  /** Iterates in small steps over the replica state reports and presence digests that must precede SYNC. */
+  /**
+   * Returns an iterator that sends, in small steps, the replica state reports and presence digests that must precede
+   * SYNC.
+   */
   private preSyncSteps(only: Peer | null): Iterator<null> | null {
     if (this.history === null) return null;
     const replicaStates = this.history.reportReplicaState(only);

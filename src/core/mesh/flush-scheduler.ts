@@ -2,8 +2,8 @@
  * Flushes outgoing frames at the end of an event-loop iteration in the required order. This node announces its view
  * before it acknowledges a peer's, and acknowledgements precede the frames that depend on them.
  *
- * Delivery counts are sent one iteration later, after the sockets are written. Sent earlier, they would wake the
- * publisher's node, which competes for the CPU on a shared machine and delays the clients.
+ * Delivery counts are sent one iteration later, after the client sockets are written. Sending them earlier would wake
+ * the publisher's node, which on a shared machine competes for the CPU and delays delivery to the clients.
  */
 
 import { OCCUPANCY } from '../features.js';

@@ -201,7 +201,7 @@ export class FrameDispatcher {
     }
   }
 
-  /** Raises a gap if the peer's sequence numbers show that messages were lost between sessions (rules 12 and 16). */
+  /** Reports a gap if the peer's sequence numbers show that messages were lost between sessions (rules 12 and 16). */
   private onSequenceStart(peer: Peer, { epoch, first }: SequenceStart): void {
     const start = peer.inbox.numbering(epoch, first);
     if (start === 'hole') this.deps.gap(null, peer, 'the peer dropped messages while it was disconnected');

@@ -41,7 +41,7 @@ import { countsOf, departedMembers, membersOf } from './status.js';
 
 const NO_HISTORY: RecoveryResult = { position: null, recovered: false, reason: 'no_history', replay: [] };
 
-/** A ready node runs its periodic checks this many times less often, because each one wakes an idle process. */
+/** A ready node multiplies `watchMs` by this factor, because each periodic check wakes an idle process. */
 const READY_WATCH = 4;
 
 export class Mesh implements LinkEvents {
@@ -63,8 +63,8 @@ export class Mesh implements LinkEvents {
   private evaluatedChanges = -1;
   private notReadyLogger: NotReadyLogger | null = null;
   /**
-   * True once every peer has echoed a canary. It stays true if a link breaks later. Otherwise both ends would report
-   * not ready, and a failed link between two sites would take every node out of service.
+   * True once every peer has answered a health check (canary). It stays true if a link breaks later. Otherwise both
+   * ends would report not ready, and a failed link between two sites would take every node out of service.
    */
   private allPeersEchoed = false;
 
@@ -100,7 +100,10 @@ export class Mesh implements LinkEvents {
     this.watch();
   }
 
-  /** Dials the seeds that are still needed, including again if all nodes that this joining node had met are gone. */
+  /**
+   * Dials the seeds that the join gate still needs. They are needed again if all nodes that this joining node had met
+   * are gone.
+   */
   private dialSeeds(): void {
     for (const address of this.parts.seeds.addresses())
       if (this.parts.gate.needs(address)) this.parts.dialer.want(address);
@@ -224,7 +227,7 @@ export class Mesh implements LinkEvents {
     return [...(this.parts.history?.recovering(subscriber) ?? [])];
   }
 
-  /** Returns each channel and pattern name that has local subscribers, with their number. */
+  /** Returns each channel and pattern name that has local subscribers, with its subscriber count. */
   subscriberCounts(): Iterable<readonly [name: string, subscribers: number]> {
     return this.parts.channels.subscriberCounts();
   }
@@ -327,8 +330,8 @@ export class Mesh implements LinkEvents {
     this.parts.history.remove(channel, (isGone) => done(isGone ? null : 'unavailable'));
   }
   /**
-   * Returns the position delivered to local subscribers. Null if the channel has no history, no local subscriber or no
-   * known position yet.
+   * Returns the position of the last message delivered to local subscribers. Null if the channel has no history, no
+   * local subscriber or no known position yet.
    */
   positionOf(channel: string): Position | null {
     return this.parts.history?.positionOf(channel) ?? null;
@@ -356,13 +359,13 @@ export class Mesh implements LinkEvents {
     return validateIdentity(identity, this.parts.tuning.presenceInfoBytes);
   }
   /**
-   * Sets a subscriber's presence identity on one subscribed channel, or on all current and future ones. Null hides the
-   * subscriber.
+   * Sets a subscriber's presence identity on `channel`, or on all its current and future channels if `channel` is
+   * omitted. Null hides the subscriber.
    */
   setPresence(subscriber: Subscriber, who: PresenceIdentity | null, channel?: string): void {
     this.parts.presence?.set(subscriber, who, channel);
   }
-  /** Lists up to `limit` members (default 10,000). With 0, it returns only the counts. Calls `done` once. */
+  /** Lists up to `limit` members (default 10,000). A limit of 0 returns only the counts. Calls `done` once. */
   presence(channel: string, { limit }: { readonly limit?: number }, done: (outcome: PresenceOutcome) => void): void {
     const reason = this.noPresence(channel);
     if (reason === null) this.parts.presence!.list(channel, limit, done);
@@ -469,7 +472,8 @@ export class Mesh implements LinkEvents {
     return explain(name, channel, this.parts.channels.matching(name), this.parts.peers, leased);
   }
   /**
-   * Returns this node's busiest channels. Counting starts with the first call and continues while calls keep coming.
+   * Returns this node's busiest channels. Traffic is counted from the first call, and only while this method is called
+   * regularly.
    */
   traffic(): readonly ChannelTraffic[] {
     return this.parts.traffic.sample();
@@ -497,11 +501,11 @@ export class Mesh implements LinkEvents {
 
   /**
    * Advances the join (rule 12). Becoming an owner changes the view, which all members must acknowledge again. Until
-   * then, no subscribe waits for this node.
+   * this node is an owner, no subscribe waits for it.
    */
   private join(): void {
     const { gate, membership, peers } = this.parts;
-    // The last owner is leaving and has no other node to transfer its channels to.
+    // True if the last owner is leaving and has no other node to transfer its channels to.
     const isWanted = gate.knowsMesh() && peers.view.ring.owners('').length === 0;
     const gatePassed = gate.open || gate.mayOpen();
     if ((isWanted || gatePassed) && membership.turnInto('full')) return;
@@ -523,7 +527,8 @@ export class Mesh implements LinkEvents {
     const { peers, subscribers, history } = this.parts;
     if (this.phase === 'joining') this.join();
     if (peers.isViewAcked()) {
-      // Registration acknowledgements are handled per channel on arrival, so only peer changes need a full pass.
+      // Registration acknowledgements are handled per channel on arrival, so all subscribes are re-evaluated only if
+      // the peers changed.
       if (this.evaluatedChanges !== peers.changes) subscribers.reevaluateAll();
       this.evaluatedChanges = peers.changes;
     }

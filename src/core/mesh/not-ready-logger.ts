@@ -21,7 +21,7 @@ export class NotReadyLogger {
     const now = this.clock.now();
     if (now < this.at) return;
     const reasons = this.reasons();
-    // The node becomes ready at the end of this iteration.
+    // Without any reasons, the node becomes ready at the end of this event-loop iteration.
     if (reasons.length === 0) return;
     this.at = now + this.pauseMs;
     this.pauseMs = Math.min(2 * this.pauseMs, SELDOM_MS);

@@ -61,7 +61,10 @@ export class PeerLifecycle {
     private readonly gap: (channel: string | null, peer: Peer, why: string) => void,
   ) {}
 
-  /** Returns the Peer for this process, replacing that of an earlier process with the same node ID. */
+  /**
+   * Returns the Peer object for the process that `record` describes. It replaces the Peer of any earlier process with
+   * the same node ID.
+   */
   adopt(record: MemberRecord): Peer {
     const known = this.parts.peers.find(record.nodeId);
     if (known?.is(record)) {
@@ -142,13 +145,16 @@ export class PeerLifecycle {
     if (peer.session?.relayedBy) this.logRelayed(peer, peer.session.relayedBy);
   }
 
-  /** Logs a relayed session. It works, but more slowly, and points to a network or firewall fault. */
+  /**
+   * Logs a warning about a relayed session, which is slower than a direct one and indicates a network or firewall
+   * fault.
+   */
   private logRelayed({ nodeId: member, record: { address } }: Peer, through: string): void {
     const why = this.parts.dialer.failureAt(address) ?? 'the connection was lost';
     this.ports.log.warn('member is reachable only through a relay', { event: 'detour', member, address, through, why });
   }
 
-  /** Raises a gap if the peer replaces a lost process, whose last messages can no longer be requested. */
+  /** Reports a gap if the peer replaces a lost process, whose last messages can no longer be requested. */
   private raiseGapIfReplaced(peer: Peer): void {
     if (!this.parts.lostInstances.follows(peer.record) || !this.parts.gate.open) return;
     const why = 'the peer restarted without a graceful leave, and its previous process may have published messages';
@@ -195,8 +201,8 @@ export class PeerLifecycle {
   }
 
   /**
-   * Redials a peer. The lower node ID dials immediately, and the higher one later in case the other missed the
-   * disconnect.
+   * Redials a peer. The node with the lower ID dials immediately. The other dials after a delay, in case the first did
+   * not notice the disconnect.
    */
   private redial(peer: Peer): void {
     const { peers, dialer } = this.parts;
@@ -204,8 +210,8 @@ export class PeerLifecycle {
   }
 
   /**
-   * Relays through a third node to members that have been unreachable for `relayAfterMs`. The lower node ID initiates
-   * (rule 15).
+   * Relays through a third node to members that have been unreachable for `relayAfterMs`. The node with the lower ID
+   * starts the relay (rule 15).
    */
   relayAround(): void {
     const { dialer, peers, sessions } = this.parts;

@@ -16,7 +16,8 @@ export function membersOf({ peers, membership, canaries, ports }: MeshComponents
 }
 
 /**
- * `record` is the latest record, which is newer than the view's while the member is suspected. `digest` is this node's.
+ * `record` is the peer's latest record, which is newer than the one in the view while the peer is suspected. `digest`
+ * is the digest of this node's view.
  */
 function reportOf(peer: Peer, record: MemberRecord, echo: Echo | null, digest: string, now: number): PeerReport {
   const { session, outbox } = peer;

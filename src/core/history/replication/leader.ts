@@ -216,7 +216,7 @@ export class Leader {
     const message = { channel: stream.name, data: entry.data, binary: entry.binary, position, headers: entry.headers };
     if (stream.isPresence && !this.history.presence.committed(message)) return respond(NOT_ROUTED);
     const problem = this.history.node.router.publish(message, respond);
-    // If routing is refused, the interested nodes detect the offset gap and backfill it.
+    // If the router refuses the message, the interested nodes detect the offset gap and backfill it.
     if (problem !== null) respond({ success: 0, fail: 1, unconfirmed: [this.context.selfId] });
   }
 

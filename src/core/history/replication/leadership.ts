@@ -49,7 +49,7 @@ const epochPrefixOf = (boot: number): string => `${boot.toString(36)}-`;
 
 export class Leadership {
   private readonly streams: StreamStore;
-  /** The number of streams that this node leads. `waiting` holds the streams that it has yet to take over. */
+  /** The number of streams that this node leads. */
   leading = 0;
   private readonly waiting = new Set<Stream>();
   private readonly fetches = new Map<Stream, PendingFetch>();
@@ -95,7 +95,7 @@ export class Leadership {
     this.history.leader.commit(stream);
   }
 
-  /** Returns the other replicas. Streams with the same replicas share one array. */
+  /** Returns the IDs of the stream's replicas other than this node. Streams with the same replicas share one array. */
   private others(stream: Stream): readonly string[] {
     const replicas = this.history.replicasOf(stream.name);
     let others = this.othersOf.get(replicas);
@@ -135,7 +135,8 @@ export class Leadership {
 
   /**
    * Returns the last offset that the previous leader delivered. A leader truncates its log to that offset in
-   * `stepDown`, so its report shows it. If the previous leader is gone, all entries count as delivered.
+   * `stepDown`, so it is the last offset of the log that it reports. If the previous leader is gone, all entries count
+   * as delivered.
    */
   private deliveredOf(stream: Stream, best: LogRange): number {
     const { epoch } = best.epochHistory.at(-1) ?? { epoch: '' };
@@ -207,7 +208,7 @@ export class Leadership {
     this.waiting.delete(stream);
     const others = this.others(stream);
     this.history.replicator.setReplicas(stream, leaderState, others);
-    // Former replicas of the previous leader state must still drop their logs.
+    // Nodes that were replicas under the previous leader state, but no longer are, must still drop their logs.
     for (const nodeId of before === undefined ? [] : [...before.pendingDrops.keys(), ...before.replicaIds])
       if (!others.includes(nodeId)) this.history.replicator.dropReplica(stream, leaderState, nodeId);
     this.history.leader.commit(stream);
@@ -223,8 +224,9 @@ export class Leadership {
       from: lastOffset + 1,
       unverified,
     };
-    // After a partition, the entries of one branch stay readable. They move to the new epoch because every older position, even one
-    // in the common prefix, is followed by messages of the discarded branch and must not be reported as recovered.
+    // After a partition, the entries of one branch stay readable, but they move to the new epoch. Recovery from any
+    // older position, even one in the common prefix, must fail, because it would miss the messages of the discarded
+    // branch.
     if (reset === 'diverged' && !stream.isPresence) {
       const purgedOffset = Math.max(
         0,
@@ -356,7 +358,8 @@ export class Leadership {
   }
 
   /**
-   * Rechecks the leadership of all streams in the background. A stream that is accessed earlier is checked immediately.
+   * Rechecks the leadership of all streams in the background. A stream that is accessed before the scan reaches it is
+   * checked on access.
    */
   viewChanged(): void {
     this.history.replicator.viewChanged();

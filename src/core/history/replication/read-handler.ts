@@ -21,8 +21,8 @@ export type ReadReply = Omit<ReadAnswer, 'kind' | 'id'>;
 const REFUSED: ReadReply = { outcome: 'refused', epochHistory: [], lastOffset: 0, firstOffset: 1, entries: [] };
 
 /**
- * Whether a reply starts before the newest `size` messages. A leader briefly retains more than `size` messages for publish retries
- * and for nodes that repair a gap, but clients must not see them.
+ * Returns true if a reply includes messages older than the newest `size`. A leader briefly retains more than `size`
+ * messages for publish retries and backfills, but clients must not see them.
  */
 export function exceedsSize({ outcome, firstOffset: first, lastOffset }: ReadReply, size: number): boolean {
   return outcome === 'ok' && lastOffset - first >= size;

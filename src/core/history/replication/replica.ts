@@ -115,7 +115,8 @@ export class Replica {
       if (stream.epochHistory.at(-1)?.epoch === epoch) stream.notifyOffset = notifyOffset;
       return;
     }
-    // A former leader finished notifying hooks after the transfer. That is a fact, so rule H3 does not apply.
+    // A former leader finished notifying hooks after the transfer. The notifications did happen, so its offset is
+    // accepted despite rule H3.
     const report = stream.replicaReports?.get(peer);
     if (report !== undefined)
       stream.replicaReports!.set(peer, {
@@ -182,8 +183,9 @@ export class Replica {
   }
 
   /**
-   * Reports this node's logs to their leaders, or only to `only`. Yields after each stream, since there may be many. It
-   * must finish before the sync barrier is sent, because the barrier implies that all logs were reported.
+   * Reports this node's logs to their leaders, or to just one leader if `only` is set. Yields after each stream,
+   * because there may be many. The reports must be complete before the sync barrier is sent, because the barrier
+   * implies that all logs were reported.
    */
   *reportState(only: Peer | null): Generator<null, void> {
     const outgoing = new Map<Peer, ReplicaStateEntry[]>();

@@ -15,7 +15,7 @@ import type { LeaderState, ReplicaProgress } from './leader-state.js';
 import { isSessionCurrent } from './leader-state.js';
 import { chunks } from './replica.js';
 
-/** Sent with ordinary appends, because the replica already has the epoch history. */
+/** The empty epoch history sent with ordinary appends, for which the replica already has the epochs. */
 const NO_EPOCH_HISTORY: readonly Epoch[] = [];
 
 export class Replicator {
@@ -30,7 +30,7 @@ export class Replicator {
     private readonly history: History,
   ) {}
 
-  /** Makes `others` the stream's replicas and tells all other holders to drop their logs. */
+  /** Sets the stream's other replicas to `others`, and tells any other node that has a log to drop it. */
   setReplicas(stream: Stream, leaderState: LeaderState, others: readonly string[]): void {
     const before = leaderState.progress;
     leaderState.replicaIds = others;
@@ -55,7 +55,8 @@ export class Replicator {
   }
 
   /**
-   * Returns the last offset that all other replicas have, or null if one is not being synced in its current session.
+   * Returns the last offset that all other replicas have, or null if any of them has not started syncing in its current
+   * session.
    */
   ackedByAll(stream: Stream, { replicaIds: others, progress }: LeaderState): number | null {
     if (progress.length < others.length) return null;
@@ -102,7 +103,10 @@ export class Replicator {
       peer.outbox.sendUnsequenced({ kind: 'dropReplica', channel: stream.name, epoch: leaderState.epoch });
   }
 
-  /** Called after the node has reported all its logs. Starts its full syncs and repeats unacknowledged drops. */
+  /**
+   * Called after a peer has reported all its logs. Starts the full syncs to that peer and resends unacknowledged drop
+   * requests.
+   */
   synced(nodeId: string): void {
     this.pump(nodeId, true);
   }
@@ -127,8 +131,8 @@ export class Replicator {
   }
 
   /**
-   * Repeats a drop that was sent in an earlier session or view. If the peer has not reported a log since then, the drop
-   * is complete.
+   * Resends a drop request from an earlier session or view. If the peer has not reported a log since then, the drop is
+   * complete.
    */
   private retryDrop(stream: Stream, leaderState: LeaderState, peer: Peer, fresh: boolean): void {
     if (!fresh && leaderState.pendingDrops.get(peer.nodeId) === peer.session) return;
@@ -294,7 +298,7 @@ export class Replicator {
     if (inFlight.fullSyncs < before || !fits) this.pump(peer.nodeId);
   }
 
-  /** Schedules a full sync of the peer's streams, because frames in flight may have been lost. */
+  /** Schedules a full sync of each stream that the peer replicates, because frames in flight may have been lost. */
   sessionLost(peer: Peer, streams: Iterable<Stream>): void {
     for (const stream of streams)
       if (stream.leaderState?.replicaIds.includes(peer.nodeId))

@@ -1,7 +1,7 @@
 /**
  * Allocates memory for many small logs (log.ts). Large pages are divided into blocks, and each log is a chain of
- * blocks. Any log can reuse a freed block, and a log wastes at most the unused parts of its end blocks. Empty pages are
- * released.
+ * blocks. Any log can reuse a freed block, and a log wastes at most the unused parts of its first and last blocks.
+ * Empty pages are released.
  */
 
 /** Smaller blocks waste less at the end of a log but need more links. */

@@ -1,6 +1,7 @@
 /**
- * Packs idle streams to save memory, since a stream's objects take as much as ten small messages. A packed stream's
- * state is serialized after its entries and is referenced by a single address. stream-store.ts unpacks it on access.
+ * Packs idle streams to save memory, because a stream's objects use as much memory as ten small messages. A packed
+ * stream's state is serialized after its entries and is referenced by a single address. stream-store.ts unpacks the
+ * stream on access.
  */
 import type { Epoch } from '../../frames/history.js';
 import type { Peer, Session } from '../../peers/peer.js';
@@ -83,7 +84,7 @@ export class IdleStreamPacker {
     }
     cursor.writeNumber(leaderState === null ? 0 : this.replicaSetOf(stream.name, leaderState).number);
     if (leaderState !== null) writeLast(cursor, leaderState.lastSeqs);
-    // Disable the object, in case a reference to it remains.
+    // Clear the stream object's state, in case a stale reference to it remains.
     stream.leaderState = null;
     stream.replicaReports = null;
     return address;

@@ -44,7 +44,7 @@ const KINDS = 8;
 
 /** The resolution of timestamps. */
 const STEP_MS = 50;
-/** The index holds the address of every entry whose offset is a multiple of this. */
+/** `offsetIndex` holds the address of every entry whose offset is a multiple of this value. */
 const INDEX_INTERVAL = 64;
 
 const NO_DATA = new Uint8Array(0);
@@ -52,10 +52,13 @@ const NO_DATA = new Uint8Array(0);
 export class EntryLog {
   length = 0;
   private firstOffset = 0;
-  /** The addresses of the start of the first entry and the end of the last. */
+  /** `head` is the address at which the first entry starts, and `tail` the address at which the last one ends. */
   private head = 0;
   private tail = 0;
-  /** The timestamp and publisher of the entry that started the log. Other entries are encoded relative to them. */
+  /**
+   * `baseTime` is the timestamp and `author` the publisher of the entry that started the log. Other entries are encoded
+   * relative to them.
+   */
   private baseTime = 0;
   private author = 0;
   /** Caches `firstAt`, which every publish reads. Null if it must be read again. */
@@ -259,7 +262,10 @@ export class EntryLog {
     return this.cursor.to(this.tail).makeRoom();
   }
 
-  /** Serializes the log's metadata at the cursor. The saved bytes then own the entries, and this object is empty. */
+  /**
+   * Serializes the log's metadata at the cursor. The entries then belong to the serialized log, and this object is
+   * empty.
+   */
   save(cursor: BlockCursor): void {
     if (this.length === 0) return;
     cursor.writeNumber(this.firstOffset);

@@ -16,12 +16,12 @@ import { Stream } from './stream.js';
 
 /** The approximate memory overhead of a stream's name. */
 const STREAM_BYTES = 100;
-/** The resolution of the least-recently-written order. */
+/** A written stream moves to the end of the eviction order at most once in this interval. */
 const ORDER_MS = 1000;
 const SWEEP_MS = 1000;
 /**
- * The maximum number of streams per sweep step, reduced when some are compressed. With more streams, steps run more
- * often.
+ * The maximum number of streams that one sweep step visits. Compressing a stream counts as several visits. If the store
+ * holds more streams than this, steps run every `FAST_SWEEP_MS`.
  */
 const SWEEP_STREAMS = 500;
 const FAST_SWEEP_MS = 50;
@@ -56,7 +56,7 @@ export class StreamStore {
    * (idle-streams.ts).
    */
   private readonly byName = new Map<string, Stream | number>();
-  /** Candidates for packing, and the number of them to check at the end of the tick. */
+  /** The streams that are candidates for packing. `packBudget` is how many of them to check at the end of the tick. */
   private readonly packQueue = new Fifo<Stream>();
   private packBudget = 0;
   /** The cursor and allocator that all logs share. */
@@ -155,8 +155,8 @@ export class StreamStore {
   }
 
   /**
-   * Returns the time at which the oldest entry expires, or the stream if it is empty. A compressed log expires all at
-   * once, with its newest entry.
+   * Returns the time at which the oldest entry expires or, if the log is empty, at which the stream itself expires. A
+   * compressed log expires all at once, with its newest entry.
    */
   private nextAt({ log, ttlMs, touchedAt }: Stream): number {
     if (log.length === 0) return touchedAt + this.limits.historyMetaTtlMs;
@@ -205,7 +205,7 @@ export class StreamStore {
     this.entries += log.length - length;
     stream.epochHistory = epochHistory;
     stream.lastOffset = from - 1;
-    // The purge applied to the retained entries, not to new entries that reuse their offsets.
+    // A purge applies only to the entries that are kept, not to new entries that reuse the discarded offsets.
     stream.purgedOffset = Math.min(stream.purgedOffset, base);
     stream.touchedAt = this.clock.now();
     // Entries before the oldest epoch no longer have a position.
@@ -353,7 +353,7 @@ export class StreamStore {
       const isEmpty = stream.log.length === 0 && !stream.leaderState?.uncommitted.length;
       const isOld = isEmpty && stream.touchedAt <= now - historyMetaTtlMs && stream.ttlMs !== FOREVER;
       if (isOld && !this.deps.hasSubscribers(name)) this.drop(stream);
-      // Keep a stream that has subscribers. Otherwise the next message would reset it and raise a false gap.
+      // Keep a stream that has subscribers. Otherwise the next message would reset it and report a false gap.
       else if (isOld) stream.touchedAt = now;
       else if (stream.touchedAt <= now - historyAwakeMs) {
         if (wasPacked) left -= stream.log.compress() / COMPRESS_BYTES_PER_VISIT;

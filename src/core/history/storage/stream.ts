@@ -29,8 +29,8 @@ export class Stream implements LogRange {
   /** The last purged offset, or 0. Entries up to it must not reappear through replication. */
   purgedOffset = 0;
   /**
-   * The time of the last write or read, and the time at which the stream last moved to the end of the eviction order,
-   * in milliseconds.
+   * `touchedAt` is the time of the last write or read. `latestAt` is when the stream last moved to the end of the
+   * eviction order. Both are in milliseconds.
    */
   touchedAt = 0;
   latestAt = 0;
