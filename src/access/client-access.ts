@@ -2,13 +2,12 @@
  * The access policy of one client listener: token keys, channel rules and the publish rate limit. The Centrifugo listener calls it
  * directly, and the other listeners call it through lua/access.lua.
  */
-import { nearest } from '../config/errors.js';
 import type { Log, Meter } from '../core/ports.js';
 import { MeshError } from '../errors.js';
 import { RemoteKeySet } from '../jwt/jwks.js';
 import { RejectionLog } from '../jwt/rejection-log.js';
 import { ChannelRules } from './channel-rules.js';
-import { invalidOption, KEY_OPTIONS, type ListenerOptions, RULE_OPTIONS } from './listener-options.js';
+import { invalidOption, KEY_OPTIONS, type ListenerOptions } from './listener-options.js';
 import { TokenVerifier } from './token-verifier.js';
 
 export type ChannelAction = 'subscribe' | 'publish';
@@ -78,11 +77,6 @@ export class ClientAccess {
   }
 
   private compile(options: ListenerOptions): Policy {
-    for (const name of options.keys()) {
-      const meant = RULE_OPTIONS.includes(name) ? null : nearest(name, RULE_OPTIONS);
-      if (meant !== null && !options.has(meant) && Math.abs(name.length - meant.length) <= 2)
-        this.log.warn(`the listener option "${name}" is not an access rule; did you mean "${meant}"?`);
-    }
     const rules = (action: ChannelAction): ChannelRules | null => {
       const option = options.get(action);
       return option === undefined ? null : new ChannelRules(String(option.value));

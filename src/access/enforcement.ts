@@ -2,6 +2,7 @@
  * Finds security settings that neither a listener nor its script enforces. The check looks at the options that a script reads while it
  * loads and at its source text. It catches a script that ignores a setting; it cannot prove that a script applies one correctly.
  */
+import { nearest } from '../config/errors.js';
 import type { ServerConfig } from '../config/schema.js';
 import {
   ACCESS_OPTIONS,
@@ -51,6 +52,10 @@ export function checkEnforcement(
   for (const name of SECURITY_OPTIONS) {
     const option = options.get(name);
     if (option === undefined || (option.value === '' && !RULE_OPTIONS.includes(name))) continue;
+    if (protocol === 'pusher') {
+      errors.push(describeForPusher(option));
+      continue;
+    }
     if (protocol === 'centrifuge' && [...ACCESS_OPTIONS, ...ANONYMOUS_OPTIONS].includes(name)) continue;
     if (name === 'client_publish' && option.label === options.get('publish')?.label) continue;
     const lookup = new RegExp(`\\boption\\s*\\(?\\s*["']${name}["']`);
@@ -64,7 +69,38 @@ export function checkEnforcement(
     const isUncertain = hasComputedNames && !option.inherited;
     (onlyPermits || isUncertain ? warnings : errors).push(describe(name, option));
   }
+  for (const name of options.keys()) {
+    const isUsed = usage.optionsRead.has(name) || code.includes(`"${name}"`) || code.includes(`'${name}'`);
+    const meant = isUsed ? null : intendedOption(name);
+    if (meant === null || (meant !== name && options.get(meant)?.inherited === false)) continue;
+    // Without a publish rule, publishing is denied unless another setting allows it.
+    const isSafe = meant === 'publish' && !options.has('publish') && !options.has('client_publish');
+    const isUncertain = hasComputedNames && protocol !== 'centrifuge';
+    const suggestion = meant === 'origins' ? 'the setting servers[].origins' : `"${meant}"`;
+    (isSafe || isUncertain ? warnings : errors).push(
+      `option ${name} is not used by this listener; did you mean ${suggestion}?`,
+    );
+  }
   return { errors, warnings };
+}
+
+const withoutSeparators = (name: string): string => name.toLowerCase().replace(/[-_.]/g, '');
+
+/** Returns the restricting option that `name` probably stands for, such as `subscribe` for `subcribe`, or null. */
+function intendedOption(name: string): string | null {
+  if (SECURITY_OPTIONS.includes(name)) return null;
+  const plain = withoutSeparators(name).replace(/file$/, '');
+  if (plain === 'origins' || plain === 'allowedorigins') return 'origins';
+  const restricting = [...SHARED_OPTIONS, ...PROXY_OPTIONS];
+  const key = KEY_OPTIONS.find((one) => withoutSeparators(one) === `token${plain}`);
+  const meant = key ?? nearest(name, restricting);
+  return meant !== null && (key !== undefined || Math.abs(name.length - meant.length) <= 2) ? meant : null;
+}
+
+/** A script cannot enforce anything on a Pusher listener, because its callbacks for single connections are not called. */
+function describeForPusher({ label, inherited }: ListenerOption): string {
+  const remove = inherited ? 'Set the listener option inherit_clients to false to accept this' : 'Remove the option';
+  return `${label} is not enforced with protocol pusher, where anyone with the app key can subscribe to public channels. ${remove}`;
 }
 
 function accessCall(name: string): RegExp {

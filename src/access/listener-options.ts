@@ -44,8 +44,7 @@ export function mergeOptions(
     if (value !== undefined && !merged.has(name))
       merged.set(name, { value, label: `clients.${path}`, inherited: true });
   };
-  // The Pusher protocol has its own authentication.
-  if (clients !== undefined && protocol !== 'pusher' && booleanOption(merged, 'inherit_clients') !== false) {
+  if (clients !== undefined && booleanOption(merged, 'inherit_clients') !== false) {
     // A listener with a key of its own must not also accept tokens that are signed with the shared keys.
     const hasOwnKey = KEY_OPTIONS.some((name) => merged.has(name));
     for (const [name, setting] of Object.entries({ ...(hasOwnKey ? {} : KEY_SETTINGS), ...CLAIM_SETTINGS }))

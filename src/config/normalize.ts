@@ -60,6 +60,11 @@ export function fromText(node: z.ZodType, text: string): unknown {
 function convert(type: z.ZodType, value: unknown, path: readonly string[], context: NormalizeContext): unknown {
   const node = unwrap(type);
   const kind = node.def.type;
+  if (value === null && isArray(node) && type.def.type === 'optional') {
+    // An unset `clients.subscribe` allows all channels and an empty one allows none, so a blank value is ambiguous.
+    context.report(path, 'has no value; write [] for an empty list, or remove the setting');
+    return undefined;
+  }
   // `password:` or `users:` with nothing after the colon is the same as leaving the line out.
   const mayBeBlank = (kind === 'string' && !isRequiredSecret(type)) || isArray(node) || isObject(node);
   if (value === undefined || (value === null && mayBeBlank)) return undefined;
@@ -101,7 +106,7 @@ function itemsOf(element: z.ZodType, value: unknown): unknown[] | undefined {
   const item = unwrap(element);
   if (isObject(item)) {
     const items = Array.isArray(value) ? value : isTree(value) ? [value] : value === '' ? [] : undefined;
-    return 'name' in item.shape && 'value' in item.shape ? items?.flatMap(optionsOf) : items;
+    return 'name' in item.shape && 'value' in item.shape ? items?.flatMap(optionsOf).map(joinPatterns) : items;
   }
   if (Array.isArray(value)) return value;
   if (typeof value === 'number' || value instanceof NumberLiteral) return [value];
@@ -121,4 +126,12 @@ function optionsOf(item: unknown): unknown[] {
   return Object.entries(item).map(([name, value]) =>
     isTree(value) && ('valueFile' in value || 'value' in value) ? { ...value, name } : { name, value },
   );
+}
+
+/** A listener's channel rules are space-separated text, but may be written as a list like those in the `clients` section. */
+function joinPatterns(option: unknown): unknown {
+  if (!isTree(option) || (option.name !== 'subscribe' && option.name !== 'publish')) return option;
+  const { value } = option;
+  const isList = Array.isArray(value) && value.every((pattern) => typeof pattern === 'string');
+  return isList ? { ...option, value: value.join(' ') } : option;
 }

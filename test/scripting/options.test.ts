@@ -50,11 +50,11 @@ t.test('Lua API: an argument error names the function that the script called', a
 
 t.test('mix.server.option: warns about a misspelled listener option', async (t) => {
   const entry =
-    'mix.server.option("subscribe") mix.server.option("path") function on_message() mix.server.option("later") end';
-  const options = ['subcribe', 'path', 'later', 'mine'].map((name) => ({ name, value: 'x' }));
+    'mix.server.option("greeting") mix.server.option("path") function on_message() mix.server.option("later") end';
+  const options = ['greting', 'path', 'later', 'mine'].map((name) => ({ name, value: 'x' }));
   const { host } = await loadScript(t, entry, { options });
   await until(() => host.lines.length > 0);
-  t.match(host.lines, [{ level: 'warn', message: /"subcribe" is not used by the script; did you mean "subscribe"/ }]);
+  t.match(host.lines, [{ level: 'warn', message: /"greting" is not used by the script; did you mean "greeting"/ }]);
   t.equal(host.lines.length, 1);
 });
 

@@ -234,8 +234,11 @@ t.test('Pusher API: invalid requests get 400 or 413, and a refused batch sends n
   for (const [path, info] of Object.entries(queries)) t.equal(await statusOf(sdk.get({ path, params: { info } })), 400);
 });
 
-t.test('Pusher: the listener applies its path and limits, and ignores the clients section', async (t) => {
-  const options = [{ name: 'path', value: '/ws/' }];
+t.test('Pusher: the listener applies its path and limits, and can opt out of the clients section', async (t) => {
+  const options = [
+    { name: 'path', value: '/ws/' },
+    { name: 'inherit_clients', value: false },
+  ];
   const own = await startNode('own', {
     clients: { token: { hmacSecret: 'x'.repeat(32) }, subscribe: ['nothing'] },
     servers: [{ ...listener(APP), options, maxSubscriptions: 1, idleTimeoutSeconds: 1, minBytesPerSecond: 1e6 }],

@@ -1,0 +1,65 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { type Loaded, loadConfig } from '../../src/config/load.js';
+import { checkScripts } from '../../src/node/check-script.js';
+
+const folder = t.testdir({ 'own.lua': 'function on_message() return mix.server.option("subscriber") end' });
+
+function load(yaml: string): Loaded {
+  const file = join(folder, 'lumesh.yaml');
+  writeFileSync(file, yaml);
+  return loadConfig({ file });
+}
+
+async function check(yaml: string): Promise<{ errors: string; warnings: string }> {
+  const { problems, warnings } = await checkScripts(load(yaml));
+  return { errors: problems.map(({ text }) => text).join('\n'), warnings: warnings.join('\n') };
+}
+
+t.test('Listener options: a misspelling that would leave the listener open is an error', async (t) => {
+  for (const [protocol, options, meant] of [
+    ['websocket', 'subcribe: a', '"subscribe"'],
+    ['tcp', 'Subscribe: a', '"subscribe"'],
+    ['centrifuge', 'subcribe: a', '"subscribe"'],
+    ['centrifuge', 'conect_proxy: "http://127.0.0.1:1"', '"connect_proxy"'],
+    ['centrifuge', 'client_publish: true, pubish: a', '"publish"'],
+    ['websocket', 'publishesPerSecond: 1', '"publishes_per_second"'],
+    ['websocket', 'hmacSecret: a', '"token_hmac_secret"'],
+    ['websocket', 'hmacSecretFile: a', '"token_hmac_secret"'],
+    ['websocket', 'origins: "https://example.com"', 'the setting servers[].origins'],
+  ]) {
+    const { errors } = await check(`servers: [{ protocol: ${protocol}, options: { ${options} } }]`);
+    t.match(errors, `is not used by this listener; did you mean ${meant}?`, `${protocol} with ${options}`);
+  }
+});
+
+t.test('Listener options: a similar name is accepted if the script uses it or it opens nothing', async (t) => {
+  t.strictSame(await check('servers: [{ entry: own.lua, options: { subscriber: a } }]'), { errors: '', warnings: '' });
+  const { errors, warnings } = await check('servers: [{ options: { pubish: a } }]');
+  t.equal(errors, '');
+  t.match(warnings, 'did you mean "publish"?');
+});
+
+t.test('Listener options: channel rules can be lists', async (t) => {
+  const { config } = load('servers: [{ options: { subscribe: ["a.*", "user:{user}"], publish: [] } }]');
+  t.strictSame(config.servers[0].options, [
+    { name: 'subscribe', value: 'a.* user:{user}' },
+    { name: 'publish', value: '' },
+  ]);
+});
+
+t.test('clients.subscribe: a blank value is an error instead of allowing all channels', async (t) => {
+  t.throws(() => load('clients:\n  subscribe:\n  # - news\n'), /clients\.subscribe.*has no value; write \[\]/);
+});
+
+t.test('Pusher listener: access settings are errors unless the listener opts out of them', async (t) => {
+  const pusher = (options: string) =>
+    `servers: [{ protocol: pusher, apps: [{ id: 1, key: k, secret: s }], options: { ${options} } }]`;
+  for (const clients of ['token: { hmacSecret: a }', 'subscribe: [a]', 'publishesPerSecond: 1']) {
+    const { errors } = await check(`clients: { ${clients} }\n${pusher('')}`);
+    t.match(errors, /clients\.\S+ is not enforced with protocol pusher.*inherit_clients/, clients);
+  }
+  t.match((await check(pusher('subscribe: a'))).errors, /option subscribe is not enforced with protocol pusher/);
+  t.equal((await check(`clients: { subscribe: [a] }\n${pusher('inherit_clients: false')}`)).errors, '');
+});
