@@ -23,7 +23,10 @@ export class ClientAccess {
   readonly rejections: RejectionLog;
   /** While this returns true, every subscribe and publish is denied. */
   isSuspended: () => boolean = () => false;
-  /** Built on first use, because a script that does its own checks may give these options another meaning. */
+  /**
+   * The policy is compiled on first use, because a script that does its own checks may interpret the options
+   * differently.
+   */
   private compiled: Policy | null = null;
   /** Survives a reload, so that a reload during a JWKS outage keeps the cached keys. */
   private keySet: { readonly href: string; readonly keys: RemoteKeySet } | null = null;
@@ -47,7 +50,8 @@ export class ClientAccess {
   /** Validates new options and returns a function that applies them. Throws a MeshError if they cannot be applied. */
   prepareUpdate(options: ListenerOptions): () => void {
     const next = this.compiled === null ? null : this.compile(options);
-    // Existing connections were admitted under the old mode, and a truncated file must not open the listener.
+    // Existing connections were admitted under the old mode, and a truncated configuration file must not turn
+    // authentication off.
     const hasKey = (given: ListenerOptions): boolean => KEY_OPTIONS.some((name) => given.get(name)?.value);
     if (hasKey(options) !== hasKey(this.options))
       throw new MeshError('invalid_argument', 'turning token authentication on or off requires a restart');

@@ -18,7 +18,7 @@ export interface ScriptUsage {
   /** Source text by file name. The entry file is first. */
   readonly sources: ReadonlyMap<string, string>;
   readonly optionsRead: ReadonlySet<string>;
-  /** Whether it loaded the current lua/access.lua. */
+  /** Whether the script loaded the current version of lua/access.lua. */
   readonly usesAccessModule: boolean;
 }
 

@@ -5,7 +5,7 @@ import { MeshError } from '../errors.js';
 
 export interface ListenerOption {
   readonly value: string | number | boolean;
-  /** How error messages refer to it: `option subscribe` or `clients.subscribe`. */
+  /** The option's name in error messages, such as `option subscribe` or `clients.subscribe`. */
   readonly label: string;
   readonly inherited: boolean;
 }
@@ -53,7 +53,8 @@ export function mergeOptions(
     inherit('publish', 'publish', clients.publish?.join(' '));
     inherit('publishes_per_second', 'publishesPerSecond', clients.publishesPerSecond);
   }
-  // A publish rule enables publishing on every listener. The Centrifugo script checks `client_publish` for that.
+  // A publish rule enables publishing on every kind of listener. The Centrifugo script allows publishing only if
+  // `client_publish` is set.
   const publish = merged.get('publish');
   if (protocol === 'centrifuge' && publish !== undefined && !merged.has('client_publish'))
     merged.set('client_publish', { ...publish, value: true });

@@ -83,7 +83,7 @@ export abstract class ClientConnection<Script extends ServerScript> extends Sess
     this.end(SLOW_CONSUMER);
   }
 
-  /** A connection that is already closing keeps its close reason. */
+  /** Evicts the connection unless it is already closing, in which case it keeps its close reason. */
   override evict(): void {
     if (this.closeReason === null) super.evict();
   }

@@ -10,8 +10,8 @@ export interface CloseReason {
 
 export const SLOW_CONSUMER: CloseReason = { code: 1013, reason: 'slow consumer', error: 'slow consumer' };
 /**
- * Used at the node-wide buffer limit. It is a separate object so that the connection can defer unsubscribing to the end
- * of the tick.
+ * The close reason for a client that is evicted at the node-wide buffer limit. It is a separate object, so that the
+ * connection can recognize it and defer unsubscribing to the end of the tick.
  */
 export const BUDGET_EXCEEDED: CloseReason = { ...SLOW_CONSUMER };
 export const IDLE: CloseReason = { code: 1001, reason: 'idle timeout', error: 'idle timeout' };

@@ -1,6 +1,7 @@
 /**
- * Implements the LocalDelivery port: delivers a message to a channel's local subscribers and counts the results. Small
- * channels are sent to individually. Large channels use uWebSockets.js topics (topic-fanout.ts).
+ * Implements the LocalDelivery port: delivers a message to a channel's local subscribers and counts the results. In a
+ * small channel, the message is sent to each subscriber individually. Large channels use uWebSockets.js topics
+ * (topic-fanout.ts).
  */
 import type { Message } from '../core/message.js';
 import type { ChannelSubscribers, Delivered, LocalDelivery, Meter, Subscriber } from '../core/ports.js';
@@ -10,8 +11,8 @@ import { WebSocketConnection } from './websocket/connection.js';
 import type { WriteBatcher } from './write-batcher.js';
 
 /**
- * A channel switches to topic fan-out at the first subscriber count and back below the second. Topics are cheaper from
- * about this size, and the gap prevents one reconnecting client from causing repeated switches.
+ * A channel switches to topic fan-out at TOPIC_THRESHOLD subscribers, where topics become cheaper, and switches back
+ * below INDIVIDUAL_THRESHOLD. The difference prevents one reconnecting client from causing repeated switches.
  */
 const TOPIC_THRESHOLD = 8;
 const INDIVIDUAL_THRESHOLD = 4;

@@ -75,7 +75,8 @@ export interface Listening {
 }
 
 /**
- * Headers that exceed maxHeaderBytes by up to this much get a 431. Above it, uWebSockets.js closes the connection.
+ * Headers that exceed maxHeaderBytes by up to this many bytes get a 431 response. If they are larger still,
+ * uWebSockets.js closes the connection.
  */
 const HEADER_SLACK_BYTES = 4096;
 /** How long a drain waits for clients to complete the close handshake. */
@@ -179,7 +180,10 @@ export class Gateway {
     for (const server of this.servers) server.missed?.(channel);
   }
 
-  /** Reloads the certificates for new connections. Returns false, and logs the cause, if a listener kept its old one. */
+  /**
+   * Reloads the certificates for new connections. Returns false, and logs the cause, if a listener had to keep its old
+   * certificate.
+   */
   reloadTls(): boolean {
     return reloadCertificates(this.servers, this.shared.log);
   }

@@ -1,6 +1,6 @@
 /**
- * The interfaces that scripts and adapters implement for the client listeners. core/connection.ts defines the opposite
- * direction.
+ * The interfaces through which the client listeners call scripts and adapters. core/connection.ts defines the
+ * interfaces for calls in the opposite direction.
  */
 import type { Connection, ContextStore, FramedConnection, HandshakeRequest } from '../core/connection.js';
 import type { ClientSubscribeOptions, Message, SubscribeOutcome } from '../core/message.js';
@@ -72,9 +72,9 @@ export interface HttpRoute {
   serve(request: HandshakeRequest, body: Uint8Array, respond: (status: number, json?: string) => void): void;
 }
 
-/** The plain HTTP that an adapter serves on its WebSocket port. */
+/** The plain HTTP endpoints that an adapter serves on its WebSocket port. */
 export interface HttpEndpoints {
-  /** Paths of streaming responses. `handshake` admits these clients and must choose a StreamIdiom. */
+  /** Paths that serve streaming responses. `handshake` admits these clients and must choose a StreamCodec. */
   readonly streams: readonly string[];
   readonly routes: readonly HttpRoute[];
 }

@@ -15,7 +15,10 @@ export const SWEEPS = 10;
 const PING_AFTER = SWEEPS / 2;
 /** The sweep also runs without a timeout, to remove clients that never complete a close. */
 const STEP_WITHOUT_TIMEOUT_MS = 6000;
-/** Shorter timeouts get no extra time for uploads, because they imply small messages and fast clients. */
+/**
+ * An idle timeout below this many seconds is not extended for uploads, because it implies small messages and fast
+ * clients.
+ */
 const MIN_TIMEOUT_FOR_UPLOAD_GRACE = 8;
 
 export interface IdleTracked {
@@ -37,8 +40,8 @@ export function maxIdleSeconds(config: ServerConfig, largestUnseen: number): num
 }
 
 /**
- * Runs idle sweeps until cancelled, and calls `begin` with the sweep number before each. `largestUnseen` is the number
- * of bytes that a client can send before the listener sees any of them.
+ * Runs idle sweeps until cancelled, and calls `begin` with the sweep number before each sweep. `largestUnseen` is the
+ * number of bytes that a client can send before the listener sees any of them.
  */
 export function sweepIdle(
   clock: Clock,

@@ -3,7 +3,9 @@
  * did on the wire.
  */
 
-/** Bytes of length and type before each message. This is less than the smallest client frame header (6 bytes). */
+/**
+ * Size of the length and type that precede each message. It is less than the smallest client frame header (6 bytes).
+ */
 const HEADER_BYTES = 5;
 const FIRST_CAPACITY = 4096;
 /** Up to this size, a loop is faster than `set`. */
@@ -54,8 +56,8 @@ export class InboundBuffer {
   private reserve(bytes: number): void {
     if (this.end + bytes <= this.store.length) return;
     const needed = this.bytes + bytes;
-    // Keep the capacity if compaction frees half of it. Always allocate, because the last shifted message may still be
-    // in use.
+    // Keep the capacity if compaction frees half of it. Always allocate a new buffer, because the last message returned
+    // by `shift` may still be in use.
     const capacity = needed * 2 <= this.store.length ? this.store.length : Math.max(needed, this.store.length * 2);
     const moved = Buffer.allocUnsafe(capacity);
     this.store.copy(moved, 0, this.begin, this.end);

@@ -84,7 +84,7 @@ export class ListenerContext<Script extends ServerScript> {
   private received = 0;
   /** Number of plain HTTP responses in this tick. */
   private responses = 0;
-  /** Upper bound on the topic bytes sent to any one client in the tick `wideTurn`. */
+  /** Upper bound on the topic bytes sent to any one client in the tick `topicTick`. */
   private topicBytesInTick = 0;
   private topicTick = 0;
   /** The last input and result of `on_publish`, cached so that it runs once for all subscribers. */
@@ -160,7 +160,7 @@ export class ListenerContext<Script extends ServerScript> {
     this.responses = 0;
   };
 
-  /** The encoder for subscribers that requested positions, which runs `on_publish`. */
+  /** The encoder that runs `on_publish`. It is used for subscribers that requested history positions. */
   readonly publishHook: MessageEncoder = { name: 'presented', published: (message) => this.transform(message) };
 
   private transform(message: Message): Message | null {

@@ -6,16 +6,15 @@
  * underlying socket and also work on a WebSocket. Their implementation (`throttle_helper` in AsyncSocket.h) has three
  * consequences:
  * - The poll state to restore is stored per thread and socket type, separately for sockets with and without pending
- *   output. One
- *   socket of each type must be paused before any is resumed (`prime`).
+ *   output. One socket of each type must be paused before any is resumed (`prime`).
  * - A send that the kernel does not fully accept resumes reading.
  * - `resume` starts the 10 s HTTP timeout. With sendPingsAutomatically, that timeout sends a ping instead of closing
  *   the socket.
  *
  * One tick reads everything that the kernel has buffered for a client (up to tcp_rmem), even if the socket is paused
  * meanwhile. That can be tens of thousands of messages per socket. Once a tick has buffered too many messages, the
- * other sockets are therefore paused until the next tick. Paused sockets resume one at a time, with a cooldown in
- * between for well-behaved clients.
+ * other sockets are therefore paused until the next tick. Flooding sockets resume one at a time, with a cooldown in
+ * between during which well-behaved clients are served.
  */
 import type { HttpResponse, WebSocket } from 'uWebSockets.js';
 import type { Clock } from '../core/ports.js';
@@ -25,17 +24,15 @@ import type { WriteBatcher } from './write-batcher.js';
  * After this many messages are buffered in one tick (a few milliseconds of work), no other client is read in that tick.
  */
 const MAX_BUFFERED_PER_TICK = 2000;
-/**
- * Cooldown per message of a burst: 12 times the cost of reading it, or until other clients have sent twice as many
- * messages.
- */
+/** Cooldown time for each message of a burst, which is 12 times the cost of reading the message. */
 const COOLDOWN_MS = 0.024;
+/** The cooldown ends early once other clients have sent this many messages for each message of the burst. */
 const COOLDOWN_MESSAGES = 2;
 /** Other clients count as active for this long after the last message that was handled without buffering. */
 const BUSY_MS = 100;
 /** Interval for checking whether the cooldown has ended. */
 const POLL_MS = 1;
-/** Pausing more connections than this costs more than it saves. */
+/** Maximum number of connections to pause at once. Pausing more would take more time than it saves. */
 const MAX_PAUSED = 5000;
 
 type Native = WebSocket<unknown>;
@@ -50,7 +47,7 @@ export interface ThrottledSocket {
   stopped: boolean;
   /** Messages buffered since reading last resumed. */
   burst: number;
-  /** True if the previous burst was large, so the next one is already expected. */
+  /** True if the previous burst was large. The next burst then does not count toward MAX_BUFFERED_PER_TICK. */
   burstExpected: boolean;
   /** True once a message from this client was handled without buffering. */
   wellBehaved: boolean;
@@ -84,7 +81,10 @@ export class SocketPauser {
     this.pause.call(socket);
   }
 
-  /** Resumes reading. If no socket in this state was ever paused, a partial send has already resumed it. */
+  /**
+   * Resumes reading. The call is skipped if no poll state was saved for the socket's output state, because a partial
+   * send has then already resumed reading.
+   */
   start(socket: Native): void {
     if (this.primed[kindOf(socket)]) this.resume.call(socket);
   }
@@ -95,10 +95,11 @@ const kindOf = (socket: Native): 0 | 1 => (socket.getBufferedAmount() > 0 ? 1 : 
 
 export class ReadThrottle {
   private bufferedInTick = 0;
-  /** Messages handled without buffering: since the cooldown started, and in this tick. */
+  /** The number of messages handled without buffering since the cooldown started. */
   private handled = 0;
+  /** The number of messages handled without buffering in this tick. */
   private handledInTick = 0;
-  /** The cooldown ends at this time or after `restMessages` messages. */
+  /** The cooldown ends at this time or after `cooldownMessages` handled messages. */
   private cooldownUntil = 0;
   private cooldownMessages = 0;
   private busyUntil = 0;

@@ -2,9 +2,9 @@
  * Fan-out through uWebSockets.js topics, which is much cheaper per delivery than individual sends.
  *
  * A topic does not report failed deliveries, but counts must be exact. Before the first message of each tick, sockets
- * whose buffers are more than half full therefore leave the topic and are sent to individually until they catch up.
- * Topics may add at most the other half of the limit in one tick, after which all sockets are sent to individually. As
- * a result, a topic never drops a message.
+ * whose buffers are more than half full therefore leave the topic and receive individual sends until they catch up.
+ * Topics may add at most half of the buffer limit in one tick, after which all sockets receive individual sends. As a
+ * result, a topic never drops a message.
  */
 
 import type { TemplatedApp } from 'uWebSockets.js';
@@ -16,7 +16,7 @@ import type { ListenerContext } from './listener-context.js';
 import { WebSocketConnection } from './websocket/connection.js';
 import type { WriteBatcher } from './write-batcher.js';
 
-/** A socket leaves the topic above the first fraction of its buffer limit and rejoins at the second. */
+/** A socket leaves the topic when its buffer exceeds LEAVE_AT of the limit, and rejoins when it falls to REJOIN_AT. */
 const LEAVE_AT = 0.5;
 const REJOIN_AT = 0.25;
 /** Maximum size of a server frame header. */
@@ -47,7 +47,10 @@ class NativeTopic {
   private readonly slow = new Set<WebSocketConnection>();
   /** The tick in which the send buffers were last checked. */
   private checkedInTick = 0;
-  /** Members subscribe to the native topic only when the first small message is published. */
+  /**
+   * True once the members have subscribed to the native topic, which is delayed until the first message smaller than
+   * LARGE.
+   */
   private used = false;
 
   /** The channel and encoder names, separated by a space, which channel names cannot contain. */

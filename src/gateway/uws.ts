@@ -18,7 +18,8 @@ const HEADER_LIMIT_VARIABLE = 'UWS_HTTP_MAX_HEADERS_SIZE';
 
 /** Raises the header size limit. Returns false if the library is already loaded with a lower limit. */
 export function raiseHeaderLimit(headBytes: number): boolean {
-  // The event ID of a reconnecting SSE client has a second allowance of the same size (sse/request.ts).
+  // The limit is doubled because the event ID of a reconnecting SSE client has its own allowance of `headBytes`
+  // (sse/request.ts).
   const bytes = 2 * headBytes;
   const allowed = Number(process.env[HEADER_LIMIT_VARIABLE] ?? 4096);
   if (allowed >= bytes) return true;
@@ -48,7 +49,7 @@ export function loadFirst(releases: readonly string[]): typeof Library {
   throw new MeshError('invalid_argument', unsupportedMessage());
 }
 
-/** Returns the fix, followed by a description of this system. */
+/** Returns an error message that lists the supported systems and describes this one. */
 function unsupportedMessage(): string {
   const here = `Node.js ${process.versions.node} on ${process.platform} ${process.arch}, ${libc()}`;
   return (

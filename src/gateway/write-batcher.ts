@@ -6,7 +6,7 @@
 import type { Message } from '../core/message.js';
 import type { Clock, OutputThrottle } from '../core/ports.js';
 
-/** A native topic: topic-fanout.ts has the only one. */
+/** A uWebSockets.js topic. The only implementation is in topic-fanout.ts. */
 interface NativeTopic {
   publish(message: Message): void;
 }
@@ -29,10 +29,16 @@ export class WriteBatcher implements OutputThrottle {
   /** The current tick number, which callers use to do work once per tick. */
   number = 1;
   private scheduled = false;
-  /** Parallel arrays. A socket appears again if topic messages lie between its sends. */
+  /**
+   * The sockets to flush, with the position of each flush at the same index in `places`. A socket appears again if
+   * topic messages lie between its sends.
+   */
   private readonly senders: Sender[] = [];
   private readonly places: number[] = [];
-  /** Parallel arrays, so that a publish allocates nothing. */
+  /**
+   * The queued topic publishes, with each message at the same index in `messages`. Parallel arrays avoid an allocation
+   * per publish.
+   */
   private readonly topics: NativeTopic[] = [];
   private readonly messages: Message[] = [];
   private callbacks: (() => void)[] = [];
@@ -100,7 +106,10 @@ export class WriteBatcher implements OutputThrottle {
     messages.length = 0;
   }
 
-  /** Flushes a socket without topics completely, which takes only one write. */
+  /**
+   * Flushes a socket up to `place`. A socket without topics needs no ordering, so it is flushed completely in one
+   * write.
+   */
   private flushOne(sender: Sender, place: number): void {
     if (sender.topics === 0) sender.flush();
     else sender.flush(place);

@@ -71,7 +71,7 @@ export class RemoteKeySet implements FoundKeys {
   }
 
   private async load(): Promise<boolean> {
-    // The user information and the query may contain credentials.
+    // Log the URL without its user information and query, which may contain credentials.
     const url = `${this.url.origin}${this.url.pathname}`;
     try {
       this.keys = createLocalJWKSet(JSON.parse(await download(this.url)));

@@ -14,7 +14,7 @@ const LABELS: Readonly<Record<Rejected['why'], string>> = {
 };
 
 export class RejectionLog {
-  /** Each reason has its own limit, so routine expiries cannot hide a wrong signature. */
+  /** Each rejection reason is rate-limited separately, so that routine expired tokens cannot hide a wrong signature. */
   private readonly recent = new Map<string, { loggedAt: number; suppressed: number }>();
 
   constructor(

@@ -1,7 +1,7 @@
 /**
  * Parses token verification keys. The key alone determines the allowed algorithms: HMAC for a secret, and the key
- * type's own algorithms for a public key. This prevents algorithm confusion, in which a token has a public key used as
- * an HMAC secret.
+ * type's own algorithms for a public key. This prevents algorithm confusion, in which an attacker signs a token by
+ * using the public key as an HMAC secret.
  */
 import { createPublicKey, createSecretKey, type JsonWebKey, type KeyObject } from 'node:crypto';
 import type { JWTVerifyGetKey } from 'jose';

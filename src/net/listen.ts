@@ -97,7 +97,7 @@ export async function portError(bind: string, port: number, code?: string): Prom
 
 const IN_USE = 'address already in use';
 
-/** Returns true if the error, or one whose message it repeats, is portError's report of a port that is in use. */
+/** Returns true if the error's message contains the "address already in use" text from `portError`. */
 export function isPortInUse(error: unknown): boolean {
   return error instanceof MeshError && error.message.includes(IN_USE);
 }

@@ -1,6 +1,6 @@
 /**
- * Loads listener certificates and starts TLS on sockets that were already accepted, possibly after a PROXY header. It
- * does for those sockets what tls.Server does for its own.
+ * Loads listener certificates and starts TLS on sockets that were already accepted, possibly after a PROXY header. This
+ * replaces the handshake and error handling that tls.Server provides for the sockets that it accepts.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -10,7 +10,7 @@ import { MeshError } from '../errors.js';
 
 /** Timeout for the TLS handshake. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
-/** The command line recognizes the words "speaks TLS" (cli/api-client.ts). */
+/** The CLI looks for the words "speaks TLS" in this text (cli/api-client.ts). */
 const NO_TLS_BODY = 'This port speaks TLS. Use https.\n';
 /** The response to a plaintext HTTP request. */
 const NO_TLS_RESPONSE = `HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-type: text/plain\r\ncontent-length: ${NO_TLS_BODY.length}\r\n\r\n${NO_TLS_BODY}`;

@@ -65,8 +65,8 @@ const ELEMENTS = /(?:"(?:[^"\\]|\\.)*"|[^,"])+/g;
 const PARAMETERS = /(?:"(?:[^"\\]|\\.)*"|[^;"])+/g;
 
 /**
- * Returns the `for=` value of each element of a Forwarded header, or '' for an element without one (RFC 7239, section
- * 4). An unclosed quote is treated as a separator. Otherwise a client could use one to swallow the element that the
+ * Returns the `for=` value of each element of a Forwarded header (RFC 7239), or '' for an element without one. An
+ * unclosed quote is treated as a separator. Otherwise a client could use such a quote to hide the element that the
  * proxy appends, and matching would take quadratic time.
  */
 function forwardedFor(header: string): string[] {

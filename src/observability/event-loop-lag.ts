@@ -13,7 +13,10 @@ import { setSharedInterval } from '../runtime/timers.js';
 const SAMPLE_INTERVAL_MS = 250;
 const NANOSECONDS = 1e9;
 
-/** Replacements for prom-client's gauges of the same names. Unlike those, the values exclude the sampling interval. */
+/**
+ * Replacements for prom-client's gauges of the same names. Unlike prom-client's values, these exclude the sampling
+ * interval.
+ */
 const GAUGES: Readonly<Record<string, (delays: Histogram) => number>> = {
   min: ({ min }) => min,
   max: ({ max }) => max,
@@ -65,7 +68,7 @@ export class EventLoopMonitor {
       registers: [registry],
       collect() {
         this.set(delays.count === 0 ? 0 : GAUGES[name](delays) / NANOSECONDS);
-        // p99 is collected last.
+        // The p99 gauge is collected last, so it resets the histogram.
         if (name === 'p99') delays.reset();
       },
     });

@@ -10,7 +10,10 @@ import { ERRORS } from '../errors.js';
 import { EventLoopMonitor } from './event-loop-lag.js';
 import { FastHistogram } from './histogram.js';
 
-/** Further label values of a metric are counted as "other", so that untrusted names cannot exhaust memory. */
+/**
+ * Maximum number of label values per metric. Further values are counted as "other", so that untrusted names cannot
+ * exhaust memory.
+ */
 const MAX_LABEL_VALUES = 1000;
 
 /**
@@ -56,7 +59,8 @@ const processRegistry = new Registry();
 function registerProcess(registry: Registry): void {
   if (processRegistry.getMetricsAsArray().length === 0) {
     collectDefaultMetrics({ register: processRegistry, eventLoopMonitoringPrecision: NEVER_MS });
-    // These gauges have counter names, which promtool rejects. The same values are exported under other names.
+    // These gauges have names that end in `_total`, which promtool accepts only for counters. The same values are
+    // exported under other names.
     for (const kind of ['handles', 'requests', 'resources'])
       processRegistry.removeSingleMetric(`nodejs_active_${kind}_total`);
   }

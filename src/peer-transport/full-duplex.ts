@@ -10,7 +10,8 @@ import { Duplex } from 'node:stream';
 type Done = (error?: Error | null) => void;
 
 /**
- * More than flow control allows in flight. Beyond this the peer is flooding, so writes wait for the socket to drain.
+ * This limit is more than HTTP/2 flow control allows in flight, so only a flooding peer can reach it. Writes then wait
+ * for the socket to drain.
  */
 const MAX_BUFFERED_BYTES = 16 * 1024 * 1024;
 

@@ -1,14 +1,16 @@
 /**
- * Limits the duration, bytes and number of unauthenticated connections to the peer port. When all slots are in use, the
- * address with the most connections loses one. A flood from one address therefore cannot lock out peers at other
- * addresses, and a peer at the same address competes only with very recent connections.
+ * Limits the duration, bytes and number of unauthenticated connections to the peer port. When all slots are in use, one
+ * connection from the address with the most connections is closed. A flood from one address therefore cannot lock out
+ * peers at other addresses, and a peer at the same address competes only with very recent connections.
  */
 import { isIPv6, type Socket } from 'node:net';
 import { recordDrop } from '../core/drop-reasons.js';
 import type { Log, Meter } from '../core/ports.js';
 import type { LinkLimits } from './options.js';
 
-/** About ten times the size of a handshake, including TLS. */
+/**
+ * Maximum number of bytes accepted before authentication, which is about ten times the size of a handshake with TLS.
+ */
 const MAX_HANDSHAKE_BYTES = 65_536;
 const CHECK_INTERVAL_MS = 100;
 

@@ -62,8 +62,8 @@ export function provenKey(
 }
 
 /**
- * A rejection reason in two forms: one sent to the dialer, and one for the local log, which may include confidential
- * details.
+ * A rejection reason in two forms: `sent` goes to the dialer, and `logged`, which may include confidential details,
+ * goes to the local log.
  */
 export interface Refusal {
   readonly sent: string;

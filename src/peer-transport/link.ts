@@ -57,11 +57,13 @@ export class Link {
   private peerCloseReason: string | null = null;
   /** Data frames held back by the output throttle. Later frames stay in the paused stream. */
   private throttled = NO_FRAMES;
-  /** The number of data batches that wait for client sockets to be read, and the end of the stream if it arrived after them. */
+  /** The number of data batches whose delivery is deferred until client sockets have been read. */
   private deferredBatches = 0;
+  /** The end of the data stream, if it arrived while batches were deferred. */
   private deferredEnd: StreamEnd | null = null;
-  /** The time of the last control batch received, and of the first data batch sent since one was last received. */
+  /** The time at which the last control batch was received. */
   private controlReceivedAt = 0;
+  /** The time at which a data batch was first sent after the last received one, or null if none has been sent. */
   private dataSilentSince: number | null = null;
 
   constructor(
@@ -135,8 +137,8 @@ export class Link {
   }
 
   /**
-   * Delivers a batch after every socket that is readable now has been read. That takes the next iteration's poll phase, because the
-   * current one covers only the sockets that were readable when it began.
+   * Delivers a batch after every socket that is readable now has been read. This requires waiting for the poll phase of
+   * the next event-loop iteration, because the current phase covers only the sockets that were readable when it began.
    */
   private deliverAfterPoll(frames: readonly WireFrame[]): void {
     this.deferredBatches++;
@@ -201,8 +203,8 @@ export class Link {
   }
 
   /**
-   * Returns a hint if only the control lane works. It carries small packets, so this suggests that large ones are being
-   * dropped.
+   * Returns a hint about the MTU if only the control lane works. That lane carries small packets, so large packets are
+   * probably being dropped.
    */
   private mtuHint(): string | null {
     const now = performance.now();

@@ -51,7 +51,9 @@ export interface LinksOptions {
   readonly nodeId: string;
   readonly tls: TlsFiles;
   readonly limits?: Partial<LinkLimits>;
-  /** Delays messages from peers while client output is backed up. Without it, they are never delayed. */
+  /**
+   * Delays messages from peers while client output is backed up. If this option is omitted, messages are not throttled.
+   */
   readonly outflow?: OutputThrottle;
   /** Delays messages from peers by one event-loop iteration, so that they cannot overtake a subscribe request that arrived earlier. */
   readonly readClientsFirst?: boolean;

@@ -37,8 +37,8 @@ export class PeerListener {
   private readonly sockets = new Map<string, Socket>();
   private readonly handshakes: HandshakeLimiter;
   /**
-   * The verification error of each connection with an untrusted certificate. Its streams are rejected with that error,
-   * unread.
+   * The verification error of each connection with an untrusted certificate. Streams on such a connection are rejected
+   * with that error before they are read.
    */
   private readonly certificateErrors = new Map<string, string>();
   private readonly accept: NetServer | TlsServer;

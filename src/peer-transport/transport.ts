@@ -207,7 +207,7 @@ export class GrpcTransport implements Links {
   }
 }
 
-/** A shorter secret was probably not generated randomly. */
+/** A secret with fewer characters than this was probably not generated randomly. */
 const SHORT_SECRET = 16;
 
 /** Creates a transport and starts listening. Call `attach` to connect it to the mesh. */

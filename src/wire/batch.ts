@@ -166,7 +166,7 @@ function readFrame(
     if (hasFastCodec(number)) into.push(decodeFast(number, reader, names));
     else into.push(kind.decode(reader.bytes.subarray(reader.at, reader.end), onSkipped));
   } catch (error) {
-    // A session cannot begin without its handshake, so there is no link to preserve in that case.
+    // An unusable HELLO or ACCEPT is not skipped, because no session can begin without it.
     if (!(error instanceof UnknownEnumValue) || kind.name === 'hello' || kind.name === 'accept') throw error;
     onSkipped(error.message);
   }

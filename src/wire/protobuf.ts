@@ -154,7 +154,7 @@ export const BYTES_5 = 0x2a;
 export const BYTES_7 = 0x3a;
 export const BYTES_10 = 0x52;
 
-// As in proto3, a field with its default value is omitted.
+// The following functions omit a field that has its default value, as proto3 does.
 export const numberSize = (value: number) => (value === 0 ? 0 : 1 + varintLength(value));
 export const flagSize = (value: boolean) => (value ? 2 : 0);
 export const bytesSize = (length: number) => (length === 0 ? 0 : elementSize(length));

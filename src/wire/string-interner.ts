@@ -7,7 +7,7 @@ import { validateChannelName } from '../core/channel-name.js';
 import { channelOfOccupancyKey, channelOfPresenceStream } from '../core/presence-stream-name.js';
 import { type ByteReader, MalformedBatch } from './protobuf.js';
 
-/** Must be a power of two. With the length limit below, the cache holds at most 4 MiB. */
+/** The number of cache slots, which must be a power of two. With MAX_LENGTH, it limits the cache to 4 MiB. */
 const SLOTS = 4096;
 /** Longer strings are unlikely to recur and are not cached. */
 const MAX_LENGTH = 1024;

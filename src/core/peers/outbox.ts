@@ -24,15 +24,18 @@ type DroppedPublishes = Pick<Dropped, 'count' | 'channels'>;
 interface InFlight {
   readonly content: Message | DroppedPublishes;
   pending: PublishTracker | null;
-  /** Null if the frame may be resent, because the peer acknowledges a duplicate with zero counts. */
+  /**
+   * The route entry to update with the acknowledged counts. Null if the frame may be resent, because the peer
+   * acknowledges a duplicate with zero counts.
+   */
   row: Counted | null;
 }
 
 export type OutboxLimits = Pick<Tuning, 'queueBytes' | 'queueFrames'>;
 
 /**
- * Maximum number of refused publishes for which a dropped frame lists channels. Without a list, the receiver assumes a
- * gap on every channel.
+ * Maximum number of refused publishes for which a `dropped` frame lists channels. Without a list, the receiver assumes
+ * that every channel has missed messages.
  */
 const MAX_NAMED_DROPS = 64;
 /** The approximate memory overhead of a frame, in addition to its payload and channel name. */
@@ -50,7 +53,10 @@ export class Outbox {
   bytes = 0;
   /** The total number of publishes refused for this peer. */
   refused = 0;
-  /** The time at which each lane became full, or null while it accepts frames. */
+  /**
+   * The time at which the control lane became full, or null while it accepts frames. `dataFull` is the equivalent for
+   * the data lane.
+   */
   private controlFull: number | null = null;
   private dataFull: number | null = null;
 
@@ -69,8 +75,9 @@ export class Outbox {
    * clock for every publish.
    */
   private readonly expiryChecks: { readonly at: number; readonly lastSeq: number }[] = [];
-  /** The number and the channels of the refused publishes that have not been reported to the peer. */
+  /** The number of refused publishes that have not been reported to the peer. */
   private unreported = 0;
+  /** The channels of those publishes. Empty if there are more than MAX_NAMED_DROPS publishes. */
   private unreportedChannels: string[] = [];
 
   constructor(
@@ -132,9 +139,9 @@ export class Outbox {
   }
 
   /**
-   * Queues a dropped frame at the position of the refused publishes, once half of the queue is free. Until then, new
-   * publishes are refused as well. Otherwise a slow link would accept one publish for each one sent, and each would
-   * cause a separate gap.
+   * Queues a `dropped` frame in place of the refused publishes, once half of the queue is free. Until then, new
+   * publishes are refused as well. Otherwise a slow link would alternate between accepting and refusing publishes, and
+   * report many separate gaps.
    */
   reportDrops(): void {
     if (this.unreported === 0 || this.frames * 2 > this.limits.queueFrames || this.bytes * 2 > this.limits.queueBytes)
@@ -242,8 +249,8 @@ export class Outbox {
   }
 
   /**
-   * Times out the publishes that were already queued at a call at least `timeoutMs` ago. Their frames stay queued until
-   * they are acknowledged. Returns true if other publishes are still pending.
+   * Times out the publishes that were already queued when this method was called at least `timeoutMs` ago. Their frames
+   * stay queued until they are acknowledged. Returns true if other publishes are still pending.
    */
   expire(now: number, timeoutMs: number): boolean {
     this.expiryChecks.push({ at: now, lastSeq: this.lastSeq });
@@ -268,7 +275,10 @@ export class Outbox {
     pending?.unconfirm(this.nodeId, entry.row?.lastCount ?? 1);
   }
 
-  /** Discards the queued control and small data frames. Numbered frames stay, because every version understands them. */
+  /**
+   * Discards the queued control frames and unsequenced data frames. Numbered frames stay, because every version
+   * understands them.
+   */
   discardUnnumbered(): void {
     this.control = [];
     this.unsequenced = [];

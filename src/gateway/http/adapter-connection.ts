@@ -1,6 +1,6 @@
 /**
- * An adapter's client that receives frames in a streaming HTTP response. It sends commands in separate requests, which
- * can reach any node.
+ * An adapter's client that receives frames in a streaming HTTP response. The client sends commands in separate
+ * requests, which can reach any node.
  */
 import type { SendOutcome } from '../../core/connection.js';
 import type { Message } from '../../core/message.js';

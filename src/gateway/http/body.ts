@@ -3,12 +3,13 @@ import type { HttpRequest, HttpResponse } from 'uWebSockets.js';
 import { CHUNK_OVERHEAD_BYTES, InboundBudget, type InboundSource } from '../../flow-control/inbound-budget.js';
 
 /**
- * Maximum bytes to discard from a rejected body. A client that is disconnected while sending never reads the response.
+ * Maximum number of bytes to read and discard from a rejected body. The body is read because a client that is
+ * disconnected while sending never sees the response.
  */
 const MAX_DISCARD_BYTES = 67_108_864;
 /**
- * A body with more chunks than this must reach the average chunk size below. One read can contain tens of thousands of
- * tiny chunks, which would block the event loop and waste memory.
+ * A body with more chunks than this must average at least MIN_AVERAGE_CHUNK_BYTES per chunk. One read can contain tens
+ * of thousands of tiny chunks, which would block the event loop and waste memory.
  */
 const MAX_SMALL_CHUNKS = 1000;
 const MIN_AVERAGE_CHUNK_BYTES = 256;

@@ -41,7 +41,10 @@ export function respondToPreflight(shared: ResponseContext, res: HttpResponse, r
   ]);
 }
 
-/** Sends a plain-text error and closes the connection. Without the CORS headers in `head`, a page would see only a network error. */
+/**
+ * Sends a plain-text error and closes the connection. `headers` should include the CORS headers, without which a web
+ * page sees only a network error.
+ */
 export function refuseStream(res: HttpResponse, status: number, body: string, headers: HeaderList): void {
   res.cork(() => {
     res.writeStatus(`${status} ${STATUS_CODES[status] ?? 'Refused'}`);

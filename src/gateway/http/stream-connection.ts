@@ -132,7 +132,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     this.response.markEnded();
     this.shared.unsubscribe(this);
     this.onClosed();
-    // If the handler has not decided yet, it cleans up when it does.
+    // If the handler has not decided yet, it releases its own state when it decides.
     if (phase !== 'asked')
       this.shared.callHandler(() => this.shared.script.closed(this, this.closeReason?.error ?? null));
   }

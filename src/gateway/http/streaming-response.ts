@@ -63,8 +63,8 @@ export class StreamingResponse {
   }
 
   /**
-   * Handles a writable socket. uWebSockets.js flushes the rest of the last write only with the next one, so this always
-   * writes something.
+   * Handles a writable socket. uWebSockets.js flushes the rest of the previous write only during the next write, so a
+   * no-op frame is written if the queue is empty.
    */
   private writable(): boolean {
     this.unflushedBytes = 0;

@@ -41,8 +41,8 @@ export class SseConnection extends StreamConnection {
   }
 
   /**
-   * Sets the channel's starting position. This also resolves a relative position, such as -20, when nothing was
-   * replayed.
+   * Sets the channel's starting position in history. This also replaces a relative position, such as -20, with an
+   * absolute one when nothing was replayed.
    */
   setPosition(channel: string, position: Position | null): void {
     this.positions[this.request.channels.indexOf(channel)] = position;
@@ -61,7 +61,10 @@ export class SseConnection extends StreamConnection {
     this.response.begin(this.head);
   }
 
-  /** A replay that fills the send buffer starts the response early, because the subscribe cannot finish until the client reads. */
+  /**
+   * Replays messages. If they fill the send buffer, the response starts early, because the subscribe cannot finish
+   * until the client reads.
+   */
   override replay(messages: readonly Message[]): void {
     super.replay(messages);
     if (!this.hasRoom()) this.startResponse();

@@ -23,7 +23,9 @@ export function parseEventId(text: string, channels: number): ChannelPositions |
   return positions.some((position, i) => position === null && parts[i] !== NO_POSITION) ? null : positions;
 }
 
-/** The keep-alive. It has no blank line, because some readers report every blank line as an empty message. */
+/**
+ * The keep-alive comment. It has no blank line, because some SSE clients report every blank line as an empty message.
+ */
 export const COMMENT = Buffer.from(':\n');
 
 /** Replaces an event ID that would not fit into the client's next request. A client that reconnects with it receives `reset`. */
@@ -35,7 +37,10 @@ export interface Event {
   readonly id?: string;
   /** Reconnect delay in milliseconds. */
   readonly retry?: number;
-  /** Every event needs data: some readers discard the ID of an event without it. Line breaks of any kind arrive as "\n". */
+  /**
+   * Every event needs data, because some SSE clients discard the ID of an event without it. Clients receive line breaks
+   * of any kind as line feeds.
+   */
   readonly data: string;
 }
 

@@ -13,8 +13,8 @@ export interface EventRequest {
 }
 
 /**
- * Returns the request or an error message. The `lastEventId` header takes precedence over the URL parameter, which is
- * older.
+ * Returns the parsed request or an error message. The Last-Event-ID header takes precedence over the `lastEventId` URL
+ * parameter, which still holds the position from the first connection.
  */
 export function readEventRequest(query: string, lastEventId: string, maxChannels: number): EventRequest | string {
   if (!isEncoded(query)) return 'the query is not URL-encoded UTF-8';

@@ -42,7 +42,7 @@ const MAX_CONTROL_FRAMES = 1000;
 interface Queued {
   readonly data: Uint8Array;
   readonly binary: boolean;
-  /** Position relative to topic messages (write-batcher.ts). */
+  /** The number of topic messages that were queued before this message (write-batcher.ts). */
   readonly place: number;
   next: Queued | null;
 }
@@ -292,8 +292,8 @@ export class WebSocketConnection
     shared.readThrottle.recordBuffered(this);
     shared.unfinished.update(this, held.size);
     if (this.closeReason !== null) return;
-    // Input in the tick of the pause was already in the kernel and is tolerated. Input in a later tick means that a
-    // partial send resumed reading.
+    // Input in the same tick as the pause was already in the kernel and is tolerated. Input in a later tick means that
+    // a partial send resumed reading.
     const isRestarted = held.pausedInTick !== 0 && held.pausedInTick !== shared.batcher.number;
     if ((isRestarted && held.bytes > shared.maxBufferedBytes) || this.burst > MAX_BURST_MESSAGES) {
       shared.recordClientDrop('unanswered', this);
@@ -393,7 +393,7 @@ export class WebSocketConnection
     if (this.queuedBytes > 0) shared.drop('unsent');
     shared.unsubscribe(this);
     shared.unfinished.forget(this);
-    // Buffered messages are handled before the close, unless this node initiated it.
+    // The script receives the buffered messages before `closed`, unless this node initiated the close.
     if (this.inbound !== null && this.closeReason === null) this.pendingClose = { error };
     else shared.script.closed(this, error);
   }

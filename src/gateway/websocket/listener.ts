@@ -1,6 +1,7 @@
 /**
- * A WebSocket listener on uWebSockets.js. The library closes oversized messages without a close frame, so it is given a
- * higher limit and the listener sends code 1009 itself. Messages above the higher limit end with 1006.
+ * A WebSocket listener on uWebSockets.js. On an oversized message the library closes the connection without a close
+ * frame, so it is given a higher limit and the listener sends code 1009 itself. A message above the higher limit ends
+ * the connection with code 1006.
  */
 import type {
   HttpRequest,
@@ -38,8 +39,9 @@ import {
 } from './handshake.js';
 
 /**
- * How far a message may exceed maxPayloadBytes and still get code 1009. uWebSockets.js buffers partial messages without
- * reporting them, so the slack is reduced if 1,024 such clients would exceed the node-wide limit.
+ * The number of bytes by which a message may exceed maxPayloadBytes and still be rejected with code 1009.
+ * uWebSockets.js buffers partial messages without reporting them, so this slack is reduced if 1,024 clients with such
+ * messages would exceed the node-wide buffer limit.
  */
 const PAYLOAD_SLACK = 4 * 1024 * 1024;
 const ASSUMED_PARTIAL_CLIENTS = 1024;
