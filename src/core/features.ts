@@ -13,10 +13,10 @@ export const PUSHER = 'pusher';
 
 export const FEATURES: readonly string[] = [
   // One line per feature, with a comment that states what the feature adds.
-  'centrifuge-override', // A subscribe order of Centrifugo's server API can carry `override`.
+  'centrifuge-override', // A subscribe command from Centrifugo's server API can carry `override`.
   EXCLUDE, // The headers of a message can name a connection that must not receive it.
   IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.
   OCCUPANCY, // Presence reports and streams under occupancy keys (presence-stream-name.ts).
-  PRESENCE_SYNC, // The requests that confirm members and correct reported events, and correction entries in presence streams.
+  PRESENCE_SYNC, // The requests that confirm presence members and correct reported events, and correction entries in presence streams.
   PUSHER, // The request that counts the subscribers of Pusher channels.
 ];

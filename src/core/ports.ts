@@ -155,7 +155,10 @@ export interface LocalDelivery {
  * declare this node dead.
  */
 export interface OutputThrottle {
-  /** True if this iteration has enough output. Producers that can wait should do so. */
+  /**
+   * True if this event-loop iteration has reached its output limit. Callers that can defer their writes should use
+   * `whenFree`.
+   */
   readonly isFull: boolean;
   /** Calls `go` when there is capacity again. Waiting producers take turns. */
   whenFree(go: () => void): void;
@@ -173,7 +176,9 @@ export type Resolution =
   | { readonly ok: true; readonly addresses: readonly string[] }
   | { readonly ok: false; readonly why: string };
 
-/** Plain values. A log line with an `event` field is also retained in the event log. */
+/**
+ * The structured fields of a log line, as plain values. A line with an `event` field is also retained in the event log.
+ */
 export type LogFields = Readonly<Record<string, unknown>> & { readonly event?: EventName };
 
 /** A structured logger. */

@@ -4,11 +4,14 @@
  */
 import type { Clock } from '../ports.js';
 
-/** Asks which of the clients are recorded on all replicas. `done` is called once. */
+/** Asks the leader which of the clients are recorded on all replicas. `done` is called once. */
 export type CheckRecorded = (channel: string, clients: string[], done: (recorded: readonly string[]) => void) => void;
 
 interface PendingChannel {
-  /** By client ID. A client that leaves and joins again gets a new object, which an earlier response does not confirm. */
+  /**
+   * The unconfirmed clients, by client ID. A client that leaves and joins again gets a new object, so an earlier
+   * response cannot confirm the new join.
+   */
   readonly clients: Map<string, { sent: boolean }>;
   checking: boolean;
   retryMs: number;

@@ -1,8 +1,10 @@
 /**
- * Makes hooks and webhooks converge after a partition. Both sides report events, and when they merge their presence streams are discarded,
- * so the new leader cannot know what was reported. Each node therefore remembers the members that it reported. When it stops leading a
- * stream, it asks the leader whether the reported events are still part of the stream. If not, the leader writes corrections: a leave
- * for each reported member that is gone, and a join for each current member.
+ * Corrects the events sent to hooks and webhooks after a partition. Both sides report events, and their presence
+ * streams are discarded when the partition heals, so the new leader cannot know what was reported.
+ *
+ * Each node therefore remembers the members that it reported. When it stops leading a stream, it asks the new leader
+ * whether the reported events are still part of the stream. If not, the leader writes corrections: a leave for each
+ * reported member that is gone, and a join for each current member.
  */
 import { containsPosition, positionAt } from '../history/position.js';
 import type { Position } from '../message.js';
@@ -14,13 +16,19 @@ export interface CorrectionRequest {
   readonly channel: string;
   /** The position of the last event that the sender reported. */
   readonly position: Position;
-  /** Some of the members that it reported, or null to ask only whether the position is part of the stream. */
+  /**
+   * One batch of the members that the sender reported, or null to ask only whether the position is part of the stream.
+   */
   readonly members: readonly PresenceMember[] | null;
-  /** True in the last request, which makes the leader repeat the current members. */
+  /** True for the last batch, after which the leader writes a join for each current member. */
   readonly last: boolean;
 }
 
-/** `intact`: nothing needs correcting. `proceed`: send the next members. `retry`: the leader cannot respond yet. */
+/**
+ * - `intact`: nothing needs correcting.
+ * - `proceed`: send the next batch of members.
+ * - `retry`: the leader cannot respond yet.
+ */
 export type CorrectionResponse = 'intact' | 'proceed' | 'retry';
 
 export interface CorrectionTransport {
@@ -28,15 +36,21 @@ export interface CorrectionTransport {
   send(request: CorrectionRequest, done: (response: CorrectionResponse | null) => void): void;
 }
 
-/** What consumers may believe about one channel because of this node. */
+/** The members of one channel that hooks may consider present because of this node's events. */
 interface Reported {
   readonly members: Map<string, PresenceMember>;
   position: Position;
-  /** True while a batch is being delivered. It can arrive after the new leader's events, so the correction waits for it. */
+  /**
+   * True while a batch of events is being delivered. The batch can arrive after the new leader's events, so the
+   * correction waits for it.
+   */
   delivering: boolean;
 }
 
-/** The delay lets the members of a merged channel join again first, so that none of them is reported as having left. */
+/**
+ * The delay before a correction. It lets the members rejoin after a partition heals, so that none of them is wrongly
+ * reported as having left.
+ */
 const DELAY_MS = 1000;
 const MAX_ATTEMPTS = 600;
 const MEMBERS_PER_REQUEST = 300;
@@ -51,7 +65,10 @@ export class Corrections {
     private readonly transport: CorrectionTransport,
   ) {}
 
-  /** This node leads the stream and takes over the responsibility for what earlier leaders reported from it. */
+  /**
+   * Called when this node starts leading the stream. It becomes responsible for the members that earlier leaders
+   * reported.
+   */
   opened({ channel, memberSet, led: { stream, leaderState } }: PresenceLog): void {
     const before = this.reported.get(channel);
     if (before !== undefined && !containsPosition(stream, before.position)) this.handOver(channel, before);
@@ -66,7 +83,10 @@ export class Corrections {
     for (const member of members) reported.members.set(member.client, member);
   }
 
-  /** Records a batch that ends at `position`. The returned function must be called when it has been delivered. */
+  /**
+   * Records a batch of events that ends at `position`. The returned function must be called when the batch has been
+   * delivered.
+   */
   delivering(channel: string, events: readonly PresenceEvent[], position: Position): () => void {
     const reported = this.advance(channel, position);
     reported.delivering = true;

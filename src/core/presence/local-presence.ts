@@ -44,7 +44,7 @@ const FRAME_BYTES = 48 * 1024;
 
 /**
  * After sending updates for N channels, the node waits N ms, up to this limit. A frame costs the leader and replicas
- * about the same however many changes it holds, so batching reduces their load.
+ * about the same regardless of how many changes it holds, so batching reduces their load.
  */
 const MAX_BATCH_DELAY_MS = 500;
 
@@ -79,7 +79,10 @@ export class LocalPresence {
   /** Identities that were set after the subscriber was created. */
   private readonly identities = new WeakMap<Subscriber, PresenceIdentity | null>();
 
-  /** By channel and client ID, the number of subscriptions. A stand-in or a recovery briefly overlaps with the client's own. */
+  /**
+   * The number of subscriptions, by channel and client ID. It can exceed 1 because a placeholder or a recovery briefly
+   * overlaps with the client's own subscription.
+   */
   private readonly holders = new Map<string, Map<string, number>>();
 
   constructor(private readonly deps: LocalPresenceDeps) {}
@@ -222,8 +225,8 @@ export class LocalPresence {
   }
 
   /**
-   * Sends each node the checksums of the channels that it leads. Yields while it warms the ring's cache of leaders,
-   * then flushes pending changes and sends the current state in one step.
+   * Sends each node the checksums of the channels that it leads. First fills the ring's cache of leaders, yielding
+   * after each channel. Then flushes pending changes and sends all checksums without yielding.
    */
   *sendDigests(nodeIds: readonly string[]): Generator<null, void> {
     for (const channel of [...this.channels.keys()]) {
@@ -251,7 +254,7 @@ export class LocalPresence {
   }
 }
 
-/** Returns at least one part, which may be empty. */
+/** Splits the members into one part per frame. Returns at least one part, which may be empty. */
 function splitIntoFrames(members: readonly PresenceMember[]): PresenceMember[][] {
   const parts: PresenceMember[][] = [[]];
   let bytes = 0;

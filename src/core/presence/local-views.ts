@@ -1,6 +1,7 @@
 /**
- * Repairs the view of subscribers that only apply join and leave events, such as Centrifugo clients. After a gap in a presence stream, the
- * node compares the members that it has seen with a new list and sends the difference to the subscribers that were affected.
+ * Repairs the member lists of subscribers that only apply join and leave events, such as Centrifugo clients. After a
+ * gap in a presence stream, the node compares the members that it has seen with a new list and sends the difference to
+ * the affected subscribers.
  */
 import type { Message, PresenceOutcome } from '../message.js';
 import type { Clock, Subscriber } from '../ports.js';
@@ -13,12 +14,15 @@ export interface ViewSource {
 }
 
 interface View {
-  /** A subscriber is counted twice at the moment its recovery ends. */
+  /** The number of subscriptions per subscriber, which is briefly 2 when a recovery ends. */
   readonly subscribers: Map<Subscriber, number>;
   readonly members: Map<string, PresenceMember>;
   /** The subscribers that experienced a gap and have not been sent the difference. */
   readonly stale: Set<Subscriber>;
-  /** The clients that had an event since the list was requested, or null if no request is pending. The stream is right about them. */
+  /**
+   * The clients that had an event since the list was requested, or null if no request is pending. For these clients,
+   * the event takes precedence over the list.
+   */
   changed: Set<string> | null;
 }
 
@@ -52,7 +56,9 @@ export class LocalViews {
     if (view.subscribers.size === 0) this.views.delete(name);
   }
 
-  /** Called for each message of a history before it is delivered to the local subscribers. */
+  /**
+   * Called for each message of a history channel or presence stream before it is delivered to the local subscribers.
+   */
   observe(message: Message): void {
     const view = this.views.size === 0 ? undefined : this.views.get(message.channel);
     const event = view === undefined ? null : presenceEvent(message);

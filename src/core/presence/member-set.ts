@@ -47,7 +47,7 @@ export class MemberSet implements Counts {
     return this.byProcess.get(bootOfClientId(client) ?? 0)?.members.get(client);
   }
 
-  /** Adds a member, or replaces the one of that client. */
+  /** Adds a member, replacing any member with the same client ID. */
   put(member: PresenceMember): void {
     this.remove(member.client);
     const boot = bootOfClientId(member.client) ?? 0;

@@ -16,8 +16,9 @@ export interface PresenceSink {
   /** Returns true if a hook is configured. This can change on reload, and delivery then starts with the next event. */
   isActive(): boolean;
   /**
-   * Delivers events of one channel in order. Calls `done` once they need not be delivered again. `before` holds the counts before the
-   * first event, from which a sink can tell whether an event concerns a user's first or last client.
+   * Delivers events of one channel in order, and calls `done` once they no longer need to be retried. `before` holds
+   * the client and user counts before the first event, so a sink can tell whether an event concerns a user's first or
+   * last client.
    */
   deliver(events: readonly PresenceEvent[], done: () => void, before: Counts): void;
 }
@@ -49,7 +50,10 @@ export class PresenceNotifier {
     return this.inFlight.size;
   }
 
-  /** Called before the leader writes to the log, so that the replicas know from which offset hooks must be notified. */
+  /**
+   * Sets and replicates the notification offset. Called before the leader writes to the log, so that the replicas know
+   * which entries the hooks still need.
+   */
   opened(presenceLog: PresenceLog): void {
     const { led, channel } = presenceLog;
     const { stream } = led;
@@ -113,7 +117,10 @@ export class PresenceNotifier {
   }
 }
 
-/** Returns the counts of an entry. The stream keeps the last notified entry, unless it has expired because the channel was empty. */
+/**
+ * Returns the client and user counts stored in the entry at `offset`. The stream keeps the last notified entry unless
+ * it expired while the channel was empty, in which case the counts are 0.
+ */
 function countsAt({ stream }: LedStream, offset: number): Counts {
   const [entry] = offset < stream.firstOffset ? [] : stream.log.from(offset, 1);
   const counts = entry === undefined ? null : (readEntry(entry.data) ?? readCorrection(entry.data));

@@ -90,13 +90,16 @@ export class PresenceLog {
     return this.append(writeChange({ event, ...member, clients, users })) && this.snapshotIfDue();
   }
 
-  /** Writes an event for hooks without changing the member list. Returns false as `write` does. */
+  /** Writes an event for hooks without changing the member list. Returns false if the replicas are too far behind. */
   correct(event: PresenceChangeEntry['event'], { client, user, info }: PresenceMember): boolean {
     const { clients, users } = this.memberSet;
     return this.append(writeCorrection({ event, client, user, info, clients, users })) && this.snapshotIfDue();
   }
 
-  /** Calls `done` when all replicas have what was written so far, or with false if this node stops leading first. */
+  /**
+   * Calls `done(true)` when all replicas have the entries written so far, or `done(false)` if this node stops leading
+   * first.
+   */
   whenReplicated(done: (replicated: boolean) => void): void {
     const last = this.led.leaderState.uncommitted.last();
     if (last === undefined) done(true);
@@ -133,8 +136,8 @@ export class PresenceLog {
   }
 
   /**
-   * Writes a new snapshot before the epoch of the current one, and with it its entries, is removed from the epoch
-   * history.
+   * Writes a new snapshot if the current one is in an old epoch. Its entries would be lost once that epoch is removed
+   * from the epoch history.
    */
   refreshSnapshot(): void {
     const { epochHistory } = this.led.stream;

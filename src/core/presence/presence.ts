@@ -33,7 +33,7 @@ import { PresenceWatcher } from './watcher.js';
 export interface PresenceCounts {
   /** This node's clients on presence channels. */
   readonly clients: number;
-  /** The non-empty channels that this node leads, and their total number of members. */
+  /** The number of non-empty channels that this node leads. `members` is their total number of members. */
   readonly recorded: number;
   readonly members: number;
   /** The number of channels with hook notifications or corrections in flight. */
@@ -46,7 +46,7 @@ export interface PresenceDeps {
   readonly peers: PeerTable;
   readonly rpc: PeerRpc;
   readonly streams: InternalStreams;
-  /** Members of the channel were recorded, so subscribes that waited for them can be confirmed. */
+  /** Called when the leader has recorded members of the channel, so that their pending subscribes can be confirmed. */
   confirmed(channel: string): void;
   readonly subscriptions: PresenceSubscriptions;
   newClientId(): string;
@@ -142,7 +142,10 @@ export class Presence {
     return this.deps.peers.view.ring.replicas(presenceStreamOf(channel))[0];
   }
 
-  /** If this node is about to lead the channel's stream, a read waits for that. `then` is called in every case. */
+  /**
+   * Calls `then`, after first waiting for the takeover if this node is about to lead the channel's stream. `then` is
+   * also called if the takeover fails.
+   */
   private whenLeading(channel: string, then: () => void): void {
     if (this.reconciler.leads(channel) || this.leaderOf(channel) !== this.deps.peers.selfId) then();
     else this.deps.members(presenceStreamOf(channel), 0, then, then);
@@ -153,7 +156,8 @@ export class Presence {
     if (leaderId === undefined) return done(clients);
     if (this.deps.peers.find(leaderId)?.features?.has(PRESENCE_SYNC) !== false)
       return this.recordedRequest.send(leaderId, { channel, clients }, (recorded) => done(recorded ?? []));
-    // An older leader responds to a read after it has replicated the changes that were sent before it on the same connection.
+    // A leader without PRESENCE_SYNC is sent a read instead. It responds only after replicating the changes that
+    // preceded the read on the same connection.
     this.deps.members(
       presenceStreamOf(channel),
       0,
@@ -163,7 +167,7 @@ export class Presence {
   }
 
   requestCorrection(request: CorrectionRequest, done: (response: CorrectionResponse | null) => void): void {
-    // Corrections are stored in the stream, which any member may come to lead.
+    // Corrections are stored in the stream, and any member may become its leader, so all members must support them.
     if (this.deps.peers.lacking(PRESENCE_SYNC).length > 0) return done('intact');
     const leaderId = this.leaderOf(request.channel);
     if (leaderId === undefined) done(null);
@@ -198,7 +202,7 @@ export class Presence {
 
   // ── operations ──
 
-  /** A subscriber joined a channel or a presence stream, or began to recover on it. */
+  /** Called when a subscriber joins a channel or a presence stream, or starts recovering it. */
   joined(name: string, subscriber: Subscriber): void {
     if (this.deps.has(name)) this.localPresence.joined(name, subscriber);
     else if (channelOfPresenceStream(name) !== null && !(subscriber instanceof PresenceWatcher))
@@ -209,14 +213,14 @@ export class Presence {
     this.views.left(name, subscriber);
   }
 
-  /** Returns false while the subscriber is a member that a presence query could miss. */
+  /** Returns false while the leader may not have recorded the subscriber, so that a presence query could miss it. */
   isListed(channel: string, { id, principal }: Placeholder): boolean {
     return !this.confirmations.isPending(channel, principal?.id ?? id);
   }
 
   /**
-   * Sets the subscriber's identity on one channel or on all. Fields that fail `validateIdentity` are omitted and
-   * counted as a drop.
+   * Sets the subscriber's identity on one channel, or on all channels if `channel` is omitted. Fields that fail
+   * `validateIdentity` are omitted and counted as a drop.
    */
   set(subscriber: Subscriber, identity: PresenceIdentity | null, channel?: string): void {
     const { subscriptions, has } = this.deps;

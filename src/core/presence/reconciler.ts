@@ -227,7 +227,7 @@ export class PresenceReconciler {
     return true;
   }
 
-  // ── writing: these return false if the replicas are too far behind, and the channel is then reconciled again ──
+  // ── writing: these methods return false if the replicas are too far behind; the channel is then reconciled again ──
 
   private join(presenceLog: PresenceLog, { client, user, info }: PresenceMember): boolean {
     const { memberSet } = presenceLog;
@@ -281,7 +281,7 @@ export class PresenceReconciler {
     return this.deps.streams.ledStream(presenceStreamOf(channel)) !== null;
   }
 
-  /** Responds with those clients that are members, once all replicas have their joins. */
+  /** Responds with the subset of `clients` that are members, once all replicas have their joins. */
   recorded(channel: string, clients: readonly string[], respond: (recorded: readonly string[]) => void): void {
     const presenceLog = this.logOf(channel);
     if (presenceLog === null) return respond([]);

@@ -1,4 +1,4 @@
-/** The types of a node's state for one channel or pattern. Only the file named with each field writes it. */
+/** A node's routing state for one channel or pattern. The comment on each field names the only file that writes it. */
 
 import type { Message, SubscribeOutcome } from '../message.js';
 import type { Pattern } from '../pattern.js';
@@ -9,7 +9,7 @@ import type { ChannelSubscribers, Subscriber } from '../ports.js';
 import { SmallSet } from '../util/small-set.js';
 
 export class ChannelState {
-  /** The owners in the view `ownersDigest`, and whether this node is one (owners.ts). */
+  /** The channel's owners in the view `ownersDigest`. `owned` is true if this node is one of them (owners.ts). */
   owners: readonly string[] = [];
   ownersDigest = '';
   owned = false;
@@ -84,9 +84,9 @@ export interface PendingSubscribe {
 /** This node's interest in a channel that has, or recently had, a local subscriber. */
 export interface Interest {
   readonly registrations: Registration[];
-  /** If this node owns the channel, whether its lease holders know of this interest. */
+  /** Set if this node owns the channel. `told` is true once all lease holders know of this node's interest. */
   own: { told: boolean } | null;
-  /** True while the channel waits for the next registration batch. */
+  /** True while the channel is waiting for the next batch of registrations. */
   dirty: boolean;
   /** When the interest expires, in milliseconds. Null while there is a subscriber. */
   lingerUntil: number | null;
@@ -106,7 +106,9 @@ export interface Registration {
 export interface Grant {
   readonly channel: ChannelState;
   readonly holder: string;
-  /** The time by which the lease has expired on any clock that drifts less than 10%, in milliseconds. */
+  /**
+   * The time, in milliseconds, by which the lease has expired on the holder, provided that clock drift is below 10%.
+   */
   readonly until: number;
   /** A serial number, so that a revocation does not affect later grants. */
   readonly number: number;

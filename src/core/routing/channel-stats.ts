@@ -35,7 +35,10 @@ export class ChannelStats {
 
   constructor(private readonly clock: Clock) {}
 
-  /** Returns the busiest channels of the last window and keeps counting on. The first call returns none. */
+  /**
+   * Returns the busiest channels of the last window, and starts or extends the counting period. The first call returns
+   * an empty list.
+   */
   sample(): readonly ChannelTraffic[] {
     this.windowsLeft = WINDOWS;
     if (this.counts === null) this.begin();

@@ -26,13 +26,13 @@ export class ChannelTable {
     }
     return channel;
   }
-  /** Yields each channel and pattern that has local subscribers, with their number. */
+  /** Yields each channel and pattern that has local subscribers, with its subscriber count. */
   *subscriberCounts(): Iterable<readonly [name: string, subscribers: number]> {
     for (const { name, localSubscribers } of this.byName.values())
       if (localSubscribers !== null && channelOfPresenceStream(name) === null)
         yield [name, localSubscribers.subscribers.size];
   }
-  /** Returns the patterns of all nodes that match the channel. */
+  /** Returns the patterns that match the channel, whichever node subscribed to them. */
   matching(name: string): readonly ChannelState[] {
     return this.patterns.isEmpty ? NO_CHANNELS : this.patterns.matching(name);
   }

@@ -1,6 +1,7 @@
 /**
- * An owner's record of which peers are interested in which channels (rule 6). Entries end with their session. There can
- * be millions, so they are removed in steps, and those that the next session registers again are retained.
+ * An owner's record of which peers are interested in which channels (rule 6). A peer's entries become stale when its
+ * session ends. There can be millions, so they are removed in batches, and entries that the next session registers
+ * again are kept.
  */
 
 import type { Lookup, Register } from '../frames/index.js';
@@ -56,7 +57,8 @@ export class Directory {
     const channel = this.channels.find(name);
     if (channel === undefined || !this.registered.get(peer)?.channels.delete(channel)) return;
     this.removeRow(peer, channel);
-    // A peer that has not synced this view may only be moving its interest to other owners, so leases must keep it.
+    // A peer that has not synced this view may only be moving its interest to other owners, so it must stay in the
+    // leases.
     if (peer.synced === this.peers.digest) this.leases.removed(channel, peer.nodeId);
   }
 
@@ -88,7 +90,7 @@ export class Directory {
 
   /**
    * Marks the peer's entries as stale. They are harmless, because the peer counts as interested in everything until it
-   * syncs again. Leases are not updated, because the entries are still correct there.
+   * syncs again. The peer is not removed from leases, because it is still interested in those channels.
    */
   sessionLost(peer: Peer): void {
     const registered = this.registered.get(peer);

@@ -5,7 +5,10 @@ import type { PeerTable } from '../peers/peer-table.js';
 import { type ChannelState, NO_ROWS, type RouteEntry } from './channel-state.js';
 import { planAsOwner, planFromLookup, recipients } from './recipients.js';
 
-/** `patterns` are those that match the channel. `leased` holds the entries of a valid lease, or is null. */
+/**
+ * Explains the route of a publish from this node's state. `patterns` are the patterns that match the channel. `leased`
+ * holds the entries of a valid lease, or is null.
+ */
 export function explain(
   name: string,
   channel: ChannelState | undefined,
@@ -36,9 +39,9 @@ export function explain(
 }
 
 /**
- * Explains the route of a publish that needs a lookup (rules 6, 7 and 17). It combines the local route with that of the
- * first owner in the same view, or uses the whole view if no owner responded. `answers` are the owners' explanations.
- * Only the routable members in `owed` are included.
+ * Explains the route of a publish that needs a lookup (rules 6, 7 and 17). The result combines the local route with the
+ * route of the first owner that has the same view, or is the whole view if no owner responded. `answers` are the
+ * owners' explanations, and `owed` lists the members that publishes can be routed to.
  */
 export function explainLookup(
   here: ChannelExplanation,

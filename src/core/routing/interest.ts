@@ -31,8 +31,8 @@ export class Interests {
   /** The registrations sent to each peer in its current session. */
   private readonly registrationsByPeer = new Map<Peer, Registrations>();
   /**
-   * The unfinished passes over all interest: for all peers after a view announcement, or for one peer after its session
-   * opens.
+   * The unfinished scans that register all of this node's interest: with all peers after a view announcement, or with
+   * one peer after its session opens.
    */
   private readonly walks = new Set<Walk>();
 
@@ -60,7 +60,7 @@ export class Interests {
       channel.interest.lingerUntil = null;
       return;
     }
-    // Lookups include this node from now on. Holders of older leases are updated.
+    // Lookup responses include this node from now on. `addOwnInterest` updates the leases that were granted earlier.
     channel.interest = { registrations: [], own: null, dirty: true, lingerUntil: null };
     this.wanted.add(channel);
     if (this.owners.owns(channel)) this.addOwnInterest(channel);
@@ -109,7 +109,7 @@ export class Interests {
     this.progressed(registration.channel);
   }
 
-  /** Cancels the passes for the previous view, which would otherwise send an incorrect SYNC. */
+  /** Cancels the registration scans for the previous view, which would otherwise send an incorrect SYNC. */
   viewChanged(): void {
     this.walks.clear();
   }
@@ -190,7 +190,10 @@ export class Interests {
     this.flush();
   }
 
-  /** Registers the channel with each owner that lacks it, or just with `only`. */
+  /**
+   * Registers the channel with each owner that has no registration for it yet. If `only` is set, other owners are
+   * skipped.
+   */
   private register(channel: ChannelState, only: Peer | null): void {
     const interest = channel.interest!;
     if (only === null) interest.dirty = false;
@@ -276,7 +279,10 @@ export class Interests {
     this.clock.after(0, () => this.step(walk));
   }
 
-  /** Sends SYNC. A peer with its own pass in progress gets SYNC when that pass ends. */
+  /**
+   * Sends SYNC after a registration scan. A peer for which a separate scan is still running gets SYNC when that scan
+   * ends.
+   */
   sync({ only }: Walk): void {
     const later = new Set([...this.walks].map((walk) => (walk.only === only ? null : walk.only)));
     for (const peer of only ? [only] : this.peers.inView) {
@@ -313,7 +319,7 @@ export class Interests {
 interface Walk {
   readonly only: Peer | null;
   readonly rest: Iterator<ChannelState>;
-  /** The steps that run after `rest`. */
+  /** The remaining work before SYNC, which runs after all channels in `rest` are registered. */
   preSync: Iterator<null> | null;
 }
 

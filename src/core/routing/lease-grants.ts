@@ -13,7 +13,7 @@ import type { ChannelTable } from './channel-table.js';
 
 /** The minimum interval between sweeps, because thousands of grants can expire per second. */
 const SWEEP_MS = 50;
-/** The owner honors a lease this much longer than the holder uses it. */
+/** The owner multiplies the lease duration by this factor to allow for clock drift. */
 const CLOCK_DRIFT = 1.1;
 
 export class LeaseGrants {
@@ -51,7 +51,10 @@ export class LeaseGrants {
     return this.limits.leaseMs;
   }
 
-  /** Adds a node to all leases. Calls `done`, possibly synchronously, once each is updated or has expired. */
+  /**
+   * Adds a node to all leases on the channel. Calls `done`, possibly synchronously, once each lease is updated or has
+   * expired.
+   */
   added(channel: ChannelState, nodeId: string, done: () => void): void {
     if (channel.granted === null) return done();
     const now = this.clock.now();
@@ -64,7 +67,7 @@ export class LeaseGrants {
     one();
   }
 
-  /** Removes a node from all leases without waiting for acknowledgements. */
+  /** Removes a node from all leases on the channel without waiting for acknowledgements. */
   removed(channel: ChannelState, nodeId: string): void {
     if (channel.granted === null) return;
     const now = this.clock.now();

@@ -15,8 +15,8 @@ import type { ChannelTable } from './channel-table.js';
 import type { Owners } from './owners.js';
 
 /**
- * A request to one owner. Its response applies only to publishes that began before it was sent: the first `covers` that
- * were ever queued on this channel state.
+ * A lookup request to one owner. The response applies only to publishes that were queued before the request was sent.
+ * `covers` is their number, including those that have already left the channel's queue.
  */
 interface LookupRequest {
   readonly channel: ChannelState;
@@ -43,12 +43,12 @@ type LookupLimits = Pick<
  * spent.
  */
 export interface Forwarding {
-  /** Sends to these entries and to every member with a different view. */
+  /** Sends the publish to the nodes in `rows` and to every member with a different view. */
   forwardTo(rows: readonly RouteEntry[], queued: Queued): boolean;
   forwardToAll(queued: Queued): boolean;
   /** Routes from the local directory, because this node has become an owner. */
   forwardAsOwner(channel: ChannelState, queued: Queued): boolean;
-  /** Fails a publish that timed out, with every member unconfirmed. */
+  /** Fails a publish that timed out, and reports every member as unconfirmed. */
   giveUp(queued: Queued): void;
 }
 
@@ -81,7 +81,10 @@ export class Lookups {
     return this.held.size;
   }
 
-  /** Sends using the lease, or queues the publish for a lookup. Returns an error message if the queue is full. */
+  /**
+   * Sends the publish using the channel's lease, or queues it for a lookup. Returns an error message if the queue is
+   * full.
+   */
   publish(channel: ChannelState, queued: Queued): string | null {
     const now = this.ports.clock.now();
     const state = this.stateOf(channel, now);
@@ -225,7 +228,7 @@ export class Lookups {
     }
     const leased = this.leased(channel);
     const served = leased === null ? covers - state.left : state.queue.length;
-    // Prefer a lease from another owner, which is kept up to date, to this response, which may be older.
+    // Prefer a valid lease, even from another owner. A lease is kept up to date, whereas this response may be stale.
     this.serve(channel, state, served, (queued) => this.forwarding.forwardTo(leased ?? rows, queued));
   }
 

@@ -1,4 +1,4 @@
-/** Indexes the cluster's patterns by prefix, so that a channel name is compared with only a few. */
+/** Indexes the cluster's patterns by prefix, so that a channel name is compared with only a few patterns. */
 import { channelOfPresenceStream } from '../presence-stream-name.js';
 import type { ChannelState } from './channel-state.js';
 
@@ -6,8 +6,8 @@ export class PatternIndex {
   /** The patterns by prefix length, then by prefix. */
   private readonly byLength = new Map<number, Map<string, Set<ChannelState>>>();
   /**
-   * Caches the last result. A publish matches once for routing and once for delivery, and the next often uses the same
-   * channel.
+   * Caches the last result. A publish is matched once for routing and once for delivery, and the next publish often
+   * uses the same channel.
    */
   private lastName: string | null = null;
   private lastFound: readonly ChannelState[] = [];

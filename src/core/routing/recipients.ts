@@ -49,8 +49,8 @@ export function recipients(
 }
 
 /**
- * Returns the nodes with a matching pattern that are not in `rows`. Patterns are complete for every member that
- * announced this node's view (see interest.ts), and other members are recipients anyway.
+ * Returns the nodes that have a matching pattern and are not in `rows`. This node knows all patterns of every member
+ * that announced the same view (see interest.ts), and other members are recipients anyway.
  */
 function rowsOfPatterns(rows: readonly RouteEntry[], patterns: readonly ChannelState[]): readonly RouteEntry[] {
   const seen = new Set(rows.map(({ peer }) => peer));

@@ -77,7 +77,7 @@ export class Router implements Forwarding {
 
   /**
    * An owner routes from its own directory. Other nodes use a lease or a lookup. An owner also uses the lookup queue if
-   * earlier publishes are still in it (to preserve order) or if its flood budget is spent.
+   * earlier publishes are still in it (to preserve order) or if its flood budget is exhausted.
    */
   private route(channel: ChannelState | undefined, queued: Queued): string | null {
     if (!channel?.publisher?.queue.length) {
@@ -104,7 +104,9 @@ export class Router implements Forwarding {
     return true;
   }
 
-  /** Fails a publish that waited too long. Every routable member is unconfirmed and is notified of the drop. */
+  /**
+   * Fails a publish that waited too long. Every routable member is reported as unconfirmed and is notified of the drop.
+   */
   giveUp({ message, pending }: Queued): void {
     for (const { nodeId, outbox, isRoutable: mayBeOwed } of this.peers.inView) {
       if (!mayBeOwed) continue;
@@ -142,7 +144,10 @@ export class Router implements Forwarding {
     recipients(plan, patterns, (peer, row) => this.forward(peer, row, message, pending));
   }
 
-  /** Sends an uncounted copy to each connected peer that is not a recipient, so an unresponsive one cannot delay the publisher. */
+  /**
+   * Sends a copy to each connected peer that is not a recipient. These copies are not counted, so an unresponsive peer
+   * cannot delay the publisher.
+   */
   private forwardToOthers(plan: RoutePlan, patterns: readonly ChannelState[], message: Message): void {
     const others = new Set(this.peers.inView);
     recipients(plan, patterns, (peer) => others.delete(peer));

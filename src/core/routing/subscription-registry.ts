@@ -13,9 +13,9 @@ import type { ChannelTable } from './channel-table.js';
 
 /** A subscriber that holds a client's place on a channel until its subscribe is confirmed. */
 export interface Placeholder extends Subscriber {
-  /** The client, which becomes a member as soon as the placeholder joins. */
+  /** The client that the placeholder represents. It becomes a presence member as soon as the placeholder joins. */
   readonly principal?: Subscriber;
-  /** Returns how the client is shown on this channel, if that differs from its other channels. */
+  /** Returns the client's presence identity on this channel, if it differs from the identity on its other channels. */
   presenceOn?(channel: string): PresenceIdentity | undefined;
 }
 

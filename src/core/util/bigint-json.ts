@@ -38,7 +38,10 @@ export function depthProblem(text: string): string | null {
   return null;
 }
 
-/** A native search rules out most texts faster than the loop in depthProblem. */
+/**
+ * Counts the occurrences of `char`, stopping above MAX_JSON_DEPTH. `indexOf` rules out most texts faster than the loop
+ * in `depthProblem`.
+ */
 function countUpToLimit(text: string, char: string): number {
   let count = 0;
   for (let at = text.indexOf(char); at >= 0 && count <= MAX_JSON_DEPTH; at = text.indexOf(char, at + 1)) count++;

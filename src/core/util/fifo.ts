@@ -1,4 +1,7 @@
-/** A FIFO queue on a ring buffer that grows and shrinks. A node has thousands of these, most with one or two items. */
+/**
+ * A FIFO queue on a ring buffer that grows and shrinks. A node has thousands of these queues, most with one or two
+ * items.
+ */
 
 const MIN_CAPACITY = 4;
 

@@ -1,4 +1,4 @@
-/** A set that allocates no hash table for a single element. Most channels have only one subscriber. */
+/** A set that allocates a hash table only when it gets a second element. Most channels have only one subscriber. */
 export class SmallSet<T extends object> implements Iterable<T> {
   /** The single element. Null if the set is empty or `more` is in use. */
   private only: T | null = null;
