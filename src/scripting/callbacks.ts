@@ -73,8 +73,8 @@ export class Callbacks {
     const state = this.deps.connections.add(connection);
     if (!this.defines('on_handshake')) return done({ accept: true });
     /**
-     * Null unless the client was accepted before on_handshake finished. True if it had already disconnected at that
-     * point.
+     * Null unless the client was accepted before on_handshake finished. In that case, records whether the client had
+     * already disconnected when it was accepted.
      */
     let wasDisconnected: boolean | null = null;
     state.acceptEarly = () => {
@@ -192,7 +192,10 @@ export class Callbacks {
   begin(connection: ScriptConnection): void {
     this.deps.connections.add(connection).closeCallback = null;
   }
-  /** Marks the client as accepted, so that `on_disconnect` runs when it closes, even if it has closed already. */
+  /**
+   * Marks the client as accepted, so that `on_disconnect` runs when the connection closes, even if it has closed
+   * already.
+   */
   markAccepted(connection: ScriptConnection): void {
     (connection.scriptState as ConnectionState).closeCallback = 'on_disconnect';
   }
@@ -236,8 +239,9 @@ export class Callbacks {
   }
 
   /**
-   * Calls `on_gap` because messages on a channel (null: on any channel) may have been missed. If `isFinal`, they cannot
-   * be recovered, and the callback's result is sent to the subscribers that requested positions.
+   * Calls `on_gap` to report that messages on `channel`, or on any channel if it is null, may have been missed. If
+   * `isFinal` is true, the messages cannot be recovered, and the callback's result is sent to the subscribers that
+   * requested positions.
    */
   gap(channel: string | null, isFinal: boolean): void {
     const { scheduler, vm, connections } = this.deps;
@@ -325,7 +329,7 @@ export class Callbacks {
     }
   }
 
-  /** This is the hot path, so it allocates no closure or object. */
+  /** Starts on_message. This is the hot path, so it allocates no closure or object. */
   private runMessage(state: ConnectionState, data: Uint8Array, binary: boolean): void {
     const { vm, scheduler, reloader } = this.deps;
     const { stack } = vm;

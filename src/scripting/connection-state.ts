@@ -31,23 +31,23 @@ export class ConnectionState implements InboundSource {
   acceptEarly: (() => void) | null = null;
   queue: QueuedEvent[] | null = null;
   queuedBytes = 0;
-  /** Waiters by context key. They are called with false if the connection closes. */
+  /** The callbacks that wait for a context value, by key. Each is called with false if the connection closes. */
   waiters: Map<string, Set<(set: boolean) => void>> | null = null;
   /** The receive buffer of a TCP connection. */
   framing: Framing | null = null;
   /** True if the throttle deferred packets that are still in `framing`. */
   hasDeferredPackets = false;
-  /**
-   * State for callback-throttle.ts: whether the connection is in the run queue, the tick of its last callback, and how
-   * many callbacks it has started and may start in that tick.
-   */
+  /** True while the connection is in the run queue of callback-throttle.ts. */
   inRunQueue = false;
+  /** The throttle's tick in which the connection last tried to start a callback. */
   tick = 0;
+  /** Number of callbacks that the connection has tried to start in that tick. */
   used = 0;
+  /** Number of callbacks that the connection may start in that tick. */
   share = 0;
   /** True while protocol_input is running and has not yet returned a packet. */
   inInput = false;
-  /** The reason for a close that the runtime initiated rather than the script. */
+  /** The close reason if the runtime, rather than the script, closed the connection. */
   refusal: string | null = null;
   /** Registry reference of the connection's Lua object, or 0 until a script first uses the object. */
   ref = 0n;
@@ -130,8 +130,8 @@ const USERDATA_BYTES = 8;
 /** Constants such as mix.null and mix.empty_array are light userdata whose pointer value is at most this number. */
 const LARGEST_CONSTANT = 1023;
 /**
- * The userdata stores the ID, address, context and context size, so the object stays usable after its connection
- * closes.
+ * Indexes of the userdata's user values. They hold the ID, address, context and context size, so the object stays
+ * usable after its connection closes.
  */
 const [ID_VALUE, ADDRESS_VALUE] = [1, 2];
 const VALUES = 4;

@@ -52,7 +52,7 @@ export function contextFunctions(
         }
       });
     },
-    /** Returns a new empty table, which is marked as an empty array if the argument is. */
+    /** Returns a new empty table. If the argument is marked as an array, so is the new table. */
     empty_like(L) {
       if (stack.isEmptyArray(L, 1)) stack.pushEmptyArray(L);
       else stack.createTable(L, 0, 0);
@@ -65,7 +65,7 @@ export function contextFunctions(
   };
 }
 
-/** Keys are compared as bytes. */
+/** Reads the context key argument as latin1, so that keys are compared byte for byte. */
 function keyAt(stack: Stack, L: number): string {
   return stack.checkBytes(L, 2).toString('latin1');
 }

@@ -16,7 +16,10 @@ const EMPTY = Buffer.alloc(0);
 export class Framing {
   /** The offset of the next `buf:read`. */
   position = 0;
-  /** The packet size that protocol_input announced. It is not called again until that many bytes have arrived. */
+  /**
+   * The packet size that protocol_input returned. protocol_input is not called again until that many bytes have
+   * arrived.
+   */
   private needed = 0;
   /** The buffered bytes are in the range from `start` to `end`. */
   private store: Buffer = EMPTY;
@@ -52,12 +55,12 @@ export class Framing {
     return this.length > 0 && this.length >= this.needed;
   }
 
-  /** Returns a borrowed view of all buffered bytes. */
+  /** Returns a view of all buffered bytes without copying them. */
   all(): Buffer {
     return this.store.subarray(this.start, this.end);
   }
 
-  /** Returns a borrowed view of the next `count` bytes, or null if fewer are buffered. */
+  /** Returns a view of the next `count` bytes without copying them, or null if fewer are buffered. */
   read(count: number): Buffer | null {
     if (count < 0 || this.position + count > this.length) return null;
     const from = this.start + this.position;

@@ -91,7 +91,7 @@ function readSubprotocol(
   return `on_handshake chose the subprotocol ${protocol}, which the client did not offer`;
 }
 
-/** Names that do not simply capitalize the letter after each hyphen. */
+/** Header names whose conventional spelling differs from capitalizing the first letter of each word. */
 const IRREGULAR_NAMES: ReadonlyMap<string, string> = new Map(
   [
     'Sec-WebSocket-Accept',

@@ -21,9 +21,15 @@ export interface HookCall {
    * as JSON.
    */
   readonly rawResult?: boolean;
-  /** Starts the function without waiting for the connection's other callbacks. The caller must await it before it reports the close. */
+  /**
+   * If true, the hook starts without waiting for the connection's other callbacks. The caller must wait for the hook to
+   * finish before it reports that the connection has closed.
+   */
   readonly concurrent?: boolean;
-  /** Called once, possibly synchronously. Null means that the hook failed and the error was logged. */
+  /**
+   * Receives the hook's results, or null if the hook failed and the error was logged. Called once, possibly
+   * synchronously.
+   */
   done(values: readonly HookResult[] | null): void;
 }
 

@@ -22,8 +22,8 @@ export interface ScriptHost extends Pick<Mesh, 'positionOf' | 'history' | 'prese
   /** The node-wide limit on unprocessed client input. If absent, only per-connection limits apply. */
   readonly unfinished?: InboundBudget;
   /**
-   * Calls `done` once, possibly synchronously. The caller must have validated the channel name. A pattern is passed
-   * under its internal name (core/pattern.ts).
+   * Subscribes the connection and calls `done` once, possibly synchronously. The caller must have validated the channel
+   * name. A pattern is passed under its internal name (core/pattern.ts).
    */
   subscribe(
     connection: ScriptConnection,
@@ -40,8 +40,8 @@ export interface ScriptHost extends Pick<Mesh, 'positionOf' | 'history' | 'prese
   /** Unsubscribes the connection from all its channels or all its patterns. */
   unsubscribeAll(connection: ScriptConnection, kind: 'channel' | 'pattern'): void;
   /**
-   * Takes ownership of `data`. Pass null for `done` if the delivery counts are not needed. Returns an error message, or
-   * null if the publish was accepted.
+   * Publishes a message and takes ownership of `data`. Pass null for `done` if the delivery counts are not needed.
+   * Returns an error message, or null if the publish was accepted.
    */
   publish(
     channel: string,

@@ -12,7 +12,10 @@ import { ScriptFiles } from './script-files.js';
 import type { ScriptInfo, ScriptOptions } from './script-options.js';
 import { loadVersion, type ScriptVersion, type VersionDeps } from './script-version.js';
 
-/** Polls per reloadSeconds. One poll detects a change, and the next confirms that writing has finished. */
+/**
+ * Number of polls per `reloadSeconds`. One poll detects a change, and the next confirms that the file is no longer
+ * being written.
+ */
 const POLLS_PER_INTERVAL = 2;
 
 export class Reloader {
@@ -95,7 +98,10 @@ export class Reloader {
     clearInterval(this.watch);
   }
 
-  /** `known` holds the current stamps of the previous version's files. */
+  /**
+   * Loads a new version and returns its error, or null. `known` holds the current change stamps of the previous
+   * version's files.
+   */
   private load(known: Stamps = new Map()): string | null {
     const { scheduler } = this.deps;
     const generation = ++this.attempts;

@@ -64,9 +64,11 @@ export class Scheduler<Owner> {
   private deferred: (() => void)[] = [];
   private readonly out: number;
   private closed = false;
-  /** The version that string methods currently come from. */
+  /** The script version whose `string` table currently provides the string methods. */
   private activeGeneration = 0;
-  /** Points string methods at a version (environment.ts). Must be set before the first callback. */
+  /**
+   * Points string methods at a script version's `string` table (environment.ts). Must be set before the first callback.
+   */
   activate: (generation: number) => void = NOOP;
 
   constructor(
@@ -359,7 +361,8 @@ const NOOP = (): void => undefined;
 const NIL_ERROR = /(?: a nil value(?: \((?:local|upvalue) '[^']*'\))?|, got nil\))$/;
 
 /**
- * Appends the traceback. An error without a position, such as a memory error, gets that of the innermost script line.
+ * Appends the traceback. An error without a file and line, such as a memory error, gets those of the innermost script
+ * frame.
  */
 function withPosition(message: string, trace: string): string {
   const lines = trace.split('\n').filter((line) => !line.includes('[?]') && !line.includes('[C]: in ?'));

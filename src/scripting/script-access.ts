@@ -6,9 +6,9 @@ import type { ServerConfig } from '../config/schema.js';
 import type { Log } from '../core/ports.js';
 
 export class ScriptAccess {
-  /** The usage of the running version. */
+  /** The sources and access settings that the running version uses. */
   usage: ScriptUsage = { sources: new Map(), optionsRead: new Set(), usesAccessModule: false };
-  /** Collects the usage of the version that is loading. It is null while callbacks run. */
+  /** Collects the access settings that a version uses while it loads. Null at all other times. */
   loading: { readonly optionsRead: Set<string>; usesAccessModule: boolean } | null = null;
 
   constructor(
@@ -21,7 +21,10 @@ export class ScriptAccess {
     this.loading = { optionsRead: new Set(), usesAccessModule: false };
   }
 
-  /** `sources` is null if the version failed to load. Returns why the version must be refused, or null. */
+  /**
+   * Finishes a load and returns the reason to reject the version, or null. `sources` is null if the version failed to
+   * load.
+   */
   endLoad(sources: ReadonlyMap<string, string> | null): string | null {
     const { loading } = this;
     this.loading = null;

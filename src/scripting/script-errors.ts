@@ -4,13 +4,14 @@ import { setBounded } from '../core/util/bounded-map.js';
 import { TokenBucket } from '../core/util/token-bucket.js';
 
 /**
- * Burst size and rate for logging errors. Further errors are only counted, and the next log entry reports their number.
- * A client can trigger thousands of errors per second, and each traceback can take kilobytes.
+ * Maximum burst of logged errors. Errors beyond the rate limit are only counted, and the next log entry reports their
+ * number. A client can trigger thousands of errors per second, and each traceback can take kilobytes.
  */
 const LOG_BURST = 100;
 const LOGGED_PER_SECOND = 1;
-/** Maximum number of distinct errors to retain, and the maximum length of each. */
+/** Maximum number of distinct errors to retain. */
 const MAX_RECENT_ERRORS = 20;
+/** Retained errors are truncated to this length. */
 const MAX_ERROR_LENGTH = 4000;
 
 export interface RecentError {

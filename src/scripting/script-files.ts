@@ -26,7 +26,7 @@ export type FoundModule = { readonly path: string } | { readonly problem: string
 
 export class ScriptFiles {
   readonly folder: string;
-  /** Stamps by path for every file that was read or looked up. The reloader watches these files. */
+  /** The change stamp of every file that was read or looked up, by path. The reloader watches these files. */
   readonly seen = new Map<string, string>();
   /** Source text by file name, in the order in which the files were read. */
   readonly sources = new Map<string, string>();
@@ -95,8 +95,8 @@ export class ScriptFiles {
   }
 
   /**
-   * Returns a file that has become empty since it was read. That suggests a full disk or an interrupted write, not a
-   * new version.
+   * Returns the path of a file that has become empty since it was read, if any. An emptied file suggests a full disk or
+   * an interrupted write rather than a new version.
    */
   emptied(): string | undefined {
     return [...this.nonEmpty].find(isEmpty);

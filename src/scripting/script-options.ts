@@ -28,8 +28,9 @@ export type ScriptOptions = Pick<ServerConfig, 'protocol' | 'bind' | 'entry' | '
   };
 
 export interface ScriptStats {
-  /** Numbers of callbacks that were started and that failed. */
+  /** Number of callbacks that have started. */
   readonly callbacks: number;
+  /** Number of callbacks that have failed. */
   readonly errors: number;
   /** Number of suspended callbacks. */
   readonly waiting: number;
@@ -52,7 +53,7 @@ export interface ScriptInfo {
   readonly version: string;
   /** Seconds since the running version was loaded. */
   readonly seconds: number;
-  /** The load error of the files on disk, or null if they are running. */
+  /** The error that prevents the files on disk from loading, or null if they are the running version. */
   readonly refused: string | null;
   /** Recent errors, newest first. */
   readonly latest: readonly RecentError[];

@@ -162,12 +162,13 @@ export class Script extends Callbacks {
   }
 }
 
-/** Registry references. */
+/** Registry references of the connection methods and the context setters. */
 interface Methods {
   /** The method table of connections. */
   readonly connectionMethodsRef: number;
-  /** The context setters that the API uses. */
+  /** The function that replaces a connection's context, for the API. */
   readonly setAll: number;
+  /** The function that sets one context key, for the API. */
   readonly setValue: number;
 }
 
@@ -197,7 +198,7 @@ function makeMethods(
 
 /**
  * Reports callback counts periodically, which is cheaper than a metrics call per message. Returns a function that stops
- * it.
+ * the reporting.
  */
 function reportCounts(scheduler: Scheduler<ConnectionState>, host: ScriptHost): () => void {
   const reported = new Map<string, number>();

@@ -5,7 +5,7 @@ import type { ScriptAccess } from '../script-access.js';
 import { ScriptError } from '../vm/stack.js';
 import type { ModuleFactory } from './module.js';
 
-/** The limit of `conn:set_user`. */
+/** Maximum length of a user ID, the same as for `conn:set_user`. */
 const MAX_USER_BYTES = 255;
 
 export function access(script: ScriptAccess): ModuleFactory {
@@ -22,7 +22,10 @@ export function access(script: ScriptAccess): ModuleFactory {
     };
     return {
       functions: {
-        /** () → whether clients need a token, and whether a publish rule is set. Raises an error for invalid settings. */
+        /**
+         * setup() returns whether clients need a token and whether a publish rule is set. Raises an error for invalid
+         * settings.
+         */
         'mix.access.setup'(L) {
           if (script.loading !== null) script.loading.usesAccessModule = true;
           try {
@@ -32,7 +35,10 @@ export function access(script: ScriptAccess): ModuleFactory {
             throw error instanceof MeshError ? new ScriptError(error.message) : error;
           }
         },
-        /** (token, current user or nil) → the user and `exp`, or nil and the reason. */
+        /**
+         * verify(token, current_user) returns the token's user and `exp` claim, or nil and the reason for the
+         * rejection. `current_user` may be nil.
+         */
         'mix.access.verify'(L) {
           const remoteAddress = connection()?.remoteAddress;
           const token = stack.optText(L, 1);
@@ -55,13 +61,19 @@ export function access(script: ScriptAccess): ModuleFactory {
             );
           });
         },
-        /** (action, channel, user or nil) → whether the rules allow it, or nil if the action has no rules. */
+        /**
+         * allows(action, channel, user) returns whether the rules allow the action, or nil if the action has no rules.
+         * `user` may be nil.
+         */
         'mix.access.allows'(L) {
           const action = stack.checkText(L, 1);
           if (action !== 'subscribe' && action !== 'publish') return pushFlag(L, null);
           return pushFlag(L, listener.allows(action, stack.checkText(L, 2), stack.optText(L, 3) ?? ''));
         },
-        /** (user or nil, client ID) → the limit if this publish exceeds it, otherwise nil. */
+        /**
+         * exceeded_rate(user, client_id) returns the rate limit if this publish exceeds it, and nil otherwise. `user`
+         * may be nil.
+         */
         'mix.access.exceeded_rate'(L) {
           const exceeded = listener.exceedsRate(stack.optText(L, 1) ?? '', stack.checkText(L, 2));
           return stack.pushTextOrNil(L, exceeded ? String(listener.policy.publishesPerSecond) : null);

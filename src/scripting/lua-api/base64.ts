@@ -1,7 +1,7 @@
 /** Strict Base64 with padding (RFC 4648, section 4). */
 import { LuaApiError } from './module.js';
 
-/** For larger inputs, the intermediate copies would use several times the VM's own memory. */
+/** Maximum input size. For larger inputs, the intermediate copies would use several times as much memory as the VM. */
 const MAX_BYTES = 16 * 1024 * 1024;
 
 export function base64Encode(bytes: Buffer): Buffer | LuaApiError {

@@ -51,7 +51,7 @@ interface Hop {
   method: string;
   url: URL;
   body: Buffer | undefined;
-  /** The script's headers. Credentials and cookies are sent only to the original origin. */
+  /** The headers that the script set. Credentials and cookies are sent only to the original origin. */
   headers: Map<string, string>;
   cookies: Map<string, string>;
 }
@@ -152,13 +152,14 @@ export class HttpClient {
   }
 }
 
-/** The idempotent methods (RFC 9110, 9.2.2), and the error codes of a connection that closed before the response. */
+/** The idempotent methods (RFC 9110, 9.2.2). */
 const IDEMPOTENT = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE']);
+/** The error codes of a connection that closed before the response arrived. */
 const CLOSED = new Set(['ECONNRESET', 'EPIPE']);
 /** Headers that would change the framing or the protocol of a shared connection. */
 const RESERVED_HEADERS = new Set(['transfer-encoding', 'keep-alive', 'upgrade', 'expect']);
 
-/** Returns null, and closes the connection, if the body is longer than `maxBytes`. */
+/** Reads the response body. If it is longer than `maxBytes`, closes the connection and returns null. */
 async function bodyOf(response: IncomingMessage, maxBytes: number): Promise<Buffer | null> {
   const chunks: Buffer[] = [];
   let bytes = 0;

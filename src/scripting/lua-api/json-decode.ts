@@ -35,10 +35,11 @@ export class JsonDecoder {
   private L = 0;
   private unescaped = new Uint8Array(256);
   /**
-   * Sizes of the previous object and array at each depth. Messages tend to have similar shapes, and presizing avoids
-   * rehashing.
+   * Number of fields in the previous object at each depth. Messages tend to have similar shapes, and presizing tables
+   * avoids rehashing.
    */
   private readonly fields = new Uint8Array(MAX_JSON_DEPTH + 1).fill(4);
+  /** Length of the previous array at each depth, for the same purpose. */
   private readonly elements = new Uint8Array(MAX_JSON_DEPTH + 1).fill(4);
 
   constructor(private readonly lua: Stack) {}

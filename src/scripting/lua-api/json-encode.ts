@@ -1,6 +1,6 @@
 /**
- * Encodes a value on the Lua stack as JSON into a reusable buffer. A value that JSON cannot represent causes an error
- * that includes its path. It is never substituted.
+ * Encodes a value on the Lua stack as JSON into a reusable buffer. A value that JSON cannot represent is never replaced
+ * with another; it causes an error that includes the value's path.
  */
 import type { Stack } from '../vm/stack.js';
 import { MAX_JSON_DEPTH, utf8Size } from './json-decode.js';
@@ -111,7 +111,8 @@ export class JsonEncoder {
   }
 
   /**
-   * Encodes the common case, in which `next` returns the keys in order. Otherwise restores the stack and returns false.
+   * Encodes an array whose keys `next` returns in order, which is the common case. If a key is out of order, restores
+   * the stack and returns false.
    */
   private orderedArray(at: number, depth: number): boolean {
     const { lua, L } = this;
@@ -261,8 +262,8 @@ export class JsonEncoder {
 }
 
 /**
- * In the dialect where null is nil, holes are encoded as null. An array may have as many holes as values, or this many
- * if that is more.
+ * In the `connmix` dialect, holes in an array are encoded as null. An array may have this many holes, or as many holes
+ * as it has values if that number is larger.
  */
 const MIN_ALLOWED_HOLES = 16;
 const MAX_RETAINED_BYTES = 1024 * 1024;

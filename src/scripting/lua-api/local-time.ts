@@ -17,7 +17,7 @@ export function utcOffset(time: number): number {
   return date + at.getHours() * 3600 + at.getMinutes() * 60 + at.getSeconds() - time;
 }
 
-/** The nearest offset within a year before (-1) or after (1) `time` that satisfies `wanted`. */
+/** Returns the nearest UTC offset that satisfies `wanted`, searching up to a year before (-1) or after (1) `time`. */
 function nearbyOffset(time: number, direction: -1 | 1, wanted: (offset: number) => boolean): number | undefined {
   for (let i = 1; i <= PROBES; i++) {
     const offset = utcOffset(time + direction * i * PROBE_STEP);
@@ -26,7 +26,10 @@ function nearbyOffset(time: number, direction: -1 | 1, wanted: (offset: number) 
   return undefined;
 }
 
-/** JavaScript has no daylight saving flag, so a time counts as DST if the clock is set back both before and after it. */
+/**
+ * JavaScript has no daylight saving flag, so a time counts as DST if a lower UTC offset occurs both in the year before
+ * it and in the year after it.
+ */
 export function isDaylightSaving(time: number): boolean {
   const offset = utcOffset(time);
   const isLower = (other: number): boolean => other < offset;
@@ -34,8 +37,9 @@ export function isDaylightSaving(time: number): boolean {
 }
 
 /**
- * Converts a wall-clock time, given as if it were UTC. `isDst` says whether the clock shows daylight saving time. Without it, a repeated
- * time means its first occurrence, and a skipped time is read with the offset before the transition.
+ * Converts a local wall-clock time, encoded as if it were UTC, to seconds since the epoch. `isDst` says whether the
+ * clock shows daylight saving time. If `isDst` is undefined, a repeated time means its first occurrence, and a skipped
+ * time is read with the offset from before the transition.
  */
 export function fromWallClock(wall: number, isDst: boolean | undefined): number {
   const [before, after] = [wall - utcOffset(wall - DAY), wall - utcOffset(wall + DAY)];
@@ -51,7 +55,7 @@ export function fromWallClock(wall: number, isDst: boolean | undefined): number 
   return wall - (nearbyOffset(time, -1, wanted) ?? nearbyOffset(time, 1, wanted) ?? offset + (isDst ? 3600 : -3600));
 }
 
-/** Each locale has abbreviations only for the zones of its own region. */
+/** The locales to try. Each locale has abbreviations only for the time zones of its own region. */
 const LOCALES = ['en-US', 'en-GB', 'en-AU', 'en-IN', 'en-ZA', 'ja-JP'];
 const abbreviations = new Map<string, string | undefined>();
 

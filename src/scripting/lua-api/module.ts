@@ -1,5 +1,5 @@
 /**
- * The interface for Lua API modules. Each module exports a `MakeModule` function, which index.ts lists. A synchronous
+ * The interface for Lua API modules. Each module exports a `ModuleFactory`, which index.ts lists. A synchronous
  * function reads its arguments from `stack` and pushes its results:
  *
  *   'mix.md5'(L) {

@@ -106,7 +106,7 @@ function timeOf(stack: Stack, L: number): number {
   const [year, month, day] = [field('year', undefined), field('month', undefined), field('day', undefined)];
   const [hour, min, sec] = [field('hour', 12), field('min', 0), field('sec', 0)];
   const isDst = stack.getField(L, 1, 'isdst') === LUA_TYPE.nil ? undefined : stack.toBoolean(L, -1) === 1;
-  // As in mktime, seconds outside their range are elapsed time, so they count correctly across a DST transition.
+  // As in mktime, seconds outside 0 to 59 are added as elapsed time, so the result is correct across a DST transition.
   const clockSec = Math.min(Math.max(sec, 0), 59);
   const seconds = fromWallClock(utcSeconds(year, month, day, hour, min, clockSec), isDst) + sec - clockSec;
   if (Number.isNaN(new Date(seconds * 1000).getTime()))

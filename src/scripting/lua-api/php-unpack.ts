@@ -10,7 +10,7 @@ export type Unpacked = Map<string | number, bigint | number | Buffer>;
 
 interface Step {
   readonly code: string;
-  /** -1 represents `*`. */
+  /** The repeat count or length, or -1 for `*`. */
   readonly count: number;
   readonly name: string;
 }
@@ -67,7 +67,7 @@ function readText(step: Step, input: Buffer, at: number, into: Unpacked): number
   into.set(key(step, 1, true), Buffer.from(input.subarray(at, end)));
   return at + size;
 }
-/** The trailing bytes that A strips: NUL, tab, line feed, carriage return and space. */
+/** The trailing bytes that the format code `A` strips: NUL, tab, line feed, carriage return and space. */
 const PADDING: ReadonlySet<number> = new Set([0, 9, 10, 13, 32]);
 
 function readHex(step: Step, input: Buffer, at: number, into: Unpacked): number | LuaApiError {

@@ -9,17 +9,17 @@ import type { Log, Meter } from '../../core/ports.js';
 import { LuaApiError } from './module.js';
 import { describeServer, NotReachable, RedisConnection } from './redis-connection.js';
 
-/** Nil, an integer, bytes, an error or a list. A list may contain errors. */
+/** A Redis reply: nil, an integer, bytes, an error or a list. A list may contain errors. */
 export type RedisReply = null | bigint | Buffer | LuaApiError | readonly RedisReply[];
 
 const FIRST_RETRY_MS = 100;
 const MAX_RETRY_MS = 2000;
-/** Wrong-server errors within this interval of each other count as consecutive. */
+/** WRONG_SERVER errors within this interval of each other count as consecutive. */
 const CONSECUTIVE_WINDOW_MS = 10_000;
 /** Limit on the total size of pending commands. */
 const MAX_PENDING_BYTES = 64 * 1024 * 1024;
 
-/** These commands change connection state, and pooled connections are shared. */
+/** Commands that scripts cannot use, because they change connection state and pooled connections are shared. */
 const UNSHAREABLE = new Set(
   'AUTH CLIENT DISCARD EXEC HELLO MONITOR MULTI PSUBSCRIBE PUNSUBSCRIBE QUIT RESET SELECT SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE SYNC PSYNC UNSUBSCRIBE UNWATCH WATCH'.split(
     ' ',
@@ -44,10 +44,9 @@ export class RedisPool {
   private failures = 0;
   /** True after the server has been logged as unreachable. */
   private isUnreachable = false;
-  /**
-   * Number of consecutive wrong-server errors, and the earliest time at which the next one replaces the connections.
-   */
+  /** Number of consecutive WRONG_SERVER errors. */
   private wrongServerErrors = 0;
+  /** The earliest time at which another WRONG_SERVER error may replace the connections. */
   private replaceAt = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -137,7 +136,7 @@ export class RedisPool {
     this.log.warn('Redis is not reachable', { name: this.config.name, addr: this.address, problem });
   }
 
-  /** Retires all connections after a wrong-server error, so that the next command resolves the address again. */
+  /** Retires all connections after a WRONG_SERVER error, so that the next command resolves the address again. */
   private replace(connection: RedisConnection, problem: string): void {
     const now = performance.now();
     if (now < this.replaceAt || !this.connections.includes(connection)) return;

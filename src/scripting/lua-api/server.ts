@@ -40,8 +40,8 @@ const MAX_MISSING_NAMES = 100;
 
 /**
  * Warns about misspelled options. The configuration accepts any option name, and a typo such as `subcribe` would allow
- * all subscriptions. After the script runs, the options that it did not read are compared with those that it looked up
- * and did not find.
+ * all subscriptions. After the script runs, the configured options that it never read are compared with the names that
+ * it looked up without finding.
  */
 function watchNames(configured: readonly string[], log: Log): (lookup: string) => void {
   const unread = new Set(configured);

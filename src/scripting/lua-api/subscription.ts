@@ -107,8 +107,8 @@ export function subscriptionMethods(
 }
 
 /**
- * Pushes the recovery result as the second return value. `now` includes messages that arrived before the script
- * resumed.
+ * Pushes the recovery result as the second return value. `now` is the channel's current position, which includes
+ * messages that arrived before the script resumed.
  */
 function pushRecovery(
   stack: Stack,

@@ -8,7 +8,7 @@ import { LuaApiError } from './module.js';
 /** A parsed query string. Keys are strings or integers, and values are strings or nested tables. */
 export type QueryTable = Map<string | number | bigint, string | QueryTable>;
 
-/** The largest index in each table, after which `[]` appends. */
+/** The largest integer index in each table. `[]` appends after that index. */
 type LastIndexes = Map<QueryTable, number>;
 
 /** Limits for one query string, similar to PHP's max_input_vars and max_input_nesting_level. */

@@ -1,7 +1,8 @@
 /**
  * Limits how long Lua may run without suspending. Lua calls a count hook at regular intervals. After the deadline,
- * every instruction raises an error, so a pcall around the loop cannot continue. One instruction can be slow, such as
- * comparing two huge strings, so the hook runs more often as the VM holds more large blocks.
+ * every instruction raises an error, so a script cannot keep running by catching the error with pcall. A single
+ * instruction can be slow, such as comparing two huge strings, so the hook runs more often when the VM holds more large
+ * memory blocks.
  */
 
 import { invariant } from '../../errors.js';
@@ -13,12 +14,14 @@ const MASK_COUNT = 8;
 /** Default number of instructions between clock checks. */
 const PERIOD = 1000;
 /**
- * The clock is also checked after this many coroutine switches, because a short coroutine never reaches its own hook
- * count.
+ * The clock is also checked after this many coroutine switches, because a short coroutine ends before its count hook
+ * runs.
  */
 const SWITCHES_PER_CHECK = 64;
 const MIN_PERIOD = 20;
-/** Maximum number of stripped runtime frames between a host function and the script line that called it. */
+/**
+ * Maximum number of stack frames to search for the calling script line. The runtime's own frames have no line numbers.
+ */
 const LEVELS = 5;
 /** Approximate number of bytes that instructions may process between clock checks. */
 const BYTES_PER_CHECK = 200_000_000;
@@ -28,7 +31,10 @@ export class CpuLimit {
   running = 0;
   /** True from when the limit is exceeded until the callback ends. */
   stopping = false;
-  /** The original error and its position. Later errors repeat it, so that they do not point to the line of a pcall. */
+  /**
+   * The first timeout error, with its file and line. Later errors repeat it, so that they do not point to the line of a
+   * pcall.
+   */
   private reason = '';
   private deadline = 0;
   private largeBytes = 0;
@@ -89,16 +95,16 @@ export class CpuLimit {
   }
 
   /**
-   * Checks the limit after a failed allocation. Each one costs a full collection, and a script can catch the error and
-   * retry.
+   * Checks the limit after a failed allocation. Each failure costs a full garbage collection, and a script can catch
+   * the error and retry.
    */
   onRefused(): void {
     if (this.running !== 0 && (this.stopping || this.isExpired())) this.stopSoon();
   }
 
   /**
-   * Tracks a resize in which the old or new size is large. A size of 0 means that the block is being allocated or
-   * freed.
+   * Tracks a memory block whose old or new size is large. The old size is 0 for an allocation, and the new size is 0
+   * when the block is freed.
    */
   onLarge(oldBytes: number, newBytes: number): void {
     const before = oldBytes >= LARGE_BLOCK_BYTES ? oldBytes : 0;
@@ -109,7 +115,7 @@ export class CpuLimit {
     else if (this.period < PERIOD) this.resetHook(this.running);
   }
 
-  /** True if the VM holds no large strings, so that thousands of comparisons are fast. */
+  /** True if the VM holds no large memory blocks, so even thousands of string comparisons finish quickly. */
   get quick(): boolean {
     return this.largeBytes === 0;
   }

@@ -20,8 +20,9 @@ const [STAR, PLUS, MINUS, QUESTION] = [42, 43, 45, 63];
 
 /** Matches one pattern against one subject. `match` returns the end of a match that starts exactly at `from`, or -1. */
 export class LuaPattern {
-  /** Captures of the last match: each has a start and a length, which is CAPTURE_POSITION for a position capture. */
+  /** The start offset of each capture in the last match. */
   readonly starts = new Int32Array(MAX_CAPTURES);
+  /** The length of each capture in the last match, or CAPTURE_POSITION for a position capture. */
   readonly lengths = new Int32Array(MAX_CAPTURES);
   level = 0;
   private depth = 0;

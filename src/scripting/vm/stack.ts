@@ -43,7 +43,7 @@ export class Stack {
   readonly checkStack: LuaExports['lua_checkstack'];
   readonly pushValue: LuaExports['lua_pushvalue'];
   readonly pushNil: LuaExports['lua_pushnil'];
-  /** Takes 0 or 1. */
+  /** Pushes a boolean, given as 0 or 1. */
   readonly pushBoolean: LuaExports['lua_pushboolean'];
   readonly pushInteger: LuaExports['lua_pushinteger'];
   /** Pushes a float. Use pushCount for counts and sizes, because an integral float can print as `1.0`. */
@@ -132,11 +132,11 @@ export class Stack {
     return this.int32At(this.out) >>> 0;
   }
 
-  /** Returns a borrowed view of VM memory. A Uint8Array is cheaper to create than a Buffer. */
+  /** Returns a view of VM memory without copying it. A Uint8Array is cheaper to create than a Buffer. */
   borrow(pointer: number, length: number): Uint8Array {
     return new Uint8Array(this.heap().buffer, pointer, length);
   }
-  /** Returns a borrowed view of a string argument. Raises "bad argument" for other types. */
+  /** Returns a view of a string argument without copying it. Raises "bad argument" for other types. */
   checkView(L: number, at: number): Uint8Array {
     const pointer = this.lua.luaL_checklstring(L, at, this.out);
     return this.borrow(pointer, this.lastLength());
@@ -304,7 +304,7 @@ export class Stack {
     return this.lua.lua_rawget(L, table);
   }
 
-  /** Pops a value into the registry and returns its reference. `release` frees the reference. */
+  /** Pops a value into the registry and returns its reference. `unref` frees the reference. */
   ref(L: number): number {
     return this.lua.luaL_ref(L, REGISTRY);
   }

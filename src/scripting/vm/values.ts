@@ -1,7 +1,10 @@
 /** Converts JSON values to Lua values, for context values from the API and for hook arguments. */
 import type { Stack } from './stack.js';
 
-/** Deeper values become null. Only token claims can be this deep, because presence `info` has the same depth limit. */
+/**
+ * Values nested deeper than this become null. Only token claims can exceed it, because presence `info` has the same
+ * depth limit.
+ */
 const MAX_DEPTH = 1000;
 
 /**

@@ -33,8 +33,9 @@ export class Vm {
   /** True if an allocation has failed since the last full collection between callbacks. */
   isOutOfMemory = false;
   private collectAbove: number;
-  /** Backoff for a nearly full VM: checks skipped since the last collection, and how many to skip before the next. */
+  /** Number of checks skipped since the last collection while the VM is nearly full. */
   private skippedChecks = 0;
+  /** Number of checks to skip before the next collection. It doubles while the VM stays nearly full. */
   private checksToSkip = 1;
 
   private constructor(

@@ -58,7 +58,8 @@ export interface LuaExports {
   lua_topointer(L: number, at: number): number;
   lua_touserdata(L: number, at: number): number;
   /**
-   * With `record` 0, returns a pointer to the name of parameter `n` of the function at the top, or 0 if there is none.
+   * If `record` is 0, returns a pointer to the name of parameter `n` of the function at the top of the stack, or 0 if
+   * there is no such parameter.
    */
   lua_getlocal(L: number, record: number, n: number): number;
   lua_error(L: number): number;
@@ -136,8 +137,8 @@ const PAGE_BYTES = 65536;
 
 /**
  * Offset of `allowhook` in lua_State, for which Lua has no API. Lua clears the field while a hook runs. If the hook
- * raises an error, only a pcall restores it, so CpuLimit restores it for a coroutine that died without one. Otherwise
- * later code on that thread, including __close handlers, could not be stopped.
+ * raises an error, only a pcall restores the field, so CpuLimit restores it for a coroutine that died outside a pcall.
+ * Otherwise later code on that thread, including __close handlers, could not be stopped.
  */
 export const ALLOW_HOOK_OFFSET = 7;
 
@@ -145,8 +146,9 @@ export const ALLOW_HOOK_OFFSET = 7;
 /** Allocations of at least this size are reported to JavaScript, which checks the CPU limit. */
 export const LARGE_BLOCK_BYTES = 65536;
 
-/** The largest block size that has a free list, and the size step between lists. */
+/** The largest block size that has a free list. */
 const SMALL_BYTES = 256;
+/** The difference in block size between consecutive free lists. */
 const STEP_BYTES = 16;
 /** Size of the array of free-list heads. The allocator's `lists` global must point to this many zeroed bytes. */
 export const LISTS_BYTES = (SMALL_BYTES / STEP_BYTES + 1) * 4;
