@@ -180,7 +180,11 @@ function frames(config: Config, report: Reporter): void {
   };
   must('api.maxBodyBytes', api.maxBodyBytes);
   must('presence.maxInfoBytes', config.presence.maxInfoBytes);
-  for (const [i, server] of servers.entries()) must(`servers.${i}.maxPayloadBytes`, server.maxPayloadBytes);
+  for (const [i, server] of servers.entries()) {
+    must(`servers.${i}.maxPayloadBytes`, server.maxPayloadBytes);
+    for (const [j, { limits }] of server.apps.entries())
+      must(`servers.${i}.apps.${j}.limits.maxDataBytes`, limits.maxDataBytes);
+  }
 }
 
 function ports({ cluster, api, servers }: Config, report: Reporter): void {

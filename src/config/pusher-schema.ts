@@ -3,7 +3,14 @@ import { isDeepStrictEqual } from 'node:util';
 import * as z from 'zod';
 import { file, flag, integer, SECRET_FILE, secret } from './fields.js';
 
-const WEBHOOK_EVENTS = ['member_added', 'member_removed', 'client_event', 'cache_miss'] as const;
+const WEBHOOK_EVENTS = [
+  'channel_occupied',
+  'channel_vacated',
+  'member_added',
+  'member_removed',
+  'client_event',
+  'cache_miss',
+] as const;
 
 const webhook = z.strictObject({
   url: z
@@ -41,7 +48,13 @@ const limits = z.strictObject({
     1_000_000,
     'users',
   ),
-  maxChannelDataBytes: integer('Maximum size of a presence member’s `channel_data`.', 1024, 16, 1024, 'bytes'),
+  maxChannelDataBytes: integer(
+    'Maximum size of a presence member’s `channel_data`. `presence.maxInfoBytes` also limits its `user_info`.',
+    1024,
+    16,
+    65_536,
+    'bytes',
+  ),
   maxUserIdLength: integer('Maximum length of a user ID.', 128, 1, 255, 'characters'),
   clientEventsPerSecond: integer(
     'Maximum number of client events from one connection in a second.',
@@ -112,6 +125,13 @@ export function pusherHistory(
       { channels: patterns('cache', 'private-cache', 'private-encrypted-cache'), size: 1, presence: false, ttlSeconds },
     ];
   });
+}
+
+/** Returns the channel patterns of the apps that have webhooks for occupied or vacated channels. */
+export function pusherOccupancy(servers: Servers): string[] {
+  return pusherApps(servers)
+    .filter(({ webhooks }) => webhooks.some(({ events }) => events.some((name) => name.startsWith('channel_'))))
+    .map(({ channelPrefix }) => `${channelPrefix}*`);
 }
 
 export function validatePusherApps(servers: Servers, report: (path: string, text: string) => void): void {

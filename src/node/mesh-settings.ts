@@ -4,7 +4,7 @@
  */
 import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
-import { pusherHistory } from '../config/pusher-schema.js';
+import { pusherHistory, pusherOccupancy } from '../config/pusher-schema.js';
 import type { Config } from '../config/schema.js';
 import type { MeshOptions } from '../core/mesh-options.js';
 
@@ -18,7 +18,10 @@ export function meshSettings(
       ...rule,
       ttlMs: ttlSeconds * 1000,
     })),
-    occupancy: { channels: config.occupancy.channels, graceMs: config.occupancy.graceSeconds * 1000 },
+    occupancy: {
+      channels: [...config.occupancy.channels, ...pusherOccupancy(config.servers)],
+      graceMs: config.occupancy.graceSeconds * 1000,
+    },
     tuning: {
       profile,
       ...ring,

@@ -5,6 +5,7 @@ import { App } from './app.js';
 import { AppService } from './app-service.js';
 import { createHandler } from './listener.js';
 import { memberSink } from './member-webhooks.js';
+import { occupancySink } from './occupancy-webhooks.js';
 import { serveSubscriberCounts } from './subscriber-counts.js';
 
 /** The apps of each node in this process. */
@@ -16,6 +17,7 @@ export const pusher: Adapter = {
     const services = configs.map((config) => new AppService(node, new App(config, configs)));
     servicesByNode.set(node, services);
     serveSubscriberCounts(node.mesh);
+    for (const service of services) node.mesh.onOccupancy(occupancySink(service));
     return { presence: memberSink(services) };
   },
   protocols: {

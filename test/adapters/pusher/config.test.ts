@@ -15,6 +15,8 @@ t.test('Pusher settings: incomplete and conflicting apps are refused', async (t)
   for (const [name, value] of Object.entries({ id: APP.id, key: APP.key, channelPrefix: '' }))
     t.throws(() => load([listener(APP), listener({ ...other, [name]: value })]), new RegExp(`1.apps.0.${name}`));
   t.throws(() => load([listener(APP)], { history: [{ channels: ['presence-a*'] }] }), /history.0.channels.0/);
+  const large = { ...APP, limits: { maxDataBytes: 2_000_000 } };
+  t.throws(() => load([listener(large)], { cluster: { maxFrameBytes: 2_000_000 } }), /limits.maxDataBytes/);
   t.equal(load([listener(APP), listener(APP, other)]).config.servers.length, 2, 'listeners may share an app');
 });
 

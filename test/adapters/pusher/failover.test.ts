@@ -55,6 +55,7 @@ t.test('Pusher: presence, webhooks and the cache survive a rolling restart', asy
   t.strictSame(await (await join(clients[0], 'cache-price')).events.next(), ['price', 42]);
   for (const client of clients) client.disconnect();
   await agree([], '');
+  await until(() => ROOMS.every((name) => hooks.of(name, 'channel_').at(-1) === 'channel_vacated'));
 });
 
 t.test('Pusher: member lists and webhooks converge after a partition', async (t) => {
@@ -78,23 +79,32 @@ t.test('Pusher: member lists and webhooks converge after a partition', async (t)
   await agree([], '');
 });
 
-t.test('Pusher: the users of a killed node leave once, unless they have another connection', async (t) => {
-  const [survivor, other, victim] = nodes;
-  const watcher = pusherJs(t, survivor, 'watcher');
-  const clients = [pusherJs(t, victim, 'gone'), pusherJs(t, victim, 'both'), pusherJs(t, other, 'both')];
-  await Promise.all(clients.flatMap((client) => ROOMS.map((name) => join(client, name))));
-  const rooms = await Promise.all(ROOMS.map((name) => join(watcher, name)));
-  await agree([watcher], 'both,gone,watcher');
-  await victim.end('SIGKILL');
-  await agree([watcher, clients[2]], 'both,watcher');
-  const sdk = backend(other);
-  await sdk.trigger(ROOMS, 'after', 1);
-  for (const [i, { events }] of rooms.entries()) {
-    t.strictSame(await events.first(2), [
-      ['pusher:member_removed', { id: 'gone', info: { name: 'GONE' } }],
-      ['after', 1],
-    ]);
-    t.strictSame(await query(sdk, `/channels/${ROOMS[i]}`, { info: 'user_count' }), { occupied: true, user_count: 2 });
-    t.notOk(hooks.of(ROOMS[i]).includes('member_removed both'));
-  }
-});
+t.test(
+  'Pusher: the users of a killed node leave once, unless they have another connection, and its channels are vacated',
+  async (t) => {
+    const [survivor, other, victim] = nodes;
+    const watcher = pusherJs(t, survivor, 'watcher');
+    const clients = [pusherJs(t, victim, 'gone'), pusherJs(t, victim, 'both'), pusherJs(t, other, 'both')];
+    await Promise.all(clients.flatMap((client) => ROOMS.map((name) => join(client, name))));
+    const rooms = await Promise.all(ROOMS.map((name) => join(watcher, name)));
+    await agree([watcher], 'both,gone,watcher');
+    await join(clients[0], 'only-here');
+    await until(() => hooks.of('only-here').length > 0);
+    await victim.end('SIGKILL');
+    await until(() => hooks.of('only-here').at(-1) === 'channel_vacated');
+    await agree([watcher, clients[2]], 'both,watcher');
+    const sdk = backend(other);
+    await sdk.trigger(ROOMS, 'after', 1);
+    for (const [i, { events }] of rooms.entries()) {
+      t.strictSame(await events.first(2), [
+        ['pusher:member_removed', { id: 'gone', info: { name: 'GONE' } }],
+        ['after', 1],
+      ]);
+      t.strictSame(await query(sdk, `/channels/${ROOMS[i]}`, { info: 'user_count' }), {
+        occupied: true,
+        user_count: 2,
+      });
+      t.notOk(hooks.of(ROOMS[i]).includes('member_removed both'));
+    }
+  },
+);

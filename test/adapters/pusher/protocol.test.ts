@@ -252,6 +252,27 @@ t.test('Pusher: the listener applies its path and limits, and can opt out of the
   t.equal(await client.closed, 4201);
 });
 
+t.test('Pusher: webhooks name channels without the prefix and omit those of other apps', async (t) => {
+  const hooks = await webhookReceiver(t);
+  const own = await startNode('own', {
+    servers: [
+      listener<object>(
+        { ...APP, channelPrefix: 'a.', webhooks: [{ url: hooks.url }] },
+        { ...OTHER, channelPrefix: 'a.b.' },
+      ),
+    ],
+  });
+  t.teardown(() => own.close());
+  await (await RawClient.connect(t, own, OTHER)).subscribe('foreign');
+  const client = await RawClient.connect(t, own);
+  await client.subscribe('presence-own', member(client, 'presence-own', '{"user_id":1}'));
+  await until(() => hooks.events.length >= 2);
+  t.strictSame(hooks.events.map(({ name, channel }) => `${name} ${channel}`).sort(), [
+    'channel_occupied presence-own',
+    'member_added presence-own',
+  ]);
+});
+
 t.test('Pusher: a webhook receives only its events, and drops those beyond maxPendingEvents', async (t) => {
   const hooks = await webhookReceiver(t);
   const webhooks = [{ url: hooks.url, events: ['client_event'], maxPendingEvents: 2 }];

@@ -7,6 +7,7 @@ import { APP, backend, join, listener, pusherJs, query, webhookReceiver } from '
 
 const hooks = await webhookReceiver(t);
 const nodes = await startMesh(3, {
+  occupancy: { graceSeconds: 0.1 },
   servers: [listener({ ...APP, clientEvents: true, webhooks: [{ url: hooks.url }] })],
 });
 t.teardown(() => Promise.all(nodes.map((node) => node.close())));
@@ -144,6 +145,20 @@ t.test('Pusher: a signed-in user receives user events until the backend terminat
   await until(() => clients.every(({ connection }) => connection.state === 'disconnected'));
   await sdk.trigger('presence-lobby', 'still', 1);
   t.strictSame(await events.next(), ['still', 1], 'a presence member that has not signed in stays connected');
+});
+
+t.test('Pusher: a channel is occupied and vacated once for the whole cluster', async (t) => {
+  for (const name of ['occupied', 'presence-occupied', 'private-cache-occupied']) {
+    const clients = nodes.map((node) => pusherJs(t, node));
+    await Promise.all(clients.map((client) => join(client, name)));
+    for (const client of clients) client.disconnect();
+    await until(() => hooks.of(name).includes('channel_vacated'));
+    t.strictSame(hooks.of(name, 'channel_'), ['channel_occupied', 'channel_vacated'], name);
+  }
+  t.notOk(
+    hooks.events.some(({ channel }) => channel.startsWith('#')),
+    'user channels are not reported',
+  );
 });
 
 t.test('Pusher: channel lists and counts cover all nodes', async (t) => {
