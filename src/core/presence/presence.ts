@@ -170,8 +170,9 @@ export class Presence {
     // Corrections are stored in the stream, and any member may become its leader, so all members must support them.
     if (this.deps.peers.lacking(PRESENCE_SYNC).length > 0) return done('intact');
     const leaderId = this.leaderOf(request.channel);
-    if (leaderId === undefined) done(null);
-    else this.correctRequest.send(leaderId, request, done);
+    if (leaderId !== undefined) return this.correctRequest.send(leaderId, request, done);
+    // If all members are leaving and none is joining, there will be no leader, and retries would delay the shutdown.
+    done(this.deps.peers.inView.some(({ isJoining }) => isJoining) ? null : 'intact');
   }
 
   private isAlive(boot: number): boolean {

@@ -1,5 +1,7 @@
 /** Tests occupied and vacated events in the simulator: scripted cases, then seeded runs with faults. */
+
 import t from 'tap';
+import { DEFAULTS } from '../../../src/core/mesh-options.js';
 import type { OccupancyEvent } from '../../../src/core/presence/occupancy.js';
 import { drawSwarm, type Swarm } from '../../../src/sim/scenario/swarm.js';
 import { Simulation } from '../../../src/sim/simulation.js';
@@ -132,6 +134,13 @@ t.test('Occupancy: events pause while an older node is a member, which receives 
   stage.left(3).run(5 * GRACE_MS);
   for (const channel of channels) t.strictSame(consumer.of(channel), ['occupied', 'vacated']);
   t.strictSame(consumer.of('room.new'), ['occupied']);
+});
+
+t.test('Occupancy: the last node leaves without waiting for a leader to accept its corrections', async (t) => {
+  const { stage } = setUp({ nodes: 1 });
+  stage.subscribed(0, 'room.1');
+  const began = stage.run(100).now;
+  t.ok(stage.left(0).now - began < DEFAULTS.leaveStepMs);
 });
 
 t.test('Occupancy: events alternate and end in the true state under seeded faults', async (t) => {
