@@ -140,7 +140,7 @@ const REDIS: readonly LuaRow[] = [
 ];
 
 t.test('CONNMIX Lua API: every documented function returns the expected result', async (t) => {
-  if (!hasRedis) t.comment('redis-server is not installed: the two rows of mix.redis were skipped');
+  if (!hasRedis) t.pass('the rows of mix.redis', { skip: 'redis-server is not installed' });
   for (const [documented, code, expected] of [...LUA, ...(hasRedis ? REDIS : [])]) {
     localClient.send(code.replace('"ID"', `"${localId}"`));
     const response = await localClient.text();

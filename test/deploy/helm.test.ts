@@ -40,7 +40,7 @@ t.test("Helm chart: has the package's version, and its templates use only define
   t.doesNotThrow(() => loadConfig({ settings: values.config as object }));
 });
 
-if (missing('helm', 'version')) t.comment('helm is not installed; the chart is not rendered');
+if (missing('helm', 'version')) t.pass('Helm chart: renders', { skip: 'helm is not installed' });
 else rendered();
 
 function rendered(): void {

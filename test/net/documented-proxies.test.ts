@@ -45,7 +45,8 @@ const TOOLS: readonly Tool[] = [
   },
   ...(missing(...TRAEFIK.versionCommand) ? [] : [TRAEFIK]),
 ];
-if (!TOOLS.includes(TRAEFIK)) t.comment('traefik is not installed; its configuration is not tested');
+if (!TOOLS.includes(TRAEFIK))
+  t.pass('Traefik: the documented configuration works', { skip: 'traefik is not installed' });
 
 const DOCS = readFileSync(new URL('../../docs/proxies.md', import.meta.url), 'utf8');
 

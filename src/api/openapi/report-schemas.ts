@@ -22,7 +22,7 @@ const figures = object({
 
 const link = {
   roundTripMs: millisecondsOrNull('Round-trip time in milliseconds.'),
-  lastCanaryMs: millisecondsOrNull('Milliseconds since a canary was last echoed over the data link.'),
+  lastCanaryMs: millisecondsOrNull('Milliseconds since the peer last answered a test message on the data link.'),
   queueBytes: count('Bytes queued for sending.'),
   dropped: count('Number of dropped messages.'),
 };

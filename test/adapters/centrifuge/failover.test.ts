@@ -89,7 +89,8 @@ t.test('Recovery: clients miss nothing when two nodes are killed in turn with SI
   while (received.length < count) await next(subscription, 'publication');
   const all = Array.from({ length: count }, (_, i) => i);
   t.strictSame(received, all);
-  if (inPython === null) return t.comment('centrifuge-python is not installed');
+  if (inPython === null)
+    return void t.pass('the Python client recovers', { skip: 'centrifuge-python is not installed' });
   await until(() => inPython.length >= count);
   t.strictSame(inPython, all);
 });

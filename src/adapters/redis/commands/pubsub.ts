@@ -76,7 +76,8 @@ function subscribe(kind: Kind, verb: string, client: CommandClient, [, ...names]
       const name = names[confirmed];
       // A repeated name is subscribed only once, so it shares the result of its first occurrence.
       const problem =
-        ended[confirmed] ?? (subscriptions.has(kind, name) ? null : 'the earlier subscribe to this name failed');
+        ended[confirmed] ??
+        (subscriptions.has(kind, name) ? null : `an earlier subscribe to the same channel or pattern failed`);
       if (problem !== null)
         client.writeReply(failure(`ERR cannot subscribe to '${name.toString().slice(0, 128)}': ${problem}`));
       else
