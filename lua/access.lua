@@ -1,4 +1,4 @@
--- Applies the `clients` section and the listener's `options` (docs/security.md) to connections:
+-- Applies the `clients` section and the listener's `options` (docs/authentication.md) to connections:
 --   clients.token.*              token_hmac_secret, …    clients must present a JSON Web Token
 --   clients.subscribe            subscribe               channels that clients may subscribe to; default: all
 --   clients.publish              publish                 channels that clients may publish to; default: none, except that a listener
@@ -57,11 +57,11 @@ function access.refusal(conn, action, channel)
   local user = conn:user()
   local allowed = mix.access.allows(action, channel, user)
   if allowed == false or (allowed == nil and action == "publish" and not is_local) then
-    return "clients may not " .. action .. " to " .. channel .. " (docs/security.md)"
+    return "clients may not " .. action .. " to " .. channel .. " (docs/authentication.md)"
   end
   if action ~= "publish" then return end
   if allowed == nil and conn:context_value("foreign_page") then
-    return "pages of other sites may not publish: set clients.publish to allow it (docs/security.md)"
+    return "pages of other sites may not publish: set clients.publish to allow it (docs/authentication.md)"
   end
   local limit = mix.access.exceeded_rate(user, conn:client_id())
   if limit then return "more than " .. limit .. " publishes per second" end

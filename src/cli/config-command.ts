@@ -7,6 +7,7 @@ import { Document, isMap, isScalar } from 'yaml';
 import { ConfigError } from '../config/errors.js';
 import { settings } from '../config/introspection.js';
 import { type Loaded, loadConfig, type Origins } from '../config/load.js';
+import { SCRYPT_HASH } from '../config/password-hash.js';
 import { isSecretName, redactUrls } from '../config/redact.js';
 import { documentedPath } from '../config/renamed.js';
 import type { Config } from '../config/schema.js';
@@ -118,6 +119,12 @@ export async function checkConfig(origins: Origins, print: Print, warn: Print): 
   const { problems: scriptProblems, warnings } = await checkScripts(loaded);
   const problems = [...checkTlsFiles(loaded), ...scriptProblems];
   for (const warning of warnings) warn(`warning: ${warning}`);
+  for (const [i, { username, passwordHash }] of loaded.config.access.users.entries()) {
+    if (passwordHash === '' || SCRYPT_HASH.test(passwordHash)) continue;
+    warn(
+      `warning: access.users.${i}.passwordHash is malformed, so "${username}" cannot log in; generate it with lumesh config hash`,
+    );
+  }
   if (problems.length > 0) throw new ConfigError(problems, loaded.files);
   print(`${origins.file} is valid`);
 }

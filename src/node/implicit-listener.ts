@@ -21,7 +21,7 @@ export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   '045267d75a0b1d70', // access.lua, 0.1.0
   'cb3c0ea25bfb3dfb', // rate.lua, 0.1.0
   '0f5b1c696b035607', // entry.websocket.lua
-  'f5fd052a2ceb44a5', // access.lua
+  '483ef0e8f9391523', // access.lua
   'fbcb70cfab2083b5', // rate.lua
 ]);
 

@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { checkConfig, hashPassword } from '../../src/cli/config-command.js';
 import { type Loaded, loadConfig } from '../../src/config/load.js';
 import { checkScripts } from '../../src/node/check-script.js';
 
@@ -62,4 +63,20 @@ t.test('Pusher listener: access settings are errors unless the listener opts out
   }
   t.match((await check(pusher('subscribe: a'))).errors, /option subscribe is not enforced with protocol pusher/);
   t.equal((await check(`clients: { subscribe: [a] }\n${pusher('inherit_clients: false')}`)).errors, '');
+});
+
+t.test('config check: warns about a malformed password hash without printing it', async (t) => {
+  const users = [
+    { username: 'ann', passwordHash: hashPassword('a') },
+    { username: 'bob', passwordHash: 'plain-text' },
+  ];
+  const warnings: string[] = [];
+  await checkConfig(
+    { settings: { servers: [], access: { users } } },
+    () => {},
+    (text) => warnings.push(text),
+  );
+  t.strictSame(warnings, [
+    'warning: access.users.1.passwordHash is malformed, so "bob" cannot log in; generate it with lumesh config hash',
+  ]);
 });

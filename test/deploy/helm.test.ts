@@ -53,6 +53,24 @@ function rendered(): void {
     t.strictSame(made.sort(byName), written.sort(byName));
   });
 
+  t.test('Helm chart: accepts a Pusher listener that opts out of client tokens', async (t) => {
+    const pusher = {
+      port: 6001,
+      protocol: 'pusher',
+      apps: [{ id: '1', key: 'k', secret: 's' }],
+      options: { inherit_clients: false },
+    };
+    const { ok, out } = helm(
+      'template',
+      'a',
+      chart,
+      ...SECRETS,
+      '--set-json',
+      `config.servers=${JSON.stringify([{ port: 6790 }, pusher])}`,
+    );
+    t.ok(ok, ok ? 'the chart renders' : out);
+  });
+
   t.test('Helm chart: passes lint and rejects unknown or missing values', async (t) => {
     t.match(helm('lint', '--strict', chart, ...SECRETS), { ok: true });
     t.match(helm('template', 'x', chart, ...ANONYMOUS), { ok: false, out: /set secrets\.cluster/ });

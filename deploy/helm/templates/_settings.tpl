@@ -19,7 +19,7 @@
 {{- toYaml $settings }}
 {{- end }}
 
-{{/* Fails if a listener runs a bundled script without a token key or a connect proxy. */}}
+{{/* Fails if a listener runs a bundled script without a token key or a connect proxy. Pusher listeners use their apps' secrets instead. */}}
 {{- define "lumesh.requireAuthentication" -}}
 {{- $shared := regexMatch "\"(hmacSecret|rsaPublicKey|ecdsaPublicKey|jwksUrl)(File)?\":\"[^\"]" (dig "clients" "token" dict . | toJson) }}
 {{- range .servers }}
@@ -27,7 +27,7 @@
 {{- $inherits := and $shared (not (regexMatch "\"inherit_clients\"(,\"value\")?:\"?false" $options)) }}
 {{- $own := regexMatch "\"(token_(hmac_secret|rsa_public_key|ecdsa_public_key|jwks_url)|connect_proxy)\"" $options }}
 {{- $bundled := regexMatch "^((/app/)?lua/entry\\..*)?$" (.entry | default "") }}
-{{- if and $bundled (not $inherits) (not $own) }}
+{{- if and $bundled (not $inherits) (not $own) (ne (toString .protocol) "pusher") }}
 {{- fail (printf "the listener on port %v would accept any client: set secrets.clientToken (openssl rand -hex 32) or config.clients.token, or set allowAnonymousClients=true" .port) }}
 {{- end }}
 {{- end }}
