@@ -33,7 +33,7 @@ export function frame(event: string, json = '{}', channel?: string): Buffer {
   return Buffer.from(JSON.stringify({ event, channel, data: json }));
 }
 
-/** As on Pusher, errors without a code of their own have the code null. */
+/** As on Pusher, the code is null unless the protocol defines one for the error. */
 export function errorFrame(message: string, code: number | null = null): Buffer {
   return Buffer.from(JSON.stringify({ event: 'pusher:error', data: { message, code } }));
 }
