@@ -53,7 +53,7 @@ export function checkEnforcement(
     const option = options.get(name);
     if (option === undefined || (option.value === '' && !RULE_OPTIONS.includes(name))) continue;
     if (protocol === 'pusher') {
-      errors.push(describeForPusher(option));
+      (option.inherited ? warnings : errors).push(describeForPusher(option));
       continue;
     }
     if (protocol === 'centrifuge' && [...ACCESS_OPTIONS, ...ANONYMOUS_OPTIONS].includes(name)) continue;
@@ -99,7 +99,9 @@ function intendedOption(name: string): string | null {
 
 /** A script cannot enforce anything on a Pusher listener, because its callbacks for single connections are not called. */
 function describeForPusher({ label, inherited }: ListenerOption): string {
-  const remove = inherited ? 'Set the listener option inherit_clients to false to accept this' : 'Remove the option';
+  const remove = inherited
+    ? 'Give each app a channelPrefix, and set the listener option inherit_clients to false to silence this warning'
+    : 'Remove the option';
   return `${label} is not enforced with protocol pusher, where anyone with the app key can subscribe to public channels. ${remove}`;
 }
 

@@ -5,6 +5,7 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 /** A value that consists of one reference and nothing else. */
 export const WHOLE_REFERENCE = /^\$\{[A-Za-z_]\w*(:-[^}]*)?\}$/;
 
+const UNTERMINATED_REFERENCE = /^\$\{[A-Za-z_]\w*$/;
 const ESCAPE_OR_REFERENCE = /\$\$\{|\$\{([A-Za-z_]\w*)([^}]*)\}/g;
 
 export interface Expansion {
@@ -23,6 +24,7 @@ export function readVariable(env: Environment, name: string): string {
 export function expandVariables(value: string, env: Environment): Expansion {
   const names: string[] = [];
   const errors: string[] = [];
+  if (UNTERMINATED_REFERENCE.test(value)) errors.push(`the variable reference has no closing brace; write \${NAME}`);
   const text = value.replace(ESCAPE_OR_REFERENCE, (_all, name: string | undefined, rest: string) => {
     if (name === undefined) return '${';
     names.push(name);

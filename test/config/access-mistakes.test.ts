@@ -54,15 +54,23 @@ t.test('clients.subscribe: a blank value is an error instead of allowing all cha
   t.throws(() => load('clients:\n  subscribe:\n  # - news\n'), /clients\.subscribe.*has no value; write \[\]/);
 });
 
-t.test('Pusher listener: access settings are errors unless the listener opts out of them', async (t) => {
+t.test('Variables: a reference without its closing brace is an error instead of becoming the key', async (t) => {
+  t.throws(() => load('clients:\n  token:\n    hmacSecret: ${JWT_SECRET\n'), /hmacSecret.*closing brace/);
+});
+
+t.test('Pusher listener: the clients section causes a warning, and an access option is an error', async (t) => {
   const pusher = (options: string) =>
     `servers: [{ protocol: pusher, apps: [{ id: 1, key: k, secret: s }], options: { ${options} } }]`;
   for (const clients of ['token: { hmacSecret: a }', 'subscribe: [a]', 'publishesPerSecond: 1']) {
-    const { errors } = await check(`clients: { ${clients} }\n${pusher('')}`);
-    t.match(errors, /clients\.\S+ is not enforced with protocol pusher.*inherit_clients/, clients);
+    const { errors, warnings } = await check(`clients: { ${clients} }\n${pusher('')}`);
+    t.equal(errors, '');
+    t.match(warnings, /clients\.\S+ is not enforced with protocol pusher.*inherit_clients/, clients);
   }
   t.match((await check(pusher('subscribe: a'))).errors, /option subscribe is not enforced with protocol pusher/);
-  t.equal((await check(`clients: { subscribe: [a] }\n${pusher('inherit_clients: false')}`)).errors, '');
+  t.strictSame(await check(`clients: { subscribe: [a] }\n${pusher('inherit_clients: false')}`), {
+    errors: '',
+    warnings: '',
+  });
 });
 
 t.test('config check: warns about a malformed password hash without printing it', async (t) => {
