@@ -8,6 +8,15 @@ import type { ModuleFactory } from './module.js';
 /** Maximum length of a user ID, the same as for `conn:set_user`. */
 const MAX_USER_BYTES = 255;
 
+/** Returns the reason to reject a valid token for `user`, or null. */
+function validateUser(user: string, currentUser: string | undefined): Rejected | null {
+  if (Buffer.byteLength(user) > MAX_USER_BYTES)
+    return new Rejected(`the user ID is longer than ${MAX_USER_BYTES} bytes`);
+  if (currentUser !== undefined && currentUser !== user)
+    return new Rejected('the token belongs to a different user', 'foreign');
+  return null;
+}
+
 export function access(script: ScriptAccess): ModuleFactory {
   const { listener } = script;
   return ({ stack, wait, connection }) => {
@@ -22,10 +31,7 @@ export function access(script: ScriptAccess): ModuleFactory {
     };
     return {
       functions: {
-        /**
-         * setup() returns whether clients need a token and whether a publish rule is set. Raises an error for invalid
-         * settings.
-         */
+        /** setup() returns whether a token is required and whether a publish rule is set. It raises setting errors. */
         'mix.access.setup'(L) {
           if (script.loading !== null) script.loading.usesAccessModule = true;
           try {
@@ -49,10 +55,8 @@ export function access(script: ScriptAccess): ModuleFactory {
               resume((L) => {
                 if (verified instanceof Rejected) return reject(L, verified, remoteAddress);
                 const { user, claims } = verified;
-                if (Buffer.byteLength(user) > MAX_USER_BYTES)
-                  return reject(L, new Rejected(`the user ID is longer than ${MAX_USER_BYTES} bytes`), remoteAddress);
-                if (currentUser !== undefined && currentUser !== user)
-                  return reject(L, new Rejected('the token belongs to a different user', 'foreign'), remoteAddress);
+                const rejected = validateUser(user, currentUser);
+                if (rejected !== null) return reject(L, rejected, remoteAddress);
                 stack.pushText(L, user);
                 if (typeof claims.exp === 'number') stack.pushNumber(L, claims.exp);
                 else stack.pushNil(L);
@@ -70,10 +74,7 @@ export function access(script: ScriptAccess): ModuleFactory {
           if (action !== 'subscribe' && action !== 'publish') return pushFlag(L, null);
           return pushFlag(L, listener.allows(action, stack.checkText(L, 2), stack.optText(L, 3) ?? ''));
         },
-        /**
-         * exceeded_rate(user, client_id) returns the rate limit if this publish exceeds it, and nil otherwise. `user`
-         * may be nil.
-         */
+        /** exceeded_rate(user or nil, client_id) returns the rate limit if this publish exceeds it, or nil. */
         'mix.access.exceeded_rate'(L) {
           const exceeded = listener.exceedsRate(stack.optText(L, 1) ?? '', stack.checkText(L, 2));
           return stack.pushTextOrNil(L, exceeded ? String(listener.policy.publishesPerSecond) : null);
