@@ -15,7 +15,7 @@ t.test('schema: timer durations are below 2^31 ms, above which a timer fires imm
   const times = settings().filter(({ unit }) => unit === 's' || unit === 'ms');
   const msOf = ({ expected, unit }: (typeof times)[number]) =>
     Number(/ to ([0-9.]+)$/.exec(expected)?.[1]) * (unit === 's' ? 1000 : 1);
-  t.same(
+  t.strictSame(
     times.filter((one) => !(msOf(one) < 2 ** 31)).map(({ path }) => path),
     FOR_NO_TIMER,
   );
