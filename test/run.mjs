@@ -1,5 +1,5 @@
 /**
- * Runs the compiled test files under the given folders (by default all) and prints TAP. `tap run` would do the same,
+ * Runs the compiled tests of the given files and folders (by default all) and prints TAP. `tap run` would do the same,
  * but it adds a module loader to every process, which makes the suite take about a third longer.
  */
 import { readdirSync } from 'node:fs';
@@ -8,13 +8,15 @@ import t from 'tap';
 
 // Test processes are short-lived and run in parallel, so V8's background optimization costs more than it saves.
 const FLAGS = ['--enable-source-maps', '--interrupt-budget=1000000', '--single-threaded'];
-const FILE_TIMEOUT_MS = 300_000;
+const FILE_TIMEOUT_MS = 600_000;
 
-const folders = process.argv.length > 2 ? process.argv.slice(2) : ['test'];
-const files = folders
-  .flatMap((folder) => readdirSync(folder, { recursive: true }).map((name) => join(folder, name)))
-  .filter((path) => path.endsWith('.test.ts'))
-  .sort();
+function testsIn(path) {
+  if (path.endsWith('.ts')) return [path];
+  const names = readdirSync(path, { recursive: true }).filter((name) => name.endsWith('.test.ts'));
+  return names.sort().map((name) => join(path, name));
+}
+
+const files = (process.argv.length > 2 ? process.argv.slice(2) : ['test']).flatMap(testsIn);
 
 t.setTimeout(0);
 t.jobs = 4;

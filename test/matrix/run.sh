@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the committed tests on several Node.js versions, each in its own Debian 13 chroot, which provides a recent glibc.
 #
-#   test/matrix/run.sh [NODE_MAJOR…] [-- TAP_ARGUMENT…]       default: 22 24 26, all tests
+#   test/matrix/run.sh [NODE_MAJOR…] [-- TEST_PATH…]          default: 22 24 26, all tests
 #
 # Requires root, debootstrap and npm. Node.js is installed from the npm registry, and Debian from the mirror in the
 # host's apt sources. Prints one result line per version, and exits with 1 if any version failed.
@@ -63,7 +63,7 @@ for version in "${versions[@]}"; do
   install_node "$root" "$version"
   mkdir "$root/project"
   git -C "$here" archive HEAD | tar -x -C "$root/project"
-  if inside "$root" npm ci --no-audit --no-fund && inside "$root" npm run --silent pretest && inside "$root" npx tap --reporter=terse "$@"; then
+  if inside "$root" npm ci --no-audit --no-fund && inside "$root" npm run --silent pretest && inside "$root" node test/run.mjs "$@"; then
     results+=("passed on Node.js $(inside "$root" node --version), glibc $(inside "$root" ldd --version | head -1 | grep -oE '[0-9.]+$')")
   else
     results+=("FAILED on Node.js $version")
