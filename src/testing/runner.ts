@@ -11,7 +11,7 @@ export interface RunOptions {
   readonly origins: Origins;
   /** Only tests whose names contain this text run. */
   readonly filter: string;
-  /** How long one operation waits. */
+  /** The timeout of each operation in a test, such as waiting for a message. */
   readonly timeoutSeconds: number;
 }
 

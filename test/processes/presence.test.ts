@@ -81,7 +81,7 @@ t.test(
     ]);
     t.teardown(() => cluster.stop());
     const { nodes } = cluster;
-    /** Waits until all nodes and the webhook agree on the same `clients` members for each channel. */
+    /** Waits until all nodes and the webhook list the same members for each channel, `clients` in number. */
     const agree = (clients: number) =>
       until(async () => {
         const alive = nodes.filter(({ isUp }) => isUp);

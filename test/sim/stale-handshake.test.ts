@@ -29,7 +29,7 @@ function relayed(stage: Stage): void {
   stage.run(50);
 }
 
-/** Breaks the session through n2, which leaves n1 without a route to n3. */
+/** Breaks the session that n2 relays, so that n1 has no route to n3. */
 function relayLost(stage: Stage): void {
   stage.sim.cluster.reset(stage.site(0), stage.site(1));
   stage.until('n1 has lost the session through n2', () => !connected(stage));

@@ -280,7 +280,7 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
     this.bodyChunks = [];
     this.bodyBytes += sliceBytes;
     if (request.message.complete) return this.completeRequest(request, chunk);
-    // Chunk framing extends the deadline only for a discarded body, which is limited to maxBodyBytes below.
+    // Each body byte extends the deadline. Framing bytes count only if the body is discarded, up to maxBodyBytes.
     this.deadline += (this.responded ? sliceBytes : chunk.length) / MIN_BYTES_PER_MS;
     if (chunk.length > 0) request.pushBody(chunk, false);
     if (!this.responded && chunk.length > 0)

@@ -48,7 +48,7 @@ export class Peer {
 
   /** The view digest that the peer announced in this session, or an empty string. */
   readonly announced: string = '';
-  /** The view digest for which the peer sent its sync barrier in this session, or an empty string. */
+  /** The digest of the view for which the peer has sent all its registrations. Empty if it has not done so yet. */
   readonly synced: string = '';
   /** The last digest of this node's view that the peer acknowledged in this session, or an empty string. */
   readonly acked: string = '';

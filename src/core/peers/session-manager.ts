@@ -262,8 +262,8 @@ export class SessionManager {
   }
 
   /**
-   * Returns true if a session with this number or a higher one has already begun. Even if that session is lost, this
-   * handshake and the frames after it carry outdated interest and messages.
+   * Returns true if a session with the handshake's number or a higher one has already begun. Even if that session is
+   * lost, it has replaced the registrations and messages that would follow this handshake.
    */
   private isSuperseded({ self, session }: Hello | Accept): boolean {
     const peer = this.peers.find(self.nodeId);

@@ -73,7 +73,7 @@ export class Occupancy implements PresenceSink {
     this.subscriptions.set(name, count + 1);
     if (count > 0) return;
     this.localPresence.setIdentityOn(this.member, NODE_IDENTITY, [occupancyKeyOf(name)]);
-    // This logs the warning if the leader is an older node, which cannot.
+    // Called to log that events are paused, because a leader on an older release would not log it.
     this.isPaused();
   }
 

@@ -236,8 +236,8 @@ export class SubscriptionRegistry {
   }
 
   /**
-   * Removes a subscription. A pending subscribe ends with `why` after the removal, so its callback can retry
-   * immediately.
+   * Removes a subscription. A pending subscribe fails with the outcome `why` after the removal, so its callback
+   * can retry immediately.
    */
   unsubscribe(subscriber: Subscriber, name: string, why = CLOSED): boolean {
     const channel = this.channels.find(name);

@@ -21,7 +21,7 @@ export const PROFILES = [
   'history-small',
   'history-keys',
   'history-removed',
-  // Presence profiles: crashes; partitions and false death notices.
+  // The first presence profile has crashes. The second has partitions and nodes that are wrongly declared dead.
   'presence',
   'presence-split',
 ] as const;

@@ -95,7 +95,7 @@ export interface Frame {
   readonly data: unknown;
 }
 
-/** A client that shows the frames as they are sent. */
+/** A plain WebSocket client that exposes the server's frames without interpreting them. */
 export class RawClient {
   readonly frames = new Arrivals<string>();
   readonly closed: Promise<number>;

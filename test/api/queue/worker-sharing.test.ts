@@ -1,4 +1,4 @@
-/** Tests lending, returning and worker failure for queues shared between workers. */
+/** Tests how workers pass queue messages to each other, and what happens when a worker fails. */
 import t from 'tap';
 import type { Consumer } from '../../../src/api/queue/consumer.js';
 import { Queue } from '../../../src/api/queue/queue.js';

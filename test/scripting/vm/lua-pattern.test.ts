@@ -9,7 +9,7 @@ import fc from '../../property.js';
 
 const silent = { debug() {}, info() {}, warn() {}, error() {} };
 
-/** Returns a function that runs a string call with both the interruptible matcher and the built-in one. */
+/** Returns a function that calls a Lua string function with both the interruptible and the built-in matcher. */
 async function createComparer(): Promise<
   (call: string, args: readonly (string | number | boolean)[]) => { ours: string; native: string }
 > {

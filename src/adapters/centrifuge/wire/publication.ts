@@ -60,7 +60,7 @@ interface Publisher {
   readonly subscriptions: ReadonlyMap<string, { readonly info: Payload | null }>;
 }
 
-/** Returns headers with the publisher's info for the channel. */
+/** Returns the encoded message headers that carry the publisher's identity and info on the channel. */
 export function infoOf({ user, socket, info, subscriptions }: Publisher, channel: string): string {
   const chan_info = subscriptions.get(channel)?.info ?? undefined;
   return writeJson({ info: { user, client: socket.id, conn_info: info ?? undefined, chan_info } });
