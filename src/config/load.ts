@@ -300,7 +300,7 @@ function certificateFiles({ cluster, api, servers }: Config): string[] {
   return [cluster.tls.ca, ...pairs.flatMap(({ cert, key }) => [cert, key])].filter((file) => file !== '');
 }
 
-/** Returns the source of the first setting under `path`, or otherwise that of the nearest ancestor of `path`. */
+/** Returns the source of the most specific setting that lies under `path` or contains it. */
 function nearestSource(path: string, sources: ReadonlyMap<string, string>): string | undefined {
   const near = [...sources].filter(([known]) => known.startsWith(`${path}.`) || path.startsWith(`${known}.`));
   return near.sort(([a], [b]) => a.length - b.length).at(-1)?.[1];
