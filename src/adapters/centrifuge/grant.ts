@@ -1,6 +1,7 @@
 /** The properties that a token or a callback grants to a subscription or a connection. */
 import { stringifyBigIntJson } from '../../core/util/bigint-json.js';
 import { type Override, readOverride } from './override.js';
+import { isObject } from './wire/json.js';
 import { Payload } from './wire/payload.js';
 
 export interface Grant {
@@ -67,8 +68,4 @@ const textOf = (value: unknown): string => (value === undefined || value === nul
 function payloadOf(json: string, base64: unknown): Payload | null {
   if (typeof base64 === 'string' && base64 !== '') return Payload.ofBase64(base64);
   return json === '' || json === 'null' ? null : Payload.ofText(json);
-}
-
-function isObject(value: unknown): value is Claims {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

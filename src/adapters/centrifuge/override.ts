@@ -1,4 +1,5 @@
 /** The `override` object of a token, a callback result or a server API call, which changes channel options for one subscription. */
+import { isObject } from './wire/json.js';
 
 const NAMES = ['presence', 'join_leave', 'force_push_join_leave', 'force_recovery', 'force_positioning'] as const;
 
@@ -43,8 +44,4 @@ export function overrideProblem(rules: ChannelRules, channel: string, override: 
   if (override.force_positioning === false && override.force_recovery !== false && rules.hasHistory(channel))
     return 'override.force_positioning can be false only if override.force_recovery is also false';
   return null;
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

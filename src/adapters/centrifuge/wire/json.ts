@@ -125,7 +125,8 @@ function invalidField(path: readonly string[], what: string): Malformed {
   return new Malformed(`${path.join('.').slice(0, 60)} must be ${what}`);
 }
 
-function isObject(value: unknown): value is Raw {
+/** Returns true for a JSON object, and false for null and arrays. */
+export function isObject(value: unknown): value is Raw {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
