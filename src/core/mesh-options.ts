@@ -261,7 +261,18 @@ export interface HistoryRule {
   readonly ttlMs: number;
   /** Enables presence on these channels. */
   readonly presence?: boolean;
+  /** Stores the messages on disk before they are acknowledged. It requires `Ports.store`. */
+  readonly durable?: boolean;
 }
+
+export interface StorageOptions {
+  /** The number of nodes with empty disks that must meet to start a new cluster. */
+  readonly bootstrap: number;
+  /** How long a restarted cluster waits for all its former members before it continues with a majority. */
+  readonly coldStartMs: number;
+}
+
+export const STORAGE_DEFAULTS: StorageOptions = { bootstrap: 3, coldStartMs: 30_000 };
 
 export interface MeshOptions {
   readonly node: NodeIdentity;
@@ -269,6 +280,8 @@ export interface MeshOptions {
   /** The history policies. Without any, no channel has history. */
   readonly history?: readonly HistoryRule[];
   readonly occupancy?: OccupancyOptions;
+  /** Applies if the node has a store. */
+  readonly storage?: Partial<StorageOptions>;
 }
 
 export interface OccupancyOptions {

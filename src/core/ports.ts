@@ -4,6 +4,7 @@
  */
 import type { EventName } from './events.js';
 import type { Frame } from './frames/index.js';
+import type { Store } from './history/durable/store.js';
 import type { Message } from './message.js';
 import type { CounterName, HistogramName } from './metrics.js';
 
@@ -206,4 +207,6 @@ export interface Ports {
   readonly sockets: LocalDelivery;
   readonly log: Log;
   readonly meter: Meter;
+  /** Absent if the node has no data directory. */
+  readonly store?: Store;
 }

@@ -1,0 +1,61 @@
+/** The state of durable history on one node, for the admin API, metrics and the simulator. */
+
+import type { Disk, RosterMember } from './roster.js';
+
+/** Why the cluster cannot form a roster. All durable channels wait until it can. */
+export interface RosterObstacle {
+  /**
+   * - `bootstrap`: fewer than `storage.bootstrap` nodes with empty disks have met.
+   * - `damaged`: no node knows a roster, and `nodes` replaced damaged stores.
+   * - `cold_start`: the cluster waits briefly for `nodes` after a restart.
+   * - `majority`: too few voters are present; `nodes` are the missing ones.
+   * - `members`: too few nodes remain to store replicas.
+   * - `no_storage`: `nodes` have no data directory or run an older release.
+   * - `foreign`: `nodes` hold the data of different clusters.
+   * - `duplicate_disk`: `nodes` use copies of one data directory.
+   * - `unreachable`: `nodes` did not respond.
+   */
+  readonly reason:
+    | 'bootstrap'
+    | 'damaged'
+    | 'cold_start'
+    | 'majority'
+    | 'members'
+    | 'no_storage'
+    | 'foreign'
+    | 'duplicate_disk'
+    | 'unreachable';
+  readonly nodes: readonly string[];
+  /** An explanation for operators that names the nodes and the remedy. */
+  readonly text: string;
+}
+
+export interface StorageStatus {
+  readonly diskId: string;
+  /** Null until this node has accepted a roster. */
+  readonly clusterId: string | null;
+  /**
+   * - `waiting`: no roster is active, so all durable channels wait.
+   * - `degraded`: some channels wait because all their replicas are missing.
+   * - `transferring`: channels are served while they move to a new roster.
+   * - `settled`: all channels are on the current roster.
+   */
+  readonly state: 'waiting' | 'degraded' | 'transferring' | 'settled';
+  /** Set in the `waiting` state, unless a roster is about to form. */
+  readonly obstacle: RosterObstacle | null;
+  /** The number and members of the newest roster that this node has accepted. The number is 0 if there is none. */
+  readonly term: number;
+  readonly members: readonly RosterMember[];
+  /** The disks of the open rosters that are neither present nor forgotten. */
+  readonly missing: readonly Disk[];
+  /** The nodes whose disk or `historyBytes` is full. Channels with a replica on them refuse publishes. */
+  readonly full: readonly string[];
+  /** True if this node started with a damaged store, which was moved aside. */
+  readonly wasDamaged: boolean;
+  /** The channels with a replica on this node, their messages, and the memory that they use. */
+  readonly channels: number;
+  readonly entries: number;
+  readonly bytes: number;
+  /** The number of channels with a replica on this node that cannot be served. */
+  readonly waitingChannels: number;
+}
