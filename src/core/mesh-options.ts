@@ -7,6 +7,8 @@ export interface NodeIdentity {
   /** The host:port of the HTTP API, for operators and tools. May be empty. */
   readonly api: string;
   readonly version: string;
+  /** The failure domain of the node, such as its machine. Replicas are spread over zones. Defaults to the node ID. */
+  readonly zone?: string;
   /** The protocol features that the node announces. Defaults to all of features.ts; an empty list behaves like release 0.1.0. */
   readonly features?: readonly string[];
 }

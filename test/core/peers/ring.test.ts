@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import HashRing from 'hashring';
 import t from 'tap';
 import { hash128 } from '../../../src/core/peers/hash128.js';
@@ -108,6 +109,68 @@ t.test('Ring: accepts node IDs that have a special meaning in hashring', async (
   const ring = new Ring(odd, shape);
   const seen = new Set(channels.flatMap((channel) => ring.owners(channel)));
   t.strictSame([...seen].sort(), odd);
+});
+
+/** Returns a ring whose zones have the given numbers of members. */
+function zonedRing(sizes: readonly number[], replicas = 3): { ring: Ring; zones: Map<string, string> } {
+  const names = sizes.flatMap((size, zone) => Array<string>(size).fill(`zone-${zone}`));
+  const zones = new Map(names.map((zone, i) => [`node-${i}`, zone]));
+  return { ring: new Ring([...zones.keys()].sort(), { ...shape, replicas }, zones), zones };
+}
+
+t.test('Ring: spreads replicas evenly over zones and keeps the leader and the owners', async (t) => {
+  const cases: [sizes: number[], replicas: number, spread: string][] = [
+    [[4, 4], 3, '1,2'],
+    [[11, 1], 3, '1,2'],
+    [[4, 4, 4], 3, '1,1,1'],
+    [[9, 1, 1, 2], 3, '1,1,1'],
+    [[5, 5], 4, '2,2'],
+    [[6, 6, 1], 5, '1,2,2'],
+    [[2, 1], 5, '1,2'],
+    [[4, 4], 1, '1'],
+  ];
+  for (const [sizes, replicas, spread] of cases) {
+    const { ring, zones } = zonedRing(sizes, replicas);
+    const plain = new Ring([...zones.keys()].sort(), { ...shape, replicas });
+    const spreads = ring.replicaSets().map((list) => {
+      const used = [...new Set(list)].map((id) => zones.get(id));
+      return [...new Set(used)].map((zone) => used.filter((other) => other === zone).length).sort();
+    });
+    t.strictSame([...new Set(spreads.map(String))], [spread], `zones of ${sizes}, ${replicas} replicas`);
+    t.ok(channels.every((channel) => ring.replicas(channel)[0] === plain.replicas(channel)[0]));
+    t.ok(channels.every((channel) => `${ring.owners(channel)}` === `${plain.owners(channel)}`));
+  }
+});
+
+t.test('Ring: zones change nothing if all members share one or no two members do', async (t) => {
+  for (const sizes of [[5], [1, 1, 1, 1, 1]]) {
+    const { ring, zones } = zonedRing(sizes);
+    const plain = new Ring([...zones.keys()], shape);
+    t.ok(channels.every((channel) => `${ring.replicas(channel)}` === `${plain.replicas(channel)}`));
+  }
+});
+
+t.test('Ring: replicaSets returns exactly the lists that channels can have', async (t) => {
+  for (const sizes of [[4], [2, 2], [3, 1, 1], []]) {
+    const { ring } = zonedRing(sizes);
+    const seen = new Set(channels.map((channel) => `${ring.replicas(channel)}`));
+    t.strictSame(ring.replicaSets().map(String).sort(), [...seen].sort(), `zones of ${sizes}`);
+  }
+});
+
+// Durable history recomputes placement from member lists on disk. Do not update these values: a different placement
+// needs a new storage format.
+t.test('Ring: placement is fixed, because it is part of the storage format', async (t) => {
+  const fingerprint = (sizes: number[], replicas: number): string => {
+    const { ring } = zonedRing(sizes, replicas);
+    const placement = JSON.stringify([...channels, 'zürich', ''].map((channel) => ring.replicas(channel)));
+    return createHash('sha256').update(placement).digest('hex').slice(0, 16);
+  };
+  t.strictSame(zonedRing([4, 4]).ring.replicas('orders.1'), ['node-6', 'node-2', 'node-4']);
+  t.equal(fingerprint([5], 3), 'a4c9bf69f17e1372');
+  t.equal(fingerprint([4, 4], 3), 'af62bab6b3d68f56');
+  t.equal(fingerprint([9, 1, 1, 2], 3), '91abfe7a056922b8');
+  t.equal(fingerprint([6, 6, 1], 5), 'ae60371f0e77fb0d');
 });
 
 t.test('hash128: returns fixed values, so that all versions compute the same owners', async (t) => {
