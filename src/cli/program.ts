@@ -73,6 +73,7 @@ function program(): Command {
   application(root);
   clients(root);
   monitoring(root);
+  storage(root);
   configuration(root);
   root
     .command('sim')
@@ -262,6 +263,10 @@ function monitoring(root: Command): void {
     .option('--raw', 'do not escape control characters in messages')
     .option('--wait <seconds>', 'time to wait for the connection, and for replies after the input ends', seconds, 10)
     .action(async (url, options) => (await import('./connect.js')).connect(url, options, print, printError));
+}
+
+function storage(root: Command): void {
+  root.command('storage').description('inspect and repair the storage of durable channels');
 }
 
 function withTlsOptions(command: Command): Command {
