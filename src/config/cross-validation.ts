@@ -4,6 +4,7 @@ import { nearest } from './errors.js';
 import { HOST_PORT } from './fields.js';
 import { pusherHistory, validatePusherApps } from './pusher-schema.js';
 import type { Config } from './schema.js';
+import { storage as storageSchema } from './storage-schema.js';
 
 export interface ConfigViolation {
   readonly path: string;
@@ -20,6 +21,7 @@ export function crossValidate(config: Config): ConfigViolation[] {
   frames(config, report);
   ports(config, report);
   histories(config, report);
+  durability(config, report);
   if (config.occupancy.webhooks.length > 0 && config.occupancy.channels.length === 0)
     report('occupancy.channels', 'must list at least one pattern, or occupancy.webhooks receive no events');
   proxies(config, report);
@@ -42,6 +44,20 @@ function histories({ history, servers }: Config, report: Reporter): void {
     });
     before.push(...channels);
   });
+}
+
+function durability({ history, storage }: Config, report: Reporter): void {
+  history.forEach(({ durable, size }, i) => {
+    if (durable && size === 0) report(`history.${i}.size`, 'must be at least 1 in a durable policy');
+    if (durable && storage.directory === '')
+      report(`history.${i}.durable`, 'requires a data directory; set storage.directory');
+  });
+  if (storage.directory !== '') return;
+  // Default values are accepted, because the output of `lumesh config print` contains them.
+  const defaults = storageSchema.parse({});
+  for (const name of storageSchema.keyof().options)
+    if (storage[name] !== defaults[name])
+      report(`storage.${name}`, 'has no effect without a data directory; set storage.directory');
 }
 
 /** Returns true if `pattern` matches every channel that `other` matches. */

@@ -28,6 +28,9 @@ const rule = z.strictObject({
     .max(31_536_000)
     .default(300)
     .meta({ doc: 'How long each message is stored.', unit: 's' }),
+  durable: z.boolean().default(false).meta({
+    doc: 'Write each message to disk on all its replicas before it is delivered and acknowledged, so that it survives a restart of the whole cluster. Requires `storage.directory`.',
+  }),
 });
 
 export const history = z.array(rule).default([]).meta({

@@ -25,6 +25,7 @@ import { idempotency } from './idempotency-schema.js';
 import { occupancy } from './occupancy-schema.js';
 import { presence } from './presence-schema.js';
 import { apps } from './pusher-schema.js';
+import { storage } from './storage-schema.js';
 
 const cluster = z.strictObject({
   name: text('Cluster name. Nodes with a different cluster name are rejected.', 'lumesh'),
@@ -338,6 +339,7 @@ export const schema = z.strictObject({
   history,
   historyBytes,
   historyMetaTtlSeconds,
+  storage: storage.prefault({}),
   presence: presence.prefault({}),
   occupancy: occupancy.prefault({}),
   idempotency: idempotency.prefault({}),

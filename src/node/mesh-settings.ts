@@ -22,6 +22,7 @@ export function meshSettings(
       channels: [...config.occupancy.channels, ...pusherOccupancy(config.servers)],
       graceMs: config.occupancy.graceSeconds * 1000,
     },
+    storage: { bootstrap: config.storage.bootstrap, coldStartMs: config.storage.coldStartSeconds * 1000 },
     tuning: {
       profile,
       ...ring,

@@ -1,0 +1,28 @@
+/** The settings of the data directory, in which durable history is stored. */
+import * as z from 'zod';
+import { integer, text } from './fields.js';
+
+export const storage = z.strictObject({
+  directory: text(
+    'Data directory for durable history, relative to the configuration file. It is created if necessary and must be empty at first. If any history policy is durable, every node needs its own directory.',
+    '',
+  ),
+  bootstrap: integer(
+    'Number of nodes with empty data directories that must meet before a new cluster accepts durable publishes. Use 1 for a single node. It has no effect once the cluster has stored data.',
+    3,
+    1,
+    1024,
+    'nodes',
+  ),
+  coldStartSeconds: z.number().min(0).max(3600).default(30).meta({
+    doc: 'How long a restarted cluster waits for all its former members before it resumes durable channels with a majority. A lower value resumes sooner but may copy channels that a late node already has.',
+    unit: 's',
+  }),
+  minFreeBytes: integer(
+    'Durable publishes are refused while the disk has less free space than this, until 25% more is free. The reserve is needed for compaction and for replicas that move to this node.',
+    268_435_456,
+    16_777_216,
+    1_099_511_627_776,
+    'bytes',
+  ),
+});

@@ -1,0 +1,51 @@
+/** Checks the storage settings and the rules that connect them to history policies. */
+import t from 'tap';
+import { ConfigError } from '../../src/config/errors.js';
+import { loadConfig } from '../../src/config/load.js';
+import type { Settings } from '../../src/config/renamed.js';
+import { STORAGE_DEFAULTS } from '../../src/core/mesh-options.js';
+import { meshSettings } from '../../src/node/mesh-settings.js';
+
+function problemsOf(settings: Settings): string[] {
+  try {
+    loadConfig({ settings });
+    return [];
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    return error.problems.map(({ path, text }) => `${path}: ${text}`);
+  }
+}
+
+const optionsOf = (settings: Settings) => meshSettings(loadConfig({ settings }).config, { historyBytes: 1 });
+
+t.test('Storage settings: reach the core, whose defaults are the same', async (t) => {
+  t.strictSame(optionsOf({}).storage, STORAGE_DEFAULTS);
+  const { storage, history } = optionsOf({
+    storage: { directory: 'data', bootstrap: 1, coldStartSeconds: 0.5 },
+    history: [{ channels: ['orders.*'], durable: true }, { channels: ['chat.*'] }],
+  });
+  t.strictSame(storage, { bootstrap: 1, coldStartMs: 500 });
+  t.strictSame(
+    history?.map(({ durable }) => durable),
+    [true, false],
+  );
+});
+
+t.test('Storage settings: a durable policy needs a directory and a size', async (t) => {
+  t.strictSame(problemsOf({ history: [{ channels: ['a'], durable: true }] }), [
+    'history.0.durable: requires a data directory; set storage.directory',
+  ]);
+  t.strictSame(problemsOf({ storage: { directory: 'data' }, history: [{ channels: ['a'], durable: true, size: 0 }] }), [
+    'history.0.size: must be at least 1 in a durable policy',
+  ]);
+});
+
+t.test('Storage settings: are refused without a directory, unless they have their defaults', async (t) => {
+  t.strictSame(
+    problemsOf({ storage: { bootstrap: 1, coldStartSeconds: 5, minFreeBytes: 2 ** 30 } }),
+    ['bootstrap', 'coldStartSeconds', 'minFreeBytes'].map(
+      (name) => `storage.${name}: has no effect without a data directory; set storage.directory`,
+    ),
+  );
+  t.strictSame(problemsOf({ storage: loadConfig({}).config.storage }), []);
+});
