@@ -31,7 +31,16 @@ export class JsonRequest<Request, Response> {
     const peer = this.peers.find(nodeId);
     if (!peer?.supports(this.feature)) return done(null);
     this.rpc.request(peer, this.op, encoder.encode(JSON.stringify(request)), (outcome) =>
-      done(outcome.ok ? JSON.parse(decoder.decode(outcome.body)) : null),
+      done(outcome.ok ? parseResponse<Response>(outcome.body) : null),
     );
+  }
+}
+
+/** Returns null for a malformed body, so that the request fails instead of the node. */
+function parseResponse<Response>(body: Uint8Array): Response | null {
+  try {
+    return JSON.parse(decoder.decode(body));
+  } catch {
+    return null;
   }
 }
