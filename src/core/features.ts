@@ -10,6 +10,7 @@ export const IDEMPOTENCY = 'idempotency';
 export const OCCUPANCY = 'occupancy';
 export const PRESENCE_SYNC = 'presence-sync';
 export const PUSHER = 'pusher';
+export const ZONES = 'zones';
 
 export const FEATURES: readonly string[] = [
   // One line per feature, with a comment that states what the feature adds.
@@ -19,4 +20,5 @@ export const FEATURES: readonly string[] = [
   OCCUPANCY, // Presence reports and streams under occupancy keys (presence-stream-name.ts).
   PRESENCE_SYNC, // The requests that confirm presence members and correct reported events, and correction entries in presence streams.
   PUSHER, // The request that counts the subscribers of Pusher channels.
+  ZONES, // Member records carry a zone, and replicas are placed by zone. Older nodes ignore the field.
 ];

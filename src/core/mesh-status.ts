@@ -13,6 +13,8 @@ export interface PeerReport {
   readonly address: string;
   readonly api: string;
   readonly version: string;
+  /** Empty if the member does not support zones. */
+  readonly zone: string;
   /** True while a session is open. If it is relayed, `relayedBy` names the third node (rule 15). */
   readonly connected: boolean;
   readonly relayedBy: string | null;

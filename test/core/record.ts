@@ -12,5 +12,6 @@ export const record = (nodeId: string, more: Partial<MemberRecord> = {}): Member
   api: '',
   version: '1',
   accuser: '',
+  zone: '',
   ...more,
 });

@@ -30,6 +30,11 @@ export interface MemberRecord {
   readonly version: string;
   /** The node that suspects this member or declared it dead, or empty. Lifeguard counts independent accusers. */
   readonly accuser: string;
+  /**
+   * The failure domain, which is fixed for the life of the process. It is empty if the member does not support zones, or
+   * if the record has passed through such a member.
+   */
+  readonly zone: string;
 }
 
 /** Identifies one generation of one process. */

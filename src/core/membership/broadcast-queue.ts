@@ -55,6 +55,7 @@ export function retransmits(multiplier: number, members: number): number {
 }
 
 function recordBytes(record: MemberRecord): number {
-  const { nodeId, address, api, version, accuser } = record;
-  return RECORD_OVERHEAD + utf8Length(nodeId) + utf8Length(address) + utf8Length(api) + version.length + accuser.length;
+  const { nodeId, address, api, version, accuser, zone } = record;
+  const names = utf8Length(nodeId) + utf8Length(address) + utf8Length(api) + utf8Length(zone);
+  return RECORD_OVERHEAD + names + version.length + accuser.length;
 }

@@ -21,7 +21,7 @@ import { SuspicionTimers } from './suspicion.js';
 import type { Timings } from './timing-profiles.js';
 import { type Ended, Tombstones } from './tombstones.js';
 
-export type MembershipSelf = Pick<MemberRecord, 'nodeId' | 'address' | 'api' | 'version' | 'boot'>;
+export type MembershipSelf = Pick<MemberRecord, 'nodeId' | 'address' | 'api' | 'version' | 'zone' | 'boot'>;
 
 export interface MembershipDeps {
   readonly clock: Clock;
@@ -287,7 +287,8 @@ export class Membership {
     return [...addresses].filter((address) => !alive.has(address));
   }
 
-  private mergeOther(record: MemberRecord): void {
+  private mergeOther(received: MemberRecord): void {
+    const record = this.reconcileZone(received);
     const known = this.member(record.nodeId);
     if (known !== undefined && isUnconfirmedDeath(record, known)) {
       this.prober.probeSoon(record.nodeId);
@@ -296,6 +297,21 @@ export class Membership {
     const order = known === undefined ? 1 : precedence(record, known);
     if (order > 0) this.apply(record, known);
     else if (order === 0 && record.state === 'suspect') this.confirm(record);
+  }
+
+  /**
+   * Nodes without zone support drop the zone from the records that they gossip. A process never changes its zone, so any
+   * record of the process can supply it, regardless of precedence. Returns the received record with the known zone.
+   */
+  private reconcileZone(record: MemberRecord): MemberRecord {
+    const known = this.member(record.nodeId);
+    if (known === undefined || known.boot !== record.boot || known.zone === record.zone) return record;
+    if (known.zone !== '') return { ...record, zone: known.zone };
+    if (isLive(known)) {
+      this.store({ ...known, zone: record.zone });
+      this.scheduleReport();
+    }
+    return record;
   }
 
   /**

@@ -3,7 +3,7 @@
  */
 
 import type { CoreContext } from '../context.js';
-import { FEATURES } from '../features.js';
+import { FEATURES, ZONES } from '../features.js';
 import type { MembershipFrame } from '../frames/index.js';
 import { History } from '../history/history.js';
 import { Deduplicator } from '../idempotency/deduplicator.js';
@@ -140,7 +140,9 @@ export class MeshComponents {
 
   private createMembership(): Membership {
     const { options, ports, mesh, tuning } = this;
-    return new Membership({ ...options.node, boot: mesh.boot }, PROFILES[tuning.profile], {
+    const { nodeId, address, api, version, features = FEATURES } = options.node;
+    const zone = features.includes(ZONES) ? options.node.zone || nodeId : '';
+    return new Membership({ nodeId, address, api, version, zone, boot: mesh.boot }, PROFILES[tuning.profile], {
       ...ports,
       send: (nodeId, frame) => this.sendTo(nodeId, frame),
       changed: (returned) => this.views.follow(returned),

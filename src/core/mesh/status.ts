@@ -29,6 +29,7 @@ function reportOf(peer: Peer, record: MemberRecord, echo: Echo | null, digest: s
     address: record.address,
     api: record.api,
     version: record.version,
+    zone: record.zone,
     connected: session !== null,
     mayBeOwed: peer.isRoutable,
     relayedBy: session?.relayedBy ?? null,

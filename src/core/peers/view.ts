@@ -1,6 +1,6 @@
 /**
  * An immutable snapshot of the live members, with its digest and ring (docs/internals/routing.md). Two views with the
- * same digest have the same members, roles and owners.
+ * same digest have the same members, roles, owners and replicas.
  */
 import type { MemberRecord } from '../frames/index.js';
 import { byNodeId, isLive, sameIdentity } from '../membership/member.js';
@@ -13,6 +13,11 @@ import { Ring } from './ring.js';
 export class View {
   /** The members, sorted by node ID. Their suspicion state may be out of date. */
   readonly members: readonly MemberRecord[];
+  /**
+   * The zone of each member, or null while any member's zone is unknown. Joining and leaving members count too, because
+   * a node without zone support computes replicas without zones in every role.
+   */
+  readonly zones: ReadonlyMap<string, string> | null;
   readonly digest: string;
   readonly ring: Ring;
 
@@ -21,10 +26,13 @@ export class View {
     readonly shape: RingShape,
   ) {
     this.members = [...records].filter(isLive).sort(byNodeId);
-    this.digest = digestOf(this.members, shape);
+    const hasZones = this.members.every((member) => member.zone !== '');
+    this.zones = hasZones ? new Map(this.members.map(({ nodeId, zone }) => [nodeId, zone])) : null;
+    this.digest = digestOf(this.members, shape, hasZones);
     this.ring = new Ring(
       this.members.filter((member) => member.role === 'full').map((member) => member.nodeId),
       shape,
+      this.zones ?? undefined,
     );
   }
 }
@@ -32,23 +40,29 @@ export class View {
 /**
  * Returns 16 hexadecimal digits. The digest is the sum of the members' hashes, so order does not matter and a change
  * costs one hash. It does not include suspicion.
+ *
+ * Zones are included exactly when they are used for placement. A node that has not learned every zone yet therefore
+ * disagrees with one that has, and a view that contains an older release has the digest that this release computes.
  */
-function digestOf(members: readonly MemberRecord[], shape: RingShape): string {
+function digestOf(members: readonly MemberRecord[], shape: RingShape, withZones: boolean): string {
   let { a, b } = hash128(`ring ${shape.replicateAllUpTo} ${shape.replicas}`);
   for (const member of members) {
-    const hash = memberHash(member);
+    const hash = memberHash(member, withZones);
     a = (a + hash.a) >>> 0;
     b = (b + hash.b) >>> 0;
   }
   return hex(a) + hex(b);
 }
 
-const hashes = new WeakMap<MemberRecord, Hash>();
+const plainHashes = new WeakMap<MemberRecord, Hash>();
+const zonedHashes = new WeakMap<MemberRecord, Hash>();
 
-function memberHash(member: MemberRecord): Hash {
+function memberHash(member: MemberRecord, withZone: boolean): Hash {
+  const hashes = withZone ? zonedHashes : plainHashes;
   let hash = hashes.get(member);
   if (hash === undefined) {
-    hash = hash128(`${member.boot} ${member.gen} ${member.role} ${member.nodeId}`);
+    const text = `${member.boot} ${member.gen} ${member.role} ${member.nodeId}`;
+    hash = hash128(withZone ? `${text} ${member.zone}` : text);
     hashes.set(member, hash);
   }
   return hash;

@@ -15,6 +15,7 @@ const record: fc.Arbitrary<MemberRecord> = fc.record({
   api: fc.constant(''),
   version: fc.constant('1'),
   accuser: fc.constant(''),
+  zone: fc.constant(''),
 });
 const base = recordOf('a');
 
