@@ -44,7 +44,8 @@ end
 
 function operations.subscribe(conn, request)
   -- conn:subscribe returns after the subscription is active across the cluster and missed messages have been replayed.
-  local options = { since = request.since, positions = request.positions == true }
+  -- With read_ahead, the subscribe requests that are queued behind this one share its round trip to the other nodes.
+  local options = { since = request.since, positions = request.positions == true, read_ahead = true }
   local err, recovery = conn:subscribe(request.channel, options)
   if err then return error_response("subscribe: " .. err) end
   local recovery_fields = json_fields(recovery, "position", "recovered", "reason")

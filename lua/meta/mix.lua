@@ -39,6 +39,7 @@ local redis = {}
 ---@class lumesh.SubscribeOptions
 ---@field since? string Replay the messages after this position first. "-20" replays the last 20.
 ---@field positions? boolean Format messages with `on_publish`.
+---@field read_ahead? boolean While waiting, prepare the channels of the connection's queued subscribe requests.
 
 ---@class lumesh.SubscribeResult
 ---@field position? string Live messages start after this position.

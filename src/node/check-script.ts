@@ -114,6 +114,7 @@ const NULL_HOST: ScriptHost = {
   log: { debug: noop, info: noop, warn: noop, error: noop },
   meter: { count: noop, observe: noop },
   subscribe: (_connection, _channel, done) => done({ ok: false, reason: 'not_ready' }),
+  prepareSubscribe: noop,
   positionOf: () => null,
   validatePresence: () => null,
   history: (_channel, _question, done) => done({ ok: false, reason: 'not_ready' }),

@@ -53,6 +53,7 @@ export function createScriptHost(
     ...passThrough,
     subscribe: (connection, channel, done, options) =>
       subscribeClient(subscriptions, connection, channel, done, options),
+    prepareSubscribe: mesh.prepareSubscribe.bind(mesh),
     positionOf: mesh.positionOf.bind(mesh),
     history: mesh.history.bind(mesh),
     presence: mesh.presence.bind(mesh),

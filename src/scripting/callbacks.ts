@@ -145,7 +145,7 @@ export class Callbacks {
   message(connection: ScriptConnection, data: Uint8Array, binary: boolean): void {
     const state = connection.scriptState as ConnectionState;
     if (this.queue.canStart(state)) this.runMessage(state, data, binary);
-    else this.queue.add(state, { kind: 'message', payload: Buffer.from(data), binary });
+    else this.queue.add(state, { kind: 'message', payload: Buffer.from(data), binary, isInspected: false });
   }
 
   // TCP listeners.

@@ -8,7 +8,8 @@ import { REGISTRY, ScriptError, type Stack } from './vm/stack.js';
 
 /** An event that arrived while another callback for the same connection was in progress. */
 export type QueuedEvent =
-  | { readonly kind: 'message'; readonly payload: Buffer; readonly binary: boolean }
+  /** `isInspected` is set by subscribe-read-ahead.ts. */
+  | { readonly kind: 'message'; readonly payload: Buffer; readonly binary: boolean; isInspected: boolean }
   /** `framing` has unprocessed bytes. */
   | { readonly kind: 'bytes' }
   /** The client has finished sending. */

@@ -8,7 +8,7 @@ import type { InboundBudget } from '../flow-control/inbound-budget.js';
 /** The part of a client connection that scripts use. */
 export type ScriptConnection = Omit<
   Connection,
-  'contexts' | 'adapter' | 'deliver' | 'bufferedBytes' | 'ageSeconds' | 'maxSubscriptions' | 'maxPatterns'
+  'contexts' | 'adapter' | 'deliver' | 'bufferedBytes' | 'ageSeconds' | 'maxPatterns'
 >;
 
 /** `length` is the topic's length after the push. `error` is the message that the script receives. */
@@ -16,7 +16,8 @@ export type PushOutcome =
   | { readonly ok: true; readonly length: number }
   | { readonly ok: false; readonly error: string };
 
-export interface ScriptHost extends Pick<Mesh, 'positionOf' | 'history' | 'presence' | 'validatePresence'> {
+export interface ScriptHost
+  extends Pick<Mesh, 'prepareSubscribe' | 'positionOf' | 'history' | 'presence' | 'validatePresence'> {
   readonly log: Log;
   readonly meter: Meter;
   /** The node-wide limit on unprocessed client input. If absent, only per-connection limits apply. */

@@ -51,7 +51,7 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
     connection: () => current()?.connection ?? null,
   };
   const connections = new Connections(stack, L);
-  const methods = makeMethods(vm, connections, moduleHost, host, options.contextBytes);
+  const methods = makeMethods(vm, connections, moduleHost, host, listener, options.contextBytes);
   const timers = new Timers(
     stack,
     L,
@@ -178,6 +178,7 @@ function makeMethods(
   connections: Connections,
   moduleHost: ModuleHost,
   host: ScriptHost,
+  access: ClientAccess,
   contextBytes: number,
 ): Methods {
   const { L, stack } = vm;
@@ -185,7 +186,7 @@ function makeMethods(
   vm.pushFunctions(L, contextFunctions(moduleHost, connections));
   stack.pushCount(L, contextBytes);
   stack.setField(L, 'max_bytes');
-  vm.pushFunctions(L, connectionMethods(moduleHost, connections, host));
+  vm.pushFunctions(L, connectionMethods(moduleHost, connections, host, access));
   stack.pushValue(L, -1);
   const connectionMethodsRef = stack.ref(L);
   vm.call(L, 2, 2);

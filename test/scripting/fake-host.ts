@@ -16,6 +16,7 @@ import type { ScriptConnection, ScriptHost } from '../../src/scripting/host.js';
 
 export class FakeConnection implements ScriptConnection {
   readonly remoteAddress = '127.0.0.1:40000';
+  maxSubscriptions = 10_000;
   user = '';
   info = '';
   isOpen = true;
@@ -81,6 +82,7 @@ export class FakeHost implements ScriptHost {
   readonly sends: { clientId: string; text: string; binary: boolean }[] = [];
   readonly pushed: { topic: string; clientId: string; json: string }[] = [];
   readonly subscriptions: string[] = [];
+  readonly prepared: string[] = [];
   /** Recorded subscribe options, idempotency keys and history queries. */
   readonly subscribeOptions: (ClientSubscribeOptions | undefined)[] = [];
   readonly keys: (string | undefined)[] = [];
@@ -135,6 +137,9 @@ export class FakeHost implements ScriptHost {
     this.subscriptions.push(`${connection.id} + ${channel}`);
     this.subscribeOptions.push(options);
     this.complete(() => done(this.subscribeOutcome));
+  }
+  prepareSubscribe(channel: string): void {
+    this.prepared.push(channel);
   }
   positionOf(): Position | null {
     return this.position;

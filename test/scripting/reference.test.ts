@@ -4,6 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import t from 'tap';
+import type { ClientAccess } from '../../src/access/client-access.js';
 import { schema } from '../../src/config/schema.js';
 import type { Connections } from '../../src/scripting/connection-state.js';
 import type { ScriptHost } from '../../src/scripting/host.js';
@@ -131,7 +132,9 @@ t.test('Lua reference: lists exactly the functions that scripts can use', async 
   const stack = {} as Stack;
   const vm = { stack } as ModuleHost;
   const methods = [
-    ...Object.keys(connectionMethods(vm, {} as Connections, {} as ScriptHost)).map((name) => `conn:${name}`),
+    ...Object.keys(connectionMethods(vm, {} as Connections, {} as ScriptHost, {} as ClientAccess)).map(
+      (name) => `conn:${name}`,
+    ),
     ...[
       ...luaFile('context')
         .toString()

@@ -209,6 +209,18 @@ export class Mesh implements LinkEvents {
       done(outcome.ok ? { ...outcome, history: NO_HISTORY } : outcome),
     );
   }
+  /**
+   * Registers this node's interest in a channel that is about to get a subscriber, so that the subscribe needs no round
+   * trip to the channel's owners. Unused interest expires like that of a channel whose last subscriber has left.
+   */
+  prepareSubscribe(name: string): void {
+    if (!this.isServing() || this.leaving?.draining) return;
+    const { channels, interests } = this.parts;
+    const channel = channels.get(name);
+    if (channel.interest !== null) return;
+    interests.want(channel);
+    interests.unwant(channel);
+  }
   /** Returns false if the subscriber was not subscribed. A pending subscribe fails with `closed`. */
   unsubscribe(subscriber: Subscriber, channel: string): boolean {
     if (this.parts.history?.cancel(subscriber, channel)) return true;

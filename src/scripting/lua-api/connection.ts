@@ -3,6 +3,7 @@
  * `mix.socket.tcp`. The methods are registered once per VM, so connection objects survive a reload.
  */
 import { isUtf8 } from 'node:buffer';
+import type { ClientAccess } from '../../access/client-access.js';
 import type { ConnectionState, Connections } from '../connection-state.js';
 import type { ScriptHost } from '../host.js';
 import { ScriptError, type Stack } from '../vm/stack.js';
@@ -64,6 +65,7 @@ export function connectionMethods(
   module: ModuleHost,
   connections: Connections,
   host: ScriptHost,
+  access: ClientAccess,
 ): Record<string, HostFunction> {
   const { stack } = module;
   return {
@@ -111,7 +113,7 @@ export function connectionMethods(
       connections.at(L)?.closeAfter(seconds, closeCode(stack, L, 3, 'close_after'), stack.optText(L, 4) ?? '');
       return 0;
     },
-    ...subscriptionMethods(module, connections, host),
+    ...subscriptionMethods(module, connections, host, access),
     ...presenceMethods(module, connections, host),
     clear_buffer(L) {
       connections.at(L)?.framing?.clear();

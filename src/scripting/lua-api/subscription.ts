@@ -1,11 +1,13 @@
 /** The `conn` methods that subscribe to and unsubscribe from channels and patterns. */
 import { isUtf8 } from 'node:buffer';
+import type { ClientAccess } from '../../access/client-access.js';
 import { NOT_UTF8 } from '../../core/channel-name.js';
 import { formatPosition, parsePosition, validatePosition } from '../../core/history/position.js';
 import type { ClientSubscribeOptions, Position, RecoveryResult, SubscribeOutcome } from '../../core/message.js';
 import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../../core/subscription-kind.js';
 import type { Connections } from '../connection-state.js';
 import type { ScriptHost } from '../host.js';
+import { queuedChannels } from '../subscribe-read-ahead.js';
 import { LUA_TYPE, type Stack } from '../vm/stack.js';
 import type { HostFunction, ModuleHost } from './module.js';
 import { Options, pushTable } from './tables.js';
@@ -43,46 +45,61 @@ function addName(stack: Stack, L: number, at: number, { kind, problem, name }: S
   return invalid;
 }
 
-/** Reads the `{ since, positions }` options. Returns an error message if they are invalid. */
-function optionsAt(stack: Stack, L: number, at: number, channels: number): ClientSubscribeOptions | string {
-  const options = new Options(stack, L, at, 'conn:subscribe').only('since', 'positions');
+interface SubscribeOptions {
+  readonly delivery: ClientSubscribeOptions;
+  readonly readAhead: boolean;
+}
+
+/** Reads the `{ since, positions, read_ahead }` options. Returns an error message if they are invalid. */
+function optionsAt(stack: Stack, L: number, at: number, channels: number): SubscribeOptions | string {
+  const options = new Options(stack, L, at, 'conn:subscribe').only('since', 'positions', 'read_ahead');
   const since = options.text('since');
   const positions = options.flag('positions') ?? false;
-  if (since === undefined) return { positions };
+  const readAhead = options.flag('read_ahead') ?? false;
+  if (since === undefined) return { delivery: { positions }, readAhead };
   const invalid = validatePosition(since);
   if (invalid !== null) return `since: ${invalid}`;
-  return channels === 1 ? { positions, since: parsePosition(since)! } : 'since requires exactly one channel';
+  if (channels !== 1) return 'since requires exactly one channel';
+  return { delivery: { positions, since: parsePosition(since)! }, readAhead };
 }
 
 export function subscriptionMethods(
   { stack, wait }: ModuleHost,
   connections: Connections,
   host: ScriptHost,
+  access: ClientAccess,
 ): Record<string, HostFunction> {
   const subscribe =
     (target: SubscriptionKind): HostFunction =>
     (L) => {
-      const connection = connections.openAt(L)?.connection;
+      const state = connections.openAt(L);
       const top = stack.getTop(L);
       const hasOptions = target.kind === 'channel' && top > 2 && stack.type(L, top) === LUA_TYPE.table;
       const names = namesAt(stack, L, hasOptions ? top - 1 : top, target);
       if (typeof names === 'string') return stack.pushTextOrNil(L, names);
       const options = hasOptions ? optionsAt(stack, L, top, names.length) : undefined;
       if (typeof options === 'string') return stack.pushTextOrNil(L, options);
-      if (connection === undefined || !connection.isOpen) return stack.pushTextOrNil(L, SUBSCRIBE_ERRORS.closed);
+      if (!state?.connection.isOpen) return stack.pushTextOrNil(L, SUBSCRIBE_ERRORS.closed);
       return wait(L, (resume) => {
         let left = names.length;
         let failed: string | null = null;
+        let prepared: readonly string[] = [];
         const onSubscribed = (outcome: SubscribeOutcome): void => {
           if (!outcome.ok) failed ??= SUBSCRIBE_ERRORS[outcome.reason];
           if (--left > 0) return;
           const history = outcome.ok && names.length === 1 ? outcome.history : undefined;
-          resume((L) => {
+          const push = (L: number): number => {
             stack.pushTextOrNil(L, failed);
             return history === undefined ? 1 : pushRecovery(stack, L, history, host.positionOf(names[0]));
-          });
+          };
+          // The same frame usually acknowledges the prepared channels. If the script resumed before the rest of the frame
+          // is processed, each of its next subscribes would suspend again.
+          if (prepared.length > 0) queueMicrotask(() => resume(push));
+          else resume(push);
         };
-        for (const name of names) host.subscribe(connection, name, onSubscribed, options);
+        for (const name of names) host.subscribe(state.connection, name, onSubscribed, options?.delivery);
+        if (left > 0 && options?.readAhead) prepared = queuedChannels(state, access);
+        for (const name of prepared) host.prepareSubscribe(name);
       });
     };
   const unsubscribe =
