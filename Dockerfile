@@ -27,6 +27,8 @@ COPY lua ./lua
 COPY templates ./templates
 COPY lumesh.schema.json ./lumesh.schema.json
 RUN ln -s /app/bin/lumesh.js /usr/local/bin/lumesh
+# The mount point for storage.directory (docs/durability.md). A new named volume inherits its owner.
+RUN mkdir -p /var/lib/lumesh && chown 1000:1000 /var/lib/lumesh
 # Redis 6786, gRPC API 6787, peers 6788, HTTP API and console 6789, clients 6790, Centrifugo clients 6791.
 EXPOSE 6786 6787 6788 6789 6790 6791
 USER 1000:1000

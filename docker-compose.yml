@@ -1,13 +1,11 @@
 # A three-node cluster: `docker compose up --build`. Works with docker-compose 1.29 and with the Compose plugin.
 # The scripts are mounted from the host. If you edit lua/entry.websocket.lua, all nodes reload it within about two
-# seconds.
+# seconds. Each node has a volume for durable channels, which `docker compose down --volumes` deletes.
 x-node: &node
   image: lumesh
   build: .
   restart: unless-stopped
   stop_grace_period: 30s
-  volumes:
-    - ./lua:/app/lua:ro
   networks:
     mesh:
       aliases: [lumesh] # this name resolves to all nodes and serves as the seed
@@ -21,20 +19,32 @@ x-environment: &environment
   LUMESH_API_BIND: 0.0.0.0
   LUMESH_API_INSECURE: "true"
   LUMESH_API_HOSTS: lumesh,node-1,node-2,node-3 # the host names that other containers use, as in http://lumesh:6789
+  LUMESH_STORAGE_DIRECTORY: /var/lib/lumesh
+  # These variables keep the history of the channels orders.* on disk (docs/durability.md).
+  # LUMESH_HISTORY_0_CHANNELS: orders.*
+  # LUMESH_HISTORY_0_DURABLE: "true"
 
 services:
   node-1:
     <<: *node
     environment: { <<: *environment, LUMESH_NODE_ID: node-1 }
+    volumes: ["./lua:/app/lua:ro", "data-1:/var/lib/lumesh"]
     ports: ["6790:6790", "6791:6791", "127.0.0.1:6789:6789", "127.0.0.1:6787:6787", "127.0.0.1:6786:6786"]
   node-2:
     <<: *node
     environment: { <<: *environment, LUMESH_NODE_ID: node-2 }
+    volumes: ["./lua:/app/lua:ro", "data-2:/var/lib/lumesh"]
     ports: ["6800:6790", "6801:6791", "127.0.0.1:6799:6789", "127.0.0.1:6797:6787", "127.0.0.1:6796:6786"]
   node-3:
     <<: *node
     environment: { <<: *environment, LUMESH_NODE_ID: node-3 }
+    volumes: ["./lua:/app/lua:ro", "data-3:/var/lib/lumesh"]
     ports: ["6810:6790", "6811:6791", "127.0.0.1:6809:6789", "127.0.0.1:6807:6787", "127.0.0.1:6806:6786"]
 
 networks:
   mesh: {}
+
+volumes:
+  data-1: {}
+  data-2: {}
+  data-3: {}

@@ -9,6 +9,8 @@ api:
 access:
   users:
     - { username: back-end, passwordFile: /run/secrets/lumesh/api, roles: [read, write] }
+# Durable channels need a data directory on every host (docs/durability.md).
+# storage: { directory: /var/lib/lumesh }
 # These rules apply to every listener below. Clients need a token, and may subscribe to news and to their own channel.
 clients:
   token: { hmacSecretFile: /run/secrets/lumesh/tokens }

@@ -4,6 +4,9 @@
 #
 # Each node takes the next free host ports: 6790 to 6809 for clients and 6900 to 6919 for the API. `docker compose ps`
 # lists them.
+#
+# These nodes cannot have durable channels, because Compose gives all containers of a service the same named volume. Use
+# ../../docker-compose.yml for those.
 services:
   node:
     image: lumesh

@@ -26,8 +26,9 @@ services:
       - ./lumesh.yaml:/etc/lumesh/lumesh.yaml:ro
       - ./secrets:/run/secrets/lumesh:ro
       - ../../lua:/app/lua:ro
+      - data:/var/lib/lumesh # used if lumesh.yaml sets storage.directory
     ports: ["6788:6788", "6789:6789", "6790:6790"]
-    # A node writes no files and needs no privileges.
+    # A node writes only to its data volume and needs no privileges.
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
@@ -39,3 +40,6 @@ services:
       interval: 15s
       timeout: 3s
       start_period: 20s
+
+volumes:
+  data: {}

@@ -50,6 +50,15 @@ config:
   acceptWhileDrainingSeconds: 5
   drainSeconds: 20
 
+# A persistent volume for each node, which history rules with `durable: true` need (docs/durability.md). The chart then
+# sets storage.directory, sets storage.bootstrap to `replicas` or 3, whichever is lower, and uses the name of the
+# Kubernetes node as node.zone. Kubernetes rejects changes to these values on an installed release; docs/deployment.md
+# describes how to apply them. An empty `storageClass` selects the cluster's default class.
+persistence:
+  enabled: false
+  size: 10Gi
+  storageClass: ""
+
 # Custom Lua scripts. Each key is mounted as a file in /scripts for use as an `entry` above. Nodes reload changed
 # scripts without a restart.
 #   scripts: { entry.lua: "function on_message(msg) … end" }

@@ -3,7 +3,8 @@
 # Push the image built from the repository's Dockerfile to your registry, replace the two secrets, and run `kubectl
 # apply -f lumesh.yaml`.
 #
-# The nodes run in a StatefulSet so that they keep their IDs across restarts.
+# The nodes run in a StatefulSet so that they keep their IDs across restarts. They have no persistent volumes. For
+# durable channels, generate a manifest with `helm template --set persistence.enabled=true` (docs/deployment.md).
 apiVersion: v1
 kind: Secret
 metadata:

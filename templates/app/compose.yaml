@@ -5,9 +5,6 @@ x-node: &node
   command: [start, /srv/app/lumesh.yaml]
   restart: unless-stopped
   stop_grace_period: 30s
-  volumes:
-    - ./lumesh.yaml:/srv/app/lumesh.yaml:ro
-    - ./lua:/srv/app/lua:ro
   secrets: [token, cluster, api]
   environment:
     LUMESH_CLIENTS_TOKEN_HMAC_SECRET_FILE: /run/secrets/token
@@ -18,15 +15,24 @@ x-node: &node
     LUMESH_API_BIND: 0.0.0.0
     LUMESH_ACCESS_USERS_0_USERNAME: backend
     LUMESH_ACCESS_USERS_0_PASSWORD_FILE: /run/secrets/api
+    # History rules with `durable: true` keep their messages in each node's volume.
+    LUMESH_STORAGE_DIRECTORY: /var/lib/lumesh
+    LUMESH_STORAGE_BOOTSTRAP: "2"
 
 # The ports for clients (6790) and the API (6789) are published only on this machine.
 services:
   node-1:
     <<: *node
+    volumes: ["./lumesh.yaml:/srv/app/lumesh.yaml:ro", "./lua:/srv/app/lua:ro", "data-1:/var/lib/lumesh"]
     ports: ["127.0.0.1:6790:6790", "127.0.0.1:6789:6789"]
   node-2:
     <<: *node
+    volumes: ["./lumesh.yaml:/srv/app/lumesh.yaml:ro", "./lua:/srv/app/lua:ro", "data-2:/var/lib/lumesh"]
     ports: ["127.0.0.1:6800:6790", "127.0.0.1:6799:6789"]
+
+volumes:
+  data-1: {}
+  data-2: {}
 
 secrets:
   token: { file: ./secrets/token }

@@ -17,6 +17,10 @@ history:
   - channels: ["room.*"]
     size: 100
     ttlSeconds: 1h
+    # To keep the messages across restarts, uncomment the next line and `storage`.
+    # durable: true
+
+# storage: { directory: data, bootstrap: 1 }
 
 lua:
   dialect: lua54

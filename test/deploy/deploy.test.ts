@@ -226,6 +226,21 @@ t.test('Compose files: the node configuration is valid', async (t) => {
   }
 });
 
+t.test('Compose files: each node with a data directory has its own named volume', async (t) => {
+  for (const name of ['../docker-compose.yml', '../templates/app/compose.yaml']) {
+    const { services, volumes } = parse(file(name), { merge: true }) as {
+      services: Record<string, { environment: Record<string, string>; volumes: string[] }>;
+      volumes: object;
+    };
+    const mounted = Object.values(services).map(({ environment, volumes }) => {
+      const directory = environment.LUMESH_STORAGE_DIRECTORY;
+      t.match(file('../Dockerfile'), `chown 1000:1000 ${directory}\n`, "the image's user can write to it");
+      return volumes.find((volume) => volume.endsWith(`:${directory}`))?.split(':')[0];
+    });
+    t.strictSame(mounted, Object.keys(volumes), name);
+  }
+});
+
 /** Returns the settings in compose/lumesh.yaml, with the secret files that compose/secure.yml describes. */
 function secured(t: import('tap').Test): object {
   const folder = t.testdir({

@@ -133,6 +133,29 @@ function rendered(): void {
     });
   });
 
+  t.test('Helm chart: persistence gives each node a volume, a data directory and a zone', async (t) => {
+    const set = (...values: string[]) => helm('template', 'x', chart, ...SECRETS, '--set', values.join());
+    const durable = 'config.history[0].channels={orders.*},config.history[0].durable=true';
+    const { ok, out } = set('persistence.enabled=true,persistence.size=2Gi,persistence.storageClass=ssd', durable);
+    t.ok(ok, out);
+    const objects = parseAllDocuments(out).map((document) => document.toJS());
+    const { template, volumeClaimTemplates } = objects.find(({ kind }) => kind === 'StatefulSet').spec;
+    const claim = {
+      accessModes: ['ReadWriteOnce'],
+      storageClassName: 'ssd',
+      resources: { requests: { storage: '2Gi' } },
+    };
+    t.strictSame(volumeClaimTemplates, [{ metadata: { name: 'data' }, spec: claim }]);
+    const { storage, history } = parse(objects.find(({ kind }) => kind === 'ConfigMap').data['lumesh.yaml']);
+    t.match(loadConfig({ settings: { storage, history } }).config, { storage: { bootstrap: 3 } });
+    const [{ volumeMounts, env }] = template.spec.containers;
+    t.strictSame(volumeMounts.at(-1), { name: 'data', mountPath: storage.directory });
+    t.strictSame(env.at(-1), { name: 'LUMESH_NODE_ZONE', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } });
+    t.match(set('persistence.enabled=true,replicas=1').out, 'bootstrap: 1');
+    t.match(set(durable), { ok: false, out: /set persistence\.enabled=true/ });
+    t.match(set('persistence.enabled=true,config.storage.directory=/tmp'), { ok: false, out: /cannot be changed/ });
+  });
+
   t.test('Helm chart: merges user values with its defaults and rejects changes to fixed settings', async (t) => {
     const set = (...values: string[]) => helm('template', 'x', chart, ...SECRETS, '--set', values.join());
     const { ok, out } = set(

@@ -111,7 +111,9 @@ async function replayDockerfile(context: string, folder: string): Promise<{ imag
         cpSync(join(from, path), to, { recursive: true, verbatimSymlinks: true });
       }
     } else if (instruction === 'RUN') {
-      await run(join(stage, 'app'), 'sh', '-ec', rest.replace(/ \/(app|usr)\//g, ` ${stage}/$1/`));
+      // Only root can give a file to another user.
+      const script = rest.replace(/chown \S+/, `chown ${process.getuid!()}`);
+      await run(join(stage, 'app'), 'sh', '-ec', script.replace(/ \/(app|usr|var)\//g, ` ${stage}/$1/`));
     } else if (instruction === 'ENTRYPOINT' || instruction === 'CMD') command.push(...JSON.parse(rest));
     else if (!/^(WORKDIR \/app$|ENV|EXPOSE|USER|HEALTHCHECK)/.test(`${instruction} ${rest}`))
       throw new Error(`cannot replay ${instruction} ${rest}`);

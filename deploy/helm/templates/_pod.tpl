@@ -1,7 +1,9 @@
 {{/* The pod spec of a node. The comments in ../../kubernetes/lumesh.yaml explain these fields. */}}
 {{- define "lumesh.pod" -}}
 {{- $secure := dig "api" "tls" "cert" "" .Values.config }}
-terminationGracePeriodSeconds: {{ add .Values.config.acceptWhileDrainingSeconds .Values.config.drainSeconds (dig "lua" "shutdownGraceSeconds" (dig "lua" "farewellSeconds" 5 .Values.config) .Values.config) 30 }}
+{{- $persistent := include "lumesh.persistent" . }}
+{{- /* A node with a volume transfers its durable channels before it exits, and verifies its store before it listens. */}}
+terminationGracePeriodSeconds: {{ add .Values.config.acceptWhileDrainingSeconds .Values.config.drainSeconds (dig "lua" "shutdownGraceSeconds" (dig "lua" "farewellSeconds" 5 .Values.config) .Values.config) (empty $persistent | ternary 30 90) }}
 enableServiceLinks: false
 automountServiceAccountToken: false
 securityContext:
@@ -9,6 +11,9 @@ securityContext:
   runAsUser: 1000
   runAsGroup: 1000
   fsGroup: 1000
+  {{- if $persistent }}
+  fsGroupChangePolicy: OnRootMismatch
+  {{- end }}
   seccompProfile: { type: RuntimeDefault }
 topologySpreadConstraints:
   - maxSkew: 1
@@ -28,6 +33,10 @@ containers:
         valueFrom: { fieldRef: { fieldPath: status.podIP } }
       - name: LUMESH_CLUSTER_ADVERTISE
         value: "[$(POD_IP)]:6788"
+      {{- if and $persistent (not (dig "node" "zone" "" .Values.config)) }}
+      - name: LUMESH_NODE_ZONE
+        valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
+      {{- end }}
       {{- with .Values.env }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
@@ -55,7 +64,7 @@ containers:
     startupProbe:
       httpGet: { path: /healthz, port: api{{ if $secure }}, scheme: HTTPS{{ end }} }
       periodSeconds: 1
-      failureThreshold: 60
+      failureThreshold: {{ empty $persistent | ternary 60 300 }}
     resources:
       {{- toYaml .Values.resources | nindent 6 }}
     securityContext:
@@ -65,6 +74,9 @@ containers:
     volumeMounts:
       - { name: config, mountPath: /etc/lumesh, readOnly: true }
       - { name: secret, mountPath: /etc/lumesh-secret, readOnly: true }
+      {{- if $persistent }}
+      - { name: data, mountPath: /var/lib/lumesh }
+      {{- end }}
       {{- if .Values.scripts }}
       - { name: scripts, mountPath: /scripts, readOnly: true }
       {{- end }}

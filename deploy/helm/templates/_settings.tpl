@@ -14,6 +14,14 @@
 {{- end }}
 {{- $_ := set $defaults "clients" (dict "token" (dict "hmacSecretFile" "/etc/lumesh-secret/client-token-secret")) }}
 {{- end }}
+{{- if include "lumesh.persistent" . }}
+{{- if ne (dig "storage" "directory" "/var/lib/lumesh" .Values.config) "/var/lib/lumesh" }}
+{{- fail "config.storage.directory cannot be changed while persistence.enabled is true, because the volume is mounted at /var/lib/lumesh" }}
+{{- end }}
+{{- $_ := set $defaults "storage" (dict "directory" "/var/lib/lumesh" "bootstrap" (min .Values.replicas 3)) }}
+{{- else if and (contains "\"durable\":true" (dig "history" list .Values.config | toJson)) (not (dig "storage" "directory" "" .Values.config)) }}
+{{- fail "a history rule is durable, but the nodes have no volumes: set persistence.enabled=true" }}
+{{- end }}
 {{- $settings := mustMergeOverwrite $defaults (deepCopy .Values.config) (dict "access" (dict "users" $users)) }}
 {{- if not .Values.allowAnonymousClients }}{{ include "lumesh.requireAuthentication" $settings }}{{ end }}
 {{- toYaml $settings }}
@@ -36,4 +44,9 @@
 {{/* The name of the Secret: secrets.existing, or the one that this chart creates. */}}
 {{- define "lumesh.secret" -}}
 {{- .Values.secrets.existing | default .Release.Name }}
+{{- end }}
+
+{{/* Non-empty if the nodes have volumes. `persistence` is absent after an upgrade from an older chart with --reuse-values. */}}
+{{- define "lumesh.persistent" -}}
+{{- if and .Values.persistence .Values.persistence.enabled }}true{{ end }}
 {{- end }}

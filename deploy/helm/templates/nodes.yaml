@@ -23,6 +23,18 @@ spec:
         checksum/settings: {{ include "lumesh.settings" . | sha256sum }}
     spec:
       {{- mustMergeOverwrite (include "lumesh.pod" . | fromYaml) (deepCopy .Values.pod) | toYaml | nindent 6 }}
+  {{- if include "lumesh.persistent" . }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ . | quote }}
+        {{- end }}
+        resources:
+          requests: { storage: {{ .Values.persistence.size | default "10Gi" | quote }} }
+  {{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
