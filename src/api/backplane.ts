@@ -29,6 +29,8 @@ export interface NodeReport {
   readonly address: string;
   readonly api: string;
   readonly version: string;
+  /** Empty if the node's release has no zones. */
+  readonly zone: string;
   readonly self: boolean;
   /** Number of client connections, or null if the node did not respond in time. */
   readonly connections: number | null;

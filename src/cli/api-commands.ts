@@ -122,6 +122,7 @@ export async function members(options: ApiCommandOptions, print: Print): Promise
     'QUEUE',
     'DROPPED',
     'VIEW',
+    'ZONE',
   ];
   const rows = nodes.map((node) => [
     node.self ? `${node.nodeId} (self)` : node.nodeId,
@@ -135,6 +136,7 @@ export async function members(options: ApiCommandOptions, print: Print): Promise
     node.link?.queueBytes === undefined ? '-' : `${node.link.queueBytes} B`,
     String(node.link?.dropped ?? '-'),
     node.link?.digest?.slice(0, 8) ?? '-',
+    node.zone || '-',
   ]);
   print(table(head, rows));
   for (const { nodeId, reasons } of nodes)

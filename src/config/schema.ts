@@ -326,6 +326,14 @@ export const schema = z.strictObject({
         .meta({
           doc: 'Unique node ID, which should stay the same across restarts. Defaults to the host name and cluster port, with a random suffix instead if the port is 0.',
         }),
+      zone: z
+        .string()
+        .max(253)
+        .regex(/^[^\s\p{Control}\p{Surrogate}]*$/u, 'a name without white space or control characters')
+        .default('')
+        .meta({
+          doc: 'Failure domain of this node, such as a rack or an availability zone. The replicas of a channel are placed in as many different zones as possible. Defaults to a name that identifies the machine.',
+        }),
     })
     .prefault({}),
   cluster: cluster.prefault({}),

@@ -44,6 +44,7 @@ import { collectStats, logStall, type StatsCollector } from './stats.js';
 import { createSubscriptionDispatch } from './subscription-dispatch.js';
 import { traced, tracedScripts } from './tracing.js';
 import { aggregateWorkers } from './workers/backplane.js';
+import { defaultZone } from './zone.js';
 
 /** The mesh and the components that it depends on. */
 interface MeshComponents {
@@ -190,9 +191,10 @@ async function buildMesh(config: Config, options: NodeOptions, cleanup: CleanupS
   cleanup.add(monitorAddress(cluster, address, log));
   if (lacksIPv6([config.api.bind, ...config.servers.map(({ bind }) => bind)]))
     log.warn('ports bound to 0.0.0.0 are unreachable on this IPv6-only host; set servers.0.bind to ::');
+  const zone = config.node.zone || defaultZone();
   const names = options.names ?? createResolver();
   const mesh: Mesh = new Mesh(
-    { node: { nodeId, address, api: '', version }, ...meshSettings(config, limits) },
+    { node: { nodeId, address, api: '', version, zone }, ...meshSettings(config, limits) },
     { clock, random, links, names, sockets: gateway.sockets, log, meter: metrics },
   );
   links.attach(mesh);

@@ -94,7 +94,7 @@ function isolate(config: Config, id: string, seeds: string[], secret: string): C
   const tls = { cert: '', key: '' };
   return {
     ...config,
-    node: { id },
+    node: { ...config.node, id },
     cluster: {
       ...config.cluster,
       bind: LOOPBACK,

@@ -186,7 +186,7 @@ export class FakeBackplane implements Backplane {
   }
 
   nodes(_gone: boolean, done: (nodes: readonly NodeReport[]) => void): void {
-    const address = { address: '127.0.0.1:6788', api: '127.0.0.1:6789', version: this.version };
+    const address = { address: '127.0.0.1:6788', api: '127.0.0.1:6789', version: this.version, zone: 'eu-1a' };
     const counts = { connections: 3, channels: 1, subscriptions: 3 };
     done([
       {

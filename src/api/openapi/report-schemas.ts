@@ -34,6 +34,7 @@ const node = object({
   address: text('The host:port for peer connections.'),
   api: text('The host:port of the API.'),
   version: text('The lumesh version.'),
+  zone: text('The failure domain (node.zone). Empty for a node of a release before 0.3.0.'),
   self: {
     type: 'boolean',
     description: 'True for the responding node and, with --workers, for every node that shares its port.',

@@ -25,7 +25,7 @@ export function nodeTable(list, brief) {
     ['Deliveries/s', 'number'],
     ['CPU', 'number'],
     ['Memory', 'number'],
-    ...(brief ? [] : [['Loop delay', 'number'], ['Uptime', 'number'], 'Version', 'View']),
+    ...(brief ? [] : [['Loop delay', 'number'], ['Uptime', 'number'], 'Zone', 'Version', 'View']),
   ];
   const majority = commonDigest(list);
   return table(
@@ -35,7 +35,7 @@ export function nodeTable(list, brief) {
 }
 
 function cells(node, brief, majority) {
-  const { nodeId, self, gone, reasons, figures, connections, channels, version, link } = node;
+  const { nodeId, self, gone, reasons, figures, connections, channels, zone, version, link } = node;
   const rates = mesh.rates.get(nodeId);
   const why = gone ? [`${age(gone.seconds)} ago: ${gone.why}`] : (reasons ?? []);
   const state = element(
@@ -67,7 +67,13 @@ function cells(node, brief, majority) {
     memoryOf(figures, brief),
     ...(brief
       ? []
-      : [figure(figures?.loopDelayMs, duration), figure(figures?.seconds, age), version, viewOf(link, self, majority)]),
+      : [
+          figure(figures?.loopDelayMs, duration),
+          figure(figures?.seconds, age),
+          zone || '–',
+          version,
+          viewOf(link, self, majority),
+        ]),
   ];
 }
 

@@ -40,6 +40,7 @@ function nodeReports(mesh: Mesh, members: readonly PeerReport[], responses: Answ
     address: me.address,
     api: me.api,
     version: me.version,
+    zone: me.zone,
     self: true,
     ...reportedFields(report),
     gone: null,
@@ -50,9 +51,9 @@ function nodeReports(mesh: Mesh, members: readonly PeerReport[], responses: Answ
 }
 
 function departedReport({ member, endedMs, why }: DepartedMember): NodeReport {
-  const { nodeId, state, role, address, api, version } = member;
+  const { nodeId, state, role, address, api, version, zone } = member;
   const gone = { seconds: Math.round(endedMs / 1000), why };
-  return { nodeId, state, role, address, api, version, self: false, ...reportedFields(null), gone, link: null };
+  return { nodeId, state, role, address, api, version, zone, self: false, ...reportedFields(null), gone, link: null };
 }
 
 function reportOf(peer: PeerReport, report: SelfReport | null): NodeReport {
@@ -63,6 +64,7 @@ function reportOf(peer: PeerReport, report: SelfReport | null): NodeReport {
     address: peer.address,
     api: peer.api,
     version: peer.version,
+    zone: peer.zone,
     self: false,
     ...reportedFields(report),
     gone: null,
