@@ -14,7 +14,7 @@ const SEEDS: readonly (readonly [SwarmChoice, number, readonly number[]])[] = [
   [{ profile: 'history-removed' }, 3, [381, 521]],
   [{ profile: 'rolling', history: true }, 3, []],
   [{ profile: 'rolling', history: true, patterns: true }, 0, [10000024, 12000000]],
-  [{ history: true, presence: true }, 2, [80097]],
+  [{ history: true, presence: true }, 2, [80097, 910291]],
 ];
 
 for (const [choice, first, regressions] of SEEDS) {

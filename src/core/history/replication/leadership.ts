@@ -13,6 +13,7 @@ import type { History } from '../history.js';
 import { continued, isPrefix, type LogRange } from '../position.js';
 import { laterNotifyOffset, type Stream } from '../storage/stream.js';
 import type { StreamStore } from '../storage/stream-store.js';
+import { DiscardedLogs } from './discarded-logs.js';
 import { LeaderState } from './leader-state.js';
 
 /** A log that is being fetched, possibly in several frames. */
@@ -56,6 +57,7 @@ export class Leadership {
   /** The streams that remain to be checked after a view or session change. */
   private walk: Iterator<string> | null = null;
   private walking = false;
+  private readonly discarded = new DiscardedLogs();
   private lastEpoch = 0;
   private readonly streamsPerTick: number;
   private readonly othersOf = new WeakMap<readonly string[], readonly string[]>();
@@ -113,12 +115,13 @@ export class Leadership {
     if (stream.epochHistory.length === 0 && stream.replicaReports === null && stream.waitingForLeader === null) return;
     let best: Stream | ReplicaStateEntry = stream;
     let from: Peer | null = null;
-    for (const [peer, report] of stream.replicaReports ?? []) {
+    const reports = [...(stream.replicaReports ?? [])].filter(([, report]) => !this.discarded.includes(stream, report));
+    for (const [peer, report] of reports) {
       if (!isPrefix(best, report) || (isPrefix(report, best) && best.firstOffset <= report.firstOffset)) continue;
       best = report;
       from = peer;
     }
-    const all = [stream, ...(stream.replicaReports?.values() ?? [])];
+    const all = [stream, ...reports.map(([, report]) => report)];
     const divergedOffset = all.every((range) => isPrefix(range, best))
       ? null
       : Math.max(...all.map((range) => range.lastOffset));
@@ -224,6 +227,7 @@ export class Leadership {
       from: lastOffset + 1,
       unverified,
     };
+    if (reason !== null) this.discarded.add(stream, own);
     // After a partition, the entries of one branch stay readable, but they move to the new epoch. Recovery from any
     // older position, even one in the common prefix, must fail, because it would miss the messages of the discarded
     // branch.
@@ -308,7 +312,7 @@ export class Leadership {
    * from it in a partition.
    */
   private reconcileReport(stream: Stream, leaderState: LeaderState, peer: Peer, report: ReplicaStateEntry): void {
-    if (isPrefix(report, stream)) {
+    if (isPrefix(report, stream) || this.discarded.includes(stream, report)) {
       stream.notifyOffset = laterNotifyOffset(stream.notifyOffset, report.notifyOffset);
       if (report.purgedOffset > stream.purgedOffset)
         this.history.leader.remove(stream, leaderState, report.purgedOffset);
@@ -316,11 +320,9 @@ export class Leadership {
         this.history.replicator.dropReplica(stream, leaderState, peer.nodeId);
       return;
     }
+    // Repeat the takeover, which waits for all logs (rule H1). Other members may hold the same branch, and each of
+    // them would cause another reset if it reported that branch after this one.
     this.stepDown(stream, leaderState);
-    if (!isPrefix(stream, report)) {
-      const lastOffset = Math.max(stream.lastOffset, report.lastOffset);
-      return this.begin(stream, { reset: 'diverged', lastOffset, before: leaderState });
-    }
     this.waiting.add(stream);
     this.start(stream);
   }

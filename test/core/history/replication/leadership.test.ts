@@ -393,3 +393,29 @@ t.test('Leadership: runs at most 1,000 fetches at a time', async (t) => {
   leadership.sessionLost(a);
   t.strictSame(streams.names(), ['c0'], 'streams without a log or report are released');
 });
+
+const BRANCH = [epoch('e-1'), epoch('x-1', 4)];
+
+t.test('Leadership: waits for all logs before a reset, so a branch on two members causes only one', async (t) => {
+  const { leadership, view, counted, a, b, report, describe, hold } = setup();
+  leadership.leaderStateOf(hold(5));
+  view.synced = false;
+  report(a, 6, BRANCH);
+  t.equal(describe(), 'waits 1 to 5: e-1@1 z-1@6');
+  report(b, 7, BRANCH);
+  view.synced = true;
+  leadership.check();
+  t.strictSame([describe(), counted], ['leads 8 to 12: z-2@8', ['history_handovers_total', 'diverged']]);
+});
+
+t.test('Leadership: drops a discarded log that is reported after the reset, unless it has grown', async (t) => {
+  const { leadership, calls, a, b, report, describe, hold } = setup();
+  leadership.leaderStateOf(hold(5));
+  report(a, 7, BRANCH);
+  calls.length = 0;
+  report(b, 6, BRANCH);
+  report(b, 5);
+  t.strictSame([describe(), calls], ['leads 8 to 12: z-2@8', ['drop b', 'drop b']]);
+  report(b, 8, BRANCH);
+  t.equal(describe(), 'leads 13 to 17: z-3@13');
+});
