@@ -8,6 +8,7 @@
 export const EXCLUDE = 'exclude';
 export const IDEMPOTENCY = 'idempotency';
 export const OCCUPANCY = 'occupancy';
+export const PAGED_REPORTS = 'paged-reports';
 export const PRESENCE_SYNC = 'presence-sync';
 export const PUSHER = 'pusher';
 export const ZONES = 'zones';
@@ -18,6 +19,7 @@ export const FEATURES: readonly string[] = [
   EXCLUDE, // The headers of a message can name a connection that must not receive it.
   IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.
   OCCUPANCY, // Presence reports and streams under occupancy keys (presence-stream-name.ts).
+  PAGED_REPORTS, // Replica reports can follow the sync barrier (ReportProgress and ReportRequest).
   PRESENCE_SYNC, // The requests that confirm presence members and correct reported events, and correction entries in presence streams.
   PUSHER, // The request that counts the subscribers of Pusher channels.
   ZONES, // Member records carry a zone, and replicas are placed by zone. Older nodes ignore the field.

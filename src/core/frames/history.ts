@@ -35,11 +35,27 @@ export interface ReplicaStateEntry {
 }
 /**
  * Reports the sender's logs to the node that leads those channels in the sender's view. Sent between the view
- * announcement and the sync barrier.
+ * announcement and the sync barrier, unless a `ReportProgress` precedes the barrier.
  */
 export interface ReplicaState {
   readonly kind: 'replicaState';
   readonly entries: readonly ReplicaStateEntry[];
+}
+/**
+ * Tells a leader how far the sender's reports have come. One is sent before the sync barrier if the reports will follow
+ * the barrier, and one in response to each `ReportRequest`.
+ */
+export interface ReportProgress {
+  readonly kind: 'reportProgress';
+  /** The requested channels. The sender has reported each of them or has no log for it. */
+  readonly channels: readonly string[];
+  /** False if all logs have been reported. */
+  readonly more: boolean;
+}
+/** Requests the reports of these channels ahead of the others, or the next page of reports if there are no channels. */
+export interface ReportRequest {
+  readonly kind: 'reportRequest';
+  readonly channels: readonly string[];
 }
 
 // ── data lane ──

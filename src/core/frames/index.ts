@@ -5,7 +5,7 @@
  * Fields are strings, non-negative integers below 2^53, booleans, bytes, or arrays of such records.
  */
 
-import type { HistoryDataFrame, HistoryRulesFrame, ReplicaState } from './history.js';
+import type { HistoryDataFrame, HistoryRulesFrame, ReplicaState, ReportProgress, ReportRequest } from './history.js';
 import type { PresenceFrame } from './presence.js';
 
 /**
@@ -312,7 +312,9 @@ export type ControlFrame =
   | Relay
   | RelayEnd
   | HistoryRulesFrame
-  | ReplicaState;
+  | ReplicaState
+  | ReportProgress
+  | ReportRequest;
 export type NumberedFrame = Publish | Dropped;
 /** A Relay frame travels on the same lane as the frames that it carries. */
 export type DataFrame =
