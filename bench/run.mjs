@@ -1,17 +1,18 @@
 /** Runs benchmark scenarios and optionally records their results. See README.md in this folder. */
-import { execFileSync, fork } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { cpus, totalmem } from 'node:os';
+import { fork } from 'node:child_process';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { watchBackgroundLoad } from './lib/background-load.mjs';
-import { format, median, ratios } from './lib/measure.mjs';
-import { renderChart, renderPage } from './lib/report.mjs';
+import { describeEnvironment, isSameProduct, uncommittedFiles } from './lib/environment.mjs';
+import { format, median } from './lib/measure.mjs';
+import { renderReport } from './lib/report.mjs';
+import { checkAim, compare, describeAdvantage } from './lib/results.mjs';
 import { SCENARIOS } from './scenarios/index.mjs';
 
-const RESULTS = new URL('results.json', import.meta.url);
+const RESULTS = 'bench/results.json';
+const ROUNDS = 3;
 const TIMEOUT_MS = 30 * 60_000;
 /** A ratio below this fraction of the recorded one is reported as a regression. */
 const REGRESSION = 0.85;
@@ -26,37 +27,47 @@ function readArguments() {
     name,
     { type: 'boolean' },
   ]);
+  const values = { rounds: { type: 'string' }, output: { type: 'string' } };
   try {
-    return parseArgs({ options: { ...Object.fromEntries(flags), rounds: { type: 'string' } }, allowPositionals: true });
+    return parseArgs({ options: { ...Object.fromEntries(flags), ...values }, allowPositionals: true });
   } catch (error) {
     return fail(error.message);
   }
 }
 
-/** Alternates between the systems in each round, so that background load affects all of them alike. */
-async function measure(scenario) {
-  const versions = [];
-  const systems = scenario.systems.filter(({ name, version }) => {
+function installedSystems(scenario) {
+  return scenario.systems.filter(({ name, version }) => {
     if (options['only-lumesh']) return name === 'lumesh';
-    const installed = version?.();
-    if (installed) versions.push(installed);
-    else if (version) console.log(`  ${name} is not installed and is skipped`);
-    return !version || installed;
+    if (!version || version()) return true;
+    console.log(`  ${name} is not installed and is skipped`);
+    return false;
   });
-  const rounds = Number(options.rounds ?? (options.quick ? 1 : (scenario.rounds ?? 3)));
-  const runs = systems.map(() => []);
-  for (let round = 1; round <= rounds; round++) {
-    for (const [i, { name, start }] of systems.entries()) {
+}
+
+/** Runs every system in each round, starting with a different one, so that drift affects all of them alike. */
+async function measure(scenario) {
+  const systems = installedSystems(scenario);
+  const rounds = Number(options.rounds ?? (options.quick ? 1 : (scenario.rounds ?? ROUNDS)));
+  const runs = new Map(systems.map(({ name }) => [name, []]));
+  for (let round = 0; round < rounds; round++) {
+    for (const i of systems.keys()) {
+      const { name, start } = systems[(i + round) % systems.length];
       const result = await scenario.run(start, name);
-      runs[i].push(result);
+      const invalid = Object.keys(scenario.metrics).find((key) => key in result && !Number.isFinite(result[key]));
+      if (invalid) throw new Error(`${name}: expected a number for "${invalid}", received ${result[invalid]}`);
+      runs.get(name).push(result);
       const text = Object.entries(result).map(([key, value]) => `${key} ${format(value)}`);
-      console.log(`  round ${round}, ${name}: ${text.join(', ')}`);
+      console.log(`  round ${round + 1}, ${name}: ${text.join(', ')}`);
     }
   }
-  const medians = (key) => systems.map(({ name }, i) => [name, median(runs[i].map((result) => result[key]))]);
-  const keys = Object.keys(scenario.metrics).filter((key) => key in runs[0][0]);
-  const values = Object.fromEntries(keys.map((key) => [key, Object.fromEntries(medians(key))]));
-  return { rounds, versions: versions.join(', '), values };
+  const values = {};
+  for (const key of Object.keys(scenario.metrics)) {
+    for (const [name, results] of runs) {
+      if (!results.every((result) => key in result)) continue;
+      values[key] = { ...values[key], [name]: results.map((result) => Number(result[key].toPrecision(5))) };
+    }
+  }
+  return { rounds, versions: systems.flatMap(({ version }) => version?.().split(', ') ?? []), values };
 }
 
 /** Measures a scenario in a new process, so that it inherits no heap or sockets. Resolves with null on failure. */
@@ -71,65 +82,100 @@ function measureInChild(name) {
 }
 
 function printSummary(scenario, { values }, recorded) {
-  for (const [key, bySystem] of Object.entries(values)) {
+  for (const [key, samples] of Object.entries(values)) {
     const metric = scenario.metrics[key];
-    console.log(`  ${metric.label}: ${format(bySystem.lumesh)}`);
-    const before = ratios(metric, recorded?.values[key] ?? {});
-    for (const { system, ratio } of ratios(metric, bySystem)) {
-      const old = before.find((entry) => entry.system === system)?.ratio;
-      const change = old ? `, recorded ${old.toFixed(2)}${ratio < old * REGRESSION ? ' REGRESSION' : ''}` : '';
-      console.log(`    ${system}: ${format(bySystem[system])}, ratio ${ratio.toFixed(2)}${change}`);
-    }
+    const medians = Object.entries(samples).map(([system, rounds]) => `${system} ${format(median(rounds))}`);
+    console.log(`  ${metric.label}: ${medians.join(', ')}`);
+    const [now, before] = [compare(metric, samples), compare(metric, recorded?.values[key] ?? {})];
+    const isRegression = before && before.system === now?.system && now.advantage < before.advantage * REGRESSION;
+    const regression = isRegression ? `; REGRESSION from ${describeAdvantage(before.advantage)}` : '';
+    if (now) console.log(`    against ${now.system}: ${describeAdvantage(now.advantage)}${regression}`);
+    const aim = checkAim(metric, samples);
+    if (aim) console.log(`    aim ${aim.met ? 'met' : 'not met'}: ${aim.aim}, measured ${aim.measured}`);
   }
 }
 
-async function describeEnvironment() {
-  const { uws } = await import('../dist/src/gateway/uws.js');
-  uws();
-  const binary = Object.keys(createRequire(import.meta.url).cache).find((path) => /uws.*\.node$/.test(path));
-  const versionOf = (path) => JSON.parse(readFileSync(path, 'utf8')).version;
-  const hardware = `${cpus().length} cores (${cpus()[0].model.trim()}), ${Math.round(totalmem() / 2 ** 30)} GB, Linux`;
-  const git = ['describe', '--always', '--dirty', '--exclude=*'];
-  return {
-    release: versionOf(new URL('../package.json', import.meta.url)),
-    commit: execFileSync('git', git, { cwd: new URL('.', import.meta.url), encoding: 'utf8' }).trim(),
-    machine: `${hardware}, Node.js ${process.versions.node}, uWebSockets.js ${versionOf(join(dirname(binary), 'package.json'))}`,
-  };
+function readResults() {
+  const path = join(root, RESULTS);
+  return existsSync(path) ? JSON.parse(readFileSync(path, 'utf8')) : { environment: null, scenarios: {} };
 }
 
-function writeReport(results) {
-  writeFileSync(new URL('../docs/performance.md', import.meta.url), renderPage(SCENARIOS, results));
-  writeFileSync(new URL('../docs/figures/performance.svg', import.meta.url), renderChart(SCENARIOS, results));
+function writeFiles(files) {
+  for (const [path, content] of Object.entries(files)) {
+    mkdirSync(dirname(join(root, path)), { recursive: true });
+    writeFileSync(join(root, path), content);
+  }
+}
+
+/** Refuses to publish results that are not from a full run of committed code. */
+function checkFullRun() {
+  if (options.quick || options['only-lumesh'] || Number(options.rounds) < ROUNDS)
+    fail(
+      `--record needs a full run of at least ${ROUNDS} rounds; remove --quick, --only-lumesh and --rounds, or add --output`,
+    );
+  const variable = ['BENCH_MAIN', 'BENCH_NODE_ARGS'].find((name) => process.env[name] !== undefined);
+  if (variable) fail(`--record measures this checkout with its default options; unset ${variable}`);
+  const changed = uncommittedFiles();
+  if (changed.length > 0) fail(`--record needs a clean commit; commit or revert these files:\n${changed.join('\n')}`);
+  const missing = selected.flatMap((name) => SCENARIOS[name].systems).find(({ version }) => version && !version());
+  if (missing) fail(`--record needs ${missing.name}, which is not installed; see bench/README.md`);
+}
+
+/** Returns the results to add to: none for a complete run, and the existing ones if scenarios are named. */
+async function startRecording(recorded) {
+  const manual = names.find((name) => SCENARIOS[name].manual);
+  if (manual) fail(`scenario ${manual} is not part of the recording; run it without --record`);
+  if (options.output === undefined) checkFullRun();
+  const environment = await describeEnvironment();
+  if (names.length === 0 || recorded.environment === null) return { environment, scenarios: {} };
+  const { commit, machine, runtime } = recorded.environment;
+  const advice = 'run --record without scenario names to replace them';
+  if (commit !== environment.commit && !isSameProduct(commit))
+    fail(`cannot add to the results: lumesh has changed since commit ${commit}; ${advice}`);
+  if (machine !== environment.machine || runtime !== environment.runtime)
+    fail(`cannot add to the results: they were recorded on ${machine} with ${runtime}; ${advice}`);
+  return recorded;
 }
 
 async function runAll() {
-  const results = JSON.parse(readFileSync(RESULTS, 'utf8'));
-  if (options.report) return writeReport(results);
-  const environment = options.record ? await describeEnvironment() : null;
-  for (const name of names.length > 0 ? names : Object.keys(SCENARIOS)) {
+  const recorded = readResults();
+  const results = options.record ? await startRecording(recorded) : null;
+  const failed = [];
+  for (const name of selected) {
     console.log(`${name}: ${SCENARIOS[name].title}`);
-    const backgroundLoad = watchBackgroundLoad();
+    const [backgroundLoad, began] = [watchBackgroundLoad(), performance.now()];
     const result = await measureInChild(name);
     if (result === null) {
       console.error(`scenario ${name} failed`);
-      process.exitCode = 1;
+      failed.push(name);
       continue;
     }
-    printSummary(SCENARIOS[name], result, results[name]);
-    if (environment === null) continue;
-    results[name] = { ...environment, backgroundPercent: Math.round(backgroundLoad() * 100), ...result };
-    writeFileSync(RESULTS, `${JSON.stringify(results, null, 2)}\n`);
-    writeReport(results);
+    const backgroundPercent = Math.round(backgroundLoad() * 100);
+    printSummary(SCENARIOS[name], result, recorded.scenarios[name]);
+    const seconds = Math.round((performance.now() - began) / 1000);
+    console.log(`  took ${seconds} s; other programs used ${backgroundPercent}% of the CPU`);
+    if (results === null) continue;
+    results.scenarios[name] = { backgroundPercent, ...result };
+    // The results are saved first, so that an error in the report cannot lose them.
+    writeFiles({ [RESULTS]: `${JSON.stringify(results, null, 2)}\n` });
+    writeFiles(renderReport(SCENARIOS, results));
   }
+  if (failed.length === 0) return;
+  console.error(
+    `to repeat the failed scenarios, run: npm run bench -- ${results ? '--record ' : ''}${failed.join(' ')}`,
+  );
+  process.exitCode = 1;
 }
 
 const { values: options, positionals: names } = readArguments();
+const root = options.output ?? fileURLToPath(new URL('..', import.meta.url));
+const selected = names.length > 0 ? names : Object.keys(SCENARIOS).filter((name) => !SCENARIOS[name].manual);
 const unknown = names.find((name) => !Object.hasOwn(SCENARIOS, name));
 if (unknown) fail(`unknown scenario ${unknown}; use --list to see the names`);
 if (options.rounds !== undefined && !/^[1-9]\d*$/.test(options.rounds)) fail('--rounds must be a positive integer');
-if (options.record && (options.quick || options['only-lumesh']))
-  fail('--record needs a full run; remove --quick and --only-lumesh');
+if (options.output !== undefined && !options.record && !options.report) fail('--output needs --record or --report');
 
 if (options.list) for (const [name, { title }] of Object.entries(SCENARIOS)) console.log(`${name.padEnd(22)}${title}`);
 else if (options.child) process.send(await measure(SCENARIOS[names[0]]), () => process.exit());
+else if (options.report) writeFiles(renderReport(SCENARIOS, readResults()));
 else await runAll();

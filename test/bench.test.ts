@@ -1,48 +1,73 @@
-/** Checks that the benchmark runner works and that published figures match the recorded results. */
+/** Checks that the benchmark runner records results and that the published figures are generated from them. */
 
 import { execFile } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { chmodSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import t from 'tap';
 import { NODE } from './program.js';
 
-const bench = (...args: string[]) => promisify(execFile)(NODE, ['bench/run.mjs', ...args]);
+const bench = (args: string[], env = {}) =>
+  promisify(execFile)(NODE, ['bench/run.mjs', ...args], { env: { ...process.env, ...env } });
 const load = (path: string) => import(pathToFileURL(path).href);
-const read = (path: string) => readFileSync(path, 'utf8');
-const results: Record<string, { values: Record<string, Record<string, number>> }> = JSON.parse(
-  read('bench/results.json'),
-);
+const read = (...path: string[]) => readFileSync(join(...path), 'utf8');
+const { renderReport } = await load('bench/lib/report.mjs');
+const { higher, lower } = await load('bench/lib/measure.mjs');
 
-t.test('bench: runs a scenario against real nodes', async (t) => {
-  const { stdout } = await bench('fanout-remote', '--quick', '--only-lumesh');
-  t.match(stdout, /Deliveries per CPU second: [1-9]/);
+t.test('bench: a failed scenario keeps the other results and can be recorded later', async (t) => {
+  const output = t.testdir({ 'broken-nats': '#!/bin/sh\n[ "$1" = --version ]\n' });
+  const record = ['--record', '--quick', `--output=${output}`];
+  const recorded = () => Object.keys(JSON.parse(read(output, 'bench/results.json')).scenarios);
+  chmodSync(join(output, 'broken-nats'), 0o755);
+  const missing = join(output, 'missing');
+  const programs = { BENCH_NATS: join(output, 'broken-nats'), BENCH_CENTRIFUGO: missing, BENCH_REDIS: missing };
+
+  await t.rejects(bench([...record, 'fanout', 'redis'], programs), { code: 1, stderr: /-- --record fanout\n/ });
+  t.strictSame(recorded(), ['redis']);
+  t.match(read(output, 'docs/performance.md'), 'Not recorded. Run `npm run bench -- --record fanout`.');
+
+  await bench([...record, '--only-lumesh', 'fanout']);
+  t.strictSame(recorded(), ['redis', 'fanout']);
+  t.notMatch(read(output, 'docs/performance.md'), '--record fanout`');
 });
 
 t.test('bench: rejects invalid arguments', async (t) => {
-  await t.rejects(bench('fanuot', '--only-lumesh'), { code: 2, stderr: /unknown scenario fanuot/ });
-  await t.rejects(bench('--list', '--rounds=0'), { code: 2, stderr: /--rounds must be a positive integer/ });
-  await t.rejects(bench('--list', '--record', '--quick'), { code: 2, stderr: /--record needs a full run/ });
+  const rejects = (args: string[], stderr: RegExp) => t.rejects(bench(args), { code: 2, stderr });
+  await rejects(['fanuot'], /unknown scenario fanuot/);
+  await rejects(['--list', '--rounds=0'], /--rounds must be a positive integer/);
+  await rejects(['--record', '--rounds=2'], /--record needs a full run of at least 3 rounds/);
 });
 
-t.test('bench: the performance page and chart are up to date (npm run bench -- --report)', async (t) => {
-  const { renderChart, renderPage } = await load('bench/lib/report.mjs');
+t.test('bench report: shows medians, ranges, aims and every loss, also in the README', async (t) => {
+  const metrics = {
+    cost: lower('Cost', { aim: { limit: 0.5, of: 'NATS' }, headline: 'Headline cost' }),
+    rate: higher('Rate', { aim: { limit: 2, of: 'NATS' } }),
+    failures: lower('Failures', { aim: { limit: 0 } }),
+  };
+  const values = {
+    cost: { lumesh: [3, 1, 2], NATS: [4, 5, 6], Centrifugo: [9, 9, 9] },
+    rate: { lumesh: [10, 20, 30], NATS: [40, 40, 25] },
+    failures: { lumesh: [0, 0, 0] },
+  };
+  const files = renderReport(
+    { sample: { title: 'Sample', description: 'A sample.', metrics } },
+    { environment: { cores: 2 }, scenarios: { sample: { rounds: 3, backgroundPercent: 40, versions: [], values } } },
+  );
+  const page = files['docs/performance.md'];
+  t.match(page, '| Cost | **2** (1–3) | 5 (4–6) | 9 |');
+  t.match(page, '| [Sample](#sample) | Rate | NATS | 2.00× worse | 2 of 3 |');
+  t.match(page, '| Cost | at most 0.5× NATS | 0.40× NATS | Met |');
+  t.match(page, '| Rate | at least 2× NATS | 0.50× NATS | **Not met** |');
+  t.match(page, '| Failures | at most 0 | 0 | Met |');
+  t.match(page, 'other programs used 40% of the CPU');
+  t.match(files['README.md'], 'in 1 of 2 comparisons, and meets 2 of its 3 performance aims');
+  t.match(files['README.md'], '| Headline cost | **2** | 5 | 9 | 2.50× better |');
+  t.match(files['README.md'], '- Sample, Rate: 2.00× worse than NATS');
+});
+
+t.test('bench report: the page, the charts and the README are up to date (npm run bench -- --report)', async (t) => {
   const { SCENARIOS } = await load('bench/scenarios/index.mjs');
-  t.equal(read('docs/performance.md'), renderPage(SCENARIOS, results));
-  t.equal(read('docs/figures/performance.svg'), renderChart(SCENARIOS, results));
-});
-
-const SCALES: Readonly<Record<string, number>> = { M: 1e6, k: 1e3 };
-
-t.test('bench: every figure in the README matches a recorded result', async (t) => {
-  const recorded = Object.values(results).flatMap(({ values }) => Object.values(values).flatMap(Object.values));
-  const [, section = ''] = read('README.md').split('## Performance');
-  const table = section.split('\n## ')[0]?.match(/^\|.*\|$/gm) ?? [];
-  const figures = table.flatMap((row) => [...row.replace(/^\|.*?\|/, '').matchAll(/\b([\d.]+) (M|k|KB|us|ms|%)/g)]);
-  t.ok(figures.length > 10);
-  for (const [text, digits = '', unit = ''] of figures) {
-    const [scale, places] = [SCALES[unit] ?? 1, digits.split('.')[1]?.length ?? 0];
-    const roundsTo = (value: number) => Math.abs(value / scale - Number(digits)) < 0.501 * 10 ** -places;
-    t.ok(recorded.some(roundsTo), text);
-  }
+  const files = renderReport(SCENARIOS, JSON.parse(read('bench/results.json')));
+  for (const [path, content] of Object.entries(files)) t.equal(read(path), content, path);
 });

@@ -6,12 +6,9 @@ const QUOTE = 34;
 /** Both ping and pong are `{}`. */
 const PONG = textFrame('{}');
 
-export const centrifugeAddress = (port, tls = false) => ({ port, path: PATH, tls });
+export const centrifugeAddress = (port) => ({ port, path: PATH });
 
-/** Commands per frame, which keeps frames under Centrifugo's 64 KB limit. */
-const COMMANDS = 500;
-
-/** Connects and subscribes. `client.onMessage` then receives each publication's data without its quotes. */
+/** Connects and sends one frame per subscribe. `client.onMessage` then receives each publication's data without its quotes. */
 export function subscribeCentrifuge(client, channels) {
   return new Promise((resolve, reject) => {
     const head = `{"push":{"channel":"${channels[0]}","pub":{"data":"`.length;
@@ -38,8 +35,7 @@ export function subscribeCentrifuge(client, channels) {
       resolve();
     };
     client.write(textFrame('{"id":1,"connect":{}}'));
-    const commands = channels.map((channel, i) => `{"id":${i + 2},"subscribe":{"channel":"${channel}"}}`);
-    for (let i = 0; i < commands.length; i += COMMANDS)
-      client.write(textFrame(commands.slice(i, i + COMMANDS).join('\n')));
+    for (const [i, channel] of channels.entries())
+      client.write(textFrame(`{"id":${i + 2},"subscribe":{"channel":"${channel}"}}`));
   });
 }

@@ -51,6 +51,8 @@ class Lane {
     const answer = [];
     call.on('data', (chunk) => answer.push(chunk));
     call.once('end', () => {
+      // A workload can end when its messages are delivered, before the last response arrives.
+      if (this.#session.destroyed) return;
       const bytes = Buffer.concat(answer);
       if (bytes.length !== HEAD + count * DONE.length || !bytes.subarray(-DONE.length).equals(DONE))
         throw new Error(`publish refused: ${bytes.latin1Slice()}`);

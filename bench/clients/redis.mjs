@@ -85,18 +85,14 @@ export class RedisClient {
   }
 }
 
-/**
- * Opens a pipelining publisher. With `countsAll`, it sums the receiver counts in `success`. Redis Cluster reports only
- * local receivers.
- */
-export function openPublisher(port, countsAll) {
-  const publisher = countsAll ? { answered: 0, success: 0, fail: 0 } : {};
+/** Opens a pipelining publisher, which sums the receiver counts in `success`. */
+export function openPublisher(port) {
+  const publisher = { answered: 0, success: 0, fail: 0 };
   return new Promise((resolve) => {
     const socket = connect({ port, host: '127.0.0.1', noDelay: true }, () => resolve(publisher));
     let batch = [];
     let number = 0;
     socket.on('data', (bytes) => {
-      if (!countsAll) return;
       for (const byte of bytes) {
         if (byte >= 48 && byte <= 57) number = number * 10 + byte - 48;
         else if (byte === CR) {

@@ -3,7 +3,6 @@
  * buffer, and frames are masked with zeros, which leaves the payload unchanged.
  */
 import { connect } from 'node:net';
-import { connect as connectSecurely } from 'node:tls';
 
 const READ_BUFFER = Buffer.allocUnsafe(1 << 18);
 const EMPTY = Buffer.alloc(0);
@@ -30,17 +29,16 @@ export class RawClient {
   /** Frames received before a listener was set. */
   #early = [];
 
-  /** Opens a connection, accepting any TLS certificate. `prepare` is called with the client before the first read. */
-  static open({ port, host = '127.0.0.1', path = '/', headers = {}, tls = false }, prepare = () => {}) {
+  /** Opens a connection. `prepare` is called with the client before the first read. */
+  static open({ port, host = '127.0.0.1', path = '/', headers = {} }, prepare = () => {}) {
     return new Promise((resolve, reject) => {
       const client = new RawClient();
       prepare(client);
       client.#upgraded = () => resolve(client);
-      client.#socket = (tls ? connectSecurely : connect)({
+      client.#socket = connect({
         port,
         host,
         noDelay: true,
-        rejectUnauthorized: false,
         onread: {
           buffer: READ_BUFFER,
           callback: (size, buffer) => {

@@ -29,7 +29,6 @@ export async function subscribers(system, channel, count, node = 0) {
     const owed = count * publishes;
     await until(() => received >= owed, WAIT_MS);
     if (received !== owed) throw new Error(`expected ${owed} deliveries, received ${received}`);
-    console.log(`verified ${received} deliveries`);
     for (const client of clients) client.close();
   };
   return { close };
@@ -47,7 +46,7 @@ export async function finish(load) {
 /**
  * Keeps one request in flight on each HTTP connection. Every response must end with `ending`. Stop it with `finish`.
  */
-export function httpLoad(port, body, ending, connections, path = '/v1/mesh/publish') {
+export function httpLoad(port, body, ending, connections, path) {
   const request = Buffer.from(
     `POST ${path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`,
   );

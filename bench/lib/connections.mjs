@@ -1,21 +1,13 @@
 /** Workloads with many connections that each have their own channels. Every delivery is verified. */
 import { numberAt, payloadOf } from '../clients/payload.mjs';
 import { openClient } from '../clients/websocket.mjs';
-import { checkCounts, sleep, until, WARM_UP_MS } from './fanout.mjs';
-import { quick } from './measure.mjs';
-import { cpuOf } from './process.mjs';
+import { checkCounts, sleep, until } from './fanout.mjs';
+import { MEASURE_MS, percentile, WARM_UP_MS } from './measure.mjs';
+import { cpuOf, untilIdle } from './process.mjs';
 
 /** Concurrent connection attempts, limited to avoid overflowing the listen backlog. */
 const CONCURRENT_CONNECTS = 400;
 const SIZE = 64;
-const SECONDS = quick ? 0.5 : 4;
-/** Send times stored per channel. More messages in flight on one channel would overwrite them. */
-const TIMED = 8;
-
-export function percentile(times, part) {
-  const sorted = Float64Array.from(times).sort();
-  return sorted[Math.floor(sorted.length * part)];
-}
 
 /** All names have the same length, which the NATS client requires. */
 const nameOf = (channel) => `c${String(channel).padStart(6, '0')}`;
@@ -39,6 +31,7 @@ export async function openConnections(system, count, nodes = 1) {
   const began = performance.now();
   await Promise.all(Array.from({ length: Math.min(CONCURRENT_CONNECTS, count) }, opener));
   const seconds = (performance.now() - began) / 1000;
+  await untilIdle(system.servers);
   const cost = (cpuOf(system.servers) - cpu) / count;
   const arrival = {
     'connections/s': count / seconds,
@@ -48,8 +41,8 @@ export async function openConnections(system, count, nodes = 1) {
   return { clients, arrival };
 }
 
-/** Opens `count` connections, which then subscribe to `each` channels in one batch per connection. */
-export async function subscribeInBulk(system, { count, each, nodes }) {
+/** Opens `count` connections, which then send `each` subscribe messages without waiting for a response. */
+export async function subscribeWithoutWaiting(system, { count, each, nodes }) {
   const clients = await Promise.all(
     Array.from({ length: count }, (_, number) => openClient(system.address(number % nodes))),
   );
@@ -58,22 +51,16 @@ export async function subscribeInBulk(system, { count, each, nodes }) {
   const channelsOf = (number) => Array.from({ length: each }, (_, n) => nameOf(n * count + number));
   await Promise.all(clients.map((client, number) => system.subscribeAll(client, channelsOf(number))));
   const seconds = (performance.now() - began) / 1000;
-  await system.settle?.();
+  await untilIdle(system.servers);
   const subscribes = count * each;
   const cost = (cpuOf(system.servers) - cpu) / subscribes;
   return { clients, figures: { 'subscribes/s': subscribes / seconds, 'us CPU/subscribe': cost } };
 }
 
 /** Publishes from the first node to random channels, with `window` messages in flight. */
-export async function publishToRandomChannels(
-  system,
-  clients,
-  { channels = clients.length, window = 512, warmUpMs = WARM_UP_MS } = {},
-) {
+export async function publishToRandomChannels(system, clients, { channels = clients.length, window = 512 } = {}) {
   const published = new Uint32Array(channels);
   const received = new Uint32Array(channels);
-  const sentAt = new Float64Array(channels * TIMED);
-  const times = [];
   const sum = { published: 0, delivered: 0, wrong: 0 };
   let scheduled = false;
   let stop = false;
@@ -86,7 +73,6 @@ export async function publishToRandomChannels(
     while (sum.published - sum.delivered < window) {
       const channel = Math.floor(Math.random() * channels);
       const number = ++published[channel];
-      sentAt[channel * TIMED + (number % TIMED)] = performance.now();
       publisher.publish(nameOf(channel), payload.number(number * channels + channel));
       sum.published++;
     }
@@ -99,20 +85,18 @@ export async function publishToRandomChannels(
       const number = Math.floor(sequence / channels);
       if (channel % clients.length !== at || number !== ++received[channel]) sum.wrong++;
       sum.delivered++;
-      times.push(performance.now() - sentAt[channel * TIMED + (number % TIMED)]);
       if (scheduled) return;
       scheduled = true;
       setImmediate(fill);
     });
   }
   fill();
-  await sleep(warmUpMs);
+  await sleep(WARM_UP_MS);
   const [cpu, before, began] = [cpuOf(system.servers), sum.delivered, performance.now()];
-  await sleep(SECONDS * 1000);
+  await sleep(MEASURE_MS);
   const elapsed = (performance.now() - began) / 1000;
   const used = cpuOf(system.servers) - cpu;
   const deliveries = sum.delivered - before;
-  const p99 = percentile(times.slice(before, before + deliveries), 0.99);
   stop = true;
   await until(() => sum.delivered >= sum.published, 5000);
   if (sum.delivered !== sum.published || sum.wrong > 0)
@@ -122,7 +106,5 @@ export async function publishToRandomChannels(
   return {
     'deliveries/s': deliveries / elapsed,
     'us CPU/delivery': used / deliveries,
-    'deliveries/CPU s': (deliveries / used) * 1e6,
-    'p99 ms': p99,
   };
 }

@@ -2,14 +2,17 @@
 
 import { numberAt } from '../clients/payload.mjs';
 import { openClient } from '../clients/websocket.mjs';
+import { WARM_UP_MS } from './measure.mjs';
+import { cpuOf } from './process.mjs';
 
-/** Warm-up time for the JIT compiler. */
-export const WARM_UP_MS = 1000;
+const DRAIN_TIMEOUT_MS = 15_000;
 
 /** The subscribers of one channel and their delivery counts. */
 export class Audience {
   delivered = 0;
   wrong = 0;
+  /** The sequence number of the next message to publish. */
+  next = 0;
   /** Called after each delivery. */
   onProgress = () => {};
   #clients = [];
@@ -54,61 +57,45 @@ export class Audience {
   }
 }
 
-/** Publishes for `seconds` and returns delivery rates. `publish(n)` may buffer message n until `flush`. */
-export async function saturate({ audience, publish, flush, window, seconds, servers, warmUpMs = WARM_UP_MS }) {
-  let next = audience.next ?? 0;
-  const first = next;
-  const base = audience.delivered;
-  let stop = false;
-  let drained = () => {};
-  const fill = () => {
-    const got = (audience.delivered - base) / audience.size;
-    if (stop) {
-      if (got >= next - first) drained();
-      return;
-    }
-    let sent = false;
-    while (next - first - got < window) {
-      publish(next++);
-      sent = true;
-    }
-    if (sent) flush();
-  };
-  let scheduled = false;
-  audience.onProgress = () => {
-    if (scheduled) return;
-    scheduled = true;
-    setImmediate(() => {
+/** Keeps `window` messages in flight for `ms`, then waits until all of them are delivered. */
+async function publishFor(ms, { audience, publish, flush, window }) {
+  const [first, base] = [audience.next, audience.delivered];
+  const missing = () => (audience.next - first) * audience.size - (audience.delivered - base);
+  const end = performance.now() + ms;
+  let timer;
+  await new Promise((resolve) => {
+    let scheduled = false;
+    const fill = () => {
       scheduled = false;
-      fill();
-    });
-  };
-  fill();
-  await sleep(warmUpMs);
-  const cpuBefore = servers.map((server) => server.cpu());
-  const deliveredBefore = audience.delivered;
-  const timeBefore = performance.now();
-  await sleep(seconds * 1000);
-  const elapsed = (performance.now() - timeBefore) / 1000;
-  const deliveries = audience.delivered - deliveredBefore;
-  const cpu = servers.map((server, i) => server.cpu() - cpuBefore[i]);
-  const total = cpu.reduce((sum, part) => sum + part, 0);
-  const finished = new Promise((resolve) => {
-    drained = resolve;
+      if (performance.now() >= end) return missing() > 0 ? undefined : resolve();
+      const before = audience.next;
+      while (missing() <= (window - 1) * audience.size) publish(audience.next++);
+      if (audience.next > before) flush();
+    };
+    audience.onProgress = () => {
+      if (!scheduled) setImmediate(fill);
+      scheduled = true;
+    };
+    timer = setTimeout(resolve, ms + DRAIN_TIMEOUT_MS);
+    fill();
   });
-  stop = true;
-  audience.onProgress();
-  await Promise.race([finished, sleep(15_000)]);
-  audience.next = next;
-  const expected = (next - first) * audience.size;
-  const missing = expected - (audience.delivered - base);
-  if (missing !== 0 || audience.wrong > 0) {
-    throw new Error(`delivery check failed: ${missing} missing, ${audience.wrong} out of order or corrupt`);
-  }
+  clearTimeout(timer);
+  if (missing() !== 0 || audience.wrong > 0)
+    throw new Error(`delivery check failed: ${missing()} missing, ${audience.wrong} out of order or corrupt`);
+}
+
+/**
+ * Publishes for `seconds` and returns delivery rates. `publish(n)` may buffer message n until `flush`. The measurement
+ * starts and ends with no message in flight, so that it is exact for servers that deliver in bursts.
+ */
+export async function saturate({ seconds, servers, warmUpMs = WARM_UP_MS, ...load }) {
+  await publishFor(warmUpMs, load);
+  const [cpu, before, began] = [cpuOf(servers), load.audience.delivered, performance.now()];
+  await publishFor(seconds * 1000, load);
+  const deliveries = load.audience.delivered - before;
   return {
-    'deliveries/s': deliveries / elapsed,
-    'us CPU/delivery': total / deliveries,
-    'deliveries/CPU s': (deliveries / total) * 1e6,
+    'deliveries/s': (deliveries * 1000) / (performance.now() - began),
+    'us CPU/delivery': (cpuOf(servers) - cpu) / deliveries,
   };
 }
 

@@ -3,28 +3,33 @@
 /** True for a short smoke run, whose results are not meaningful. */
 export const quick = process.argv.includes('--quick');
 
+/** Every system runs a throughput workload for this long before it is measured. */
+export const WARM_UP_MS = quick ? 300 : 2000;
+export const MEASURE_MS = quick ? 500 : 2000;
+
 export function median(numbers) {
   const sorted = [...numbers].sort((a, b) => a - b);
   const middle = sorted.length >> 1;
   return sorted.length % 2 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2;
 }
 
-/** Formats a value with three significant digits. */
+/** Returns the value below which `fraction` of the numbers lie. */
+export function percentile(numbers, fraction) {
+  const sorted = Float64Array.from(numbers).sort();
+  return sorted[Math.floor(sorted.length * fraction)];
+}
+
+/** Formats a value with three significant digits. Small integers have no decimals. */
 export function format(value) {
   const rounded = Number(value.toPrecision(3));
   if (rounded >= 1e6) return `${(rounded / 1e6).toPrecision(3)} M`;
-  if (rounded >= 1e4) return `${(rounded / 1e3).toPrecision(3)} k`;
-  return rounded >= 1000 ? rounded.toLocaleString('en-US') : rounded.toPrecision(3);
+  return rounded >= 1000 || Number.isInteger(value) ? rounded.toLocaleString('en-US') : rounded.toPrecision(3);
 }
 
-/** Declares a metric for which a higher value is better. */
-export const higher = (label) => ({ label, lowerIsBetter: false });
-export const lower = (label) => ({ label, lowerIsBetter: true });
-
-/** Compares lumesh with each other system that has a value. A ratio above 1 favors lumesh. */
-export function ratios({ lowerIsBetter }, { lumesh, ...others }) {
-  return Object.entries(others).map(([system, value]) => ({
-    system,
-    ratio: lowerIsBetter ? value / lumesh : lumesh / value,
-  }));
-}
+/**
+ * Declares a metric for which a higher value is better. The options are:
+ * - `aim`, which is `{ limit }` for an absolute value, or `{ limit, of: SYSTEM }` for a multiple of that system's value;
+ * - `headline`, the label of the metric's row in the README.
+ */
+export const higher = (label, options) => ({ label, lowerIsBetter: false, ...options });
+export const lower = (label, options) => ({ label, lowerIsBetter: true, ...options });

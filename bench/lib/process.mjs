@@ -1,8 +1,8 @@
 /** Starts server processes and reads their CPU time and memory from /proc. */
-import { execFileSync, spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
-import { availableParallelism, cpus, tmpdir } from 'node:os';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 /** Child processes and temporary folders are removed on exit. */
@@ -62,6 +62,18 @@ function cpuOfProcess(pid) {
 /** Returns the total CPU time of the servers, in microseconds. */
 export const cpuOf = (servers) => servers.reduce((sum, server) => sum + server.cpu(), 0);
 
+/**
+ * Waits until the servers have used less than 10% of a core for 100 ms, or for at most 10 s. This lets them finish work
+ * that follows an acknowledgment, such as propagating a subscription, so that it is counted for every system.
+ */
+export async function untilIdle(servers) {
+  for (let tries = 0; tries < 100; tries++) {
+    const before = cpuOf(servers);
+    await new Promise((resolve) => setTimeout(resolve, 100));
+    if (cpuOf(servers) - before < 10_000) return;
+  }
+}
+
 /** Starts a Node.js script and resolves when it sends `{ port }` over IPC. */
 export function startScript(url, args = [], nodeArgs = []) {
   const child = spawn(process.execPath, [...nodeArgs, url.pathname, ...args.map(String)], {
@@ -95,14 +107,6 @@ export function startProgram(command, args, until, options = {}) {
       else if (code && !child.stopping) console.error(`${command} ${args[0]} exited with status ${code}`);
     });
   });
-}
-
-/** Returns true if taskset is installed and there are at least two cores. */
-export const canPin = () => availableParallelism() > 1 && spawnSync('taskset', ['--version']).status === 0;
-
-/** Pins all threads of a process to one core. A null `core` removes the pinning. */
-export function pin(core, pid = process.pid) {
-  execFileSync('taskset', ['-acp', String(core ?? `0-${cpus().length - 1}`), String(pid)], { stdio: 'ignore' });
 }
 
 /** Creates a folder that is removed on exit. */

@@ -1,5 +1,5 @@
 /** Client messages through the default Lua script. */
-import { higher, quick } from '../lib/measure.mjs';
+import { lower, MEASURE_MS, quick, WARM_UP_MS } from '../lib/measure.mjs';
 import { awaitResponses, openTrafficClient, sendTraffic } from '../lib/traffic.mjs';
 import { using } from '../lib/workloads.mjs';
 import { LUMESH } from '../systems/index.mjs';
@@ -17,10 +17,10 @@ const run = () =>
       const clients = await Promise.all(Array.from({ length: CLIENTS }, (_, i) => openTrafficClient(system, i)));
       for (let i = 0; i < CHANNELS; i++) clients[i].subscribe(`t${i}`);
       await awaitResponses(clients);
-      await sendTraffic(clients, { rate: RATE / 4, seconds: 1, channels: CHANNELS });
+      await sendTraffic(clients, { rate: RATE / 2, seconds: WARM_UP_MS / 1000, channels: CHANNELS });
       const cpu = () => system.servers.reduce((sum, server) => sum + server.cpu(), 0);
       const before = cpu();
-      const seconds = quick ? 3 : 8;
+      const seconds = MEASURE_MS / 1000;
       const result = await sendTraffic(clients, { rate: RATE, seconds, channels: CHANNELS });
       for (const each of clients) each.close();
       return { ...result, 'us CPU/message': (cpu() - before) / (RATE * seconds) };
@@ -30,8 +30,8 @@ const run = () =>
 export const clientTraffic = {
   title: 'Client messages through Lua',
   description:
-    '300 clients offer 60,000 messages per second to three nodes, eight per write. Each gets a response, and 10% are publishes. This is a fixed load, not a maximum.',
+    '300 clients offer 60,000 messages per second to the default Lua script on a cluster of three nodes, eight per write. Each gets a response, and 10% are publishes. This is a fixed load, not a maximum.',
   systems: [LUMESH],
-  metrics: { 'answers/s': higher('Responses per second') },
+  metrics: { 'us CPU/message': lower('CPU µs per message'), 'p99 ms': lower('Response time p99 ms') },
   run,
 };

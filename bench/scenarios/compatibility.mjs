@@ -1,60 +1,51 @@
-/** The protocol adapters against the servers that they replace, with the same subscribers on both sides. */
-import { higher, lower, quick } from '../lib/measure.mjs';
-import { fanOut, idleMemory, latency, manyChannels } from '../lib/workloads.mjs';
-import { CENTRIFUGE_ADAPTER, CENTRIFUGO, REDIS, REDIS_ADAPTER } from '../systems/index.mjs';
+/** The cost of lumesh's protocol adapters. */
+import { lower, quick } from '../lib/measure.mjs';
+import { measureChannels, measureFanOut, measureLatency, onNodes, using } from '../lib/workloads.mjs';
+import { startCentrifugeAdapter } from '../systems/centrifugo.mjs';
+import { LUMESH, REDIS, REDIS_ADAPTER } from '../systems/index.mjs';
+import { startPusherAdapter } from '../systems/pusher.mjs';
 
 const COST = 'us CPU/delivery';
 
-/** Publishes on the first of `nodes` servers. Fan-out and latency subscribers use the second, if there is one. */
-function redisScenario(nodes) {
-  const node = nodes > 1 ? 1 : 0;
-  const channels = { channels: 2000, nodes, warmUpMs: quick ? 500 : 10_000 };
-  return {
-    systems: [REDIS_ADAPTER, REDIS],
-    metrics: {
-      fanout: higher('Deliveries per CPU second, fan-out'),
-      channels: higher('Deliveries per CPU second, 2,000 channels'),
-      'p50 ms': lower('Latency p50 ms'),
-      'p99 ms': lower('Latency p99 ms'),
-    },
-    run: async (start) => ({
-      fanout: 1e6 / (await fanOut(() => start(nodes), { node }))[COST],
-      channels: 1e6 / (await manyChannels(() => start(nodes), channels))[COST],
-      ...(await latency(() => start(nodes), { node })),
-    }),
-  };
+const remoteFanOut = (start) =>
+  using(
+    () => start(2),
+    async (system) => (await measureFanOut(system, { node: 1 }))[COST],
+  );
+
+async function redisClients(system) {
+  const fanout = (await measureFanOut(system))[COST];
+  // The first workload has already warmed up the server.
+  const latency = await measureLatency(system, { node: 0, warmUp: 500, messages: quick ? 100 : 400 });
+  const channels = (await measureChannels(system, { channels: quick ? 200 : 2000, nodes: 1 }))[COST];
+  return { fanout, channels, 'p50 ms': latency['p50 ms'] };
 }
 
 export const COMPATIBILITY = {
-  centrifuge: {
-    title: 'Centrifugo clients',
-    description: 'The fan-out, 10,000-connection and memory workloads over the Centrifuge protocol.',
-    caveat: 'The single-node rows run Centrifugo with Redis instead of its default memory engine.',
-    systems: [CENTRIFUGE_ADAPTER, CENTRIFUGO],
+  adapters: {
+    title: 'Protocol adapters',
+    description:
+      'The batched [fan-out across two nodes](#fan-out-across-two-nodes), with subscribers that use another protocol. The Centrifuge clients are the ones that Centrifugo serves in that scenario.',
+    systems: [LUMESH],
     metrics: {
-      local: lower('CPU µs per delivery, fan-out on one node'),
-      remote: lower('CPU µs per delivery, fan-out across two nodes'),
-      [COST]: lower('CPU µs per delivery, 10,000 channels'),
-      'us CPU/first connection': lower('CPU µs per connection, first 10,000'),
-      'us CPU/connection': lower('CPU µs per connection, next 10,000'),
-      'KB/connection': lower('KB per idle connection, one node'),
+      centrifuge: lower('CPU µs per delivery, Centrifuge protocol'),
+      pusher: lower('CPU µs per delivery, Pusher protocol'),
     },
-    run: async (start) => ({
-      local: (await fanOut(() => start(1)))[COST],
-      remote: (await fanOut(() => start(2), { node: 1 }))[COST],
-      ...(await manyChannels(() => start(2), { channels: quick ? 1000 : 10_000, before: true })),
-      ...(await idleMemory(() => start(1))),
+    run: async () => ({
+      centrifuge: await remoteFanOut(startCentrifugeAdapter),
+      pusher: await remoteFanOut(startPusherAdapter),
     }),
   },
   redis: {
-    title: 'Redis clients on one node',
-    description: 'The fan-out, per-user channel and latency workloads over Redis Pub/Sub.',
-    ...redisScenario(1),
-  },
-  'redis-cluster': {
-    title: 'Redis clients on three nodes',
-    description: 'The same workloads on three lumesh nodes and a three-node Redis Cluster.',
-    caveat: "Redis Cluster's latency is unexpectedly high for loopback. The cause is unknown, so do not rely on it.",
-    ...redisScenario(3),
+    title: 'Redis clients',
+    description:
+      'The same Redis Pub/Sub clients use one lumesh node or one Redis server: a fan-out to 500 subscribers, 2,000 channels with one subscriber each, and 200 messages per second to 100 subscribers.',
+    systems: [REDIS_ADAPTER, REDIS],
+    metrics: {
+      fanout: lower('CPU µs per delivery, fan-out'),
+      channels: lower('CPU µs per message, 2,000 channels'),
+      'p50 ms': lower('Latency p50 ms'),
+    },
+    run: onNodes(1, redisClients),
   },
 };

@@ -1,38 +1,64 @@
 /** The cost of connections and subscriptions. */
-import { higher, lower, quick } from '../lib/measure.mjs';
-import { idleMemory, manyChannels, manySubscriptions } from '../lib/workloads.mjs';
-import { CENTRIFUGO, LUMESH, NATS, SOCKET_IO } from '../systems/index.mjs';
+import { openConnections, publishToRandomChannels, subscribeWithoutWaiting } from '../lib/connections.mjs';
+import { lower, quick } from '../lib/measure.mjs';
+import { onNodes } from '../lib/workloads.mjs';
+import { CENTRIFUGO, LUMESH, NATS } from '../systems/index.mjs';
+
+const NODES = 2;
+
+async function connections(system) {
+  const count = quick ? 1000 : 10_000;
+  const memory = () => system.servers.reduce((sum, server) => sum + server.rss(), 0);
+  const before = memory();
+  const { clients, arrival } = await openConnections(system, count, NODES);
+  const after = memory();
+  for (const client of clients) client.close();
+  return { ...arrival, 'MB before': before / 1e6, 'MB after': after / 1e6 };
+}
+
+async function subscribes(system) {
+  const [count, each] = [100, quick ? 50 : 1000];
+  const { clients, figures } = await subscribeWithoutWaiting(system, { count, each, nodes: NODES });
+  const result = await publishToRandomChannels(system, clients, { channels: count * each });
+  for (const client of clients) client.close();
+  return { ...figures, ...result };
+}
 
 export const CONNECTIONS = {
   connections: {
     title: '10,000 connections',
     description:
-      'Clients connect to two nodes, 400 at a time, and each subscribes to its own channel. Messages then go to random clients.',
+      'Clients connect to two newly started nodes, 400 at a time, and each subscribes to its own channel. Memory is resident memory, without kernel socket buffers.',
+    caveat: 'NATS confirms a subscription before the other node has registered it.',
     systems: [LUMESH, NATS, CENTRIFUGO],
     metrics: {
-      'connections/s': higher('Connections per second'),
+      'us CPU/connection': lower('CPU µs per connection', {
+        aim: { limit: 1, of: NATS.name },
+        headline: '10,000 connections arriving: CPU µs each',
+      }),
       'arrival p99 ms': lower('Connect and subscribe, p99 ms'),
-      'deliveries/s': higher('Messages per second'),
-      'p99 ms': lower('Delivery at saturation, p99 ms'),
+      'MB before': lower('Memory without connections, MB'),
+      'MB after': lower('Memory with connections, MB', { headline: '10,000 connections: memory of all servers, MB' }),
     },
-    run: (start) => manyChannels(() => start(2), { channels: quick ? 1000 : 10_000 }),
-  },
-  memory: {
-    title: 'Memory per connection',
-    description:
-      'Growth in resident memory from 5,000 to 15,000 idle connections, each with its own channel. Kernel socket buffers are not included.',
-    systems: [LUMESH, NATS, CENTRIFUGO, SOCKET_IO],
-    metrics: { 'KB/connection': lower('KB per idle connection') },
-    run: (start) => idleMemory(() => start(1)),
+    run: onNodes(NODES, connections),
   },
   subscribes: {
-    title: 'Bulk subscribes',
+    title: '100,000 subscriptions',
     description:
-      '100 connections on two nodes subscribe to 1,000 channels each. Messages then go to random channels out of the 100,000.',
+      '100 connections on two nodes each send 1,000 subscribe messages without waiting, with one channel per message. Node 1 then publishes to random channels.',
     caveat:
-      'A lumesh client lists all 1,000 channels in one message and gets one acknowledgment, while the others send one command per channel. One message per subscribe costs lumesh far more; see [Other measurements](#other-measurements).',
+      'lumesh and Centrifugo acknowledge every subscribe. NATS does not, so its clients end with one ping. NATS does not respond to publishes.',
     systems: [LUMESH, NATS, CENTRIFUGO],
-    metrics: { 'us CPU/subscribe': lower('CPU µs per subscribe'), 'us CPU/delivery': lower('CPU µs per message') },
-    run: (start) => manySubscriptions(() => start(2)),
+    metrics: {
+      'us CPU/subscribe': lower('CPU µs per subscribe', {
+        aim: { limit: 0.5, of: CENTRIFUGO.name },
+        headline: '100,000 subscribes: CPU µs each',
+      }),
+      'us CPU/delivery': lower('CPU µs per message', {
+        aim: { limit: 1, of: NATS.name },
+        headline: '100,000 channels: CPU µs per message',
+      }),
+    },
+    run: onNodes(NODES, subscribes),
   },
 };

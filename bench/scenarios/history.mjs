@@ -1,14 +1,13 @@
 /** Publishing and recovery on channels with history. */
 import { publishRequest } from '../clients/grpc.mjs';
 import { RawClient } from '../clients/websocket.mjs';
-import { higher, lower, median, quick } from '../lib/measure.mjs';
+import { higher, lower, MEASURE_MS, median, quick, WARM_UP_MS } from '../lib/measure.mjs';
 import { COLD_WINDOW, publishAll } from '../lib/publish-flood.mjs';
 import { LUMESH } from '../systems/index.mjs';
 import { startLumesh } from '../systems/lumesh.mjs';
 
-const PUBLISHES = quick ? 200 : 5000;
-const RECOVERIES = quick ? 20 : 500;
-const SECONDS = quick ? 1 : 9;
+const PUBLISHES = quick ? 200 : 1500;
+const RECOVERIES = quick ? 20 : 100;
 const PAYLOAD = 'x'.repeat(128);
 
 /**
@@ -39,7 +38,7 @@ async function publishing(call) {
   const times = [];
   for (let i = 0; i < PUBLISHES; i++)
     times.push(await timed(() => call('mesh.publish', { c: `kept.one-${i % 50}`, d: PAYLOAD })));
-  return median(times.slice(times.length / 10));
+  return median(times.slice(times.length / 2));
 }
 
 async function recovering(call, other) {
@@ -58,6 +57,12 @@ async function recovering(call, other) {
   return median(times);
 }
 
+/** Returns a function that is true once `ms` have passed. */
+function after(ms) {
+  const end = performance.now() + ms;
+  return () => performance.now() >= end;
+}
+
 async function run() {
   const node = await startLumesh(3, { history: `[{channels: ["kept.*"], size: 1000}]` });
   const [first, third] = [await openApiClient(node.apis[0]), await openApiClient(node.apis[2])];
@@ -66,13 +71,8 @@ async function run() {
 
   const thousand = Array.from({ length: 1000 }, (_, i) => publishRequest(`kept.t-${i}`, PAYLOAD.slice(64)));
   // Warm up, so that channel creation and JIT compilation are not measured.
-  await publishAll(node.grpcs[0], thousand, (sent) => sent >= (quick ? 1 : 50) * thousand.length, COLD_WINDOW);
-  const rates = [];
-  for (let second = 0; second < SECONDS; second++) {
-    const end = performance.now() + 1000;
-    rates.push(await publishAll(node.grpcs[0], thousand, () => performance.now() >= end));
-  }
-  const perSecond = median(rates);
+  await publishAll(node.grpcs[0], thousand, after(WARM_UP_MS), COLD_WINDOW);
+  const perSecond = await publishAll(node.grpcs[0], thousand, after(MEASURE_MS));
 
   await node.stop();
 
@@ -80,10 +80,9 @@ async function run() {
 }
 
 export const history = {
-  title: 'History',
+  title: 'History in memory',
   description: 'Three nodes each store every channel. Times are medians of sequential calls with 128-byte messages.',
   systems: [LUMESH],
-  rounds: 1,
   metrics: {
     publishMs: lower('Replicated publish, ms'),
     recoveryMs: lower('Recovery of 100 messages, ms'),

@@ -1,35 +1,46 @@
 /** Publishing over HTTP. NATS has no HTTP API. */
 import { finish, httpLoad, measureLoad, subscribers } from '../lib/api-load.mjs';
-import { higher, quick } from '../lib/measure.mjs';
+import { sleep } from '../lib/fanout.mjs';
+import { higher, lower, MEASURE_MS, WARM_UP_MS } from '../lib/measure.mjs';
 import { cpuOf } from '../lib/process.mjs';
-import { using } from '../lib/workloads.mjs';
+import { onNodes } from '../lib/workloads.mjs';
 import { CENTRIFUGO, LUMESH } from '../systems/index.mjs';
 
-const PUBLISHERS = 32;
-const SECONDS = quick ? 1.5 : 4;
+const CONNECTIONS = 64;
 const CHANNEL = 'user1001';
-const DATA = 'x'.repeat(64);
+const BODY = JSON.stringify({ channel: CHANNEL, data: 'x'.repeat(64) });
 
-/** The path, the request body and the expected end of the response. */
-const LUMESH_CALL = ['/v1/mesh/publish', { c: CHANNEL, d: DATA }, '{"E":null,"r":{"s":3,"f":0}}'];
-const CENTRIFUGO_CALL = ['/api/publish', { channel: CHANNEL, data: DATA }, '{"result":{}}'];
+/** The path and the expected end of the response. */
+const CALLS = {
+  lumesh: ['/v1/publish', '{"delivered":2,"failed":0,"unconfirmed":[],"position":null}'],
+  Centrifugo: ['/api/publish', '{"result":{}}'],
+};
 
-const publishers = (start, [path, body, answer]) =>
-  using(start, async (system) => {
-    const audience = await subscribers(system, CHANNEL, 3, 1);
-    const load = httpLoad(system.apis[0], JSON.stringify(body), answer, PUBLISHERS, path);
-    const servers = { cpu: () => cpuOf(system.servers) };
-    await measureLoad(servers, 1, load.count);
-    const { perSecond, perCpuSecond } = await measureLoad(servers, SECONDS, load.count);
-    await audience.close(await finish(load));
-    return { 'publishes/s': perSecond, 'publishes/CPU s': perCpuSecond };
-  });
+async function publish(system) {
+  const [path, response] = CALLS[system.name];
+  const audiences = [await subscribers(system, CHANNEL, 1, 1), await subscribers(system, CHANNEL, 1, 2)];
+  const load = httpLoad(system.apis[0], BODY, response, CONNECTIONS, path);
+  await sleep(WARM_UP_MS);
+  const servers = { cpu: () => cpuOf(system.servers) };
+  const { perSecond, perCpuSecond } = await measureLoad(servers, MEASURE_MS / 1000, load.count);
+  const published = await finish(load);
+  for (const audience of audiences) await audience.close(published);
+  return { 'us CPU/request': 1e6 / perCpuSecond, 'requests/s': perSecond };
+}
 
 export const httpPublish = {
   title: 'HTTP publish',
   description:
-    '32 keep-alive connections publish on node 1, one request at a time each, to three subscribers on node 2.',
+    '64 keep-alive connections publish to one channel on node 1, each with one request in flight. Nodes 2 and 3 each have one subscriber.',
+  caveat:
+    'lumesh responds when both nodes have confirmed the delivery, and Centrifugo when Redis has accepted the message. NATS has no HTTP API.',
   systems: [LUMESH, CENTRIFUGO],
-  metrics: { 'publishes/CPU s': higher('Publishes per CPU second') },
-  run: (start, name) => publishers(() => start(2), name === 'lumesh' ? LUMESH_CALL : CENTRIFUGO_CALL),
+  metrics: {
+    'us CPU/request': lower('CPU µs per request', {
+      aim: { limit: 0.7, of: CENTRIFUGO.name },
+      headline: 'HTTP publish: CPU µs per request',
+    }),
+    'requests/s': higher('Requests per second'),
+  },
+  run: onNodes(3, publish),
 };

@@ -1,19 +1,18 @@
 /**
  * All scenarios by name, in the order of docs/performance.md. A scenario has:
- * - `title`, `description` and an optional `caveat`, which appear on that page;
+ * - `title`, `description` and an optional `caveat` about differences between the systems, which appear on that page;
  * - `systems`, starting with lumesh;
  * - `run(start, name)`, which measures one system once and resolves with an object of numbers;
- * - `metrics`, which selects and labels the numbers to record;
- * - `rounds`, if the default is not 3.
+ * - `metrics`, which selects and labels the numbers to record, and can set an aim for each (lib/measure.mjs);
+ * - `rounds`, if the default is not 3;
+ * - `manual`, if it runs only when it is named and is never recorded.
  */
 import { clientTraffic } from './client-traffic.mjs';
 import { COMPATIBILITY } from './compatibility.mjs';
 import { CONNECTIONS } from './connections.mjs';
 import { DELIVERY } from './delivery.mjs';
 import { failureDetection } from './failure-detection.mjs';
-import { grpcPublish } from './grpc-publish.mjs';
 import { history } from './history.mjs';
-import { historyMemory } from './history-memory.mjs';
 import { httpPublish } from './http-publish.mjs';
 import { presence } from './presence.mjs';
 import { soak } from './soak.mjs';
@@ -24,11 +23,9 @@ export const SCENARIOS = {
   ...CONNECTIONS,
   'subscribe-guarantee': subscribeGuarantee,
   'http-publish': httpPublish,
-  'grpc-publish': grpcPublish,
   'client-traffic': clientTraffic,
   ...COMPATIBILITY,
   history,
-  'history-memory': historyMemory,
   presence,
   'failure-detection': failureDetection,
   soak,

@@ -1,12 +1,12 @@
 /** Whether a subscription is effective across the cluster as soon as it is acknowledged. */
 import { payloadOf } from '../clients/payload.mjs';
 import { RawClient } from '../clients/websocket.mjs';
-import { sleep } from '../lib/fanout.mjs';
+import { until } from '../lib/fanout.mjs';
 import { higher, quick } from '../lib/measure.mjs';
 import { using } from '../lib/workloads.mjs';
 import { CENTRIFUGO, LUMESH, NATS } from '../systems/index.mjs';
 
-const PUBLISHES = quick ? 500 : 2000;
+const PUBLISHES = quick ? 200 : 1000;
 /** Time for the last messages to arrive. */
 const WAIT_MS = 1000;
 
@@ -24,7 +24,7 @@ const subscribeThenPublish = (start) =>
       client.listen(() => received++);
       clients.push(client);
     }
-    await sleep(WAIT_MS);
+    await until(() => received === PUBLISHES, WAIT_MS);
     publisher.close();
     for (const client of clients) client.close();
     if (system.name === 'lumesh' && received < PUBLISHES)
@@ -35,7 +35,8 @@ const subscribeThenPublish = (start) =>
 export const subscribeGuarantee = {
   title: 'Publish immediately after subscribe',
   description:
-    'A client subscribes to a new channel on node 2, and node 1 publishes as soon as that is acknowledged. This repeats 2,000 times.',
+    'A client subscribes to a new channel on node 2, and node 1 publishes as soon as that is acknowledged. This repeats 1,000 times.',
+  caveat: 'NATS does not acknowledge subscriptions, so its client waits for the response to a ping.',
   systems: [LUMESH, NATS, CENTRIFUGO],
   metrics: { 'received %': higher('Messages received, %') },
   run: (start) => subscribeThenPublish(() => start(2)),

@@ -1,12 +1,13 @@
-/** The single-process uWebSockets.js baseline (servers/bare.mjs). */
+/** The single-process servers on uWebSockets.js and ws, which share one protocol (servers/bare.mjs). */
 import { BINARY, frame, RawClient } from '../clients/websocket.mjs';
 import { startScript } from '../lib/process.mjs';
 
 export const startBare = async () =>
   plainSystem('bare uWebSockets.js', await startScript(new URL('../servers/bare.mjs', import.meta.url)));
 
-/** Wraps a single-process server that uses the protocol of servers/bare.mjs. */
-export function plainSystem(name, { server, port }) {
+export const startWs = async () => plainSystem('ws', await startScript(new URL('../servers/ws.mjs', import.meta.url)));
+
+function plainSystem(name, { server, port }) {
   return {
     name,
     servers: [server],

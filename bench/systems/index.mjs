@@ -1,23 +1,24 @@
-/**
- * The systems under test. `start(nodes, { tls })` starts one. `version()` returns null if it is not installed, and may first download and
- * build it (lib/go-program.mjs).
- */
-import { startBare } from './bare.mjs';
-import { centrifugoVersion, startCentrifugeAdapter, startCentrifugo } from './centrifugo.mjs';
+/** The systems under test. `start(nodes)` starts one, and `version()` returns null if it is not installed. */
+import { packageVersion } from '../lib/programs.mjs';
+import { startBare, startWs } from './bare.mjs';
+import { centrifugoVersion, startCentrifugo } from './centrifugo.mjs';
 import { startLumesh } from './lumesh.mjs';
 import { natsVersion, startNats } from './nats.mjs';
 import { redisVersion, startRedis, startRedisAdapter } from './redis.mjs';
-import { socketioVersion, startSocketio } from './socketio.mjs';
-import { startWs, wsVersion } from './ws.mjs';
+import { startSocketio } from './socketio.mjs';
 
-export const LUMESH = { name: 'lumesh', start: (nodes, { tls } = {}) => startLumesh(nodes, {}, tls ? { tls } : {}) };
-export const CENTRIFUGE_ADAPTER = { name: 'lumesh', start: startCentrifugeAdapter };
+export const LUMESH = { name: 'lumesh', start: (nodes) => startLumesh(nodes) };
 export const REDIS_ADAPTER = { name: 'lumesh', start: startRedisAdapter };
 
 export const NATS = { name: 'NATS', start: startNats, version: natsVersion };
-export const CENTRIFUGO = { name: 'Centrifugo with Redis', start: startCentrifugo, version: centrifugoVersion };
-export const REDIS = { name: 'Redis', start: startRedis, version: () => redisVersion() && `redis ${redisVersion()}` };
-export const SOCKET_IO = { name: 'Socket.IO with Redis', start: startSocketio, version: socketioVersion };
-export const WS = { name: 'ws', start: () => startWs(), version: wsVersion };
-/** Always runs as one process, whatever the number of nodes. */
-export const BARE = { name: 'Bare uWebSockets.js', start: () => startBare() };
+export const CENTRIFUGO = { name: 'Centrifugo', start: startCentrifugo, version: centrifugoVersion };
+
+// The following systems always run as one process, whatever the number of nodes.
+export const REDIS = { name: 'Redis', start: startRedis, version: redisVersion };
+export const SOCKET_IO = {
+  name: 'Socket.IO',
+  start: startSocketio,
+  version: () => `Socket.IO ${packageVersion('socket.io')}`,
+};
+export const WS = { name: 'ws', start: startWs, version: () => `ws ${packageVersion('ws')}` };
+export const BARE = { name: 'Bare uWebSockets.js', start: startBare };

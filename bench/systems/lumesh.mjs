@@ -53,9 +53,9 @@ export async function startLumesh(count = 1, settings = {}, server = {}) {
     grpcs,
     /** Ports of the Redis listeners. */
     redis: redises,
-    address: (node = 0) => ({ port: clients[node % count], tls: 'tls' in server }),
-    subscribe,
-    subscribeAll: subscribe,
+    address: (node = 0) => ({ port: clients[node % count] }),
+    subscribe: (client, channel) => subscribeAll(client, [channel]),
+    subscribeAll,
     publisher: (node = 0, options) => openPublisher(apis[node % count], options),
     stop: () => Promise.all(servers.map((server) => server.stop())),
   };
@@ -70,15 +70,16 @@ async function ready(api) {
   throw new Error(`the node with API port ${api} did not become ready`);
 }
 
-/** Subscribes to a channel or a list of channels in one message, and resolves on the acknowledgment. */
-function subscribe(client, channel) {
+/** Sends one subscribe message per channel without waiting, and resolves when all are acknowledged. */
+function subscribeAll(client, channels) {
   return new Promise((resolve, reject) => {
+    let left = channels.length;
     client.onMessage = (_client, buffer, start, end) => {
       const answer = buffer.toString('utf8', start, end);
-      if (JSON.parse(answer).success === true) resolve();
-      else reject(new Error(answer));
+      if (JSON.parse(answer).success !== true) reject(new Error(answer));
+      else if (--left === 0) resolve();
     };
-    client.send(JSON.stringify({ op: 'subscribe', channel }));
+    for (const channel of channels) client.send(JSON.stringify({ op: 'subscribe', channel }));
   });
 }
 

@@ -1,55 +1,62 @@
 /** Starts a NATS cluster. Subscribers use its WebSocket port, and publishers use its TCP protocol. */
-import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { BINARY, frame } from '../clients/websocket.mjs';
-import { goProgram } from '../lib/go-program.mjs';
+import { sleep } from '../lib/fanout.mjs';
 import { freePort, startProgram, temporaryFolder } from '../lib/process.mjs';
+import { NATS_SERVER, programVersion } from '../lib/programs.mjs';
 
-const program = () => goProgram('nats-server', 'github.com/nats-io/nats-server/v2', 'v2.15.2');
+export const natsVersion = () => programVersion('NATS', NATS_SERVER, '--version');
 
-export const natsVersion = () => {
-  const path = program();
-  return path && spawnSync(path, ['--version'], { encoding: 'utf8' }).stdout.trim();
-};
-
-/** `tls` holds the certificate and key for the WebSocket port. */
-export async function startNats(count = 1, { tls = null } = {}) {
-  const secure = tls ? `tls { cert_file: "${tls.cert}", key_file: "${tls.key}" }` : 'no_tls: true';
-  const folder = temporaryFolder();
-  const routes = [];
-  const servers = [];
+/** With `jetStream`, each node stores streams on disk and syncs every write. */
+export async function startNats(count = 1, { jetStream = false } = {}) {
   const nodes = [];
   for (let i = 0; i < count; i++) {
-    const [port, web, cluster] = await Promise.all([freePort(), freePort(), freePort()]);
-    const file = join(folder, `${i}.conf`);
+    const [port, web, cluster, monitor] = await Promise.all(Array.from({ length: 4 }, () => freePort()));
+    nodes.push({ port, web, cluster, monitor });
+  }
+  const routes = nodes.map(({ cluster }) => `nats://127.0.0.1:${cluster}`).join(', ');
+  const servers = [];
+  for (const [i, { port, web, cluster, monitor }] of nodes.entries()) {
+    const folder = temporaryFolder();
+    const file = join(folder, 'nats.conf');
     writeFileSync(
       file,
       `server_name: n${i}
-host: 127.0.0.1
-port: ${port}
+listen: 127.0.0.1:${port}
+http: 127.0.0.1:${monitor}
 max_pending: 67108864
-websocket { host: 127.0.0.1, port: ${web}, ${secure}, compression: false }
-cluster { name: bench, host: 127.0.0.1, port: ${cluster}, routes: [${routes.join(', ')}] }
+websocket { host: 127.0.0.1, port: ${web}, no_tls: true, compression: false }
+${count > 1 ? `cluster { name: bench, host: 127.0.0.1, port: ${cluster}, routes: [${routes}] }` : ''}
+${jetStream ? `jetstream { store_dir: "${folder}", sync_interval: always }` : ''}
 `,
     );
-    servers.push(await startProgram(program(), ['-c', file], (output) => output.includes('Server is ready')));
-    routes.push(`nats://127.0.0.1:${cluster}`);
-    nodes.push({ port, web });
+    servers.push(await startProgram(NATS_SERVER, ['-c', file], (output) => output.includes('Server is ready')));
   }
-  if (count > 1) await new Promise((resolve) => setTimeout(resolve, 1000));
+  for (const { monitor } of nodes) await awaitRoutes(monitor, (count - 1) * ROUTES_PER_PEER);
   return {
     name: 'NATS',
     servers,
-    address: (node = 0) => ({ port: nodes[node % count].web, tls: tls !== null }),
+    ports: nodes.map(({ port }) => port),
+    address: (node = 0) => ({ port: nodes[node % count].web }),
     subscribe: (client, channel) => subscribeAll(client, [channel]),
     subscribeAll,
     publisher: (node = 0) => openPublisher(nodes[node % count].port),
-    /** Waits for subscriptions to propagate, which NATS does not acknowledge. */
-    settle: () => new Promise((resolve) => setTimeout(resolve, 500)),
     stop: () => Promise.all(servers.map((server) => server.stop())),
   };
+}
+
+/** By default, NATS opens a pool of three routes to each peer, and one for the system account. */
+const ROUTES_PER_PEER = 4;
+
+async function awaitRoutes(monitor, expected) {
+  for (let tries = 0; tries < 400; tries++) {
+    const { num_routes: routes } = await (await fetch(`http://127.0.0.1:${monitor}/routez`)).json();
+    if (routes >= expected) return;
+    await sleep(25);
+  }
+  throw new Error(`timed out waiting for NATS to open ${expected} routes; NATS 2.10 or later is required`);
 }
 
 const CONNECT = 'CONNECT {"verbose":false,"pedantic":false,"headers":false}\r\n';
@@ -58,7 +65,7 @@ const CONNECT = 'CONNECT {"verbose":false,"pedantic":false,"headers":false}\r\n'
 const FIRST_ID = 100_000;
 
 /**
- * Subscribes and resolves on the PONG that follows. Then calls `client.onMessage` once per message, although NATS
+ * Sends one frame per subscribe and resolves on the final PONG. Then calls `client.onMessage` once per message, although NATS
  * frames can split or combine messages. All channel names must have the same length.
  */
 function subscribeAll(client, channels) {
@@ -97,8 +104,10 @@ function subscribeAll(client, channels) {
       const at = parse(joined, 0, joined.length);
       rest = at < joined.length ? Buffer.from(joined.subarray(at)) : null;
     };
-    const subscribes = channels.map((channel, i) => `SUB ${channel} ${FIRST_ID + i}\r\n`).join('');
-    client.write(frame(Buffer.from(`${CONNECT}${subscribes}PING\r\n`), BINARY));
+    for (const [i, channel] of channels.entries()) {
+      const [before, after] = [i === 0 ? CONNECT : '', i === channels.length - 1 ? 'PING\r\n' : ''];
+      client.write(frame(Buffer.from(`${before}SUB ${channel} ${FIRST_ID + i}\r\n${after}`), BINARY));
+    }
   });
 }
 

@@ -1,32 +1,17 @@
-/** Starts `count` Socket.IO 4 servers with the Redis adapter, and implements a minimal client. */
-import { existsSync, readFileSync } from 'node:fs';
+/** Starts one Socket.IO 4 server, and implements a minimal client. */
 import { frame, PONG_TEXT, RawClient } from '../clients/websocket.mjs';
 import { startScript } from '../lib/process.mjs';
-import { redisVersion, startRedis } from './redis.mjs';
 
-const PACKAGE = new URL('../peers/node_modules/socket.io/package.json', import.meta.url);
-
-export const socketioVersion = () =>
-  redisVersion() && existsSync(PACKAGE)
-    ? `socket.io ${JSON.parse(readFileSync(PACKAGE, 'utf8')).version}, redis ${redisVersion()}`
-    : null;
-
-export async function startSocketio(count = 1) {
-  const redis = await startRedis(1);
-  const script = new URL('../peers/socketio-server.mjs', import.meta.url);
-  const nodes = [];
-  for (let i = 0; i < count; i++) nodes.push(await startScript(script, [redis.address().port]));
+export async function startSocketio() {
+  const { server, port } = await startScript(new URL('../servers/socketio.mjs', import.meta.url));
+  const address = { port, path: '/socket.io/?EIO=4&transport=websocket' };
   return {
-    name: 'Socket.IO + Redis',
-    servers: [...nodes.map(({ server }) => server), ...redis.servers],
-    address: (node = 0) => ({ port: nodes[node % count].port, path: '/socket.io/?EIO=4&transport=websocket' }),
+    name: 'Socket.IO',
+    servers: [server],
+    address: () => address,
     subscribe: join,
-    settle: () => new Promise((resolve) => setTimeout(resolve, 300)),
-    publisher: async (node = 0) => {
-      const client = await RawClient.open({
-        port: nodes[node % count].port,
-        path: '/socket.io/?EIO=4&transport=websocket',
-      });
+    publisher: async () => {
+      const client = await RawClient.open(address);
       await connected(client);
       let batch = [];
       return {
@@ -39,10 +24,7 @@ export async function startSocketio(count = 1) {
         close: () => client.close(),
       };
     },
-    stop: async () => {
-      await Promise.all(nodes.map(({ server }) => server.stop()));
-      await redis.stop();
-    },
+    stop: () => server.stop(),
   };
 }
 

@@ -1,0 +1,49 @@
+/** Describes the machine and the commit that a recording belongs to. */
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { cpus, totalmem } from 'node:os';
+import { dirname, join } from 'node:path';
+
+/** The paths that determine how lumesh performs. */
+const PRODUCT = ['src', 'lua', 'proto', 'package-lock.json'];
+
+const git = (...args) => execFileSync('git', args, { cwd: new URL('../..', import.meta.url), encoding: 'utf8' }).trim();
+const lines = (text) => text.split('\n').filter(Boolean);
+const versionOf = (path) => JSON.parse(readFileSync(path, 'utf8')).version;
+
+/** Lists the uncommitted files that could affect a measurement. */
+export const uncommittedFiles = () =>
+  lines(git('status', '--porcelain', '--', ...PRODUCT, 'bench', ':!bench/results.json', ':!*.md'));
+
+/** Returns true if lumesh's code is the same at HEAD and at `commit`. */
+export function isSameProduct(commit) {
+  try {
+    return git('diff', '--name-only', commit, 'HEAD', '--', ...PRODUCT) === '';
+  } catch {
+    // The commit is not in this clone.
+    return false;
+  }
+}
+
+function currentCommit() {
+  try {
+    return git('rev-parse', '--short=8', 'HEAD');
+  } catch {
+    // A source archive has no Git history.
+    return 'unknown';
+  }
+}
+
+export async function describeEnvironment() {
+  const { uws } = await import('../../dist/src/gateway/uws.js');
+  uws();
+  const binary = Object.keys(createRequire(import.meta.url).cache).find((path) => /uws.*\.node$/.test(path));
+  return {
+    release: versionOf(new URL('../../package.json', import.meta.url)),
+    commit: currentCommit(),
+    cores: cpus().length,
+    machine: `${cpus().length} cores (${cpus()[0].model.trim()}), ${Math.round(totalmem() / 2 ** 30)} GB, Linux`,
+    runtime: `Node.js ${process.versions.node}, uWebSockets.js ${versionOf(join(dirname(binary), 'package.json'))}`,
+  };
+}

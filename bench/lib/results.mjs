@@ -1,0 +1,56 @@
+/** Compares recorded values. `samples` maps each system's name to its value in every round. */
+import { format, median } from './measure.mjs';
+
+const quotient = (a, b) => (a === b ? 1 : a / b);
+
+/**
+ * Compares lumesh with the best other system, or returns null if there is none. `advantage` is the ratio of the medians,
+ * and is above 1 if lumesh is better. `rounds` has the same ratio for each round.
+ */
+export function compare({ lowerIsBetter }, { lumesh, ...others }) {
+  if (!lumesh) return null;
+  const advantage = (own, other) => (lowerIsBetter ? quotient(other, own) : quotient(own, other));
+  const all = Object.entries(others).map(([system, values]) => ({
+    system,
+    advantage: advantage(median(lumesh), median(values)),
+    rounds: values.map((value, round) => advantage(lumesh[round], value)),
+  }));
+  return all.sort((a, b) => a.advantage - b.advantage)[0] ?? null;
+}
+
+export function describeAdvantage(advantage) {
+  if (advantage === 1) return 'equal';
+  const factor = Math.max(advantage, 1 / advantage);
+  const word = advantage > 1 ? 'better' : 'worse';
+  return Number.isFinite(factor) ? `${factor.toFixed(factor < 10 ? 2 : 0)}× ${word}` : word;
+}
+
+/** Checks a metric's aim against the medians. Returns null if there is no aim or a system was not measured. */
+export function checkAim({ aim, lowerIsBetter }, samples) {
+  if (!aim || !samples.lumesh || (aim.of && !samples[aim.of])) return null;
+  const value = aim.of ? quotient(median(samples.lumesh), median(samples[aim.of])) : median(samples.lumesh);
+  const unit = aim.of ? `× ${aim.of}` : '';
+  return {
+    aim: `${lowerIsBetter ? 'at most' : 'at least'} ${aim.limit}${unit}`,
+    measured: `${aim.of ? value.toFixed(2) : format(value)}${unit}`,
+    met: lowerIsBetter ? value <= aim.limit : value >= aim.limit,
+  };
+}
+
+/** Formats the lowest and the highest value. */
+export const range = (values) => `${format(Math.min(...values))}–${format(Math.max(...values))}`;
+
+/** Lists every recorded metric, in the order of the scenarios. */
+export function recordedMetrics(scenarios, results) {
+  return Object.entries(scenarios).flatMap(([name, { title, metrics }]) =>
+    Object.entries(metrics).flatMap(([key, metric]) => {
+      const samples = results.scenarios[name]?.values[key];
+      if (!samples) return [];
+      return [{ name, title, metric, samples, comparison: compare(metric, samples), aim: checkAim(metric, samples) }];
+    }),
+  );
+}
+
+/** Returns the metrics that have a comparison, from the largest loss to the largest win. */
+export const worstFirst = (rows) =>
+  rows.filter(({ comparison }) => comparison).sort((a, b) => a.comparison.advantage - b.comparison.advantage);
