@@ -18,7 +18,18 @@ const printError = (text: string) => void process.stderr.write(`${text}\n`);
 const DAY_SECONDS = 86_400;
 
 /** Options of `sim` that select the runs. */
-const SIM_RUN_OPTIONS = ['seeds', 'from', 'seed', 'nodes', 'profile', 'patterns', 'history', 'presence', 'without'];
+const SIM_RUN_OPTIONS = [
+  'seeds',
+  'from',
+  'seed',
+  'nodes',
+  'profile',
+  'patterns',
+  'history',
+  'presence',
+  'zones',
+  'without',
+];
 
 // Commands are imported on demand, so that a node does not load client code and client commands do not load the node.
 const loadApiCommands = () => import('./api-commands.js');
@@ -93,6 +104,7 @@ function program(): Command {
     .option('--no-history', 'disable channel history in every run')
     .option('--presence', 'enable presence in every run')
     .option('--no-presence', 'disable presence in every run')
+    .option('--zones', 'assign random zones, and mix in nodes that do not support them')
     .addOption(
       new Option('--rules', 'verify that disabling each protocol rule makes at least one seed fail').conflicts(
         SIM_RUN_OPTIONS,

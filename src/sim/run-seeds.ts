@@ -20,6 +20,7 @@ export interface SimOptions {
   readonly patterns?: boolean;
   readonly history?: boolean;
   readonly presence?: boolean;
+  readonly zones?: boolean;
   readonly without?: string;
 }
 
@@ -29,13 +30,13 @@ export type SimEnd = 'passed' | 'failed' | 'unknown-rule' | 'unknown-profile';
 
 /** Runs the seeds and prints progress. If the rule or profile is unknown, prints the valid names. */
 export function runSim(options: SimOptions, print: Print): SimEnd {
-  const { without, profile, nodes, patterns, history, presence, from = 1 } = options;
+  const { without, profile, nodes, patterns, history, presence, zones, from = 1 } = options;
   if (without !== undefined && !isRule(without)) {
     print('Rules that --without can disable:');
     for (const name of RULE_NAMES) print(`  ${name.padEnd(36)}rule ${RULES[name].rule}: ${RULES[name].without}`);
     return 'unknown-rule';
   }
-  const choice: SwarmChoice = { nodes, profile: profile as Profile | undefined, patterns, history, presence };
+  const choice: SwarmChoice = { nodes, profile: profile as Profile | undefined, patterns, history, presence, zones };
   if (profile !== undefined && !PROFILES.includes(profile as Profile)) {
     print(`Available profiles: ${PROFILES.join(', ')}`);
     return 'unknown-profile';
@@ -84,13 +85,14 @@ function replay(seed: number, choice: SwarmChoice, without: SafetyRule | undefin
 }
 
 /** Formats the options as command-line flags. */
-export function flagsOf({ nodes, profile, patterns, history, presence }: SwarmChoice): string {
+export function flagsOf({ nodes, profile, patterns, history, presence, zones }: SwarmChoice): string {
   return [
     nodes === undefined ? '' : ` --nodes ${nodes}`,
     profile === undefined ? '' : ` --profile ${profile}`,
     patterns === undefined ? '' : patterns ? ' --patterns' : ' --no-patterns',
     history === undefined ? '' : history ? ' --history' : ' --no-history',
     presence === undefined ? '' : presence ? ' --presence' : ' --no-presence',
+    zones ? ' --zones' : '',
   ].join('');
 }
 

@@ -144,6 +144,7 @@ export class Simulation {
       names: this.names,
       aliases,
       olderNodes,
+      zones: this.swarm.zones,
       trace: this.trace,
       tuning,
       turns,

@@ -21,6 +21,7 @@ import {
 } from './fault-plan.js';
 import type { HistoryShape, Load, Patterns, PresenceShape } from './workloads.js';
 import { backgroundLoad, drawHistory, drawHistoryTuning, drawPresence, drawPresenceTuning } from './workloads.js';
+import { drawZones, type ZoneShape } from './zones.js';
 
 /** How a process's events are grouped into turns (event-loop iterations). */
 export interface TurnShape {
@@ -49,6 +50,8 @@ export interface Swarm {
   readonly aliases?: boolean;
   /** The IDs of the nodes that announce no protocol features, like release 0.1.0. */
   readonly olderNodes?: readonly string[];
+  /** If omitted, each node has its own zone. */
+  readonly zones?: ZoneShape;
   readonly occupancy?: SimOccupancy;
   readonly slowestClock: number;
   readonly fastestClock: number;
@@ -77,6 +80,8 @@ export interface SwarmChoice {
   readonly history?: boolean;
   /** Whether some channels have presence. By default, only in the presence profiles. */
   readonly presence?: boolean;
+  /** Whether nodes share random zones. By default they do not, so that recorded seeds keep their placement. */
+  readonly zones?: boolean;
 }
 
 export function drawSwarm(seed: number, choice: SwarmChoice = {}): Swarm {
@@ -102,6 +107,7 @@ export function drawSwarm(seed: number, choice: SwarmChoice = {}): Swarm {
     laneBatches: profile === 'mixed' && random.chance(0.2) ? random.integer(4, 40) : 10_000,
     turns: drawTurns(seed),
     aliases,
+    zones: choice.zones ? drawZones(seed) : undefined,
     ...drawClocks(random),
     tuning: {
       ...drawTuning(random, profile, nodes),

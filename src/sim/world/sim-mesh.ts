@@ -2,6 +2,7 @@
  * A mesh node in which one safety rule can be disabled. Each override replaces the methods that enforce the rule with a deliberately
  * wrong variant, so that the simulator can show what the rule prevents. The production classes contain only the correct behavior.
  */
+import type { Frame, MemberRecord } from '../../core/frames/index.js';
 import type { MeshComponents } from '../../core/mesh/components.js';
 import { Mesh } from '../../core/mesh/mesh.js';
 import type { MeshOptions } from '../../core/mesh-options.js';
@@ -14,6 +15,36 @@ export class SimMesh extends Mesh {
   constructor(options: MeshOptions, ports: Ports, disabledRule?: SafetyRule) {
     super(options, ports);
     if (disabledRule !== undefined) OVERRIDES[disabledRule](this.parts);
+    // The simulator passes frames unencoded, so this override stands in for a decoder that does not know the field.
+    if (this.self().zone === '')
+      override(this.parts.sessions, 'received', (received) => (link, lane, frames) => {
+        received(link, lane, frames.map(withoutZones));
+      });
+  }
+}
+
+/** Removes the zones from all member records in a frame, including those in relayed frames. */
+function withoutZones(frame: Frame): Frame {
+  const strip = (record: MemberRecord): MemberRecord => ({ ...record, zone: '' });
+  switch (frame.kind) {
+    case 'relay':
+      return { ...frame, frames: frame.frames.map(withoutZones) as typeof frame.frames };
+    case 'hello':
+    case 'accept':
+      return { ...frame, self: strip(frame.self), members: frame.members.map(strip) };
+    case 'reject':
+    case 'goodbye':
+    case 'state':
+    case 'announce':
+    case 'announceAck':
+      return { ...frame, members: frame.members.map(strip) };
+    case 'ping':
+    case 'pingAck':
+    case 'pingRequest':
+    case 'gossip':
+      return { ...frame, updates: frame.updates.map(strip) };
+    default:
+      return frame;
   }
 }
 

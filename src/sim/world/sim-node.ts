@@ -1,5 +1,6 @@
 /** A simulated process: the real core Mesh with simulated ports. */
 
+import { FEATURES, ZONES } from '../../core/features.js';
 import type { Frame } from '../../core/frames/index.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { HistoryRule, MeshOptions, Tuning } from '../../core/mesh-options.js';
@@ -9,6 +10,7 @@ import type { PresenceEvent } from '../../core/presence/entry-codec.js';
 import type { OccupancySink } from '../../core/presence/occupancy.js';
 import type { SafetyRule } from '../safety-rules.js';
 import type { TurnShape } from '../scenario/swarm.js';
+import { lacksZones, type ZoneShape } from '../scenario/zones.js';
 import type { Trace } from '../trace.js';
 import type { NameService } from './dns.js';
 import type { Endpoint } from './endpoint.js';
@@ -51,6 +53,7 @@ export interface World {
   readonly aliases?: boolean;
   /** The IDs of the nodes that announce no protocol features, like release 0.1.0. */
   readonly olderNodes?: readonly string[];
+  readonly zones?: ZoneShape;
   readonly trace: Trace;
   readonly tuning: Partial<Tuning>;
   readonly history?: readonly HistoryRule[];
@@ -136,13 +139,15 @@ export class SimNode implements Host {
 
   private options(): MeshOptions {
     const { nodeId, address } = this.site;
-    const { tuning, history, occupancy, olderNodes } = this.world;
-    const features = olderNodes?.includes(nodeId) ? [] : undefined;
+    const { tuning, history, occupancy, olderNodes, zones, seed } = this.world;
+    const isOldest = olderNodes?.includes(nodeId) ?? false;
+    const features = FEATURES.filter((name) => !isOldest && !(name === ZONES && lacksZones(seed, this.index, zones)));
+    const zone = zones?.names[this.site.index % zones.names.length];
     return {
-      node: { nodeId, address, api: '', version: 'simulated', features },
+      node: { nodeId, address, api: '', version: 'simulated', zone, features },
       tuning,
       history,
-      occupancy: features === undefined ? occupancy : undefined,
+      occupancy: isOldest ? undefined : occupancy,
     };
   }
 
