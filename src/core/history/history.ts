@@ -28,6 +28,7 @@ import { InternalStreams } from './internal-streams.js';
 import { HistoryPolicies } from './policy.js';
 import { PolicyMismatchDetector } from './policy-check.js';
 import { positionAt } from './position.js';
+import type { ReplicationGroup } from './replication/group.js';
 import { Leader } from './replication/leader.js';
 import { Leadership } from './replication/leadership.js';
 import type { ReadReply } from './replication/read-handler.js';
@@ -66,7 +67,7 @@ export interface StreamReport {
 
 const NO_LIMIT = 1_000_000;
 
-export class History {
+export class History implements ReplicationGroup {
   readonly peers: PeerTable;
   readonly policies: HistoryPolicies;
   readonly streams: StreamStore;
@@ -93,7 +94,7 @@ export class History {
       selfId: context.selfId,
       digest: () => this.peers.digest,
       replicas: (channel) => this.replicasOf(channel),
-      hasSubscribers: (channel) => this.subscriberCount(channel) > 0 || this.interestedPeers(channel).length > 0,
+      hasSubscribers: (channel) => this.hasSubscribers(channel),
     });
     this.replica = new Replica(context, this);
     this.replicator = new Replicator(context, this);
@@ -128,6 +129,16 @@ export class History {
   /** Returns the number of local subscribers of the channel, not counting pattern subscribers. */
   subscriberCount(channel: string): number {
     return this.node.channels.find(channel)?.localSubscribers?.subscribers.size ?? 0;
+  }
+
+  /** Returns true if the channel has a subscriber on any node. Only the channel's owners know this. */
+  hasSubscribers(channel: string): boolean {
+    return this.subscriberCount(channel) > 0 || this.interestedPeers(channel).length > 0;
+  }
+
+  /** Only its leader writes to a presence stream, so differing settings do not affect it. */
+  rulesDiffer({ isPresence }: Stream): boolean {
+    return !isPresence && this.policyCheck.differs;
   }
 
   private interestedPeers(channel: string): Peer[] {

@@ -117,6 +117,11 @@ export class LeaderState {
     return this.progress.length > 0 && this.progress.every(({ confirmId }) => confirmId !== 0);
   }
 
+  /** Returns true if all replicas have acknowledged the purge of the entries up to `upTo`. */
+  isPurgedByAll(upTo: number): boolean {
+    return this.progress.every(({ purgedOffset }) => purgedOffset >= upTo);
+  }
+
   /** Removes the node from `pendingDrops`. Returns false if no drop was pending. */
   completeDrop(nodeId: string): boolean {
     if (!this.pendingDrops.has(nodeId)) return false;

@@ -1,7 +1,7 @@
 /**
  * Assigns offsets to published messages and delivers them once they are committed. Rule H2: an entry is neither
- * delivered nor acknowledged until all replicas in the view have it. leadership.ts decides which streams this node
- * leads.
+ * delivered nor acknowledged until all replicas in the view have it. The replication group (group.ts) decides which
+ * streams this node leads and when the replicas have an entry.
  */
 
 import type { CoreContext } from '../../context.js';
@@ -12,7 +12,8 @@ import type { History } from '../history.js';
 import { positionAt } from '../position.js';
 import { NO_DEDUP_KEY } from '../storage/log.js';
 import type { Stream } from '../storage/stream.js';
-import type { StreamRule, StreamStore } from '../storage/stream-store.js';
+import type { StreamRule } from '../storage/stream-store.js';
+import type { ReplicationGroup, StreamLogs } from './group.js';
 import {
   type AppendCallback,
   type AppendResult,
@@ -24,7 +25,7 @@ import {
 export type AppendRequest = Pick<Append, 'channel' | 'key' | 'binary' | 'data' | 'seq' | 'after' | 'headers'> &
   StreamRule;
 
-const REFUSED: AppendResult = {
+export const APPEND_REFUSED: AppendResult = {
   outcome: 'refused',
   epoch: '',
   offset: 0,
@@ -45,15 +46,16 @@ const MAX_PARKED = 4096;
 const MAX_UNCOMMITTED = 65_536;
 
 export class Leader {
-  private readonly streams: StreamStore;
+  private readonly streams: StreamLogs;
   /** The size of the uncommitted entries of all streams. */
   private uncommittedBytes = 0;
 
   constructor(
     private readonly context: CoreContext,
     private readonly history: History,
+    private readonly group: ReplicationGroup = history,
   ) {
-    this.streams = history.streams;
+    this.streams = group.streams;
   }
 
   // ── append ──
@@ -64,11 +66,11 @@ export class Leader {
    */
   append(peer: Peer | null, request: AppendRequest, respond: AppendCallback): void {
     const stream = this.streams.get(request.channel);
-    const leaderState = this.history.leadership.leaderStateOf(stream);
+    const leaderState = this.group.leadership.leaderStateOf(stream);
     if (leaderState !== null) return this.accept(stream, leaderState, peer, request, respond);
-    if (!this.history.leadership.isAssigned(stream)) {
+    if (!this.group.leadership.isAssigned(stream)) {
       this.streams.release(stream);
-      return respond(REFUSED);
+      return respond(APPEND_REFUSED);
     }
     this.streams.applyRule(stream, request);
     this.appendLater(stream, peer, request, respond);
@@ -78,7 +80,7 @@ export class Leader {
     this.park(
       stream,
       () => this.append(peer, request, respond),
-      () => respond(REFUSED),
+      () => respond(APPEND_REFUSED),
     );
   }
 
@@ -95,8 +97,8 @@ export class Leader {
     const known = leaderState.lastSeqs.get(by);
     const last = known ?? 0;
     const isSame = seq <= last;
-    if (!isSame && after > last) return respond(REFUSED);
-    if (this.isFull(leaderState)) return respond(REFUSED);
+    if (!isSame && after > last) return respond(APPEND_REFUSED);
+    if (this.isFull(leaderState)) return respond(APPEND_REFUSED);
     if (!isSame && known === undefined) this.pruneDeparted(stream, leaderState.lastSeqs);
     if (!isSame) leaderState.lastSeqs.set(by, seq);
     const { binary, data, headers } = request;
@@ -108,7 +110,7 @@ export class Leader {
     const offset = key === '' && !isSame ? undefined : stream.log.find(entry);
     if (offset === undefined) {
       // This is a retry of a publish whose entry has already been trimmed from the log.
-      if (isSame) return respond({ ...REFUSED, outcome: 'known' });
+      if (isSame) return respond({ ...APPEND_REFUSED, outcome: 'known' });
       this.streams.applyRule(stream, request);
       return this.add(stream, leaderState, entry, respond);
     }
@@ -117,7 +119,7 @@ export class Leader {
     // This duplicates an entry inherited from the previous leader, which may not be on all replicas yet. Retry when the
     // inherited log is fully replicated.
     else if (!leaderState.ready) this.appendLater(stream, peer, request, respond);
-    else respond({ ...REFUSED, outcome: 'known', ...positionAt(stream.epochHistory, offset) });
+    else respond({ ...APPEND_REFUSED, outcome: 'known', ...positionAt(stream.epochHistory, offset) });
   }
 
   /**
@@ -151,7 +153,7 @@ export class Leader {
     leaderState.uncommitted.push(new UncommittedEntry(offset, entry, respond));
     this.uncommittedBytes += uncommittedBytesOf(entry);
     this.context.meter.count('history_appends_total');
-    this.history.replicator.appended(stream, leaderState);
+    this.group.replicator.appended(stream, leaderState);
     if (leaderState.replicaIds.length === 0) this.commit(stream);
   }
 
@@ -172,7 +174,7 @@ export class Leader {
 
   /** Delivers newly committed entries. Called after an acknowledgement or a change of the replica set. */
   commit(stream: Stream): void {
-    const leaderState = this.history.leadership.leaderStateOf(stream);
+    const leaderState = this.group.leadership.leaderStateOf(stream);
     if (leaderState === null || leaderState.delivering) return;
     let acked = this.replicatedOffset(stream, leaderState);
     if (acked === null || acked < leaderState.begin) return;
@@ -200,7 +202,7 @@ export class Leader {
    * still has a log.
    */
   replicatedOffset(stream: Stream, leaderState: LeaderState): number | null {
-    return leaderState.pendingDrops.size > 0 ? null : this.history.replicator.ackedByAll(stream, leaderState);
+    return leaderState.pendingDrops.size > 0 ? null : this.group.replicator.ackedByAll(stream, leaderState);
   }
 
   private deliver(stream: Stream, leaderState: LeaderState): void {
@@ -212,7 +214,7 @@ export class Leader {
     const { epoch } = position;
     const respond = ({ success, fail, unconfirmed }: PublishResult): void =>
       pending.respondToPublisher({ outcome: 'accepted', epoch, offset, success, fail, unconfirmed });
-    if (pending.isShared) pending.respondToDuplicates({ ...REFUSED, outcome: 'known', epoch, offset });
+    if (pending.isShared) pending.respondToDuplicates({ ...APPEND_REFUSED, outcome: 'known', epoch, offset });
     const message = { channel: stream.name, data: entry.data, binary: entry.binary, position, headers: entry.headers };
     if (stream.isPresence && !this.history.presence.committed(message)) return respond(NOT_ROUTED);
     const problem = this.history.node.router.publish(message, respond);
@@ -229,16 +231,14 @@ export class Leader {
     // Read the sequence numbers before the entries are deleted, so that retries are still recognized.
     leaderState.lastSeqs ??= stream.log.lastSeqByPublisher();
     this.streams.remove(stream, upTo);
-    this.history.replicator.removed(stream, leaderState);
+    this.group.replicator.removed(stream, leaderState);
     this.commit(stream);
   }
 
   /** Completes the purges that all replicas have acknowledged. */
   private completePurges(stream: Stream, leaderState: LeaderState): void {
     if (leaderState.pendingPurges.length === 0 || this.replicatedOffset(stream, leaderState) === null) return;
-    const isComplete = ({ upTo }: PendingPurge): boolean =>
-      leaderState.progress.every(({ purgedOffset }) => purgedOffset >= upTo);
-    const completed = leaderState.pendingPurges.filter(isComplete);
+    const completed = leaderState.pendingPurges.filter(({ upTo }) => leaderState.isPurgedByAll(upTo));
     leaderState.pendingPurges = leaderState.pendingPurges.filter((purge) => !completed.includes(purge));
     for (const { done } of completed) done(true);
   }
@@ -253,8 +253,8 @@ export class Leader {
       pending = leaderState.uncommitted.shift()
     ) {
       this.uncommittedBytes -= uncommittedBytesOf(pending.entry);
-      pending.respondToPublisher(REFUSED);
-      pending.respondToDuplicates(REFUSED);
+      pending.respondToPublisher(APPEND_REFUSED);
+      pending.respondToDuplicates(APPEND_REFUSED);
     }
     const { pendingPurges } = leaderState;
     leaderState.pendingPurges = [];
@@ -269,7 +269,7 @@ export class Leader {
     stream.waitingForLeader ??= [];
     if (stream.waitingForLeader.length >= MAX_PARKED) return full();
     stream.waitingForLeader.push(then);
-    if (stream.waitingForLeader.length === 1) this.history.leadership.start(stream);
+    if (stream.waitingForLeader.length === 1) this.group.leadership.start(stream);
   }
 
   unpark(stream: Stream): void {

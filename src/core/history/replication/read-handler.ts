@@ -11,14 +11,20 @@ import type { History } from '../history.js';
 import { endOf, epochIndex, positionAt, positionIn } from '../position.js';
 import { NO_DEDUP_KEY } from '../storage/log.js';
 import type { Stream } from '../storage/stream.js';
-import type { StreamStore } from '../storage/stream-store.js';
+import type { ReplicationGroup, StreamLogs } from './group.js';
 import type { LeaderState } from './leader-state.js';
-import { CHUNK_BYTES, chunks } from './replica.js';
+import { CHUNK_BYTES, chunks, toWireEntries } from './wire-entries.js';
 
 export type ReadRequest = Omit<Read, 'kind' | 'id'>;
 export type ReadReply = Omit<ReadAnswer, 'kind' | 'id'>;
 
-const REFUSED: ReadReply = { outcome: 'refused', epochHistory: [], lastOffset: 0, firstOffset: 1, entries: [] };
+export const READ_REFUSED: ReadReply = {
+  outcome: 'refused',
+  epochHistory: [],
+  lastOffset: 0,
+  firstOffset: 1,
+  entries: [],
+};
 
 /**
  * Returns true if a reply includes messages older than the newest `size`. A leader briefly retains more than `size`
@@ -36,12 +42,13 @@ export function messagesOf(channel: string, { epochHistory, firstOffset: first, 
 }
 
 export class ReadHandler {
-  private readonly streams: StreamStore;
+  private readonly streams: StreamLogs;
   constructor(
     private readonly context: CoreContext,
     private readonly history: History,
+    private readonly group: ReplicationGroup = history,
   ) {
-    this.streams = history.streams;
+    this.streams = group.streams;
   }
 
   /**
@@ -50,10 +57,10 @@ export class ReadHandler {
    */
   read(request: ReadRequest, reply: (response: ReadReply) => void, isConfirmed = false): void {
     const stream = this.streams.get(request.channel);
-    const leaderState = this.history.leadership.leaderStateOf(stream);
-    if (!this.history.leadership.isAssigned(stream)) {
+    const leaderState = this.group.leadership.leaderStateOf(stream);
+    if (!this.group.leadership.isAssigned(stream)) {
       this.streams.release(stream);
-      return reply(REFUSED);
+      return reply(READ_REFUSED);
     }
     if (leaderState === null || !leaderState.ready) {
       if (stream.epochHistory.length === 0) this.streams.applyRule(stream, request);
@@ -66,16 +73,16 @@ export class ReadHandler {
     else if (isConfirmed || !this.isUnknownPosition(stream, leaderState, request))
       reply(this.buildResponse(stream, leaderState, request));
     else {
-      this.history.replicator.confirmLeadership(stream, leaderState);
+      this.group.replicator.confirmLeadership(stream, leaderState);
       this.park(stream, request, reply);
     }
   }
 
   private park(stream: Stream, request: ReadRequest, reply: (response: ReadReply) => void): void {
-    this.history.leader.park(
+    this.group.leader.park(
       stream,
       () => this.read(request, reply, true),
-      () => reply(REFUSED),
+      () => reply(READ_REFUSED),
     );
   }
 
@@ -99,7 +106,7 @@ export class ReadHandler {
    */
   private members(stream: Stream, leaderState: LeaderState, limit: number, reply: (response: ReadReply) => void): void {
     const data = this.history.presence.members(stream.name, limit);
-    if (data === null) return reply(REFUSED);
+    if (data === null) return reply(READ_REFUSED);
     const { epochHistory, lastOffset } = stream;
     const entries = [{ ...NO_DEDUP_KEY, binary: false, data, ageMs: 0, headers: '' }];
     const response: ReadReply = { outcome: 'ok', epochHistory, lastOffset, firstOffset: lastOffset + 1, entries };
@@ -110,13 +117,13 @@ export class ReadHandler {
   replyWhenCommitted(leaderState: LeaderState, response: ReadReply, reply: (response: ReadReply) => void): void {
     const last = leaderState.uncommitted.last();
     if (last === undefined) reply(response);
-    else last.join(({ outcome }) => reply(outcome === 'refused' ? REFUSED : response), true);
+    else last.join(({ outcome }) => reply(outcome === 'refused' ? READ_REFUSED : response), true);
   }
 
   private remove(stream: Stream, leaderState: LeaderState, reply: (response: ReadReply) => void): void {
     const lastOffset = leaderState.committed;
-    this.history.leader.remove(stream, leaderState, lastOffset, (purged) =>
-      reply(purged ? this.readEntries(stream, lastOffset, lastOffset + 1, 0) : REFUSED),
+    this.group.leader.remove(stream, leaderState, lastOffset, (purged) =>
+      reply(purged ? this.readEntries(stream, lastOffset, lastOffset + 1, 0) : READ_REFUSED),
     );
   }
 
@@ -141,7 +148,7 @@ export class ReadHandler {
 
   private readEntries(stream: Stream, lastOffset: number, from: number, limit: number): ReadReply {
     const wanted = Math.max(0, Math.min(limit, lastOffset - from + 1));
-    const [entries] = chunks(this.history.replica.toWireEntries(stream.log.from(from, wanted, CHUNK_BYTES)));
+    const [entries] = chunks(toWireEntries(stream.log.from(from, wanted, CHUNK_BYTES), this.context.clock.now()));
     return { outcome: 'ok', epochHistory: stream.epochHistory, lastOffset, firstOffset: from, entries };
   }
 
@@ -152,7 +159,7 @@ export class ReadHandler {
     { epoch, offset }: ReadRequest,
   ): Exclude<ReadReply['outcome'], 'ok' | 'refused'> | null {
     const { epochHistory } = stream;
-    if (!stream.isPresence && this.history.policyCheck.differs) return 'rules_differ';
+    if (this.group.rulesDiffer(stream)) return 'rules_differ';
     const at = epoch === '' && offset === 0 ? 0 : epochIndex(epochHistory, epoch);
     if (at < 0) return 'unknown_epoch';
     if (epochHistory.slice(at).some(({ unverified }) => unverified)) return 'rules_differ';

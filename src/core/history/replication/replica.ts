@@ -12,18 +12,14 @@ import type {
   ReplicaState,
   ReplicaStateEntry,
   Replicate,
-  StoredEntry,
 } from '../../frames/history.js';
-import { bytesOf } from '../../message.js';
 import type { Peer, Session } from '../../peers/peer.js';
 import type { History } from '../history.js';
 import { containsPosition } from '../position.js';
-import type { Entry } from '../storage/log.js';
 import { laterNotifyOffset, type Stream } from '../storage/stream.js';
 import type { StreamStore } from '../storage/stream-store.js';
+import { chunks, toWireEntries } from './wire-entries.js';
 
-/** The payload size at which entries are split into another frame. */
-export const CHUNK_BYTES = 524_288;
 /** The maximum number of entries in one `ReplicaState` frame. */
 const REPORTS_PER_FRAME = 500;
 
@@ -156,7 +152,7 @@ export class Replica {
     const stream = this.streams.find(channel) ?? this.streams.blank(channel);
     const { epochHistory, lastOffset, maxEntries: size, ttlMs, notifyOffset, purgedOffset } = stream;
     let first = stream.firstOffset;
-    for (const entries of chunks(this.toWireEntries(stream.log.from(first)))) {
+    for (const entries of chunks(toWireEntries(stream.log.from(first), this.context.clock.now()))) {
       const frame: FetchLogResponse = {
         kind: 'fetchLogResponse',
         channel,
@@ -172,14 +168,6 @@ export class Replica {
       peer.outbox.sendUnsequenced(frame);
       first += entries.length;
     }
-  }
-
-  /** Converts timestamps to ages, because nodes do not share a clock. */
-  toWireEntries(entries: readonly Entry[]): StoredEntry[] {
-    const now = this.context.clock.now();
-    return entries.map(({ key, by, seq, binary, data, at, headers }) => {
-      return { key, by, seq, binary, data, ageMs: Math.max(0, Math.round(now - at)), headers };
-    });
   }
 
   /**
@@ -211,27 +199,4 @@ export class Replica {
       }
     }
   }
-}
-
-/** Splits the entries into one chunk per frame. Returns at least one chunk, which may be empty. */
-export function chunks(entries: readonly StoredEntry[]): readonly (readonly StoredEntry[])[] {
-  let bytes = 0;
-  for (const entry of entries) bytes += sizeOf(entry);
-  if (bytes <= CHUNK_BYTES) return [entries];
-  const parts: StoredEntry[][] = [[]];
-  let room = CHUNK_BYTES;
-  for (const entry of entries) {
-    if (room <= 0) {
-      parts.push([]);
-      room = CHUNK_BYTES;
-    }
-    parts[parts.length - 1].push(entry);
-    room -= sizeOf(entry);
-  }
-  return parts;
-}
-
-/** Returns the approximate encoded size of the entry. */
-function sizeOf(entry: StoredEntry): number {
-  return bytesOf(entry) + entry.key.length + 32;
 }

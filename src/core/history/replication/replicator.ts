@@ -13,7 +13,7 @@ import { isPrefix } from '../position.js';
 import type { Stream } from '../storage/stream.js';
 import type { LeaderState, ReplicaProgress } from './leader-state.js';
 import { isSessionCurrent } from './leader-state.js';
-import { chunks } from './replica.js';
+import { chunks, toWireEntries } from './wire-entries.js';
 
 /** The empty epoch history sent with ordinary appends, for which the replica already has the epochs. */
 const NO_EPOCH_HISTORY: readonly Epoch[] = [];
@@ -171,7 +171,7 @@ export class Replicator {
       stream.epochHistory,
       base,
       first,
-      chunks(this.history.replica.toWireEntries(stream.log.from(first))),
+      chunks(toWireEntries(stream.log.from(first), this.context.clock.now())),
     );
   }
 
@@ -277,7 +277,7 @@ export class Replicator {
 
   private entriesFrom(stream: Stream, { uncommitted }: LeaderState, from: number): readonly StoredEntry[] {
     const first = uncommitted.first()?.offset ?? Number.POSITIVE_INFINITY;
-    if (from < first) return this.history.replica.toWireEntries(stream.log.from(from));
+    if (from < first) return toWireEntries(stream.log.from(from), this.context.clock.now());
     const skipped = from - first;
     const entries = new Array<StoredEntry>(uncommitted.length - skipped);
     for (let i = 0; i < entries.length; i++) entries[i] = uncommitted.at(skipped + i)!.entry;

@@ -49,6 +49,8 @@ export interface StreamDeps extends PackerDeps {
 export class StreamStore {
   /** The number of entries in all streams. */
   entries = 0;
+  /** The part of `historyBytes` that durable channels use. */
+  reservedBytes = 0;
   /** Called after a stream has been dropped. */
   dropped: (stream: Stream) => void = () => {};
   /**
@@ -177,7 +179,7 @@ export class StreamStore {
     this.entries++;
     this.touch(stream, now);
     this.trim(stream, now);
-    if (this.bytes > this.limits.historyBytes && !this.evicting) {
+    if (this.bytes + this.reservedBytes > this.limits.historyBytes && !this.evicting) {
       this.evicting = true;
       this.clock.defer(() => this.evict());
     }
@@ -277,7 +279,7 @@ export class StreamStore {
     this.evicting = false;
     for (const shouldDrop of [false, true]) {
       for (const [name, slot] of this.byName) {
-        if (this.bytes <= this.limits.historyBytes) return;
+        if (this.bytes + this.reservedBytes <= this.limits.historyBytes) return;
         if (!shouldDrop && typeof slot === 'number' && this.packer.peek(slot).entries === 0) continue;
         const stream = this.find(name)!;
         if (stream.leaderState?.uncommitted.length || stream.ttlMs === FOREVER) continue;

@@ -46,12 +46,7 @@ function setup() {
         remove: (_stream, _lead, _upTo, done) => void removals.push(done!),
       },
       replicator: { confirmLeadership: () => void state.confirmations++ },
-      replica: { toWireEntries: (entries) => entries as never },
-      policyCheck: {
-        get differs() {
-          return state.differs;
-        },
-      },
+      rulesDiffer: ({ isPresence }) => state.differs && !isPresence,
       presence: { members: () => state.snapshot },
     }),
   );

@@ -3,7 +3,8 @@ import type { ReplicaState, Replicate } from '../../../../src/core/frames/histor
 import type { Frame } from '../../../../src/core/frames/index.js';
 import { InternalStreams } from '../../../../src/core/history/internal-streams.js';
 import { LeaderState } from '../../../../src/core/history/replication/leader-state.js';
-import { chunks, Replica } from '../../../../src/core/history/replication/replica.js';
+import { Replica } from '../../../../src/core/history/replication/replica.js';
+import { chunks } from '../../../../src/core/history/replication/wire-entries.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
 import { entry, epoch, stubHistory, testContext, testStore } from '../fixtures.js';
 

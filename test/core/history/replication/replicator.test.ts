@@ -50,7 +50,6 @@ function setup(...synced: string[]) {
       peers: { digest: 'd', find: (nodeId) => nodes.get(nodeId) as unknown as Peer | undefined },
       leader: { commit: () => void progress++ },
       node: { flusher: { gatherSoon: () => void flushes++ } },
-      replica: { toWireEntries: (entries) => entries as never },
     }),
   );
   const add = (stream: Stream, count: number, bytes = 1): void => {
