@@ -17,6 +17,7 @@ import type { Endpoint } from './endpoint.js';
 import type { Network } from './network.js';
 import { SeededRandom } from './random.js';
 import { SimMesh } from './sim-mesh.js';
+import type { SimDisk } from './sim-store.js';
 import { SkewedClock } from './skewed-clock.js';
 import type { Host, VirtualTime } from './time.js';
 
@@ -29,6 +30,9 @@ export interface Site {
   node: SimNode | null;
   /** The rate of the host's clock relative to virtual time. */
   readonly clockRate: number;
+  /** The data directory, if the host has one, and the storage settings of the next process. */
+  readonly disk?: SimDisk;
+  storage?: MeshOptions['storage'];
 }
 
 /** The events that a node reports to the simulation. */
@@ -38,6 +42,8 @@ export interface NodeEvents {
   ready(node: SimNode): void;
   /** Called when another process has taken the node's ID and the node must exit. */
   replaced(node: SimNode): void;
+  /** Called when a sync of the node's disk has failed and the node must exit. */
+  syncFailed?(node: SimNode): void;
   /** Called when the node's presence hooks receive events. */
   presenceHook(node: SimNode, events: readonly PresenceEvent[], done: () => void): void;
   /** Called when the node receives a frame that the nemesis injected. */
@@ -138,7 +144,7 @@ export class SimNode implements Host {
   }
 
   private options(): MeshOptions {
-    const { nodeId, address } = this.site;
+    const { nodeId, address, storage } = this.site;
     const { tuning, history, occupancy, olderNodes, zones, seed } = this.world;
     const isOldest = olderNodes?.includes(nodeId) ?? false;
     const features = FEATURES.filter((name) => !isOldest && !(name === ZONES && lacksZones(seed, this.index, zones)));
@@ -147,6 +153,7 @@ export class SimNode implements Host {
       node: { nodeId, address, api: '', version: 'simulated', zone, features },
       tuning,
       history,
+      storage,
       occupancy: isOldest ? undefined : occupancy,
     };
   }
@@ -166,6 +173,7 @@ export class SimNode implements Host {
       },
       log: this.log(),
       meter: this.meter(),
+      store: this.site.disk?.open(this, () => events.syncFailed?.(this)),
     };
   }
 

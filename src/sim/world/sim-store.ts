@@ -43,7 +43,8 @@ export class SimDisk {
   failsNextSync = false;
   /** The error of the host's wall clock, in milliseconds. */
   wallClockOffset = 0;
-  /** Observes each batch that reaches the disk. */
+  /** Observe each batch when it is written, and when it reaches the disk. */
+  onWrite: (batch: StoreBatch) => void = () => {};
   onSynced: (batch: StoreBatch) => void = () => {};
   private wasDamaged = false;
   private highestId = 0;
@@ -135,6 +136,7 @@ export class SimDisk {
       setAside: setAside.map(copyOf),
     };
     this.pending = { batch, store, synced, event: this.scheduleSync() };
+    this.onWrite(batch);
   }
 
   private scheduleSync(): Event {
@@ -248,7 +250,7 @@ export class SimStore implements Store {
 
 /** Copies a record, as serialization does, so that the disk shares no mutable state with a process. */
 function copyOf<T extends StoreRecord>(record: T): T {
-  if (record.kind === 'entry') return { ...record, data: Uint8Array.from(record.data) };
+  if (record.kind === 'entry') return { ...record, data: new Uint8Array(record.data) };
   if (record.kind === 'stream') return { ...record, epochHistory: record.epochHistory.map((epoch) => ({ ...epoch })) };
   return JSON.parse(JSON.stringify(record)) as T;
 }
