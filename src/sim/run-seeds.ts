@@ -1,7 +1,7 @@
 /** Implements `lumesh sim`: runs seeds and prints a report for the first one that violates an invariant. */
 
 import type { Violation } from './oracle/delivery-model.js';
-import { RULE_NAMES, RULES, type SafetyRule } from './safety-rules.js';
+import { isRule, RULE_NAMES, RULES, type SafetyRule } from './safety-rules.js';
 import { PROFILES, type Profile } from './scenario/fault-plan.js';
 import type { Swarm } from './scenario/swarm.js';
 import { drawSwarm, type SwarmChoice } from './scenario/swarm.js';
@@ -21,6 +21,7 @@ export interface SimOptions {
   readonly history?: boolean;
   readonly presence?: boolean;
   readonly zones?: boolean;
+  readonly durable?: boolean;
   readonly without?: string;
 }
 
@@ -31,11 +32,7 @@ export type SimEnd = 'passed' | 'failed' | 'unknown-rule' | 'unknown-profile';
 /** Runs the seeds and prints progress. If the rule or profile is unknown, prints the valid names. */
 export function runSim(options: SimOptions, print: Print): SimEnd {
   const { without, profile, nodes, patterns, history, presence, zones, from = 1 } = options;
-  if (without !== undefined && !isRule(without)) {
-    print('Rules that --without can disable:');
-    for (const name of RULE_NAMES) print(`  ${name.padEnd(36)}rule ${RULES[name].rule}: ${RULES[name].without}`);
-    return 'unknown-rule';
-  }
+  if (without !== undefined && !isRule(without)) return printRules(print);
   const choice: SwarmChoice = { nodes, profile: profile as Profile | undefined, patterns, history, presence, zones };
   if (profile !== undefined && !PROFILES.includes(profile as Profile)) {
     print(`Available profiles: ${PROFILES.join(', ')}`);
@@ -60,8 +57,11 @@ export function runSim(options: SimOptions, print: Print): SimEnd {
   return 'passed';
 }
 
-function isRule(name: string): name is SafetyRule {
-  return (RULE_NAMES as readonly string[]).includes(name);
+/** Lists the valid names after an unknown rule. */
+export function printRules(print: Print): 'unknown-rule' {
+  print('Rules that --without can disable:');
+  for (const name of RULE_NAMES) print(`  ${name.padEnd(36)}rule ${RULES[name].rule}: ${RULES[name].without}`);
+  return 'unknown-rule';
 }
 
 export function runSeed(seed: number, choice: SwarmChoice = {}, without?: SafetyRule): SimResult {
@@ -73,7 +73,7 @@ function replay(seed: number, choice: SwarmChoice, without: SafetyRule | undefin
   const swarm = drawSwarm(seed, choice);
   const simulation = new Simulation(swarm, without, true);
   const { violations, hash } = simulation.run();
-  printReport(swarm, simulation.trace.lines, violations, print);
+  printTrace(describeSwarm(swarm), simulation.trace.lines, violations, print);
   print(`seed ${seed}, trace ${hash}`);
   if (violations.length === 0) {
     print('no invariant was violated');
@@ -85,8 +85,10 @@ function replay(seed: number, choice: SwarmChoice, without: SafetyRule | undefin
 }
 
 /** Formats the options as command-line flags. */
-export function flagsOf({ nodes, profile, patterns, history, presence, zones }: SwarmChoice): string {
+export function flagsOf(options: Omit<SimOptions, 'seeds'>): string {
+  const { durable, nodes, profile, patterns, history, presence, zones } = options;
   return [
+    durable ? ' --durable' : '',
     nodes === undefined ? '' : ` --nodes ${nodes}`,
     profile === undefined ? '' : ` --profile ${profile}`,
     patterns === undefined ? '' : patterns ? ' --patterns' : ' --no-patterns',
@@ -115,11 +117,16 @@ function summary(seeds: number, totals: Totals): string {
 const MAX_LINES = 300;
 
 /** Prints the scenario, the trace lines that relate to the first violation, and the violations. */
-function printReport(swarm: Swarm, lines: readonly TraceLine[], violations: readonly Violation[], print: Print): void {
+export function printTrace(
+  scenario: readonly string[],
+  lines: readonly TraceLine[],
+  violations: readonly Violation[],
+  print: Print,
+): void {
   const channel = violations[0]?.channel ?? null;
   const relevant = lines.filter((line) => channel === null || line.channel === null || line.channel === channel);
   const shown = relevant.slice(-MAX_LINES);
-  for (const text of describeSwarm(swarm)) print(text);
+  for (const text of scenario) print(text);
   print('');
   if (relevant.length > shown.length) print(`… ${relevant.length - shown.length} earlier lines`);
   for (const { at, source, text } of shown) print(`${at.toFixed(1).padStart(9)}  ${source.padEnd(8)} ${text}`);

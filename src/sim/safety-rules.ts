@@ -61,3 +61,7 @@ export const RULES = {
 
 export type SafetyRule = keyof typeof RULES;
 export const RULE_NAMES = Object.keys(RULES) as readonly SafetyRule[];
+
+export function isRule(name: string): name is SafetyRule {
+  return (RULE_NAMES as readonly string[]).includes(name);
+}
