@@ -17,13 +17,7 @@ local HEADERS, TRANSPORT, META = "proxy_http_headers", "proxy_transport", "proxy
 local timeout = tonumber(option("proxy_timeout") or 1)
 if not timeout or timeout <= 0 then error("option proxy_timeout: expected a positive number of seconds") end
 
-local BOOLEANS = { ["true"] = true, ["1"] = true, yes = true, ["false"] = false, ["0"] = false, no = false }
-local function flag(name)
-  local value = BOOLEANS[tostring(option(name) or false):lower()]
-  if value == nil then error("option " .. name .. ": expected true or false") end
-  return value
-end
-local include_meta, allow_empty = flag("proxy_include_connection_meta"), flag("proxy_allow_empty_response")
+local include_meta, allow_empty = option("proxy_include_connection_meta"), option("proxy_allow_empty_response")
 
 local refresh_grace = math.tointeger(tonumber(option("proxy_refresh_grace") or 0) or -1)
 if not refresh_grace or refresh_grace < 0 then
@@ -38,6 +32,19 @@ end
 local http_headers, emulated_headers = header_names("proxy_http_headers"), header_names("proxy_emulated_headers")
 
 local function has(proxy) return (option(proxy .. "_proxy") or "") ~= "" end
+
+local function is_http_url(text)
+  local authority = text:lower():match("^%s*https?://([^/?#]*)")
+  local host = authority and authority:match("([^@%s]+)%s*$")
+  return host and host:sub(1, 1) ~= ":" and mix.parse_url("//" .. host)
+end
+
+for _, proxy in ipairs(KINDS) do
+  -- The error does not quote the value, which may contain a password.
+  if has(proxy) and not is_http_url(tostring(option(proxy .. "_proxy"))) then
+    error("option " .. proxy .. "_proxy: expected an http or https URL, such as http://backend:3000/" .. proxy)
+  end
+end
 
 local function has_any()
   for _, proxy in ipairs(KINDS) do

@@ -1,5 +1,7 @@
 /** The bundled script against an HTTP proxy backend. Unless a case says otherwise, Centrifugo 6.9.1 gives the same outcome. */
 import t from 'tap';
+import { loadConfig } from '../../../src/config/load.js';
+import { checkScripts } from '../../../src/node/check-script.js';
 import { quietLog, startNode } from '../../node/cluster.js';
 import { until } from '../../until.js';
 import { ProxyBackend, type ProxyRequest, RawClient } from './proxy-backend.js';
@@ -312,4 +314,24 @@ t.test('Options: an invalid concurrency or proxy option stops the start', async 
     'proxy_refresh_grace',
   ])
     await t.rejects(startNode('node-2', { servers: [shipped({ [name]: 'many' })] }), new RegExp(`option ${name}`));
+});
+
+t.test('Options: the configuration check refuses a proxy that is not an http or https URL', async (t) => {
+  const check = async (name: string, url: string): Promise<string[]> => {
+    const { problems } = await checkScripts(loadConfig({ settings: { servers: [shipped({ [name]: url })] } }));
+    return problems.map(({ text }) => text);
+  };
+  for (const [name, url] of [
+    ['connect_proxy', 'backend:3000/connect'],
+    ['refresh_proxy', 'ann:PASSWORD@backend/refresh'],
+    ['subscribe_proxy', 'grpc://backend:10001'],
+    ['sub_refresh_proxy', 'http://:3000'],
+    ['publish_proxy', 'http://backend:port/publish'],
+    ['rpc_proxy', '/rpc'],
+  ]) {
+    const [problem] = await check(name, url);
+    t.match(problem, `option ${name}: expected an http or https URL`);
+    t.notMatch(problem, 'PASSWORD');
+  }
+  t.strictSame(await check('connect_proxy', 'HTTPS://ann:p%@[::1]:3000/a b?c'), []);
 });
