@@ -9,6 +9,7 @@
  */
 import { clientTraffic } from './client-traffic.mjs';
 import { COMPATIBILITY } from './compatibility.mjs';
+import { compression } from './compression.mjs';
 import { CONNECTIONS } from './connections.mjs';
 import { DELIVERY } from './delivery.mjs';
 import { failureDetection } from './failure-detection.mjs';
@@ -21,6 +22,7 @@ import { subscribeGuarantee } from './subscribe-guarantee.mjs';
 export const SCENARIOS = {
   ...DELIVERY,
   ...CONNECTIONS,
+  compression,
   'subscribe-guarantee': subscribeGuarantee,
   'http-publish': httpPublish,
   'client-traffic': clientTraffic,

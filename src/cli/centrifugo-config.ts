@@ -53,6 +53,9 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   [/^(engine|broker|presence_manager)\./, 'lumesh nodes connect to each other; set cluster.seeds and cluster.secret'],
   [/^admin\./, 'the console is on the API port and uses access.users'],
   [/^consumers\./, 'there are no asynchronous consumers; publish through the API'],
+  [/^websocket\.compression_level$/, 'the compression level is fixed'],
+  [/decompressed_message_size_limit$/, 'servers.0.maxPayloadBytes limits the decompressed size'],
+  [/^uni_websocket\.compression/, 'servers.0.compression applies to both WebSocket transports'],
   [/tls/, 'set servers.0.tls and api.tls'],
   [/^proxies\.|_proxy_name$/, 'named proxies are not supported'],
   [/_regex$|allow_publish_for_subscriber$/, 'check this in a Lua callback'],
@@ -117,7 +120,17 @@ class Converter {
     }
     const options = [...this.options].map(([name, value]) => ({ name, value }));
     const port = Number(this.take('http_server.port') ?? 8000);
-    return { protocol: 'centrifuge', port, bind, origins: this.origins(), ...this.mapped(LIMITS), options };
+    const limits = this.mapped(LIMITS);
+    return { protocol: 'centrifuge', port, bind, origins: this.origins(), ...limits, ...this.compression(), options };
+  }
+
+  private compression(): Record<string, unknown> {
+    const compressionMinBytes = this.take('websocket.compression_min_size') ?? 0;
+    if (!this.take('websocket.compression')) return {};
+    this.warnings.push(
+      'servers.0.maxPayloadBytes limits the size of a message after decompression. Centrifugo allows 10 times message_size_limit by default.',
+    );
+    return { compression: true, compressionMinBytes };
   }
 
   private origins(): string[] {

@@ -1,7 +1,7 @@
 /** Validation rules that involve more than one setting. Each error names the setting to change. */
 import { validateProxy } from '../net/trusted-proxies.js';
 import { nearest } from './errors.js';
-import { HOST_PORT } from './fields.js';
+import { COMPRESSION_MIN_BYTES, HOST_PORT } from './fields.js';
 import { pusherHistory, validatePusherApps } from './pusher-schema.js';
 import type { Config } from './schema.js';
 import { storage as storageSchema } from './storage-schema.js';
@@ -148,6 +148,10 @@ function clients({ servers, lua }: Config, report: Reporter): void {
         `servers.${i}.origins`,
         'is not enforced with protocol socket; remove it and check the Origin header in the script',
       );
+    if (server.protocol === 'socket' && server.compression)
+      report(`servers.${i}.compression`, 'applies only to WebSocket listeners; remove it from this TCP listener');
+    if (!server.compression && server.compressionMinBytes !== COMPRESSION_MIN_BYTES)
+      report(`servers.${i}.compressionMinBytes`, 'has no effect without compression; set compression to true');
     tokenKeys(server.options, `servers.${i}`, report);
     if (server.maxBackpressureBytes < server.maxPayloadBytes) {
       report(

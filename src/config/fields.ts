@@ -37,6 +37,9 @@ export const origin = () =>
 /** Declares the file setting for a secret that can be reloaded. */
 export const liveFile = (doc: string) => z.string().default('').meta({ doc, live: true });
 
+/** The default of `servers[].compressionMinBytes`. Smaller JSON messages barely shrink. */
+export const COMPRESSION_MIN_BYTES = 256;
+
 export const SECRET_FILE =
   'File to read the secret from, instead of setting it directly. Surrounding blank lines are ignored.';
 

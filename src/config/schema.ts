@@ -8,6 +8,7 @@ import * as z from 'zod';
 import { access, api } from './api-schema.js';
 import { clients } from './clients-schema.js';
 import {
+  COMPRESSION_MIN_BYTES,
   file,
   flag,
   hostPort,
@@ -145,10 +146,21 @@ const server = z.strictObject({
     'bytes/s',
   ),
   maxPayloadBytes: integer(
-    'Maximum size of a message from a client. A larger message closes the connection with code 1009.',
+    'Maximum size of a message from a client, after decompression. A larger message closes the connection with code 1009.',
     65536,
     16,
     134217728,
+    'bytes',
+  ),
+  compression: flag(
+    'Compress messages for WebSocket clients that support permessage-deflate. This saves bandwidth, but each message is compressed again for every client.',
+    false,
+  ),
+  compressionMinBytes: integer(
+    'With `compression`, smaller messages are sent uncompressed.',
+    COMPRESSION_MIN_BYTES,
+    0,
+    1073741824,
     'bytes',
   ),
   maxBackpressureBytes: integer(

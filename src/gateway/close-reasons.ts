@@ -21,6 +21,11 @@ export const INBOUND_OVERFLOW: CloseReason = {
   reason: 'too many unanswered messages',
   error: 'too many unanswered messages',
 };
+export const INFLATED_BURST: CloseReason = {
+  code: 1008,
+  reason: 'too much compressed data at once',
+  error: 'too much compressed data at once',
+};
 export const TOO_MANY_PINGS: CloseReason = { code: 1008, reason: 'too many pings', error: 'too many pings' };
 export const RESTART: CloseReason = { code: 1012, reason: 'service restart', error: '1012 service restart' };
 

@@ -10,6 +10,7 @@ import type { SendLimit } from '../flow-control/session.js';
 import type { TrustedProxies } from '../net/trusted-proxies.js';
 import type { MessageEncoder, ServerScript, Subscribe } from './handlers.js';
 import type { ReadThrottle } from './read-throttle.js';
+import { Compression } from './websocket/compression.js';
 import type { WriteBatcher } from './write-batcher.js';
 
 /**
@@ -64,6 +65,8 @@ export class ListenerContext<Script extends ServerScript> {
   readonly maxBufferedBytes: number;
   readonly sendLimit: SendLimit;
   readonly maxPayload: number;
+  /** Null if the listener does not offer compression. */
+  readonly compression: Compression | null;
   readonly script: Script;
   readonly batcher: WriteBatcher;
   readonly readThrottle: ReadThrottle;
@@ -110,6 +113,7 @@ export class ListenerContext<Script extends ServerScript> {
     this.maxBufferedBytes = config.maxBackpressureBytes;
     this.sendLimit = { maxBytes: this.maxBufferedBytes, reason: 'slow_consumer', skip: config.onSlow !== 'close' };
     this.maxPayload = config.maxPayloadBytes;
+    this.compression = config.compression ? new Compression(config, turn) : null;
     this.script = script;
     this.clock = clock;
     this.meter = meter;

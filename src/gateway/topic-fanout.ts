@@ -108,6 +108,7 @@ class NativeTopic {
     const bytes = sent.data.length + FRAME_HEADER_BYTES;
     if (shared.topicBytes(batcher.number) + bytes <= shared.maxBufferedBytes * (1 - LEAVE_AT)) {
       shared.addTopicBytes(bytes);
+      shared.compression?.addCost(sent.data, this.members.size);
       this.use();
       if (excluded !== null && this.members.has(excluded)) {
         batcher.publish({ publish: () => this.publish(sent, excluded) }, sent);
@@ -128,8 +129,9 @@ class NativeTopic {
 
   /** Publishes an encoded message to the native topic. Called by WriteBatcher. */
   publish(message: Message, excluded?: WebSocketConnection): void {
+    const compress = this.shared.compression?.appliesTo(message.data) ?? false;
     // A publish through a socket skips that socket. A socket that has closed is no longer on the topic.
-    (excluded?.native ?? this.app).publish(this.name, message.data, message.binary);
+    (excluded?.native ?? this.app).publish(this.name, message.data, message.binary, compress);
     this.shared.outboundBudget.recordWrite(message.data.length * this.members.size);
   }
 

@@ -109,6 +109,14 @@ t.test('Migrate: refuses a Centrifugo 5 configuration', (t) =>
   t.rejects(convert(t, { api_key: 'key' }), /Centrifugo 5/),
 );
 
+t.test('Migrate: converts WebSocket compression and reports the settings that differ', async (t) => {
+  const websocket = { compression: true, compression_min_size: 128, compression_level: 9 };
+  const { settings, report } = await convert(t, { websocket });
+  t.match(settings.servers[0], { compression: true, compressionMinBytes: 128 });
+  t.match(report, /compression_level.*the compression level is fixed/);
+  t.match(report, /after decompression/);
+});
+
 t.test('Migrate: a node with the converted settings enforces the original permissions', async (t) => {
   const namespaces = [
     { name: 'chat', allow_subscribe_for_client: true },

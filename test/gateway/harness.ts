@@ -136,6 +136,8 @@ export const CONFIG: ServerConfig = {
   apps: [],
   maxHeaderBytes: 16384,
   maxPayloadBytes: 65536,
+  compression: false,
+  compressionMinBytes: 256,
   maxBackpressureBytes: 1048576,
   onSlow: 'close',
   maxConnections: 1000,

@@ -16,6 +16,7 @@ import {
   classifyClose,
   IDLE,
   INBOUND_OVERFLOW,
+  INFLATED_BURST,
   SLOW_CONSUMER,
   TOO_LARGE,
   TOO_MANY_PINGS,
@@ -24,6 +25,7 @@ import type { Codec, MessageEncoder, WebSocketHandler } from '../handlers.js';
 import { InboundBuffer } from '../inbound-buffer.js';
 import type { ListenerContext } from '../listener-context.js';
 import type { SocketPauser, ThrottledSocket } from '../read-throttle.js';
+import type { Compression } from './compression.js';
 
 /** Reading stops when this many messages or bytes are buffered. */
 const PAUSE_AT_MESSAGES = 64;
@@ -58,6 +60,8 @@ export class WebSocketConnection
 {
   /** The adapter's codec, or null if messages are sent unchanged. */
   codec: Codec | null = null;
+  /** The listener's compression policy, or null if the client did not negotiate compression. */
+  compression: Compression | null = null;
   /** Bytes sent to the client since its last activity, excluding topic messages. */
   bytesSinceActivity = 0;
   /** Pings and pongs received since the last idle sweep. */
@@ -135,7 +139,7 @@ export class WebSocketConnection
     // uWebSockets.js batches and copies sends that happen during a read of the same socket.
     if (this.shared.dispatching === this && !hasPlace) {
       this.flush();
-      this.ws?.send(data, binary);
+      this.sendNow(data, binary);
       this.chargeBudget(data.length);
     }
     // Copy `data`, which is valid only during the call. Buffer's slice() would not copy.
@@ -200,6 +204,12 @@ export class WebSocketConnection
     else this.last.next = queued;
     this.last = queued;
     this.queuedBytes += data.length;
+    this.compression?.addCost(data, 1);
+  }
+
+  /** Returns false if the socket had to buffer some of the message. */
+  private sendNow(data: Uint8Array, binary: boolean): boolean {
+    return this.ws?.send(data, binary, this.compression?.appliesTo(data) ?? false) === 1;
   }
 
   /** Writes the queued messages up to position `upTo`, in one write if possible. Called by WriteBatcher. */
@@ -218,10 +228,12 @@ export class WebSocketConnection
     last.next = null;
     if (ws === null) return;
     if (first !== last) {
-      ws.cork(() => sendAll(ws, first));
+      ws.cork(() => {
+        for (let next: Queued | null = first; next !== null; next = next.next) this.sendNow(next.data, next.binary);
+      });
       this.chargeBudget(before - this.queuedBytes);
-      // A result of 1 means that nothing was buffered, which saves a native call.
-    } else if (ws.send(first.data, first.binary) !== 1) this.shared.outboundBudget.recordWrite(first.data.length);
+      // The result of a single send tells whether it was buffered, which saves a native call.
+    } else if (!this.sendNow(first.data, first.binary)) this.shared.outboundBudget.recordWrite(first.data.length);
   }
 
   /** Charges written bytes to the node-wide budget if the socket is buffering. */
@@ -261,6 +273,7 @@ export class WebSocketConnection
   received(message: ArrayBuffer, binary: boolean): void {
     const { shared } = this;
     this.recordActivity();
+    if (this.compression?.admit(this.id, message.byteLength) === false) return this.rejectBurst();
     if (this.closeReason !== null) return;
     if (message.byteLength > shared.maxPayload) {
       shared.recordClientDrop('too_large', this);
@@ -275,6 +288,13 @@ export class WebSocketConnection
       shared.script.message(this, data, binary);
       shared.dispatching = null;
     }
+  }
+
+  /** Closes immediately, even if a close is already scheduled, or the library would inflate the rest of this read. */
+  private rejectBurst(): void {
+    if (this.isOpen) this.shared.recordClientDrop('too_large', this);
+    this.end(INFLATED_BURST);
+    this.finish(this.closeReason ?? INFLATED_BURST);
   }
 
   private recordActivity(): void {
@@ -397,8 +417,4 @@ export class WebSocketConnection
     if (this.inbound !== null && this.closeReason === null) this.pendingClose = { error };
     else shared.script.closed(this, error);
   }
-}
-
-function sendAll(ws: WebSocket<SocketData>, first: Queued): void {
-  for (let queued: Queued | null = first; queued !== null; queued = queued.next) ws.send(queued.data, queued.binary);
 }

@@ -9,6 +9,7 @@ import { matchesOrigin } from '../../net/origins.js';
 import type { TrustedProxies } from '../../net/trusted-proxies.js';
 import type { HandshakeOutcome } from '../handlers.js';
 import { readBody } from '../http/body.js';
+import { selectOffer } from './compression.js';
 import type { SocketData, WebSocketConnection } from './connection.js';
 
 /** Methods that only the newer uWebSockets.js release has. With the older release, the port is reported as 0. */
@@ -176,7 +177,9 @@ export class Handshake {
     private readonly callbacks: { over(handshake: Handshake): void; opened(): void },
   ) {
     this.key = req.getHeader('sec-websocket-key');
-    this.extensions = req.getHeader('sec-websocket-extensions');
+    const { compression } = connection.shared;
+    this.extensions = compression === null ? '' : selectOffer(req.getHeader('sec-websocket-extensions'));
+    if (this.extensions !== '') connection.compression = compression;
     res.onAborted(() => this.finish());
   }
 

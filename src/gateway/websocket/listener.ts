@@ -1,7 +1,7 @@
 /**
  * A WebSocket listener on uWebSockets.js. On an oversized message the library closes the connection without a close
  * frame, so it is given a higher limit and the listener sends code 1009 itself. A message above the higher limit ends
- * the connection with code 1006.
+ * the connection with code 1006. Both limits also apply to the inflated size of a compressed message.
  */
 import type {
   HttpRequest,
@@ -166,6 +166,7 @@ export class WebSocketListener {
       maxPayloadLength:
         config.maxPayloadBytes +
         Math.min(PAYLOAD_SLACK, Math.floor(this.options.waitingBytes / ASSUMED_PARTIAL_CLIENTS)),
+      compression: config.compression ? uws().SHARED_COMPRESSOR | uws().SHARED_DECOMPRESSOR : uws().DISABLED,
       idleTimeout: nativeIdle(config),
       // Needed only for resumed sockets (read-throttle.ts). Otherwise the idle sweep pings much earlier.
       sendPingsAutomatically: nativeIdle(config) > 0,
