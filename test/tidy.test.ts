@@ -37,13 +37,13 @@ const src = sources('src');
 
 /** The other top-level parts of src/ that each part may import. */
 const SHARED = ['core', 'wire', 'errors', 'config', 'net', 'jwt', 'access', 'runtime', 'flow-control'];
-const SERVICES = ['peer-transport', 'gateway', 'scripting', 'api', 'adapters', 'observability'];
+const SERVICES = ['peer-transport', 'gateway', 'scripting', 'api', 'adapters', 'observability', 'storage'];
 const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   main: ['cli'],
   index: ['library', 'node', 'core', 'config', 'errors', 'api'],
   library: ['node', 'core', 'config', 'errors', 'api'],
   testing: [...SHARED, 'node', 'gateway', 'scripting', 'observability'],
-  cli: ['library', 'node', 'sim', 'testing', 'observability', 'config', 'errors', 'runtime'],
+  cli: ['library', 'node', 'sim', 'testing', 'observability', 'storage', 'config', 'errors', 'runtime'],
   node: [...SHARED, ...SERVICES, 'console'],
   core: ['errors'],
   wire: ['core', 'errors', 'runtime'],

@@ -10,6 +10,8 @@ export const EXIT = {
   unreachable: 3,
   /** Another running process has taken this node's ID. */
   replaced: 4,
+  /** A write to the data directory failed or stalled. */
+  storage: 5,
   /** An internal error (EX_SOFTWARE in BSD's sysexits.h). */
   bug: 70,
 } as const;

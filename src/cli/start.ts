@@ -57,6 +57,8 @@ export async function start(options: StartOptions): Promise<void> {
 
 /** How long a node that is not ready yet may take to notify its peers before the process exits. */
 const LEAVE_EARLY_MS = 2000;
+/** How long the process may take to exit after a storage failure. */
+const KILL_AFTER_MS = 2000;
 
 /** Runs a node from startup to shutdown. A shutdown can be requested at any stage. */
 class NodeLifecycle {
@@ -64,7 +66,7 @@ class NodeLifecycle {
   private isReady = false;
   private leaving = false;
 
-  /** Resolves when the node has closed. Rejects if it cannot open its client ports or another process takes its ID. */
+  /** Resolves when the node has closed. Rejects if it cannot open its client ports, loses its ID or cannot write to disk. */
   async run(node: RunningNode): Promise<void> {
     this.node = node;
     try {
@@ -73,9 +75,14 @@ class NodeLifecycle {
       const report: Report = { kind: 'ready', addresses: node.addresses };
       if (process.connected) process.send?.(report);
     } catch (error) {
-      if (!this.leaving) throw error;
+      if (!this.leaving && !node.store?.failure) throw error;
     }
     await node.closed;
+    if (node.store?.failure) {
+      // Even process.exit waits for a thread that is blocked in a write, so only a signal ends a stalled process.
+      setTimeout(() => process.kill(process.pid, 'SIGKILL'), KILL_AFTER_MS).unref();
+      throw new CommandError(EXIT.storage, node.store.failure.message);
+    }
     const by = node.mesh.replacedBy;
     if (by !== null)
       throw new CommandError(

@@ -112,6 +112,11 @@ export const METRICS = {
     help: 'Idempotency keys, by outcome: new, duplicate, failed (not published) or evicted (forgotten before the window ended).',
     label: 'outcome',
   },
+  storage_sync_seconds: {
+    type: 'histogram',
+    help: 'Time to write and sync one batch to the data directory, in seconds.',
+    buckets: [0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5],
+  },
   presence_clients: {
     type: 'gauge',
     help: 'Local clients on presence channels, counted once per channel.',

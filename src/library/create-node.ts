@@ -16,7 +16,7 @@ const READY_WITHIN_MS = 60_000;
  *
  * @param settings - The settings of docs/reference/configuration.md, all optional.
  * @throws `ConfigError` with every invalid setting.
- * @throws `StartError` if a port cannot be opened or a script cannot be loaded.
+ * @throws `StartError` if a port or the data directory cannot be opened, or a script cannot be loaded.
  * @throws `MeshError` of kind `not_ready` if the node is not ready within `readyWithinMs`.
  * @throws The reason of `signal` if it is aborted.
  */

@@ -31,8 +31,12 @@ import type {
 
 /** Wraps a running node. `maxBytes` is the largest payload that it accepts. */
 export function createHandle(running: RunningNode, maxBytes: number): LumeshNode {
-  const { mesh, router } = running;
+  const { mesh, router, store } = running;
+  const closed = running.closed.then(() => (store?.failure ? Promise.reject(store.failure) : undefined));
+  // The failure is also logged, and applications need not await `closed`.
+  closed.catch(() => undefined);
   return {
+    closed,
     addresses: running.addresses,
     publish: (channel, payload, options) =>
       new Promise((resolve, reject) => {

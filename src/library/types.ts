@@ -32,6 +32,11 @@ export interface LumeshNode {
   members(): readonly Member[];
   /** Drains the node's clients and leaves the cluster gracefully. */
   close(): Promise<void>;
+  /**
+   * Resolves when the node has closed. Rejects if it stopped because a write to `storage.directory` failed or stalled.
+   * The application must then create a new node or exit.
+   */
+  readonly closed: Promise<void>;
 }
 
 /** Options of `createNode` that are not part of the configuration. */

@@ -27,6 +27,7 @@ import { createClock, createRandom } from '../runtime/clock.js';
 import { setSharedInterval } from '../runtime/timers.js';
 import { version } from '../runtime/version.js';
 import type { Script } from '../scripting/script.js';
+import type { LevelStore } from '../storage/level-store.js';
 import { EventLog } from './admin/event-log.js';
 import type { SelfReport } from './admin/node-list.js';
 import { createReports } from './admin/reports.js';
@@ -41,6 +42,7 @@ import { createPortOpener, type PortOpener } from './optional-ports.js';
 import type { NodeOptions } from './running-node.js';
 import { createScriptHost, loadScripts, subscribeClient } from './scripts.js';
 import { collectStats, logStall, type StatsCollector } from './stats.js';
+import { openDataDirectory } from './storage.js';
 import { createSubscriptionDispatch } from './subscription-dispatch.js';
 import { traced, tracedScripts } from './tracing.js';
 import { aggregateWorkers } from './workers/backplane.js';
@@ -58,6 +60,8 @@ interface MeshComponents {
   readonly links: GrpcTransport;
   readonly gateway: Gateway;
   readonly mesh: Mesh;
+  /** Undefined if the node has no data directory. */
+  readonly store: LevelStore | undefined;
 }
 
 export interface NodeComponents extends MeshComponents {
@@ -88,7 +92,7 @@ export interface NodeState {
 }
 
 export async function build(loaded: Loaded, options: NodeOptions, cleanup: CleanupStack): Promise<NodeComponents> {
-  const meshComponents = await buildMesh(loaded.config, options, cleanup);
+  const meshComponents = await buildMesh(loaded, options, cleanup);
   const { config, mesh, gateway, clock, metrics, events, log, unfinished, limits } = meshComponents;
   const connection = gateway.connection.bind(gateway);
   const subscribing = createSubscriptionDispatch(mesh);
@@ -144,13 +148,16 @@ function logDiscardedValues(queue: Queue, log: NodeLog): void {
   if (Object.keys(topics).length > 0) log.warn('shutdown discarded queued values that no backend consumed', { topics });
 }
 
-async function buildMesh(config: Config, options: NodeOptions, cleanup: CleanupStack): Promise<MeshComponents> {
+async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupStack): Promise<MeshComponents> {
+  const { config } = loaded;
   const { cluster } = config;
   const nodeId = config.node.id || defaultName(cluster.port);
   const metrics = createMetrics();
   cleanup.add(metrics.loop.stop);
   const events = new EventLog(config.logging.events, options.onEvent);
   const log = events.wrap(options.log ?? createLog(config.logging, { node: nodeId }, metrics));
+  // The store is opened before any port, because peers would connect and time out while it loads.
+  const store = await openDataDirectory(loaded, log, metrics, cleanup);
   const clock = createClock();
   const random = createRandom();
   const limits = memoryLimits(config, memoryFor(options.processes ?? 1));
@@ -195,11 +202,11 @@ async function buildMesh(config: Config, options: NodeOptions, cleanup: CleanupS
   const names = options.names ?? createResolver();
   const mesh: Mesh = new Mesh(
     { node: { nodeId, address, api: '', version, zone }, ...meshSettings(config, limits) },
-    { clock, random, links, names, sockets: gateway.sockets, log, meter: metrics },
+    { clock, random, links, names, sockets: gateway.sockets, log, meter: metrics, store },
   );
   links.attach(mesh);
   cleanup.add(() => mesh.stop());
-  return { config, log, events, metrics, clock, unfinished, limits, links, gateway, mesh };
+  return { config, log, events, metrics, clock, unfinished, limits, links, gateway, mesh, store };
 }
 
 /** Logs one warning each time the machine loses the advertised address. Returns a function that stops the check. */

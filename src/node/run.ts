@@ -1,6 +1,6 @@
 /**
- * Runs a built node: joins the cluster, opens the client listeners once it is ready, and shuts down on request or when
- * another node takes its ID.
+ * Runs a built node: joins the cluster, opens the client listeners once it is ready, and shuts down on request, when
+ * another node takes its ID, or when its disk fails.
  */
 
 import { clientProtocol } from '../adapters/index.js';
@@ -20,7 +20,7 @@ import { leave } from './shutdown.js';
 
 /** Starts joining the cluster and returns the node's handle. */
 export function run(components: NodeComponents, cleanup: CleanupStack, options: NodeOptions = {}): RunningNode {
-  const { config, log, mesh, gateway, scripts, router } = components;
+  const { config, log, mesh, gateway, scripts, router, store } = components;
   registerGauges(components);
   cleanup.add(guardDescriptors(components));
   cleanup.add(() => gateway.close());
@@ -41,13 +41,13 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   const closed = new Promise<void>((resolve) => {
     resolveClosed = resolve;
   });
-  let rejectReady: ((error: MeshError) => void) | undefined;
+  let rejectReady: ((error: Error) => void) | undefined;
   const end = async (): Promise<void> => {
     await leave(components);
     await cleanup.run();
     log.info('left the cluster');
     resolveClosed?.();
-    rejectReady?.(new MeshError('not_ready', 'the node was closed before it was ready'));
+    rejectReady?.(store?.failure ?? new MeshError('not_ready', 'the node was closed before it was ready'));
   };
   let closing: Promise<void> | undefined;
   const close = (): Promise<void> => {
@@ -55,6 +55,11 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
     return closing;
   };
   mesh.onNameTaken(() => void close());
+  // A graceful leave would wait for writes that can no longer complete.
+  void store?.failed.then(() => {
+    mesh.stop();
+    return close();
+  });
 
   const clients: string[] = [];
   const ready = new Promise<void>((resolve, reject) => {
@@ -70,7 +75,7 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   ready.catch(() => undefined);
 
   const reload: RunningNode['reload'] = (changed) => applyConfig(components, changed.config);
-  return { log, mesh, router, addresses: addressesOf(components, clients), ready, closed, reload, close };
+  return { log, mesh, router, store, addresses: addressesOf(components, clients), ready, closed, reload, close };
 }
 
 function addressesOf({ config, mesh, api }: NodeComponents, clients: readonly string[]): Addresses {

@@ -32,6 +32,8 @@ export interface RunningNode {
   readonly log: NodeLog;
   readonly mesh: Mesh;
   readonly router: ClientRouter;
+  /** Undefined without a data directory. `failure` is set if a failed or stalled write has stopped the node. */
+  readonly store: { readonly failure: Error | null } | undefined;
   readonly addresses: Addresses;
   /**
    * Resolves when the node is ready and its client listeners are open. If a listener cannot be opened, the node closes

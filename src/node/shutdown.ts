@@ -17,16 +17,16 @@ export async function leave(components: NodeComponents): Promise<void> {
     acceptWhileDrainingSeconds,
     connections: gateway.count(),
   });
-  // If another node took this node's ID, this node has already left the cluster and its clients receive nothing, so
-  // skip the drain.
-  const isDone = mesh.phase === 'left';
-  if (state.open && !isDone) await waitUntil(() => config.acceptWhileDrainingSeconds);
+  // If another node took this node's ID or its disk failed, this node has already left the cluster and its clients
+  // receive nothing, so skip the drain.
+  const isDone = (): boolean => mesh.phase === 'left';
+  if (state.open) await waitUntil(() => config.acceptWhileDrainingSeconds, isDone);
   api.drain();
   const closeClients = async (seconds: number): Promise<void> => {
     await gateway.drain(seconds, api.stopAdapters());
     await waitForCloseCallbacks(components);
   };
-  if (isDone) await closeClients(0);
+  if (isDone()) await closeClients(0);
   else
     await new Promise<void>((resolve) =>
       mesh.leave((drained) => void closeClients(config.drainSeconds).then(drained), resolve),

@@ -1,0 +1,27 @@
+/** Opens the node's data directory. LevelDB is loaded on demand, so that a node without a directory does not need it. */
+import { resolve } from 'node:path';
+import type { Loaded } from '../config/load.js';
+import type { Log, Meter } from '../core/ports.js';
+import type { LevelStore } from '../storage/level-store.js';
+import type { CleanupStack } from './cleanup-stack.js';
+import { StartError } from './running-node.js';
+
+export async function openDataDirectory(
+  { config, folder }: Loaded,
+  log: Log,
+  meter: Meter,
+  cleanup: CleanupStack,
+): Promise<LevelStore | undefined> {
+  if (config.storage.directory === '') return undefined;
+  const directory = resolve(folder, config.storage.directory);
+  const { openStore } = await import('../storage/open-store.js').catch(({ message }: Error) => {
+    throw new StartError(`cannot load classic-level, which storage.directory requires: ${message.split('\n', 1)[0]}`);
+  });
+  const store = await openStore({ directory, minFreeBytes: config.storage.minFreeBytes, log, meter }).catch(
+    (error: Error) => {
+      throw new StartError(error.message, { cause: error });
+    },
+  );
+  cleanup.add(() => store.close());
+  return store;
+}

@@ -1,0 +1,33 @@
+/** The two kinds of storage failures. Only damage lets a node discard its store. */
+
+/** The data directory cannot be used, for a reason that says nothing about its contents. The message is for operators. */
+export class StorageError extends Error {
+  override readonly name = 'StorageError';
+}
+
+/** The files were read successfully, and they are not what the node wrote. The message describes the difference. */
+export class StoreDamage extends Error {
+  override readonly name = 'StoreDamage';
+}
+
+/** Patterns of system errors, as Node.js and LevelDB report them, each with its remedy. */
+const REMEDIES: readonly (readonly [RegExp, string])[] = [
+  [/EACCES|EPERM|Permission denied/, 'give this user read and write access to the directory and its files'],
+  [/EROFS|Read-only file system/, 'mount the file system as writable'],
+  [/ENOSPC|EDQUOT|No space left|quota exceeded/, 'free some space or enlarge the disk'],
+  [/EFBIG|File too large/, 'raise the file size limit with ulimit -f'],
+  [/E[MN]FILE|Too many open files/, 'raise the open-file limit with ulimit -n'],
+];
+
+/** Returns a StorageError that names the failed operation, its cause and, if one is known, the remedy. */
+export function storageError(operation: string, error: unknown): StorageError {
+  const { message } = rootCause(error);
+  const remedy = REMEDIES.find(([pattern]) => pattern.test(message))?.[1];
+  return new StorageError(`${operation}: ${message}${remedy === undefined ? '' : `; ${remedy}`}`, { cause: error });
+}
+
+/** Returns the system or LevelDB error, which classic-level wraps if a database fails to open. */
+export function rootCause(error: unknown): NodeJS.ErrnoException {
+  const outer = error as NodeJS.ErrnoException;
+  return outer.code === 'LEVEL_DATABASE_NOT_OPEN' && outer.cause instanceof Error ? outer.cause : outer;
+}

@@ -1,0 +1,69 @@
+/** File operations that survive a power loss, and small text files with a checksum. */
+import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { basename, dirname } from 'node:path';
+import { crc32 } from 'node:zlib';
+import { StoreDamage } from './errors.js';
+
+/** Syncs a file, or the entries of a directory. */
+export async function sync(path: string): Promise<void> {
+  const handle = await open(path, 'r');
+  try {
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
+}
+
+/** Creates a directory and its missing parents, accessible only to this user, and syncs their entries. */
+export async function createDirectory(path: string): Promise<void> {
+  const first = await mkdir(path, { recursive: true, mode: 0o700 });
+  if (first === undefined) return;
+  for (let created = path; created.length >= first.length; created = dirname(created)) await sync(dirname(created));
+}
+
+export const removeTree = (path: string): Promise<void> => rm(path, { recursive: true, force: true });
+
+/** Resolves with null if the operation fails because its file does not exist. */
+export function unlessMissing<T>(operation: Promise<T>): Promise<T | null> {
+  return operation.catch((error: NodeJS.ErrnoException) => (error.code === 'ENOENT' ? null : Promise.reject(error)));
+}
+
+/** Returns the sorted names in a directory, or an empty list if it does not exist. */
+export async function namesIn(path: string): Promise<string[]> {
+  return ((await unlessMissing(readdir(path))) ?? []).sort();
+}
+
+/** Writes a file, or appends to it if `flag` is `a`, and syncs its contents but not its directory entry. */
+export async function writeSynced(path: string, text: string, flag: 'w' | 'a' = 'w'): Promise<void> {
+  const handle = await open(path, flag);
+  try {
+    await handle.writeFile(text);
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
+}
+
+export async function renameSynced(from: string, to: string): Promise<void> {
+  await rename(from, to);
+  await sync(dirname(to));
+  if (dirname(from) !== dirname(to)) await sync(dirname(from));
+}
+
+/** Returns the text of a file that holds one number: a line with the label and the number, and a line with its CRC-32. */
+export function numberFileText(label: string, value: number): string {
+  const line = `${label} ${value}\n`;
+  return `${line}crc32 ${crc32(line).toString(16).padStart(8, '0')}\n`;
+}
+
+/** Reads a file with the text of `numberFileText`. Throws StoreDamage if it is missing or altered. */
+export async function readNumberFile(path: string, label: string): Promise<number> {
+  const text = await unlessMissing(readFile(path, 'latin1'));
+  if (text === null) throw new StoreDamage(`${basename(path)} is missing`);
+  const value = Number(/^.* (\d+)\n/.exec(text)?.[1]);
+  if (text !== numberFileText(label, value)) throw new StoreDamage(`${basename(path)} has a bad checksum`);
+  return value;
+}
+
+/** Returns the current UTC time in a form that sorts correctly and is valid in a file name. */
+export const timestampName = (): string => new Date().toISOString().replace(/[-:]/g, '');

@@ -1,0 +1,81 @@
+/** The files of a data directory, including its format version and marker. See docs/internals/storage-format.md. */
+import { join } from 'node:path';
+import { StorageError, StoreDamage } from './errors.js';
+import { namesIn, numberFileText, readNumberFile, renameSynced, sync, writeSynced } from './files.js';
+
+/** The format that this release reads and writes. */
+export const FORMAT_VERSION = 1;
+
+export const NAMES = {
+  format: 'lumesh.format',
+  /** The format file of a store that is being created. Its rename completes the creation. */
+  pendingFormat: 'lumesh.format.new',
+  marker: 'lumesh.marker',
+  pendingMarker: 'lumesh.marker.new',
+  lock: 'lumesh.lock',
+  database: 'db',
+  /** A database that is being created or recovered. It can be deleted at any start. */
+  pendingDatabase: 'db.new',
+  /** The database while its recovered successor is being renamed into place. */
+  previousDatabase: 'db.old',
+  damaged: 'damaged',
+  setAside: 'set-aside',
+} as const;
+
+const FORMAT_LABEL = 'lumesh storage format';
+const MARKER_LABEL = 'synced batch';
+
+/** Matches the names that file systems and tools create in an otherwise empty directory. */
+const IGNORED_NAME = /^(\..*|lost\+found)$/;
+
+/**
+ * Returns true if the directory holds a store, intact or not, and false if a store can be created in it. Throws a
+ * StorageError if it holds other files or a newer format. It changes nothing.
+ */
+export async function holdsStore(directory: string): Promise<boolean> {
+  const names = (await namesIn(directory)).filter((name) => !IGNORED_NAME.test(name));
+  if (names.includes(NAMES.format)) {
+    await readFormat(directory).catch((error) => (error instanceof StoreDamage ? null : Promise.reject(error)));
+    return true;
+  }
+  // The creation of a store was interrupted.
+  if (names.includes(NAMES.pendingFormat)) return false;
+  if (names.includes(NAMES.marker) || (names.includes(NAMES.lock) && names.includes(NAMES.database))) return true;
+  const other = names.find((name) => name !== NAMES.lock);
+  if (other === undefined || names.includes(NAMES.lock)) return false;
+  throw new StorageError(
+    `it contains ${JSON.stringify(other)} but no lumesh store; use an empty directory or the data directory of a node`,
+  );
+}
+
+/** Returns the format version. Throws a StorageError if it is newer, and StoreDamage if the file is missing or altered. */
+export async function readFormat(directory: string): Promise<number> {
+  const version = await readNumberFile(join(directory, NAMES.format), FORMAT_LABEL);
+  if (version <= FORMAT_VERSION) return version;
+  throw new StorageError(
+    `it has storage format ${version}, but this release reads only format ${FORMAT_VERSION}; run a newer release of lumesh`,
+  );
+}
+
+export async function writePendingFormat(directory: string): Promise<void> {
+  await writeSynced(join(directory, NAMES.pendingFormat), numberFileText(FORMAT_LABEL, FORMAT_VERSION));
+  await sync(directory);
+}
+
+/** Returns the number of a batch that was synced. Throws StoreDamage if the marker is missing or altered. */
+export const readMarker = (directory: string): Promise<number> =>
+  readNumberFile(join(directory, NAMES.marker), MARKER_LABEL);
+
+/** Replaces the marker atomically. The batch must be on disk already. */
+export async function writeMarker(directory: string, batch: number): Promise<void> {
+  const pending = join(directory, NAMES.pendingMarker);
+  await writeSynced(pending, numberFileText(MARKER_LABEL, batch));
+  await renameSynced(pending, join(directory, NAMES.marker));
+}
+
+/** Returns the path of the current database, which has its previous name if a start was interrupted between two renames. */
+export async function currentDatabase(directory: string): Promise<string | null> {
+  const names = await namesIn(directory);
+  const name = [NAMES.database, NAMES.previousDatabase].find((one) => names.includes(one));
+  return name === undefined ? null : join(directory, name);
+}

@@ -1,0 +1,73 @@
+/**
+ * The exclusive lock of a data directory. Node.js cannot lock files, so the lock is that of an empty LevelDB database,
+ * which the operating system releases when the process ends. The lock of the real database would not do, because that
+ * database is closed and renamed during startup.
+ */
+import { mkdir, stat, symlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type Database, openDatabase } from './database.js';
+import { rootCause, StorageError } from './errors.js';
+import { namesIn, removeTree } from './files.js';
+import { NAMES } from './layout.js';
+
+export type Unlock = () => Promise<void>;
+
+/**
+ * The directories that this process has locked. A second attempt must not reach LevelDB, which would open and close the
+ * lock file, and closing any descriptor of a file releases the process's POSIX lock on it.
+ */
+const locked = new Set<string>();
+
+/** Locks the directory. Throws a StorageError if it is in use. */
+export function lockDirectory(directory: string): Promise<Unlock> {
+  const path = join(directory, NAMES.lock);
+  return lockWith(directory, async () => {
+    try {
+      return await openDatabase(path, { createIfMissing: true });
+    } catch (error) {
+      if (isHeld(error)) throw error;
+      // The database has no contents, so damage to it is repaired by creating it again.
+      for (const name of await namesIn(path)) if (name !== 'LOCK') await removeTree(join(path, name));
+      return openDatabase(path, { createIfMissing: true });
+    }
+  });
+}
+
+/**
+ * Locks the directory without changing it, through a link in the new directory `scratch`. Returns null if the lock file
+ * is not writable, in which case it is unknown whether a node uses the directory.
+ */
+export async function lockReadOnly(directory: string, scratch: string): Promise<Unlock | null> {
+  const path = join(directory, NAMES.lock);
+  await mkdir(scratch);
+  if ((await namesIn(path)).includes('LOCK')) await symlink(join(path, 'LOCK'), join(scratch, 'LOCK'));
+  try {
+    return await lockWith(directory, () => openDatabase(scratch, { createIfMissing: true }));
+  } catch (error) {
+    if (/LOCK: (Permission denied|Read-only file system)/.test(rootCause(error).message)) return null;
+    throw error;
+  }
+}
+
+async function lockWith(directory: string, open: () => Promise<Database>): Promise<Unlock> {
+  const { dev, ino } = await stat(directory, { bigint: true });
+  const identity = `${dev}:${ino}`;
+  if (locked.has(identity)) throw inUse();
+  locked.add(identity);
+  try {
+    const database = await open();
+    return () => database.close().finally(() => locked.delete(identity));
+  } catch (error) {
+    locked.delete(identity);
+    throw isHeld(error) ? inUse() : error;
+  }
+}
+
+function isHeld(error: unknown): boolean {
+  const { code, message } = rootCause(error);
+  // LevelDB reports the same code if the file system does not support locks.
+  return code === 'LEVEL_LOCKED' && !/No locks available|not supported|not implemented/.test(message);
+}
+
+const inUse = (): StorageError =>
+  new StorageError('it is in use by a running node; stop that node, or give each node its own directory');
