@@ -1,4 +1,6 @@
 /** Opens LevelDB databases. This is the only file that imports the native module. */
+import { mkdir, rename } from 'node:fs/promises';
+import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
 
 export type Database = ClassicLevel<string, Buffer>;
@@ -16,4 +18,14 @@ export async function openDatabase(path: string, { createIfMissing = false } = {
   });
   await database.open();
   return database;
+}
+
+/**
+ * Opens a database that has just been closed, for long-term use. LevelDB's diagnostic file, LOG, would grow with every
+ * compaction, and no option disables it. LevelDB does without it if it can neither rename nor open that path.
+ */
+export async function openWithoutDiagnostics(path: string): Promise<Database> {
+  await rename(join(path, 'LOG'), join(path, 'LOG.old'));
+  await mkdir(join(path, 'LOG'));
+  return openDatabase(path);
 }

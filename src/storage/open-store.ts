@@ -3,7 +3,7 @@ import { access, constants, copyFile, link, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { encodeTotals, TOTALS_KEY } from './codec.js';
 import { moveDamagedStore } from './damaged.js';
-import { openDatabase } from './database.js';
+import { openDatabase, openWithoutDiagnostics } from './database.js';
 import { StoreDamage, storageError } from './errors.js';
 import { createDirectory, namesIn, removeTree, renameSynced, sync } from './files.js';
 import { currentDatabase, holdsStore, NAMES, writeMarker, writePendingFormat } from './layout.js';
@@ -41,7 +41,7 @@ async function prepare(options: StoreOptions): Promise<OpenedDatabase> {
   const { directory } = options;
   const contents = (await holdsStore(directory)) ? await recoverOrReplace(options) : await create(directory);
   const wasDamaged = contents.totals.batch === 0 && (await namesIn(directory)).includes(NAMES.damaged);
-  const database = await openDatabase(join(directory, NAMES.database));
+  const database = await openWithoutDiagnostics(join(directory, NAMES.database));
   try {
     // LevelDB does not sync the directory after it switches to a new manifest.
     await sync(database.location);
