@@ -1,4 +1,5 @@
 /** The interface through which the API uses the node. node/build.ts implements it. */
+import type { StorageStatus } from '../core/history/durable/status.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { CallOutcome } from '../core/message.js';
 import type { Log, Meter } from '../core/ports.js';
@@ -116,6 +117,27 @@ export interface QueueReport {
   /** Values that were delivered but not yet acknowledged. */
   readonly unacknowledged: number;
   readonly consumers: number;
+}
+
+/** The state of durable history on one node, with the figures of its disk. */
+export interface NodeStorage extends StorageStatus {
+  readonly diskBytes: number;
+  /** Null if the file system does not report it. */
+  readonly freeBytes: number | null;
+  /** The number and total duration of disk syncs since the node started. */
+  readonly syncs: number;
+  readonly syncSeconds: number;
+}
+
+export interface StorageReport {
+  readonly node: string;
+  readonly self: boolean;
+  /**
+   * `storage` is null in three states: `disabled` (no data directory), `unsupported` (an older release) and `unknown`
+   * (no response in time).
+   */
+  readonly state: StorageStatus['state'] | 'disabled' | 'unsupported' | 'unknown';
+  readonly storage: NodeStorage | null;
 }
 
 /** A cluster event, as reported by one or more nodes. */
@@ -264,6 +286,9 @@ export interface Reports {
   ): void;
   scripts(done: (scripts: readonly ScriptReport[]) => void): void;
   queues(done: (queues: readonly QueueReport[]) => void): void;
+  storage(done: (reports: readonly StorageReport[]) => void): void;
+  /** Declares a node's stored data permanently lost. Calls `done` with an error message, or null if it is accepted. */
+  forgetStorageNode(nodeId: string, done: (problem: string | null) => void): void;
   /** Lists recent cluster events, newest first. */
   events(limit: number, done: (events: readonly EventReport[]) => void): void;
 }

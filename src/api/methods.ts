@@ -190,6 +190,16 @@ export const API_METHODS: readonly Call[] = [
       operations.closeConnections(request.exact(), asJson(respond));
     },
   },
+  report('storage', '/v1/storage', (operations, _, done) => operations.storage(done)),
+  {
+    method: 'storage.forget',
+    role: 'write',
+    effect: 'change',
+    http: { verb: 'POST', path: '/v1/storage/forget' },
+    run(operations, { params }, respond) {
+      operations.forgetStorageNode(params, (error) => respond(error, SUCCESS));
+    },
+  },
   report('version', '/v1/version', (operations, _, done) => done(null, operations.version())),
 ];
 

@@ -32,6 +32,7 @@ import {
   type NodeReport,
   type QueueReport,
   type ScriptReport,
+  type StorageReport,
   type TrafficReport,
 } from './backplane.js';
 import { excerpt, type Params } from './envelope.js';
@@ -46,6 +47,8 @@ export type Done<T> = (error: MeshError | null, result: T) => void;
 export const MAX_NAMES_PER_CALL = 1000;
 /** Maximum nesting of `conn.call` arguments, which are converted to Lua tables. */
 const MAX_DEPTH = 64;
+/** Longer than any node ID. It limits the text that an error message can quote. */
+const MAX_NODE_NAME_LENGTH = 1024;
 /** The WebSocket close code for a normal closure. */
 const NORMAL = 1000;
 const EMPTY: PublishResult = { success: 0, fail: 0, unconfirmed: [] };
@@ -250,6 +253,17 @@ export class Operations {
     if (problem !== null) return done(invalid(problem), null);
     const [number, text] = [code ?? NORMAL, reason ?? ''] as [number, string];
     this.backplane.closeConnections(filter as ConnectionFilter, number, text, (closed) => done(null, closed));
+  }
+
+  storage(done: Done<readonly StorageReport[]>): void {
+    this.backplane.storage((reports) => done(null, reports));
+  }
+
+  /** Declares the stored data of a missing node permanently lost. */
+  forgetStorageNode({ node }: Params, done: Done<null>): void {
+    if (typeof node !== 'string' || node === '' || node.length > MAX_NODE_NAME_LENGTH)
+      return done(invalid('node is required: the name of the missing node as a string'), null);
+    this.backplane.forgetStorageNode(node, (problem) => done(problem === null ? null : invalid(problem), null));
   }
 
   version(): Version {

@@ -278,7 +278,15 @@ function monitoring(root: Command): void {
 }
 
 function storage(root: Command): void {
-  root.command('storage').description('inspect and repair the storage of durable channels');
+  const group = root.command('storage').description('inspect and repair the storage of durable channels');
+  const client = apiCommands(group);
+  client('status', 'show the state of durable history, disk use and sync time of every node').action(async (options) =>
+    (await import('./storage-commands.js')).status(options, print),
+  );
+  client('forget', 'declare the data of a missing node permanently lost, so that durable channels resume')
+    .argument('<node>', 'node name, as listed by lumesh storage status')
+    .option('--yes', 'do not ask for confirmation')
+    .action(async (node, options) => (await import('./storage-commands.js')).forget(options, node, print, printError));
 }
 
 function withTlsOptions(command: Command): Command {

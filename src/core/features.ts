@@ -11,6 +11,7 @@ export const OCCUPANCY = 'occupancy';
 export const PAGED_REPORTS = 'paged-reports';
 export const PRESENCE_SYNC = 'presence-sync';
 export const PUSHER = 'pusher';
+export const STORAGE_REPORT = 'storage-report';
 export const ZONES = 'zones';
 
 export const FEATURES: readonly string[] = [
@@ -22,5 +23,6 @@ export const FEATURES: readonly string[] = [
   PAGED_REPORTS, // Replica reports can follow the sync barrier (ReportProgress and ReportRequest).
   PRESENCE_SYNC, // The requests that confirm presence members and correct reported events, and correction entries in presence streams.
   PUSHER, // The request that counts the subscribers of Pusher channels.
+  STORAGE_REPORT, // The request that returns a node's storage status for the admin API.
   ZONES, // Member records carry a zone, and replicas are placed by zone. Older nodes ignore the field.
 ];

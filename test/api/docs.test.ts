@@ -68,12 +68,12 @@ const program = readFileSync(new URL('../../src/cli/program.ts', import.meta.url
 
 t.test('Command-line reference: lists every command and option', async (t) => {
   const page = doc('reference/cli.md');
-  const hidden = ['config', 'docs', '--of', '--every'];
+  const hidden = ['config', 'storage', 'docs', '--of', '--every'];
   const commands = [...program.matchAll(/(?:command|client|list)\('([a-z]+)'/g)].map(([, name]) => name);
   const options = [...program.matchAll(/[oO]ption\(\s*'(--[a-z-]+)/g)].map(([, name]) => name);
   t.ok(commands.length > 20 && options.length > 40, 'finds the commands and options in the source');
   const undocumented = [
-    ...commands.filter((name) => !new RegExp(`^### (config )?${name}$`, 'm').test(page)),
+    ...commands.filter((name) => !new RegExp(`^### (config |storage )?${name}$`, 'm').test(page)),
     ...options.filter((name) => !new RegExp(`\`${name}[ \`]`).test(page)),
   ];
   t.strictSame(

@@ -16,6 +16,7 @@ import type {
   NodeStats,
   QueueReport,
   ScriptReport,
+  StorageReport,
   TrafficReport,
 } from '../../src/api/backplane.js';
 import type { HistoryQuery } from '../../src/core/history/client/query.js';
@@ -255,6 +256,14 @@ export class FakeBackplane implements Backplane {
     const fields = { member: 'node-3', why: 'it did not answer in time' };
     const at = '2026-12-17T15:04:41.123Z';
     done([{ at, event: 'dead', level: 'warn', text: 'member dead', times: 1, nodes: [this.nodeId], fields }]);
+  }
+
+  storage(done: (reports: readonly StorageReport[]) => void): void {
+    done([{ node: this.nodeId, self: true, state: 'disabled', storage: null }]);
+  }
+
+  forgetStorageNode(_nodeId: string, done: (problem: string | null) => void): void {
+    done(null);
   }
 
   /** Recorded list queries and close requests. */

@@ -5,6 +5,7 @@ import { DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE } from '../list-query.js';
 import { MAX_NAMES_PER_CALL } from '../operations.js';
 import { CHANNEL, count, object, type Schema, text } from './json-schema.js';
 import { REPORTS } from './report-schemas.js';
+import { STORAGE_REPORTS } from './storage-schemas.js';
 
 const clientId: Schema = {
   anyOf: [
@@ -148,6 +149,7 @@ export const REQUESTS: Readonly<Record<string, Schema>> = {
     { ...filter, code: closeCode, reason: { type: ['string', 'null'], description: 'At most 123 bytes.' } },
     [],
   ),
+  'storage.forget': object({ node: { ...text('The name of the node.'), minLength: 1, maxLength: 1024 } }),
 };
 
 export const EXAMPLES: Readonly<Record<string, unknown>> = {
@@ -157,6 +159,7 @@ export const EXAMPLES: Readonly<Record<string, unknown>> = {
   'conn.call': { c: '6442450944000000001', f: 'set_context_value', a: ['uid', 1001] },
   'mesh.trace': { c: 'user:1001' },
   'connections.close': { user: '1001', code: 4001, reason: 'logged out' },
+  'storage.forget': { node: 'node-3' },
 };
 
 const counts = object(
@@ -220,6 +223,8 @@ export const RESULTS: Readonly<Record<string, Schema>> = {
   history: historyResult,
   presence: presenceResult,
   ...REPORTS,
+  storage: STORAGE_REPORTS,
+  'storage.forget': success,
   version: object(
     {
       version: text('The lumesh version.'),

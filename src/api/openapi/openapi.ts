@@ -33,6 +33,8 @@ const SUMMARIES: Readonly<Record<string, string>> = {
   channels: 'List the channels that have subscribers, with pagination.',
   connections: 'List client connections, with pagination.',
   'connections.close': 'Close connections by client ID, user, channel or address.',
+  storage: 'Show the state of durable history on every node.',
+  'storage.forget': 'Declare the stored data of a missing node permanently lost. Acknowledged messages can be lost.',
   version: 'Get the version and node name.',
 };
 

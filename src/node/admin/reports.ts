@@ -12,6 +12,7 @@ import { reportChannel } from './channel-report.js';
 import { type Clients, connectionCalls } from './connection-list.js';
 import { type EventLog, listEvents } from './event-log.js';
 import { listLinks, listNodes, type SelfReport } from './node-list.js';
+import { listStorage } from './storage-report.js';
 
 /** Response types, re-exported for the command-line tool. */
 export type {
@@ -22,6 +23,8 @@ export type {
   EventReport,
   LinkReport,
   NodeReport,
+  NodeStorage,
+  StorageReport,
   TrafficReport,
 } from '../../api/backplane.js';
 
@@ -46,6 +49,8 @@ export function createReports(deps: ReportDeps, queue: Queue, self: () => SelfRe
     closeConnections: connections.close,
     scripts: listScripts(mesh, config, scripts),
     queues: listQueues(mesh, queue),
+    storage: listStorage(mesh, () => null),
+    forgetStorageNode: (_, done) => done('this node has no data directory'),
     events: listEvents(mesh, events),
   };
 }

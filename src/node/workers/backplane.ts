@@ -14,6 +14,12 @@ export function aggregateWorkers(backplane: Backplane, siblings: WorkerGroup): B
   siblings.onRequest('metrics', () => backplane.metrics());
   siblings.onRequest('nodes', (gone) => nodes(gone as boolean));
   siblings.onRequest('channel', (name) => channel(name as string));
+  // The result is wrapped, because null means that the primary worker did not respond.
+  const forget = (nodeId: string) =>
+    new Promise<{ problem: string | null }>((resolve) =>
+      backplane.forgetStorageNode(nodeId, (problem) => resolve({ problem })),
+    );
+  siblings.onRequest('forget', (nodeId) => forget(nodeId as string));
 
   /**
    * Forwards a request to the primary worker. Handles it locally if this is the primary or the primary does not
@@ -37,6 +43,9 @@ export function aggregateWorkers(backplane: Backplane, siblings: WorkerGroup): B
       });
     },
     channel: (name, done) => void fromPrimary('channel', name, () => channel(name)).then(done),
+    // One worker collects all requests, so that they take effect together.
+    forgetStorageNode: (nodeId, done) =>
+      void fromPrimary('forget', nodeId, () => forget(nodeId)).then(({ problem }) => done(problem)),
     async metrics() {
       const request = async ({ key, nodeId }: Sibling) =>
         [nodeId, await siblings.request(key, 'metrics', null)] as const;

@@ -86,6 +86,8 @@ t.test('OpenAPI: the document is version 3.1 and describes every path once, with
       'GET /v1/channels',
       'GET /v1/connections',
       'POST /v1/connections/close',
+      'GET /v1/storage',
+      'POST /v1/storage/forget',
       'GET /v1/version',
       'GET /healthz',
       'GET /readyz',

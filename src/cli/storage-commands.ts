@@ -1,0 +1,113 @@
+/** `lumesh storage status` and `lumesh storage forget`, which inspect and repair durable history through the API. */
+import { createInterface } from 'node:readline';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { NodeStorage, StorageReport } from '../node/admin/reports.js';
+import { escapeControlChars } from '../observability/escape-control-chars.js';
+import { call, timeoutSeconds } from './api-client.js';
+import type { ApiCommandOptions } from './api-commands.js';
+import { CommandError, EXIT } from './exit.js';
+import { table } from './table.js';
+
+type Print = (text: string) => void;
+
+const POLL_INTERVAL_MS = 250;
+const HEAD = ['NODE', 'STATE', 'ROSTER', 'CHANNELS', 'WAITING', 'MESSAGES', 'MEMORY', 'DISK', 'FREE', 'MEAN SYNC'];
+
+const fetchReports = (options: ApiCommandOptions) => call<readonly StorageReport[]>(options, '/v1/storage');
+
+export async function status(options: ApiCommandOptions, print: Print): Promise<void> {
+  const reports = await fetchReports(options);
+  print(options.json ? JSON.stringify(reports) : formatReports(reports));
+}
+
+/** Declares a node's data permanently lost, then prints the resulting state. `warn` writes to standard error. */
+export async function forget(
+  options: ApiCommandOptions & { readonly yes?: boolean },
+  node: string,
+  print: Print,
+  warn: Print,
+): Promise<void> {
+  warn(warningFor(escapeControlChars(node)));
+  if (!options.yes) await confirm(node);
+  await call(options, '/v1/storage/forget', { node });
+  const deadline = performance.now() + timeoutSeconds(options) * 1000;
+  let reports = await fetchReports(options);
+  while (!hasResumed(reports, node) && performance.now() < deadline) {
+    await delay(POLL_INTERVAL_MS);
+    reports = await fetchReports(options);
+  }
+  if (options.json) return print(JSON.stringify(reports));
+  const outcome = hasResumed(reports, node)
+    ? 'has been forgotten'
+    : 'will be forgotten when the next roster forms; repeat this command if the node that received it restarts first';
+  print(`${escapeControlChars(node)} ${outcome}.\n\n${formatReports(reports)}`);
+}
+
+const warningFor = (node: string): string =>
+  `Forgetting ${node} declares its data permanently lost. Acknowledged messages that no other node has are lost with it.
+Channels that the remaining nodes cannot prove complete restart empty, and their clients cannot recover.
+If the disk of ${node} still exists, start a node with it instead.`;
+
+async function confirm(node: string): Promise<void> {
+  if (!process.stdin.isTTY)
+    throw new CommandError(EXIT.usage, 'nothing was changed: confirm with --yes, or run this command in a terminal');
+  const lines = createInterface({
+    input: process.stdin,
+    output: process.stderr,
+    prompt: "Type the node's name to continue: ",
+  });
+  lines.prompt();
+  const { value = '' } = await lines[Symbol.asyncIterator]().next();
+  lines.close();
+  if (value.trim() !== node) throw new CommandError(EXIT.refused, 'nothing was changed: the name did not match');
+}
+
+/** Returns true if every node that reported is in an active roster and no longer misses `node`. */
+function hasResumed(reports: readonly StorageReport[], node: string): boolean {
+  const stores = reports.flatMap(({ storage }) => storage ?? []);
+  const isPending = ({ state, missing }: NodeStorage) =>
+    state === 'waiting' || missing.some(({ nodeId }) => nodeId === node);
+  return stores.length > 0 && !stores.some(isPending);
+}
+
+function formatReports(reports: readonly StorageReport[]): string {
+  const rows = reports.map(({ node, self, state, storage }) => [
+    self ? `${node} (self)` : node,
+    state,
+    ...(storage === null ? HEAD.slice(2).map(() => '-') : cellsOf(storage)),
+  ]);
+  // Most nodes report the same problems.
+  const problems = new Set(reports.flatMap(problemsOf));
+  const isDisabled = reports.every(({ state }) => state === 'disabled');
+  const notes = isDisabled ? ['No node has a data directory; set storage.directory.'] : [...problems];
+  return [table(HEAD, rows), ...notes.map(escapeControlChars)].join('\n');
+}
+
+function cellsOf(storage: NodeStorage): string[] {
+  const { term, channels, waitingChannels, entries, bytes, diskBytes, freeBytes, syncs, syncSeconds } = storage;
+  return [
+    ...[term, channels, waitingChannels, entries].map(String),
+    ...[bytes, diskBytes, freeBytes].map(formatBytes),
+    syncs === 0 ? '-' : `${((syncSeconds / syncs) * 1000).toFixed(1)} ms`,
+  ];
+}
+
+function problemsOf({ node, state, storage }: StorageReport): string[] {
+  if (state === 'unknown') return [`${node} did not respond.`];
+  if (storage === null) return [`${node} ${state === 'disabled' ? 'has no data directory' : 'runs an older release'}.`];
+  const { obstacle, missing, full, wasDamaged } = storage;
+  return [
+    ...(obstacle === null ? [] : [`Durable channels wait: ${obstacle.text}.`]),
+    ...(state === 'degraded' ? ['Some durable channels wait because all their replicas are missing.'] : []),
+    ...missing.map(({ nodeId, diskId }) => `${nodeId} is missing (disk ${diskId}).`),
+    ...full.map((name) => `The disk or historyBytes of ${name} is full, so its channels refuse publishes.`),
+    ...(wasDamaged ? [`${node} found a damaged store at startup and moved it aside; check its disk.`] : []),
+  ];
+}
+
+function formatBytes(bytes: number | null): string {
+  if (bytes === null) return '?';
+  const units = ['B', 'KB', 'MB', 'GB', 'TB'];
+  const power = units.findLastIndex((_, i) => bytes >= 1024 ** i);
+  return power <= 0 ? `${bytes} B` : `${(bytes / 1024 ** power).toFixed(1)} ${units[power]}`;
+}
