@@ -46,7 +46,7 @@ export default {
     outline: [2, 3],
     sidebar: [
       section('Getting started', ['installation', 'tutorial', 'concepts', 'guarantees']),
-      section('Building applications', ['clients', 'authentication', 'history', 'presence', 'scripting', 'library']),
+      section('Building applications', ['clients', 'authentication', 'history', 'durability', 'presence', 'scripting', 'library']),
       section('Running in production', ['deployment', 'clustering', 'proxies', 'security', 'monitoring', 'sizing', 'upgrading', 'troubleshooting']),
       {
         text: 'Reference',
