@@ -24,6 +24,8 @@ export const EVENTS = {
   storage_failed: 'A write to the data directory failed or stalled, and the node is stopping.',
   storage_full: 'The disk is nearly full, and durable publishes are refused.',
   storage_freed: 'The disk has enough free space again.',
+  storage_waiting: 'Durable channels are waiting; the message names the missing nodes.',
+  storage_forgotten: 'An operator declared a disk permanently lost, or such a disk returned and was set aside.',
   scripts_reloaded: 'Changed scripts were loaded.',
   scripts_refused: 'Changed scripts failed to load, and the previous version keeps running.',
   certificate_replaced: 'New certificates were loaded for new connections.',

@@ -5,6 +5,7 @@
  *
  * The names travel between nodes and must never change.
  */
+export const DURABLE = 'durable';
 export const EXCLUDE = 'exclude';
 export const IDEMPOTENCY = 'idempotency';
 export const OCCUPANCY = 'occupancy';
@@ -17,6 +18,7 @@ export const ZONES = 'zones';
 export const FEATURES: readonly string[] = [
   // One line per feature, with a comment that states what the feature adds.
   'centrifuge-override', // A subscribe command from Centrifugo's server API can carry `override`.
+  DURABLE, // Roster requests, `DurableBatch` and the `durable` flag. Only a node with a data directory lists it.
   EXCLUDE, // The headers of a message can name a connection that must not receive it.
   IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.
   OCCUPANCY, // Presence reports and streams under occupancy keys (presence-stream-name.ts).

@@ -31,7 +31,8 @@ export function historySize(frame: HistoryFrame): number {
         to.numberSize(frame.after) +
         to.numberSize(frame.size) +
         to.numberSize(frame.ttlMs) +
-        to.textSize(frame.headers)
+        to.textSize(frame.headers) +
+        to.flagSize(frame.durable)
       );
     case 'appended':
       return (
@@ -100,7 +101,8 @@ export function writeHistory(bytes: Buffer, start: number, frame: HistoryFrame):
       at = to.putNumber(bytes, at, to.VARINT_7, frame.after);
       at = to.putNumber(bytes, at, to.VARINT_8, frame.size);
       at = to.putNumber(bytes, at, to.VARINT_9, frame.ttlMs);
-      return to.putText(bytes, at, to.BYTES_10, frame.headers);
+      at = to.putText(bytes, at, to.BYTES_10, frame.headers);
+      return to.putFlag(bytes, at, to.VARINT_11, frame.durable);
     case 'appended':
       at = to.putNumber(bytes, at, to.VARINT_1, frame.id);
       at = to.putNumber(bytes, at, to.VARINT_2, OUTCOMES.indexOf(frame.outcome));
@@ -179,6 +181,7 @@ function readAppend(from: ByteReader, names: ChannelInterner): Append {
   let binary = false;
   let data = EMPTY;
   let headers = '';
+  let durable = false;
   while (from.at < from.end) {
     const tag = from.varint();
     if (tag === to.VARINT_1) id = from.varint();
@@ -191,10 +194,11 @@ function readAppend(from: ByteReader, names: ChannelInterner): Append {
     else if (tag === to.VARINT_8) size = from.varint();
     else if (tag === to.VARINT_9) ttlMs = from.varint();
     else if (tag === to.BYTES_10) headers = from.text();
+    else if (tag === to.VARINT_11) durable = from.varint() !== 0;
     else from.skip(tag);
   }
   if (channel === '') throw new MalformedBatch('append frame has no channel');
-  return { kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers };
+  return { kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers, durable };
 }
 
 function readAppended(from: ByteReader, names: ChannelInterner): Appended {

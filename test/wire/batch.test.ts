@@ -71,6 +71,7 @@ t.test('BatchWriter: an unpaired surrogate in a key does not corrupt the surroun
     size: 1,
     ttlMs: 1,
     headers: '',
+    durable: false,
   };
   const frames = ['\ud800é', '\ud800\ud800'].map((key): Frame => ({ kind: 'append', key, ...more }));
   const back = write(frames).flatMap((batch) => read(batch, 'data'));

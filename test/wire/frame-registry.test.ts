@@ -5,7 +5,7 @@ import ts from 'typescript';
 import { KIND_OF } from '../../src/wire/frame-registry.js';
 import { definitions, MESSAGE_OF } from './arbitrary.js';
 
-const FRAMES = ['frames/index.ts', 'frames/history.ts', 'frames/presence.ts'].map((name) =>
+const FRAMES = ['frames/index.ts', 'frames/history.ts', 'frames/durable.ts', 'frames/presence.ts'].map((name) =>
   fileURLToPath(new URL(`../../src/core/${name}`, import.meta.url)),
 );
 

@@ -3,6 +3,8 @@
  * lane. See docs/internals/history.md.
  */
 
+import type { DurableBatch } from './durable.js';
+
 // ── control lane ──
 /** One element of an epoch history. The epoch covers the offsets from `from` up to the start of the next epoch. */
 export interface Epoch {
@@ -78,6 +80,8 @@ export interface Append {
   readonly size: number;
   readonly ttlMs: number;
   readonly headers: string;
+  /** True if the message belongs in the channel's durable log. */
+  readonly durable: boolean;
 }
 export interface Appended {
   readonly kind: 'appended';
@@ -194,6 +198,7 @@ export interface Read {
   /** The requesting node's history policy for the channel. */
   readonly size: number;
   readonly ttlMs: number;
+  readonly durable: boolean;
 }
 export interface ReadAnswer {
   readonly kind: 'readAnswer';
@@ -219,6 +224,7 @@ export interface StreamPosition {
 }
 
 export type HistoryDataFrame =
+  | DurableBatch
   | Append
   | Appended
   | Replicate

@@ -8,7 +8,7 @@
  */
 
 import type { CoreContext } from '../context.js';
-import type { HistoryDataFrame, StreamPosition } from '../frames/history.js';
+import type { Append, HistoryDataFrame, StreamPosition } from '../frames/history.js';
 import type { ControlFrame, DataFrame } from '../frames/index.js';
 import type { MeshComponents } from '../mesh/components.js';
 import type { HistoryRule } from '../mesh-options.js';
@@ -24,15 +24,17 @@ import { PagedRead } from './client/query.js';
 import { Reader } from './client/reader.js';
 import { StreamReceivers } from './client/receiver.js';
 import { RecoveryCoordinator } from './client/recovery.js';
+import { DurableHistory } from './durable/durable-history.js';
 import { InternalStreams } from './internal-streams.js';
 import { HistoryPolicies } from './policy.js';
 import { PolicyMismatchDetector } from './policy-check.js';
 import { positionAt } from './position.js';
 import type { ReplicationGroup } from './replication/group.js';
-import { Leader } from './replication/leader.js';
+import { APPEND_REFUSED, type AppendRequest, Leader } from './replication/leader.js';
+import type { AppendCallback } from './replication/leader-state.js';
 import { Leadership } from './replication/leadership.js';
 import type { ReadReply } from './replication/read-handler.js';
-import { messagesOf, ReadHandler, type ReadRequest } from './replication/read-handler.js';
+import { messagesOf, READ_REFUSED, ReadHandler, type ReadRequest } from './replication/read-handler.js';
 import { Replica } from './replication/replica.js';
 import { Replicator } from './replication/replicator.js';
 import type { Stream } from './storage/stream.js';
@@ -82,6 +84,8 @@ export class History implements ReplicationGroup {
   readonly receivers: StreamReceivers;
   readonly recoveries: RecoveryCoordinator;
   readonly policyCheck: PolicyMismatchDetector;
+  /** Null if the node has no store. */
+  readonly durable: DurableHistory | null;
 
   constructor(
     rules: readonly HistoryRule[],
@@ -107,6 +111,8 @@ export class History implements ReplicationGroup {
     this.receivers = new StreamReceivers(context, this);
     this.recoveries = new RecoveryCoordinator(context, this);
     this.policyCheck = new PolicyMismatchDetector(context, this);
+    const { store } = node.ports;
+    this.durable = store === undefined ? null : new DurableHistory(context, this, store);
   }
 
   // ── shared by the components ──
@@ -119,6 +125,31 @@ export class History implements ReplicationGroup {
   /** Returns the node IDs of the channel's replicas in the current view, with the leader first. */
   replicasOf(channel: string): readonly string[] {
     return this.peers.view.ring.replicas(channel);
+  }
+
+  /** Returns true if publishes and reads of the channel use its durable log. */
+  isDurable(channel: string, rule?: HistoryRule): boolean {
+    if (this.durable === null) return false;
+    return (rule ?? this.ruleFor(channel))?.durable === true || this.durable.isDurableElsewhere(channel);
+  }
+
+  /** Returns the ID of the node that handles the channel's publishes and reads, or undefined if there is none. */
+  leaderIdOf(channel: string): string | undefined {
+    return (this.isDurable(channel) ? this.durable!.replicasOf(channel) : this.replicasOf(channel))[0];
+  }
+
+  /** Passes a publish from `peer`, or from this node if it is null, to the leader of the log that it is for. */
+  append(peer: Peer | null, request: AppendRequest & Pick<Append, 'durable'>, respond: AppendCallback): void {
+    if (!request.durable) this.leader.append(peer, request, respond);
+    else if (this.durable === null) respond(APPEND_REFUSED);
+    else this.durable.append(peer, request, respond);
+  }
+
+  /** Passes a read to the leader of the log that it is for. */
+  serveRead(request: ReadRequest, reply: (response: ReadReply) => void): void {
+    if (!request.durable) this.readHandler.read(request, reply);
+    else if (this.durable === null) reply(READ_REFUSED);
+    else this.durable.read(request, reply);
   }
 
   /** Returns the peer that leads the channel, or undefined if the leader is this node or there is none. */
@@ -151,13 +182,26 @@ export class History implements ReplicationGroup {
    */
   readRequest(channel: string, position: Position | null): ReadRequest {
     const { size, ttlMs } = this.ruleFor(channel) ?? { size: 0, ttlMs: 0 };
+    const durable = this.isDurable(channel);
     const { epoch, offset } = position ?? { epoch: '', offset: 0 };
-    if (offset < 0) return { channel, what: 'newest', epoch, offset: 0, limit: -offset, size, ttlMs };
-    return { channel, what: position === null ? 'head' : 'after', epoch, offset, limit: NO_LIMIT, size, ttlMs };
+    if (offset < 0) return { channel, what: 'newest', epoch, offset: 0, limit: -offset, size, ttlMs, durable };
+    return {
+      channel,
+      what: position === null ? 'head' : 'after',
+      epoch,
+      offset,
+      limit: NO_LIMIT,
+      size,
+      ttlMs,
+      durable,
+    };
   }
 
   /** Announces the stream's position to the interested nodes. Called once all replicas have the log that this leader inherited. */
-  leadershipBegan({ name: channel, epochHistory, leaderState, isPresence }: Stream): void {
+  leadershipBegan(stream: Stream): void {
+    const { name: channel, epochHistory, leaderState, isPresence } = stream;
+    // A channel that has become durable, or has stopped being so, has a second log until that one expires.
+    if (this.durable !== null && this.isDurable(channel) !== (this.durable.streams.find(channel) === stream)) return;
     if (isPresence) this.presence.began(channel);
     const frame: StreamPosition = { kind: 'streamPosition', channel, epochHistory, lastOffset: leaderState!.committed };
     for (const peer of this.interestedPeers(channel)) if (peer.session !== null) peer.outbox.sendUnsequenced(frame);
@@ -194,7 +238,8 @@ export class History implements ReplicationGroup {
   ): string | null {
     if (!this.hasReplicas)
       return `not ready: no node can store the history of ${message.channel} because all nodes are shutting down; retry when a node is ready`;
-    return this.producer.publish(message, rule, key, done);
+    const refusal = this.isDurable(message.channel, rule) ? this.durable!.refusal(message.channel) : null;
+    return refusal ?? this.producer.publish(message, rule, key, done);
   }
 
   subscribe(
@@ -282,6 +327,7 @@ export class History implements ReplicationGroup {
   /** Called when a session starts, before the view is announced in it. */
   sessionBegan(peer: Peer): void {
     if (this.policies.hash !== '') peer.outbox.sendControl({ kind: 'historyRules', hash: this.policies.hash });
+    this.durable?.agent.sessionBegan(peer);
     this.producer.retry();
     this.reader.retry(peer);
     if (peer.inView) this.receivers.check(peer, null);
@@ -296,6 +342,12 @@ export class History implements ReplicationGroup {
     this.policyCheck.compare();
     this.leadership.viewChanged();
     this.receivers.viewChanged();
+    this.durable?.agent.requestRoster();
+    this.retryRequests();
+  }
+
+  /** Resends the pending publishes and reads whose leader has changed. */
+  retryRequests(): void {
     this.producer.retry();
     this.reader.retry(null);
   }
@@ -309,16 +361,18 @@ export class History implements ReplicationGroup {
   synced(peer: Peer): void {
     this.policyCheck.compare();
     this.replicator.synced(peer.nodeId);
-    this.leadership.check();
+    this.check();
   }
   /** Called at the end of a tick in which views or acknowledgements were received. */
   check(): void {
     this.leadership.check();
+    this.durable?.agent.term?.leadership.check();
   }
   /** Passes batched entries and acknowledgements to the outboxes at the end of a tick. */
   gather(): void {
     this.replicator.flush();
     this.replica.flush();
+    this.durable?.flush();
   }
   /** Called when messages from the peer may have been lost. */
   missed(channel: string | null, peer: Peer): void {
@@ -363,13 +417,15 @@ export class History implements ReplicationGroup {
         return this.reader.onReadAnswer(peer, frame);
       case 'streamPosition':
         return this.receivers.onStreamPosition(frame);
+      case 'durableBatch':
+        return this.durable?.receive(peer, frame);
     }
   }
 
   private onAppend(peer: Peer, frame: DataFrame & { readonly kind: 'append' }): void {
     const { session } = peer;
     const { id } = frame;
-    this.leader.append(peer, frame, ({ outcome, epoch, offset, success, fail, unconfirmed }) => {
+    this.append(peer, frame, ({ outcome, epoch, offset, success, fail, unconfirmed }) => {
       if (peer.session !== session) return;
       peer.outbox.sendUnsequenced({ kind: 'appended', id, outcome, epoch, offset, success, fail, unconfirmed });
     });
@@ -377,7 +433,7 @@ export class History implements ReplicationGroup {
 
   private onRead(peer: Peer, { kind: _, id, ...request }: DataFrame & { readonly kind: 'read' }): void {
     const { session } = peer;
-    this.readHandler.read(request, (response) => {
+    this.serveRead(request, (response) => {
       if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'readAnswer', id, ...response });
     });
   }
@@ -388,6 +444,7 @@ export class History implements ReplicationGroup {
   handedOver(): boolean {
     if (this.producer.waiting > 0) return false;
     if (!this.hasReplicas) return true;
+    if (this.durable !== null && !this.durable.handedOver()) return false;
     return !this.streams.holdsAny;
   }
 
@@ -397,16 +454,18 @@ export class History implements ReplicationGroup {
     this.recoveries.stop();
     this.receivers.stop();
     this.streams.stop();
+    this.durable?.stop();
   }
 
   // ── introspection ──
 
   explain(channel: string): StreamReport {
-    const stream = this.streams.find(channel);
+    const durable = this.isDurable(channel) ? this.durable : null;
+    const stream = (durable ?? this).streams.find(channel);
     const stored = stream !== undefined && stream.epochHistory.length > 0 ? stream : null;
     return {
       channel,
-      keepers: this.peers.view.ring.replicas(channel),
+      keepers: (durable ?? this).replicasOf(channel),
       leads: stored?.leaderState?.ready ?? false,
       position: stored && positionAt(stored.epochHistory, stored.leaderState?.committed ?? stored.lastOffset),
       entries: stored?.log.length ?? 0,
@@ -420,11 +479,12 @@ export class History implements ReplicationGroup {
   }
 
   counts(): HistoryCounts {
+    const { size, entries, bytes } = this.durable?.streams ?? { size: 0, entries: 0, bytes: 0 };
     return {
-      streams: this.streams.size,
-      entries: this.streams.entries,
-      bytes: this.streams.bytes,
-      leading: this.leadership.leading,
+      streams: this.streams.size + size,
+      entries: this.streams.entries + entries,
+      bytes: this.streams.bytes + bytes,
+      leading: this.leadership.leading + (this.durable?.agent.term?.leadership.led.size ?? 0),
       publishesWaiting: this.producer.waiting,
       readsWaiting: this.reader.waiting,
       recoveriesWaiting: this.recoveries.waiting,

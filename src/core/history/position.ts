@@ -99,3 +99,25 @@ export function continued(epochHistory: EpochHistory, lastOffset: number, epoch:
   retained.push(epoch);
   return retained.slice(-MAX_EPOCHS);
 }
+
+/**
+ * Like `continued`, but for durable channels, which keep every epoch that still has entries. An unverified epoch stays
+ * even without entries, because publishes may have bypassed the log during it.
+ */
+export function continuedWithEntries(log: LogRange & { readonly firstOffset: number }, epoch: Epoch): Epoch[] {
+  const { epochHistory, firstOffset, lastOffset } = log;
+  if (lastOffset === 0 && epochHistory.some(({ unverified }) => unverified)) return [epoch];
+  const used = epochHistory.filter(({ from }, i) => i === 0 || from <= lastOffset);
+  const bypassed = epochHistory.slice(used.length).find(({ unverified }) => unverified);
+  const all = bypassed === undefined || epoch.unverified ? [...used, epoch] : [...used, bypassed, epoch];
+  return all.slice(Math.max(0, Math.min(epochIndexAt(all, firstOffset - 1), all.length - MAX_EPOCHS)));
+}
+
+/** Returns the last offset up to which two logs provably have the same entries, or 0. */
+export function commonOffset(a: LogRange, b: LogRange): number {
+  for (let inA = a.epochHistory.length - 1; inA >= 0; inA--) {
+    const inB = epochIndex(b.epochHistory, a.epochHistory[inA].epoch);
+    if (inB >= 0) return Math.min(endOf(a, inA), endOf(b, inB));
+  }
+  return 0;
+}

@@ -3,7 +3,7 @@
  */
 
 import type { CoreContext } from '../context.js';
-import { FEATURES, ZONES } from '../features.js';
+import { DURABLE, FEATURES, ZONES } from '../features.js';
 import type { MembershipFrame } from '../frames/index.js';
 import { History } from '../history/history.js';
 import { Deduplicator } from '../idempotency/deduplicator.js';
@@ -135,7 +135,7 @@ export class MeshComponents {
     });
     this.presenceEnabled = options.history?.some(({ presence }) => presence) ?? false;
     this.occupancyEnabled = (options.occupancy?.channels.length ?? 0) > 0;
-    if (options.history?.length || this.occupancyEnabled) this.needHistory();
+    if (options.history?.length || this.occupancyEnabled || ports.store !== undefined) this.needHistory();
   }
 
   private createMembership(): Membership {
@@ -160,7 +160,7 @@ export class MeshComponents {
       { ...ports, links: this.relays },
       {
         handshakeMs: tuning.handshakeMs,
-        features: options.node.features ?? FEATURES,
+        features: (options.node.features ?? FEATURES).filter((name) => name !== DURABLE || ports.store !== undefined),
       },
       {
         isReady: () => this.gate.open,

@@ -56,6 +56,7 @@ const RESPONSE_KINDS: ReadonlySet<DataFrame['kind']> = new Set<DataFrame['kind']
   'dropReplicaAck',
   'fetchLogResponse',
   'readAnswer',
+  'durableBatch',
   'canaryEcho',
 ]);
 
@@ -186,6 +187,7 @@ export class FrameDispatcher {
       case 'read':
       case 'readAnswer':
       case 'streamPosition':
+      case 'durableBatch':
         if (!isValidHistoryFrame(frame)) return this.resetOnUnexpected(peer, frame);
         return to.needHistory().data(peer, frame);
       case 'presenceUpdate':

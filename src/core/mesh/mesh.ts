@@ -8,6 +8,7 @@ import { encodeExclusion, exclusionRefusal, validateExclude } from '../exclusion
 import { IDEMPOTENCY } from '../features.js';
 import type { Frame, MemberRecord } from '../frames/index.js';
 import type { HistoryQuery } from '../history/client/query.js';
+import type { StorageStatus } from '../history/durable/status.js';
 import type { HistoryCounts, StreamReport } from '../history/history.js';
 import type { MeshOptions } from '../mesh-options.js';
 import type { ChannelExplanation, DepartedMember, MeshCounts, PeerReport, Phase } from '../mesh-status.js';
@@ -72,6 +73,8 @@ export class Mesh implements LinkEvents {
     options: MeshOptions,
     private readonly ports: Ports,
   ) {
+    if (ports.store === undefined && options.history?.some(({ durable }) => durable))
+      throw new Error('a durable history rule requires a store; set storage.directory');
     this.nodeId = options.node.nodeId;
     this.boot = ports.random.uint32() & 0x7fffffff || 1;
     this.clientIds = new ClientIds(this.boot, () => [
@@ -92,6 +95,7 @@ export class Mesh implements LinkEvents {
   start(seeds: readonly string[], onReady: () => void): void {
     this.onReady = onReady;
     this.notReadyLogger = new NotReadyLogger(this.ports.clock, this.ports.log, () => this.parts.gate.reasons());
+    this.parts.history?.durable?.start();
     this.parts.gate.start();
     this.parts.membership.start();
     this.parts.canaries.start();
@@ -358,6 +362,19 @@ export class Mesh implements LinkEvents {
   }
   historyCounts(): HistoryCounts | null {
     return this.parts.history?.counts() ?? null;
+  }
+
+  /** Returns the state of durable history, or null if the node has no store. */
+  storageStatus(): StorageStatus | null {
+    return this.parts.history?.durable?.status() ?? null;
+  }
+  /**
+   * Declares the missing disk of a node permanently lost, so that durable channels stop waiting for it. Returns an error
+   * message if the request is refused. The request takes effect when the next roster forms.
+   */
+  forgetStorageNode(nodeId: string): string | null {
+    const durable = this.parts.history?.durable;
+    return durable ? durable.agent.forget(nodeId) : `cannot forget ${nodeId}: this node has no storage.directory`;
   }
 
   // ── Presence ──

@@ -62,5 +62,14 @@ export const stubHistory = (members: Stub<History>): History => members as Histo
 /** A stub for `History.readRequest`. */
 export const readRequest: History['readRequest'] = (channel, position) => {
   const { epoch, offset } = position ?? { epoch: '', offset: 0 };
-  return { channel, what: position === null ? 'head' : 'after', epoch, offset, limit: 100, size: 100, ttlMs: 1000 };
+  return {
+    channel,
+    what: position === null ? 'head' : 'after',
+    epoch,
+    offset,
+    limit: 100,
+    size: 100,
+    ttlMs: 1000,
+    durable: false,
+  };
 };

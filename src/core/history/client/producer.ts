@@ -5,7 +5,7 @@
  */
 
 import type { CoreContext } from '../../context.js';
-import type { Appended } from '../../frames/history.js';
+import type { Append, Appended } from '../../frames/history.js';
 import type { HistoryRule } from '../../mesh-options.js';
 import { bytesOf, type Message, type PublishResult } from '../../message.js';
 import type { Peer } from '../../peers/peer.js';
@@ -88,7 +88,7 @@ export class Producer {
 
   /** Sends the unsent publishes in order. Resends all of them if the leader or its session has changed. */
   private send(queue: PublishQueue): void {
-    const leaderId = this.history.replicasOf(queue.channel)[0];
+    const leaderId = this.history.leaderIdOf(queue.channel);
     const peer = leaderId === this.context.selfId ? null : this.history.peers.find(leaderId ?? '');
     if (peer === undefined || peer?.session === null) return void this.blocked.add(queue);
     if (!queue.isOpen || queue.to !== peer) {
@@ -115,11 +115,10 @@ export class Producer {
     // Read this at send time, because the previous publish may have finished since this one was queued.
     const after = before?.seq ?? 0;
     const { size, ttlMs } = rule;
-    if (peer === null) {
-      const respond = (result: AppendResult): void => this.onResult(id, result);
-      this.history.leader.append(null, { channel, key, binary, data, seq, after, size, ttlMs, headers }, respond);
-    } else
-      peer.outbox.sendUnsequenced({ kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers });
+    const durable = this.history.isDurable(channel, rule);
+    const frame: Append = { kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers, durable };
+    if (peer === null) this.history.append(null, frame, (result) => this.onResult(id, result));
+    else peer.outbox.sendUnsequenced(frame);
   }
 
   /** Resends pending publishes to the current leaders after a view or session change. */
@@ -204,7 +203,7 @@ export class Producer {
 
   private fail(item: PendingPublish): void {
     const { channel } = item.queue;
-    const leaderId = this.history.replicasOf(channel)[0] ?? this.context.selfId;
+    const leaderId = this.history.leaderIdOf(channel) ?? this.context.selfId;
     item.id = 0;
     this.trimSent();
     this.context.meter.count('history_publishes_failed_total');

@@ -64,11 +64,11 @@ export class Reader {
 
   private send(pending: PendingRead): void {
     if (pending.id !== 0 || !this.pendingReads.has(pending)) return;
-    const leaderId = this.history.replicasOf(pending.request.channel)[0];
+    const leaderId = this.history.leaderIdOf(pending.request.channel);
     if (leaderId === undefined) return;
     if (leaderId !== this.context.selfId) return this.sendTo(pending, this.history.peers.find(leaderId));
     const id = this.startAttempt(pending, null);
-    this.history.readHandler.read(pending.request, (response) => this.onReply(id, response));
+    this.history.serveRead(pending.request, (response) => this.onReply(id, response));
   }
 
   private sendTo(pending: PendingRead, peer: Peer | undefined): void {
@@ -111,7 +111,7 @@ export class Reader {
     for (const pending of this.pendingReads) {
       if (pending.id === 0 || (peer !== null && pending.to !== peer)) continue;
       const isSame = pending.to !== null && pending.to.session === pending.session;
-      const leaderId = this.history.replicasOf(pending.request.channel)[0];
+      const leaderId = this.history.leaderIdOf(pending.request.channel);
       if (isSame && pending.to!.nodeId === leaderId) continue;
       if (pending.to === null && leaderId === this.context.selfId) continue;
       this.inFlight.delete(pending.id);

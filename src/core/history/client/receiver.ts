@@ -318,7 +318,7 @@ export class StreamReceivers {
   /** Backfills after messages from `peer` may have been lost: on one channel, or on all channels that it leads. */
   check(peer: Peer, channel: string | null): void {
     if (channel !== null) return this.byName.get(channel)?.backfill();
-    this.backfill(({ name }) => this.history.replicasOf(name)[0] === peer.nodeId);
+    this.backfill(({ name }) => this.history.leaderIdOf(name) === peer.nodeId);
   }
 
   /**

@@ -4,6 +4,8 @@
  * See docs/internals/durability.md.
  */
 
+import { Ring } from '../../peers/ring.js';
+
 export interface Disk {
   readonly nodeId: string;
   readonly diskId: string;
@@ -36,4 +38,67 @@ export interface RosterLog {
   readonly unsettled: readonly Roster[];
   /** The disks that an operator has declared permanently lost. */
   readonly forgotten: readonly Disk[];
+}
+
+/** Returns the rosters under which data may have been acknowledged and not yet transferred, oldest first. */
+export function openRosters(log: RosterLog | null): Roster[] {
+  if (log === null) return [];
+  return log.settled === null ? [...log.unsettled] : [log.settled, ...log.unsettled];
+}
+
+/** Returns the highest roster number in the log, or 0. */
+export function lastTerm(log: RosterLog | null): number {
+  return openRosters(log).at(-1)?.number ?? 0;
+}
+
+/** The number of forgotten disks that a cluster remembers. */
+const MAX_FORGOTTEN = 256;
+
+/**
+ * Combines logs of one cluster. Unsettled rosters that differ only in their number impose the same conditions, so only
+ * the newest is kept. The log therefore does not grow while the same nodes fail repeatedly.
+ */
+export function mergeLogs(logs: readonly RosterLog[]): RosterLog {
+  let settled: Roster | null = null;
+  for (const log of logs)
+    if (log.settled !== null && log.settled.number > (settled?.number ?? 0)) settled = log.settled;
+  const later = logs
+    .flatMap(({ unsettled }) => unsettled)
+    .filter(({ number }) => number > (settled?.number ?? 0))
+    .sort(byNumber);
+  const distinct = new Map(later.map((roster) => [compositionOf(roster), roster]));
+  return {
+    clusterId: logs[0].clusterId,
+    settled,
+    unsettled: [...distinct.values()].sort(byNumber),
+    forgotten: distinctDisks(logs.flatMap(({ forgotten }) => forgotten)).slice(-MAX_FORGOTTEN),
+  };
+}
+
+const byNumber = (a: Roster, b: Roster): number => a.number - b.number;
+
+function compositionOf({ members, voters, replicas, minMembers }: Roster): string {
+  const placement = members.map(({ nodeId, diskId, zone }) => [nodeId, diskId, zone]);
+  return JSON.stringify([placement, voters.map(({ diskId }) => diskId), replicas, minMembers]);
+}
+
+export function distinctDisks(disks: readonly Disk[]): Disk[] {
+  return [...new Map(disks.map(({ nodeId, diskId }) => [diskId, { nodeId, diskId }])).values()];
+}
+
+export const diskIdsOf = (disks: readonly Disk[]): Set<string> => new Set(disks.map(({ diskId }) => diskId));
+
+export const nodeIdsOf = (disks: readonly Disk[]): string[] => [...new Set(disks.map(({ nodeId }) => nodeId))].sort();
+
+/** Returns the members and voters of the open rosters that are neither present nor forgotten. */
+export function missingDisks(log: RosterLog | null, present: readonly Disk[]): Disk[] {
+  const accounted = diskIdsOf([...present, ...(log?.forgotten ?? [])]);
+  const disks = openRosters(log).flatMap(({ members, voters }) => [...members, ...voters]);
+  return distinctDisks(disks).filter(({ diskId }) => !accounted.has(diskId));
+}
+
+/** Returns the replica placement of the roster. It depends only on the stored roster, never on the current view. */
+export function ringOf({ members, replicas }: Roster): Ring {
+  const zones = new Map(members.map(({ nodeId, zone }) => [nodeId, zone]));
+  return new Ring([...zones.keys()], { replicas, replicateAllUpTo: 0 }, zones);
 }

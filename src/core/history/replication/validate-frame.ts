@@ -2,6 +2,7 @@
  * Checks the invariants of history frames from peers: offsets start at 1 and epochs are in order. Storing a frame that
  * violates them would corrupt the packed log and crash the node later.
  */
+import type { LogSegment, ReplicaSummary } from '../../frames/durable.js';
 import type { HistoryDataFrame, ReplicaState } from '../../frames/history.js';
 import type { EpochHistory } from '../position.js';
 
@@ -22,6 +23,22 @@ const isLogRange = ({
   readonly lastOffset: number;
 }): boolean => isEpochHistory(epochHistory) && lastOffset <= LAST_OFFSET;
 
+function isSegment({ action, from, firstOffset, epochHistory }: LogSegment): boolean {
+  if (action !== 'replace') return true;
+  return (
+    isOffset(firstOffset) &&
+    isOffset(from) &&
+    firstOffset <= from &&
+    epochHistory.length > 0 &&
+    isEpochHistory(epochHistory)
+  );
+}
+
+function isSummary(summary: ReplicaSummary): boolean {
+  const { epochHistory, firstOffset, lastOffset } = summary;
+  return epochHistory.length > 0 && isOffset(firstOffset) && firstOffset <= lastOffset + 1 && isLogRange(summary);
+}
+
 export function isValidHistoryFrame(frame: ReplicaState | HistoryDataFrame): boolean {
   switch (frame.kind) {
     case 'replicaState':
@@ -41,6 +58,8 @@ export function isValidHistoryFrame(frame: ReplicaState | HistoryDataFrame): boo
       );
     case 'streamPosition':
       return frame.epochHistory.length > 0 && isLogRange(frame);
+    case 'durableBatch':
+      return frame.segments.every(isSegment) && frame.reports.every(isSummary);
     default:
       return true;
   }

@@ -22,7 +22,7 @@ function setup(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueueB
       meter: { count: (name) => void counted.push(name), observe: (_, seconds) => void timed.push(seconds) },
       tuning: limits,
     }),
-    stubHistory({ replicasOf: () => ['there'], peers: { find: () => peer as unknown as Peer } }),
+    stubHistory({ leaderIdOf: () => 'there', isDurable: () => false, peers: { find: () => peer as unknown as Peer } }),
   );
   const results: PublishResult[] = [];
   const publish = (bytes = 1): string | null =>

@@ -70,7 +70,7 @@ function runQuery(query: HistoryQuery, maxBytes = 1e6) {
   const outcomes: HistoryOutcome[] = [];
   new PagedRead(
     { read, messages: (response) => response.entries as unknown as Message[] },
-    { channel: 'c', what, epoch, offset, limit: offset < 0 ? -offset : 1000, size: 100_000, ttlMs: 0 },
+    { channel: 'c', what, epoch, offset, limit: offset < 0 ? -offset : 1000, size: 100_000, ttlMs: 0, durable: false },
     query,
     maxBytes,
     (outcome) => outcomes.push(outcome),

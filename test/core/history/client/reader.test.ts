@@ -15,6 +15,7 @@ const request = (channel: string): ReadRequest => ({
   limit: 9,
   size: 1,
   ttlMs: 1,
+  durable: false,
 });
 
 /** Creates a reader whose leader is `at.leader`: this node or one of two peers. */
@@ -38,8 +39,8 @@ function setup() {
   const reader = new Reader(
     testContext({ clock, tuning: { subscribeTimeoutMs: 1000 } }),
     stubHistory({
-      readHandler,
-      replicasOf: () => (at.leader === undefined ? [] : [at.leader]),
+      serveRead: readHandler.read,
+      leaderIdOf: () => at.leader,
       peers: { find: (nodeId) => peers.get(nodeId) as unknown as Peer },
     }),
   );

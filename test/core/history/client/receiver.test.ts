@@ -273,7 +273,7 @@ t.test('StreamReceivers: backfills the channels of one leader in batches of 500'
     stubHistory({
       ...SIBLINGS,
       reader: { read: ({ channel }) => void read.push(channel) },
-      replicasOf: (channel) => [channel.at(-1)!],
+      leaderIdOf: (channel) => channel.at(-1),
     }),
   );
   const names = [...Array.from({ length: 1001 }, (_, i) => `${i} a`), 'one b', presenceStreamOf('room a'), 'gone a'];

@@ -1,0 +1,147 @@
+/**
+ * Sends the leader's changes to the replicas of a durable channel. Each change goes to all replicas at once and to the
+ * leader's own disk, and counts only when all of them have synced it (rule D1).
+ */
+
+import type { LogSegment, ReplicaSummary } from '../../frames/durable.js';
+import type { StoredEntry } from '../../frames/history.js';
+import type { Clock } from '../../ports.js';
+import { commonOffset, type LogRange } from '../position.js';
+import type { StreamReplicator } from '../replication/group.js';
+import { LeaderState } from '../replication/leader-state.js';
+import { toWireEntries } from '../replication/wire-entries.js';
+import type { DurableStream } from './durable-streams.js';
+import type { Term } from './term.js';
+import { segmentOf, type TermLink } from './term-link.js';
+
+export class DurableLeaderState extends LeaderState {
+  /** The range of offsets that was last sent to the replicas. */
+  sentFirst = 0;
+  sentLast = 0;
+  /** The range that all replicas have synced. `syncedLast` is null until they have the inherited log. */
+  syncedFirst = 0;
+  syncedLast: number | null = null;
+  /** The progress of a request to confirm this leader. */
+  confirmation: 'none' | 'requested' | 'sent' = 'none';
+
+  /** One replica may be as outdated as this leader, so all of them must confirm. */
+  override get isConfirming(): boolean {
+    return this.confirmation !== 'none';
+  }
+  override isPurgedByAll(upTo: number): boolean {
+    return this.syncedFirst > upTo;
+  }
+}
+
+type StoredRange = LogRange & { readonly firstOffset: number };
+
+/**
+ * Returns the first offset that must be copied to turn the log `have` into `want`. It is the first offset of `want` if
+ * no entry can be reused.
+ */
+export function copyOffset(have: StoredRange | undefined, want: StoredRange): number {
+  if (have === undefined || have.firstOffset > want.firstOffset) return want.firstOffset;
+  return Math.max(want.firstOffset, commonOffset(have, want) + 1);
+}
+
+export class DurableReplicator implements StreamReplicator {
+  private dirty: DurableStream[] = [];
+
+  constructor(
+    private readonly term: Term,
+    private readonly clock: Clock,
+  ) {}
+
+  ackedByAll(_stream: DurableStream, { syncedLast }: DurableLeaderState): number | null {
+    return syncedLast;
+  }
+
+  /** Schedules the stream's changes to be sent at the end of the tick. */
+  appended(stream: DurableStream, leaderState: DurableLeaderState): void {
+    if (leaderState.isDirty) return;
+    leaderState.isDirty = true;
+    if (this.dirty.push(stream) === 1) this.term.flushSoon();
+  }
+  removed(stream: DurableStream, leaderState: DurableLeaderState): void {
+    this.appended(stream, leaderState);
+  }
+  confirmLeadership(stream: DurableStream, leaderState: DurableLeaderState): void {
+    if (leaderState.isConfirming) return;
+    leaderState.confirmation = 'requested';
+    this.appended(stream, leaderState);
+  }
+
+  /** Replaces each replica with the leader's log, reusing the entries that its report shows it has. */
+  copy(
+    stream: DurableStream,
+    leaderState: DurableLeaderState,
+    reports: ReadonlyMap<string, ReplicaSummary>,
+    done: () => void,
+  ): void {
+    const { name, firstOffset, epochHistory, maxEntries: size, ttlMs } = stream;
+    const idleMs = this.term.streams.idleMsOf(stream);
+    const segmentFor = (nodeId: string): LogSegment => {
+      const from = copyOffset(reports.get(nodeId), stream);
+      const entries = toWireEntries(stream.log.from(from), this.clock.now());
+      return segmentOf('replace', name, { from, entries, firstOffset, epochHistory, size, ttlMs, idleMs });
+    };
+    this.replicate(stream, leaderState, segmentFor, done);
+  }
+
+  flush(): void {
+    const { dirty } = this;
+    this.dirty = [];
+    for (const stream of dirty) {
+      const leaderState = stream.leaderState as DurableLeaderState | null;
+      if (!leaderState?.isDirty) continue;
+      leaderState.isDirty = false;
+      this.sendChanges(stream, leaderState);
+    }
+  }
+
+  private sendChanges(stream: DurableStream, leaderState: DurableLeaderState): void {
+    const { name, firstOffset, lastOffset, maxEntries: size, ttlMs } = stream;
+    const { uncommitted, sentLast } = leaderState;
+    const entries: StoredEntry[] = [];
+    for (let i = uncommitted.length - (lastOffset - sentLast); i < uncommitted.length; i++)
+      entries.push(uncommitted.at(i)!.entry);
+    const segment = segmentOf('append', name, { from: sentLast + 1, entries, firstOffset, size, ttlMs });
+    this.replicate(stream, leaderState, () => segment, null);
+  }
+
+  /** Sends a segment to each other replica, and commits when they and this node have synced the stream's current state. */
+  private replicate(
+    stream: DurableStream,
+    leaderState: DurableLeaderState,
+    segmentFor: (nodeId: string) => LogSegment,
+    done: (() => void) | null,
+  ): void {
+    const { firstOffset, lastOffset } = stream;
+    const confirms = leaderState.confirmation === 'requested';
+    if (confirms) leaderState.confirmation = 'sent';
+    leaderState.sentFirst = firstOffset;
+    leaderState.sentLast = lastOffset;
+    this.sendToAll(leaderState.replicaIds, segmentFor, () => {
+      if (stream.leaderState !== leaderState) return;
+      leaderState.syncedFirst = firstOffset;
+      leaderState.syncedLast = lastOffset;
+      if (confirms) leaderState.confirmation = 'none';
+      this.term.leader.commit(stream);
+      done?.();
+    });
+  }
+
+  /** Sends a segment to each of the peers. Calls `done` when they have synced it and this node's journal is synced too. */
+  sendToAll(nodeIds: readonly string[], segmentFor: (nodeId: string) => LogSegment, done: () => void): void {
+    let remaining = nodeIds.length + 1;
+    const synced = (): void => {
+      if (--remaining === 0 && !this.term.hasEnded) done();
+    };
+    for (const nodeId of nodeIds) this.linkTo(nodeId).send(segmentFor(nodeId), synced);
+    this.term.journal.afterSync(synced);
+  }
+
+  private linkTo(nodeId: string): TermLink {
+    return this.term.links.get(nodeId)!;
+  }
+}
