@@ -5,6 +5,11 @@
 # Number of nodes. Each node uses one CPU core.
 replicas: 3
 
+# The pod field that supplies `node.zone`. The default places a channel's replicas on different Kubernetes nodes. For
+# availability zones, use metadata.labels['topology.kubernetes.io/zone'] (docs/clustering.md). It is not used if
+# `config.node.zone` is set. Set it to "" for an image older than 0.3.0, which rejects the setting.
+zoneFrom: spec.nodeName
+
 # The image built from the repository's Dockerfile and pushed to your registry. The tag defaults to the chart's
 # appVersion.
 image:
@@ -51,9 +56,9 @@ config:
   drainSeconds: 20
 
 # A persistent volume for each node, which history rules with `durable: true` need (docs/durability.md). The chart then
-# sets storage.directory, sets storage.bootstrap to `replicas` or 3, whichever is lower, and uses the name of the
-# Kubernetes node as node.zone. Kubernetes rejects changes to these values on an installed release; docs/deployment.md
-# describes how to apply them. An empty `storageClass` selects the cluster's default class.
+# sets storage.directory, and sets storage.bootstrap to `replicas` or 3, whichever is lower. Kubernetes rejects changes
+# to these values on an installed release; docs/deployment.md describes how to apply them.
+# An empty `storageClass` selects the cluster's default class.
 persistence:
   enabled: false
   size: 10Gi

@@ -137,6 +137,9 @@ spec:
             # The pod name (lumesh-0, lumesh-1 and so on) is stable across restarts.
             - name: LUMESH_NODE_ID
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            # A channel's replicas are placed on different Kubernetes nodes. Images older than 0.3.0 reject this variable.
+            - name: LUMESH_NODE_ZONE
+              valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
             - name: LUMESH_CLUSTER_ADVERTISE

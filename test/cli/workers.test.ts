@@ -40,6 +40,7 @@ function pidOf(running: Running, node: string): number {
 interface NodeRow {
   readonly nodeId: string;
   readonly state: string;
+  readonly zone: string;
   readonly self: boolean;
   readonly connections: number | null;
 }
@@ -110,6 +111,7 @@ async function checkSharedApi(t: Test, { running, api, clients }: Machine): Prom
       ['w.2', true],
     ],
   );
+  t.match((await nodesOf(api)).map(({ zone }) => zone).join(), /^(host-[0-9a-f]{8}),\1$/, 'the workers share a zone');
   const connections = await spread(api, clients[0]);
   for (const client of connections) t.match(await client.ask({ op: 'subscribe', channel: 'c' }), { success: true });
   const response = await fetch(`http://${api}/v1/mesh/publish`, { method: 'POST', body: '{"c":"c","d":"hello"}' });

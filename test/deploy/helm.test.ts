@@ -53,6 +53,19 @@ function rendered(): void {
     t.strictSame(made.sort(byName), written.sort(byName));
   });
 
+  t.test('Helm chart: takes the zone from a pod field unless the configuration sets it', async (t) => {
+    const zoneField = (...args: string[]): string | undefined => {
+      const { ok, out } = helm('template', 'a', chart, ...SECRETS, ...args);
+      if (!ok) throw new Error(out);
+      return /name: LUMESH_NODE_ZONE\s+valueFrom:\s+fieldRef:\s+fieldPath: (.*)/.exec(out)?.[1];
+    };
+    const label = "metadata.labels['topology.kubernetes.io/zone']";
+    t.equal(zoneField(), 'spec.nodeName');
+    t.equal(zoneField('--set', `zoneFrom=${label}`), label);
+    t.equal(zoneField('--set', 'zoneFrom='), undefined);
+    t.equal(zoneField('--set', 'config.node.zone=rack-1'), undefined);
+  });
+
   t.test('Helm chart: accepts a Pusher listener that opts out of client tokens', async (t) => {
     const pusher = {
       port: 6001,
@@ -150,7 +163,10 @@ function rendered(): void {
     t.match(loadConfig({ settings: { storage, history } }).config, { storage: { bootstrap: 3 } });
     const [{ volumeMounts, env }] = template.spec.containers;
     t.strictSame(volumeMounts.at(-1), { name: 'data', mountPath: storage.directory });
-    t.strictSame(env.at(-1), { name: 'LUMESH_NODE_ZONE', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } });
+    t.strictSame(
+      env.filter(({ name }: Tree) => name === 'LUMESH_NODE_ZONE'),
+      [{ name: 'LUMESH_NODE_ZONE', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } }],
+    );
     t.match(set('persistence.enabled=true,replicas=1').out, 'bootstrap: 1');
     t.match(set(durable), { ok: false, out: /set persistence\.enabled=true/ });
     t.match(set('persistence.enabled=true,config.storage.directory=/tmp'), { ok: false, out: /cannot be changed/ });

@@ -186,7 +186,7 @@ export class Pod {
         if (kind === 'Service' && spec.clusterIP !== 'None')
           Object.assign(services, serviceVariables(metadata.name, '10.96.7.1', spec.ports));
     }
-    const fields: Files = { 'metadata.name': this.name, 'status.podIP': this.ip };
+    const fields: Files = { 'metadata.name': this.name, 'spec.nodeName': 'machine-1', 'status.podIP': this.ip };
     const own: Record<string, string> = {};
     for (const { name, value = '', valueFrom } of this.container.env) {
       own[name] = valueFrom

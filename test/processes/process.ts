@@ -37,7 +37,8 @@ export class NodeProcess {
 
   constructor(
     readonly id: string,
-    private readonly flags: readonly string[],
+    /** The settings of the next `start`. */
+    public flags: readonly string[],
     /** Returns the default seeds. */
     private readonly others: () => readonly string[],
     /** The fault proxy in front of the cluster port. It is open while the process runs. */

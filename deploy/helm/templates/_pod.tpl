@@ -29,14 +29,14 @@ containers:
     env:
       - name: LUMESH_NODE_ID
         valueFrom: { fieldRef: { fieldPath: metadata.name } }
+      {{- if and .Values.zoneFrom (not (dig "node" "zone" "" .Values.config)) }}
+      - name: LUMESH_NODE_ZONE
+        valueFrom: { fieldRef: { fieldPath: {{ .Values.zoneFrom | quote }} } }
+      {{- end }}
       - name: POD_IP
         valueFrom: { fieldRef: { fieldPath: status.podIP } }
       - name: LUMESH_CLUSTER_ADVERTISE
         value: "[$(POD_IP)]:6788"
-      {{- if and $persistent (not (dig "node" "zone" "" .Values.config)) }}
-      - name: LUMESH_NODE_ZONE
-        valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
-      {{- end }}
       {{- with .Values.env }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
