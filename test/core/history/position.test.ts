@@ -1,7 +1,9 @@
 import t from 'tap';
 import {
+  commonOffset,
   containsPosition,
   continued,
+  continuedWithEntries,
   formatPosition,
   isPrefix,
   parsePosition,
@@ -68,4 +70,30 @@ t.test('continued: replaces empty epochs except the first and keeps at most eigh
   t.strictSame(names(0), ['a-1', 'n-1']);
   const many = Array.from({ length: 8 }, (_, i) => epoch(`e-${i}`, i + 1));
   t.strictSame(names(8, many), [...many.slice(1).map((one) => one.epoch), 'n-1']);
+});
+
+t.test('continuedWithEntries: keeps every epoch that has entries, and at least the last eight', async (t) => {
+  const epochHistory = Array.from({ length: 20 }, (_, i) => epoch(`a-${i}`, i + 1));
+  const oldest = (firstOffset: number): string =>
+    continuedWithEntries({ epochHistory, firstOffset, lastOffset: 20 }, epoch('b-1', 21))[0].epoch;
+  t.equal(oldest(1), 'a-0');
+  t.equal(oldest(6), 'a-4', 'the position just before the first entry stays recoverable');
+  t.equal(oldest(21), 'a-13');
+});
+
+t.test('continuedWithEntries: removes empty epochs unless publishes may have bypassed them', async (t) => {
+  const after = (last: ReturnType<typeof epoch>): string[] =>
+    continuedWithEntries({ epochHistory: [epoch('a-1'), last], firstOffset: 1, lastOffset: 5 }, epoch('c-1', 6)).map(
+      (one) => one.epoch,
+    );
+  t.strictSame(after(epoch('b-1', 6)), ['a-1', 'c-1']);
+  t.strictSame(after(epoch('b-1', 6, true)), ['a-1', 'b-1', 'c-1']);
+});
+
+t.test('commonOffset: ends where two logs continue in different epochs', async (t) => {
+  const log = { epochHistory: [epoch('a-1'), epoch('b-1', 11)], lastOffset: 20 };
+  t.equal(commonOffset({ epochHistory: [epoch('a-1')], lastOffset: 12 }, log), 10);
+  t.equal(commonOffset({ epochHistory: [epoch('a-1'), epoch('c-1', 8)], lastOffset: 30 }, log), 7);
+  t.equal(commonOffset({ ...log, lastOffset: 15 }, log), 15);
+  t.equal(commonOffset({ epochHistory: [epoch('x-1')], lastOffset: 5 }, log), 0);
 });
