@@ -125,6 +125,11 @@ export async function checkConfig(origins: Origins, print: Print, warn: Print): 
       `warning: access.users.${i}.passwordHash is malformed, so "${username}" cannot log in; generate it with lumesh config hash`,
     );
   }
+  const { storage, cluster } = loaded.config;
+  if (storage.directory !== '' && storage.bootstrap > 1 && cluster.seeds.length === 0)
+    warn(
+      `warning: cluster.seeds is empty, but durable channels wait until ${storage.bootstrap} nodes have met; set storage.bootstrap to 1 for a single machine`,
+    );
   if (problems.length > 0) throw new ConfigError(problems, loaded.files);
   print(`${origins.file} is valid`);
 }

@@ -1,5 +1,8 @@
 /** `lumesh demo` (`npm start`): runs several nodes on loopback as child processes and prints commands to try. */
 import { type ChildProcess, fork } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { loadConfig } from '../config/load.js';
 import type { Config } from '../config/schema.js';
@@ -26,7 +29,12 @@ export async function demo(nodes: number, print: Print, file?: string): Promise<
       'cluster.port must not be 0 in the demo, because the nodes use it to find each other',
     );
   print(`starting ${nodes} ${nodes === 1 ? 'node' : 'nodes'} …`);
-  const processes = new DemoCluster(nodes, config, print, file === undefined ? [] : [file]);
+  const processes = new DemoCluster(
+    nodes,
+    withTemporaryStorage(config, nodes, print),
+    print,
+    file === undefined ? [] : [file],
+  );
   onSignals({ leave: () => processes.leave(), forceExit: () => processes.leave('SIGKILL') });
   try {
     const reports = await processes.start();
@@ -147,10 +155,19 @@ class DemoCluster {
   }
 }
 
+/** Replaces the data directory with one that is deleted on exit, so that the demo never opens an application's data. */
+function withTemporaryStorage(config: Config, nodes: number, print: Print): Config {
+  if (config.storage.directory === '') return config;
+  const directory = mkdtempSync(join(tmpdir(), 'lumesh-demo-'));
+  process.once('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 3 }));
+  print(`durable channels are stored in ${directory} until the demo ends`);
+  return { ...config, storage: { ...config.storage, directory, bootstrap: nodes } };
+}
+
 const MAIN = packagePath('dist/main.js');
 
 function flagsOf(index: number, seeds: readonly number[], config: Config): string[] {
-  const { cluster, api, servers } = config;
+  const { cluster, api, servers, storage } = config;
   /** Port 0 selects a free port, so it is not shifted. */
   const shifted = (port: number): number => (port === 0 ? 0 : port + index * PORT_STEP);
   const flags = [
@@ -167,6 +184,11 @@ function flagsOf(index: number, seeds: readonly number[], config: Config): strin
     'logging.level=error',
     'logging.format=pretty',
   ];
+  if (storage.directory !== '')
+    flags.push(
+      `storage.directory=${join(storage.directory, `node-${index + 1}`)}`,
+      `storage.bootstrap=${storage.bootstrap}`,
+    );
   return flags.flatMap((flag) => ['--set', flag]);
 }
 

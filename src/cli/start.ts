@@ -4,7 +4,8 @@ import { watchConfig } from '../config/watch.js';
 import { type RunningNode, StartError } from '../node/running-node.js';
 import { CommandError, EXIT } from './exit.js';
 import { onHangup, onSignals, requestShutdown } from './signals.js';
-import { type Report, SHARING } from './supervisor/ipc-messages.js';
+import { checkDataDirectory, storageFlags } from './supervisor/data-directories.js';
+import { type Report, SHARING, WORKER_INDEX } from './supervisor/ipc-messages.js';
 import { SupervisedNode } from './supervisor/worker-ipc.js';
 
 export interface StartOptions {
@@ -13,13 +14,12 @@ export interface StartOptions {
   readonly workers: number;
 }
 
-/** The supervisor sets this variable to the number of workers. */
-const { [SHARING]: sharing, ...env } = process.env;
+/** The supervisor sets these variables to the number of workers and this worker's index. */
+const { [SHARING]: sharing, [WORKER_INDEX]: workerIndex, ...env } = process.env;
 
 /** Runs until a signal stops the node. Throws before starting anything if the configuration is invalid. */
 export async function start(options: StartOptions): Promise<void> {
-  const origins: Origins = { file: options.config, env, flags: options.set };
-  const loaded = loadConfig(origins);
+  const { origins, loaded } = loadOwnConfig(options);
   if (options.workers > 1) return (await import('./supervisor/supervisor.js')).supervise(options, loaded.config);
   const lifecycle = new NodeLifecycle();
   onSignals({
@@ -53,6 +53,20 @@ export async function start(options: StartOptions): Promise<void> {
     process.off('disconnect', requestShutdown);
     if (process.connected) process.disconnect();
   }
+}
+
+/**
+ * Loads the configuration of this process. A worker derives its own data directory, because the file may have gained one
+ * since the supervisor read it.
+ */
+function loadOwnConfig({ config, set, workers }: StartOptions): { origins: Origins; loaded: Loaded } {
+  const shared: Origins = { file: config, env, flags: set };
+  const loaded = loadConfig(shared);
+  checkDataDirectory(loaded, Number(sharing ?? workers));
+  const own = sharing === undefined ? [] : storageFlags(loaded, Number(workerIndex), Number(sharing));
+  if (own.length === 0) return { origins: shared, loaded };
+  const origins = { ...shared, flags: [...set, ...own] };
+  return { origins, loaded: loadConfig(origins) };
 }
 
 /** How long a node that is not ready yet may take to notify its peers before the process exits. */

@@ -2,6 +2,8 @@
 import * as z from 'zod';
 import { integer, text } from './fields.js';
 
+export const MAX_BOOTSTRAP = 1024;
+
 export const storage = z.strictObject({
   directory: text(
     'Data directory for durable history, relative to the configuration file. It is created if necessary and must be empty at first. If any history policy is durable, every node needs its own directory.',
@@ -11,7 +13,7 @@ export const storage = z.strictObject({
     'Number of nodes with empty data directories that must meet before a new cluster accepts durable publishes. Use 1 for a single node. It has no effect once the cluster has stored data.',
     3,
     1,
-    1024,
+    MAX_BOOTSTRAP,
     'nodes',
   ),
   coldStartSeconds: z.number().min(0).max(3600).default(30).meta({

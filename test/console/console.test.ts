@@ -17,7 +17,7 @@ const KEPT = [{ channels: ['kept.*'], presence: true }];
 /** A browser expression that counts the tables that overflow their container. */
 const CUT_OFF =
   "[...document.querySelectorAll('article:not([hidden]) .frame')].filter((f) => f.scrollWidth > f.clientWidth).length";
-const PAGES = ['overview', 'nodes', 'channels', 'connections', 'queues', 'lua', 'drops', 'events', 'live'];
+const PAGES = ['overview', 'nodes', 'channels', 'connections', 'queues', 'lua', 'drops', 'events', 'live', 'storage'];
 
 /** A script that lets clients subscribe, push to a queue and trigger errors. */
 const ENTRY = `
@@ -129,6 +129,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
       drops: 'No unexpected drops.',
       events: 'member joined',
       live: 'Not listening.',
+      storage: 'No node has a data directory.',
     };
     for (const [width, scheme] of [
       [1030, 'light'],

@@ -4,6 +4,8 @@ import type { Sibling, SiblingState } from '../../node/workers/worker-group.js';
 
 /** The environment variable that marks a process as a worker. Its value is the number of workers. */
 export const SHARING = 'LUMESH_INTERNAL_SHARING';
+/** The environment variable with a worker's index, which starts at 1. */
+export const WORKER_INDEX = 'LUMESH_INTERNAL_WORKER';
 
 /** Sent when a node is ready. `lumesh demo` and the tests also wait for it. */
 export interface Report {

@@ -16,7 +16,7 @@ import { CommandError, EXIT } from '../exit.js';
 import { onHangup, onSignals, requestShutdown } from '../signals.js';
 import { MAX_CRASHES } from './backoff.js';
 import { flagsOf } from './flags.js';
-import { type Report, SHARING, type WorkerMessage } from './ipc-messages.js';
+import { type Report, SHARING, WORKER_INDEX, type WorkerMessage } from './ipc-messages.js';
 import { WorkerSlot } from './worker-slot.js';
 
 const MAIN = packagePath('dist/main.js');
@@ -160,7 +160,7 @@ class Supervisor {
     ]);
     const file = config ? ['--config', config] : [];
     const child = fork(MAIN, ['start', ...file, ...flags], {
-      env: { ...process.env, [SHARING]: String(this.slots.length) },
+      env: { ...process.env, [SHARING]: String(this.slots.length), [WORKER_INDEX]: String(slot.index) },
     });
     slot.started(child);
     child.on('message', (message) => this.onMessage(slot, child, message as WorkerMessage));

@@ -14,13 +14,14 @@ import { lua } from './lua.js';
 import { nodes } from './nodes.js';
 import { overview } from './overview.js';
 import { queues } from './queues.js';
+import { storage } from './storage.js';
 import { mesh, POLL_INTERVAL_MS, poll } from './store.js';
 
 /**
  * Each function renders its page after every poll. The third argument is true if the user has just navigated to the
  * page.
  */
-const PAGES = { overview, nodes, channels, connections, queues, lua, drops, events, live };
+const PAGES = { overview, nodes, channels, connections, queues, lua, drops, events, live, storage };
 const NAMES = Object.keys(PAGES);
 
 let node = '';
@@ -122,7 +123,7 @@ function onKeyDown(event) {
     if (event.key === 'Escape') event.target.blur();
     return;
   }
-  document.querySelectorAll('nav a')[Number(event.key) - 1]?.click();
+  document.querySelectorAll('nav a')[[...'1234567890'].indexOf(event.key)]?.click();
   if (event.key !== '/') return;
   event.preventDefault();
   byId(currentRoute().name).querySelector('input')?.focus();

@@ -5,6 +5,7 @@ import { card, draw, element, prose, table } from './dom.js';
 import { eventRows } from './events.js';
 import { age, count, plural, rate } from './format.js';
 import { nodeTable } from './nodes.js';
+import { storageProblems } from './storage.js';
 import { mesh, stateOf, toneOf } from './store.js';
 import { pairsOf, topology } from './topology.js';
 
@@ -17,15 +18,16 @@ const MAX_PROBLEMS = 4;
 const MEMBERSHIP_EVENTS = ['dead', 'detour', 'gap'];
 
 export async function overview(root) {
-  const [links, traffic, events] = await Promise.all([
+  const [links, traffic, events, storage] = await Promise.all([
     call('/v1/links'),
     call('/v1/traffic?limit=8'),
     call('/v1/events?limit=100'),
+    call('/v1/storage'),
   ]);
   draw(
     root,
     element('h1', {}, 'Overview'),
-    health(links, events),
+    health(links, events, storage),
     element(
       'div',
       { class: 'tiles' },
@@ -46,7 +48,7 @@ export async function overview(root) {
 }
 
 /** Returns the health banner, which lists current problems or reports that all nodes are healthy. */
-function health(links, events) {
+function health(links, events, storage) {
   const unhealthy = mesh.living.filter((node) => toneOf(node) !== 'good');
   const died = mesh.gone.filter(({ state, gone }) => state === 'dead' && gone.seconds < 600);
   const lines = [
@@ -54,6 +56,7 @@ function health(links, events) {
       (node) => `${node.nodeId} is ${stateOf(node)}${node.reasons?.length ? `: ${node.reasons.join(', ')}` : ''}.`,
     ),
     ...died.map(({ nodeId, gone }) => `${nodeId} died ${age(gone.seconds)} ago: ${gone.why}.`),
+    ...storageProblems(storage),
   ];
   for (const { a, b, through } of pairsOf(links))
     if (through !== null) lines.push(`${a} and ${b} have no direct link; traffic is relayed by ${through}.`);
