@@ -126,6 +126,10 @@ export function freePort() {
   });
 }
 
+/** Returns `kinds` lists of `count` free ports. The ports are all different, because they are open at the same time. */
+export const freePorts = (kinds, count) =>
+  Promise.all(Array.from({ length: kinds }, () => Promise.all(Array.from({ length: count }, freePort))));
+
 /** Resolves when the port accepts connections. */
 export async function accepts(port) {
   for (let tries = 0; tries < 250; tries++) {

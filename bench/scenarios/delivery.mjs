@@ -1,13 +1,11 @@
 /** Throughput and latency of message delivery. */
-import { lower, quick } from '../lib/measure.mjs';
+import { lower, quick, WARM_UP_MS } from '../lib/measure.mjs';
 import { measureChannels, measureFanOut, measureLatency, onNodes } from '../lib/workloads.mjs';
 import { BARE, CENTRIFUGO, LUMESH, NATS, SOCKET_IO, WS } from '../systems/index.mjs';
 
 const SYSTEMS = [LUMESH, NATS, CENTRIFUGO];
 const COST = 'us CPU/delivery';
 const NO_RESPONSE = 'NATS does not respond to publishes.';
-const BARE_PROCESS =
-  'NATS and bare uWebSockets.js do not respond to publishes. Bare uWebSockets.js is one process without clustering, scripts or delivery counts.';
 const LARGE_BYTES = 16 * 1024;
 
 async function remoteFanOut(system) {
@@ -18,18 +16,21 @@ async function remoteFanOut(system) {
 }
 
 async function largeMessages(system) {
-  const load = { node: 1, subscribers: quick ? 10 : 100, size: LARGE_BYTES, window: 32 };
+  // The message rate is low, so the JIT compiler needs a longer warm-up.
+  const load = { node: 1, subscribers: quick ? 10 : 100, size: LARGE_BYTES, window: 32, warmUpMs: 2 * WARM_UP_MS };
   return { 'ms CPU/MB': ((await measureFanOut(system, load))[COST] / LARGE_BYTES) * 1e3 };
 }
 
 export const DELIVERY = {
   fanout: {
     title: 'Fan-out on one node',
-    description: 'One publisher sends to 500 subscribers of one channel.',
-    caveat: BARE_PROCESS,
-    systems: [...SYSTEMS, BARE],
+    description:
+      'One publisher sends to 500 subscribers of one channel. All systems have 64 messages in flight, because Socket.IO and ws build up seconds of delay with 512.',
+    caveat:
+      'Only lumesh and Centrifugo respond to publishes. Socket.IO uses its in-memory adapter. ws and bare uWebSockets.js are minimal programs without clustering, scripts or delivery counts.',
+    systems: [...SYSTEMS, SOCKET_IO, WS, BARE],
     metrics: { [COST]: lower('CPU µs per delivery') },
-    run: onNodes(1, measureFanOut),
+    run: onNodes(1, (system) => measureFanOut(system, { window: 64 })),
   },
   'fanout-remote': {
     title: 'Fan-out across two nodes',
@@ -51,8 +52,10 @@ export const DELIVERY = {
   },
   'large-messages': {
     title: 'Fan-out of 16 KB messages',
-    description: 'Node 1 publishes to 100 subscribers on node 2, with 32 messages in flight.',
-    caveat: BARE_PROCESS,
+    description:
+      'Node 1 publishes to 100 subscribers on node 2, with 32 messages in flight, after a warm-up of 4 seconds.',
+    caveat:
+      'NATS and bare uWebSockets.js do not respond to publishes. Bare uWebSockets.js is one process, so its messages do not cross nodes.',
     systems: [...SYSTEMS, BARE],
     metrics: {
       'ms CPU/MB': lower('CPU ms per MB', {
@@ -89,14 +92,5 @@ export const DELIVERY = {
     run: onNodes(2, (system) =>
       measureLatency(system, { node: 1, warmUp: quick ? 500 : 5000, messages: quick ? 200 : 1600 }),
     ),
-  },
-  'node-libraries': {
-    title: 'Node.js libraries',
-    description:
-      'One publisher sends to 500 subscribers on one node. All systems have 64 messages in flight, because the libraries build up seconds of delay with 512.',
-    caveat: 'Socket.IO uses its default in-memory adapter. Neither library responds to publishes.',
-    systems: [LUMESH, SOCKET_IO, WS],
-    metrics: { [COST]: lower('CPU µs per delivery') },
-    run: onNodes(1, (system) => measureFanOut(system, { window: 64 })),
   },
 };

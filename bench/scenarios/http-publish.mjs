@@ -20,7 +20,8 @@ async function publish(system) {
   const [path, response] = CALLS[system.name];
   const audiences = [await subscribers(system, CHANNEL, 1, 1), await subscribers(system, CHANNEL, 1, 2)];
   const load = httpLoad(system.apis[0], BODY, response, CONNECTIONS, path);
-  await sleep(WARM_UP_MS);
+  // The cost of a request falls for about 50,000 requests, until the JIT compiler has finished.
+  await sleep(3 * WARM_UP_MS);
   const servers = { cpu: () => cpuOf(system.servers) };
   const { perSecond, perCpuSecond } = await measureLoad(servers, MEASURE_MS / 1000, load.count);
   const published = await finish(load);
@@ -31,7 +32,7 @@ async function publish(system) {
 export const httpPublish = {
   title: 'HTTP publish',
   description:
-    '64 keep-alive connections publish to one channel on node 1, each with one request in flight. Nodes 2 and 3 each have one subscriber.',
+    '64 keep-alive connections publish to one channel on node 1, each with one request in flight. Nodes 2 and 3 each have one subscriber. The warm-up takes 6 seconds.',
   caveat:
     'lumesh responds when both nodes have confirmed the delivery, and Centrifugo when Redis has accepted the message. NATS has no HTTP API.',
   systems: [LUMESH, CENTRIFUGO],

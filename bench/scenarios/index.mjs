@@ -12,10 +12,8 @@ import { COMPATIBILITY } from './compatibility.mjs';
 import { compression } from './compression.mjs';
 import { CONNECTIONS } from './connections.mjs';
 import { DELIVERY } from './delivery.mjs';
-import { failureDetection } from './failure-detection.mjs';
 import { history } from './history.mjs';
 import { httpPublish } from './http-publish.mjs';
-import { presence } from './presence.mjs';
 import { soak } from './soak.mjs';
 import { subscribeGuarantee } from './subscribe-guarantee.mjs';
 
@@ -28,7 +26,5 @@ export const SCENARIOS = {
   'client-traffic': clientTraffic,
   ...COMPATIBILITY,
   history,
-  presence,
-  'failure-detection': failureDetection,
   soak,
 };

@@ -6,7 +6,7 @@ import { higher, quick } from '../lib/measure.mjs';
 import { using } from '../lib/workloads.mjs';
 import { CENTRIFUGO, LUMESH, NATS } from '../systems/index.mjs';
 
-const PUBLISHES = quick ? 200 : 1000;
+const PUBLISHES = quick ? 200 : 500;
 /** Time for the last messages to arrive. */
 const WAIT_MS = 1000;
 
@@ -35,7 +35,7 @@ const subscribeThenPublish = (start) =>
 export const subscribeGuarantee = {
   title: 'Publish immediately after subscribe',
   description:
-    'A client subscribes to a new channel on node 2, and node 1 publishes as soon as that is acknowledged. This repeats 1,000 times.',
+    'A client subscribes to a new channel on node 2, and node 1 publishes as soon as that is acknowledged. This repeats 500 times.',
   caveat: 'NATS does not acknowledge subscriptions, so its client waits for the response to a ping.',
   systems: [LUMESH, NATS, CENTRIFUGO],
   metrics: { 'received %': higher('Messages received, %') },

@@ -1,13 +1,14 @@
 /** The systems under test. `start(nodes)` starts one, and `version()` returns null if it is not installed. */
 import { packageVersion } from '../lib/programs.mjs';
 import { startBare, startWs } from './bare.mjs';
-import { centrifugoVersion, startCentrifugo } from './centrifugo.mjs';
+import { centrifugoVersion, startCentrifugeAdapter, startCentrifugo } from './centrifugo.mjs';
 import { startLumesh } from './lumesh.mjs';
 import { natsVersion, startNats } from './nats.mjs';
 import { redisVersion, startRedis, startRedisAdapter } from './redis.mjs';
 import { startSocketio } from './socketio.mjs';
 
 export const LUMESH = { name: 'lumesh', start: (nodes) => startLumesh(nodes) };
+export const CENTRIFUGE_ADAPTER = { name: 'lumesh', start: startCentrifugeAdapter };
 export const REDIS_ADAPTER = { name: 'lumesh', start: startRedisAdapter };
 
 export const NATS = { name: 'NATS', start: startNats, version: natsVersion };

@@ -1,73 +1,76 @@
 /** Starts real lumesh nodes with the default Lua script. Publishers use the WebSocket API. */
 import { fileURLToPath } from 'node:url';
 import { RawClient, textFrame } from '../clients/websocket.mjs';
-import { accepts, freePort, startProgram } from '../lib/process.mjs';
+import { accepts, freePorts, startProgram } from '../lib/process.mjs';
 
 const MAIN = process.env.BENCH_MAIN ?? fileURLToPath(new URL('../../dist/main.js', import.meta.url));
 const FOLDER = fileURLToPath(new URL('../..', import.meta.url));
 
 /**
- * Starts a cluster and resolves when it is ready. `settings` are passed with `--set`, and `server` extends the client
- * listener's settings.
+ * Starts a cluster and resolves when it is ready. `settings` are passed with `--set`, and can be a function of the node's
+ * number. `server` extends the client listener's settings.
  */
 export async function startLumesh(count = 1, settings = {}, server = {}) {
-  const seeds = [];
+  const [peers, apis, grpcs, redis, clients] = await freePorts(5, count);
+  const settingsOf = (node) => ({
+    'node.id': `bench-${node + 1}`,
+    'cluster.port': peers[node],
+    'cluster.seeds': count > 1 ? peers.map((port) => `127.0.0.1:${port}`).join(',') : '',
+    'cluster.profile': 'local',
+    'api.port': apis[node],
+    'api.grpcPort': grpcs[node],
+    'api.redisPort': redis[node],
+    servers: JSON.stringify([{ port: clients[node], bind: '127.0.0.1', maxBackpressureBytes: 64 << 20, ...server }]),
+    'logging.level': 'warn',
+    drainSeconds: 0,
+    ...(typeof settings === 'function' ? settings(node) : settings),
+  });
   const servers = [];
-  const clients = [];
-  const apis = [];
-  const grpcs = [];
-  const redises = [];
-  for (let i = 0; i < count; i++) {
-    const [peers, api, grpc, redis, client] = await Promise.all(Array.from({ length: 5 }, () => freePort()));
-    const all = {
-      'node.id': `bench-${i + 1}`,
-      'cluster.port': peers,
-      'cluster.seeds': seeds.join(','),
-      'cluster.profile': 'local',
-      'api.port': api,
-      'api.grpcPort': grpc,
-      'api.redisPort': redis,
-      servers: JSON.stringify([{ port: client, bind: '127.0.0.1', maxBackpressureBytes: 64 << 20, ...server }]),
-      'logging.level': 'warn',
-      drainSeconds: 0,
-      ...settings,
-    };
-    const sets = Object.entries(all)
-      .filter(([, value]) => value !== '')
-      .flatMap(([key, value]) => ['--set', `${key}=${value}`]);
-    const nodeArgs = process.env.BENCH_NODE_ARGS?.split(' ') ?? [];
-    servers.push(await startProgram(process.execPath, [...nodeArgs, MAIN, 'start', ...sets], null, { cwd: FOLDER }));
-    await ready(api);
+  const start = async () => {
+    for (let node = 0; node < count; node++) servers[node] = await launch(settingsOf(node));
+    for (const api of apis) await ready(api, count);
     // The client port opens shortly after the node reports ready.
-    await accepts(client);
-    seeds.push(`127.0.0.1:${peers}`);
-    clients.push(client);
-    apis.push(api);
-    grpcs.push(grpc);
-    redises.push(redis);
-  }
+    for (const port of clients) await accepts(port);
+  };
+  await start();
   return {
     name: 'lumesh',
     servers,
     apis,
     grpcs,
     /** Ports of the Redis listeners. */
-    redis: redises,
+    redis,
     address: (node = 0) => ({ port: clients[node % count] }),
     subscribe: (client, channel) => subscribeAll(client, [channel]),
     subscribeAll,
     publisher: (node = 0, options) => openPublisher(apis[node % count], options),
     stop: () => Promise.all(servers.map((server) => server.stop())),
+    /** Starts a stopped cluster again, with the same ports and settings. */
+    restart: start,
   };
 }
 
-async function ready(api) {
-  for (let tries = 0; tries < 400; tries++) {
+function launch(settings) {
+  const sets = Object.entries(settings)
+    .filter(([, value]) => value !== '')
+    .flatMap(([key, value]) => ['--set', `${key}=${value}`]);
+  const nodeArgs = process.env.BENCH_NODE_ARGS?.split(' ') ?? [];
+  return startProgram(process.execPath, [...nodeArgs, MAIN, 'start', ...sets], null, { cwd: FOLDER });
+}
+
+/** Waits until a node is ready and knows at least `members` members. */
+async function ready(api, members) {
+  for (let tries = 0; tries < 1200; tries++) {
     const response = await fetch(`http://127.0.0.1:${api}/readyz`).catch(() => null);
-    if (response?.status === 200) return;
+    if (response?.status === 200 && (members === 1 || (await countMembers(api)) >= members)) return;
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
   throw new Error(`the node with API port ${api} did not become ready`);
+}
+
+async function countMembers(api) {
+  const { r } = await (await fetch(`http://127.0.0.1:${api}/v1/nodes`)).json();
+  return r.length;
 }
 
 /** Sends one subscribe message per channel without waiting, and resolves when all are acknowledged. */

@@ -4,45 +4,41 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { BINARY, frame } from '../clients/websocket.mjs';
 import { sleep } from '../lib/fanout.mjs';
-import { freePort, startProgram, temporaryFolder } from '../lib/process.mjs';
+import { freePorts, startProgram, temporaryFolder } from '../lib/process.mjs';
 import { NATS_SERVER, programVersion } from '../lib/programs.mjs';
 
 export const natsVersion = () => programVersion('NATS', NATS_SERVER, '--version');
 
 /** With `jetStream`, each node stores streams on disk and syncs every write. */
 export async function startNats(count = 1, { jetStream = false } = {}) {
-  const nodes = [];
-  for (let i = 0; i < count; i++) {
-    const [port, web, cluster, monitor] = await Promise.all(Array.from({ length: 4 }, () => freePort()));
-    nodes.push({ port, web, cluster, monitor });
-  }
-  const routes = nodes.map(({ cluster }) => `nats://127.0.0.1:${cluster}`).join(', ');
+  const [ports, webs, clusters, monitors] = await freePorts(4, count);
+  const routes = clusters.map((port) => `nats://127.0.0.1:${port}`).join(', ');
   const servers = [];
-  for (const [i, { port, web, cluster, monitor }] of nodes.entries()) {
+  for (let i = 0; i < count; i++) {
     const folder = temporaryFolder();
     const file = join(folder, 'nats.conf');
     writeFileSync(
       file,
       `server_name: n${i}
-listen: 127.0.0.1:${port}
-http: 127.0.0.1:${monitor}
+listen: 127.0.0.1:${ports[i]}
+http: 127.0.0.1:${monitors[i]}
 max_pending: 67108864
-websocket { host: 127.0.0.1, port: ${web}, no_tls: true, compression: false }
-${count > 1 ? `cluster { name: bench, host: 127.0.0.1, port: ${cluster}, routes: [${routes}] }` : ''}
+websocket { host: 127.0.0.1, port: ${webs[i]}, no_tls: true, compression: false }
+${count > 1 ? `cluster { name: bench, host: 127.0.0.1, port: ${clusters[i]}, routes: [${routes}] }` : ''}
 ${jetStream ? `jetstream { store_dir: "${folder}", sync_interval: always }` : ''}
 `,
     );
     servers.push(await startProgram(NATS_SERVER, ['-c', file], (output) => output.includes('Server is ready')));
   }
-  for (const { monitor } of nodes) await awaitRoutes(monitor, (count - 1) * ROUTES_PER_PEER);
+  for (const monitor of monitors) await awaitRoutes(monitor, (count - 1) * ROUTES_PER_PEER);
   return {
     name: 'NATS',
     servers,
-    ports: nodes.map(({ port }) => port),
-    address: (node = 0) => ({ port: nodes[node % count].web }),
+    ports,
+    address: (node = 0) => ({ port: webs[node % count] }),
     subscribe: (client, channel) => subscribeAll(client, [channel]),
     subscribeAll,
-    publisher: (node = 0) => openPublisher(nodes[node % count].port),
+    publisher: (node = 0) => openPublisher(ports[node % count]),
     stop: () => Promise.all(servers.map((server) => server.stop())),
   };
 }
