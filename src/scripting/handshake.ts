@@ -12,13 +12,12 @@ export const REJECTED_BY_ERROR: HandshakeDecision = { accept: false, status: 500
 /** Pushes the `headers` and `server` tables. */
 export function pushUpgrade(stack: Stack, L: number, request: HandshakeRequest): void {
   pushHeaders(stack, L, request.headers);
-  pushRecord(stack, L, {
-    Method: request.method,
-    RequestUri: request.requestUri,
-    ServerProtocol: request.serverProtocol,
-    Host: request.host,
-    RemoteAddr: request.remoteAddress,
-  });
+  stack.createTable(L, 0, 8);
+  setText(stack, L, 'Method', request.method);
+  setText(stack, L, 'RequestUri', request.requestUri);
+  setText(stack, L, 'ServerProtocol', request.serverProtocol);
+  setText(stack, L, 'Host', request.host);
+  setText(stack, L, 'RemoteAddr', request.remoteAddress);
 }
 
 /**
@@ -31,7 +30,8 @@ export function pushHeaders(stack: Stack, L: number, headers: HandshakeRequest['
     const before = joined.get(name);
     joined.set(name, before === undefined ? value : `${before}${name === 'cookie' ? ';' : ','} ${value}`);
   }
-  pushRecord(stack, L, Object.fromEntries([...joined].map(([name, value]) => [headerName(name), value])));
+  stack.createTable(L, 0, joined.size);
+  for (const [name, value] of joined) setText(stack, L, headerName(name), value);
 }
 
 /** Returns the `__index` metamethod that makes header lookups case-insensitive. */
@@ -43,12 +43,10 @@ export function findHeader(stack: Stack): HostFunction {
   };
 }
 
-function pushRecord(stack: Stack, L: number, record: Readonly<Record<string, string>>): void {
-  stack.createTable(L, 0, 8);
-  for (const [name, value] of Object.entries(record)) {
-    stack.pushText(L, value);
-    stack.setField(L, name);
-  }
+/** Sets a field of the table at the top of the stack. */
+function setText(stack: Stack, L: number, name: string, value: string): void {
+  stack.pushText(L, value);
+  stack.setField(L, name);
 }
 
 /**
@@ -91,8 +89,8 @@ function readSubprotocol(
   return `on_handshake chose the subprotocol ${protocol}, which the client did not offer`;
 }
 
-/** Header names whose conventional spelling differs from capitalizing the first letter of each word. */
-const IRREGULAR_NAMES: ReadonlyMap<string, string> = new Map(
+/** Header names with an irregular spelling, and those in most upgrade requests, for which a lookup is faster. */
+const KNOWN_NAMES: ReadonlyMap<string, string> = new Map(
   [
     'Sec-WebSocket-Accept',
     'Sec-WebSocket-Extensions',
@@ -103,10 +101,12 @@ const IRREGULAR_NAMES: ReadonlyMap<string, string> = new Map(
     'ETag',
     'TE',
     'WWW-Authenticate',
+    ...['Host', 'Connection', 'Upgrade', 'Origin', 'User-Agent', 'Cookie', 'Authorization'],
+    ...['Accept-Encoding', 'Accept-Language', 'Cache-Control', 'Pragma'],
   ].map((name) => [name.toLowerCase(), name]),
 );
 
 /** Restores the conventional capitalization of a lowercase header name, such as `User-Agent`. */
 export function headerName(lowerCase: string): string {
-  return IRREGULAR_NAMES.get(lowerCase) ?? lowerCase.replace(/(?<=^|-)[a-z]/g, (letter) => letter.toUpperCase());
+  return KNOWN_NAMES.get(lowerCase) ?? lowerCase.replace(/(?<=^|-)[a-z]/g, (letter) => letter.toUpperCase());
 }
