@@ -108,6 +108,10 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     what: 'A client was disconnected because a message exceeded `maxPayloadBytes`.',
     cure: 'Raise `maxPayloadBytes`, or send smaller messages.',
   },
+  inflated_burst: {
+    what: 'A client was disconnected because the compressed messages that it sent at once inflated to more than 16 MiB.',
+    cure: 'Make the client wait for responses before it sends more.',
+  },
   packet_too_large: {
     what: 'A TCP client was disconnected because a packet exceeded `maxPayloadBytes`.',
     cure: 'Raise `maxPayloadBytes`, or send smaller packets.',

@@ -292,7 +292,7 @@ export class WebSocketConnection
 
   /** Closes immediately, even if a close is already scheduled, or the library would inflate the rest of this read. */
   private rejectBurst(): void {
-    if (this.isOpen) this.shared.recordClientDrop('too_large', this);
+    if (this.isOpen) this.shared.recordClientDrop('inflated_burst', this);
     this.end(INFLATED_BURST);
     this.finish(this.closeReason ?? INFLATED_BURST);
   }

@@ -93,7 +93,7 @@ t.test('Compression: closes a client whose small frames inflate to more than 16 
   socketOf(client).write(Buffer.concat(Array(300).fill(frame(COMPRESSED_TEXT, [...deflated]))));
   t.strictSame(await client.closed, { code: 1008, reason: 'too much compressed data at once' });
   t.equal(handled, 256);
-  t.equal(counts.get('drops_total:too_large'), 1);
+  t.equal(counts.get('drops_total:inflated_burst'), 1);
 });
 
 t.test('Compression: closes a client that sends corrupt data, or compressed data without negotiating', async (t) => {
