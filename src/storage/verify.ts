@@ -1,4 +1,5 @@
 /** Verifies and summarizes the data directory of a stopped node, without changing it. */
+import { existsSync } from 'node:fs';
 import { mkdtemp, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -32,6 +33,17 @@ export interface Verification {
   /** The paths of earlier damaged stores, and of files with discarded messages. */
   readonly damagedStores: readonly string[];
   readonly setAsideFiles: readonly string[];
+}
+
+/** Returns the subdirectories in which the workers of `--workers` keep their stores, or else the directory itself. */
+export async function storesIn(directory: string): Promise<string[]> {
+  // `verifyStore` reports why a directory cannot be read.
+  const names = await namesIn(directory).catch((): string[] => []);
+  if (names.includes(NAMES.format)) return [directory];
+  const stores: string[] = [];
+  for (const path of names.map((name) => join(directory, name)))
+    if (await holdsStore(path).catch(() => existsSync(join(path, NAMES.format)))) stores.push(path);
+  return stores.length > 0 ? stores : [directory];
 }
 
 /** Rejects with a StorageError if the store at the absolute path cannot be read. */

@@ -11,7 +11,7 @@ import type {
   StoreBatch,
   StoreRecord,
 } from '../../src/core/history/durable/store.js';
-import type { LogFields } from '../../src/core/ports.js';
+import type { Log, LogFields } from '../../src/core/ports.js';
 import type { LevelStore } from '../../src/storage/level-store.js';
 import { openStore } from '../../src/storage/open-store.js';
 
@@ -44,11 +44,15 @@ export interface LogLine extends LogFields {
   readonly message: string;
 }
 
+export function logTo(lines: LogLine[]): Log {
+  const at = (level: string) => (message: string, fields?: LogFields) => void lines.push({ ...fields, level, message });
+  return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
+}
+
 /** Opens a real store. Its log lines are appended to `lines`. */
 export function open(directory: string, lines: LogLine[] = [], minFreeBytes = 1): Promise<LevelStore> {
-  const at = (level: string) => (message: string, fields?: LogFields) => void lines.push({ ...fields, level, message });
-  const log = { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
-  return openStore({ directory, minFreeBytes, log, meter: { count: () => undefined, observe: () => undefined } });
+  const meter = { count: () => undefined, observe: () => undefined };
+  return openStore({ directory, minFreeBytes, log: logTo(lines), meter });
 }
 
 /** Opens a store, reads it and closes it. */

@@ -1,0 +1,47 @@
+/** A child process for open.test.ts, which sets its resource limits. It prints its results as JSON. */
+import { closeSync, openSync } from 'node:fs';
+import { entry, Model, open, write } from './stores.js';
+
+const [action, directory] = process.argv.slice(2);
+
+/** Opens the store with more and more free descriptors, and returns the error of each attempt until one succeeds. */
+async function openWithFewDescriptors(): Promise<string[]> {
+  const taken: number[] = [];
+  const errors: string[] = [];
+  try {
+    for (;;) taken.push(openSync('/dev/null', 'r'));
+  } catch {
+    // All descriptors are now in use.
+  }
+  for (const descriptor of taken) {
+    const store = await open(directory).catch((error: Error) => void errors.push(error.message));
+    if (store) {
+      await store.close();
+      break;
+    }
+    closeSync(descriptor);
+  }
+  return errors;
+}
+
+/** Writes until a write fails, and returns the number of batches that were acknowledged. */
+async function writeUntilFailure(): Promise<object> {
+  const store = await open(directory);
+  const model = new Model();
+  let acknowledged = 0;
+  for (;;) {
+    await Promise.race([write(store, model.batch([entry(acknowledged, new Uint8Array(10_000))])), store.failed]);
+    if (store.failure !== null) break;
+    acknowledged++;
+  }
+  await store.close();
+  return { acknowledged, error: store.failure.message };
+}
+
+const actions: Record<string, () => Promise<unknown>> = {
+  descriptors: openWithFewDescriptors,
+  write: writeUntilFailure,
+  open: () => open(directory).catch((error: Error) => error.message),
+};
+const output = process.stdout;
+output.write(JSON.stringify(await actions[action]()));

@@ -1,0 +1,150 @@
+/** Checks that a directory which cannot be used causes a clear error, is not mistaken for damage and loses nothing. */
+import { execFile } from 'node:child_process';
+import { chmodSync, mkdirSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import t, { type Test } from 'tap';
+import { numberFileText } from '../../src/storage/files.js';
+import { verifyStore } from '../../src/storage/verify.js';
+import { NODE } from '../program.js';
+import { entry, filesIn, fingerprint, Model, open, reopen, temporaryDirectory, write } from './stores.js';
+
+/** Creates a store with a table and a log, and returns a function that checks that it is intact. */
+async function populate(t: Test) {
+  const directory = temporaryDirectory(t);
+  const model = new Model();
+  for (const offset of [1, 2]) {
+    const store = await open(directory);
+    await write(store, model.batch([entry(offset, new Uint8Array(5000))]));
+    await store.close();
+  }
+  const checkIntact = async () => t.strictSame(await reopen(directory), { wasDamaged: false, records: model.contents });
+  return { directory, checkIntact };
+}
+
+const outsideLock = (name: string): boolean => !name.startsWith('lumesh.lock/');
+
+/** Runs limited-process.ts with a resource limit. */
+async function runLimited(limit: string, action: string, directory: string) {
+  const script = join(NODE, '../test/storage/limited-process.js');
+  const args = ['-c', `ulimit ${limit} && exec "$@"`, 'sh', NODE, script, action, directory];
+  return JSON.parse((await promisify(execFile)('sh', args)).stdout);
+}
+
+/** Runs `action` as a user to whom file permissions apply. */
+async function withoutRoot(action: () => Promise<unknown>): Promise<void> {
+  const isRoot = process.geteuid?.() === 0;
+  if (isRoot) process.seteuid?.(65_534);
+  await action().finally(() => isRoot && process.seteuid?.(0));
+}
+
+function chmodAll(directory: string, files: number, directories: number): void {
+  for (const name of ['', ...readdirSync(directory, { recursive: true, encoding: 'utf8' })]) {
+    const path = join(directory, name);
+    chmodSync(path, statSync(path).isDirectory() ? directories : files);
+  }
+}
+
+t.test('Data directory: is created with its parents and is private', async (t) => {
+  const directory = join(temporaryDirectory(t), 'a/b');
+  t.strictSame(await reopen(directory), { wasDamaged: false, records: [] });
+  t.equal(statSync(directory).mode & 0o777, 0o700);
+});
+
+t.test('Data directory: counts as empty with lost+found, dot files or an interrupted creation', async (t) => {
+  const directory = temporaryDirectory(t);
+  mkdirSync(join(directory, 'lost+found'));
+  writeFileSync(join(directory, '.keep'), '');
+  t.strictSame(await reopen(directory), { wasDamaged: false, records: [] });
+  rmSync(join(directory, 'lumesh.format'));
+  writeFileSync(join(directory, 'lumesh.format.new'), 'lumesh sto');
+  t.strictSame(await reopen(directory), { wasDamaged: false, records: [] });
+});
+
+t.test('Data directory: is refused and left untouched if it holds unrelated files', async (t) => {
+  const directory = temporaryDirectory(t);
+  mkdirSync(join(directory, 'db'));
+  writeFileSync(join(directory, 'db/schema.sql'), 'create table orders;');
+  await t.rejects(open(directory), {
+    message: `cannot open ${directory} (storage.directory): it contains "db" but no lumesh store; use an empty directory or the data directory of a node`,
+  });
+  t.strictSame(readdirSync(directory, { recursive: true }), ['db', 'db/schema.sql']);
+  await t.rejects(open(join(directory, 'db/schema.sql')), /ENOTDIR/);
+});
+
+t.test('Data directory: is refused and left untouched if it has a newer format', async (t) => {
+  const { directory } = await populate(t);
+  writeFileSync(join(directory, 'lumesh.format'), numberFileText('lumesh storage format', 2));
+  rmSync(join(directory, 'lumesh.lock'), { recursive: true });
+  const before = fingerprint(directory);
+  const error = /it has storage format 2, but this release reads only format 1; run a newer release/;
+  await t.rejects(open(directory), error);
+  await t.rejects(verifyStore(directory), error);
+  t.strictSame(fingerprint(directory), before);
+});
+
+t.test('Data directory: stays locked after a second attempt in the same process, by any path', async (t) => {
+  const { directory, checkIntact } = await populate(t);
+  const alias = join(temporaryDirectory(t), 'alias');
+  symlinkSync(directory, alias);
+  const store = await open(directory);
+  const before = fingerprint(directory, outsideLock);
+  await t.rejects(open(alias), /it is in use by a running node/);
+  await t.rejects(verifyStore(directory), /it is in use by a running node/);
+  t.match(await runLimited('-n 256', 'open', directory), /it is in use by a running node/);
+  t.strictSame(fingerprint(directory, outsideLock), before);
+  await store.close();
+  await checkIntact();
+});
+
+t.test('Data directory: an unreadable file is an error, not damage', async (t) => {
+  const { directory, checkIntact } = await populate(t);
+  const before = fingerprint(directory, outsideLock);
+  for (const name of filesIn(directory).filter((one) => outsideLock(one) && !/LOCK|LOG/.test(one))) {
+    chmodAll(directory, 0o666, 0o777);
+    chmodSync(join(directory, name), 0);
+    await withoutRoot(() => t.rejects(open(directory), /EACCES.*give this user read and write access/, name));
+  }
+  chmodAll(directory, 0o666, 0o777);
+  t.strictSame(fingerprint(directory, outsideLock), before);
+  await checkIntact();
+});
+
+t.test('Data directory: cannot be opened but can be verified if it is read-only', async (t) => {
+  const { directory, checkIntact } = await populate(t);
+  chmodAll(directory, 0o444, 0o555);
+  await withoutRoot(async () => {
+    await t.rejects(open(directory), /give this user read and write access/);
+    t.match(await verifyStore(directory), { damage: null, wasLocked: false, summary: { messages: 2 } });
+  });
+  chmodAll(directory, 0o644, 0o755);
+  await checkIntact();
+});
+
+t.test('Data directory: a lack of file descriptors at any step is an error, not damage', async (t) => {
+  const { directory, checkIntact } = await populate(t);
+  const errors: string[] = await runLimited('-n 64', 'descriptors', directory);
+  t.ok(errors.length > 5);
+  t.strictSame(
+    errors.filter((error) => !error.endsWith('raise the open-file limit with ulimit -n')),
+    [],
+  );
+  await checkIntact();
+});
+
+t.test('Data directory: a write error during recovery is an error, not damage', async (t) => {
+  const { directory, checkIntact } = await populate(t);
+  const before = fingerprint(directory, outsideLock);
+  t.match(await runLimited('-f 2', 'open', directory), /^cannot open .*File too large/);
+  t.strictSame(fingerprint(directory, outsideLock), before);
+  await checkIntact();
+});
+
+t.test('Data directory: a write that fails halfway is not acknowledged, and earlier ones remain', async (t) => {
+  const directory = temporaryDirectory(t);
+  const { acknowledged, error } = await runLimited('-f 200', 'write', directory);
+  t.match(error, /^cannot write to .*File too large/);
+  t.ok(acknowledged > 5);
+  const { wasDamaged, records } = await reopen(directory);
+  t.strictSame([wasDamaged, records.length], [false, acknowledged]);
+});
