@@ -287,6 +287,13 @@ function storage(root: Command): void {
     .argument('<node>', 'node name, as listed by lumesh storage status')
     .option('--yes', 'do not ask for confirmation')
     .action(async (node, options) => (await import('./storage-commands.js')).forget(options, node, print, printError));
+  group
+    .command('verify')
+    .description("check a stopped node's data directory for damage, without changing it")
+    .argument('[directory]', 'data directory (default: storage.directory of the configuration)')
+    .option('--config <file>', 'YAML configuration file (default: LUMESH_CONFIG, or ./lumesh.yaml if it exists)')
+    .option('--json', 'print JSON')
+    .action(async (given, options) => (await import('./storage-verify.js')).verifyStorage(given, options, print));
 }
 
 function withTlsOptions(command: Command): Command {

@@ -1,0 +1,50 @@
+/** Runs `lumesh storage verify` as a user does. */
+import { execFile } from 'node:child_process';
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { MAIN, NODE } from '../program.js';
+import { entry, fingerprint, Model, open, temporaryDirectory, write } from './stores.js';
+
+function verify(...args: string[]): Promise<{ code: unknown; stdout: string; stderr: string }> {
+  return new Promise((resolve) =>
+    execFile(NODE, [MAIN, 'storage', 'verify', ...args], (error, stdout, stderr) =>
+      resolve({ code: error?.code ?? 0, stdout, stderr }),
+    ),
+  );
+}
+
+async function populate(directory: string) {
+  const store = await open(directory);
+  const node = { kind: 'node', nodeId: 'node-1', diskId: 'd1', replacesDamaged: false, rosters: null } as const;
+  await write(store, new Model().batch([node, entry(1, 'abc'), entry(2, 'de')]));
+  return store;
+}
+
+t.test('storage verify: refuses a directory in use, and then summarizes it without changing it', async (t) => {
+  const folder = temporaryDirectory(t);
+  const [directory, config] = [join(folder, 'data'), join(folder, 'lumesh.yaml')];
+  writeFileSync(config, 'storage: { directory: data }');
+  const store = await populate(directory);
+  t.match(await verify(directory), { code: 2, stderr: /cannot verify .*data: it is in use by a running node/ });
+  await store.close();
+  const before = fingerprint(directory);
+  t.match(await verify('--config', config), {
+    code: 0,
+    stdout: /data is intact\n +Format +1\n +Node +node-1\n.* Messages +2\n +Payload bytes +5\n$/s,
+  });
+  t.strictSame(fingerprint(directory), before);
+});
+
+t.test('storage verify: checks the store of each worker, and fails if one is damaged', async (t) => {
+  const directory = temporaryDirectory(t);
+  for (const name of ['worker-1', 'worker-2']) await (await populate(join(directory, name))).close();
+  rmSync(join(directory, 'worker-2/db/CURRENT'));
+  const { code, stdout } = await verify(directory, '--json');
+  t.equal(code, 1);
+  t.match(JSON.parse(stdout).stores, [{ damage: null, summary: { messages: 2 } }, { damage: 'db/CURRENT is missing' }]);
+});
+
+t.test('storage verify: a directory without a store is an error', async (t) => {
+  t.match(await verify(join(temporaryDirectory(t), 'missing')), { code: 2, stderr: /holds no lumesh store/ });
+});
