@@ -86,6 +86,8 @@ function idAt(bytes: Buffer, at: number): number | null | undefined {
 
 /** The response buffer. It fits the longest response, with two counts and an ID of 16 digits each. */
 const scratch = new Uint8Array(96);
+/** The prefixes of `scratch`, by length. */
+const views = Array.from({ length: scratch.length + 1 }, (_, length) => scratch.subarray(0, length));
 const PREFIX = '{"E":null,"r":{"s":';
 
 let written = { success: -1, fail: -1, end: 0 };
@@ -100,7 +102,7 @@ export function encodePublishResponse(success: number, fail: number, id: number)
   }
   const end = putDigits(written.end, id);
   scratch[end] = 0x7d;
-  return scratch.subarray(0, end + 1);
+  return views[end + 1];
 }
 
 function putText(at: number, ascii: string): number {

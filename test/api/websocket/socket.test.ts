@@ -59,6 +59,29 @@ t.test('ServerWebSocket: closes exactly at the idle timeout if the ping is not a
   await closed;
 });
 
+t.test('ServerWebSocket: frames short and long messages in order, by their length in bytes', async (t) => {
+  const written: Buffer[] = [];
+  const socket = new Duplex({ read() {}, write: (bytes, _encoding, done) => done(void written.push(bytes)) });
+  const { webSocket, start } = webSocketOn(socket);
+  start();
+  written.length = 0;
+  const texts = ['', 'x'.repeat(125), 'x'.repeat(126), `${'é'.repeat(62)}x`, 'é'.repeat(63), '€'.repeat(125), 'end'];
+  const expected = (first: number, text: string): Buffer => {
+    const size = Buffer.byteLength(text);
+    const header = size < 126 ? [first, size] : [first, 126, size >> 8, size & 0xff];
+    return Buffer.concat([Buffer.from(header), Buffer.from(text)]);
+  };
+  webSocket.cork(() => {
+    for (const text of texts) {
+      webSocket.send(text, false);
+      webSocket.send(Buffer.from(text), false);
+      webSocket.send(Buffer.from(text), true);
+    }
+  });
+  const frames = texts.flatMap((text) => [expected(0x81, text), expected(0x81, text), expected(0x82, text)]);
+  t.strictSame(written, [Buffer.concat(frames)]);
+});
+
 t.test('ServerWebSocket: pauses the socket while it waits for the scheduler', async (t) => {
   const socket = nullSocket();
   const got: string[] = [];
