@@ -76,6 +76,8 @@ export class Client implements CommandClient, Schedulable, InboundSource {
   private command: Command | undefined;
   /** All complete requests have been handled, so the client needs more input. */
   private needsInput = true;
+  /** The last time slice ended before all requests that were ready had run. */
+  private hasMore = false;
   private isClosed = false;
   private isDeferred = false;
   /** No further requests will run. In contrast, `isInputEnded` still lets the received requests run. */
@@ -142,6 +144,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
    */
   private defer(): void {
     this.isDeferred = true;
+    this.context.outputs.expectMore();
     setImmediate(() => {
       this.isDeferred = false;
       this.schedule();
@@ -208,12 +211,14 @@ export class Client implements CommandClient, Schedulable, InboundSource {
 
   /** Runs the next batch of requests. Returns true if more may be ready. */
   runSlice(): boolean {
-    for (let taken = 0; taken < REQUESTS_PER_SLICE; taken++) if (!this.runNext()) return false;
-    return true;
+    this.hasMore = true;
+    for (let taken = 0; taken < REQUESTS_PER_SLICE && this.hasMore; taken++) this.hasMore = this.runNext();
+    return this.hasMore;
   }
 
   endSlice(): void {
     if (this.isClosed || this.isClosing) return;
+    if (this.hasMore) this.context.outputs.expectMore();
     if (!this.needsInput) this.readAhead();
     if (this.needsInput) this.socket.resume();
     else this.socket.pause();

@@ -1,5 +1,5 @@
 /**
- * Client output, limited in size and written once per event-loop iteration. Subscribers of one channel usually receive
+ * Client output, limited in size and written at most once per event-loop iteration. Subscribers of one channel usually receive
  * the same bytes, which are concatenated once for all of them.
  */
 import type { Socket } from 'node:net';
@@ -18,6 +18,10 @@ interface Row {
   joined: Uint8Array | null;
 }
 
+/** Limits on the output that waits for a pipelining client's next time slice. */
+const MAX_DELAY_MS = 10;
+const MAX_DELAYED_BYTES = 64 * 1024;
+
 const NOTHING = new Uint8Array(0);
 /** The initial row of every output. */
 const EMPTY: Row = { before: 0, piece: NOTHING, bytes: 0, extension: 0, joined: null };
@@ -29,12 +33,31 @@ const EMPTY: Row = { before: 0, piece: NOTHING, bytes: 0, extension: 0, joined: 
 export class OutputBatcher {
   private rows: Row[] = [{ ...EMPTY }];
   private written: OutputBuffer[] = [];
+  /** The total size of the distinct pieces in `rows`, which no client's pending output exceeds. */
+  private pieceBytes = 0;
+  private isMoreExpected = false;
+  private lastFlushMs = 0;
+  /** The time after which the pending output is written even if more is expected. */
+  private flushBy = 0;
 
-  constructor(readonly budget: Pick<SharedBudget, 'recordWrite'>) {}
+  constructor(
+    readonly budget: Pick<SharedBudget, 'recordWrite'>,
+    private readonly now = (): number => performance.now(),
+  ) {}
 
   /** Schedules a flush of `output` at the end of this event-loop iteration. */
   add(output: OutputBuffer): void {
-    if (this.written.push(output) === 1) setImmediate(this.flush);
+    if (this.written.push(output) > 1) return;
+    this.flushBy = this.now() + Math.min(this.lastFlushMs, MAX_DELAY_MS);
+    setImmediate(this.flush);
+  }
+
+  /**
+   * Reports that a client has requests that will run in the next time slice. Writing to hundreds of subscribers takes
+   * longer than a slice, so the flush then waits for further slices, but no longer than the previous flush took.
+   */
+  expectMore(): void {
+    if (this.written.length > 0) this.isMoreExpected = true;
   }
 
   /** Returns the row that extends `row` with `piece`. */
@@ -43,6 +66,7 @@ export class OutputBatcher {
     const { extension: longer, bytes } = rows[row];
     if (longer !== 0 && rows[longer].piece === piece) return longer;
     rows[row].extension = rows.length;
+    this.pieceBytes += piece.length;
     return rows.push({ before: row, piece, bytes: bytes + piece.length, extension: 0, joined: null }) - 1;
   }
 
@@ -62,10 +86,17 @@ export class OutputBatcher {
   }
 
   private readonly flush = (): void => {
+    const start = this.now();
+    const wait = this.isMoreExpected && start < this.flushBy && this.pieceBytes < MAX_DELAYED_BYTES;
+    this.isMoreExpected = false;
+    if (wait) return void setImmediate(this.flush);
     const { written } = this;
     this.written = [];
     for (const output of written) output.flush();
-    if (this.written.length === 0) this.rows = [{ ...EMPTY }];
+    this.lastFlushMs = this.now() - start;
+    if (this.written.length > 0) return;
+    this.rows = [{ ...EMPTY }];
+    this.pieceBytes = 0;
   };
 }
 
