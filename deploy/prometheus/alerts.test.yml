@@ -108,3 +108,28 @@ tests:
         eval_time: 10m
         exp_alerts:
           - exp_annotations: { summary: "Nodes disagree about cluster membership; check for a network partition or a one-way link" }
+
+  - name: the storage alerts fire only for the failing node
+    interval: 15s
+    input_series:
+      - { series: 'lumesh_storage_waiting{instance="a"}', values: "0x60" }
+      - { series: 'lumesh_storage_waiting{instance="b"}', values: "1x60" }
+      - { series: 'lumesh_storage_full{instance="a"}', values: "0x60" }
+      - { series: 'lumesh_storage_full{instance="b"}', values: "1x60" }
+      - { series: 'lumesh_storage_free_bytes{instance="a"}', values: "9000000000x60" }
+      - { series: 'lumesh_storage_free_bytes{instance="b"}', values: "5x60" }
+      - { series: 'lumesh_storage_damaged{instance="a"}', values: "0x60" }
+      - { series: 'lumesh_storage_damaged{instance="b"}', values: "1x60" }
+    alert_rule_test:
+      - alertname: LumeshStorageWaiting
+        eval_time: 10m
+        exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: b has durable channels that wait } }]
+      - alertname: LumeshStorageFull
+        eval_time: 10m
+        exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: b has no room for durable messages } }]
+      - alertname: LumeshStorageDiskLow
+        eval_time: 10m
+        exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: b has less than 1 GiB of free disk space } }]
+      - alertname: LumeshStorageDamaged
+        eval_time: 10m
+        exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: b found a damaged store at startup } }]

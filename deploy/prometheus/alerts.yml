@@ -66,3 +66,23 @@ groups:
         expr: min by (instance, cert) (lumesh_certificate_ends_seconds) < 604800
         annotations:
           summary: "Certificate {{ $labels.cert }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+      - alert: LumeshStorageWaiting
+        expr: lumesh_storage_waiting > 0
+        for: 2m
+        annotations:
+          summary: "{{ $labels.instance }} has durable channels that wait"
+      - alert: LumeshStorageFull
+        expr: lumesh_storage_full > 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} has no room for durable messages"
+      - alert: LumeshStorageDiskLow
+        expr: lumesh_storage_free_bytes < 1073741824
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} has less than 1 GiB of free disk space"
+      - alert: LumeshStorageDamaged
+        expr: lumesh_storage_damaged > 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} found a damaged store at startup"

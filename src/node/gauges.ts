@@ -1,7 +1,9 @@
 /** Connects the gauges of /metrics to the components that provide their values. */
 import type { NodeComponents } from './build.js';
 
-export function registerGauges({ metrics, mesh, gateway, scripts, api }: NodeComponents): void {
+export function registerGauges(components: NodeComponents): void {
+  const { metrics, mesh, gateway, scripts, api } = components;
+  if (components.store !== undefined) registerStorageGauges(components, components.store);
   metrics.gauge('connections', () => gateway.counts());
   metrics.gauge('subscriptions', () => mesh.counts().subscriptions);
   metrics.gauge('channels', () => mesh.counts().channels);
@@ -46,4 +48,15 @@ export function registerGauges({ metrics, mesh, gateway, scripts, api }: NodeCom
   metrics.gauge('queue_unacknowledged', () => api.queue.unacknowledged());
   metrics.gauge('queue_bytes', () => api.queue.heldBytes);
   metrics.gauge('queue_age_seconds', () => api.queue.ages());
+}
+
+/** Registers the gauges of durable history, which only a node with a data directory exports. */
+function registerStorageGauges({ metrics, mesh }: NodeComponents, store: NonNullable<NodeComponents['store']>): void {
+  const status = () => mesh.storageStatus()!;
+  metrics.gauge('storage_disk_bytes', () => store.bytesOnDisk);
+  metrics.gauge('storage_free_bytes', () => store.freeBytes);
+  metrics.gauge('storage_waiting', () => Number(['waiting', 'degraded'].includes(status().state)));
+  metrics.gauge('storage_waiting_channels', () => status().waitingChannels);
+  metrics.gauge('storage_full', () => Number(store.isNearlyFull || status().full.includes(mesh.nodeId)));
+  metrics.gauge('storage_damaged', () => Number(status().wasDamaged));
 }

@@ -32,6 +32,11 @@ export class FastHistogram {
     this.sum += value;
   }
 
+  /** Returns the number and the sum of all observed values. */
+  totals(): { readonly count: number; readonly sum: number } {
+    return { count: this.counts.reduce((all, count) => all + count, 0), sum: this.sum };
+  }
+
   /** Called by the registry on each scrape. */
   async get(): Promise<
     Omit<MetricObjectWithValues<MetricValueWithName<string>>, 'collect' | 'type'> & { type: string }

@@ -37,6 +37,7 @@ export interface Metrics extends Meter {
   gauge(name: GaugeName, read: () => Reading): void;
   /** Returns a counter's totals by label value. A counter without a label uses the key ''. */
   sums(name: CounterName): ReadonlyMap<string, number>;
+  totals(name: HistogramName): ReturnType<FastHistogram['totals']>;
   /** Returns all metrics in the Prometheus text format. */
   text(): Promise<string>;
   readonly contentType: string;
@@ -102,6 +103,7 @@ export function createMetrics(): Metrics {
       });
     },
     sums: (name) => sums.get(name) as ReadonlyMap<string, number>,
+    totals: (name) => histograms.get(name)!.totals(),
     text: () => registry.metrics(),
     contentType: registry.contentType,
     loop,

@@ -12,7 +12,7 @@ import { reportChannel } from './channel-report.js';
 import { type Clients, connectionCalls } from './connection-list.js';
 import { type EventLog, listEvents } from './event-log.js';
 import { listLinks, listNodes, type SelfReport } from './node-list.js';
-import { listStorage } from './storage-report.js';
+import { listStorage, type StorageDeps } from './storage-report.js';
 
 /** Response types, re-exported for the command-line tool. */
 export type {
@@ -28,8 +28,7 @@ export type {
   TrafficReport,
 } from '../../api/backplane.js';
 
-export interface ReportDeps {
-  readonly mesh: Mesh;
+export interface ReportDeps extends StorageDeps {
   readonly config: Config;
   readonly gateway: Clients;
   readonly events: EventLog;
@@ -49,8 +48,8 @@ export function createReports(deps: ReportDeps, queue: Queue, self: () => SelfRe
     closeConnections: connections.close,
     scripts: listScripts(mesh, config, scripts),
     queues: listQueues(mesh, queue),
-    storage: listStorage(mesh, () => null),
-    forgetStorageNode: (_, done) => done('this node has no data directory'),
+    storage: listStorage(deps),
+    forgetStorageNode: (nodeId, done) => done(mesh.forgetStorageNode(nodeId)),
     events: listEvents(mesh, events),
   };
 }

@@ -3,17 +3,32 @@ import type { NodeStorage, Reports, StorageReport } from '../../api/backplane.js
 import { STORAGE_REPORT } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { readAnswer, requestAll } from '../../core/mesh/scatter-gather.js';
+import type { Metrics } from '../../observability/prometheus.js';
+import type { LevelStore } from '../../storage/level-store.js';
 
 const REQUEST = 'storage.report';
 /** The state of a member that did not report one. */
 type NoReport = 'unsupported' | 'unknown';
 
-/**
- * Registers this node's request handler and returns a function that queries all nodes. `local` returns null if this node
- * has no data directory.
- */
-export function listStorage(mesh: Mesh, local: () => NodeStorage | null): Reports['storage'] {
-  mesh.handle(REQUEST, (_, reply) => reply(true, Buffer.from(JSON.stringify({ storage: local() }))));
+export interface StorageDeps {
+  readonly mesh: Mesh;
+  readonly metrics: Metrics;
+  readonly store: LevelStore | undefined;
+}
+
+/** Returns this node's storage status, or null if it has no data directory. */
+function localStorage({ mesh, metrics, store }: StorageDeps): NodeStorage | null {
+  const status = mesh.storageStatus();
+  if (status === null || store === undefined) return null;
+  const { count: syncs, sum: syncSeconds } = metrics.totals('storage_sync_seconds');
+  const freeBytes = Number.isFinite(store.freeBytes) ? Math.max(0, Math.floor(store.freeBytes)) : null;
+  return { ...status, diskBytes: store.bytesOnDisk, freeBytes, syncs, syncSeconds };
+}
+
+/** Registers this node's request handler and returns a function that queries all nodes. */
+export function listStorage(deps: StorageDeps): Reports['storage'] {
+  const { mesh } = deps;
+  mesh.handle(REQUEST, (_, reply) => reply(true, Buffer.from(JSON.stringify({ storage: localStorage(deps) }))));
   return (done) => {
     const nodes = [mesh.nodeId, ...mesh.members().map(({ nodeId }) => nodeId)].sort();
     const outdated = mesh.membersLacking(STORAGE_REPORT);
