@@ -299,6 +299,7 @@ type MeshMethods =
   | 'publish'
   | 'subscribe'
   | 'unsubscribe'
+  | 'isDurable'
   | 'positionOf'
   | 'history'
   | 'presence'

@@ -93,9 +93,11 @@ export class Operations {
     if (problem !== null) return done(invalid(problem), EMPTY);
     const counted = (result: PublishResult): void => done(storageError(result), result);
     const options = publishOptions(key, exclude);
-    const refused = this.backplane.publish(channel as string, data, binary, wait ? counted : null, options);
+    // A durable publish must not report success before the message is stored.
+    const mustWait = wait || this.backplane.isDurable(channel as string);
+    const refused = this.backplane.publish(channel as string, data, binary, mustWait ? counted : null, options);
     if (refused !== null) done(this.notAccepted(refused), EMPTY);
-    else if (!wait) done(null, EMPTY);
+    else if (!mustWait) done(null, EMPTY);
   }
 
   /** Publishes one message and records its route. */
@@ -129,6 +131,7 @@ export class Operations {
     if (problem !== null) return done(invalid(problem), EMPTY);
     const names = [...new Set(channels as string[])];
     const options = publishOptions(key, exclude);
+    const mustWait = wait || names.some((name) => this.backplane.isDurable(name));
     let success = 0;
     let fail = 0;
     const unconfirmed = new Set<string>();
@@ -145,13 +148,13 @@ export class Operations {
       done(new MeshError('overloaded', text, 1), EMPTY);
     };
     for (const [index, name] of names.entries()) {
-      const refused = this.backplane.publish(name, data, binary, wait ? collect : null, options);
+      const refused = this.backplane.publish(name, data, binary, mustWait ? collect : null, options);
       if (refused === null) continue;
       const error = this.notAccepted(refused);
       const text = `${error.message}; ${index} of ${names.length} channels were published to`;
       return done(new MeshError(error.kind, text, error.retryAfter), EMPTY);
     }
-    if (!wait) done(null, EMPTY);
+    if (!mustWait) done(null, EMPTY);
   }
 
   /** Sends a message to one client on any node. */
@@ -273,7 +276,7 @@ export class Operations {
   }
 
   private notAccepted(text: string): MeshError {
-    const isReady = this.backplane.notReadyReasons().length === 0;
+    const isReady = this.backplane.notReadyReasons().length === 0 && !text.startsWith('not ready:');
     return new MeshError(isReady ? 'overloaded' : 'not_ready', text, 1);
   }
 }

@@ -55,7 +55,7 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
           key: options?.key,
           exclude: options?.exclude ?? undefined,
         });
-        if (problem) reject(new MeshError(mesh.notReadyReasons().length > 0 ? 'not_ready' : 'overloaded', problem));
+        if (problem) reject(new MeshError(problem.startsWith('not ready:') ? 'not_ready' : 'overloaded', problem));
       }),
     send: (clientId, payload) =>
       new Promise((resolve, reject) => {

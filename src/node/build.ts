@@ -315,6 +315,7 @@ function createBackplane(mesh: Mesh, router: ClientRouter, passThrough: PassThro
     publish: (channel, payload, binary, done, options) => mesh.publish(channel, payload, binary, done, options),
     subscribe: mesh.subscribe.bind(mesh),
     unsubscribe: mesh.unsubscribe.bind(mesh),
+    isDurable: mesh.isDurable.bind(mesh),
     positionOf: mesh.positionOf.bind(mesh),
     history: mesh.history.bind(mesh),
     presence: mesh.presence.bind(mesh),

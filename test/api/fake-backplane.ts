@@ -258,6 +258,10 @@ export class FakeBackplane implements Backplane {
     done([{ at, event: 'dead', level: 'warn', text: 'member dead', times: 1, nodes: [this.nodeId], fields }]);
   }
 
+  isDurable(): boolean {
+    return false;
+  }
+
   storage(done: (reports: readonly StorageReport[]) => void): void {
     done([{ node: this.nodeId, self: true, state: 'disabled', storage: null }]);
   }

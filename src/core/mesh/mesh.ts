@@ -316,6 +316,10 @@ export class Mesh implements LinkEvents {
   ): string | null {
     const { history, router } = this.parts;
     const rule = skipHistory ? null : history?.ruleFor(message.channel);
+    // A durable channel that refuses publishes also refuses those that bypass its history.
+    const refusal =
+      skipHistory && history?.isDurable(message.channel) ? history.durable!.refusal(message.channel) : null;
+    if (refusal !== null) return refusal;
     if (!rule) return router.publish(message, done, steps, allNodes);
     router.entered();
     return history!.publish(message, rule, key, done);
@@ -355,6 +359,10 @@ export class Mesh implements LinkEvents {
   /** Returns true if the channel has a history policy. */
   hasHistory(channel: string): boolean {
     return this.parts.history?.has(channel) ?? false;
+  }
+  /** Returns true if the channel's history is stored on disk. */
+  isDurable(channel: string): boolean {
+    return this.parts.history?.isDurable(channel) ?? false;
   }
   /** Describes this node's replica of the channel. Returns null if history is not in use. */
   explainHistory(channel: string): StreamReport | null {
