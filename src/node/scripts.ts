@@ -54,6 +54,7 @@ export function createScriptHost(
     subscribe: (connection, channel, done, options) =>
       subscribeClient(subscriptions, connection, channel, done, options),
     prepareSubscribe: mesh.prepareSubscribe.bind(mesh),
+    isDurable: mesh.isDurable.bind(mesh),
     positionOf: mesh.positionOf.bind(mesh),
     history: mesh.history.bind(mesh),
     presence: mesh.presence.bind(mesh),

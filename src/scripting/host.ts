@@ -20,6 +20,8 @@ export interface ScriptHost
   extends Pick<Mesh, 'prepareSubscribe' | 'positionOf' | 'history' | 'presence' | 'validatePresence'> {
   readonly log: Log;
   readonly meter: Meter;
+  /** Returns true if the channel's history is stored on disk. A host without a cluster omits it. */
+  isDurable?(channel: string): boolean;
   /** The node-wide limit on unprocessed client input. If absent, only per-connection limits apply. */
   readonly unfinished?: InboundBudget;
   /**

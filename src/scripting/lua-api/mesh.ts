@@ -33,7 +33,20 @@ export function mesh(host: ScriptHost): ModuleFactory {
       'mix.mesh.publish_nowait'(L) {
         const args = readPublish(stack, L);
         if (typeof args === 'string') return stack.pushTextOrNil(L, args);
-        return stack.pushTextOrNil(L, host.publish(args.to, args.payload, args.binary, null, args));
+        if (!host.isDurable?.(args.to))
+          return stack.pushTextOrNil(L, host.publish(args.to, args.payload, args.binary, null, args));
+        // A durable publish must not report success before the message is stored.
+        return wait(L, (resume) => {
+          const finish = (problem: string | null): void => resume((L) => stack.pushTextOrNil(L, problem));
+          const refused = host.publish(
+            args.to,
+            args.payload,
+            args.binary,
+            ({ problem }) => finish(problem ?? null),
+            args,
+          );
+          if (refused !== null) finish(refused);
+        });
       },
       'mix.mesh.history'(L) {
         const args = readHistory(stack, L);
