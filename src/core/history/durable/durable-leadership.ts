@@ -184,7 +184,8 @@ export class DurableLeadership implements StreamLeadership {
     const epoch = this.newEpoch(name, lastOffset + 1);
     const rule = this.history.ruleFor(name) ?? inherited;
     const idleMs = newest === undefined ? 0 : Math.min(...[...reports.values()].map((report) => report.idleMs));
-    const epochHistory = continuedWithEntries(inherited, epoch);
+    const isUnproven = newest !== undefined && term.witnesses.mayHaveContinued(newest.term);
+    const epochHistory = isUnproven ? this.rebase(name, epoch, firstOffset) : continuedWithEntries(inherited, epoch);
     term.streams.replace(stream, term.number, {
       from,
       entries,
@@ -206,6 +207,19 @@ export class DurableLeadership implements StreamLeadership {
     this.copyThenDrop(stream, leaderState, reports, () => this.finish(newest?.bytes ?? 0));
     // Waiting publishes are appended now, so that they share the sync of the copy.
     term.leader.unpark(stream);
+  }
+
+  /**
+   * Moves the retained entries to a new epoch history. They stay readable, but recovery from an earlier position must
+   * fail, because it would silently miss what the forgotten majority acknowledged without this replica.
+   */
+  private rebase(channel: string, epoch: Epoch, firstOffset: number): Epoch[] {
+    this.context.meter.count('history_roots_total', 1, 'forgotten');
+    this.context.log.warn(
+      'durable history was reset because a majority of the disks was forgotten; its messages were kept, but clients cannot recover from earlier positions',
+      { channel },
+    );
+    return [{ ...epoch, from: firstOffset }];
   }
 
   /** Rule D5: former replicas drop the channel only after all current replicas have synced it. */

@@ -35,10 +35,15 @@ export class Witnesses {
   /** The open rosters that lack enough members for some channel to have no witness. Usually there are none. */
   private readonly doubtful: readonly Placement[];
 
+  /** The newest open roster of which most voters are absent, which only forgetting allows, or 0. */
+  private readonly outvotedTerm: number;
+
   constructor(log: RosterLog, present: readonly Disk[]) {
     this.present = diskIdsOf(present);
     this.forgotten = diskIdsOf(log.forgotten);
     this.settled = log.settled && new Placement(log.settled);
+    this.outvotedTerm =
+      openRosters(log).findLast(({ voters }) => 2 * this.absentOf(voters).length > voters.length)?.number ?? 0;
     this.doubtful = openRosters(log)
       .filter(({ members, replicas }) => this.absentOf(members).length >= Math.min(replicas, members.length))
       .map((roster) => new Placement(roster));
@@ -70,6 +75,11 @@ export class Witnesses {
     const replicas = this.settled.replicasOf(channel);
     if (!replicas.some(({ diskId }) => diskId === holder)) return 'unproven';
     return this.absentOf(replicas).every(({ diskId }) => this.forgotten.has(diskId)) ? 'current' : 'stale';
+  }
+
+  /** Returns true if absent voters could have continued a replica of this term under a roster that no present node knows. */
+  mayHaveContinued(term: number): boolean {
+    return term <= this.outvotedTerm;
   }
 
   private absentOf(disks: readonly Disk[]): Disk[] {
