@@ -19,6 +19,7 @@ const DAY_SECONDS = 86_400;
 
 /** Options of `sim` that select the runs. */
 const SIM_RUN_OPTIONS = [
+  'durable',
   'seeds',
   'from',
   'seed',
@@ -105,6 +106,14 @@ function program(): Command {
     .option('--presence', 'enable presence in every run')
     .option('--no-presence', 'disable presence in every run')
     .option('--zones', 'assign random zones, and mix in nodes that do not support them')
+    .addOption(
+      new Option('--durable', 'test durable history with power losses and disk faults').conflicts([
+        'patterns',
+        'history',
+        'presence',
+        'zones',
+      ]),
+    )
     .addOption(
       new Option('--rules', 'verify that disabling each protocol rule makes at least one seed fail').conflicts(
         SIM_RUN_OPTIONS,

@@ -1,6 +1,8 @@
 /** `lumesh sim`: runs the simulator from the command line. */
+import { runDurableSim } from '../sim/durable/run-seeds.js';
 import { runRules } from '../sim/rule-necessity.js';
 import { runSim, type SimOptions } from '../sim/run-seeds.js';
+import { isDurableRule } from '../sim/safety-rules.js';
 import { CommandError, EXIT } from './exit.js';
 
 interface SimulateOptions extends SimOptions {
@@ -13,7 +15,10 @@ const RULE_TRIES = 500;
 
 /** Throws a CommandError with exit code 1 if a seed fails, or 2 for an unknown rule or profile. */
 export function simulate(options: SimulateOptions, print: (text: string) => void): void {
-  const outcome = options.rules ? runRules(RULE_TRIES, print) : runSim(options, print);
+  if (isDurableRule(options.without) && !options.durable)
+    throw new CommandError(EXIT.usage, `the rule "${options.without}" applies only to durable history; add --durable`);
+  const runSeeds = options.durable ? runDurableSim : runSim;
+  const outcome = options.rules ? runRules(RULE_TRIES, print) : runSeeds(options, print);
   if (outcome === 'unknown-rule')
     throw new CommandError(EXIT.usage, `unknown rule "${options.without}"; the valid rules are listed above`);
   if (outcome === 'unknown-profile')

@@ -3,10 +3,12 @@
  * without the rule and passes with it. A rule without such a seed would be untested.
  */
 
-import { flagsOf, type Print, runSeed } from './run-seeds.js';
-import { RULE_NAMES, RULES, type SafetyRule } from './safety-rules.js';
+import { runDurableSeed } from './durable/run-seeds.js';
+import type { DurableChoice } from './durable/scenario.js';
+import type { Violation } from './oracle/delivery-model.js';
+import { flagsOf, type Print, runSeed, type SimOptions } from './run-seeds.js';
+import { type DurableRule, isDurableRule, RULE_NAMES, RULES, type SafetyRule } from './safety-rules.js';
 import type { Profile } from './scenario/fault-plan.js';
-import type { SwarmChoice } from './scenario/swarm.js';
 
 /**
  * The profile to search for each rule. The default is `races`, which most often produces the faults that the routing
@@ -33,6 +35,17 @@ const PROFILE_OF: Partial<Readonly<Record<SafetyRule, Profile>>> = {
   'presence-before-confirmation': 'presence',
   'presence-corrections': 'presence-split',
   'presence-view-repair': 'presence-split',
+};
+
+/** The scenarios to search for each rule of durable history. */
+const DURABLE_CHOICE_OF: Readonly<Record<DurableRule, DurableChoice>> = {
+  'durable-sync-first': { profile: 'stragglers', nodes: 3 },
+  'durable-majority': { profile: 'splits', nodes: 4 },
+  'durable-witness': { profile: 'stragglers', nodes: 5 },
+  'durable-term': { profile: 'stragglers', nodes: 3 },
+  'durable-copy-before-drop': { profile: 'transfers', nodes: 2 },
+  'durable-atomic-replace': { profile: 'transfers', nodes: 2 },
+  'durable-disk-identity': { profile: 'disaster', nodes: 5 },
 };
 
 /** The seed at which the search starts for each rule. It is known to fail quickly without the rule. */
@@ -65,6 +78,13 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'gen-in-digest': 43,
   'join-gate': 3,
   'merge-members': 11,
+  'durable-sync-first': 1,
+  'durable-majority': 32,
+  'durable-witness': 4,
+  'durable-term': 6,
+  'durable-copy-before-drop': 8,
+  'durable-atomic-replace': 3,
+  'durable-disk-identity': 1,
 };
 
 /** The invariant that each rule protects. A seed proves the rule only if this invariant is the first to be violated. */
@@ -99,11 +119,18 @@ export const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
   'presence-corrections': 'presence hooks converge',
   'presence-view-repair': 'convergence',
   'hold-while-reading': 'replay precedes live messages',
+  'durable-sync-first': 'only forget resets a channel',
+  'durable-majority': 'retained positions are recoverable',
+  'durable-witness': 'only forget resets a channel',
+  'durable-term': 'committed offsets are final',
+  'durable-copy-before-drop': 'only forget resets a channel',
+  'durable-atomic-replace': 'committed messages survive',
+  'durable-disk-identity': 'only forget resets a channel',
 };
 
 export interface RuleProof {
   readonly rule: SafetyRule;
-  readonly choice: SwarmChoice;
+  readonly choice: Omit<SimOptions, 'seeds'>;
   /** Null if none of the seeds caused the expected violation. */
   readonly seed: number | null;
   /** The violation that occurred without the rule. */
@@ -112,16 +139,34 @@ export interface RuleProof {
   readonly passesWithAll: boolean;
 }
 
-/** Searches up to `tries` seeds for one that violates the expected invariant without the rule. */
-export function findCounterexample(rule: SafetyRule, tries: number): RuleProof {
-  const first = FIRST_SEED[rule];
+/** The scenarios in which a rule matters: their command-line options, and a function that runs one seed. */
+interface RuleScenarios {
+  readonly choice: RuleProof['choice'];
+  run(seed: number, without?: SafetyRule): readonly Violation[];
+}
+
+function scenariosFor(rule: SafetyRule): RuleScenarios {
+  if (isDurableRule(rule)) {
+    const choice = DURABLE_CHOICE_OF[rule];
+    return {
+      choice: { ...choice, durable: true },
+      run: (seed, without) => runDurableSeed(seed, choice, without).violations,
+    };
+  }
   const profile = PROFILE_OF[rule] ?? 'races';
   // The starting seeds were found without patterns. test/sim/patterns.test.ts covers the rules that patterns need.
   const choice = { profile, patterns: false, ...(rule === 'history-barrier' ? { history: true } : {}) };
+  return { choice, run: (seed, without) => runSeed(seed, choice, without).violations };
+}
+
+/** Searches up to `tries` seeds for one that violates the expected invariant without the rule. */
+export function findCounterexample(rule: SafetyRule, tries: number): RuleProof {
+  const first = FIRST_SEED[rule];
+  const { choice, run } = scenariosFor(rule);
   for (let seed = first; seed < first + tries; seed++) {
-    const [violation] = runSeed(seed, choice, rule).violations;
+    const [violation] = run(seed, rule);
     if (violation?.invariant !== EXPECTED_VIOLATION[rule]) continue;
-    const passesWithAll = runSeed(seed, choice).violations.length === 0;
+    const passesWithAll = run(seed).length === 0;
     return { rule, choice, seed, violation: `${violation.invariant}: ${violation.text}`, passesWithAll };
   }
   return { rule, choice, seed: null, violation: '', passesWithAll: true };

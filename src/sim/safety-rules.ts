@@ -1,6 +1,6 @@
 /**
  * The safety rules that the simulator can disable one at a time to show that each is necessary (`lumesh sim
- * --without`). world/sim-mesh.ts implements the disabled variants.
+ * --without`). world/sim-mesh.ts and durable/overrides.ts implement the disabled variants.
  */
 
 /** For each rule, its number in the design documents and the node's behavior without it. */
@@ -57,6 +57,19 @@ export const RULES = {
     without: 'subscribers to join and leave events are not sent the events that they missed during a gap',
   },
   'hold-while-reading': { rule: 'recover 3', without: 'live messages are not buffered while missed messages are read' },
+  'durable-sync-first': { rule: 'D1', without: 'a message is acknowledged before the replicas have synced it' },
+  'durable-majority': { rule: 'D2', without: 'a roster forms without a majority of the earlier voters' },
+  'durable-witness': { rule: 'D3', without: 'a channel resumes although none of its earlier replicas is present' },
+  'durable-term': { rule: 'D4', without: 'the longest replica wins regardless of its term' },
+  'durable-copy-before-drop': {
+    rule: 'D5',
+    without: 'former replicas drop a channel before the new replicas have synced it',
+  },
+  'durable-atomic-replace': {
+    rule: 'D5',
+    without: 'a replica gets the new term before the copied messages are synced',
+  },
+  'durable-disk-identity': { rule: 'D6', without: 'an empty or damaged disk keeps the ID of its predecessor' },
 } as const;
 
 export type SafetyRule = keyof typeof RULES;
@@ -64,4 +77,11 @@ export const RULE_NAMES = Object.keys(RULES) as readonly SafetyRule[];
 
 export function isRule(name: string): name is SafetyRule {
   return (RULE_NAMES as readonly string[]).includes(name);
+}
+
+/** The rules of durable history, which only `lumesh sim --durable` exercises. */
+export type DurableRule = Extract<SafetyRule, `durable-${string}`>;
+
+export function isDurableRule(name: string | undefined): name is DurableRule {
+  return name !== undefined && isRule(name) && name.startsWith('durable-');
 }

@@ -9,12 +9,15 @@ import type { MeshOptions } from '../../core/mesh-options.js';
 import { View } from '../../core/peers/view.js';
 import type { Ports } from '../../core/ports.js';
 import { planAsOwner, planFromLookup } from '../../core/routing/recipients.js';
-import type { SafetyRule } from '../safety-rules.js';
+import { DURABLE_OVERRIDES } from '../durable/overrides.js';
+import { type DurableRule, isDurableRule, type SafetyRule } from '../safety-rules.js';
+import { override } from './override.js';
 
 export class SimMesh extends Mesh {
   constructor(options: MeshOptions, ports: Ports, disabledRule?: SafetyRule) {
     super(options, ports);
-    if (disabledRule !== undefined) OVERRIDES[disabledRule](this.parts);
+    if (isDurableRule(disabledRule)) DURABLE_OVERRIDES[disabledRule](this.parts.history!.durable!, this.parts);
+    else if (disabledRule !== undefined) OVERRIDES[disabledRule](this.parts);
     // The simulator passes frames unencoded, so this override stands in for a decoder that does not know the field.
     if (this.self().zone === '')
       override(this.parts.sessions, 'received', (received) => (link, lane, frames) => {
@@ -48,15 +51,6 @@ function withoutZones(frame: Frame): Frame {
   }
 }
 
-/** Replaces a method of one object. `replace` receives the original, bound to the object. A null target is ignored. */
-function override<T extends object, K extends keyof T>(
-  target: T | null | undefined,
-  method: K,
-  replace: (original: T[K]) => T[K],
-): void {
-  if (target) target[method] = replace((target[method] as () => unknown).bind(target) as T[K]);
-}
-
 const skip = () => () => {};
 const alwaysTrue = () => () => true;
 
@@ -66,7 +60,7 @@ function ignoreGenerations(view: View): View {
   return Object.assign(view, { digest: new View(members, view.shape).digest });
 }
 
-const OVERRIDES: Readonly<Record<SafetyRule, (node: MeshComponents) => void>> = {
+const OVERRIDES: Readonly<Record<Exclude<SafetyRule, DurableRule>, (node: MeshComponents) => void>> = {
   'sync-after-registers': ({ interests }) =>
     override(interests, 'begin', (begin) => (walk) => {
       interests.sync(walk);

@@ -1,0 +1,179 @@
+/** A simulated cluster whose sites have disks, and the operations that faults and scripted tests are made of. */
+
+import type { StorageStatus } from '../../core/history/durable/status.js';
+import { Cluster } from '../world/cluster.js';
+import { SeededRandom } from '../world/random.js';
+import type { SimNode, Site, World } from '../world/sim-node.js';
+import { SimDisk } from '../world/sim-store.js';
+import { RosterModel } from './roster-model.js';
+import type { DurableScenario } from './scenario.js';
+
+const SLOW_SYNC_MS = 80;
+
+export interface DurableSite extends Site {
+  readonly disk: SimDisk;
+  /** True if the host is gone together with its disk. */
+  isRetired: boolean;
+}
+
+/** A split of all sites into two sides. */
+interface Partition {
+  readonly sides: readonly (readonly DurableSite[])[];
+  /** The sides that lack a majority of the voters of every open roster. */
+  readonly minorities: readonly (readonly DurableSite[])[];
+  /** The smallest number of replicas that a channel has under an open roster. */
+  readonly fewestReplicas: number;
+}
+
+export function statusOf(node: SimNode): StorageStatus {
+  return node.mesh.storageStatus()!;
+}
+
+export class DurableCluster extends Cluster {
+  declare readonly sites: DurableSite[];
+  readonly rosters: RosterModel;
+  /** Counts the faults and the states in which they struck. */
+  readonly coverage = new Map<string, number>();
+  partition: Partition | null = null;
+  /** The sum of all forward steps of wall clocks. */
+  clockStepsMs = 0;
+  /** Decides whether a batch that is in flight when its process ends reaches the disk. */
+  keepsUnsynced: (site: DurableSite) => boolean;
+  private readonly diskRandom: SeededRandom;
+
+  constructor(
+    world: World,
+    private readonly scenario: DurableScenario,
+  ) {
+    super(world, new SeededRandom(scenario.seed, 'cluster'), scenario.slowestClock, 1);
+    this.rosters = new RosterModel(this.sites);
+    this.diskRandom = new SeededRandom(scenario.seed, 'disks');
+    this.keepsUnsynced = () => this.diskRandom.chance(0.5);
+    for (let i = 0; i < scenario.nodes + scenario.spare; i++) this.addDurableSite();
+  }
+
+  private addDurableSite(): void {
+    const { nodes, syncMs, coldStartMs } = this.scenario;
+    const site = this.addSite();
+    // A host without a process refuses connections.
+    this.place(site);
+    const isSlow = this.scenario.profile === 'transfers' && site.index >= nodes;
+    const typicalMs = (isSlow ? SLOW_SYNC_MS : syncMs) * this.diskRandom.logUniform(0.3, 3);
+    Object.assign(site, {
+      disk: new SimDisk(this.world.time, () => typicalMs * this.diskRandom.between(0.5, 1.5)),
+      storage: { bootstrap: nodes, coldStartMs },
+      isRetired: false,
+    });
+    if (site.index >= nodes) this.preventSecondCluster(site);
+  }
+
+  /** Raises `storage.bootstrap` for a site with an empty disk if enough such disks could meet to start another cluster. */
+  private preventSecondCluster(site: Site): void {
+    const { nodes, spare, faults } = this.scenario;
+    const losses = faults.filter(({ kind }) => kind === 'loseDisk').length;
+    if (spare + losses >= nodes || faults.some(({ kind }) => kind === 'disaster'))
+      site.storage = { ...site.storage, bootstrap: nodes + spare + 1 };
+  }
+
+  count(name: string, by = 1): void {
+    this.coverage.set(name, (this.coverage.get(name) ?? 0) + by);
+  }
+
+  // ── Processes ──
+
+  /** Starts a process at the site, with all sites as seeds, unless one is running or the host is gone. */
+  boot(site: DurableSite): void {
+    if (!this.isUp(site) && !site.isRetired) this.start(site, this.sites);
+  }
+
+  /** Closes the disk of a process that has ended. */
+  closeDisk(site: DurableSite): void {
+    const keeps = this.keepsUnsynced(site);
+    if (site.disk.unsynced !== null) {
+      this.count(keeps ? 'unsynced batches kept' : 'unsynced batches lost');
+      this.note(site.nodeId, `${keeps ? 'keeps' : 'loses'} its unsynced batch`);
+    }
+    site.disk.close(keeps);
+  }
+
+  powerLoss(): void {
+    for (const site of this.sites) this.crash(site, true);
+  }
+
+  /** Returns true if a running node may still act as a leader under a roster that has been replaced. */
+  hasReplacedLeader(): boolean {
+    return this.nodes.some((node) => {
+      const { state, term } = statusOf(node);
+      return state !== 'waiting' && term < this.rosters.highestTerm;
+    });
+  }
+
+  // ── Disks ──
+
+  /** Kills the site's process and destroys its data. After `retire`, the host never returns. */
+  loseDisk(site: DurableSite, how: 'damage' | 'wipe' | 'retire'): void {
+    this.crash(site, how === 'retire');
+    this.note(site.nodeId, `loses its disk (${how})`);
+    if (how === 'retire') site.isRetired = true;
+    else site.disk[how]();
+    if (how === 'wipe') this.preventSecondCluster(site);
+  }
+
+  stepClock(site: DurableSite, ms: number): void {
+    this.note(site.nodeId, `steps its wall clock by ${ms.toFixed()} ms`);
+    site.disk.wallClockOffset += ms;
+    this.clockStepsMs += Math.max(0, ms);
+  }
+
+  /** Runs `lumesh storage forget` on the node. Must be called in a turn of the node. */
+  forget(node: SimNode, nodeId: string): void {
+    this.rosters.forget(nodeId);
+    const result = node.mesh.forgetStorageNode(nodeId);
+    this.note(node.name, `is told to forget ${nodeId}: ${JSON.stringify(result)}`);
+  }
+
+  // ── Network ──
+
+  /** Separates `side` from all other sites. */
+  split(side: readonly DurableSite[]): void {
+    const { network } = this.world;
+    const rest = this.sites.filter((site) => !side.includes(site));
+    this.note('network', `separates ${side.map(({ nodeId }) => nodeId).join(' ')} from the other nodes`);
+    for (const a of side) {
+      for (const b of rest) {
+        network.hold(this.place(a), this.place(b));
+        network.hold(this.place(b), this.place(a));
+      }
+    }
+    const open = this.rosters.open();
+    const isMinority = (sites: readonly DurableSite[]): boolean =>
+      this.rosters.newestSettled() !== null &&
+      open.every(({ voters }) => {
+        const present = voters.filter((voter) => sites.some(({ nodeId }) => nodeId === voter.nodeId));
+        return 2 * present.length <= voters.length;
+      });
+    const fewestReplicas = Math.min(...open.map(({ members, replicas }) => Math.min(members.length, replicas)));
+    this.partition = { sides: [side, rest], minorities: [side, rest].filter(isMinority), fewestReplicas };
+  }
+
+  heal(): void {
+    this.note('network', 'heals');
+    this.partition = null;
+    this.world.network.releaseAll();
+  }
+
+  /**
+   * Returns the current partition if the node is on a side that must not commit anything now, otherwise null. A
+   * minority that holds all replicas of a channel may continue until it notices the partition, because the majority
+   * has no witness and waits.
+   */
+  minorityOf(node: SimNode): Partition | null {
+    const { partition } = this;
+    const side = partition?.minorities.find((sites) => sites.includes(node.site as DurableSite));
+    if (partition === null || side === undefined) return null;
+    const isOnSide = (nodeId: string): boolean => side.some((site) => site.nodeId === nodeId);
+    const hasNoticed = (site: Site): boolean =>
+      !this.isUp(site) || site.node!.mesh.members().every(({ nodeId }) => isOnSide(nodeId));
+    return side.length < partition.fewestReplicas || side.every(hasNoticed) ? partition : null;
+  }
+}

@@ -1,0 +1,361 @@
+/** Injects the planned faults of a durable run one after another, and restarts the processes that end. */
+
+import type { StoreBatch } from '../../core/history/durable/store.js';
+import { SeededRandom } from '../world/random.js';
+import type { DiskSnapshot } from '../world/sim-store.js';
+import { rosterBlocker } from './convergence.js';
+import { type DurableCluster, type DurableSite, statusOf } from './durable-cluster.js';
+import { replicasIn } from './roster-model.js';
+import type { DurableScenario, FaultKind, FaultWindow } from './scenario.js';
+import type { DurableWorkload } from './workload.js';
+
+const POLL_MS = 100;
+/** The longest time that a disk fault waits for the cluster to be able to tolerate it. */
+const TOLERANCE_WAIT_MS = 3000;
+/** The longest time that a stale disk suspends the other faults. A cluster that has not settled by then is stuck. */
+const STALE_WAIT_MS = 30_000;
+
+function windowsOf({ added, removed }: StoreBatch): FaultWindow[] {
+  const windows = added.map(({ record }): FaultWindow => {
+    if (record.kind === 'node') return record.rosters === null ? 'timer' : 'roster';
+    return record.kind === 'entry' ? 'entry' : 'transfer';
+  });
+  return added.length === 0 && removed.length > 1 ? ['transfer'] : windows;
+}
+
+export class DurableNemesis {
+  /** True once all planned faults have struck. */
+  isDone = false;
+  /** True if more disks were lost than the guarantee covers. */
+  hadDisaster = false;
+  private isStopped = false;
+  private next = 0;
+  /** The window that the next fault waits for, and the function that triggers it. */
+  private armed: { readonly window: FaultWindow; readonly strike: (site: DurableSite) => void } | null = null;
+  /** Counts the network faults, so that the end of one does not heal its successor. */
+  private networkFaults = 0;
+  /** Sites with a timer that will start them. Replacing or deleting an entry cancels the timer. */
+  private readonly starts = new Map<DurableSite, () => void>();
+  private readonly backups = new Map<DurableSite, DiskSnapshot>();
+  private readonly random: SeededRandom;
+
+  constructor(
+    private readonly scenario: DurableScenario,
+    private readonly cluster: DurableCluster,
+    private readonly workload: DurableWorkload,
+  ) {
+    this.random = new SeededRandom(scenario.seed, 'durable faults');
+  }
+
+  /** Starts the first nodes. In most runs, the faults begin once those nodes have formed a cluster. */
+  begin(): void {
+    const { cluster, random, scenario } = this;
+    for (const site of cluster.sites.slice(0, scenario.nodes)) this.startAfter(site, random.between(0, 100));
+    if (random.chance(0.1)) return this.planNext();
+    const isServing = (): boolean => this.workload.acknowledged.size > 0;
+    this.when(isServing, STALE_WAIT_MS, () => this.planNext());
+  }
+
+  /** Ends all temporary faults. A pause in progress runs to its end. */
+  stop(): void {
+    this.isStopped = true;
+    this.armed = null;
+    this.starts.clear();
+    this.repair();
+  }
+
+  private repair(): void {
+    this.networkFaults++;
+    this.cluster.heal();
+    for (const { disk } of this.cluster.sites) {
+      disk.resume();
+      disk.isNearlyFull = false;
+      disk.failsNextSync = false;
+    }
+  }
+
+  private later(ms: number, act: () => void): void {
+    const { time } = this.cluster.world;
+    time.at(time.now + ms, null, () => {
+      if (!this.isStopped) act();
+    });
+  }
+
+  /** Calls `then` as soon as the condition holds, or after `timeoutMs`. */
+  private when(condition: () => boolean, timeoutMs: number, then: () => void): void {
+    if (timeoutMs <= 0 || condition()) then();
+    else this.later(POLL_MS, () => this.when(condition, timeoutMs - POLL_MS, then));
+  }
+
+  private startAfter(site: DurableSite, ms: number): void {
+    const start = (): void => {
+      if (this.starts.get(site) === start) this.cluster.boot(site);
+    };
+    this.starts.set(site, start);
+    this.later(ms, start);
+  }
+
+  /** Restarts most processes that end. The others stay down until a `restart` fault or the end of the run. */
+  onEnd(site: DurableSite): void {
+    this.starts.delete(site);
+    if (this.scenario.faults.length === 0 || this.random.chance(0.15)) return;
+    this.startAfter(site, this.random.logUniform(20, 3000));
+  }
+
+  /** Triggers the next fault if it waits for a batch like this one. */
+  onWrite(site: DurableSite, batch: StoreBatch): void {
+    const { armed, random } = this;
+    if (armed === null || !windowsOf(batch).includes(armed.window) || random.chance(0.5)) return;
+    this.armed = null;
+    // The fault strikes during the sync, or just after it while the confirmation is in flight.
+    const delayMs =
+      random.between(0, 1.5 * site.disk.syncMs()) + (random.chance(0.3) ? this.scenario.latency.minMs : 0);
+    this.later(delayMs, () => armed.strike(site));
+  }
+
+  private planNext(): void {
+    const fault = this.scenario.faults[this.next++];
+    if (fault === undefined) {
+      this.isDone = true;
+      return;
+    }
+    const { kind, window, delayMs } = fault;
+    const armed = { window, strike: (site: DurableSite) => this.strike(kind, site) };
+    const needsTolerance = kind === 'loseDisk' || kind === 'staleDisk';
+    this.takeBackup();
+    this.when(
+      () => !needsTolerance || this.cluster.rosters.toleratesDiskLoss(),
+      TOLERANCE_WAIT_MS,
+      () => {
+        if (window !== 'timer') this.armed = armed;
+        this.later(delayMs, () => {
+          if (window !== 'timer' && this.armed !== armed) return;
+          this.armed = null;
+          armed.strike(this.anySite());
+        });
+      },
+    );
+  }
+
+  /** Picks a running site if there is one. */
+  private anySite(): DurableSite {
+    const { cluster, random } = this;
+    return cluster.nodes.length > 0 ? (random.pick(cluster.nodes).site as DurableSite) : cluster.sites[0];
+  }
+
+  private strike(kind: FaultKind, trigger: DurableSite): void {
+    const { cluster, random } = this;
+    // The other participants of a write are as interesting as the node that makes it.
+    const site = random.chance(0.7) ? trigger : this.anySite();
+    const states = cluster.nodes.map(statusOf);
+    const isPreparing = cluster.sites.some(({ disk }) =>
+      disk.unsynced?.added.some(({ record }) => record.kind === 'node' && record.rosters?.unsettled.length),
+    );
+    if (isPreparing || states.some(({ state, term }) => state === 'waiting' && term > cluster.rosters.highestTerm))
+      cluster.count('faults between prepare and activation');
+    if (states.some(({ state }) => state === 'transferring')) cluster.count('faults during a transfer');
+    if (cluster.partition !== null && (kind === 'join' || kind === 'leave'))
+      cluster.count('joins and leaves in a partition');
+    cluster.count('faults');
+    if (kind === 'staleDisk') return this.staleDisk(() => this.planNext());
+    if (kind === 'stragglers') return this.stragglers(() => this.planNext());
+    this.actions[kind](site);
+    this.planNext();
+  }
+
+  private readonly actions: Readonly<
+    Record<Exclude<FaultKind, 'staleDisk' | 'stragglers'>, (site: DurableSite) => void>
+  > = {
+    crash: (site) => this.cluster.crash(site, this.random.chance(0.4)),
+    powerLoss: () => {
+      this.cluster.count('power losses');
+      this.cluster.powerLoss();
+    },
+    pause: (site) => this.cluster.stall(site, this.random.logUniform(50, 5000)),
+    restart: () => {
+      for (const site of this.cluster.sites) if (site.node !== null) this.cluster.boot(site);
+    },
+    partition: (site) => this.partition(site),
+    cut: (site) => this.cut(site),
+    reset: (site) => {
+      const other = this.anySite();
+      if (other !== site) this.cluster.reset(site, other);
+    },
+    accuse: (site) => {
+      const other = this.anySite();
+      if (other !== site) this.cluster.accuse(other, site);
+    },
+    join: () => {
+      // A node that must not start a cluster would also prevent the first nodes from starting one.
+      const abstains = this.cluster.sites.some(({ storage }) => storage!.bootstrap! > this.scenario.nodes);
+      if (abstains && this.cluster.rosters.newestSettled() === null) return;
+      const spare = this.cluster.sites.slice(this.scenario.nodes).filter(({ node }) => node === null);
+      for (const site of spare.slice(
+        0,
+        this.scenario.profile === 'transfers' ? spare.length : this.random.integer(1, 3),
+      ))
+        this.startAfter(site, this.random.logUniform(1, 200));
+    },
+    leave: (site) => this.leave(site),
+    shutdown: () => {
+      const spreadMs = this.random.logUniform(1, 1000);
+      for (const site of this.cluster.sites) this.later(this.random.between(0, spreadMs), () => this.leave(site));
+    },
+    loseDisk: (site) => {
+      if (!this.cluster.rosters.toleratesDiskLoss()) return;
+      if (this.random.chance(0.4)) this.cluster.powerLoss();
+      this.loseDisk(site);
+      this.cluster.count('disks lost within the guarantee');
+    },
+    slowDisk: ({ nodeId, disk }) => {
+      const ms = this.random.logUniform(20, 6000);
+      this.cluster.note(nodeId, `has a disk that stalls for ${ms.toFixed()} ms`);
+      disk.stall(ms);
+    },
+    failSync: ({ disk }) => {
+      disk.failsNextSync = true;
+    },
+    fullDisk: ({ nodeId, disk }) => {
+      this.cluster.note(nodeId, 'has a nearly full disk');
+      disk.isNearlyFull = true;
+      this.later(this.random.logUniform(200, 4000), () => {
+        disk.isNearlyFull = false;
+      });
+    },
+    clockStep: (site) => this.cluster.stepClock(site, this.random.pick([-1, 1]) * this.random.logUniform(100, 600_000)),
+    disaster: () => this.disaster(),
+    forget: () => this.forgetLostNodes(),
+  };
+
+  private leave(site: DurableSite): void {
+    // A process that is still joining has no graceful leave to perform, so it just exits.
+    if (site.node?.mesh.phase === 'joining') this.cluster.crash(site, false);
+    else
+      this.cluster.leave(
+        site,
+        (node) => this.workload.drain(node),
+        () => {},
+      );
+  }
+
+  /**
+   * Cuts all power while only the leader of a channel has synced a burst of messages. The leader, or all replicas,
+   * return after the cluster has stopped waiting for them.
+   */
+  private stragglers(then: () => void): void {
+    const { cluster, random, scenario } = this;
+    const roster = cluster.rosters.newestSettled();
+    if (roster === null) return then();
+    const { name } = random.pick(scenario.channels);
+    const replicas = replicasIn(roster, name).map((one) => cluster.sites.find(({ nodeId }) => nodeId === one.nodeId)!);
+    const late = random.chance(0.5) ? replicas : replicas.slice(0, 1);
+    const lateMs = scenario.coldStartMs + random.between(1000, 2500);
+    for (const { disk } of replicas.slice(1)) disk.stall(200);
+    this.workload.burst(name, 1);
+    this.later(50, () => this.workload.burst(name, 8));
+    this.later(190, () => {
+      cluster.count('power losses');
+      cluster.powerLoss();
+      for (const site of cluster.sites)
+        if (site.node !== null) this.startAfter(site, late.includes(site) ? lateMs : random.between(1, 100));
+      this.later(lateMs, then);
+    });
+  }
+
+  // ── Network ──
+
+  /** Heals the network after a random time, unless another network fault has begun. */
+  private healLater(shortestMs: number): void {
+    const fault = ++this.networkFaults;
+    this.later(this.random.logUniform(shortestMs, 8000), () => {
+      if (fault === this.networkFaults) this.cluster.heal();
+    });
+  }
+
+  private partition(site: DurableSite): void {
+    const { cluster, random } = this;
+    const others = random.shuffle(cluster.sites.filter((other) => other !== site));
+    if (others.length === 0) return;
+    if (cluster.partition !== null) cluster.heal();
+    cluster.split([site, ...others.slice(0, random.below(Math.ceil(others.length / 2)))]);
+    // Frames that were in flight are lost with their links, or else arrive when the network heals.
+    if (random.chance(0.5)) for (const other of cluster.partition!.sides[1]) cluster.reset(site, other);
+    this.healLater(1000);
+  }
+
+  /** Blocks the route between two nodes in one or both directions. */
+  private cut(site: DurableSite): void {
+    const { cluster, random } = this;
+    const other = this.anySite();
+    if (other === site) return;
+    cluster.hold(site, other, random.chance(0.5) ? [random.pick(['control', 'data'] as const)] : undefined);
+    if (random.chance(0.5)) cluster.hold(other, site);
+    this.healLater(100);
+  }
+
+  // ── Disks ──
+
+  private loseDisk(site: DurableSite): void {
+    const { cluster, random } = this;
+    const remaining = cluster.sites.filter((other) => other !== site && !other.isRetired);
+    this.backups.delete(site);
+    cluster.loseDisk(site, random.pick(['damage', 'wipe', remaining.length >= 2 ? 'retire' : 'wipe'] as const));
+    // A node without data is most dangerous if it returns first.
+    if (random.chance(0.5)) this.startAfter(site, 1);
+  }
+
+  private takeBackup(): void {
+    const site = this.anySite();
+    const wantsBackup = this.scenario.faults.some(({ kind }) => kind === 'staleDisk') && !this.backups.has(site);
+    if (wantsBackup && this.cluster.rosters.toleratesDiskLoss() && site.disk.nodeRecord?.rosters?.settled)
+      this.backups.set(site, site.disk.snapshot());
+  }
+
+  /**
+   * Rolls a disk back to a backup. The guarantee covers this only while the other replicas come back, so all nodes are
+   * started, and no further fault strikes until the cluster has settled.
+   */
+  private staleDisk(then: () => void): void {
+    const { cluster, random } = this;
+    if (this.backups.size === 0 || !cluster.rosters.toleratesDiskLoss()) return then();
+    const [site, backup] = random.pick([...this.backups]);
+    const isCalm = rosterBlocker(cluster) === null && cluster.partition === null;
+    const isPaused = cluster.nodes.some(({ stalledUntil }) => stalledUntil > cluster.world.time.now);
+    if (!isCalm || isPaused || random.chance(0.7)) cluster.powerLoss();
+    cluster.crash(site, false);
+    this.repair();
+    this.backups.clear();
+    cluster.note(site.nodeId, 'has its disk rolled back');
+    cluster.count('stale disks');
+    site.disk.restore(backup);
+    for (const other of cluster.sites) if (other.node !== null) this.startAfter(other, random.between(1, 400));
+    this.later(500, () => this.when(() => rosterBlocker(cluster) === null, STALE_WAIT_MS, then));
+  }
+
+  /** Destroys several disks at once. At least one disk that knows the cluster remains. */
+  private disaster(): void {
+    const { cluster, random } = this;
+    const holders = random.shuffle(cluster.sites.filter(({ disk }) => disk.nodeRecord?.rosters?.settled));
+    if (holders.filter(({ isRetired }) => !isRetired).length < 2) return;
+    this.hadDisaster = true;
+    cluster.count('disasters');
+    if (random.chance(0.5)) cluster.powerLoss();
+    const victims = holders.filter(({ isRetired }) => !isRetired).slice(1);
+    for (const site of victims.slice(0, random.integer(2, Math.max(2, victims.length)))) this.loseDisk(site);
+  }
+
+  /** Acts as an operator who forgets the nodes that one node reports as missing, if their disks are really lost. */
+  forgetLostNodes(): void {
+    const { cluster } = this;
+    const { node } = this.anySite();
+    if (!this.hadDisaster || !node?.alive) return;
+    cluster.world.time.at(cluster.world.time.now, node, () => {
+      const { missing } = statusOf(node);
+      for (const nodeId of new Set(missing.map((disk) => disk.nodeId))) {
+        if (missing.some((disk) => disk.nodeId === nodeId && cluster.rosters.exists(disk))) continue;
+        cluster.count('forget commands');
+        cluster.forget(node, nodeId);
+      }
+    });
+  }
+}

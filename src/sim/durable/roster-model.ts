@@ -1,0 +1,104 @@
+/**
+ * The oracle's knowledge of rosters, taken from the simulated disks. It decides which disk faults the guarantee covers,
+ * which nodes must return, and which channels an operator's `forget` may reset.
+ */
+
+import type { Disk, Roster, RosterLog } from '../../core/history/durable/roster.js';
+import type { StoreBatch } from '../../core/history/durable/store.js';
+import { Ring } from '../../core/peers/ring.js';
+import type { DurableSite } from './durable-cluster.js';
+
+/** The smallest number of voters that tolerates the loss of one. */
+const TOLERANT_VOTERS = 3;
+
+function openRostersOf({ settled, unsettled }: RosterLog): readonly Roster[] {
+  return settled === null ? unsettled : [settled, ...unsettled];
+}
+
+/** Returns the members of the roster that store the channel. */
+export function replicasIn({ members, replicas }: Roster, channel: string): Disk[] {
+  const zones = new Map(members.map(({ nodeId, zone }) => [nodeId, zone]));
+  const ids = new Ring([...zones.keys()], { replicateAllUpTo: 0, replicas }, zones).replicas(channel);
+  return ids.map((id) => members.find(({ nodeId }) => nodeId === id)!);
+}
+
+export class RosterModel {
+  /** The highest term in which any node has written a replica. */
+  highestTerm = 0;
+  /** The IDs of the disks that an operator has tried to forget. */
+  private readonly forgotten = new Set<string>();
+  /** Every roster that a node has written, without regard to duplicates. */
+  private readonly written: Roster[] = [];
+
+  constructor(private readonly sites: readonly DurableSite[]) {}
+
+  observe({ added }: StoreBatch): void {
+    for (const { record } of added) {
+      if (record.kind === 'stream') this.highestTerm = Math.max(this.highestTerm, record.term);
+      if (record.kind === 'node' && record.rosters !== null) this.written.push(...openRostersOf(record.rosters));
+    }
+  }
+
+  private logs(): RosterLog[] {
+    return this.sites.flatMap(({ disk, isRetired }) => (isRetired ? [] : (disk.nodeRecord?.rosters ?? [])));
+  }
+
+  /** Returns the newest roster that any disk records as settled, or null. */
+  newestSettled(): Roster | null {
+    let newest: Roster | null = null;
+    for (const { settled } of this.logs()) if (settled && settled.number > (newest?.number ?? 0)) newest = settled;
+    return newest;
+  }
+
+  /** Returns the newest settled roster and all later rosters on any disk. */
+  open(): Roster[] {
+    const settled = this.newestSettled();
+    const later = this.logs().flatMap(({ unsettled }) =>
+      unsettled.filter((one) => one.number > (settled?.number ?? 0)),
+    );
+    return settled === null ? later : [settled, ...later];
+  }
+
+  /** Returns true if the disk is still in its site and has not been damaged or wiped. */
+  exists({ nodeId, diskId }: Disk): boolean {
+    const site = this.sites.find((one) => one.nodeId === nodeId)!;
+    return !site.isRetired && site.disk.nodeRecord?.diskId === diskId;
+  }
+
+  /**
+   * Returns true if the guarantee covers the loss of any one disk now. Each roster that a current voter regards as open
+   * must have at least three voters, none of which is lost already.
+   */
+  toleratesDiskLoss(): boolean {
+    const settled = this.newestSettled();
+    if (settled === null) return false;
+    const isTolerant = ({ voters }: Roster): boolean =>
+      voters.length >= TOLERANT_VOTERS && voters.every((voter) => this.exists(voter));
+    if (!this.open().every(isTolerant)) return false;
+    return settled.members.every(({ nodeId }) => {
+      const log = this.sites.find((site) => site.nodeId === nodeId)!.disk.nodeRecord?.rosters;
+      return log?.settled != null && openRostersOf(log).every(isTolerant);
+    });
+  }
+
+  /** Records that an operator forgets the node, which covers all of its lost disks. */
+  forget(nodeId: string): void {
+    for (const { voters } of this.written)
+      for (const voter of voters) if (voter.nodeId === nodeId && !this.exists(voter)) this.forgotten.add(voter.diskId);
+  }
+
+  get hasForgotten(): boolean {
+    return this.forgotten.size > 0;
+  }
+
+  /**
+   * Returns true if the channel's newest messages are unprovable because, under some roster, all its replicas were
+   * forgotten, or enough voters for the others to continue without a true majority, which takes at least two.
+   */
+  mayReset(channel: string): boolean {
+    const isForgotten = ({ diskId }: Disk): boolean => this.forgotten.has(diskId);
+    const isUnprovable = (roster: Roster): boolean =>
+      roster.voters.filter(isForgotten).length >= 2 || replicasIn(roster, channel).every(isForgotten);
+    return this.hasForgotten && this.written.some(isUnprovable);
+  }
+}

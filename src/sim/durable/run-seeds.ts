@@ -1,0 +1,70 @@
+/** Implements `lumesh sim --durable`: runs seeds and prints a report for the first one that violates an invariant. */
+
+import { flagsOf, type Print, printRules, printTrace, type SimEnd, type SimOptions } from '../run-seeds.js';
+import { isRule, type SafetyRule } from '../safety-rules.js';
+import { DURABLE_PROFILES, type DurableChoice, type DurableScenario, drawDurableScenario } from './scenario.js';
+import { type DurableResult, DurableSimulation } from './simulation.js';
+
+export function runDurableSeed(seed: number, choice: DurableChoice = {}, without?: SafetyRule): DurableResult {
+  return new DurableSimulation(drawDurableScenario(seed, choice), without).run();
+}
+
+/** Runs the seeds and prints progress. If the rule or profile is unknown, prints the valid names. */
+export function runDurableSim(options: SimOptions, print: Print): SimEnd {
+  const { without, nodes, seeds, from = 1 } = options;
+  if (without !== undefined && !isRule(without)) return printRules(print);
+  const profile = DURABLE_PROFILES.find((name) => name === options.profile);
+  if (profile !== options.profile) {
+    print(`Available profiles with --durable: ${DURABLE_PROFILES.join(', ')}`);
+    return 'unknown-profile';
+  }
+  const choice: DurableChoice = { nodes, profile };
+  if (options.seed !== undefined) return replay(options.seed, choice, without, print);
+  const totals = { ms: 0, steps: 0, coverage: new Map<string, number>() };
+  for (let done = 0; done < seeds; ) {
+    const { violations, ms, steps, coverage } = runDurableSeed(from + done, choice, without);
+    if (violations.length > 0) return replay(from + done, choice, without, print);
+    totals.ms += ms;
+    totals.steps += steps;
+    for (const [name, count] of coverage) totals.coverage.set(name, (totals.coverage.get(name) ?? 0) + count);
+    if (++done % 1000 === 0) print(`${done} seeds …`);
+  }
+  print(`${seeds} seeds passed: ${(totals.ms / 3_600_000).toFixed(1)} hours of virtual time, ${totals.steps} events`);
+  for (const name of [...totals.coverage.keys()].sort())
+    print(`${String(totals.coverage.get(name)).padStart(9)} ${name}`);
+  return 'passed';
+}
+
+/** Runs the seed with trace recording enabled and prints the report. */
+function replay(seed: number, choice: DurableChoice, without: SafetyRule | undefined, print: Print): SimEnd {
+  const scenario = drawDurableScenario(seed, choice);
+  const simulation = new DurableSimulation(scenario, without, true);
+  const { violations, hash } = simulation.run();
+  printTrace(describeScenario(scenario), simulation.trace.lines, violations, print);
+  print(`seed ${seed}, trace ${hash}`);
+  if (violations.length === 0) {
+    print('no invariant was violated');
+    return 'passed';
+  }
+  const rule = without === undefined ? '' : ` --without ${without}`;
+  print(`to reproduce: lumesh sim --seed ${seed}${flagsOf({ ...choice, durable: true })}${rule}`);
+  return 'failed';
+}
+
+function describeScenario({
+  profile,
+  nodes,
+  spare,
+  zones,
+  coldStartMs,
+  channels,
+  faults,
+  tuning,
+}: DurableScenario): string[] {
+  return [
+    `profile ${profile}: ${nodes} nodes, up to ${spare} more, in the zones ${zones.slice(0, nodes + spare).join(' ')}`,
+    `  channels: ${channels.map(({ name, size, ttlMs }) => `${name} (size ${size}, TTL ${ttlMs} ms)`).join(', ')}`,
+    `  faults: ${faults.map(({ kind, window }) => `${kind} (${window})`).join(', ')}`,
+    `  settings: ${JSON.stringify({ coldStartMs: Math.round(coldStartMs), ...tuning })}`,
+  ];
+}

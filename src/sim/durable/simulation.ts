@@ -1,0 +1,284 @@
+/**
+ * One run of `lumesh sim --durable`. The cluster runs the workload under the planned faults, the necessary nodes return,
+ * and every channel must resume with all its committed messages. The seed determines everything.
+ */
+
+import type { Frame } from '../../core/frames/index.js';
+import type { StoreBatch } from '../../core/history/durable/store.js';
+import { InvariantError } from '../../errors.js';
+import type { Violation } from '../oracle/delivery-model.js';
+import type { SafetyRule } from '../safety-rules.js';
+import { Trace } from '../trace.js';
+import { NameService } from '../world/dns.js';
+import type { Endpoint } from '../world/endpoint.js';
+import { Network } from '../world/network.js';
+import { SeededRandom } from '../world/random.js';
+import type { SimNode, World } from '../world/sim-node.js';
+import { VirtualTime } from '../world/time.js';
+import { checkDisks, placementBlocker, rosterBlocker } from './convergence.js';
+import { DurableCluster, type DurableSite } from './durable-cluster.js';
+import { LogModel, type Publication } from './log-model.js';
+import { DurableNemesis } from './nemesis.js';
+import type { DurableScenario } from './scenario.js';
+import { DurableWorkload } from './workload.js';
+
+const POLL_MS = 100;
+/** The time allowed for each step of convergence after the faults stop. */
+const CONVERGENCE_MS = 60_000;
+/** The interval at which an operator forgets lost nodes after a disaster. */
+const OPERATOR_MS = 1000;
+const LANE_BATCHES = 10_000;
+
+export interface DurableResult {
+  readonly violations: readonly Violation[];
+  readonly hash: string;
+  readonly steps: number;
+  /** The duration of the run in virtual time. */
+  readonly ms: number;
+  /** The counts of operations, faults and the states in which the faults struck. */
+  readonly coverage: ReadonlyMap<string, number>;
+}
+
+export class DurableSimulation {
+  readonly violations: Violation[] = [];
+  readonly trace: Trace;
+  readonly time: VirtualTime;
+  readonly cluster: DurableCluster;
+  readonly models: readonly LogModel[];
+  readonly workload: DurableWorkload;
+  private readonly nemesis: DurableNemesis;
+  private readonly random: SeededRandom;
+
+  constructor(
+    readonly scenario: DurableScenario,
+    without?: SafetyRule,
+    recording = false,
+  ) {
+    this.random = new SeededRandom(scenario.seed, 'durable run');
+    this.trace = new Trace(recording);
+    this.time = new VirtualTime(scenario.turns.timersFirst);
+    const cluster = new DurableCluster(this.world(without), scenario);
+    const deps = {
+      now: () => this.time.now,
+      clockStepsMs: () => cluster.clockStepsMs,
+      hasReplacedLeader: () => cluster.hasReplacedLeader(),
+      mayReset: (channel: string) => cluster.rosters.mayReset(channel),
+      report: this.report,
+      expiresStreams: scenario.tuning.historyMetaTtlMs !== undefined,
+    };
+    this.cluster = cluster;
+    this.models = scenario.channels.map((channel) => new LogModel(channel, deps));
+    this.workload = new DurableWorkload(scenario, cluster, this.models, this.report);
+    this.nemesis = new DurableNemesis(scenario, cluster, this.workload);
+    this.connect();
+  }
+
+  private readonly report = (invariant: string, text: string, channel: string | null = null): void => {
+    this.violations.push({ invariant, text, at: this.time.now, channel });
+  };
+
+  private world(without: SafetyRule | undefined): World {
+    const { seed, channels, latency, tuning, turns, zones } = this.scenario;
+    const { time, trace } = this;
+    return {
+      seed,
+      time,
+      trace,
+      tuning,
+      turns,
+      without,
+      zones: { names: zones, olderShare: 0 },
+      network: new Network(time, new SeededRandom(seed, 'network'), latency, LANE_BATCHES),
+      names: new NameService(time, new SeededRandom(seed, 'names'), false),
+      history: channels.map(({ name, size, ttlMs }) => ({ channels: [name], size, ttlMs, durable: true })),
+      hooks: false,
+      events: {
+        delivered: (_node, message, subscribers) => this.workload.deliver(message, subscribers),
+        gap: (node, channel, peer) => {
+          if (peer === '' && channel !== null) this.workload.gap(node, channel);
+        },
+        ready: (node) => this.cluster.note(node.name, 'is ready'),
+        replaced: (node) => this.cluster.endItself(node),
+        syncFailed: (node) => {
+          this.cluster.count('failed syncs');
+          this.cluster.note(node.name, 'cannot sync its disk');
+          this.cluster.endItself(node);
+        },
+        presenceHook: () => {},
+        injected: () => {},
+      },
+    };
+  }
+
+  private connect(): void {
+    const { cluster, trace, time } = this;
+    cluster.onEnd = (node) => {
+      this.checkResets(node);
+      cluster.closeDisk(node.site as DurableSite);
+      this.workload.end(node);
+      this.nemesis.onEnd(node.site as DurableSite);
+    };
+    time.afterTurn = (host) => trace.mix((Math.floor(time.now * 1000) | 0) + (host as SimNode).index);
+    for (const site of cluster.sites) {
+      site.disk.onWrite = (batch) => this.onWrite(site, batch);
+      site.disk.onSynced = ({ added }) => {
+        if (trace.recording) cluster.note(site.nodeId, 'has synced');
+        for (const { record } of added) if (record.kind === 'entry') this.workload.onSynced(record.data);
+      };
+    }
+    if (!trace.recording) return;
+    const nameOf = ({ host }: Endpoint): string => (host as SimNode).name;
+    cluster.world.network.watch = (to, from, _lane, frames) => {
+      for (const frame of frames) trace.frame(time.now, nameOf(to), nameOf(from), withoutPayloads(frame));
+    };
+  }
+
+  private onWrite(site: DurableSite, batch: StoreBatch): void {
+    if (this.trace.recording) this.cluster.note(site.nodeId, `writes ${describeBatch(site, batch)}`);
+    this.cluster.rosters.observe(batch);
+    for (const model of this.models) model.observe(batch);
+    this.nemesis.onWrite(site, batch);
+  }
+
+  private checkResets({ name, counters }: SimNode): void {
+    if (this.cluster.rosters.hasForgotten) return;
+    for (const counter of counters.keys())
+      if (counter.startsWith('history_roots_total'))
+        this.report('only forget resets a channel', `${name} counted ${counter}`);
+  }
+
+  /** Runs the whole scenario and returns the outcome. */
+  run(): DurableResult {
+    try {
+      this.workload.begin();
+      this.nemesis.begin();
+      while (!this.nemesis.isDone && this.runFor(POLL_MS));
+      // After a disaster, the clients keep trying for longer than the cluster waits for the lost nodes.
+      this.runFor(this.random.logUniform(10, 3000) + (this.nemesis.hadDisaster ? this.scenario.coldStartMs : 0));
+      this.finish();
+    } catch (error) {
+      if (!(error instanceof Error)) throw error;
+      this.report(
+        error instanceof InvariantError ? 'internal assertion' : 'no exception',
+        error.stack ?? error.message,
+      );
+    }
+    const { violations, trace, time, cluster } = this;
+    cluster.count('channels that were reset or expired', this.models.filter(({ restarts }) => restarts > 0).length);
+    return { violations, hash: trace.hash, steps: time.steps, ms: time.now, coverage: cluster.coverage };
+  }
+
+  /** Runs events for `ms` of virtual time. Stops and returns false on a violation. */
+  runFor(ms: number): boolean {
+    const end = this.time.now + ms;
+    while (this.violations.length === 0 && this.time.step(end));
+    return this.violations.length === 0;
+  }
+
+  /** Runs until `findBlocker` returns null. Reports a violation and returns false if that takes too long. */
+  waitFor(findBlocker: () => string | null): boolean {
+    const deadline = this.time.now + CONVERGENCE_MS;
+    while (this.violations.length === 0) {
+      const reason = findBlocker();
+      if (reason === null) return true;
+      if (this.time.now > deadline) this.report('convergence', reason);
+      this.runFor(POLL_MS);
+    }
+    return false;
+  }
+
+  /** Stops the faults and the workload, brings back the necessary nodes, and runs the final checks. */
+  finish(): void {
+    const { cluster, workload, models, nemesis } = this;
+    if (this.violations.length > 0) return;
+    cluster.note('world', 'faults stop');
+    nemesis.stop();
+    workload.isStopped = true;
+    for (const site of cluster.sites) if (site.node !== null && this.random.chance(0.5)) cluster.boot(site);
+    let operatorAt = this.time.now + this.scenario.coldStartMs + OPERATOR_MS;
+    const clusterBlocker = (): string | null => {
+      this.bootNecessaryNodes();
+      if (this.time.now >= operatorAt) {
+        operatorAt += OPERATOR_MS;
+        nemesis.forgetLostNodes();
+      }
+      return rosterBlocker(cluster) ?? this.activityBlocker();
+    };
+    if (!this.waitFor(clusterBlocker)) return;
+    for (const model of models) model.closeFailedPurges();
+    for (const model of models) if (!this.checkChannel(model, clusterBlocker)) return;
+    if (!this.waitFor(() => workload.convergenceBlocker())) return;
+    for (const node of cluster.nodes) this.checkResets(node);
+  }
+
+  /**
+   * Starts the voters of the open rosters and the first nodes of a cluster that has not formed yet. The other nodes may
+   * stay away, unless fewer than two would remain.
+   */
+  private bootNecessaryNodes(): void {
+    const { cluster, scenario } = this;
+    const needed = new Set(cluster.rosters.open().flatMap(({ voters }) => voters.map(({ nodeId }) => nodeId)));
+    const isNew = cluster.rosters.newestSettled() === null;
+    for (const site of cluster.sites)
+      if (needed.has(site.nodeId) || (isNew && site.index < scenario.nodes)) cluster.boot(site);
+    for (const site of cluster.sites)
+      if (cluster.nodes.length < 2 && scenario.nodes + needed.size > 2) cluster.boot(site);
+  }
+
+  /** Returns null if no node is paused or has a pending request, otherwise the reason. */
+  private activityBlocker(): string | null {
+    for (const { name, mesh, stalledUntil } of this.cluster.nodes) {
+      const { publishesWaiting = 0, readsWaiting = 0 } = mesh.historyCounts() ?? {};
+      if (stalledUntil > this.time.now) return `${name} is paused`;
+      if (publishesWaiting + readsWaiting > 0) return `${name} has pending requests`;
+    }
+    return null;
+  }
+
+  /** Checks that the channel can be read and written, and that exactly its replicas store all of it. */
+  private checkChannel(model: LogModel, clusterBlocker: () => string | null): boolean {
+    const { cluster, workload, time, random } = this;
+    const { name } = model.channel;
+    let hasRead = false;
+    const published: Publication[] = [];
+    const isResumed = this.waitFor(() => {
+      const reason = clusterBlocker();
+      if (reason !== null) return reason;
+      if (published.some((one) => workload.acknowledged.has(one))) return placementBlocker(cluster, name);
+      const node = random.pick(cluster.nodes);
+      time.turn(node, () =>
+        workload.read(node, model, (ids) => {
+          hasRead ||= ids !== null;
+          if (ids !== null) published.push(workload.publish(node, model, false));
+        }),
+      );
+      return `${name} cannot be ${hasRead ? 'written' : 'read'}`;
+    });
+    if (isResumed) checkDisks(cluster, workload, model);
+    return this.violations.length === 0;
+  }
+}
+
+/** Replaces the entries of a frame with their number, for the trace. */
+function withoutPayloads(frame: Frame): Frame {
+  const hasPayloads = 'entries' in frame && frame.entries.some((entry) => typeof entry === 'object' && 'data' in entry);
+  return hasPayloads ? ({ ...frame, entries: frame.entries.length } as unknown as Frame) : frame;
+}
+
+function describeBatch({ disk }: DurableSite, { added, removed }: StoreBatch): string {
+  const describe = (record: StoreBatch['added'][number]['record']): string => {
+    if (record.kind === 'entry') return `${record.channel}@${record.offset}`;
+    if (record.kind === 'stream') {
+      const epochs = record.epochHistory.map(({ epoch, from }) => `${epoch}@${from}`);
+      return `${record.channel}(term ${record.term}, last ${record.lastOffset}, ${epochs.join(' ')})`;
+    }
+    const { settled = null, unsettled = [] } = record.rosters ?? {};
+    const rosters = [settled, ...unsettled].map(
+      (one) => one && `${one.number}:${one.members.map(({ nodeId }) => nodeId)}`,
+    );
+    return `node(disk ${record.diskId}, settled ${rosters.join(', open ')})`;
+  };
+  const gone = removed.flatMap((id) => disk.records.get(id) ?? []).filter(({ kind }) => kind !== 'node');
+  const names = gone.map((record) => (record.kind === 'stream' ? record.channel : describe(record)));
+  return [...added.map(({ record }) => `+${describe(record)}`), ...names.map((name) => `-${name}`)].join(' ');
+}
