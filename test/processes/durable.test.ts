@@ -1,0 +1,68 @@
+/** Durable history in real processes. `KILL_ROUNDS` sets how often all nodes are killed in mid-write. */
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { DurableCluster } from './durable-cluster.js';
+
+const KILL_ROUNDS = Number(process.env.KILL_ROUNDS ?? 2);
+
+t.test('Durable history: acknowledged publishes survive kill -9 of all nodes in mid-write', async (t) => {
+  const cluster = new DurableCluster(t);
+  const nodes = await cluster.add(3);
+  await cluster.start();
+  for (let round = 0; round < KILL_ROUNDS; round++) {
+    await cluster.underLoad(30 + (round % 7) * 5, () => cluster.kill());
+    await cluster.start();
+    await cluster.check(nodes[round % 3]);
+    t.equal(await cluster.reconnect(nodes[0], cluster.ledger.at(-20)!), true, 'a client recovers');
+  }
+  t.strictSame(
+    nodes.flatMap((node) => node.logged('storage_damaged')),
+    [],
+  );
+});
+
+t.test('Durable history: survives a wiped disk that starts first, and flipped bits', async (t) => {
+  const cluster = new DurableCluster(t, ['storage.coldStartSeconds=1']);
+  const [first, second, third] = await cluster.add(3);
+  await cluster.start();
+  await cluster.settled();
+  await cluster.underLoad(30, () => cluster.kill());
+
+  rmSync(cluster.directoryOf(first), { recursive: true });
+  await cluster.start([first]);
+  t.not((await cluster.publish(first.addresses.api)).status, 200, 'the empty node does not start the channel again');
+  await cluster.start([second, third]);
+  await cluster.check(first);
+  await cluster.settled();
+  await cluster.underLoad(30, () => cluster.kill());
+
+  const database = join(cluster.directoryOf(second), 'db');
+  for (const name of readdirSync(database).filter((one) => one.endsWith('.ldb'))) {
+    const bytes = readFileSync(join(database, name));
+    bytes[bytes.length >> 1] ^= 4;
+    writeFileSync(join(database, name), bytes);
+  }
+  await cluster.start([second, first, third]);
+  await cluster.check(second);
+  t.equal(second.logged('storage_damaged').length, 1);
+  await cluster.settled();
+
+  await cluster.kill([first, third]);
+  t.match(await cluster.publish(second.addresses.api), { body: { E: { c: 104 } } }, 'a minority refuses publishes');
+});
+
+t.test('Durable history: a single node recovers after kill -9, and exits if it cannot write', async (t) => {
+  const cluster = new DurableCluster(t, ['storage.bootstrap=1']);
+  const [node] = await cluster.add(1);
+  await cluster.start();
+  await cluster.underLoad(20, () => cluster.kill());
+  await cluster.start();
+  await cluster.check(node);
+  t.equal(await cluster.reconnect(node, cluster.ledger[0]), true);
+  await cluster.underLoad(1, async () => {
+    rmSync(cluster.directoryOf(node), { recursive: true, maxRetries: 3 });
+    t.equal(await node.exited(), 5);
+  });
+  t.equal(node.logged('storage_failed').length, 1);
+});
