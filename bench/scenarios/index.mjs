@@ -12,6 +12,7 @@ import { COMPATIBILITY } from './compatibility.mjs';
 import { compression } from './compression.mjs';
 import { CONNECTIONS } from './connections.mjs';
 import { DELIVERY } from './delivery.mjs';
+import { DURABLE } from './durable.mjs';
 import { history } from './history.mjs';
 import { httpPublish } from './http-publish.mjs';
 import { soak } from './soak.mjs';
@@ -26,5 +27,6 @@ export const SCENARIOS = {
   'client-traffic': clientTraffic,
   ...COMPATIBILITY,
   history,
+  ...DURABLE,
   soak,
 };

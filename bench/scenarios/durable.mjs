@@ -1,0 +1,204 @@
+/** Durable history: acknowledged publishes, the restart of a whole cluster, and disk use under retention. */
+import { randomBytes } from 'node:crypto';
+import { readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { sleep } from '../lib/fanout.mjs';
+import { higher, lower, MEASURE_MS, percentile, quick, WARM_UP_MS } from '../lib/measure.mjs';
+import { using } from '../lib/workloads.mjs';
+import { startDurableLumesh, startJetStream } from '../systems/durable.mjs';
+import { LUMESH, NATS } from '../systems/index.mjs';
+
+const CHANNELS = 1000;
+const RETAINED = quick ? 10 : 1000;
+const WINDOW = 256;
+const STREAMS = 1;
+const AVAILABLE_TIMEOUT_MS = 60_000;
+const RETRY_MS = 50;
+
+/** Returns a function that returns a new random payload. Repeated text would be compressed on disk. */
+function randomPayloads(bytes) {
+  const pool = randomBytes(1 << 22).toString('base64');
+  return () => {
+    const from = Math.floor(Math.random() * (pool.length - bytes));
+    return pool.slice(from, from + bytes);
+  };
+}
+const smallPayload = randomPayloads(128);
+
+/**
+ * Publishes to the channels in turn, with `window` messages in flight, while `hasMore(sent)` is true. Resolves with the
+ * latency of each publish, and rejects if one fails.
+ */
+function publishWhile(writer, window, hasMore, payload = smallPayload) {
+  const sentAt = [];
+  const times = [];
+  let scheduled = false;
+  return new Promise((resolve, reject) => {
+    const fill = () => {
+      scheduled = false;
+      while (sentAt.length - times.length < window && hasMore(sentAt.length)) {
+        writer.send(sentAt.length % CHANNELS, payload(), sentAt.length);
+        sentAt.push(performance.now());
+      }
+      if (sentAt.length === times.length) resolve(times);
+      else writer.flush();
+    };
+    writer.onResult = (id, error) => {
+      if (error !== null) return reject(new Error(`a durable publish failed: ${error}`));
+      times.push(performance.now() - sentAt[id]);
+      if (!scheduled) queueMicrotask(fill);
+      scheduled = true;
+    };
+    fill();
+  });
+}
+
+/** Publishes once to every channel, and retries until each has accepted. Returns the lowest offset. */
+async function untilAvailable(writer) {
+  const deadline = performance.now() + AVAILABLE_TIMEOUT_MS;
+  let lowest = Number.POSITIVE_INFINITY;
+  let waiting = Array.from({ length: CHANNELS }, (_, channel) => channel);
+  for (;;) {
+    const refused = new Map();
+    await new Promise((resolve) => {
+      let left = waiting.length;
+      writer.onResult = (channel, error, offset) => {
+        if (error === null) lowest = Math.min(lowest, offset);
+        else refused.set(channel, error);
+        if (--left === 0) resolve();
+      };
+      for (const channel of waiting) writer.send(channel, smallPayload(), channel);
+      writer.flush();
+    });
+    waiting = [...refused.keys()];
+    if (waiting.length === 0) return lowest;
+    if (performance.now() > deadline)
+      throw new Error(`${waiting.length} channels still refuse publishes: ${refused.get(waiting[0])}`);
+    await sleep(RETRY_MS);
+  }
+}
+
+async function publishFor(ms, writer, window) {
+  const began = performance.now();
+  const times = await publishWhile(writer, window, () => performance.now() < began + ms);
+  return { rate: (times.length * 1000) / (performance.now() - began), p99: percentile(times, 0.99) };
+}
+
+async function acknowledgedPublishes(system) {
+  const writer = await system.writer();
+  await untilAvailable(writer);
+  await publishFor(WARM_UP_MS, writer, WINDOW);
+  const many = await publishFor(MEASURE_MS, writer, WINDOW);
+  await publishFor(WARM_UP_MS / 4, writer, 1);
+  const one = await publishFor(MEASURE_MS, writer, 1);
+  writer.close();
+  return { oneRate: one.rate, oneP99: one.p99, manyRate: many.rate, manyP99: many.p99 };
+}
+
+/** The cluster of the cold start scenario. All rounds share it, because filling it takes longer than restarting it. */
+let filled = null;
+
+async function fillCluster() {
+  const system = await startDurableLumesh(RETAINED);
+  const writer = await system.writer();
+  await untilAvailable(writer);
+  await publishWhile(writer, 4 * WINDOW, (sent) => sent < (RETAINED - 1) * CHANNELS);
+  writer.close();
+  return system;
+}
+
+async function coldStart() {
+  filled ??= await fillCluster();
+  await filled.stop();
+  const began = performance.now();
+  await filled.restart();
+  const writer = await filled.writer();
+  const lowestOffset = await untilAvailable(writer);
+  const seconds = (performance.now() - began) / 1000;
+  writer.close();
+  if (!(lowestOffset > RETAINED))
+    throw new Error(`a channel continued at offset ${lowestOffset}, although it had ${RETAINED} messages`);
+  const metrics = await (await fetch(`http://127.0.0.1:${filled.apis[0]}/metrics`)).text();
+  const entries = Number(/^lumesh_history_entries (\S+)$/m.exec(metrics)?.[1]);
+  if (!(entries >= RETAINED * CHANNELS))
+    throw new Error(`expected ${RETAINED * CHANNELS} messages after the restart, found ${entries}`);
+  return { seconds };
+}
+
+const DISK = { retained: 5, messageBytes: 2000, messagesPerQuarter: quick ? 1000 : 25_000 };
+
+function directoryBytes(directory) {
+  // Compaction can delete a file between the listing and its stat call.
+  const stats = readdirSync(directory, { recursive: true }).map((file) =>
+    statSync(join(directory, file), { throwIfNoEntry: false }),
+  );
+  return stats.reduce((sum, stat) => sum + (stat?.isFile() ? stat.size : 0), 0);
+}
+
+async function diskUse(system) {
+  const writer = await system.writer();
+  await untilAvailable(writer);
+  const payload = randomPayloads(DISK.messageBytes);
+  const peaks = {};
+  for (let quarter = 1; quarter <= 4; quarter++) {
+    let peak = 0;
+    const sample = () => {
+      peak = Math.max(peak, ...system.directories.map(directoryBytes));
+    };
+    const timer = setInterval(sample, 100);
+    await publishWhile(writer, WINDOW, (sent) => sent < DISK.messagesPerQuarter, payload);
+    clearInterval(timer);
+    sample();
+    peaks[`quarter ${quarter}`] = peak / 1e6;
+  }
+  writer.close();
+  return peaks;
+}
+
+const TWICE_NATS = { limit: 2, of: NATS.name };
+const NO_WORSE = { limit: 1, of: NATS.name };
+
+export const DURABLE = {
+  durable: {
+    title: 'Durable publishes',
+    description:
+      'One connection publishes 128-byte messages to 1,000 channels in turn and waits for the acknowledgments. Three nodes sync every message to disk, and all use the same device.',
+    caveat:
+      'NATS runs JetStream with three replicas and `sync_interval: always`. It has one stream with 1,000 subjects, and the publisher connects to its leader. JetStream acknowledges when two replicas have the message, and lumesh when all three have it.',
+    systems: [
+      { ...LUMESH, start: () => startDurableLumesh(RETAINED) },
+      { ...NATS, start: () => startJetStream(RETAINED, STREAMS) },
+    ],
+    metrics: {
+      oneRate: higher('Publishes per second, 1 in flight', {
+        aim: TWICE_NATS,
+        headline: 'Durable publishes per second, 1 in flight',
+      }),
+      oneP99: lower('p99 ms, 1 in flight', { aim: NO_WORSE }),
+      manyRate: higher('Publishes per second, 256 in flight', {
+        aim: TWICE_NATS,
+        headline: 'Durable publishes per second, 256 in flight',
+      }),
+      manyP99: lower('p99 ms, 256 in flight', { aim: NO_WORSE }),
+    },
+    run: (start) => using(start, acknowledgedPublishes),
+  },
+  'durable-restart': {
+    title: 'Cold start',
+    description:
+      "Three nodes each store 1 million messages of 128 bytes in 1,000 channels. All are killed and then started together. The time ends when every channel has acknowledged a new publish. The files are still in the operating system's cache.",
+    systems: [LUMESH],
+    metrics: { seconds: lower('Seconds until all channels accept publishes', { aim: { limit: 10 } }) },
+    run: coldStart,
+  },
+  'durable-disk': {
+    title: 'Disk use under retention',
+    description:
+      '1,000 durable channels each retain 5 messages of 2 KB, which is 10 MB per node, while 200 MB of random data is published. Each value is the largest size of any data directory during that part of the run.',
+    systems: [LUMESH],
+    metrics: Object.fromEntries(
+      [1, 2, 3, 4].map((n) => [`quarter ${n}`, lower(`MB on disk, from ${(n - 1) * 50} to ${n * 50} MB published`)]),
+    ),
+    run: () => using(() => startDurableLumesh(DISK.retained), diskUse),
+  },
+};
