@@ -223,6 +223,7 @@ export interface StreamPosition {
   readonly lastOffset: number;
 }
 
+export type HistoryControlFrame = HistoryRulesFrame | ReplicaState | ReportProgress | ReportRequest;
 export type HistoryDataFrame =
   | DurableBatch
   | Append

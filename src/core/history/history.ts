@@ -8,8 +8,8 @@
  */
 
 import type { CoreContext } from '../context.js';
-import type { Append, HistoryDataFrame, StreamPosition } from '../frames/history.js';
-import type { ControlFrame, DataFrame } from '../frames/index.js';
+import type { Append, HistoryControlFrame, HistoryDataFrame, StreamPosition } from '../frames/history.js';
+import type { DataFrame } from '../frames/index.js';
 import type { MeshComponents } from '../mesh/components.js';
 import type { HistoryRule } from '../mesh-options.js';
 import type { HistoryOutcome, Message, Position, PublishResult, Since, SubscribeOutcome } from '../message.js';
@@ -37,6 +37,8 @@ import type { ReadReply } from './replication/read-handler.js';
 import { messagesOf, READ_REFUSED, ReadHandler, type ReadRequest } from './replication/read-handler.js';
 import { Replica } from './replication/replica.js';
 import { Replicator } from './replication/replicator.js';
+import { ReportSender } from './replication/report-sender.js';
+import { ReportTracker } from './replication/report-tracker.js';
 import type { Stream } from './storage/stream.js';
 import { StreamStore } from './storage/stream-store.js';
 
@@ -74,6 +76,8 @@ export class History implements ReplicationGroup {
   readonly policies: HistoryPolicies;
   readonly streams: StreamStore;
   readonly replica: Replica;
+  private readonly reportSender: ReportSender;
+  readonly reports: ReportTracker;
   readonly replicator: Replicator;
   readonly leadership: Leadership;
   readonly leader: Leader;
@@ -101,6 +105,8 @@ export class History implements ReplicationGroup {
       hasSubscribers: (channel) => this.hasSubscribers(channel),
     });
     this.replica = new Replica(context, this);
+    this.reportSender = new ReportSender(context, this);
+    this.reports = new ReportTracker(this);
     this.replicator = new Replicator(context, this);
     this.leadership = new Leadership(context, this);
     this.leader = new Leader(context, this);
@@ -334,11 +340,14 @@ export class History implements ReplicationGroup {
   }
 
   sessionLost(peer: Peer): void {
+    this.reportSender.sessionLost(peer);
+    this.reports.clear(peer);
     this.leadership.sessionLost(peer);
     this.policyCheck.sessionLost(peer);
   }
 
   viewChanged(): void {
+    this.reportSender.viewChanged();
     this.policyCheck.compare();
     this.leadership.viewChanged();
     this.receivers.viewChanged();
@@ -356,6 +365,7 @@ export class History implements ReplicationGroup {
    * Called when the peer announces a view. Its earlier replica reports are discarded, because it will send new ones.
    */
   announced(peer: Peer): void {
+    this.reports.clear(peer);
     this.leadership.clearReports(peer);
   }
   synced(peer: Peer): void {
@@ -373,18 +383,30 @@ export class History implements ReplicationGroup {
     this.replicator.flush();
     this.replica.flush();
     this.durable?.flush();
+    this.reports.flush();
   }
   /** Called when messages from the peer may have been lost. */
   missed(channel: string | null, peer: Peer): void {
     this.receivers.check(peer, channel);
   }
-  reportReplicaState(only: Peer | null): Iterator<null> {
-    return this.replica.reportState(only);
+  /** Returns the steps that must precede the sync barrier. There are none if the reports can follow it. */
+  *reportReplicaState(only: Peer | null): Generator<null, void> {
+    if (!this.reportSender.begin(only)) yield* this.replica.reportState(only);
   }
 
-  control(peer: Peer, frame: ControlFrame & { readonly kind: 'historyRules' | 'replicaState' }): void {
-    if (frame.kind === 'replicaState') return this.leadership.onReplicaState(peer, frame);
-    this.policyCheck.onHistoryRules(peer, frame.hash);
+  control(peer: Peer, frame: HistoryControlFrame): void {
+    switch (frame.kind) {
+      case 'historyRules':
+        return this.policyCheck.onHistoryRules(peer, frame.hash);
+      case 'replicaState':
+        return this.leadership.onReplicaState(peer, frame);
+      case 'reportRequest':
+        return this.reportSender.onReportRequest(peer, frame);
+      case 'reportProgress':
+        this.reports.onReportProgress(peer, frame);
+        this.replicator.pump(peer.nodeId);
+        return this.node.flusher.checkSoon();
+    }
   }
 
   data(peer: Peer, frame: DataFrame & HistoryDataFrame): void {
@@ -401,12 +423,8 @@ export class History implements ReplicationGroup {
         return this.replicator.onReplicateAck(peer, frame);
       case 'dropReplica':
         return this.replica.onDropReplica(peer, frame);
-      case 'dropReplicaAck': {
-        const stream = this.streams.find(frame.channel);
-        if (stream?.leaderState?.epoch === frame.epoch)
-          this.replicator.onDropReplicaAck(stream, stream.leaderState, peer);
-        return;
-      }
+      case 'dropReplicaAck':
+        return this.replicator.onDropReplicaAck(peer, frame);
       case 'fetchLog':
         return this.replica.onFetchLog(peer, frame);
       case 'fetchLogResponse':
@@ -446,6 +464,11 @@ export class History implements ReplicationGroup {
     if (!this.hasReplicas) return true;
     if (this.durable !== null && !this.durable.handedOver()) return false;
     return !this.streams.holdsAny;
+  }
+
+  /** A measure of the transfer work that a leaving node has left. It decreases as the transfer makes progress. */
+  get untransferred(): number {
+    return this.streams.size + this.reportSender.remaining;
   }
 
   stop(): void {

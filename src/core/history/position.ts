@@ -86,7 +86,9 @@ export function isPrefix(a: LogRange, b: LogRange): boolean {
   const last = epochIndexAt(a.epochHistory, a.lastOffset);
   const { epoch, from } = a.epochHistory[last];
   const at = epochIndex(b.epochHistory, epoch);
-  return at >= 0 && b.epochHistory[at].from === from && a.lastOffset <= Math.max(endOf(b, at), from - 1);
+  if (at < 0 || b.epochHistory[at].from !== from) return false;
+  // A leader that steps down before it commits the inherited entries truncates its log within an earlier epoch.
+  return a.lastOffset <= Math.max(Math.min(endOf(b, at), b.lastOffset), from - 1);
 }
 
 /**

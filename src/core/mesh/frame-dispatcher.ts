@@ -128,6 +128,8 @@ export class FrameDispatcher {
         if (!isValidHistoryFrame(frame)) return this.resetOnUnexpected(peer, frame);
         return to.needHistory().control(peer, frame);
       case 'historyRules':
+      case 'reportProgress':
+      case 'reportRequest':
         return to.needHistory().control(peer, frame);
       case 'reject':
         to.sessions.rejected(frame);

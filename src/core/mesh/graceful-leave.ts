@@ -17,6 +17,9 @@ import type { Interests } from '../routing/interest.js';
 import type { LeaseGrants } from '../routing/lease-grants.js';
 import type { Lookups } from '../routing/lookup.js';
 
+/** The transfer of history may take this many step timeouts, provided that it makes progress during each of them. */
+const MAX_TRANSFER_STEPS = 4;
+
 /** A waiting step. `what` describes the condition for the log. */
 interface Step {
   readonly what: string;
@@ -78,10 +81,18 @@ export class GracefulLeave {
   private handOver(): void {
     const { history } = this.parts;
     if (history === null) return this.drainClients();
+    let stepsLeft = MAX_TRANSFER_STEPS;
+    let { untransferred } = history;
+    const mayExtend = (): boolean => {
+      const before = untransferred;
+      untransferred = history.untransferred;
+      return --stepsLeft > 0 && untransferred < before;
+    };
     this.wait(
       'history to be transferred to other nodes',
       () => history.handedOver(),
       () => this.drainClients(),
+      mayExtend,
     );
   }
 
@@ -132,11 +143,13 @@ export class GracefulLeave {
     step.next();
   }
 
-  private wait(what: string, isDone: () => boolean, next: () => void): void {
+  /** Calls `next` once `isDone` is true, or after the timeout. The timeout restarts if `mayExtend` returns true. */
+  private wait(what: string, isDone: () => boolean, next: () => void, mayExtend = (): boolean => false): void {
     const step = { what, isDone, next };
     this.step = step;
     this.ports.clock.after(this.stepMs, () => {
       if (this.step !== step) return;
+      if (mayExtend()) return this.wait(what, isDone, next, mayExtend);
       this.ports.log.warn(`graceful leave timed out waiting for ${what}; continuing`);
       this.step = null;
       next();

@@ -70,7 +70,7 @@ export function isSessionCurrent({ peer, session }: ReplicaProgress): boolean {
  * Empty values shared by all streams. They are read for every message, and a separate empty object per stream would
  * cause CPU cache misses.
  */
-const NO_DROPS: ReadonlyMap<string, Session | null> = new Map();
+const NO_DROPS: ReadonlySet<string> = new Set();
 const NO_PURGES: readonly PendingPurge[] = [];
 
 export class LeaderState {
@@ -83,11 +83,8 @@ export class LeaderState {
    */
   replicaIds: readonly string[] = [];
   progress: readonly ReplicaProgress[] = [];
-  /**
-   * The nodes that must drop their log, each with the session in which the request was sent, or null if it was not sent
-   * yet.
-   */
-  pendingDrops: ReadonlyMap<string, Session | null> = NO_DROPS;
+  /** The IDs of the nodes that must drop their log. */
+  pendingDrops = NO_DROPS;
   /** The entries after `committed`, in order. */
   readonly uncommitted = new Fifo<UncommittedEntry>();
   pendingPurges: readonly PendingPurge[] = NO_PURGES;
@@ -108,8 +105,8 @@ export class LeaderState {
     this.committed = begin;
   }
 
-  addPendingDrop(nodeId: string, session: Session | null): void {
-    this.pendingDrops = new Map(this.pendingDrops).set(nodeId, session);
+  addPendingDrop(nodeId: string): void {
+    if (!this.pendingDrops.has(nodeId)) this.pendingDrops = new Set(this.pendingDrops).add(nodeId);
   }
 
   /** True if all replicas were asked to confirm this leader and none has responded. */
@@ -125,8 +122,8 @@ export class LeaderState {
   /** Removes the node from `pendingDrops`. Returns false if no drop was pending. */
   completeDrop(nodeId: string): boolean {
     if (!this.pendingDrops.has(nodeId)) return false;
-    const remaining = [...this.pendingDrops].filter(([id]) => id !== nodeId);
-    this.pendingDrops = remaining.length === 0 ? NO_DROPS : new Map(remaining);
+    const remaining = [...this.pendingDrops].filter((id) => id !== nodeId);
+    this.pendingDrops = remaining.length === 0 ? NO_DROPS : new Set(remaining);
     return true;
   }
 

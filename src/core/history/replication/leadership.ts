@@ -2,7 +2,8 @@
  * Leadership transfer: taking over streams and stepping down. See docs/internals/history.md.
  *
  * - Rule H1: a new leader starts only after its view is acknowledged and every member has sent its sync barrier for
- *   that view. By then every earlier leader in the view has stopped and every log has been reported.
+ *   that view and reported its log. By then every earlier leader in the view has stopped. An active stream requests its
+ *   reports, and idle streams wait until all reports have arrived.
  * - Rule H5: a new leader writes in its own epoch.
  */
 
@@ -24,6 +25,8 @@ interface PendingFetch {
   readonly delivered: number;
   /** The highest offset of all logs if they have diverged, otherwise null. */
   readonly divergedOffset: number | null;
+  /** The number of entries in the reported log. */
+  readonly expectedEntries: number;
   /** The offset of the first of `entries`. */
   first: number;
   readonly entries: StoredEntry[];
@@ -44,6 +47,12 @@ type ResetReason = 'diverged' | 'rules';
 
 /** The maximum number of concurrent log fetches. */
 const MAX_FETCHES = 1000;
+/**
+ * No idle stream is fetched while the fetches in progress reach either limit, because the responses would delay appends
+ * on the data lane.
+ */
+const IDLE_FETCHES = 128;
+const IDLE_FETCH_ENTRIES = 2048;
 
 /** Returns the prefix shared by all epochs of the process with that instance ID. */
 const epochPrefixOf = (boot: number): string => `${boot.toString(36)}-`;
@@ -52,11 +61,14 @@ export class Leadership {
   private readonly streams: StreamStore;
   /** The number of streams that this node leads. */
   leading = 0;
+  /** The streams to take over. The active ones among them are also in `waitingActive`. */
   private readonly waiting = new Set<Stream>();
+  private readonly waitingActive = new Set<Stream>();
   private readonly fetches = new Map<Stream, PendingFetch>();
   /** The streams that remain to be checked after a view or session change. */
   private walk: Iterator<string> | null = null;
   private walking = false;
+  private checkScheduled = false;
   private readonly discarded = new DiscardedLogs();
   private lastEpoch = 0;
   private readonly streamsPerTick: number;
@@ -67,7 +79,7 @@ export class Leadership {
     private readonly history: History,
   ) {
     this.streams = history.streams;
-    this.streamsPerTick = Math.ceil(context.tuning.walkChannels / 2);
+    this.streamsPerTick = Math.ceil(context.tuning.walkChannels / 8);
     this.streams.dropped = (stream) => this.close(stream);
   }
 
@@ -108,9 +120,15 @@ export class Leadership {
     return others;
   }
 
-  /** Takes over the stream from the longest log, once all logs have been reported (rule H1). */
+  /**
+   * Takes over the stream from the longest log, once all logs have been reported (rule H1). Also called when the first
+   * request starts waiting for the stream.
+   */
   start(stream: Stream): void {
-    if (!this.waiting.has(stream) || !this.mayStart()) return;
+    if (stream.leaderState !== null) return this.history.replicator.expedite(stream, stream.leaderState);
+    if (!this.waiting.has(stream)) return;
+    if (stream.isActive) this.waitingActive.add(stream);
+    if (!this.mayStart(stream)) return;
     // No node has a log, and no request is waiting.
     if (stream.epochHistory.length === 0 && stream.replicaReports === null && stream.waitingForLeader === null) return;
     let best: Stream | ReplicaStateEntry = stream;
@@ -130,10 +148,33 @@ export class Leadership {
       return this.begin(stream, { reset: 'diverged', lastOffset: divergedOffset });
     const delivered = this.deliveredOf(stream, best);
     if (from === null) return this.begin(stream, { delivered });
-    if (!from.session || this.fetches.size >= MAX_FETCHES) return;
-    this.waiting.delete(stream);
-    this.fetches.set(stream, { peer: from, session: from.session, delivered, divergedOffset, first: 0, entries: [] });
+    if (!from.session || !this.mayFetch(stream.isActive)) return;
+    this.stopWaiting(stream);
+    const expectedEntries = best.lastOffset - best.firstOffset + 1;
+    const { session } = from;
+    this.fetches.set(stream, {
+      peer: from,
+      session,
+      delivered,
+      divergedOffset,
+      expectedEntries,
+      first: 0,
+      entries: [],
+    });
     from.outbox.sendUnsequenced({ kind: 'fetchLog', channel: stream.name });
+  }
+
+  private mayFetch(isActive: boolean): boolean {
+    if (isActive) return this.fetches.size < MAX_FETCHES;
+    if (this.fetches.size >= IDLE_FETCHES) return false;
+    let entries = 0;
+    for (const { expectedEntries } of this.fetches.values()) entries += expectedEntries;
+    return entries < IDLE_FETCH_ENTRIES;
+  }
+
+  private stopWaiting(stream: Stream): void {
+    this.waiting.delete(stream);
+    this.waitingActive.delete(stream);
   }
 
   /**
@@ -152,8 +193,13 @@ export class Leadership {
     return Number.POSITIVE_INFINITY;
   }
 
-  /** Rule H1: returns true once this node knows the cluster and every member has reported its replicas for this view. */
-  mayStart(): boolean {
+  /** Rule H1: returns true once every member has reported its log of the stream for this view. */
+  mayStart(stream: Stream): boolean {
+    const { reports } = this.history;
+    return this.isViewSynced() && (stream.isActive ? reports.require(stream.name) : reports.isComplete);
+  }
+
+  private isViewSynced(): boolean {
     return this.history.node.gate.knowsMesh() && this.history.peers.isViewSynced();
   }
 
@@ -174,6 +220,8 @@ export class Leadership {
     const stream = this.streams.find(channel);
     const pending = stream && this.fetches.get(stream);
     if (!stream || pending?.peer !== peer || pending.session !== peer.session || stream.leaderState !== null) return;
+    // Start further fetches at the end of the tick.
+    this.history.node.flusher.checkSoon();
     if (epochHistory.length === 0) {
       this.fetches.delete(stream);
       stream.replicaReports?.delete(peer);
@@ -194,7 +242,6 @@ export class Leadership {
     stream.notifyOffset = laterNotifyOffset(notifyOffset, stream.notifyOffset);
     if (pending.divergedOffset === null) this.begin(stream, { delivered: pending.delivered });
     else this.begin(stream, { reset: 'diverged', lastOffset: Math.max(pending.divergedOffset, stream.lastOffset) });
-    this.check();
   }
 
   /** Starts leading in a new epoch. With `reset`, the epoch starts a new epoch history after `lastOffset`. */
@@ -208,11 +255,11 @@ export class Leadership {
     if (delivered !== undefined && delivered < lastOffset) this.history.leader.resume(stream, leaderState, delivered);
     if (stream.leaderState === null) this.leading++;
     stream.leaderState = leaderState;
-    this.waiting.delete(stream);
+    this.stopWaiting(stream);
     const others = this.others(stream);
     this.history.replicator.setReplicas(stream, leaderState, others);
     // Nodes that were replicas under the previous leader state, but no longer are, must still drop their logs.
-    for (const nodeId of before === undefined ? [] : [...before.pendingDrops.keys(), ...before.replicaIds])
+    for (const nodeId of before === undefined ? [] : [...before.pendingDrops, ...before.replicaIds])
       if (!others.includes(nodeId)) this.history.replicator.dropReplica(stream, leaderState, nodeId);
     this.history.leader.commit(stream);
   }
@@ -277,7 +324,7 @@ export class Leadership {
 
   /** Stops leading the stream or waiting to lead it, and retries the parked requests. */
   close(stream: Stream): void {
-    this.waiting.delete(stream);
+    this.stopWaiting(stream);
     this.fetches.delete(stream);
     if (stream.leaderState !== null) this.stepDown(stream, stream.leaderState);
     this.history.leader.unpark(stream);
@@ -338,25 +385,52 @@ export class Leadership {
 
   sessionLost(peer: Peer): void {
     this.clearReports(peer);
-    for (const [stream, pending] of [...this.fetches]) {
-      if (pending.peer !== peer) continue;
-      this.fetches.delete(stream);
-      this.waiting.add(stream);
-    }
+    this.cancelFetches(peer);
     this.history.replicator.sessionLost(peer, this.streams.awake());
     this.recheckAll();
   }
 
-  /** Starts the waiting takeovers. Called when a sync barrier arrives or the view is acknowledged. */
-  check(): void {
-    if (this.waiting.size === 0 || !this.mayStart()) return;
-    let left = this.streamsPerTick;
-    for (const stream of [...this.waiting]) {
-      if (this.fetches.size >= MAX_FETCHES) return;
-      if (left-- === 0) return void this.context.clock.after(0, () => this.check());
-      if (stream.checkedViewDigest === this.history.peers.digest) this.start(stream);
-      else this.refreshLeadership(stream);
+  /** Cancels the fetches from one peer, or from all peers if `only` is null. Their streams wait again. */
+  private cancelFetches(only: Peer | null): void {
+    for (const [stream, { peer }] of this.fetches) {
+      if (only !== null && peer !== only) continue;
+      this.fetches.delete(stream);
+      this.waiting.add(stream);
+      if (stream.isActive) this.waitingActive.add(stream);
     }
+  }
+
+  /**
+   * Starts the waiting takeovers, active streams first. Called when the view is acknowledged, and when a sync barrier,
+   * requested reports or a fetched log arrive.
+   */
+  check(): void {
+    if (this.waiting.size === 0 || !this.isViewSynced()) return;
+    for (const stream of this.waitingActive) {
+      if (!this.mayFetch(true)) return;
+      this.retry(stream);
+    }
+    if (this.checkScheduled || !this.history.reports.isComplete) return;
+    let left = this.streamsPerTick;
+    for (const stream of this.waiting) {
+      if (!this.mayFetch(false)) return;
+      if (left-- === 0) return this.checkLater();
+      this.retry(stream);
+    }
+  }
+
+  private retry(stream: Stream): void {
+    if (stream.checkedViewDigest === this.history.peers.digest) this.start(stream);
+    else this.refreshLeadership(stream);
+    this.streams.release(stream);
+  }
+
+  private checkLater(): void {
+    this.checkScheduled = true;
+    this.context.clock.after(0, () => {
+      this.checkScheduled = false;
+      this.check();
+    });
   }
 
   /**
@@ -365,13 +439,15 @@ export class Leadership {
    */
   viewChanged(): void {
     this.history.replicator.viewChanged();
+    this.cancelFetches(null);
     this.recheckAll();
   }
 
-  /** Starts a scan of all streams. Packed streams are rechecked when they are unpacked. */
+  /** Starts a scan of all streams, active ones first. Packed streams are rechecked when they are unpacked. */
   private recheckAll(): void {
     this.streams.packer.invalidateReplicaSets();
-    this.walk = this.streams.names().values();
+    const active = this.streams.awake().filter(({ isActive }) => isActive);
+    this.walk = [...active.map(({ name }) => name), ...this.streams.names()].values();
     if (!this.walking) this.step();
   }
 
@@ -379,15 +455,19 @@ export class Leadership {
     this.walking = false;
     for (let left = this.streamsPerTick; left > 0 && this.walk !== null; left--) {
       const next = this.walk.next();
-      const stream = next.done ? undefined : this.streams.find(next.value);
       if (next.done) this.walk = null;
-      else if (stream !== undefined) {
-        this.leaderStateOf(stream);
-        this.streams.release(stream);
-      }
+      else this.recheck(next.value);
     }
     if (this.walk === null) return;
     this.walking = true;
     this.context.clock.after(0, () => this.step());
+  }
+
+  private recheck(name: string): void {
+    if (this.streams.isPackedUnled(name) && this.history.replicasOf(name)[0] !== this.context.selfId) return;
+    const stream = this.streams.find(name);
+    if (stream === undefined) return;
+    this.leaderStateOf(stream);
+    this.streams.release(stream);
   }
 }

@@ -170,10 +170,20 @@ export class Replica {
     }
   }
 
+  /** Stops leading the stream and returns its report, or null if this node has no log for it. */
+  reportOf(channel: string): ReplicaStateEntry | null {
+    const copy = this.streams.peekUnled(channel);
+    const stream = copy ?? this.streams.find(channel);
+    if (stream === undefined || stream.epochHistory.length === 0) return null;
+    if (copy === undefined) this.history.leadership.close(stream);
+    const { epochHistory, lastOffset, firstOffset, notifyOffset, purgedOffset } = stream;
+    return { channel, epochHistory, lastOffset, firstOffset, notifyOffset, purgedOffset };
+  }
+
   /**
-   * Reports this node's logs to their leaders, or to just one leader if `only` is set. Yields after each stream,
-   * because there may be many. The reports must be complete before the sync barrier is sent, because the barrier
-   * implies that all logs were reported.
+   * Reports all of this node's logs to their leaders, or to just one leader if `only` is set. Yields after each stream,
+   * because there may be many. The reports must be complete before the sync barrier is sent, because the barrier then
+   * implies that all logs were reported. report-sender.ts is used instead if possible.
    */
   *reportState(only: Peer | null): Generator<null, void> {
     const outgoing = new Map<Peer, ReplicaStateEntry[]>();
@@ -181,13 +191,9 @@ export class Replica {
       yield null;
       const leaderId = this.history.peers.view.ring.replicas(name)[0];
       if (leaderId === undefined || leaderId === this.context.selfId) continue;
-      const stream = this.streams.find(name);
-      if (stream === undefined || stream.epochHistory.length === 0) continue;
-      this.history.leadership.close(stream);
+      const entry = this.reportOf(name);
       const peer = this.history.peers.find(leaderId);
-      if (!peer?.session || (only !== null && peer !== only)) continue;
-      const { epochHistory, lastOffset, firstOffset, notifyOffset, purgedOffset } = stream;
-      const entry = { channel: name, epochHistory, lastOffset, firstOffset, notifyOffset, purgedOffset };
+      if (entry === null || !peer?.session || (only !== null && peer !== only)) continue;
       const entries = outgoing.get(peer);
       if (entries) entries.push(entry);
       else outgoing.set(peer, [entry]);

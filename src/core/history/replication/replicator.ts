@@ -1,11 +1,13 @@
 /**
  * Sends the leader's streams to the other replicas. A replica gets a full sync in each new session and then the new
- * entries. A former replica is asked to drop its log (rule H4). A full sync waits for the replica's sync barrier: by
- * then the replica has reported its log, so only the missing entries are sent.
+ * entries. A former replica is asked to drop its log (rule H4). Full syncs and drops wait until the node has reported
+ * its log, so that a diverged log is noticed and only the missing entries are sent.
+ *
+ * Active streams are served first. Idle streams use a small window, so that they do not delay appends on the data lane.
  */
 
 import type { CoreContext } from '../../context.js';
-import type { Epoch, ReplicateAck, StoredEntry } from '../../frames/history.js';
+import type { DropReplicaAck, Epoch, ReplicateAck, StoredEntry } from '../../frames/history.js';
 import type { Peer, Session } from '../../peers/peer.js';
 import { Fifo } from '../../util/fifo.js';
 import type { History } from '../history.js';
@@ -13,14 +15,24 @@ import { isPrefix } from '../position.js';
 import type { Stream } from '../storage/stream.js';
 import type { LeaderState, ReplicaProgress } from './leader-state.js';
 import { isSessionCurrent } from './leader-state.js';
-import { chunks, toWireEntries } from './wire-entries.js';
+import { CHUNK_BYTES, chunks, entryBytes, toWireEntries } from './wire-entries.js';
 
 /** The empty epoch history sent with ordinary appends, for which the replica already has the epochs. */
 const NO_EPOCH_HISTORY: readonly Epoch[] = [];
 
+/** No full sync of an idle stream starts while this many bytes of full syncs to the same node are unacknowledged. */
+const IDLE_SYNC_BYTES = CHUNK_BYTES;
+
+/** The streams for which one node needs a full sync or a drop request. */
+interface PendingWork {
+  readonly active: Set<Stream>;
+  readonly idle: Set<Stream>;
+  /** The epoch of each unacknowledged drop request, by channel. */
+  readonly dropping: Map<string, string>;
+}
+
 export class Replicator {
-  /** For each node, the streams that need a full sync or a drop. */
-  private readonly pendingWork = new Map<string, Set<Stream>>();
+  private readonly pendingWork = new Map<string, PendingWork>();
   private readonly inFlight = new WeakMap<Session, InflightQueue>();
   /** Streams with unsent entries. */
   private dirty: Stream[] = [];
@@ -37,15 +49,14 @@ export class Replicator {
     leaderState.progress = before.filter(
       ({ peer }) => others.includes(peer.nodeId) && this.history.peers.find(peer.nodeId) === peer,
     );
+    for (const nodeId of leaderState.pendingDrops) {
+      if (others.includes(nodeId) || !this.history.peers.find(nodeId)?.inView) leaderState.completeDrop(nodeId);
+      else this.schedule(stream, nodeId);
+    }
     for (const { peer } of before)
       if (!others.includes(peer.nodeId)) this.dropReplica(stream, leaderState, peer.nodeId);
-    for (const [peer] of stream.replicaReports ?? []) {
-      if (!others.includes(peer.nodeId) && peer.nodeId !== this.context.selfId)
-        this.dropReplica(stream, leaderState, peer.nodeId);
-    }
-    for (const nodeId of leaderState.pendingDrops.keys()) {
-      if (others.includes(nodeId) || !this.history.peers.find(nodeId)?.inView) leaderState.completeDrop(nodeId);
-    }
+    for (const { nodeId } of stream.replicaReports?.keys() ?? [])
+      if (!others.includes(nodeId)) this.dropReplica(stream, leaderState, nodeId);
     for (const nodeId of others)
       if (!this.isSyncing(leaderState, nodeId)) this.scheduleFullSync(stream, leaderState, nodeId);
   }
@@ -68,10 +79,10 @@ export class Replicator {
     return low;
   }
 
-  private pendingWorkOf(nodeId: string): Set<Stream> {
+  private pendingWorkOf(nodeId: string): PendingWork {
     let pendingWork = this.pendingWork.get(nodeId);
     if (pendingWork === undefined) {
-      pendingWork = new Set();
+      pendingWork = { active: new Set(), idle: new Set(), dropping: new Map() };
       this.pendingWork.set(nodeId, pendingWork);
     }
     return pendingWork;
@@ -88,66 +99,113 @@ export class Replicator {
 
   scheduleFullSync(stream: Stream, leaderState: LeaderState, nodeId: string): void {
     leaderState.progress = leaderState.progress.filter(({ peer }) => peer.nodeId !== nodeId);
-    this.pendingWorkOf(nodeId).add(stream);
-    this.pump(nodeId);
+    this.schedule(stream, nodeId);
   }
 
   /** Tells a node that is not a replica to drop any log it has. */
   dropReplica(stream: Stream, leaderState: LeaderState, nodeId: string): void {
     leaderState.progress = leaderState.progress.filter(({ peer }) => peer.nodeId !== nodeId);
+    if (!this.history.peers.find(nodeId)?.inView) return;
+    leaderState.addPendingDrop(nodeId);
+    this.schedule(stream, nodeId);
+  }
+
+  /** Moves the stream's pending full syncs and drops ahead of those of idle streams. Called when it becomes active. */
+  expedite(stream: Stream, leaderState: LeaderState): void {
+    const { progress, replicaIds, pendingDrops } = leaderState;
+    if (progress.length === replicaIds.length && pendingDrops.size === 0) return;
+    for (const nodeId of [...replicaIds, ...pendingDrops])
+      if (this.pendingWork.get(nodeId)?.idle.delete(stream)) this.schedule(stream, nodeId);
+  }
+
+  private schedule(stream: Stream, nodeId: string): void {
+    const pendingWork = this.pendingWorkOf(nodeId);
+    (stream.isActive ? pendingWork.active : pendingWork.idle).add(stream);
+    const peer = this.syncedPeer(nodeId);
+    if (peer === undefined) return;
+    if (stream.isActive) this.serveActive(peer, pendingWork, [stream]);
+    else this.serveIdle(peer, pendingWork);
+  }
+
+  /** Returns the peer if it has sent its sync barrier for this view. */
+  private syncedPeer(nodeId: string): Peer | undefined {
     const peer = this.history.peers.find(nodeId);
-    if (!peer?.inView) return;
-    leaderState.addPendingDrop(nodeId, peer.session);
-    this.pendingWorkOf(nodeId).add(stream);
-    if (peer.session !== null)
-      peer.outbox.sendUnsequenced({ kind: 'dropReplica', channel: stream.name, epoch: leaderState.epoch });
+    return peer?.session && peer.synced === this.history.peers.digest ? peer : undefined;
   }
 
   /**
-   * Called after a peer has reported all its logs. Starts the full syncs to that peer and resends unacknowledged drop
-   * requests.
+   * Called for a peer's sync barrier. Unacknowledged drop requests are sent again, because the peer may have lost them
+   * with a session or ignored them in another view.
    */
   synced(nodeId: string): void {
-    this.pump(nodeId, true);
+    const pendingWork = this.pendingWork.get(nodeId);
+    if (pendingWork === undefined) return;
+    for (const channel of pendingWork.dropping.keys()) {
+      const stream = this.history.streams.find(channel);
+      if (stream !== undefined) (stream.isActive ? pendingWork.active : pendingWork.idle).add(stream);
+    }
+    pendingWork.dropping.clear();
+    this.pump(nodeId);
   }
 
-  /** Starts the node's pending full syncs and drops, up to the concurrency limit. */
-  private pump(nodeId: string, fresh = false): void {
-    const peer = this.history.peers.find(nodeId);
+  /** Starts the node's pending full syncs and drops, as far as its reports and the concurrency limits allow. */
+  pump(nodeId: string): void {
+    const peer = this.syncedPeer(nodeId);
     const pendingWork = this.pendingWork.get(nodeId);
-    if (pendingWork === undefined || !peer?.session || peer.synced !== this.history.peers.digest) return;
-    const inFlight = this.inFlightOf(peer.session);
-    for (const stream of pendingWork) {
-      if (inFlight.fullSyncs >= this.context.tuning.historyCopies) return;
-      const { leaderState } = stream;
-      if (leaderState?.pendingDrops.has(nodeId)) {
-        this.retryDrop(stream, leaderState, peer, fresh);
-        continue;
-      }
-      pendingWork.delete(stream);
-      if (leaderState?.replicaIds.includes(nodeId) && !this.isSyncing(leaderState, nodeId))
-        this.sendFullSync(stream, leaderState, peer);
+    if (peer === undefined || pendingWork === undefined) return;
+    this.serveActive(peer, pendingWork, pendingWork.active);
+    this.serveIdle(peer, pendingWork);
+  }
+
+  /** Active streams may use twice the window of idle streams, so idle streams cannot take all slots. */
+  private serveActive(peer: Peer, pendingWork: PendingWork, streams: Iterable<Stream>): void {
+    const inFlight = this.inFlightOf(peer.session!);
+    for (const stream of streams) {
+      if (inFlight.fullSyncs >= 2 * this.context.tuning.historyCopies) return;
+      if (!this.history.reports.requireFrom(peer, stream.name)) continue;
+      pendingWork.active.delete(stream);
+      this.serve(stream, peer, pendingWork);
     }
   }
 
-  /**
-   * Resends a drop request from an earlier session or view. If the peer has not reported a log since then, the drop is
-   * complete.
-   */
-  private retryDrop(stream: Stream, leaderState: LeaderState, peer: Peer, fresh: boolean): void {
-    if (!fresh && leaderState.pendingDrops.get(peer.nodeId) === peer.session) return;
-    if (stream.replicaReports?.has(peer)) {
-      leaderState.addPendingDrop(peer.nodeId, peer.session);
-      peer.outbox.sendUnsequenced({ kind: 'dropReplica', channel: stream.name, epoch: leaderState.epoch });
-    } else this.onDropReplicaAck(stream, leaderState, peer);
+  private serveIdle(peer: Peer, pendingWork: PendingWork): void {
+    const inFlight = this.inFlightOf(peer.session!);
+    const hasRoom = (): boolean =>
+      inFlight.fullSyncs + pendingWork.dropping.size < this.context.tuning.historyCopies &&
+      inFlight.syncBytes < IDLE_SYNC_BYTES;
+    if (!hasRoom() || !this.history.reports.isCompleteFrom(peer)) return;
+    for (const stream of pendingWork.idle) {
+      pendingWork.idle.delete(stream);
+      this.serve(stream, peer, pendingWork);
+      if (!hasRoom()) return;
+    }
   }
 
-  onDropReplicaAck(stream: Stream, leaderState: LeaderState, peer: Peer): void {
-    if (!leaderState.completeDrop(peer.nodeId)) return;
-    this.pendingWorkOf(peer.nodeId).delete(stream);
-    stream.replicaReports?.delete(peer);
-    if (stream.replicaReports?.size === 0) stream.replicaReports = null;
-    this.history.leader.commit(stream);
+  /** Sends the drop request or the full sync that the peer still needs, if any. */
+  private serve(stream: Stream, peer: Peer, { dropping }: PendingWork): void {
+    const { leaderState, name: channel } = stream;
+    if (leaderState === null) return;
+    // The replica set is outdated. The scan in leadership.ts will update it and schedule the work again.
+    if (stream.checkedViewDigest !== this.history.peers.digest) stream.checkedViewDigest = '';
+    else if (leaderState.pendingDrops.has(peer.nodeId)) {
+      if (dropping.get(channel) === leaderState.epoch) return;
+      dropping.set(channel, leaderState.epoch);
+      peer.outbox.sendUnsequenced({ kind: 'dropReplica', channel, epoch: leaderState.epoch });
+    } else if (leaderState.replicaIds.includes(peer.nodeId) && !this.isSyncing(leaderState, peer.nodeId))
+      this.sendFullSync(stream, leaderState, peer);
+  }
+
+  onDropReplicaAck(peer: Peer, { channel, epoch }: DropReplicaAck): void {
+    const pendingWork = this.pendingWork.get(peer.nodeId);
+    if (pendingWork?.dropping.get(channel) !== epoch) return;
+    pendingWork.dropping.delete(channel);
+    const stream = this.history.streams.find(channel);
+    if (stream?.leaderState?.epoch === epoch && stream.leaderState.completeDrop(peer.nodeId)) {
+      stream.replicaReports?.delete(peer);
+      if (stream.replicaReports?.size === 0) stream.replicaReports = null;
+      this.history.leader.commit(stream);
+    }
+    if (this.syncedPeer(peer.nodeId) === peer) this.serveIdle(peer, pendingWork);
   }
 
   /** Sends the epoch history and all entries that the replica lacks according to its report. */
@@ -192,7 +250,9 @@ export class Replicator {
     let id = 0;
     for (const part of parts) {
       const isFullSync = epochHistory.length > 0 && from === first;
-      id = inFlight.add({ stream, leaderState, replica, lastOffset: from - 1 + part.length, purgedOffset, isFullSync });
+      const syncBytes = epochHistory.length > 0 ? part.reduce((sum, entry) => sum + entryBytes(entry), 0) : 0;
+      const lastOffset = from - 1 + part.length;
+      id = inFlight.add({ stream, leaderState, replica, lastOffset, purgedOffset, isFullSync, syncBytes });
       const frameEpochs = isFullSync ? epochHistory : NO_EPOCH_HISTORY;
       replica.peer.outbox.sendUnsequenced({
         kind: 'replicate',
@@ -217,6 +277,7 @@ export class Replicator {
   removed(stream: Stream, leaderState: LeaderState): void {
     for (const replica of leaderState.progress)
       if (isSessionCurrent(replica)) this.sendEmptyAppend(stream, leaderState, replica);
+    this.expedite(stream, leaderState);
   }
 
   /** Asks the replicas whether they still accept this leader. */
@@ -253,6 +314,7 @@ export class Replicator {
       if (leaderState === null) continue;
       leaderState.isDirty = false;
       this.sendUnsent(stream, leaderState);
+      this.expedite(stream, leaderState);
     }
   }
 
@@ -286,7 +348,7 @@ export class Replicator {
 
   onReplicateAck(peer: Peer, { first, last, fits }: ReplicateAck): void {
     const inFlight = this.inFlightOf(peer.session!);
-    const before = inFlight.fullSyncs;
+    const { syncBytes, fullSyncs } = inFlight;
     inFlight.acknowledge(first, last, ({ stream, leaderState, replica, lastOffset, purgedOffset }, id) => {
       if (stream.leaderState !== leaderState || !leaderState.progress.includes(replica)) return;
       if (!fits) return this.scheduleFullSync(stream, leaderState, peer.nodeId);
@@ -295,7 +357,7 @@ export class Replicator {
       if (purgedOffset > replica.purgedOffset) replica.purgedOffset = purgedOffset;
       this.history.leader.commit(stream);
     });
-    if (inFlight.fullSyncs < before || !fits) this.pump(peer.nodeId);
+    if (inFlight.fullSyncs < fullSyncs || inFlight.syncBytes < syncBytes || !fits) this.pump(peer.nodeId);
   }
 
   /** Schedules a full sync of each stream that the peer replicates, because frames in flight may have been lost. */
@@ -321,12 +383,15 @@ export interface InflightFrame {
   readonly purgedOffset: number;
   /** True if the frame starts a full sync. */
   readonly isFullSync: boolean;
+  /** The size of the entries if the frame is part of a full sync, otherwise 0. */
+  readonly syncBytes: number;
 }
 
 /** The unacknowledged `Replicate` frames of one session. The replica acknowledges them in order, in ranges. */
 class InflightQueue {
-  /** The number of full syncs in flight. */
+  /** The number of full syncs in flight, and the size of their entries. */
   fullSyncs = 0;
+  syncBytes = 0;
   private readonly sent = new Fifo<InflightFrame>();
   private firstId = 1;
 
@@ -334,6 +399,7 @@ class InflightQueue {
   add(sent: InflightFrame): number {
     this.sent.push(sent);
     if (sent.isFullSync) this.fullSyncs++;
+    this.syncBytes += sent.syncBytes;
     return this.firstId + this.sent.length - 1;
   }
 
@@ -345,6 +411,7 @@ class InflightQueue {
     for (let left = this.sent.length; left > 0 && this.firstId <= last; left--) {
       const sent = this.sent.shift()!;
       if (sent.isFullSync) this.fullSyncs--;
+      this.syncBytes -= sent.syncBytes;
       const id = this.firstId++;
       if (id >= first) each(sent, id);
     }

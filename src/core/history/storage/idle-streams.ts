@@ -71,6 +71,7 @@ export class IdleStreamPacker {
     const { address } = cursor;
     cursor.writeSigned(Math.round(wakeAt));
     cursor.writeNumber(log.length);
+    cursor.writeNumber(leaderState === null ? 0 : this.replicaSetOf(stream.name, leaderState).number);
     log.save(cursor);
     cursor.writeSigned(Math.floor(stream.touchedAt));
     cursor.writeNumber(stream.lastOffset);
@@ -82,7 +83,6 @@ export class IdleStreamPacker {
       cursor.writeText(epoch);
       cursor.writeNumber(2 * from + (unverified ? 1 : 0));
     }
-    cursor.writeNumber(leaderState === null ? 0 : this.replicaSetOf(stream.name, leaderState).number);
     if (leaderState !== null) writeLast(cursor, leaderState.lastSeqs);
     // Clear the stream object's state, in case a stale reference to it remains.
     stream.leaderState = null;
@@ -90,16 +90,24 @@ export class IdleStreamPacker {
     return address;
   }
 
-  /** Returns the next sweep time and the entry count of a packed stream without unpacking it. */
-  peek(address: number): { readonly wakeAt: number; readonly entries: number } {
+  /** Returns a packed stream's next sweep time, its entry count and whether it has a leader state. */
+  peek(address: number): { readonly wakeAt: number; readonly entries: number; readonly isLed: boolean } {
     const cursor = this.cursor.to(address);
-    return { wakeAt: cursor.readSigned(), entries: cursor.readNumber() };
+    return { wakeAt: cursor.readSigned(), entries: cursor.readNumber(), isLed: cursor.readNumber() !== 0 };
   }
 
   unpack(stream: Stream, address: number): void {
+    const replicaSet = this.replicaSets.get(this.read(stream, address));
+    if (replicaSet !== undefined) this.resume(stream, replicaSet, readLast(this.cursor));
+    stream.log.open(address);
+  }
+
+  /** Copies the metadata into `stream` and leaves the packed bytes intact. Returns the number of the replica set, or 0. */
+  read(stream: Stream, address: number): number {
     const cursor = this.cursor.to(address);
     cursor.readSigned();
     const length = cursor.readNumber();
+    const replicaSetNumber = cursor.readNumber();
     stream.log.load(cursor, length);
     stream.touchedAt = cursor.readSigned();
     stream.latestAt = stream.touchedAt;
@@ -114,9 +122,7 @@ export class IdleStreamPacker {
       epochHistory.push({ epoch, from: Math.floor(from / 2), unverified: from % 2 === 1 });
     }
     stream.epochHistory = epochHistory;
-    const replicaSet = this.replicaSets.get(cursor.readNumber());
-    if (replicaSet !== undefined) this.resume(stream, replicaSet, readLast(cursor));
-    stream.log.open(address);
+    return replicaSetNumber;
   }
 
   private resume(stream: Stream, replicaSet: ReplicaSet, last: Map<number, number> | null): void {

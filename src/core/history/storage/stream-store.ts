@@ -96,7 +96,30 @@ export class StreamStore {
     return false;
   }
   awake(): Stream[] {
-    return [...this.byName.values()].filter((slot) => typeof slot !== 'number');
+    const streams: Stream[] = [];
+    for (const slot of this.byName.values()) if (typeof slot !== 'number') streams.push(slot);
+    return streams;
+  }
+
+  /** Returns the address of the stream if it is packed without a leader state. */
+  private unledAddress(name: string): number | undefined {
+    const slot = this.byName.get(name);
+    return typeof slot === 'number' && !this.packer.peek(slot).isLed ? slot : undefined;
+  }
+  /** Returns true if the stream is packed and this node does not lead it. */
+  isPackedUnled(name: string): boolean {
+    return this.unledAddress(name) !== undefined;
+  }
+  /**
+   * Returns a copy of the metadata of a packed stream that this node does not lead, or undefined for any other stream.
+   * The stream stays packed, so the copy must not be modified.
+   */
+  peekUnled(name: string): Stream | undefined {
+    const address = this.unledAddress(name);
+    if (address === undefined) return undefined;
+    const copy = this.blank(name);
+    this.packer.read(copy, address);
+    return copy;
   }
 
   find(name: string): Stream | undefined {

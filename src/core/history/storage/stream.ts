@@ -55,6 +55,13 @@ export class Stream implements LogRange {
     this.isPresence = channelOfPresenceStream(name) !== null;
   }
 
+  /** True if a request is waiting for the stream. An active stream is transferred before the others. */
+  get isActive(): boolean {
+    const { leaderState, waitingForLeader } = this;
+    if (waitingForLeader !== null) return true;
+    return leaderState !== null && leaderState.uncommitted.length + leaderState.pendingPurges.length > 0;
+  }
+
   /** The offset of the oldest entry, or the next offset if the log is empty. */
   get firstOffset(): number {
     return this.log.first ?? this.lastOffset + 1;

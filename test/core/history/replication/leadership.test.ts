@@ -30,6 +30,7 @@ function setup(atOnce = 100) {
   const calls: string[] = [];
   const replicator = {
     setReplicas: () => {},
+    expedite: () => {},
     viewChanged: () => void calls.push('viewChanged'),
     sessionLost: ({ nodeId }: Peer) => void calls.push(`lost ${nodeId}`),
     dropReplica: (_stream: Stream, _lead: LeaderState, nodeId: string) => void calls.push(`drop ${nodeId}`),
@@ -39,7 +40,7 @@ function setup(atOnce = 100) {
       boot: 35,
       meter,
       clock: recordingClock((_ms, fn) => later.push(fn)),
-      tuning: { walkChannels: 2 * atOnce },
+      tuning: { walkChannels: 8 * atOnce },
     }),
     stubHistory({
       streams,
@@ -58,7 +59,8 @@ function setup(atOnce = 100) {
         },
         isViewSynced: () => view.synced,
       },
-      node: { gate: { knowsMesh: () => true } },
+      node: { gate: { knowsMesh: () => true }, flusher: { checkSoon: () => {} } },
+      reports: { isComplete: true, require: () => true },
       policyCheck: {
         get differs() {
           return view.differ;
@@ -368,19 +370,27 @@ t.test('Leadership: takes over waiting streams in batches', async (t) => {
   t.strictSame([fetches.length, later.length], [5, 0]);
 });
 
-t.test('Leadership: runs at most 1,000 fetches at a time', async (t) => {
+t.test('Leadership: runs at most 128 fetches of idle streams, and 1,000 with active streams', async (t) => {
   const { leadership, streams, view, fetches, a, report, fetchResponse, describe } = setup(2000);
   const next = (): string[] => fetches.splice(0).map((fetch) => fetch.slice(2));
   view.synced = false;
   for (let i = 0; i < 1005; i++) report(a, 4, [epoch('e-1')], 1, `c${i}`);
   view.synced = true;
   leadership.check();
-  t.equal(next().length, 1000);
+  t.equal(next().length, 128);
+  for (let i = 128; i < 1005; i++) {
+    const stream = streams.get(`c${i}`);
+    stream.waitingForLeader = [];
+    leadership.start(stream);
+  }
+  t.equal(next().length, 872);
   fetchResponse(a, 4, 1, 4, [epoch('e-1')], 'c0');
+  leadership.check();
   t.strictSame([describe('c0'), next()], ['leads 1 to 4: e-1@1 z-1@5', ['c1000']]);
   fetchResponse(a, 0, 1, 0, [], 'c1');
   leadership.check();
   t.strictSame(next(), ['c1001'], 'an empty response also frees a slot');
+  for (const stream of streams.awake()) stream.waitingForLeader = null;
   // Another node leads the streams for one view.
   view.mine = false;
   view.digest = 'e';
@@ -388,10 +398,19 @@ t.test('Leadership: runs at most 1,000 fetches at a time', async (t) => {
   view.mine = true;
   view.digest = 'f';
   leadership.viewChanged();
-  t.equal(next().length, 1000);
+  t.equal(next().length, 128);
   view.synced = false;
   leadership.sessionLost(a);
   t.strictSame(streams.names(), ['c0'], 'streams without a log or report are released');
+});
+
+t.test('Leadership: fetches fewer idle streams at a time if their logs are long', async (t) => {
+  const { leadership, view, fetches, a, report } = setup();
+  view.synced = false;
+  for (const channel of 'vwxyz') report(a, 1000, [epoch('e-1')], 1, channel);
+  view.synced = true;
+  leadership.check();
+  t.strictSame(fetches, ['a v', 'a w', 'a x']);
 });
 
 const BRANCH = [epoch('e-1'), epoch('x-1', 4)];
@@ -418,4 +437,16 @@ t.test('Leadership: drops a discarded log that is reported after the reset, unle
   t.strictSame([describe(), calls], ['leads 8 to 12: z-2@8', ['drop b', 'drop b']]);
   report(b, 8, BRANCH);
   t.equal(describe(), 'leads 13 to 17: z-3@13');
+});
+
+t.test('Leadership: fetches the entries that the previous leader inherited and then truncated', async (t) => {
+  const { leadership, view, fetches, counted, a, b, report, fetchResponse, describe } = setup();
+  const epochHistory = [epoch('e-1'), epoch('a-1', 10)];
+  view.synced = false;
+  report(a, 5, epochHistory);
+  report(b, 9, epochHistory);
+  view.synced = true;
+  leadership.check();
+  fetchResponse(b, 9, 1, 9, epochHistory);
+  t.strictSame([fetches, describe(), counted], [['b c'], 'leads 1 to 9: e-1@1 z-1@10', ['history_handovers_total']]);
 });

@@ -42,11 +42,21 @@ function setup(...synced: string[]) {
     }),
   );
   const known = new Set(synced);
+  /** The channels whose reports have arrived while the rest are outstanding, or null if all have arrived. */
+  const reports = { answered: null as string[] | null, requested: [] as string[] };
   let progress = 0;
   let flushes = 0;
   const replicator = new Replicator(
     testContext({ tuning: { historyCopies: 2 } }),
     stubHistory({
+      streams,
+      reports: {
+        isCompleteFrom: () => reports.answered === null,
+        requireFrom: (_peer, channel) => {
+          reports.requested.push(channel);
+          return reports.answered?.includes(channel) ?? true;
+        },
+      },
       peers: { digest: 'd', find: (nodeId) => nodes.get(nodeId) as unknown as Peer | undefined },
       leader: { commit: () => void progress++ },
       node: { flusher: { gatherSoon: () => void flushes++ } },
@@ -60,6 +70,7 @@ function setup(...synced: string[]) {
     const stream = streams.get(name);
     streams.resetLog(stream, [epoch('e-1')], 0, 1);
     add(stream, count);
+    stream.checkedViewDigest = 'd';
     stream.leaderState = new LeaderState('e-1', count);
     return { stream, leaderState: stream.leaderState };
   };
@@ -70,7 +81,7 @@ function setup(...synced: string[]) {
   };
   const takeSent = (): string[] => sent.splice(0);
   const counts = (): number[] => [progress, flushes];
-  return { replicator, nodes, known, createStream, add, peer, ack, takeSent, counts };
+  return { replicator, nodes, known, reports, createStream, add, peer, ack, takeSent, counts };
 }
 
 t.test('Replicator: repeats a full sync only once if a rejection covers frames that were never sent', async (t) => {
@@ -190,6 +201,41 @@ t.test('Replicator: limits the concurrent full syncs per replica', async (t) => 
   t.strictSame(first(takeSent()), ['a: g']);
 });
 
+t.test('Replicator: serves an active stream on its own report and ahead of idle streams', async (t) => {
+  const { replicator, reports, createStream, takeSent } = setup('a');
+  reports.answered = [];
+  const all = [...'bcdefg'].map((name) => createStream(name, 1));
+  for (const { stream, leaderState } of all) replicator.setReplicas(stream, leaderState, ['a']);
+  const [f, g] = all.slice(-2);
+  const activate = ({ stream, leaderState }: typeof f): void => {
+    stream.waitingForLeader = [];
+    replicator.expedite(stream, leaderState);
+  };
+  const synced = (): string[] => takeSent().map((text) => text[3]);
+  activate(g);
+  t.strictSame([synced(), reports.requested], [[], ['g']]);
+  reports.answered = ['g'];
+  replicator.pump('a');
+  t.strictSame(synced(), ['g']);
+  reports.answered = null;
+  replicator.pump('a');
+  t.strictSame(synced(), ['b'], 'idle streams fill the window');
+  activate(f);
+  t.strictSame(synced(), ['f']);
+});
+
+t.test('Replicator: starts no idle full sync while a large one is unacknowledged', async (t) => {
+  const { replicator, createStream, add, ack, takeSent } = setup('a');
+  for (const name of ['c', 'd']) {
+    const { stream, leaderState } = createStream(name, 0);
+    add(stream, 1, 600_000);
+    replicator.setReplicas(stream, leaderState, ['a']);
+  }
+  t.strictSame(takeSent(), ['a: c full sync after 0, 1 to 1']);
+  ack('a');
+  t.strictSame(takeSent(), ['a: d full sync after 0, 1 to 1']);
+});
+
 t.test(
   'Replicator: asks a former replica to drop its log, and repeats the request until the log is gone',
   async (t) => {
@@ -210,26 +256,20 @@ t.test(
       purgedOffset: 0,
     };
     stream.replicaReports = new Map([[peer('a'), report]]);
-    replicator.onDropReplicaAck(stream, leaderState, peer('a'));
+    const ackDrop = (epoch = 'e-1'): void =>
+      replicator.onDropReplicaAck(peer('a'), { kind: 'dropReplicaAck', channel: 'c', epoch });
+    ackDrop('e-0');
+    t.equal(leaderState.pendingDrops.size, 1, 'an acknowledgement from another epoch is ignored');
+    ackDrop();
     t.strictSame([leaderState.pendingDrops.size, stream.replicaReports, counts()[0]], [0, null, 2]);
-    replicator.onDropReplicaAck(stream, leaderState, peer('a'));
+    ackDrop();
     t.equal(counts()[0], 2);
     replicator.dropReplica(stream, leaderState, 'a');
-    t.strictSame(takeSent(), ['a: dropReplica']);
-    nodes.get('a')!.session = {};
-    stream.replicaReports = new Map([[peer('a'), report]]);
+    replicator.dropReplica(stream, leaderState, 'a');
+    t.strictSame(takeSent(), ['a: dropReplica'], 'the request is sent once per sync barrier');
     replicator.synced('a');
-    t.strictSame(takeSent(), ['a: dropReplica'], 'the request is repeated while the peer reports a log');
-    const other = createStream('d', 1);
-    replicator.setReplicas(other.stream, other.leaderState, ['a']);
-    t.strictSame(
-      [takeSent(), leaderState.pendingDrops.size],
-      [['a: d full sync after 0, 1 to 1'], 1],
-      'the request is sent once per session',
-    );
-    stream.replicaReports = null;
-    replicator.synced('a');
-    t.equal(leaderState.pendingDrops.size, 0, 'the drop completes if the peer reports no log');
+    t.strictSame(takeSent(), ['a: dropReplica'], 'the request is repeated after the next barrier');
+    ackDrop();
     replicator.dropReplica(stream, leaderState, 'a');
     nodes.get('a')!.inView = false;
     replicator.setReplicas(stream, leaderState, ['b']);
@@ -237,6 +277,7 @@ t.test(
     replicator.dropReplica(stream, leaderState, 'a');
     t.strictSame([takeSent(), leaderState.pendingDrops.size], [['a: dropReplica'], 0]);
     nodes.get('a')!.inView = true;
+    replicator.synced('a');
     stream.replicaReports = new Map([[peer('a'), report]]);
     replicator.setReplicas(stream, leaderState, ['b']);
     t.strictSame(takeSent(), ['a: dropReplica'], 'a reported log is dropped');
