@@ -52,7 +52,7 @@ const DURABLE_CHOICE_OF: Readonly<Record<DurableRule, DurableChoice>> = {
 const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'history-barrier': 15,
   'history-replicate-first': 189,
-  'history-fence': 36,
+  'history-fence': 293,
   'history-forget': 1,
   'history-own-epoch': 4,
   'read-after-acknowledgement': 58,

@@ -82,7 +82,7 @@ function compositionOf({ members, voters, replicas, minMembers }: Roster): strin
   return JSON.stringify([placement, voters.map(({ diskId }) => diskId), replicas, minMembers]);
 }
 
-export function distinctDisks(disks: readonly Disk[]): Disk[] {
+function distinctDisks(disks: readonly Disk[]): Disk[] {
   return [...new Map(disks.map(({ nodeId, diskId }) => [diskId, { nodeId, diskId }])).values()];
 }
 
