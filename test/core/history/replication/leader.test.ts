@@ -94,7 +94,7 @@ t.test('Leader: delivers entries in order once all replicas have them and return
     ],
   );
   t.strictSame([ack(2), responses()], [[], []]);
-  current.leaderState!.addPendingDrop('x', null);
+  current.leaderState!.addPendingDrop('x');
   t.strictSame(ack(3), [], 'nothing is delivered while a drop is pending');
   current.leaderState!.completeDrop('x');
   t.strictSame([ack(3), responses()], [['3: 3'], ['3 accepted 3 3']]);
@@ -297,7 +297,7 @@ t.test(
     t.strictSame([stream.firstOffset, stream.lastOffset, removed], [3, 3, []]);
     t.strictSame([ack(3), removed], [['3: 1'], []], 'the purge waits for the replica');
     progress.purgedOffset = 2;
-    active!.addPendingDrop('x', null);
+    active!.addPendingDrop('x');
     ack(3);
     t.strictSame(removed, [], 'the purge waits for the pending drop');
     active!.completeDrop('x');

@@ -163,7 +163,7 @@ t.test('LeaderState: is idle only if nothing is in flight and all replicas are u
     { isDirty: true },
     { delivering: true },
     { uncommitted: open },
-    { pendingDrops: new Map([['b', null]]) },
+    { pendingDrops: new Set(['b']) },
     { pendingPurges: [{ upTo: 3, done: () => {} }] },
     { progress: [] },
     { progress: [{ ...replica, acked: 2 }] },
