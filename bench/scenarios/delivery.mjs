@@ -1,7 +1,7 @@
 /** Throughput and latency of message delivery. */
 import { lower, quick, WARM_UP_MS } from '../lib/measure.mjs';
 import { measureChannels, measureFanOut, measureLatency, onNodes } from '../lib/workloads.mjs';
-import { BARE, CENTRIFUGO, LUMESH, NATS, SOCKET_IO, WS } from '../systems/index.mjs';
+import { BARE, BARE_CLUSTER, CENTRIFUGO, LUMESH, NATS, SOCKET_IO, WS } from '../systems/index.mjs';
 
 const SYSTEMS = [LUMESH, NATS, CENTRIFUGO];
 const COST = 'us CPU/delivery';
@@ -81,16 +81,17 @@ export const DELIVERY = {
   latency: {
     title: 'Latency',
     description:
-      "Node 1 publishes 200 messages per second for 8 seconds to 100 subscribers on node 2, after a warm-up of 5,000 messages. Latency is the time from the publisher's write to a subscriber's read. The p99.9 depends on the slowest two or three messages, so it varies widely.",
-    caveat: NO_RESPONSE,
-    systems: SYSTEMS,
+      "Node 1 publishes 200 messages per second for 7 seconds to 100 subscribers on node 2, after a warm-up of 5,000 messages. Latency is the time from the publisher's write to a subscriber's read. The p99.9 depends on the slowest two or three messages, so it varies widely. lumesh's slow deliveries come from V8's background JIT compilation, which continues after the warm-up and competes for the cores, rather than from garbage collection.",
+    caveat:
+      'NATS and the bare cluster do not respond to publishes. The bare cluster is a minimal program on the libraries that lumesh uses: two processes with uWebSockets.js and a grpc-js stream between them, without routing, validation, limits or timeouts.',
+    systems: [...SYSTEMS, BARE_CLUSTER],
     metrics: {
       'p50 ms': lower('p50 ms'),
       'p99 ms': lower('p99 ms', { aim: { limit: 1, of: NATS.name }, headline: 'Latency across nodes: p99 ms' }),
       'p99.9 ms': lower('p99.9 ms', { aim: { limit: 1, of: NATS.name }, headline: 'Latency across nodes: p99.9 ms' }),
     },
     run: onNodes(2, (system) =>
-      measureLatency(system, { node: 1, warmUp: quick ? 500 : 5000, messages: quick ? 200 : 1600 }),
+      measureLatency(system, { node: 1, warmUp: quick ? 500 : 5000, messages: quick ? 200 : 1400 }),
     ),
   },
 };

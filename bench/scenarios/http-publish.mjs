@@ -4,7 +4,7 @@ import { sleep } from '../lib/fanout.mjs';
 import { higher, lower, MEASURE_MS, WARM_UP_MS } from '../lib/measure.mjs';
 import { cpuOf } from '../lib/process.mjs';
 import { onNodes } from '../lib/workloads.mjs';
-import { CENTRIFUGO, LUMESH } from '../systems/index.mjs';
+import { BARE_CLUSTER, CENTRIFUGO, LUMESH } from '../systems/index.mjs';
 
 const CONNECTIONS = 64;
 const CHANNEL = 'user1001';
@@ -14,6 +14,7 @@ const BODY = JSON.stringify({ channel: CHANNEL, data: 'x'.repeat(64) });
 const CALLS = {
   lumesh: ['/v1/publish', '{"delivered":2,"failed":0,"unconfirmed":[],"position":null}'],
   Centrifugo: ['/api/publish', '{"result":{}}'],
+  'Bare cluster': ['/', '{"delivered":2}'],
 };
 
 async function publish(system) {
@@ -34,8 +35,8 @@ export const httpPublish = {
   description:
     '64 keep-alive connections publish to one channel on node 1, each with one request in flight. Nodes 2 and 3 each have one subscriber. The warm-up takes 6 seconds.',
   caveat:
-    'lumesh responds when both nodes have confirmed the delivery, and Centrifugo when Redis has accepted the message. NATS has no HTTP API.',
-  systems: [LUMESH, CENTRIFUGO],
+    'lumesh responds when both nodes have confirmed the delivery, and Centrifugo when Redis has accepted the message. NATS has no HTTP API. The bare cluster shows the cost of the libraries that lumesh uses: node:http forwards over grpc-js streams to two processes with uWebSockets.js, and responds when both have confirmed. It has no routing, validation, access checks, limits or timeouts.',
+  systems: [LUMESH, CENTRIFUGO, BARE_CLUSTER],
   metrics: {
     'us CPU/request': lower('CPU µs per request', {
       aim: { limit: 0.7, of: CENTRIFUGO.name },

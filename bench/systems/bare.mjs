@@ -1,4 +1,4 @@
-/** The single-process servers on uWebSockets.js and ws, which share one protocol (servers/bare.mjs). */
+/** The minimal servers on uWebSockets.js and ws, which share one client protocol (servers/bare.mjs). */
 import { BINARY, frame, RawClient } from '../clients/websocket.mjs';
 import { startScript } from '../lib/process.mjs';
 
@@ -6,6 +6,22 @@ export const startBare = async () =>
   plainSystem('bare uWebSockets.js', await startScript(new URL('../servers/bare.mjs', import.meta.url)));
 
 export const startWs = async () => plainSystem('ws', await startScript(new URL('../servers/ws.mjs', import.meta.url)));
+
+/** Starts `count` nodes, of which the first forwards every publish to all the others. */
+export async function startBareCluster(count) {
+  const script = new URL('../servers/bare-cluster.mjs', import.meta.url);
+  const receivers = await Promise.all(Array.from({ length: count - 1 }, () => startScript(script)));
+  const peerPorts = receivers.map(({ peerPort }) => peerPort);
+  const nodes = [await startScript(script, peerPorts), ...receivers];
+  const servers = nodes.map(({ server }) => server);
+  return {
+    ...plainSystem('Bare cluster', nodes[0]),
+    servers,
+    apis: [nodes[0].apiPort],
+    address: (node = 0) => ({ port: nodes[node].port }),
+    stop: () => Promise.all(servers.map((server) => server.stop())),
+  };
+}
 
 function plainSystem(name, { server, port }) {
   return {

@@ -1,6 +1,6 @@
 /** The systems under test. `start(nodes)` starts one, and `version()` returns null if it is not installed. */
 import { packageVersion } from '../lib/programs.mjs';
-import { startBare, startWs } from './bare.mjs';
+import { startBare, startBareCluster, startWs } from './bare.mjs';
 import { centrifugoVersion, startCentrifugeAdapter, startCentrifugo } from './centrifugo.mjs';
 import { startLumesh } from './lumesh.mjs';
 import { natsVersion, startNats } from './nats.mjs';
@@ -13,6 +13,7 @@ export const REDIS_ADAPTER = { name: 'lumesh', start: startRedisAdapter };
 
 export const NATS = { name: 'NATS', start: startNats, version: natsVersion };
 export const CENTRIFUGO = { name: 'Centrifugo', start: startCentrifugo, version: centrifugoVersion };
+export const BARE_CLUSTER = { name: 'Bare cluster', start: startBareCluster };
 
 // The following systems always run as one process, whatever the number of nodes.
 export const REDIS = { name: 'Redis', start: startRedis, version: redisVersion };
