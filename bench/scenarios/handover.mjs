@@ -154,9 +154,9 @@ export const handover = {
     'Three nodes store 100,000 channels with one 128-byte message each. A fourth node joins and then leaves gracefully. Meanwhile, 100 subscribed channels receive 900 publishes per second, and random idle channels receive 100.',
   systems: [LUMESH],
   metrics: {
-    joinStallMs: lower('Slowest publish during the join, ms'),
-    leaveStallMs: lower('Slowest publish during the leave, ms'),
-    failed: lower('Failed publishes'),
+    joinStallMs: lower('Slowest publish during the join, ms', { aim: { limit: 500 } }),
+    leaveStallMs: lower('Slowest publish during the leave, ms', { aim: { limit: 500 } }),
+    failed: lower('Failed publishes', { aim: { limit: 0 } }),
     lost: lower('Lost deliveries'),
     duplicated: lower('Duplicated deliveries'),
     joinSeconds: lower('Transfer to the joining node, s'),

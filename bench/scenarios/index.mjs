@@ -13,6 +13,7 @@ import { compression } from './compression.mjs';
 import { CONNECTIONS } from './connections.mjs';
 import { DELIVERY } from './delivery.mjs';
 import { DURABLE } from './durable.mjs';
+import { handover } from './handover.mjs';
 import { history } from './history.mjs';
 import { httpPublish } from './http-publish.mjs';
 import { soak } from './soak.mjs';
@@ -27,6 +28,7 @@ export const SCENARIOS = {
   'client-traffic': clientTraffic,
   ...COMPATIBILITY,
   history,
+  handover,
   ...DURABLE,
   soak,
 };
