@@ -1,4 +1,5 @@
 /** Implements the Store port on an open LevelDB database. open-store.ts creates it. */
+import type { ChainedBatch } from 'classic-level';
 import type { Store, StoreBatch, StoreContents } from '../core/history/durable/store.js';
 import type { Log, Meter } from '../core/ports.js';
 import { invariant } from '../errors.js';
@@ -27,7 +28,8 @@ export interface OpenedDatabase extends StoreContents {
   readonly totals: Totals;
 }
 
-type Operation = { type: 'put'; key: string; value: Buffer } | { type: 'del'; key: string };
+/** A chained batch, which costs a fraction of the CPU time of a batch that is passed as an array. */
+type Operations = ChainedBatch<Database, string, Buffer>;
 
 /** A write fails once it has been pending for this long. */
 const STALL_SECONDS = 30;
@@ -152,33 +154,33 @@ export class LevelStore implements Store {
   }
 
   /** Encodes a batch and applies it to the totals. */
-  private toOperations({ added, removed }: StoreBatch): Operation[] {
+  private toOperations({ added, removed }: StoreBatch): Operations {
     const { totals } = this.opened;
-    const operations: Operation[] = [];
+    const operations = this.opened.database.batch();
     let bytes = 0;
     for (const { id, record } of added) {
       const key = keyOf(id);
       const value = encodeRecord(key, record);
-      operations.push({ type: 'put', key, value });
+      operations.put(key, value);
       countRecord(totals, id, 1);
       bytes += value.length;
     }
     for (const id of removed) {
-      operations.push({ type: 'del', key: keyOf(id) });
+      operations.del(keyOf(id));
       countRecord(totals, id, -1);
     }
     totals.batch++;
-    operations.push({ type: 'put', key: TOTALS_KEY, value: encodeTotals(totals) });
+    operations.put(TOTALS_KEY, encodeTotals(totals));
     this.space.reserve(bytes + operations.length * OPERATION_BYTES);
     return operations;
   }
 
-  private async commit({ setAside }: StoreBatch, operations: Operation[]): Promise<void> {
+  private async commit({ setAside }: StoreBatch, operations: Operations): Promise<void> {
     if (setAside.length > 0) {
       const file = await this.setAside.append(setAside);
       this.options.log.warn('saved discarded messages to a file', { file, messages: setAside.length });
     }
-    await this.opened.database.batch(operations, { sync: true });
+    await operations.write({ sync: true });
   }
 
   private advanceMarker(): Promise<void> | undefined {
