@@ -167,3 +167,20 @@ t.test(
     t.strictSame(stage.end(), []);
   },
 );
+
+t.test('Durable history: a node from a forgotten majority does not override later messages', async (t) => {
+  const stage = new DurableStage({ spare: 2 });
+  const [a, b, c] = stage.replicas;
+  const [lateNode, replacement] = stage.cluster.sites.slice(3);
+  t.equal(stage.publish(a), 0);
+  // The majority forms several rosters that `a` never sees, the last ones with another node.
+  stage.crash(a).run().boot(lateNode).settle();
+  for (let i = 0; i < 3; i++) stage.crash(lateNode).run().boot(lateNode).settle();
+  stage.crash(b, c, lateNode);
+  for (const site of [b, c]) stage.cluster.loseDisk(site, 'retire');
+  stage.boot(a, replacement).run(30_000);
+  for (const { nodeId } of [b, c]) stage.turn(a, () => stage.cluster.forget(a.node!, nodeId));
+  t.equal(stage.settle().publish(a), 1);
+  t.strictSame(stage.boot(lateNode).run(30_000).settle().read(lateNode), [0, 1]);
+  t.strictSame(stage.end(), []);
+});

@@ -154,13 +154,14 @@ export class RosterCoordinator {
     }
     const number = Math.max(this.lastProposed, ...states.map(({ rosters }) => lastTerm(rosters))) + 1;
     const plan = this.planner.plan(states, number);
-    if (plan.kind === 'form') return this.form(states, plan.log, number);
+    if (plan.kind === 'form') return this.form(states, plan.log);
     if (plan.kind === 'discard') return this.conclude(states, { discard: plan.diskIds }, RETRY_MS);
     this.conclude(states, { obstacle: plan.obstacle, missing: missingDisks(plan.log, states) }, UNSETTLED_MS);
   }
 
   /** Rule D2: the roster is activated only after all participants have synced it. */
-  private form(states: readonly NodeState[], log: RosterLog, term: number): void {
+  private form(states: readonly NodeState[], log: RosterLog): void {
+    const term = lastTerm(log);
     this.lastProposed = term;
     const participants = states.map(({ nodeId, diskId }) => ({ nodeId, diskId }));
     const ruleSets = [...new Map(states.map(({ rules }) => [JSON.stringify(rules), rules])).values()];

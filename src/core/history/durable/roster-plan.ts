@@ -4,6 +4,7 @@ import type { HistoryRule, StorageOptions } from '../../mesh-options.js';
 import {
   type Disk,
   diskIdsOf,
+  isMajorityAbsent,
   mergeLogs,
   missingDisks,
   nodeIdsOf,
@@ -47,6 +48,11 @@ export type RosterPlan =
 
 /** A roster has at least this many voters if possible, so that it tolerates the loss of one. */
 const MIN_VOTERS = 3;
+/**
+ * Roster numbers jump by this much when a majority is forgotten. That majority may have formed later rosters, and a node
+ * that returns with one of them must not override what is written from now on.
+ */
+const OUTVOTED_JUMP = 1_000_000;
 
 export function obstacleOf(reason: RosterObstacle['reason'], nodes: readonly string[], detail = ''): RosterObstacle {
   const names = nodes.join(', ');
@@ -89,7 +95,14 @@ export class RosterPlanner {
     const base = log ?? { clusterId: this.newClusterId(), settled: null, unsettled: [], forgotten: [] };
     const nextMin = members.length >= MIN_VOTERS ? 2 : minMembers;
     const voters = votersOf(members, nextMin === 1 ? null : log, states);
-    const roster: Roster = { number, members, voters, replicas: this.replicas, minMembers: nextMin };
+    const isOutvoted = openRosters(log).some((open) => isMajorityAbsent(open, diskIdsOf(states)));
+    const roster: Roster = {
+      number: isOutvoted ? number + OUTVOTED_JUMP : number,
+      members,
+      voters,
+      replicas: this.replicas,
+      minMembers: nextMin,
+    };
     return { kind: 'form', log: mergeLogs([base, { ...base, unsettled: [roster] }]) };
   }
 

@@ -97,6 +97,11 @@ export function missingDisks(log: RosterLog | null, present: readonly Disk[]): D
   return distinctDisks(disks).filter(({ diskId }) => !accounted.has(diskId));
 }
 
+/** Returns true if the absent voters could have formed a roster by themselves. Only forgetting them allows this. */
+export function isMajorityAbsent({ voters }: Roster, present: ReadonlySet<string>): boolean {
+  return 2 * voters.filter(({ diskId }) => !present.has(diskId)).length > voters.length;
+}
+
 /** Returns the replica placement of the roster. It depends only on the stored roster, never on the current view. */
 export function ringOf({ members, replicas }: Roster): Ring {
   const zones = new Map(members.map(({ nodeId, zone }) => [nodeId, zone]));

@@ -4,7 +4,16 @@
  */
 
 import type { Ring } from '../../peers/ring.js';
-import { type Disk, diskIdsOf, nodeIdsOf, openRosters, type Roster, type RosterLog, ringOf } from './roster.js';
+import {
+  type Disk,
+  diskIdsOf,
+  isMajorityAbsent,
+  nodeIdsOf,
+  openRosters,
+  type Roster,
+  type RosterLog,
+  ringOf,
+} from './roster.js';
 
 /** An open roster with its placement. */
 class Placement {
@@ -42,8 +51,7 @@ export class Witnesses {
     this.present = diskIdsOf(present);
     this.forgotten = diskIdsOf(log.forgotten);
     this.settled = log.settled && new Placement(log.settled);
-    this.outvotedTerm =
-      openRosters(log).findLast(({ voters }) => 2 * this.absentOf(voters).length > voters.length)?.number ?? 0;
+    this.outvotedTerm = openRosters(log).findLast((roster) => isMajorityAbsent(roster, this.present))?.number ?? 0;
     this.doubtful = openRosters(log)
       .filter(({ members, replicas }) => this.absentOf(members).length >= Math.min(replicas, members.length))
       .map((roster) => new Placement(roster));
