@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { sleep } from '../lib/fanout.mjs';
 import { higher, lower, MEASURE_MS, percentile, quick, WARM_UP_MS } from '../lib/measure.mjs';
 import { using } from '../lib/workloads.mjs';
-import { startDurableLumesh, startJetStream } from '../systems/durable.mjs';
+import { startBareSync, startDurableLumesh, startJetStream } from '../systems/durable.mjs';
 import { LUMESH, NATS } from '../systems/index.mjs';
 
 const CHANNELS = 1000;
@@ -87,7 +87,7 @@ async function publishFor(ms, writer, window) {
 async function acknowledgedPublishes(system) {
   const writer = await system.writer();
   await untilAvailable(writer);
-  await publishFor(WARM_UP_MS, writer, WINDOW);
+  await publishFor(2 * WARM_UP_MS, writer, WINDOW);
   const many = await publishFor(MEASURE_MS, writer, WINDOW);
   await publishFor(WARM_UP_MS / 4, writer, 1);
   const one = await publishFor(MEASURE_MS, writer, 1);
@@ -164,10 +164,11 @@ export const DURABLE = {
     description:
       'One connection publishes 128-byte messages to 1,000 channels in turn and waits for the acknowledgments. Three nodes sync every message to disk, and all use the same device.',
     caveat:
-      'NATS runs JetStream with three replicas and `sync_interval: always`. It has one stream with 1,000 subjects, and the publisher connects to its leader. JetStream acknowledges when two replicas have the message, and lumesh when all three have it.',
+      'NATS runs JetStream with three replicas and `sync_interval: always`. It has one stream with 1,000 subjects, and the publisher connects to its leader. JetStream acknowledges when two replicas have the message, and lumesh when all three have it. "Bare disk syncs" appends each batch to three files and syncs them, without servers or a network.',
     systems: [
       { ...LUMESH, start: () => startDurableLumesh(RETAINED) },
       { ...NATS, start: () => startJetStream(RETAINED, STREAMS) },
+      { name: 'Bare disk syncs', start: startBareSync },
     ],
     metrics: {
       oneRate: higher('Publishes per second, 1 in flight', {

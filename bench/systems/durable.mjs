@@ -2,6 +2,8 @@
  * Starts three nodes that sync every message to three disks, on lumesh or NATS JetStream. `writer()` opens a connection
  * with `send(channel, payload, id)`, `flush()` and `onResult(id, error, offset)`, where `channel` is a number.
  */
+import { open } from 'node:fs/promises';
+import { join } from 'node:path';
 import { openRequester } from '../clients/jetstream.mjs';
 import { RawClient, textFrame } from '../clients/websocket.mjs';
 import { until } from '../lib/fanout.mjs';
@@ -90,4 +92,22 @@ async function openJetStreamWriter(port, streams) {
   };
   requester.onResponse = (id, { error, seq }) => writer.onResult(id, error?.description ?? null, seq);
   return writer;
+}
+
+/** The limit that the disk sets: appends each batch to three files and syncs them in parallel, without any server. */
+export async function startBareSync() {
+  const files = await Promise.all(Array.from({ length: NODES }, () => open(join(temporaryFolder(), 'log'), 'a')));
+  let batch = [];
+  const writer = {
+    send: (_channel, payload, id) => batch.push({ payload, id }),
+    async flush() {
+      const messages = batch;
+      batch = [];
+      const text = messages.map(({ payload }) => payload).join('');
+      await Promise.all(files.map((file) => file.write(text).then(() => file.datasync())));
+      for (const { id } of messages) writer.onResult(id, null, 0);
+    },
+    close: () => {},
+  };
+  return { writer: () => writer, stop: () => Promise.all(files.map((file) => file.close())) };
 }
