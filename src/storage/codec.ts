@@ -45,13 +45,15 @@ const PLAIN: protobuf.IConversionOptions = { longs: Number, defaults: true, arra
 
 export const decodeTotals = (message: Uint8Array): Totals => TOTALS.toObject(TOTALS.decode(message), PLAIN) as Totals;
 
-/** Decodes a verified message. The result shares no memory with it. */
+/** Decodes a verified message. An entry's payload is a view of it, because copying would slow the startup. */
 export function decodeRecord(message: Uint8Array): StoreRecord {
   const decoded = RECORD.decode(message) as protobuf.Message & { entry: EntryMessage | null };
   if (decoded.entry !== null) return toEntry(decoded.entry);
   const { node, stream } = RECORD.toObject(decoded, PLAIN);
   return node ? { kind: 'node', ...node } : { kind: 'stream', ...stream };
 }
+
+const NO_DATA = new Uint8Array(0);
 
 type Integer = number | protobuf.Long;
 type EntryMessage = Omit<EntryRecord, 'offset' | 'by' | 'seq'> & Record<'offset' | 'by' | 'seq', Integer>;
@@ -69,7 +71,7 @@ function toEntry({ channel, offset, key, by, seq, binary, data, headers, time }:
     by: toNumber(by),
     seq: toNumber(seq),
     binary,
-    data: new Uint8Array(data),
+    data: data.length === 0 ? NO_DATA : new Uint8Array(data.buffer, data.byteOffset, data.length),
     headers,
     time,
   };
