@@ -73,6 +73,7 @@ function describeValue(name: string, value: unknown): string {
   if (name === 'data')
     return `#${new DataView((value as Uint8Array).buffer, (value as Uint8Array).byteOffset).getUint32(0)}`;
   if (name === 'digest') return String(value).slice(0, 6);
+  if (name === 'body') return new TextDecoder().decode(value as Uint8Array).slice(0, 200);
   if (name === 'members' || name === 'updates') {
     const records = value as readonly {
       nodeId: string;

@@ -217,7 +217,8 @@ export class LogModel {
   /** Checks that a recovery from `since`, which failed with the channel at `end`, had a reason to fail. */
   checkFailedRecovery(client: string, since: Position, end: Position, reason: string): void {
     const log = this.seePosition(end);
-    if (log !== this.logOf(since)) return;
+    // The node's own position may still be in a history that has just been reset. Resets are checked separately.
+    if (log !== this.logOf(since) || log !== this.current) return;
     const next = since.offset + 1;
     if (end.offset >= next && this.firstRequired(log, next, next, end.offset) === null) return;
     this.report('retained positions are recoverable', `${client} got ${reason} for ${show(since)} at ${show(end)}`);
