@@ -268,7 +268,7 @@ export interface HistoryRule {
 }
 
 export interface StorageOptions {
-  /** The number of nodes with empty disks that must meet to start a new cluster. */
+  /** The number of nodes with empty disks that must be connected to start a new cluster. */
   readonly bootstrap: number;
   /** How long a restarted cluster waits for all its former members before it continues with a majority. */
   readonly coldStartMs: number;

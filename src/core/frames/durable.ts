@@ -42,7 +42,7 @@ export interface LogSegment {
   readonly idleMs: number;
 }
 
-/** What one node sends to another in one tick. The receiver ignores it unless `term` is its current term. */
+/** The segments and reports that one node sends to another in one tick. The receiver ignores it unless `term` is its current term. */
 export interface DurableBatch {
   readonly kind: 'durableBatch';
   readonly term: number;

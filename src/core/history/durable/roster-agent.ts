@@ -19,7 +19,7 @@ import type { Term } from './term.js';
 export class RosterAgent implements RosterParticipant {
   /** The term of the accepted roster, which may not be active yet. Null once that roster is abandoned. */
   term: Term | null = null;
-  /** What the coordinator last reported. */
+  /** The latest report from the coordinator. */
   obstacle: RosterObstacle | null = null;
   missing: readonly Disk[] = [];
   full: readonly string[] = [];

@@ -15,7 +15,7 @@ import {
 } from './roster.js';
 import type { RosterObstacle } from './status.js';
 
-/** What a node tells the coordinator about itself. */
+/** The state that a node reports to the coordinator. */
 export interface NodeState extends RosterMember, StorageOptions {
   /** Increases whenever the node accepts or abandons a roster. A proposal is valid only for the version that it names. */
   readonly version: number;

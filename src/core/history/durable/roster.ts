@@ -28,7 +28,7 @@ export interface Roster {
   readonly minMembers: number;
 }
 
-/** What a node knows about the rosters of its cluster. */
+/** The rosters of a cluster, as far as one node knows them. */
 export interface RosterLog {
   /** A random ID that is created with the first roster. */
   readonly clusterId: string;
@@ -97,7 +97,7 @@ export function missingDisks(log: RosterLog | null, present: readonly Disk[]): D
   return distinctDisks(disks).filter(({ diskId }) => !accounted.has(diskId));
 }
 
-/** Returns true if the absent voters could have formed a roster by themselves. Only forgetting them allows this. */
+/** Returns true if the absent voters could have formed a roster without the others. Only forgetting them allows this. */
 export function isMajorityAbsent({ voters }: Roster, present: ReadonlySet<string>): boolean {
   return 2 * voters.filter(({ diskId }) => !present.has(diskId)).length > voters.length;
 }

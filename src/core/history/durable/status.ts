@@ -5,7 +5,7 @@ import type { Disk, RosterMember } from './roster.js';
 /** Why the cluster cannot form a roster. All durable channels wait until it can. */
 export interface RosterObstacle {
   /**
-   * - `bootstrap`: fewer than `storage.bootstrap` nodes with empty disks have met.
+   * - `bootstrap`: fewer than `storage.bootstrap` nodes with empty disks are connected.
    * - `damaged`: no node knows a roster, and `nodes` replaced damaged stores.
    * - `cold_start`: the cluster waits briefly for `nodes` after a restart.
    * - `majority`: too few voters are present; `nodes` are the missing ones.

@@ -1,5 +1,5 @@
 /**
- * The replication of durable channels under one roster. A term ends for good when the members or any session among them
+ * The replication of durable channels under one roster. A term ends permanently when the members or any session among them
  * change, so its components never have to recover from a lost frame.
  */
 
@@ -24,7 +24,7 @@ import { type Disk, openRosters, type Roster, type RosterLog, ringOf } from './r
 import { TermLink } from './term-link.js';
 import { Witnesses } from './witnesses.js';
 
-/** What all nodes of a term agree on. */
+/** The facts that all nodes of a term agree on. */
 export interface TermDefinition {
   /** The term's roster is the last one in the log. */
   readonly log: RosterLog;

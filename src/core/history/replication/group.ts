@@ -1,5 +1,5 @@
 /**
- * What `Leader` and `ReadHandler` need from a replication protocol. `History` implements it for channels in memory, and
+ * The interface between a replication protocol and `Leader` and `ReadHandler`. `History` implements it for channels in memory, and
  * `Term` (durable/term.ts) for durable channels.
  */
 
