@@ -33,3 +33,7 @@ t.test('runDurableSim: prints the violation and the command to reproduce a faili
   );
   t.equal(runDurableSim({ seeds: 1, profile: 'races' }, print), 'unknown-profile');
 });
+
+t.test('Durable simulation: a replica whose creation was never acknowledged does not count as a reset', async (t) => {
+  t.strictSame(runDurableSeed(101_732).violations, []);
+});

@@ -105,7 +105,7 @@ export class DurableLeadership implements StreamLeadership {
     if (holder === undefined) return this.takeOver(stream, reports, undefined);
     const verdict = this.term.witnesses.judge(stream.name, reports.get(holder)!.term, this.term.diskIdOf(holder));
     if (verdict === 'current') this.takeOver(stream, reports, holder);
-    else if (verdict === 'unproven') this.reset(stream, reports);
+    else if (verdict !== 'stale') this.reset(stream, reports, verdict === 'unproven');
     else {
       this.stale.add(stream.name);
       this.abandon(stream);
@@ -136,12 +136,11 @@ export class DurableLeadership implements StreamLeadership {
   }
 
   /** Starts the channel again because no replica is provably complete. Each holder sets its entries aside. */
-  private reset(stream: DurableStream, reports: Reports): void {
+  private reset(stream: DurableStream, reports: Reports, isLoss: boolean): void {
     const { name: channel } = stream;
     for (const nodeId of reports.keys()) this.term.links.get(nodeId)?.send(segmentOf('discard', channel));
     this.term.streams.discard(stream);
-    const summaries = [...reports.values()];
-    if (summaries.some(({ firstOffset, lastOffset, idleMs, ttlMs }) => firstOffset <= lastOffset && idleMs < ttlMs)) {
+    if (isLoss) {
       this.context.meter.count('history_roots_total', 1, 'forgotten');
       this.context.log.warn(
         'durable history was reset because its newest replicas were forgotten; older messages were set aside',

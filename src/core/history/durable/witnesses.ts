@@ -70,10 +70,12 @@ export class Witnesses {
    * Judges the newest replica that was found for a channel that has its witnesses. `holder` is the disk that has it.
    *
    * - `current`: it has all acknowledged entries.
-   * - `unproven`: newer entries may have been on forgotten disks, or the channel expired while the holder was away.
+   * - `unproven`: newer entries may have been on forgotten disks.
+   * - `obsolete`: a roster settled without the channel while the holder was away. The channel had expired or been
+   *   reset, or its creation was never acknowledged.
    * - `stale`: the holder was restored from a backup, and an absent replica may have newer entries.
    */
-  judge(channel: string, term: number, holder: string): 'current' | 'unproven' | 'stale' {
+  judge(channel: string, term: number, holder: string): 'current' | 'unproven' | 'obsolete' | 'stale' {
     // A replica that was written in a later term includes everything from the earlier rosters.
     const isLost = (placement: Placement): boolean =>
       placement.roster.number > term && placement.replicasOf(channel).every(({ diskId }) => this.forgotten.has(diskId));
@@ -81,7 +83,7 @@ export class Witnesses {
     if (this.settled === null || term >= this.settled.roster.number) return 'current';
     // When a roster settles, every replica has its term. An older replica is therefore left over or restored.
     const replicas = this.settled.replicasOf(channel);
-    if (!replicas.some(({ diskId }) => diskId === holder)) return 'unproven';
+    if (!replicas.some(({ diskId }) => diskId === holder)) return 'obsolete';
     return this.absentOf(replicas).every(({ diskId }) => this.forgotten.has(diskId)) ? 'current' : 'stale';
   }
 

@@ -35,5 +35,5 @@ t.test('Witnesses: a replica from before the settled roster is used only if it i
     new Witnesses(rosterLog(SEVEN, roster(5, present)), disks(present)).judge(channel, 3, holder);
   t.equal(judge('abcdefg', 'A'), 'current');
   t.equal(judge('acdefg', 'A'), 'stale', 'the missing replica may be newer');
-  t.equal(judge('abcdefg', 'D'), 'unproven');
+  t.equal(judge('abcdefg', 'D'), 'obsolete');
 });
