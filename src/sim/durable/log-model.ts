@@ -220,7 +220,9 @@ export class LogModel {
     // The node's own position may still be in a history that has just been reset. Resets are checked separately.
     if (log !== this.logOf(since) || log !== this.current) return;
     const next = since.offset + 1;
-    if (end.offset >= next && this.firstRequired(log, next, next, end.offset) === null) return;
+    // The leader may be ahead of the node, and applies the size limit to its own last offset.
+    const last = Math.max(end.offset, log.head);
+    if (last >= next && this.firstRequired(log, next, next, last) === null) return;
     this.report('retained positions are recoverable', `${client} got ${reason} for ${show(since)} at ${show(end)}`);
   }
 }
