@@ -195,6 +195,10 @@ export class RecoveryCoordinator {
   /** Reads the page after `after` from the leader. If `after` is null, reads only the channel's position. */
   private read(name: string, after: Position | null, done: (response: ReadReply | null) => void): void {
     const request = this.history.readRequest(name, after);
+    // A durable channel can wait indefinitely. Fail at once, because centrifuge-js drops its whole connection when a
+    // subscribe takes longer than its own timeout.
+    if (request.durable && this.history.durable!.refusal(name)?.startsWith('not ready:'))
+      return void this.context.clock.defer(() => done(null));
     const limit = request.what === 'after' ? this.context.tuning.historyHeld : request.limit;
     this.history.reader.read({ ...request, limit }, done);
   }
@@ -311,6 +315,9 @@ export class RecoveryCoordinator {
   /** Reports a failed recovery and subscribes from the channel's current position. */
   private fail(recovery: Recovery, reason: RecoveryFailure, response?: ReadReply): void {
     const { name, subscriber, done, degraded } = recovery;
+    // A durable channel that cannot be read still has its messages, so the subscriber must keep its position and retry.
+    if (reason === 'unavailable' && this.history.isDurable(name))
+      return this.end(recovery, { ok: false, reason: 'timeout' });
     const receiver = this.history.receivers.find(name);
     if (response) receiver?.begin(response.epochHistory, response.lastOffset);
     const position = receiver?.position ?? null;

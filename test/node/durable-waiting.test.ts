@@ -1,0 +1,97 @@
+/** Tests what publishers and returning subscribers see while durable channels wait, on real nodes. */
+import { status } from '@grpc/grpc-js';
+import { Redis } from 'ioredis';
+import t from 'tap';
+import { connect, next, scripted, shipped, urlOf } from '../adapters/centrifuge/servers.js';
+import { APP, backend, listener, statusOf } from '../adapters/pusher/harness.js';
+import { lumeshClient, publishStream } from '../api/grpc/lumesh-client.js';
+import { embeddedNode, failure } from '../library/embedded.js';
+import { until } from '../until.js';
+import { Client, post, startNode } from './cluster.js';
+
+const CHANNEL = 'orders.1';
+const history = [{ channels: ['orders.*'], size: 100, durable: true }];
+const NOT_READY = /^not ready: /;
+
+const PUBLISHING_SCRIPT = `
+function on_message(msg)
+  local _, _, err = mix.mesh.publish("${CHANNEL}", "x")
+  mix.websocket():send(mix.json_encode({ err, (mix.mesh.publish_nowait("${CHANNEL}", "x")) }))
+end`;
+
+t.test('Durable history: every kind of publisher gets a retryable error while channels wait', async (t) => {
+  const servers = [listener(APP), scripted(t, PUBLISHING_SCRIPT, { protocol: 'websocket' })];
+  const node = await embeddedNode(t, { history, servers, storage: { directory: t.testdir() } });
+  const { api, grpc, redis, clients } = node.addresses;
+
+  const socket = await Client.open(api, '/ws/v1');
+  for (const a of [true, false]) {
+    const reply = await socket.ask({ m: 'mesh.publish', p: { c: CHANNEL, d: 'x' }, i: 1, a });
+    t.match(reply, { E: { c: 104, m: NOT_READY } }, `WebSocket API with "a":${a}`);
+  }
+  socket.close();
+
+  const client = lumeshClient(grpc!);
+  const request = { channel: CHANNEL, data: Buffer.from('x') };
+  const unary = client as unknown as { publish(request: object, done: (error: unknown) => void): void };
+  t.match(await new Promise((done) => unary.publish(request, done)), { code: status.UNAVAILABLE }, 'gRPC');
+  const stream = publishStream(client);
+  stream.end(request);
+  t.match(await stream.toArray(), [{ error: { message: NOT_READY } }], 'gRPC stream');
+  client.close();
+
+  const lua = await Client.open(clients[1]);
+  t.match(await lua.ask('publish'), [NOT_READY, NOT_READY], 'Lua, with and without waiting');
+  lua.close();
+
+  const publisher = new Redis(`redis://${redis}`);
+  t.match(await failure(publisher.publish(CHANNEL, 'x')), { name: 'ReplyError', message: /not ready: / }, 'Redis');
+  publisher.disconnect();
+
+  const pusher = backend(node);
+  t.equal(await statusOf(pusher.trigger(CHANNEL, 'shipped', {})), 503, 'Pusher');
+  t.equal(await statusOf(pusher.triggerBatch([{ channel: CHANNEL, name: 'shipped', data: '{}' }])), 503);
+
+  t.match(await failure(node.publish(CHANNEL, 'x')), { kind: 'not_ready' }, 'library');
+  t.equal(await failure(node.publish('news', 'x')), null, 'other channels keep working');
+});
+
+t.test('Durable history: a client that returns while its channel waits keeps its position', async (t) => {
+  const root = t.testdir();
+  const start = async (id: string, seeds: string[]) => {
+    const storage = { directory: `${root}/${id}`, bootstrap: 1 };
+    const node = await startNode(id, { history, storage, cluster: { seeds }, servers: [shipped()] });
+    t.teardown(() => node.close());
+    return node;
+  };
+  const first = await start('node-1', []);
+  const publish = async (d: number, node = first) =>
+    JSON.parse(await post(node, '/v1/mesh/publish', { c: CHANNEL, d: `${d}` })).E;
+  await until(async () => (await publish(1)) === null, 'the channel is served');
+
+  // This subscriber stays, so the node knows the channel's position throughout.
+  const staying = connect(t, urlOf(first)).newSubscription(CHANNEL);
+  staying.subscribe();
+  const { streamPosition } = await next<{ streamPosition: { epoch: string; offset: number } }>(staying, 'subscribed');
+  t.equal(await publish(2), null);
+
+  // Channels wait while a node with the data of another cluster is a member.
+  const alone = await start('node-2', []);
+  await until(async () => (await publish(1, alone)) === null, 'the other cluster has formed');
+  await alone.close();
+  const foreign = await start('node-2', [first.addresses.peers]);
+  await until(async () => NOT_READY.test((await publish(3))?.m), 'the channel waits');
+
+  const options = { since: streamPosition, minResubscribeDelay: 10, maxResubscribeDelay: 50 };
+  const returning = connect(t, urlOf(first)).newSubscription(CHANNEL, options);
+  const subscribed = next(returning, 'subscribed');
+  const missed = next(returning, 'publication');
+  const refused = next(returning, 'error');
+  returning.on('error', () => {});
+  returning.subscribe();
+  t.match(await Promise.race([refused, subscribed]), { error: { temporary: true } });
+
+  await foreign.close();
+  t.match(await subscribed, { recovered: true });
+  t.match(await missed, { data: 2 });
+});
