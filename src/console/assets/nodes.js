@@ -25,7 +25,7 @@ export function nodeTable(list, brief) {
     ['Deliveries/s', 'number'],
     ['CPU', 'number'],
     ['Memory', 'number'],
-    ...(brief ? [] : [['Loop delay', 'number'], ['Uptime', 'number'], 'Zone', 'Version', 'View']),
+    ...(brief ? [] : [['Loop delay', 'number'], ['Uptime', 'number'], 'Version', 'View']),
   ];
   const majority = commonDigest(list);
   return table(
@@ -54,6 +54,7 @@ function cells(node, brief, majority) {
     self || gone || brief || node.api === ''
       ? null
       : element('a', { href: `//${node.api}/`, class: 'quiet' }, node.api),
+    zone && !brief ? element('small', { class: 'zone' }, `zone ${zone}`) : null,
   );
   const figure = (value, show) => (value === undefined || value === null ? '–' : show(value));
   return [
@@ -67,13 +68,7 @@ function cells(node, brief, majority) {
     memoryOf(figures, brief),
     ...(brief
       ? []
-      : [
-          figure(figures?.loopDelayMs, duration),
-          figure(figures?.seconds, age),
-          zone || '–',
-          version,
-          viewOf(link, self, majority),
-        ]),
+      : [figure(figures?.loopDelayMs, duration), figure(figures?.seconds, age), version, viewOf(link, self, majority)]),
   ];
 }
 
