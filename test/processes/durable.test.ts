@@ -1,5 +1,6 @@
 /** Durable history in real processes. `KILL_ROUNDS` sets how often all nodes are killed in mid-write. */
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { DurableCluster } from './durable-cluster.js';
@@ -65,4 +66,33 @@ t.test('Durable history: a single node recovers after kill -9, and exits if it c
     t.equal(await node.exited(), 5);
   });
   t.equal(node.logged('storage_failed').length, 1);
+});
+
+/** The largest value of `storage.minFreeBytes`. Any disk with less free space counts as full. */
+const MAX_RESERVE_BYTES = 2 ** 40;
+const { bavail, bsize } = statfsSync(tmpdir());
+const skip = bavail * bsize >= MAX_RESERVE_BYTES && 'the temporary directory has more than 1 TiB free';
+
+t.test('Durable history: a node with a full disk refuses publishes and loses nothing', { skip }, async (t) => {
+  const cluster = new DurableCluster(t, ['storage.bootstrap=1']);
+  const [node] = await cluster.add(1);
+  const { flags } = node;
+  await cluster.start();
+  await cluster.underLoad(20, () => cluster.kill());
+
+  node.flags = [...flags, `storage.minFreeBytes=${MAX_RESERVE_BYTES}`];
+  await cluster.start();
+  await cluster.settled();
+  t.match(await cluster.publish(node.addresses.api), {
+    status: 429,
+    body: { E: { c: 104, m: /^overloaded: .*full/ } },
+  });
+  t.equal(node.logged('storage_full').length, 1);
+  t.equal(await cluster.reconnect(node, cluster.ledger[0]), true, 'clients still recover');
+
+  await cluster.kill();
+  node.flags = flags;
+  await cluster.start();
+  await cluster.underLoad(5, async () => {});
+  await cluster.check(node);
 });
