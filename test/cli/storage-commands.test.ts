@@ -88,6 +88,8 @@ t.test('Storage: a damaged node refuses publishes until it is forgotten, and a b
   cpSync(backup, data, { recursive: true, verbatimSymlinks: true });
   node = await start(t, data, 'settled');
   t.strictSame(await node.messages(), ['1']);
+  // The node must stop writing before tap removes the directory.
+  await node.stop('SIGKILL');
 });
 
 t.test('Storage: centrifuge-js recovers after all workers are killed', async (t) => {

@@ -54,6 +54,8 @@ t.test('Durable history: every kind of publisher gets a retryable error while ch
 
   t.match(await failure(node.publish(CHANNEL, 'x')), { kind: 'not_ready' }, 'library');
   t.equal(await failure(node.publish('news', 'x')), null, 'other channels keep working');
+  // The node must stop writing before tap removes the directory.
+  await node.close();
 });
 
 t.test('Durable history: a client that returns while its channel waits keeps its position', async (t) => {
@@ -94,4 +96,5 @@ t.test('Durable history: a client that returns while its channel waits keeps its
   await foreign.close();
   t.match(await subscribed, { recovered: true });
   t.match(await missed, { data: 2 });
+  await first.close();
 });
