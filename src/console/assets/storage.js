@@ -3,7 +3,14 @@ import { call } from './api.js';
 import { card, dot, draw, element, nodeName, prose, table } from './dom.js';
 import { bytes, count, duration, plural } from './format.js';
 
-const TONES = { settled: 'good', transferring: 'warn', degraded: 'bad', waiting: 'bad', unknown: 'warn' };
+const TONES = {
+  missing: 'bad',
+  settled: 'good',
+  transferring: 'warn',
+  degraded: 'bad',
+  waiting: 'bad',
+  unknown: 'warn',
+};
 const NOTES = { disabled: 'no data directory', unsupported: 'older release', unknown: 'no response' };
 const COLUMNS = [
   'Node',
@@ -28,13 +35,21 @@ export async function storage(root) {
     const text = prose('No node has a data directory. Durable channels need `storage.directory`.');
     return draw(root, element('h1', {}, 'Storage'), card('Nodes', null, element('p', { class: 'empty' }, text)));
   }
+  const rows = [...reports, ...missingNodes(reports)];
   const term = Math.max(0, ...stores.map(({ storage }) => storage.term));
   draw(
     root,
     element('h1', {}, 'Storage'),
     banner(reports),
-    card('Nodes', term === 0 ? 'No roster yet' : `Roster ${term}`, table(COLUMNS, reports.map(cells))),
+    card('Nodes', term === 0 ? 'No roster yet' : `Roster ${term}`, table(COLUMNS, rows.map(cells))),
   );
+}
+
+/** Returns a row for each node that may hold messages but is no longer a member. */
+function missingNodes(reports) {
+  const names = new Set(reports.flatMap(({ storage }) => storage?.missing ?? []).map(({ nodeId }) => nodeId));
+  for (const { node } of reports) names.delete(node);
+  return [...names].map((node) => ({ node, self: false, state: 'missing', storage: null }));
 }
 
 /** Returns one sentence for each distinct problem that keeps durable channels from accepting publishes. */
