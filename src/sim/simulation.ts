@@ -123,6 +123,7 @@ export class Simulation {
         ? { key: 0, once: 0 }
         : { key: history.size, once: Math.max(history.size, historyRecent) };
       this.history = new HistoryLoad(history, windows, this.time, this.oracle, this.trace, stream('history'), nodes);
+      this.history.model.observeView = (node) => this.views.observe(node);
       this.historyChecker = new HistoryChecker(this.cluster, this.history, this.oracle, tuning, 20_000);
       this.workload.others.push(this.history);
     }

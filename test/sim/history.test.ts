@@ -15,6 +15,7 @@ const SEEDS: readonly (readonly [SwarmChoice, number, readonly number[]])[] = [
   [{ profile: 'rolling', history: true }, 3, []],
   [{ profile: 'rolling', history: true, patterns: true }, 0, [10000024, 12000000]],
   [{ history: true, presence: true }, 2, [80097, 910291]],
+  [{ profile: 'mixed', history: true }, 0, [15]],
 ];
 
 for (const [choice, first, regressions] of SEEDS) {

@@ -102,6 +102,8 @@ export class HistoryModel {
   private readonly once = new Set<number>();
   /** For each message ID, the earlier pattern subscriptions that have not received the message. */
   private readonly missing: Set<Subscription>[] = [];
+  /** Records the node's view before a rejection, which may occur in the same turn as the view change that causes it. */
+  observeView: (node: SimNode) => void = () => {};
 
   constructor(
     private readonly oracle: DeliveryModel,
@@ -186,7 +188,7 @@ export class HistoryModel {
             `${client.name} failed to recover with held_too_much`,
             client.channel,
           );
-        if (reason === 'unknown_epoch') this.recordRejection(client, requested!);
+        if (reason === 'unknown_epoch') this.recordRejection(client, node, requested!);
       }
       return this.resetClient(client, position);
     }
@@ -209,7 +211,8 @@ export class HistoryModel {
     }
   }
 
-  private recordRejection({ name, channel, since }: ReconnectingClient, position: Position): void {
+  private recordRejection({ name, channel, since }: ReconnectingClient, node: SimNode, position: Position): void {
+    this.observeView(node);
     this.rejectedPositions.push({ client: name, channel, position, since: since ?? 0, at: this.oracle.moment() });
   }
 
