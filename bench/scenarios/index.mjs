@@ -16,6 +16,8 @@ import { DURABLE } from './durable.mjs';
 import { handover } from './handover.mjs';
 import { history } from './history.mjs';
 import { httpPublish } from './http-publish.mjs';
+import { scaleConnections } from './scale-connections.mjs';
+import { scaleNodes } from './scale-nodes.mjs';
 import { soak } from './soak.mjs';
 import { subscribeGuarantee } from './subscribe-guarantee.mjs';
 
@@ -30,5 +32,7 @@ export const SCENARIOS = {
   history,
   handover,
   ...DURABLE,
+  'scale-nodes': scaleNodes,
+  'scale-connections': scaleConnections,
   soak,
 };

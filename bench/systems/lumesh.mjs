@@ -50,16 +50,17 @@ export async function startLumesh(count = 1, settings = {}, server = {}) {
   };
 }
 
-function launch(settings) {
+/** Starts one process with `settings` and further command-line `flags`, without waiting for it. */
+export function launch(settings, flags = []) {
   const sets = Object.entries(settings)
     .filter(([, value]) => value !== '')
     .flatMap(([key, value]) => ['--set', `${key}=${value}`]);
   const nodeArgs = process.env.BENCH_NODE_ARGS?.split(' ') ?? [];
-  return startProgram(process.execPath, [...nodeArgs, MAIN, 'start', ...sets], null, { cwd: FOLDER });
+  return startProgram(process.execPath, [...nodeArgs, MAIN, 'start', ...flags, ...sets], null, { cwd: FOLDER });
 }
 
 /** Waits until a node is ready and knows at least `members` members. */
-async function ready(api, members) {
+export async function ready(api, members) {
   for (let tries = 0; tries < 1200; tries++) {
     const response = await fetch(`http://127.0.0.1:${api}/readyz`).catch(() => null);
     if (response?.status === 200 && (members === 1 || (await countMembers(api)) >= members)) return;
