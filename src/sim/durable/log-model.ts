@@ -58,6 +58,8 @@ const show = ({ epoch, offset }: Position): string => `${epoch}:${offset}`;
 export class LogModel {
   /** The newest history that a client has seen, or null. */
   current: ReferenceLog | null = null;
+  /** The highest offset that any node has written, which no leader can have exceeded. */
+  private highestWritten = 0;
   /** The number of histories that began after the first one. */
   restarts = 0;
   private readonly byEpoch = new Map<string, ReferenceLog>();
@@ -79,6 +81,8 @@ export class LogModel {
   /** Learns from the stream records which epochs belong to the same history. */
   observe({ added }: StoreBatch): void {
     for (const { record } of added) {
+      if (record.kind === 'entry' && record.channel === this.channel.name)
+        this.highestWritten = Math.max(this.highestWritten, record.offset);
       if (record.kind !== 'stream' || record.channel !== this.channel.name) continue;
       const known = record.epochHistory.find(({ epoch }) => this.byEpoch.has(epoch));
       const log = known === undefined ? new ReferenceLog() : this.byEpoch.get(known.epoch)!;
@@ -221,7 +225,7 @@ export class LogModel {
     if (log !== this.logOf(since) || log !== this.current) return;
     const next = since.offset + 1;
     // The leader may be ahead of the node, and applies the size limit to its own last offset.
-    const last = Math.max(end.offset, log.head);
+    const last = reason === 'too_old' ? Math.max(end.offset, this.highestWritten) : end.offset;
     if (last >= next && this.firstRequired(log, next, next, last) === null) return;
     this.report('retained positions are recoverable', `${client} got ${reason} for ${show(since)} at ${show(end)}`);
   }
