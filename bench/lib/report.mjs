@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { headlineChart, ratioChart } from './charts.mjs';
 import { format, median } from './measure.mjs';
-import { describeAdvantage, range, recordedMetrics, worstFirst } from './results.mjs';
+import { describeAdvantage, isRanked, range, recordedMetrics, worstFirst } from './results.mjs';
 
 /** Background load above this percentage is noted next to the result. */
 const QUIET_PERCENT = 5;
@@ -26,7 +26,9 @@ function link({ title }) {
 /** Formats one system's median, in bold if it is the best of several. */
 function medianCell({ metric, samples }, system) {
   if (!samples[system]) return '';
-  const medians = Object.values(samples).map(median);
+  const medians = Object.entries(samples)
+    .filter(isRanked)
+    .map(([, values]) => median(values));
   const value = median(samples[system]);
   const isBest = medians.length > 1 && value === (metric.lowerIsBetter ? Math.min : Math.max)(...medians);
   return isBest ? `**${format(value)}**` : format(value);

@@ -3,6 +3,9 @@ import { format, median } from './measure.mjs';
 
 const quotient = (a, b) => (a === b ? 1 : a / b);
 
+/** Bare programs show the limit that a library or the disk sets. They lack most features, so they are not ranked. */
+export const isRanked = ([system]) => !system.startsWith('Bare ');
+
 /**
  * Compares lumesh with the best other system, or returns null if there is none. `advantage` is the ratio of the medians,
  * and is above 1 if lumesh is better. `rounds` has the same ratio for each round.
@@ -10,11 +13,13 @@ const quotient = (a, b) => (a === b ? 1 : a / b);
 export function compare({ lowerIsBetter }, { lumesh, ...others }) {
   if (!lumesh) return null;
   const advantage = (own, other) => (lowerIsBetter ? quotient(other, own) : quotient(own, other));
-  const all = Object.entries(others).map(([system, values]) => ({
-    system,
-    advantage: advantage(median(lumesh), median(values)),
-    rounds: values.map((value, round) => advantage(lumesh[round], value)),
-  }));
+  const all = Object.entries(others)
+    .filter(isRanked)
+    .map(([system, values]) => ({
+      system,
+      advantage: advantage(median(lumesh), median(values)),
+      rounds: values.map((value, round) => advantage(lumesh[round], value)),
+    }));
   return all.sort((a, b) => a.advantage - b.advantage)[0] ?? null;
 }
 
