@@ -223,6 +223,7 @@ export class LogModel {
     const log = this.seePosition(end);
     // The node's own position may still be in a history that has just been reset. Resets are checked separately.
     if (log !== this.logOf(since) || log !== this.current) return;
+    if (reason === 'unknown_epoch' && this.deps.mayReset(this.channel.name)) return;
     const next = since.offset + 1;
     // The leader may be ahead of the node, and applies the size limit to its own last offset.
     const last = reason === 'too_old' ? Math.max(end.offset, this.highestWritten) : end.offset;
