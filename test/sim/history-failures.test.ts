@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import t from 'tap';
 import type { Tuning } from '../../src/core/mesh-options.js';
 import type { Position } from '../../src/core/message.js';
+import type { ZoneShape } from '../../src/sim/scenario/zones.js';
 import type { Site, World } from '../../src/sim/world/sim-node.js';
 import { bytes, HistoryStage, textOf } from './history-stage.js';
 
@@ -18,8 +19,8 @@ class Scenario {
   readonly gaps = new Set<string>();
   private readonly position: Position;
 
-  constructor(tuning: Partial<Tuning> = {}) {
-    this.stage = new HistoryStage({ nodes: 5, tuning: { profile: 'local', healMs: 1000, ...tuning } }).ready();
+  constructor(tuning: Partial<Tuning> = {}, zones?: ZoneShape) {
+    this.stage = new HistoryStage({ nodes: 5, zones, tuning: { profile: 'local', healMs: 1000, ...tuning } }).ready();
     this.cluster = this.stage.sim.cluster;
     const { sites, nodes } = this.cluster;
     const { keepers } = this.stage.node(0).mesh.explainHistory('h')!;
@@ -91,6 +92,14 @@ const SCENARIOS: Readonly<Record<string, () => string[]>> = {
     return scenario.resubscribe();
   },
   'another replica': after((scenario) => scenario.kill(scenario.replicas[1])),
+  "all nodes of the leader's zone": () => {
+    // The sites alternate between the zones.
+    const scenario = new Scenario({}, { names: ['a', 'b'], olderShare: 0 });
+    const { cluster, replicas } = scenario;
+    scenario.kill(...cluster.sites.filter(({ index }) => index % 2 === replicas[0].index % 2));
+    scenario.publish(cluster.nodes[0].site, 'two');
+    return scenario.resubscribe();
+  },
   'all replicas at once': after((scenario) => scenario.kill(...scenario.replicas)),
   'nodes join, leave, restart one after the other': after((scenario) => {
     const { cluster, stage } = scenario;
