@@ -1,4 +1,5 @@
 /** A cluster of 32 nodes: convergence, idle CPU and a rolling restart under traffic. */
+import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startLedger } from '../lib/ledger.mjs';
 import { higher, lower, quick } from '../lib/measure.mjs';
@@ -52,7 +53,9 @@ async function startNode(node) {
 
 async function restartNode(node) {
   node.isInService = false;
-  await node.server.stop();
+  // `Server.stop` would kill a node that takes more than a few seconds to transfer its history.
+  process.kill(node.server.pid, 'SIGTERM');
+  await waitFor('a node to exit', () => !existsSync(`/proc/${node.server.pid}`));
   await startNode(node);
 }
 
