@@ -18,9 +18,11 @@ export class DurableLeaderState extends LeaderState {
   /** The range of offsets that was last sent to the replicas. */
   sentFirst = 0;
   sentLast = 0;
-  /** The range that all replicas have synced. `syncedLast` is null until they have the inherited log. */
-  syncedFirst = 0;
+  /** The last offset that all replicas have synced, or null until they have the inherited log. */
   syncedLast: number | null = null;
+  /** The number of purges that were requested, and how many of them all replicas have synced. */
+  purgesRequested = 0;
+  purgesSynced = 0;
   /** The progress of a request to confirm this leader. */
   confirmation: 'none' | 'requested' | 'sent' = 'none';
 
@@ -28,8 +30,9 @@ export class DurableLeaderState extends LeaderState {
   override get isConfirming(): boolean {
     return this.confirmation !== 'none';
   }
-  override isPurgedByAll(upTo: number): boolean {
-    return this.syncedFirst > upTo;
+  /** Even a purge that removes nothing waits for the replicas, because a newer leader may have appended entries. */
+  override isPurgedByAll(): boolean {
+    return this.purgesSynced === this.purgesRequested;
   }
 }
 
@@ -63,6 +66,7 @@ export class DurableReplicator implements StreamReplicator {
     if (this.dirty.push(stream) === 1) this.term.flushSoon();
   }
   removed(stream: DurableStream, leaderState: DurableLeaderState): void {
+    leaderState.purgesRequested++;
     this.appended(stream, leaderState);
   }
   confirmLeadership(stream: DurableStream, leaderState: DurableLeaderState): void {
@@ -117,13 +121,14 @@ export class DurableReplicator implements StreamReplicator {
     done: (() => void) | null,
   ): void {
     const { firstOffset, lastOffset } = stream;
+    const { purgesRequested } = leaderState;
     const confirms = leaderState.confirmation === 'requested';
     if (confirms) leaderState.confirmation = 'sent';
     leaderState.sentFirst = firstOffset;
     leaderState.sentLast = lastOffset;
     this.sendToAll(leaderState.replicaIds, segmentFor, () => {
       if (stream.leaderState !== leaderState) return;
-      leaderState.syncedFirst = firstOffset;
+      leaderState.purgesSynced = purgesRequested;
       leaderState.syncedLast = lastOffset;
       if (confirms) leaderState.confirmation = 'none';
       this.term.leader.commit(stream);

@@ -39,7 +39,7 @@ export class Expiry {
     const now = this.context.clock.now();
     const idleMs = now - stream.touchedAt;
     term.streams.trim(stream);
-    if (stream.firstOffset > leaderState.sentFirst) return term.replicator.removed(stream, leaderState);
+    if (stream.firstOffset > leaderState.sentFirst) return term.replicator.appended(stream, leaderState);
     if (idleMs >= historyAwakeMs) stream.log.dropIndexes();
     // An empty channel outlives its TTL, so that purged entries on a returning disk have expired when it is gone.
     if (stream.log.length > 0 || idleMs < Math.max(historyMetaTtlMs, stream.ttlMs)) return;
