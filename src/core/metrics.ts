@@ -114,13 +114,13 @@ export const METRICS = {
   },
   storage_disk_bytes: { type: 'gauge', help: 'Size of the store on disk.' },
   storage_free_bytes: { type: 'gauge', help: 'Free space on the disk of the data directory.' },
-  storage_waiting: { type: 'gauge', help: '1 while some or all durable channels wait.' },
+  storage_waiting: { type: 'gauge', help: 'Whether some or all durable channels wait (1) or not (0).' },
   storage_waiting_channels: {
     type: 'gauge',
     help: 'Durable channels with a replica on this node that cannot be served.',
   },
-  storage_full: { type: 'gauge', help: '1 while the disk or historyBytes of this node is full.' },
-  storage_damaged: { type: 'gauge', help: '1 if this node found a damaged store at startup.' },
+  storage_full: { type: 'gauge', help: 'Whether the disk or historyBytes of this node is full (1) or not (0).' },
+  storage_damaged: { type: 'gauge', help: 'Whether this node found a damaged store at startup (1) or not (0).' },
   storage_sync_seconds: {
     type: 'histogram',
     help: 'Time to write and sync one batch to the data directory, in seconds.',

@@ -94,10 +94,32 @@ t.test('Metrics: every metric is exported and increases with the activity that i
   let missing: string[] = [];
   const isWhole = async () => {
     const found = await sums(nodes);
-    missing = Object.keys(METRICS).filter((name) => !(Number(found.get(name)) > 0) && !FAILURE_METRICS.includes(name));
+    const expected = Object.keys(METRICS).filter((name) => !FAILURE_METRICS.includes(name) && !/^storage_/.test(name));
+    missing = expected.filter((name) => !(Number(found.get(name)) > 0));
     return missing.length === 0;
   };
   // After a timeout, the assertion below lists the missing metrics.
   await until(isWhole).catch(() => undefined);
   t.strictSame(missing, []);
 });
+
+for (const [bootstrap, state] of [
+  [1, 'available'],
+  [3, 'waiting'],
+] as const)
+  t.test(`Metrics: a node with a data directory exports the storage metrics while it is ${state}`, async (t) => {
+    const nodes = await startMesh(1, { storage: { directory: t.testdir(), bootstrap } });
+    let found = new Map<string, number>();
+    await until(async () => {
+      found = await sums(nodes);
+      const isMeasured = ['disk_bytes', 'free_bytes', 'sync_seconds'].every(
+        (name) => found.get(`storage_${name}`)! > 0,
+      );
+      return isMeasured && found.get('storage_waiting') === Number(state === 'waiting');
+    });
+    await nodes[0].close();
+    t.strictSame(
+      ['waiting_channels', 'full', 'damaged'].map((name) => found.get(`storage_${name}`)),
+      [0, 0, 0],
+    );
+  });

@@ -48,6 +48,7 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
     }),
     stubHistory({
       readRequest,
+      isDurable: () => false,
       node: {
         subscribers: {
           subscribe: (subscriber, _name, _degraded, done) => {
