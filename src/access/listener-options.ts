@@ -45,7 +45,7 @@ export function mergeOptions(
       merged.set(name, { value, label: `clients.${path}`, inherited: true });
   };
   if (clients !== undefined && booleanOption(merged, 'inherit_clients') !== false) {
-    // A listener with a key of its own must not also accept tokens that are signed with the shared keys.
+    // A listener with its own key must not also accept tokens that are signed with the shared keys.
     const hasOwnKey = KEY_OPTIONS.some((name) => merged.has(name));
     for (const [name, setting] of Object.entries({ ...(hasOwnKey ? {} : KEY_SETTINGS), ...CLAIM_SETTINGS }))
       inherit(name, `token.${setting}`, clients.token[setting] || undefined);

@@ -59,9 +59,9 @@ export interface Api {
    * port is opened through `open`, which may skip it.
    */
   listen(open?: (setting: string, listen: () => Promise<void>) => Promise<void>): Promise<void>;
-  /** The bound HTTP port, available after `listen`. */
+  /** The HTTP port in use, available after `listen`. */
   readonly httpPort: number;
-  /** The bound gRPC port, available after `listen`. */
+  /** The gRPC port in use, available after `listen`. */
   readonly grpcPort: number;
   /** Returns an adapter's port, or 0 if there is no such adapter. */
   portOf(transport: Transport): number;

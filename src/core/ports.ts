@@ -50,12 +50,12 @@ export interface Links {
 }
 
 /**
- * Why a link ended. `refused` means that no process is listening. `denied` means that the cluster name, secret or
+ * Why a link closed. `refused` means that no process is listening. `denied` means that the cluster name, secret or
  * certificate is wrong.
  */
 export type LinkEnd = 'refused' | 'denied' | 'unreachable' | 'reset' | 'ended';
 
-/** The result of a dial: either its link ended, or the handshake finished (peers/session-manager.ts). */
+/** The result of a dial: either its link closed, or the handshake finished (peers/session-manager.ts). */
 export type DialEnd = LinkEnd | 'open' | 'self' | 'redirect' | 'accused' | 'rejected';
 
 /** The transport's callbacks into the core. They are never invoked from within a Links method. */
@@ -83,7 +83,7 @@ export interface PresenceIdentity {
 export interface Subscriber {
   /** The client ID, unique in the cluster. */
   readonly id: string;
-  /** The ID of the client that this subscriber represents, if it has no ID of its own. */
+  /** The ID of the client that this subscriber represents, if the subscriber itself has no ID. */
   readonly standsFor?: string;
   /** False once the connection is closing or closed. The mesh refuses to subscribe it, because nothing would unsubscribe it again. */
   readonly isOpen?: boolean;

@@ -55,7 +55,7 @@ export class GrpcTransport implements Links {
       received: (link, lane, frames) => this.emit((events) => events.received(link, lane, frames)),
       drained: (link, lane) => this.emit((events) => events.drained(link, lane)),
       closed: (link, end, text) => {
-        log[end === 'ended' ? 'debug' : 'info']('peer link ended', {
+        log[end === 'ended' ? 'debug' : 'info']('peer link closed', {
           peer: link.peer,
           remote: link.carrier.remote,
           end,

@@ -1,6 +1,6 @@
 /**
  * The exclusive lock of a data directory. Node.js cannot lock files, so the lock is that of an empty LevelDB database,
- * which the operating system releases when the process ends. The lock of the real database would not do, because that
+ * which the operating system releases when the process exits. The lock of the real database would not do, because that
  * database is closed and renamed during startup.
  */
 import { mkdir, stat, symlink } from 'node:fs/promises';

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { METRICS, type MetricRow } from '../../src/core/metrics.js';
 
-t.test('METRICS: only histograms have buckets, and their bounds are ascending', async (t) => {
+t.test('METRICS: only histograms have buckets, and the buckets are in ascending order', async (t) => {
   for (const [name, row] of Object.entries<MetricRow>(METRICS)) {
     const buckets = row.buckets ?? [];
     t.equal(buckets.length > 0, row.type === 'histogram', name);

@@ -73,7 +73,7 @@ function nodesOf({ child }: Running): number[] {
 }
 
 /**
- * Opens the page that the demo prints. Returns a function that publishes a text until the page shows it, or null if
+ * Opens the page that the demo prints. Returns a function that publishes a message until the page shows it, or null if
  * Chromium is not installed.
  */
 async function openDemoPage(

@@ -51,27 +51,24 @@ t.test('FairScheduler: runs short work immediately and queues work that exceeds 
   t.ok(turns > 50, `${turns} turns`);
 });
 
-t.test(
-  "FairScheduler: gives the run queue a quarter of other connections' time, and more while they are idle",
-  async (t) => {
-    const clock = { now: 0 };
-    const scheduler = new FairScheduler(() => clock.now);
-    const heavy = new Work(clock, Number.POSITIVE_INFINITY, 0.0625);
-    scheduler.wake(heavy);
+t.test("FairScheduler: gives the run queue 25% of other connections' time, and more while they are idle", async (t) => {
+  const clock = { now: 0 };
+  const scheduler = new FairScheduler(() => clock.now);
+  const heavy = new Work(clock, Number.POSITIVE_INFINITY, 0.0625);
+  scheduler.wake(heavy);
+  await nextTurn();
+  const turn = async (others: number): Promise<number> => {
+    const before = heavy.done;
+    for (let i = 0; i < others; i++) scheduler.wake(new Work(clock, 1, 0.25));
     await nextTurn();
-    const turn = async (others: number): Promise<number> => {
-      const before = heavy.done;
-      for (let i = 0; i < others; i++) scheduler.wake(new Work(clock, 1, 0.25));
-      await nextTurn();
-      return heavy.done - before;
-    };
-    for (let i = 0; i < 10; i++) t.equal(await turn(4), 4);
-    t.equal(await turn(8), 8);
-    t.strictSame([await turn(0), await turn(0), await turn(0)], [16, 32, 32]);
-    t.equal(await turn(1), 1, 'the budget shrinks when another connection has work');
-    scheduler.forget(heavy);
-  },
-);
+    return heavy.done - before;
+  };
+  for (let i = 0; i < 10; i++) t.equal(await turn(4), 4);
+  t.equal(await turn(8), 8);
+  t.strictSame([await turn(0), await turn(0), await turn(0)], [16, 32, 32]);
+  t.equal(await turn(1), 1, 'the budget shrinks when another connection has work');
+  scheduler.forget(heavy);
+});
 
 t.test('FairScheduler: does not throttle the only active connection', async (t) => {
   const clock = { now: 0 };

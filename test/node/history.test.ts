@@ -106,7 +106,7 @@ t.test('History: a negative since replays the most recent retained messages', as
   t.match(await answer.json(), { r: { recovered: true, messages: [{ d: '60' }, { d: '61' }] } });
 });
 
-/** Publishes texts over HTTP and returns the position of the last one. */
+/** Publishes messages over HTTP and returns the position of the last one. */
 async function publishTexts(channel: string, ...texts: string[]): Promise<string> {
   let position = '';
   for (const d of texts) {

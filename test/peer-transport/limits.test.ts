@@ -62,7 +62,7 @@ t.test('Link: an invalid batch closes only its own link and logs the reason', as
   await until('the bad link has ended', () => b.events.ends.length === 1);
   t.match(b.events.ends, [{ link: b.events.opens[1], end: 'reset', text: /unexpected ping frame on the data lane/ }]);
   t.match(
-    b.log.lines.filter((line) => line.message === 'peer link ended'),
+    b.log.lines.filter((line) => line.message === 'peer link closed'),
     [{ fields: { peer: 'renegade', remote: /127\.0\.0\.1/, why: /unexpected ping frame on the data lane/ } }],
   );
   t.equal(b.meter.counts.get('drops_total malformed_batch'), 1);

@@ -22,7 +22,7 @@ export abstract class StreamSession<Context extends StreamContext = StreamContex
   constructor(
     protected readonly call: ServerWritableStream<unknown, unknown>,
     protected readonly context: Context,
-    /** Called when the stream ends, with an error if the server ends it. */
+    /** Called when the stream closes, with an error if the server closes it. */
     protected readonly ended: (error: MeshError | null) => void,
     private readonly logFields: LogFields,
   ) {

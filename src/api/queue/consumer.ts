@@ -1,6 +1,6 @@
 /** The queue's per-consumer state and event encoding. queue.ts assigns values to consumers. */
 
-/** A backend connection, or another worker that consumes on behalf of its own connections. */
+/** A backend connection, or another worker that consumes on behalf of its connections. */
 export interface Consumer {
   /** Returns the size of the consumer's send buffer. */
   buffered(): number;

@@ -12,7 +12,7 @@ interface Broadcast {
   transmits: number;
 }
 
-/** An upper bound for the encoded size of a record's numbers, tags and lengths. */
+/** The maximum encoded size of a record's numbers, tags and lengths. */
 const RECORD_OVERHEAD = 48;
 
 export class GossipQueue {

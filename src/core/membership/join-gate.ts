@@ -58,7 +58,7 @@ export class JoinGate {
   private waitedMs = 0;
   /** The time to add to `waitedMs` if the next tick is late. It is nonzero only after a late tick. */
   private deferredMs = 0;
-  /** True once the wait for other joining nodes has ended and they have been asked for their records again. */
+  /** True once the wait for other joining nodes is over and they have been asked for their records again. */
   private reannounced = false;
 
   constructor(

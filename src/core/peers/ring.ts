@@ -30,7 +30,7 @@ export class Ring {
 
   /**
    * `ids` must be sorted and must not include leaving members. `zones` maps node IDs to zones. A member that it omits
-   * forms a zone of its own.
+   * forms a separate zone.
    */
   constructor(
     private readonly ids: readonly string[],

@@ -39,7 +39,7 @@ export function depthProblem(text: string): string | null {
 }
 
 /**
- * Counts the occurrences of `char`, stopping above MAX_JSON_DEPTH. `indexOf` rules out most texts faster than the loop
+ * Counts the occurrences of `char`, stopping above MAX_JSON_DEPTH. `indexOf` rules out most input faster than the loop
  * in `depthProblem`.
  */
 function countUpToLimit(text: string, char: string): number {

@@ -55,7 +55,7 @@ export function fromWallClock(wall: number, isDst: boolean | undefined): number 
   return wall - (nearbyOffset(time, -1, wanted) ?? nearbyOffset(time, 1, wanted) ?? offset + (isDst ? 3600 : -3600));
 }
 
-/** The locales to try. Each locale has abbreviations only for the time zones of its own region. */
+/** The locales to try. Each locale has abbreviations only for the time zones in its region. */
 const LOCALES = ['en-US', 'en-GB', 'en-AU', 'en-IN', 'en-ZA', 'ja-JP'];
 const abbreviations = new Map<string, string | undefined>();
 

@@ -37,7 +37,7 @@ export class DurableCluster extends Cluster {
   partition: Partition | null = null;
   /** The sum of all forward steps of wall clocks. */
   clockStepsMs = 0;
-  /** Decides whether a batch that is in flight when its process ends reaches the disk. */
+  /** Decides whether a batch that is in flight when its process exits reaches the disk. */
   keepsUnsynced: (site: DurableSite) => boolean;
   private readonly diskRandom: SeededRandom;
 
@@ -129,7 +129,7 @@ export class DurableCluster extends Cluster {
   forget(node: SimNode, nodeId: string): void {
     this.rosters.forget(nodeId);
     const result = node.mesh.forgetStorageNode(nodeId);
-    this.note(node.name, `is told to forget ${nodeId}: ${JSON.stringify(result)}`);
+    this.note(node.name, `receives a request to forget ${nodeId}: ${JSON.stringify(result)}`);
   }
 
   // ── Network ──

@@ -71,7 +71,7 @@ export class SimDisk {
   }
 
   /**
-   * Closes the disk because its process ended or its host lost power. An unsynced batch is either kept or lost as a
+   * Closes the disk because its process exited or its host lost power. An unsynced batch is either kept or lost as a
    * whole, because the real store discards a torn batch.
    */
   close(keepsUnsynced: boolean): void {

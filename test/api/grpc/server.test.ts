@@ -37,7 +37,7 @@ function unary(client: grpc.Client, method: string, request: object, metadata = 
   });
 }
 
-/** Subscribes to channel "a" on a paused HTTP/2 stream. A gRPC client would read ahead by itself. */
+/** Subscribes to channel "a" on a paused HTTP/2 stream. A gRPC client would read ahead automatically. */
 function subscribedStream(session: ClientHttp2Session): ClientHttp2Stream {
   const stream = session.request({
     ':method': 'POST',

@@ -11,7 +11,7 @@ import type { Peer } from '../../peers/peer.js';
 import { Fifo } from '../../util/fifo.js';
 import type { History } from '../history.js';
 
-/** One pass over this node's streams, which sorts their names by leader. */
+/** One scan of this node's streams, which sorts their names by leader. */
 interface Scan {
   readonly names: Fifo<string>;
   readonly byLeader: Map<string, Fifo<string>>;
