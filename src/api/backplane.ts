@@ -1,6 +1,7 @@
 /** The interface through which the API uses the node. node/build.ts implements it. */
 import type { StorageStatus } from '../core/history/durable/status.js';
 import type { Mesh } from '../core/mesh/mesh.js';
+import type { PeerReport } from '../core/mesh-status.js';
 import type { CallOutcome } from '../core/message.js';
 import type { Log, Meter } from '../core/ports.js';
 
@@ -23,15 +24,8 @@ export interface NodeStats {
   readonly bounds: { readonly historyBytes: number; readonly waitingBytes: number };
 }
 
-export interface NodeReport {
-  readonly nodeId: string;
-  readonly state: string;
-  readonly role: string;
-  readonly address: string;
-  readonly api: string;
-  readonly version: string;
-  /** Empty if the node's release has no zones. */
-  readonly zone: string;
+export interface NodeReport
+  extends Pick<PeerReport, 'nodeId' | 'state' | 'role' | 'address' | 'api' | 'version' | 'zone'> {
   readonly self: boolean;
   /** Number of client connections, or null if the node did not respond in time. */
   readonly connections: number | null;

@@ -12,6 +12,7 @@ import type { StreamLogs } from '../replication/group.js';
 import { BlockAllocator } from '../storage/block-allocator.js';
 import { BlockCursor } from '../storage/block-cursor.js';
 import { EntryLog } from '../storage/log.js';
+import { canTrimOldest } from '../storage/retention.js';
 import { Stream } from '../storage/stream.js';
 import type { StreamRule } from '../storage/stream-store.js';
 import type { Journal } from './journal.js';
@@ -148,16 +149,9 @@ export class DurableStreams implements StreamLogs {
    * beyond `size` for a few seconds, so that publish retries are recognized.
    */
   trim(stream: DurableStream): void {
-    const { log, maxEntries: size, ttlMs } = stream;
     const committed = stream.leaderState?.committed ?? 0;
     const now = this.clock.now();
-    while (log.length > 0 && log.first! <= committed) {
-      const newer = committed - log.first!;
-      const ageMs = now - log.firstAt;
-      const isRecent = newer < this.limits.historyRecent && ageMs < 2 * this.limits.publishTimeoutMs;
-      if ((newer < size || isRecent) && ageMs < ttlMs) return;
-      this.shift(stream);
-    }
+    while (canTrimOldest(stream, committed, now, this.limits, true)) this.shift(stream);
   }
 
   /** Removes the entries up to `upTo`. */

@@ -10,7 +10,7 @@ import type { Peer } from '../../peers/peer.js';
 import type { History } from '../history.js';
 import { randomId } from './disk-identity.js';
 import type { DurableHistory } from './durable-history.js';
-import { type Disk, lastTerm, mergeLogs, missingDisks } from './roster.js';
+import { type Disk, lastTerm, mergeLogs, missingDisks, nodeIdsOf } from './roster.js';
 import { type Proposal, RosterCoordinator, type RosterParticipant, type RosterUpdate } from './roster-coordinator.js';
 import { type NodeState, obstacleOf, RosterPlanner } from './roster-plan.js';
 import type { RosterObstacle } from './status.js';
@@ -150,10 +150,9 @@ export class RosterAgent implements RosterParticipant {
       this.history.retryRequests();
     }
     if (transfer === 'blocked') {
-      const nodes = [...new Set(this.missing.map(({ nodeId }) => nodeId))];
       this.logWaiting(
         'some durable channels are waiting because their replicas are missing; start these nodes, or run `lumesh storage forget NODE` if a disk is permanently lost',
-        nodes,
+        nodeIdsOf(this.missing),
       );
     }
     if (transfer !== 'complete' || term.isSettled) return;

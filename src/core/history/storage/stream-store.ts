@@ -12,6 +12,7 @@ import { BlockAllocator } from './block-allocator.js';
 import { BlockCursor } from './block-cursor.js';
 import { IdleStreamPacker, type PackerDeps } from './idle-streams.js';
 import { EntryLog } from './log.js';
+import { canTrimOldest } from './retention.js';
 import { Stream } from './stream.js';
 
 /** The approximate memory overhead of a stream's name. */
@@ -253,23 +254,11 @@ export class StreamStore {
    * not count toward the size because they may still be truncated.
    */
   trim(stream: Stream, now = this.clock.now()): void {
-    const { log, maxEntries: size, ttlMs, lastOffset, touchedAt } = stream;
+    const { ttlMs, lastOffset, touchedAt } = stream;
     const last = stream.leaderState?.committed ?? lastOffset;
     if (touchedAt <= now - ttlMs && lastOffset <= last) return this.empty(stream);
-    while (log.length > 0 && log.first! <= last) {
-      const newer = last - log.first!;
-      if ((newer < size || this.isRecent(log, newer, now)) && log.firstAt > now - ttlMs) return;
-      this.shift(stream);
-    }
-  }
-
-  /**
-   * Returns true if the oldest entry should be kept beyond `size`, memory permitting, for publish retries and
-   * backfills.
-   */
-  private isRecent(log: EntryLog, newer: number, now: number): boolean {
-    const { historyRecent, historyBytes, publishTimeoutMs } = this.limits;
-    return newer < historyRecent && log.firstAt > now - 2 * publishTimeoutMs && this.bytes * 2 < historyBytes;
+    const { limits } = this;
+    while (canTrimOldest(stream, last, now, limits, this.bytes * 2 < limits.historyBytes)) this.shift(stream);
   }
 
   /** Purges the entries up to `upTo`. The purge offset is replicated with the log. */

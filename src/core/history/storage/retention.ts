@@ -1,0 +1,22 @@
+/** The retention rule that in-memory and durable streams share. */
+
+import type { Tuning } from '../../mesh-options.js';
+import type { Stream } from './stream.js';
+
+/**
+ * Returns true if the stream's oldest entry is committed and exceeds the size or TTL limit. With `keepRecent`, a recent
+ * entry stays beyond the size limit for a few seconds, for publish retries and backfills.
+ */
+export function canTrimOldest(
+  { log, maxEntries, ttlMs }: Stream,
+  committed: number,
+  now: number,
+  { historyRecent, publishTimeoutMs }: Pick<Tuning, 'historyRecent' | 'publishTimeoutMs'>,
+  keepRecent: boolean,
+): boolean {
+  if (log.length === 0 || log.first! > committed) return false;
+  if (log.firstAt <= now - ttlMs) return true;
+  const newer = committed - log.first!;
+  if (newer < maxEntries) return false;
+  return !(keepRecent && newer < historyRecent && log.firstAt > now - 2 * publishTimeoutMs);
+}
