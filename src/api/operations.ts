@@ -16,6 +16,7 @@ import type {
   TraceStep,
 } from '../core/message.js';
 import { validateLimit } from '../core/presence/local-presence.js';
+import type { PublishRefusal } from '../core/publish-refusal.js';
 import { CHANNELS, PATTERNS, type SubscriptionKind } from '../core/subscription-kind.js';
 import { MeshError } from '../errors.js';
 import {
@@ -275,9 +276,8 @@ export class Operations {
     return here === undefined ? { version, node: nodeId } : { version, node: here.name, nodes: here.nodes };
   }
 
-  private notAccepted(text: string): MeshError {
-    const isReady = this.backplane.notReadyReasons().length === 0 && !text.startsWith('not ready:');
-    return new MeshError(isReady ? 'overloaded' : 'not_ready', text, 1);
+  private notAccepted({ reason, text }: PublishRefusal): MeshError {
+    return new MeshError(this.backplane.notReadyReasons().length > 0 ? 'not_ready' : reason, text, 1);
   }
 }
 

@@ -51,11 +51,11 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
             ...(position === undefined ? {} : { position: formatPosition(position) }),
           });
         };
-        const problem = mesh.publish(channel, bytes, binary, done, {
+        const refusal = mesh.publish(channel, bytes, binary, done, {
           key: options?.key,
           exclude: options?.exclude ?? undefined,
         });
-        if (problem) reject(new MeshError(problem.startsWith('not ready:') ? 'not_ready' : 'overloaded', problem));
+        if (refusal !== null) reject(new MeshError(refusal.reason, refusal.text));
       }),
     send: (clientId, payload) =>
       new Promise((resolve, reject) => {

@@ -83,7 +83,7 @@ async function freePort(bind: string): Promise<number> {
 export async function portError(bind: string, port: number, code?: string): Promise<MeshError> {
   const reason = code ?? (await probePort(bind, port));
   const prefix = `cannot listen on ${endpointText({ ip: bind, port })}`;
-  if (reason === 'EADDRINUSE') return new MeshError('invalid_argument', `${prefix}: ${IN_USE}`);
+  if (reason === 'EADDRINUSE') return new PortInUseError('invalid_argument', `${prefix}: address already in use`);
   if (reason === 'EACCES')
     return new MeshError(
       'invalid_argument',
@@ -95,11 +95,13 @@ export async function portError(bind: string, port: number, code?: string): Prom
   return new MeshError('invalid_argument', `${prefix}${typeof reason === 'string' ? `: ${reason}` : ''}`);
 }
 
-const IN_USE = 'address already in use';
+/** The error for a port that another socket already uses. */
+export class PortInUseError extends MeshError {}
 
-/** Returns true if the error's message contains the "address already in use" text from `portError`. */
-export function isPortInUse(error: unknown): boolean {
-  return error instanceof MeshError && error.message.includes(IN_USE);
+/** Prefixes a listener's error with the name of its port setting. A `PortInUseError` keeps its type. */
+export function settingError(setting: string, error: Error): MeshError {
+  const Type = error instanceof PortInUseError ? PortInUseError : MeshError;
+  return new Type('invalid_argument', `${setting}: ${error.message}`);
 }
 
 /** Opens and closes a port. Returns its number, or the system error code on failure. */

@@ -120,7 +120,7 @@ const NULL_HOST: ScriptHost = {
   history: (_channel, _question, done) => done({ ok: false, reason: 'not_ready' }),
   unsubscribe: noop,
   unsubscribeAll: noop,
-  publish: () => 'no node is running',
+  publish: () => ({ reason: 'not_ready', text: 'no node is running' }),
   send: (_client, _payload, _binary, done) => done('no node is running'),
   presence: (_channel, _limit, done) => done({ ok: false, reason: 'not_ready' }),
   shown: () => {},

@@ -1,7 +1,7 @@
 /** Handles the ports that a node opens by default. If such a port is in use, the node starts without it. */
 import type { Loaded } from '../config/load.js';
 import type { Log } from '../core/ports.js';
-import { isPortInUse } from '../net/listen.js';
+import { PortInUseError } from '../net/listen.js';
 
 /** The optional ports, keyed by setting. `off` is the configuration change that disables the port and its warning. */
 const OPTIONAL_PORTS: Readonly<Record<string, { readonly name: string; readonly off: string }>> = {
@@ -24,10 +24,10 @@ export function createPortOpener({ sources }: Loaded, log: Log): PortOpener {
       await listen();
     } catch (error) {
       const optional = OPTIONAL_PORTS[setting];
-      if (optional === undefined || isConfigured(setting) || !isPortInUse(error)) throw error;
+      if (optional === undefined || isConfigured(setting) || !(error instanceof PortInUseError)) throw error;
       log.warn(
         `the default port of the ${optional.name} listener is in use, so the node starts without that listener; set ${setting}, or ${optional.off}`,
-        { setting, reason: (error as Error).message },
+        { setting, reason: error.message },
       );
     }
   };

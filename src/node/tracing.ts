@@ -34,7 +34,7 @@ function tracedPublish(caller: Context, publish: Publish): Publish {
       done?.(result);
     };
     const refused = publish(channel, data, binary, counted, { ...options, steps });
-    if (refused !== null) span.refused(refused);
+    if (refused !== null) span.refused(refused.text);
     return refused;
   };
 }

@@ -1,8 +1,10 @@
 /** The interface between a script and the rest of the node. node/scripts.ts implements it. */
+
 import type { Connection } from '../core/connection.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { ClientSubscribeOptions, PublishResult, SubscribeOutcome } from '../core/message.js';
 import type { Log, Meter } from '../core/ports.js';
+import type { PublishRefusal } from '../core/publish-refusal.js';
 import type { InboundBudget } from '../flow-control/inbound-budget.js';
 
 /** The part of a client connection that scripts use. */
@@ -52,7 +54,7 @@ export interface ScriptHost
     binary: boolean,
     done: ((result: PublishResult) => void) | null,
     options?: { readonly key?: string; readonly exclude?: string; readonly traceparent?: string },
-  ): string | null;
+  ): PublishRefusal | null;
   /** Sends to a client on any node. `done` receives null on success, or an error message. */
   send(clientId: string, data: Uint8Array, binary: boolean, done: (error: string | null) => void): void;
   /** Returns a connection on this node by its client ID. */

@@ -105,8 +105,8 @@ export class TestCase {
         validateChannelName(channel) ??
         mesh.publish(channel, data, type === 'binary', ({ success, problem }) =>
           problem ? fail(problem) : resolve(success),
-        );
-      if (refused !== null) fail(refused);
+        )?.text;
+      if (refused !== undefined) fail(refused);
     });
   }
 

@@ -108,7 +108,7 @@ async function ownNode(t: Test, proxies: FaultProxy[], history: DeepPartial<Conf
 function publish(node: RunningNode, text: string): Promise<PublishResult> {
   return new Promise((resolve, reject) => {
     const refusal = node.mesh.publish('room', Buffer.from(text), false, resolve);
-    if (refusal !== null) reject(new Error(refusal));
+    if (refusal !== null) reject(new Error(refusal.text));
   });
 }
 

@@ -96,7 +96,10 @@ t.test('Readiness: a node is not ready until its client listeners are open', (t)
 t.test('Readiness: a node without seeds rejects publishes until it is ready', async (t) => {
   const { mesh, ready, close } = await joiningNode('a');
   t.teardown(close);
-  t.equal(mesh.publish('c', new Uint8Array(1), false, null), 'not ready: this node is about to finish joining');
+  t.strictSame(mesh.publish('c', new Uint8Array(1), false, null), {
+    reason: 'not_ready',
+    text: 'not ready: this node is about to finish joining',
+  });
   await ready;
   t.equal(mesh.publish('c', new Uint8Array(1), false, null), null);
 });

@@ -1,4 +1,5 @@
 /** A fake ScriptHost and fake connections that record what a script does. */
+
 import type { HistoryQuery } from '../../src/core/history/client/query.js';
 import type {
   ClientSubscribeOptions,
@@ -11,6 +12,7 @@ import type {
 } from '../../src/core/message.js';
 import type { PresenceIdentity } from '../../src/core/ports.js';
 import { validateIdentity } from '../../src/core/presence/local-presence.js';
+import type { PublishRefusal } from '../../src/core/publish-refusal.js';
 import type { InboundBudget } from '../../src/flow-control/inbound-budget.js';
 import type { ScriptConnection, ScriptHost } from '../../src/scripting/host.js';
 
@@ -169,9 +171,9 @@ export class FakeHost implements ScriptHost {
     binary: boolean,
     done: ((result: PublishResult) => void) | null,
     options?: { readonly key?: string },
-  ): string | null {
+  ): PublishRefusal | null {
     this.keys.push(options?.key);
-    if (channel === 'refused') return 'the queue is full';
+    if (channel === 'refused') return { reason: 'overloaded', text: 'the queue is full' };
     const bytes = Buffer.from(data);
     this.published.push({ channel, text: bytes.toString(), bytes, binary });
     if (done !== null) this.complete(() => done(this.publishResult));

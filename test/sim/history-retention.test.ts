@@ -57,7 +57,7 @@ t.test('History: refuses a publish while all nodes are shutting down', async (t)
     for (const node of stage.sim.cluster.nodes) stage.sim.time.turn(node, () => node.mesh.leave(neverDrains, t.fail));
     stage.run(500);
     const refused = stage.call(0, (mesh, done) => done(mesh.publish(CHANNEL, bytes('two'), false, null)));
-    t.match(refused, /all nodes are shutting down/);
+    t.match(refused, { reason: 'not_ready', text: /all nodes are shutting down/ });
     t.equal(read(stage, 0), 'unavailable');
   }
 });

@@ -66,7 +66,7 @@ export class HistoryStage extends Stage {
     for (const text of texts)
       this.call(index, (mesh, done) => {
         const refused = mesh.publish(channel, bytes(text), false, done);
-        if (refused !== null) throw new Error(refused);
+        if (refused !== null) throw new Error(refused.text);
       });
     return this;
   }

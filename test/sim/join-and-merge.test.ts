@@ -27,7 +27,7 @@ t.test('Join: a node does not bootstrap while its seed cannot be resolved, and j
   const node = cluster.start(cluster.addSite(), [stage.site(0)]);
   stage.run(120_000);
   t.match(reasonsOf(stage, 1), /^seed n1 cannot be resolved \(ENOTFOUND\), tried \d+ times$/);
-  t.match(node.mesh.publish('news', new Uint8Array(8), false, null), /^not ready: seed n1 cannot be resolved/);
+  t.match(node.mesh.publish('news', new Uint8Array(8), false, null)?.text, /^not ready: seed n1 cannot be resolved/);
   names.override = () => resolvesTo(stage.site(0));
   stage.until('the node is ready', () => node.mesh.phase === 'ready');
   t.equal(stage.published(1, 'news').success, 1);

@@ -104,7 +104,7 @@ export class Commands {
     const hasHistory = mesh.hasHistory(channel);
     const done = hasHistory ? ({ problem }: PublishResult) => reply(problem) : null;
     const refused = mesh.publish(channel, data, binary, done, options);
-    if (refused !== null || !hasHistory) reply(refused ?? undefined);
+    if (refused !== null || !hasHistory) reply(refused?.text);
   }
 
   presence(client: Client, id: number, request: Requests['presence']): void {

@@ -128,7 +128,7 @@ export class Client implements AdapterSession {
     });
     const options = { headers, skipHistory: true, exclude: this.connection.id };
     const failure = node.mesh.publish(app.toMesh(name), Buffer.from(data), false, null, options);
-    if (failure !== null) return refuse(failure);
+    if (failure !== null) return refuse(failure.text);
     webhooks.sendLocal({ name: 'client_event', channel: name, event, data, socket_id: this.socketId, user_id });
   }
 

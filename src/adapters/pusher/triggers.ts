@@ -88,7 +88,7 @@ function publish({ app, node }: AppService, { name: event, data, exclude }: Trig
     const fail = (problem: string): void => reject(new HttpError(503, `cannot publish to ${name}: ${problem}`));
     const done = ({ problem }: { readonly problem?: string }): void => (problem ? fail(problem) : resolve());
     const refusal = node.mesh.publish(app.toMesh(name), data, false, done, options);
-    if (refusal !== null) fail(refusal);
+    if (refusal !== null) fail(refusal.text);
   });
 }
 

@@ -4,10 +4,9 @@
  */
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { recordDrop } from '../../core/drop-reasons.js';
-import { MeshError } from '../../errors.js';
 import { apiSendLimit } from '../../flow-control/session.js';
 import { type Endpoint, endpointText } from '../../net/address.js';
-import { KEEP_ALIVE_MS, portError } from '../../net/listen.js';
+import { KEEP_ALIVE_MS, portError, settingError } from '../../net/listen.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import { Client, type ClientContext } from './client.js';
 import { COMMANDS } from './commands/index.js';
@@ -105,10 +104,7 @@ export class RedisListener {
     const { bind, port } = this.settings;
     return new Promise((resolve, reject) => {
       const failed = (error: NodeJS.ErrnoException): void => {
-        portError(bind, port, error.code).then(
-          ({ message }) => reject(new MeshError('invalid_argument', `api.redisPort: ${message}`)),
-          reject,
-        );
+        portError(bind, port, error.code).then((cause) => reject(settingError('api.redisPort', cause)), reject);
       };
       this.server.once('error', failed);
       this.server.listen(port, bind, () => {

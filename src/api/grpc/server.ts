@@ -1,4 +1,5 @@
 /** The gRPC API (proto/lumesh.proto), together with the standard health and reflection services. */
+
 import type { Http2Session, IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import grpc, {
   type Metadata,
@@ -18,6 +19,7 @@ import type { FairScheduler } from '../../flow-control/fair-scheduler.js';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
 import type { Session } from '../../flow-control/session.js';
 import { remoteEndpoint } from '../../net/address.js';
+import { settingError } from '../../net/listen.js';
 import { packagePath } from '../../runtime/package-path.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import { withTimeout } from '../../runtime/with-timeout.js';
@@ -166,9 +168,9 @@ export class GrpcApi {
     try {
       await this.listener.listen();
     } catch (error) {
-      const text = `api.grpcPort: ${(error as Error).message}`;
-      if (!shared) throw new MeshError('invalid_argument', text);
-      this.deps.backplane.log.info('another process serves gRPC', { reason: text });
+      const failure = settingError('api.grpcPort', error as Error);
+      if (!shared) throw failure;
+      this.deps.backplane.log.info('another process serves gRPC', { reason: failure.message });
     }
   }
 

@@ -17,6 +17,7 @@ import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import type { Delivered, Subscriber } from '../ports.js';
 import type { Presence } from '../presence/presence.js';
+import { notReady, type PublishRefusal } from '../publish-refusal.js';
 import type { ChannelState } from '../routing/channel-state.js';
 import { Producer } from './client/producer.js';
 import type { HistoryQuery } from './client/query.js';
@@ -133,15 +134,17 @@ export class History implements ReplicationGroup {
     return this.peers.view.ring.replicas(channel);
   }
 
-  /** Returns true if publishes and reads of the channel use its durable log. */
-  isDurable(channel: string, rule?: HistoryRule): boolean {
+  /** Returns true if publishes and reads of the channel use its durable log. Pass `rule` if it is known. */
+  isDurable(channel: string, rule?: HistoryRule | null): boolean {
     if (this.durable === null) return false;
-    return (rule ?? this.ruleFor(channel))?.durable === true || this.durable.isDurableElsewhere(channel);
+    return (
+      (rule === undefined ? this.ruleFor(channel) : rule)?.durable === true || this.durable.isDurableElsewhere(channel)
+    );
   }
 
   /** Returns the ID of the node that handles the channel's publishes and reads, or undefined if there is none. */
-  leaderIdOf(channel: string): string | undefined {
-    return (this.isDurable(channel) ? this.durable!.replicasOf(channel) : this.replicasOf(channel))[0];
+  leaderIdOf(channel: string, rule?: HistoryRule): string | undefined {
+    return (this.isDurable(channel, rule) ? this.durable!.replicasOf(channel) : this.replicasOf(channel))[0];
   }
 
   /** Passes a publish from `peer`, or from this node if it is null, to the leader of the log that it is for. */
@@ -187,8 +190,9 @@ export class History implements ReplicationGroup {
    * only the channel's position.
    */
   readRequest(channel: string, position: Position | null): ReadRequest {
-    const { size, ttlMs } = this.ruleFor(channel) ?? { size: 0, ttlMs: 0 };
-    const durable = this.isDurable(channel);
+    const rule = this.ruleFor(channel);
+    const { size, ttlMs } = rule ?? { size: 0, ttlMs: 0 };
+    const durable = this.isDurable(channel, rule);
     const { epoch, offset } = position ?? { epoch: '', offset: 0 };
     if (offset < 0) return { channel, what: 'newest', epoch, offset: 0, limit: -offset, size, ttlMs, durable };
     return {
@@ -241,9 +245,11 @@ export class History implements ReplicationGroup {
     rule: HistoryRule,
     key: string | undefined,
     done: ((result: PublishResult) => void) | null,
-  ): string | null {
+  ): PublishRefusal | null {
     if (!this.hasReplicas)
-      return `not ready: no node can store the history of ${message.channel} because all nodes are shutting down; retry when a node is ready`;
+      return notReady(
+        `no node can store the history of ${message.channel} because all nodes are shutting down; retry when a node is ready`,
+      );
     const refusal = this.isDurable(message.channel, rule) ? this.durable!.refusal(message.channel) : null;
     return refusal ?? this.producer.publish(message, rule, key, done);
   }

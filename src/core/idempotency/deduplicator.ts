@@ -6,6 +6,7 @@
 import type { Tuning } from '../mesh-options.js';
 import { bytesOf, type Message, type PublishResult } from '../message.js';
 import type { Ports } from '../ports.js';
+import { overloaded, type PublishRefusal } from '../publish-refusal.js';
 import type { Claim, KeyReplicas } from './key-replicas.js';
 import { type ClaimResult, RESERVATION_MS } from './key-store.js';
 
@@ -15,8 +16,8 @@ export interface PublishRequest {
   readonly key: string | undefined;
   /** True if the message is stored in a history, so that its result has a position. */
   readonly stored: boolean;
-  /** Publishes the message without deduplication. Returns the reason for a refusal, or null. */
-  readonly send: (done: Done) => string | null;
+  /** Publishes the message without deduplication. Returns the refusal, or null. */
+  readonly send: (done: Done) => PublishRefusal | null;
   readonly done: Done;
 }
 
@@ -49,11 +50,11 @@ export class Deduplicator {
     return this.queued > 0 && this.queues.has(channel);
   }
 
-  /** Returns an error message if the publish is refused. Otherwise returns null and calls `request.done` once. */
-  publish(message: Message, request: PublishRequest): string | null {
+  /** Returns the refusal if the publish is rejected. Otherwise returns null and calls `request.done` once. */
+  publish(message: Message, request: PublishRequest): PublishRefusal | null {
     const bytes = bytesOf(message);
     if (this.queued >= this.limits.lookupQueueTotal || this.bytes >= this.limits.queueBytes)
-      return `overloaded: ${this.queued} publishes are waiting for idempotency keys to be checked`;
+      return overloaded(`${this.queued} publishes are waiting for idempotency keys to be checked`);
     this.queued++;
     this.bytes += bytes;
     const item = { ...request, bytes, deadline: this.ports.clock.now() + this.limits.publishTimeoutMs };
@@ -155,8 +156,8 @@ export class Deduplicator {
     // longer to arrive.
     if (!item.stored) {
       const refusal = item.send(item.done);
-      settle({ problem: refusal ?? undefined });
-      if (refusal !== null) this.fail(item, refusal);
+      settle({ problem: refusal?.text });
+      if (refusal !== null) this.fail(item, refusal.text);
       return;
     }
     const finished = (result: PublishResult): void => {
@@ -168,7 +169,7 @@ export class Deduplicator {
 
   private send(item: QueuedPublish): void {
     const refusal = item.send(item.done);
-    if (refusal !== null) this.fail(item, refusal);
+    if (refusal !== null) this.fail(item, refusal.text);
   }
 
   /**

@@ -33,6 +33,7 @@ import { validateIdentity } from '../presence/local-presence.js';
 import type { PresenceSink } from '../presence/notifier.js';
 import type { OccupancySink } from '../presence/occupancy.js';
 import type { PresenceCounts } from '../presence/presence.js';
+import { notReady, type PublishRefusal } from '../publish-refusal.js';
 import type { ChannelTraffic } from '../routing/channel-stats.js';
 import { explain } from '../routing/explain.js';
 import { MeshComponents } from './components.js';
@@ -271,7 +272,7 @@ export class Mesh implements LinkEvents {
   }
 
   /**
-   * Publishes a message and takes ownership of `data`. Returns an error message if it is rejected. Otherwise it returns
+   * Publishes a message and takes ownership of `data`. Returns the refusal if it is rejected. Otherwise it returns
    * null and calls `done` once, possibly synchronously.
    */
   publish(
@@ -280,12 +281,12 @@ export class Mesh implements LinkEvents {
     binary: boolean,
     done: ((result: PublishResult) => void) | null,
     options: PublishOptions = {},
-  ): string | null {
-    if (!this.isServing()) return `not ready: ${this.notReadyReasons().join('; ')}`;
+  ): PublishRefusal | null {
+    if (!this.isServing()) return notReady(this.notReadyReasons().join('; '));
     let { headers } = options;
     if (options.exclude !== undefined) {
-      const refusal = validateExclude(options.exclude) ?? exclusionRefusal(options.exclude, this.parts.peers);
-      if (refusal !== null) return refusal;
+      const text = validateExclude(options.exclude) ?? exclusionRefusal(options.exclude, this.parts.peers);
+      if (text !== null) return { reason: 'overloaded', text };
       headers = encodeExclusion(options.exclude, headers);
     }
     this.parts.traffic.published(channel);
@@ -299,7 +300,7 @@ export class Mesh implements LinkEvents {
     message: Message,
     options: PublishOptions,
     done: ((result: PublishResult) => void) | null,
-  ): string | null {
+  ): PublishRefusal | null {
     if (!this.parts.supports(IDEMPOTENCY)) return this.send(message, options, done);
     return this.parts.deduplicator.publish(message, {
       key: options.key,
@@ -313,7 +314,7 @@ export class Mesh implements LinkEvents {
     message: Message,
     { key, skipHistory, steps, allNodes }: PublishOptions,
     done: ((result: PublishResult) => void) | null,
-  ): string | null {
+  ): PublishRefusal | null {
     const { history, router } = this.parts;
     const rule = skipHistory ? null : history?.ruleFor(message.channel);
     // A durable channel that refuses publishes also refuses those that bypass its history.

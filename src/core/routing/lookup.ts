@@ -9,6 +9,7 @@ import type { Tuning } from '../mesh-options.js';
 import type { Peer, Session } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import type { Ports } from '../ports.js';
+import { overloaded, type PublishRefusal } from '../publish-refusal.js';
 import { timeoutAfterIo } from '../util/timeout.js';
 import type { ChannelState, HeldLease, LookupState, Queued, RouteEntry, Waiting } from './channel-state.js';
 import type { ChannelTable } from './channel-table.js';
@@ -85,7 +86,7 @@ export class Lookups {
    * Sends the publish using the channel's lease, or queues it for a lookup. Returns an error message if the queue is
    * full.
    */
-  publish(channel: ChannelState, queued: Queued): string | null {
+  publish(channel: ChannelState, queued: Queued): PublishRefusal | null {
     const now = this.ports.clock.now();
     const state = this.stateOf(channel, now);
     if (state.queue.length === 0) {
@@ -93,7 +94,7 @@ export class Lookups {
       if (rows !== null && this.forwarding.forwardTo(rows, queued)) return null;
     }
     if (state.queue.length >= this.limits.lookupQueue || this.queued >= this.limits.lookupQueueTotal) {
-      return `overloaded: ${state.queue.length} publishes are waiting for a lookup of ${channel.name}`;
+      return overloaded(`${state.queue.length} publishes are waiting for a lookup of ${channel.name}`);
     }
     queued.pending?.expect(null);
     state.queue.push({ ...queued, at: now });

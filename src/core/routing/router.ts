@@ -13,6 +13,7 @@ import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import { PublishTracker, TracingPublishTracker } from '../peers/publish-tracker.js';
 import type { Cancel, Ports } from '../ports.js';
+import type { PublishRefusal } from '../publish-refusal.js';
 import { timeoutAfterIo } from '../util/timeout.js';
 import { TokenBucket } from '../util/token-bucket.js';
 import type { ChannelState, Queued, RouteEntry } from './channel-state.js';
@@ -56,7 +57,7 @@ export class Router implements Forwarding {
     done: ((result: PublishResult) => void) | null,
     steps?: TraceStep[],
     allNodes = false,
-  ): string | null {
+  ): PublishRefusal | null {
     const pending = done === null ? null : this.countsFor(done, steps);
     const channel = this.channels.find(message.channel);
     const problem = this.route(channel, { message, pending, allNodes });
@@ -79,7 +80,7 @@ export class Router implements Forwarding {
    * An owner routes from its own directory. Other nodes use a lease or a lookup. An owner also uses the lookup queue if
    * earlier publishes are still in it (to preserve order) or if its flood budget is exhausted.
    */
-  private route(channel: ChannelState | undefined, queued: Queued): string | null {
+  private route(channel: ChannelState | undefined, queued: Queued): PublishRefusal | null {
     if (!channel?.publisher?.queue.length) {
       if (this.peers.inView.length === 0) return null;
       if (this.owners.ownsAll() || (channel !== undefined && this.owners.owns(channel))) {

@@ -27,14 +27,14 @@ export function mesh(host: ScriptHost): ModuleFactory {
         return wait(L, (resume) => {
           const done = (result: PublishResult): void => resume((L) => pushResult(stack, L, result));
           const refused = host.publish(args.to, args.payload, args.binary, done, args);
-          if (refused !== null) resume((L) => pushPublishError(stack, L, refused));
+          if (refused !== null) resume((L) => pushPublishError(stack, L, refused.text));
         });
       },
       'mix.mesh.publish_nowait'(L) {
         const args = readPublish(stack, L);
         if (typeof args === 'string') return stack.pushTextOrNil(L, args);
         if (!host.isDurable?.(args.to))
-          return stack.pushTextOrNil(L, host.publish(args.to, args.payload, args.binary, null, args));
+          return stack.pushTextOrNil(L, host.publish(args.to, args.payload, args.binary, null, args)?.text ?? null);
         // A durable publish must not report success before the message is stored.
         return wait(L, (resume) => {
           const finish = (problem: string | null): void => resume((L) => stack.pushTextOrNil(L, problem));
@@ -45,7 +45,7 @@ export function mesh(host: ScriptHost): ModuleFactory {
             ({ problem }) => finish(problem ?? null),
             args,
           );
-          if (refused !== null) finish(refused);
+          if (refused !== null) finish(refused.text);
         });
       },
       'mix.mesh.history'(L) {

@@ -98,7 +98,7 @@ export class DurableWorkload {
     if (trace.recording) trace.note(time.now, node.name, text(), channel.name);
   }
 
-  /** Calls `failed` if the node ends before the returned function is called. */
+  /** Calls `failed` if the node stops before the returned function is called. */
   private track(node: SimNode, failed: () => void): () => void {
     const pending = this.pending.get(node) ?? new Set();
     this.pending.set(node, pending.add(failed));
@@ -170,7 +170,7 @@ export class DurableWorkload {
     if (minority !== null) this.cluster.count('publishes on a minority');
     this.note(node, model, () => `publishes #${id} ${key ?? ''}`);
     const refusal = node.mesh.publish(channel.name, data, id % 2 === 0, done, { key, headers: headersOf(id) });
-    if (refusal !== null) done({ success: 0, fail: 0, unconfirmed: [], problem: refusal });
+    if (refusal !== null) done({ success: 0, fail: 0, unconfirmed: [], problem: refusal.text });
   }
 
   private retry(model: LogModel, publication: Publication, attempt: number, ms: number): void {
@@ -327,7 +327,7 @@ export class DurableWorkload {
     return { success: subscribers.size, fail: 0 };
   }
 
-  /** Reconnects the subscribers that were told of a gap. They keep their position, so a false gap is harmless. */
+  /** Reconnects the subscribers that were notified of a gap. They keep their position, so a false gap is harmless. */
   gap(node: SimNode, channel: string): void {
     for (const { connection, model } of this.clients)
       if (connection?.node === node && connection.isSubscribed && model.channel.name === channel)

@@ -143,7 +143,7 @@ export class HistoryLoad {
       },
       key === undefined ? {} : { key },
     );
-    if (refused !== null) this.model.note(node, () => `refused h#${id}: ${refused}`, channel);
+    if (refused !== null) this.model.note(node, () => `refused h#${id}: ${refused.text}`, channel);
   }
 
   private retry(channel: string, id: number, data: Uint8Array, key: string, at: Moment, tries: number): void {

@@ -145,7 +145,7 @@ export class Workload {
     const data = new Uint8Array(ID_BYTES + this.random.below(this.load.maxPayload));
     new DataView(data.buffer).setUint32(0, id);
     const refused = node.mesh.publish(channel, data, id % 2 === 0, (result) => this.oracle.done(publication, result));
-    if (refused !== null) this.oracle.refused(publication, refused);
+    if (refused !== null) this.oracle.refused(publication, refused.text);
   }
 
   /** Delivers a message to the node's subscribers. */

@@ -45,7 +45,7 @@ function publish(node: RunningNode, channel: string, number: number, padding = 0
     const refused = node.mesh.publish(channel, data, false, ({ success, fail }: PublishResult) =>
       resolve([success, fail]),
     );
-    if (refused !== null) reject(new Error(refused));
+    if (refused !== null) reject(new Error(refused.text));
   });
 }
 

@@ -24,7 +24,7 @@ t.test('Exclusion: a publish is refused while a member does not support it', asy
   const client = stage.client(2);
   stage.join(2, client, 'plain');
   const refusal = stage.call(0, (mesh, done) =>
-    done(mesh.publish('plain', bytes('a'), false, null, { exclude: client.id })),
+    done(mesh.publish('plain', bytes('a'), false, null, { exclude: client.id })?.text ?? null),
   );
   t.match(refusal, `node ${olderId} does not support it`);
   stage.publishTexts(0, 'plain', 'b');

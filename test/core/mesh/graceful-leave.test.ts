@@ -91,7 +91,7 @@ t.test('GracefulLeave: accepts subscribes until draining starts and publishes un
     const [outcome] = outcomes;
     return [
       outcome === undefined ? 'waits' : outcome.ok || outcome.reason,
-      mesh.publish('c', bytes('x'), false, null),
+      mesh.publish('c', bytes('x'), false, null)?.text ?? null,
       mesh.phase,
       mesh.notReadyReasons(),
     ];

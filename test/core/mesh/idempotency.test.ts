@@ -12,7 +12,7 @@ function setUp(channel: string, overrides: Partial<Swarm> = {}) {
   const start = (index: number, text: string, options: PublishOptions, done: (result: PublishResult) => void): void =>
     stage.sim.time.turn(stage.node(index), () => {
       const refusal = stage.node(index).mesh.publish(channel, bytes(text), false, done, options);
-      if (refusal !== null) throw new Error(refusal);
+      if (refusal !== null) throw new Error(refusal.text);
     });
   const publish = (index: number, text: string, options: PublishOptions = {}): PublishResult => {
     const results: PublishResult[] = [];

@@ -8,7 +8,7 @@ t.test('Mesh join: rejects publishes and subscribes with a reason until the node
   const stage = new HistoryStage({ nodes: 2 }).ready();
   const { cluster } = stage.sim;
   const { mesh } = cluster.start(cluster.addSite(), [stage.site(0)]);
-  t.match(mesh.publish('c', bytes('x'), false, null), /^not ready: .*n1:6788/);
+  t.match(mesh.publish('c', bytes('x'), false, null)?.text, /^not ready: .*n1:6788/);
   const outcomes: SubscribeOutcome[] = [];
   mesh.subscribe(stage.client(2), 'c', (outcome) => outcomes.push(outcome));
   t.strictSame(outcomes, [{ ok: false, reason: 'not_ready' }]);

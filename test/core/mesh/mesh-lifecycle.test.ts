@@ -151,7 +151,7 @@ t.test('Mesh: stops and reports the address when another process takes its node 
       mesh.received(endpoint.openLinks()[0].link, 'control', [{ kind: 'gossip', updates: [{ ...other, gen }] }]);
     const reason = 'its name is taken by another process, at other:1';
     t.strictSame(mesh.notReadyReasons(), [reason]);
-    t.equal(mesh.publish('c', bytes('x'), false, null), `not ready: ${reason}`);
+    t.equal(mesh.publish('c', bytes('x'), false, null)?.text, `not ready: ${reason}`);
     t.equal(mesh.phase, 'ready', 'the phase changes only at the end of the iteration');
   });
   t.strictSame([mesh.phase, ends], ['left', 1]);

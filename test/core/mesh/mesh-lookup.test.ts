@@ -64,7 +64,7 @@ function unheard(tuning: object): (channel: string) => string | null {
   stage.hold(0, 1);
   return (name) => {
     const refused = stage.node(0).mesh.publish(channels.get(name)!, new Uint8Array(1), false, null);
-    return refused?.replace(channels.get(name)!, name) ?? null;
+    return refused?.text.replace(channels.get(name)!, name) ?? null;
   };
 }
 

@@ -57,7 +57,7 @@ function setup() {
     const pending = new PublishTracker(() => ended.push(number));
     const message = { channel: name, binary: false, data: new Uint8Array([number]) };
     const refused = lookups.publish(channels.get(name), { message, pending });
-    if (refused !== null) throw new Error(refused);
+    if (refused !== null) throw new Error(refused.text);
     pending.settle(0, 0, 'self');
   };
   const peer = (nodeId: string): Peer => nodes.get(nodeId) as unknown as Peer;

@@ -58,10 +58,9 @@ function routing(count = 3, limits: object = {}) {
     { owns: () => state.owns, ownsAll: () => state.owns },
     {
       deliver: () => ({ success: 2, fail: 1 }),
-      lookups: { publish: ({ name }) => (asked.push(name) > 3 ? 'overloaded' : null) } as Pick<
-        Lookups,
-        'publish'
-      > as Lookups,
+      lookups: {
+        publish: ({ name }) => (asked.push(name) > 3 ? { reason: 'overloaded', text: 'full' } : null),
+      } as Pick<Lookups, 'publish'> as Lookups,
     },
     {
       clock,
@@ -78,7 +77,7 @@ function routing(count = 3, limits: object = {}) {
   const publish = (channel = 'c', steps?: TraceStep[]): string[] => {
     const message = { channel, binary: false, data: new Uint8Array(1) };
     const refused = router.publish(message, (result) => results.push(result), steps);
-    return refused === null ? sent.splice(0) : [refused];
+    return refused === null ? sent.splice(0) : [refused.reason];
   };
   return { router, channels, inView, state, waiting, refused, results, counted, observed, asked, publish, run };
 }

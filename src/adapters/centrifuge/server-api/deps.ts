@@ -1,6 +1,8 @@
 /** The node operations that the server API needs. index.ts implements them. */
+
 import type { Mesh } from '../../../core/mesh/mesh.js';
 import type { PublishResult } from '../../../core/message.js';
+import type { PublishRefusal } from '../../../core/publish-refusal.js';
 import type { ControlCommand } from './control-commands.js';
 
 interface Node {
@@ -31,7 +33,7 @@ export interface ServerDeps
     binary: boolean,
     done: (result: PublishResult) => void,
     options: { readonly key?: string; readonly headers: string; readonly skipHistory: boolean },
-  ): string | null;
+  ): PublishRefusal | null;
   /** Lists the channels that match `pattern`, or all channels if it is empty. */
   channels(pattern: string, limit: number, done: (page: ChannelPage) => void): void;
   nodes(done: (nodes: readonly Node[]) => void): void;

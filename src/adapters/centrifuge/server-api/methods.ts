@@ -157,7 +157,7 @@ function publishTo(mesh: ServerDeps, channel: string, payload: Payload, request:
     skipHistory: request.skip_history,
   };
   const refused = mesh.publish(channel, payload.data, payload.binary, counted, options);
-  if (refused !== null) done({ ...ERRORS.internal, message: refused }, {});
+  if (refused !== null) done({ ...ERRORS.internal, message: refused.text }, {});
 }
 
 /**

@@ -35,8 +35,8 @@ function publishOne(
   const counted = ({ success, problem }: PublishResult): void =>
     done(problem === undefined ? null : `ERR ${problem}`, success);
   const refused =
-    validateChannelName(name) ?? client.context.mesh.publish(name, Buffer.from(data), !isUtf8(data), counted);
-  if (refused !== null) done(`ERR ${refused}`, 0);
+    validateChannelName(name) ?? client.context.mesh.publish(name, Buffer.from(data), !isUtf8(data), counted)?.text;
+  if (refused !== undefined) done(`ERR ${refused}`, 0);
 }
 
 /** Laravel's broadcast script, which publishes one payload to several channels. */

@@ -9,6 +9,7 @@ import type { Append, Appended } from '../../frames/history.js';
 import type { HistoryRule } from '../../mesh-options.js';
 import { bytesOf, type Message, type PublishResult } from '../../message.js';
 import type { Peer } from '../../peers/peer.js';
+import { overloaded, type PublishRefusal } from '../../publish-refusal.js';
 import { Fifo } from '../../util/fifo.js';
 import type { History } from '../history.js';
 import type { AppendResult } from '../replication/leader-state.js';
@@ -49,21 +50,20 @@ export class Producer {
     rule: HistoryRule,
     key: string | undefined,
     done: ((result: PublishResult) => void) | null,
-  ): string | null {
+  ): PublishRefusal | null {
     const { historyQueue, historyQueueBytes } = this.context.tuning;
     const { channel } = message;
     const bytes = bytesOf(message);
     if (this.waiting >= historyQueue || this.bytes + bytes > historyQueueBytes)
-      return `overloaded: ${this.waiting} publishes are waiting for history replication`;
+      return overloaded(`${this.waiting} publishes are waiting for history replication`);
     let queue = this.queues.get(channel);
     if (queue === undefined) {
-      queue = new PublishQueue(channel);
+      queue = new PublishQueue(channel, rule);
       this.queues.set(channel, queue);
     }
     const item: PendingPublish = {
       queue,
       message,
-      rule,
       key: key ?? '',
       seq: ++this.lastSeq,
       startedAt: this.context.clock.now(),
@@ -88,7 +88,7 @@ export class Producer {
 
   /** Sends the unsent publishes in order. Resends all of them if the leader or its session has changed. */
   private send(queue: PublishQueue): void {
-    const leaderId = this.history.leaderIdOf(queue.channel);
+    const leaderId = this.history.leaderIdOf(queue.channel, queue.rule);
     const peer = leaderId === this.context.selfId ? null : this.history.peers.find(leaderId ?? '');
     if (peer === undefined || peer?.session === null) return void this.blocked.add(queue);
     if (!queue.isOpen || queue.to !== peer) {
@@ -106,7 +106,8 @@ export class Producer {
   }
 
   private sendItem(item: PendingPublish, peer: Peer | null): void {
-    const { key, seq, before, rule } = item;
+    const { key, seq, before } = item;
+    const { rule } = item.queue;
     const { channel, binary, data, headers = '' } = item.message;
     const id = this.firstId + this.sent.length;
     item.id = id;
@@ -202,8 +203,8 @@ export class Producer {
   // ── timeouts ──
 
   private fail(item: PendingPublish): void {
-    const { channel } = item.queue;
-    const leaderId = this.history.leaderIdOf(channel) ?? this.context.selfId;
+    const { channel, rule } = item.queue;
+    const leaderId = this.history.leaderIdOf(channel, rule) ?? this.context.selfId;
     item.id = 0;
     this.trimSent();
     this.context.meter.count('history_publishes_failed_total');

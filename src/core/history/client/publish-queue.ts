@@ -6,7 +6,6 @@ import type { Peer, Session } from '../../peers/peer.js';
 export interface PendingPublish {
   readonly queue: PublishQueue;
   readonly message: Message;
-  readonly rule: HistoryRule;
   /** The idempotency key, or an empty string. */
   readonly key: string;
   /** The sequence number of this publish among all history publishes of this node. */
@@ -37,7 +36,10 @@ export class PublishQueue {
   /** The next publish to send. */
   private unsent: PendingPublish | null = null;
 
-  constructor(readonly channel: string) {}
+  constructor(
+    readonly channel: string,
+    readonly rule: HistoryRule,
+  ) {}
 
   get isEmpty(): boolean {
     return this.first === null;

@@ -197,7 +197,7 @@ export class RecoveryCoordinator {
     const request = this.history.readRequest(name, after);
     // A durable channel can wait indefinitely. Fail at once, because centrifuge-js drops its whole connection when a
     // subscribe takes longer than its own timeout.
-    if (request.durable && this.history.durable!.refusal(name)?.startsWith('not ready:'))
+    if (request.durable && this.history.durable!.refusal(name)?.reason === 'not_ready')
       return void this.context.clock.defer(() => done(null));
     const limit = request.what === 'after' ? this.context.tuning.historyHeld : request.limit;
     this.history.reader.read({ ...request, limit }, done);

@@ -6,6 +6,7 @@
 import type { CoreContext } from '../../context.js';
 import type { DurableBatch } from '../../frames/durable.js';
 import type { Peer } from '../../peers/peer.js';
+import { notReady, overloaded, type PublishRefusal } from '../../publish-refusal.js';
 import type { History } from '../history.js';
 import { APPEND_REFUSED, type AppendRequest } from '../replication/leader.js';
 import type { AppendCallback } from '../replication/leader-state.js';
@@ -107,15 +108,17 @@ export class DurableHistory {
   }
 
   /** Returns why a publish cannot succeed soon, or null. A publish waits for a roster that is about to form. */
-  refusal(channel: string): string | null {
+  refusal(channel: string): PublishRefusal | null {
     const { term, obstacle } = this.agent;
-    if (obstacle !== null) return `not ready: the durable channel ${channel} is waiting: ${obstacle.text}`;
+    if (obstacle !== null) return notReady(`the durable channel ${channel} is waiting: ${obstacle.text}`);
     const missing = term?.witnesses.missing(channel) ?? [];
     if (missing.length > 0)
-      return `not ready: the durable channel ${channel} is waiting for its replicas on ${missing.join(', ')}`;
+      return notReady(`the durable channel ${channel} is waiting for its replicas on ${missing.join(', ')}`);
     const full = this.fullReplicaOf(channel);
     if (full === undefined) return null;
-    return `overloaded: ${full} has no room for the durable channel ${channel}; its disk is nearly full or it has reached historyBytes`;
+    return overloaded(
+      `${full} has no room for the durable channel ${channel}; its disk is nearly full or it has reached historyBytes`,
+    );
   }
 
   private fullReplicaOf(channel: string): string | undefined {

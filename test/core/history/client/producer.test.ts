@@ -28,7 +28,7 @@ function setup(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueueB
   const publish = (bytes = 1): string | null =>
     producer.publish({ channel: 'c', binary: false, data: new Uint8Array(bytes) }, RULE, undefined, (result) =>
       results.push(result),
-    );
+    )?.text ?? null;
   const respond = ({ id }: Append, outcome: 'accepted' | 'known' | 'refused', offset = 1): void =>
     producer.onAppended(peer as unknown as Peer, {
       kind: 'appended',

@@ -1,0 +1,16 @@
+/** The result of a publish that the local node rejects before it sends anything. */
+
+export interface PublishRefusal {
+  /** The API error that the refusal maps to. The publisher can retry both with backoff. */
+  readonly reason: 'not_ready' | 'overloaded';
+  /** The message for the publisher. Lua, Redis and Centrifugo publishers receive only this, so its prefix is documented. */
+  readonly text: string;
+}
+
+export function notReady(cause: string): PublishRefusal {
+  return { reason: 'not_ready', text: `not ready: ${cause}` };
+}
+
+export function overloaded(cause: string): PublishRefusal {
+  return { reason: 'overloaded', text: `overloaded: ${cause}` };
+}
