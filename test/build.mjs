@@ -2,18 +2,75 @@
  * Compiles the tests, and the source files that they import, to JavaScript in `build/`, where tap runs them. Compiling once is
  * much faster than starting a TypeScript loader in each of several hundred test processes.
  */
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { transform } from 'esbuild';
+import { build, transform } from 'esbuild';
+import yaml from 'yaml';
 
 const OUTPUT = 'build';
 
-/** The script behind `NODE` in program.ts. It keeps tap's loader if the run measures coverage. */
-const PLAIN_NODE = `#!/bin/sh
+/**
+ * The suite starts about a thousand processes that run for a few seconds each. These V8 flags save about 25% of their CPU
+ * time: the young generation starts at its usual full size, and only code that stays hot is optimized.
+ */
+const V8_FLAGS = [
+  '--min-semi-space-size=16',
+  '--single-threaded-gc',
+  '--interrupt-budget=2000000',
+  '--wasm-tiering-budget=20000000',
+];
+
+/**
+ * Packages that most tests load and that consist of many files. Each is bundled into `build/node_modules`, because
+ * loading one file is several times faster. Child processes run `dist/`, which uses the installed packages.
+ */
+const BUNDLED = {
+  // tap omits its own frames from stack traces by package name.
+  tap: "export { default } from 'tap'; import { addIgnoredPackage } from '@tapjs/stack'; addIgnoredPackage('tap');",
+  zod: "export * from 'zod';",
+  jose: "export * from 'jose';",
+  // yaml is a CommonJS package, so its exports must be named.
+  yaml: `export { ${Object.keys(yaml)} } from 'yaml';`,
+};
+
+/** Writes the script behind `NODE` in program.ts. It keeps tap's loader if the run measures coverage. */
+function writeNodeScript() {
+  // The flags differ between versions of V8, and an unknown flag is fatal.
+  const known = execFileSync(process.execPath, ['--v8-options'], { encoding: 'utf8' });
+  const flags = V8_FLAGS.filter((flag) => known.includes(`  ${flag.split('=')[0]} (`));
+  const script = `#!/bin/sh
 [ "$_TAPJS_PROCESSINFO_COVERAGE_" = 1 ] || unset NODE_OPTIONS
-exec '${process.execPath}' "$@"
+exec '${process.execPath}' ${flags.join(' ')} "$@"
 `;
+  writeFileSync(join(OUTPUT, 'node'), script, { mode: 0o755 });
+}
+
+/** An esbuild plugin for modules that locate other files relative to their own URL. */
+const keepModuleUrls = {
+  name: 'keep-module-urls',
+  setup(bundler) {
+    bundler.onLoad({ filter: /@tapjs.*\.m?js$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replaceAll('import.meta.url', JSON.stringify(pathToFileURL(path).href)),
+    }));
+  },
+};
+
+async function bundle(name, contents) {
+  const folder = join(OUTPUT, 'node_modules', name);
+  await build({
+    stdin: { contents, resolveDir: '.' },
+    outfile: join(folder, 'index.js'),
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    banner: { js: "const require = process.getBuiltinModule('node:module').createRequire(import.meta.url);" },
+    plugins: [keepModuleUrls],
+    logLevel: 'error',
+  });
+  writeFileSync(join(folder, 'package.json'), JSON.stringify({ name, type: 'module', exports: './index.js' }));
+}
 
 /** Compiles one TypeScript file into the output folder. `text` replaces the file's contents in mutation tests. */
 export async function compile(path, output = OUTPUT, text = readFileSync(path, 'utf8')) {
@@ -39,6 +96,9 @@ if (process.argv[1] === import.meta.filename) {
   const paths = ['src', 'test'].flatMap((folder) =>
     readdirSync(folder, { recursive: true }).map((name) => join(folder, name)),
   );
-  await Promise.all(paths.filter((path) => path.endsWith('.ts')).map((path) => compile(path)));
-  writeFileSync(join(OUTPUT, 'node'), PLAIN_NODE, { mode: 0o755 });
+  await Promise.all([
+    ...paths.filter((path) => path.endsWith('.ts')).map((path) => compile(path)),
+    ...Object.entries(BUNDLED).map(([name, contents]) => bundle(name, contents)),
+  ]);
+  writeNodeScript();
 }

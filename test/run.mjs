@@ -6,9 +6,11 @@ import { readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import t from 'tap';
 
-// Test processes are short-lived and run in parallel, so V8's background optimization costs more than it saves.
-const FLAGS = ['--enable-source-maps', '--interrupt-budget=1000000', '--single-threaded'];
+// Test processes run in parallel, so V8's background threads only compete with them. build/node adds more flags.
+const FLAGS = ['--enable-source-maps', '--single-threaded'];
 const FILE_TIMEOUT_MS = 600_000;
+/** These folders have only short tests. They run last, so that no core is idle while a long test finishes. */
+const LAST = /^test\/(core|wire|config)\//;
 
 function testsIn(path) {
   if (path.endsWith('.ts')) return [path];
@@ -17,6 +19,7 @@ function testsIn(path) {
 }
 
 const files = (process.argv.length > 2 ? process.argv.slice(2) : ['test']).flatMap(testsIn);
+files.sort((a, b) => LAST.test(a) - LAST.test(b));
 
 t.setTimeout(0);
 t.jobs = 4;
