@@ -36,7 +36,7 @@ end
 -- Returns the named fields of a table as JSON members, each with a leading comma. Nil fields are omitted.
 local function json_fields(source, ...)
   local text = ""
-  for _, name in ipairs(source and { ... } or {}) do
+  for _, name in ipairs({ ... }) do
     if source[name] ~= nil then text = text .. ',"' .. name .. '":' .. to_json(source[name]) end
   end
   return text
@@ -45,10 +45,10 @@ end
 function operations.subscribe(conn, request)
   -- conn:subscribe returns after the subscription is active across the cluster and missed messages have been replayed.
   -- With read_ahead, the subscribe requests that are queued behind this one share its round trip to the other nodes.
-  local options = { since = request.since, positions = request.positions == true, read_ahead = true }
+  local options = { since = request.since, positions = request.positions == true or nil, read_ahead = true }
   local err, recovery = conn:subscribe(request.channel, options)
   if err then return error_response("subscribe: " .. err) end
-  local recovery_fields = json_fields(recovery, "position", "recovered", "reason")
+  local recovery_fields = recovery and json_fields(recovery, "position", "recovered", "reason") or ""
   return '{"op":"subscribe","channel":' .. to_json(request.channel) .. ',"success":true' .. recovery_fields .. "}"
 end
 
@@ -62,7 +62,7 @@ function operations.publish(_, request)
   if type(request.data) ~= "string" then return error_response('publish: "data" must be a string') end
   local success, fail, err, position = mix.mesh.publish(request.channel, request.data, "text", { key = request.key })
   if err then return error_response("publish: " .. err) end
-  local position_field = json_fields({ position = position }, "position")
+  local position_field = position and ',"position":' .. to_json(position) or ""
   return '{"op":"publish","success":' .. success .. ',"fail":' .. fail .. position_field .. "}"
 end
 
@@ -101,14 +101,16 @@ end
 -- The expected type of "channel" for each operation.
 local ONE, MANY = "a string", "a string or a list"
 local CHANNEL_TYPE = { subscribe = MANY, unsubscribe = MANY, publish = ONE, history = ONE, presence = ONE }
--- The types of optional fields, for all operations and for particular ones.
-local COMMON_FIELDS = { since = "string", key = "string" }
+-- The types of the optional fields that only some operations have.
 local OWN_FIELDS = { history = { limit = "number", reverse = "boolean" }, presence = { limit = "number" } }
 -- The channel rule that applies to each operation.
 local RULE = { subscribe = "subscribe", history = "subscribe", presence = "subscribe", publish = "publish" }
 
 -- Returns the reason if an optional field has the wrong type.
-local function check_fields(request, types)
+local function check_fields(request)
+  if request.since ~= nil and type(request.since) ~= "string" then return '"since" must be a string' end
+  if request.key ~= nil and type(request.key) ~= "string" then return '"key" must be a string' end
+  local types = OWN_FIELDS[request.op]
   if not types then return end
   for name, expected in pairs(types) do
     if request[name] ~= nil and type(request[name]) ~= expected then return '"' .. name .. '" must be a ' .. expected end
@@ -133,9 +135,7 @@ local function handle_request(conn, request)
   if expected and channel_type ~= "string" and (channel_type ~= "table" or expected == ONE) then
     return error_response(request.op .. ': "channel" must be ' .. expected)
   end
-  local refusal = check_fields(request, COMMON_FIELDS)
-    or check_fields(request, OWN_FIELDS[request.op])
-    or RULE[request.op] and check_access(conn, RULE[request.op], request.channel)
+  local refusal = check_fields(request) or RULE[request.op] and check_access(conn, RULE[request.op], request.channel)
   if refusal then return error_response(request.op .. ": " .. refusal) end
   return operation(conn, request)
 end

@@ -8,9 +8,11 @@ import type { PublishTracker } from '../peers/publish-tracker.js';
 import type { ChannelSubscribers, Subscriber } from '../ports.js';
 import { SmallSet } from '../util/small-set.js';
 
+const NO_OWNERS: readonly string[] = [];
+
 export class ChannelState {
   /** The channel's owners in the view `ownersDigest`. `owned` is true if this node is one of them (owners.ts). */
-  owners: readonly string[] = [];
+  owners = NO_OWNERS;
   ownersDigest = '';
   owned = false;
   /** The local subscribers (subscription-registry.ts) and their registration with the owners (interest.ts). */
@@ -83,7 +85,7 @@ export interface PendingSubscribe {
 
 /** This node's interest in a channel that has, or recently had, a local subscriber. */
 export interface Interest {
-  readonly registrations: Registration[];
+  registrations: readonly Registration[];
   /** Set if this node owns the channel. `told` is true once all lease holders know of this node's interest. */
   own: { told: boolean } | null;
   /** True while the channel is waiting for the next batch of registrations. */

@@ -20,6 +20,9 @@ import { Registrations } from './registrations.js';
  * exhaust memory.
  */
 const MAX_LINGERING = 100_000;
+const NO_REGISTRATIONS: readonly Registration[] = [];
+
+const isFromOldSession = ({ peer, session }: Registration): boolean => session !== peer.session;
 
 export class Interests {
   /** The channels with registered interest. */
@@ -61,7 +64,7 @@ export class Interests {
       return;
     }
     // Lookup responses include this node from now on. `addOwnInterest` updates the leases that were granted earlier.
-    channel.interest = { registrations: [], own: null, dirty: true, lingerUntil: null };
+    channel.interest = { registrations: NO_REGISTRATIONS, own: null, dirty: true, lingerUntil: null };
     this.wanted.add(channel);
     if (this.owners.owns(channel)) this.addOwnInterest(channel);
     if (this.dirty.push(channel) === 1) this.clock.after(this.limits.registerBatchMs, () => this.sendDirty());
@@ -91,7 +94,8 @@ export class Interests {
 
   /** Rule 5: returns true if every owner of the channel has acknowledged this node's interest. */
   knownToOwners(channel: ChannelState): boolean {
-    return this.owners.of(channel).every((ownerId) => this.knownTo(channel, ownerId));
+    for (const ownerId of this.owners.of(channel)) if (!this.knownTo(channel, ownerId)) return false;
+    return true;
   }
 
   knownTo(channel: ChannelState, ownerId: string): boolean {
@@ -149,20 +153,17 @@ export class Interests {
    */
   registerPatterns(peer: Peer): void {
     for (const channel of this.patterns) {
-      this.forget(channel, ({ peer, session }) => session !== peer.session);
-      channel.interest!.registrations.push(this.send(channel, peer, true));
+      this.forget(channel, isFromOldSession);
+      this.registerWith(channel, peer);
     }
     this.flush();
   }
 
   /** Registers a pattern without batching, so that no announcement can overtake it. */
   private wantPattern(channel: ChannelState): void {
-    const registrations: Registration[] = [];
-    channel.interest = { registrations, own: null, dirty: false, lingerUntil: null };
+    channel.interest = { registrations: NO_REGISTRATIONS, own: null, dirty: false, lingerUntil: null };
     this.patterns.add(channel);
-    for (const peer of this.peers.all()) {
-      if (peer.session !== null) registrations.push(this.send(channel, peer, true));
-    }
+    for (const peer of this.peers.all()) if (peer.session !== null) this.registerWith(channel, peer);
     this.flush();
   }
 
@@ -182,7 +183,9 @@ export class Interests {
   // ── Channels: registered with their owners in the current view ──
 
   find(channel: ChannelState, peer: Peer | undefined): Registration | undefined {
-    return channel.interest?.registrations.find((one) => one.peer === peer && one.session === peer.session);
+    for (const one of channel.interest?.registrations ?? NO_REGISTRATIONS)
+      if (one.peer === peer && one.session === peer.session) return one;
+    return undefined;
   }
 
   private sendDirty(): void {
@@ -199,12 +202,11 @@ export class Interests {
     if (only === null) interest.dirty = false;
     const owners = this.owners.of(channel);
     if (!channel.owned) interest.own = null;
-    this.forget(channel, ({ peer, session }) => session !== peer.session);
-    const { registrations } = interest;
+    this.forget(channel, isFromOldSession);
     for (const ownerId of owners) {
       const peer = this.peers.find(ownerId);
       if (peer === undefined || peer.session === null || (only !== null && peer !== only)) continue;
-      if (!registrations.some((one) => one.peer === peer)) registrations.push(this.send(channel, peer, true));
+      if (this.find(channel, peer) === undefined) this.registerWith(channel, peer);
     }
     // This comes last because it can complete subscribes synchronously.
     if (channel.owned && interest.own === null) this.addOwnInterest(channel);
@@ -224,8 +226,16 @@ export class Interests {
   }
 
   private forget(channel: ChannelState, isOver: (registration: Registration) => boolean): void {
-    const { registrations } = channel.interest!;
-    for (let i = registrations.length - 1; i >= 0; i--) if (isOver(registrations[i])) registrations.splice(i, 1);
+    const interest = channel.interest!;
+    for (const one of interest.registrations)
+      if (isOver(one)) interest.registrations = interest.registrations.filter((other) => other !== one);
+  }
+
+  private registerWith(channel: ChannelState, peer: Peer): void {
+    const interest = channel.interest!;
+    // `push` would reserve room for 17 elements in every channel.
+    const added = [this.send(channel, peer, true)];
+    interest.registrations = interest.registrations.length === 0 ? added : interest.registrations.concat(added);
   }
 
   private addOwnInterest(channel: ChannelState): void {

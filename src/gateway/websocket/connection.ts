@@ -142,8 +142,8 @@ export class WebSocketConnection
       this.sendNow(data, binary);
       this.chargeBudget(data.length);
     }
-    // Copy `data`, which is valid only during the call. Buffer's slice() would not copy.
-    else this.queue(new Uint8Array(data), binary);
+    // Copy `data`, which is valid only during the call. A pooled Buffer avoids a native allocation per message.
+    else this.queue(Buffer.from(data), binary);
     return 'sent';
   }
 

@@ -47,6 +47,8 @@ export function pushTable(stack: Stack, L: number, value: TableValue): void {
  */
 export class Options {
   private readonly present: boolean;
+  /** The table's keys, once `unknown` has listed them. Reading an absent option then needs no call into Lua. */
+  private keys: readonly string[] | null = null;
 
   constructor(
     private readonly stack: Stack,
@@ -70,15 +72,20 @@ export class Options {
     if (!this.present) return null;
     const { stack, L } = this;
     const top = stack.getTop(L);
+    const keys: string[] = [];
     let name: string | undefined;
     stack.pushNil(L);
     while (name === undefined && stack.next(L, this.at) !== 0) {
       stack.setTop(L, top + 1);
       const key = stack.describe(L, top + 1);
-      if (!known.includes(key)) name = key;
+      if (known.includes(key)) keys.push(key);
+      else name = key;
     }
     stack.setTop(L, top);
-    if (name === undefined) return null;
+    if (name === undefined) {
+      this.keys = keys;
+      return null;
+    }
     const near = nearest(name, known);
     return `${this.where}: unknown option "${name}"; ${near ? `did you mean "${near}"?` : `known: ${known.join(', ')}`}`;
   }
@@ -134,7 +141,7 @@ export class Options {
   }
 
   private read<T>(key: string, use: (at: number) => T): T | undefined {
-    if (!this.present) return undefined;
+    if (!this.present || this.keys?.includes(key) === false) return undefined;
     const { stack, L } = this;
     const top = stack.getTop(L);
     const value = stack.getField(L, this.at, key) <= LUA_TYPE.nil ? undefined : use(top + 1);
