@@ -42,8 +42,9 @@ function requestProblem(params: Params): string | null {
 }
 
 function resultJson({ success, fail, unconfirmed, position }: PublishResult): string {
-  const at = position === undefined ? null : formatPosition(position);
-  return JSON.stringify({ delivered: success, failed: fail, unconfirmed, position: at });
+  const nodes = unconfirmed.length === 0 ? '[]' : JSON.stringify(unconfirmed);
+  const at = position === undefined ? 'null' : JSON.stringify(formatPosition(position));
+  return `{"delivered":${success},"failed":${fail},"unconfirmed":${nodes},"position":${at}}`;
 }
 
 /** Returns the source text of a top-level member of a valid JSON object. As in `JSON.parse`, the last duplicate wins. */

@@ -50,8 +50,11 @@ export function parseFastPublish(bytes: Buffer): FastPublish | null {
     slab = new Uint8Array(memory);
     slabUsed = 0;
   }
+  // The loop is faster with local variables.
+  const target = slab;
+  const plain = PLAIN;
   let to = slabUsed;
-  for (at += MIDDLE.length; at < length && PLAIN[bytes[at]] === 1; at++) slab[to++] = bytes[at];
+  for (at += MIDDLE.length; at < length && plain[bytes[at]] === 1; at++) target[to++] = bytes[at];
   const id = idAt(bytes, at);
   if (id === undefined) return null;
   // This constructor is faster than subarray() or reading `slab.buffer`.
