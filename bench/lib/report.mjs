@@ -70,7 +70,7 @@ function renderPage(scenarios, results, rows) {
       }),
     ),
     aims: table(
-      ['Scenario', 'Metric', 'Aim', 'Measured', 'Result'],
+      ['Scenario', 'Metric', 'Aim', 'lumesh', 'Result', 'Bare program'],
       rows
         .filter(({ aim }) => aim)
         .map((row) => [
@@ -79,6 +79,7 @@ function renderPage(scenarios, results, rows) {
           row.aim.aim,
           row.aim.measured,
           row.aim.met ? 'Met' : '**Not met**',
+          row.aim.bare,
         ]),
     ),
     results: Object.entries(scenarios)

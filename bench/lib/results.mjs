@@ -30,14 +30,21 @@ export function describeAdvantage(advantage) {
   return Number.isFinite(factor) ? `${factor.toFixed(factor < 10 ? 2 : 0)}× ${word}` : word;
 }
 
-/** Checks a metric's aim against the medians. Returns null if there is no aim or a system was not measured. */
+/**
+ * Checks a metric's aim against the medians. Returns null if there is no aim or a system was not measured. `bare` is the
+ * result of the scenario's bare program in the same unit, or an empty string.
+ */
 export function checkAim({ aim, lowerIsBetter }, samples) {
   if (!aim || !samples.lumesh || (aim.of && !samples[aim.of])) return null;
-  const value = aim.of ? quotient(median(samples.lumesh), median(samples[aim.of])) : median(samples.lumesh);
+  const resultOf = (values) => (aim.of ? quotient(median(values), median(samples[aim.of])) : median(values));
   const unit = aim.of ? `× ${aim.of}` : '';
+  const describe = (values) => `${aim.of ? resultOf(values).toFixed(2) : format(resultOf(values))}${unit}`;
+  const value = resultOf(samples.lumesh);
+  const bare = Object.entries(samples).find((entry) => !isRanked(entry) && entry[0] !== aim.of);
   return {
     aim: `${lowerIsBetter ? 'at most' : 'at least'} ${aim.limit}${unit}`,
-    measured: `${aim.of ? value.toFixed(2) : format(value)}${unit}`,
+    measured: describe(samples.lumesh),
+    bare: bare ? describe(bare[1]) : '',
     met: lowerIsBetter ? value <= aim.limit : value >= aim.limit,
   };
 }

@@ -2,7 +2,7 @@
 import { openConnections, publishToRandomChannels, subscribeWithoutWaiting } from '../lib/connections.mjs';
 import { lower, quick } from '../lib/measure.mjs';
 import { onNodes } from '../lib/workloads.mjs';
-import { CENTRIFUGO, LUMESH, NATS } from '../systems/index.mjs';
+import { BARE_CLUSTER, CENTRIFUGO, LUMESH, NATS } from '../systems/index.mjs';
 
 const NODES = 2;
 
@@ -48,7 +48,7 @@ export const CONNECTIONS = {
       '100 connections on two nodes each send 1,000 subscribe messages without waiting, with one channel per message. Node 1 then publishes to random channels.',
     caveat:
       'lumesh and Centrifugo acknowledge every subscribe. NATS does not, so its clients end with one ping. NATS does not respond to publishes.',
-    systems: [LUMESH, NATS, CENTRIFUGO],
+    systems: [LUMESH, NATS, CENTRIFUGO, BARE_CLUSTER],
     metrics: {
       'us CPU/subscribe': lower('CPU µs per subscribe', {
         aim: { limit: 0.5, of: CENTRIFUGO.name },

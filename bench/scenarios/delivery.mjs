@@ -37,7 +37,7 @@ export const DELIVERY = {
     description:
       'One publisher on node 1 sends to 500 subscribers on node 2. With 512 messages in flight, servers can batch their writes. With one, every delivery needs a system call.',
     caveat: NO_RESPONSE,
-    systems: SYSTEMS,
+    systems: [...SYSTEMS, BARE_CLUSTER],
     metrics: {
       batched: lower('CPU µs per delivery, batched', {
         aim: { limit: 0.4, of: NATS.name },
@@ -56,7 +56,7 @@ export const DELIVERY = {
       'Node 1 publishes to 100 subscribers on node 2, with 32 messages in flight, after a warm-up of 4 seconds.',
     caveat:
       'NATS and bare uWebSockets.js do not respond to publishes. Bare uWebSockets.js is one process, so its messages do not cross nodes.',
-    systems: [...SYSTEMS, BARE],
+    systems: [...SYSTEMS, BARE_CLUSTER, BARE],
     metrics: {
       'ms CPU/MB': lower('CPU ms per MB', {
         aim: { limit: 1.1, of: BARE.name },
@@ -69,7 +69,7 @@ export const DELIVERY = {
     title: 'One channel per user',
     description: 'Node 1 publishes to random channels out of 5,000, each with one subscriber on one of two nodes.',
     caveat: NO_RESPONSE,
-    systems: SYSTEMS,
+    systems: [...SYSTEMS, BARE_CLUSTER],
     metrics: {
       [COST]: lower('CPU µs per message', {
         aim: { limit: 0.7, of: NATS.name },
@@ -82,8 +82,7 @@ export const DELIVERY = {
     title: 'Latency',
     description:
       "Node 1 publishes 200 messages per second for 7 seconds to 100 subscribers on node 2, after a warm-up of 5,000 messages. Latency is the time from the publisher's write to a subscriber's read. The p99.9 depends on the slowest two or three messages, so it varies widely. lumesh's slow deliveries come from V8's background JIT compilation, which continues after the warm-up and competes for the cores, rather than from garbage collection.",
-    caveat:
-      'NATS and the bare cluster do not respond to publishes. The bare cluster is a minimal program on the libraries that lumesh uses: two processes with uWebSockets.js and a grpc-js stream between them, without routing, validation, limits or timeouts.',
+    caveat: NO_RESPONSE,
     systems: [...SYSTEMS, BARE_CLUSTER],
     metrics: {
       'p50 ms': lower('p50 ms'),

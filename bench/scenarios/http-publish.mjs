@@ -11,14 +11,11 @@ const CHANNEL = 'user1001';
 const BODY = JSON.stringify({ channel: CHANNEL, data: 'x'.repeat(64) });
 
 /** The path and the expected end of the response. */
-const CALLS = {
-  lumesh: ['/v1/publish', '{"delivered":2,"failed":0,"unconfirmed":[],"position":null}'],
-  Centrifugo: ['/api/publish', '{"result":{}}'],
-  'Bare cluster': ['/', '{"delivered":2}'],
-};
+const LUMESH_CALL = ['/v1/publish', '{"delivered":2,"failed":0,"unconfirmed":[],"position":null}'];
+const CENTRIFUGO_CALL = ['/api/publish', '{"result":{}}'];
 
 async function publish(system) {
-  const [path, response] = CALLS[system.name];
+  const [path, response] = system.name === CENTRIFUGO.name ? CENTRIFUGO_CALL : LUMESH_CALL;
   const audiences = [await subscribers(system, CHANNEL, 1, 1), await subscribers(system, CHANNEL, 1, 2)];
   const load = httpLoad(system.apis[0], BODY, response, CONNECTIONS, path);
   // The cost of a request falls for about 50,000 requests, until the JIT compiler has finished.
@@ -35,7 +32,7 @@ export const httpPublish = {
   description:
     '64 keep-alive connections publish to one channel on node 1, each with one request in flight. Nodes 2 and 3 each have one subscriber. The warm-up takes 6 seconds.',
   caveat:
-    'lumesh responds when both nodes have confirmed the delivery, and Centrifugo when Redis has accepted the message. NATS has no HTTP API. The bare cluster shows the cost of the libraries that lumesh uses: node:http forwards over grpc-js streams to two processes with uWebSockets.js, and responds when both have confirmed. It has no routing, validation, access checks, limits or timeouts.',
+    'lumesh responds when both nodes have confirmed the delivery, and Centrifugo when Redis has accepted the message. NATS has no HTTP API.',
   systems: [LUMESH, CENTRIFUGO, BARE_CLUSTER],
   metrics: {
     'us CPU/request': lower('CPU µs per request', {

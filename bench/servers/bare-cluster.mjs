@@ -1,10 +1,10 @@
 /**
- * One node of a minimal cluster on the libraries that lumesh uses: node:http for publishes, a grpc-js stream between
- * nodes, and uWebSockets.js for clients. It shows what these libraries cost without routing, validation or limits.
+ * One node of a minimal cluster on the libraries that lumesh uses: uWebSockets.js for clients, node:http for HTTP
+ * publishes, and a grpc-js stream between nodes. Clients exchange the same messages with it as with lumesh, so it shows
+ * what that protocol costs without Lua, validation, access checks, limits, timeouts or membership.
  *
- * The arguments are the gRPC ports of the nodes that receive this node's publishes. As in lumesh, the publishes of one
- * event-loop iteration form a batch, and each node returns its delivery counts. WebSocket clients use the protocol of
- * bare.mjs.
+ * The arguments are the gRPC ports of the nodes to connect to. As in lumesh, a subscribe is confirmed when the peers
+ * have registered it, a publish is answered with the delivery counts, and each event-loop iteration sends one batch.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -13,48 +13,137 @@ import grpc from '@grpc/grpc-js';
 import { uws } from '../../dist/src/gateway/uws.js';
 
 const PATH = '/bare.Peer/Data';
-const OPTIONS = { 'grpc.enable_retries': 0, 'grpc.enable_channelz': 0, 'grpc.enable_http_proxy': 0 };
-const encode = (value) => Buffer.from(JSON.stringify(value));
-const decode = (bytes) => JSON.parse(bytes.toString());
+const OPTIONS = {
+  'grpc.enable_retries': 0,
+  'grpc.enable_channelz': 0,
+  'grpc.enable_http_proxy': 0,
+  'grpc-node.flow_control_window': 4 << 20,
+};
+/** The first byte of a batch. */
+const [PUBLISHES, REGISTRATIONS, COUNTS] = [0, 1, 2];
+/** A topic is the cheapest way to send a smaller message to several sockets. */
+const LARGE_BYTES = 16 * 1024;
+
+const same = (bytes) => bytes;
 const ignore = () => {};
 
-let pending = [];
-const links = process.argv.slice(2).map(dial);
+/** Maps each channel to its local sockets and its interested peers. */
+const channels = new Map();
+const peers = [];
+let writers = [];
+let isFlushScheduled = false;
 
-function publish(channel, data, done) {
-  if (pending.push({ message: [channel, data], done, delivered: 0, waiting: links.length }) === 1) setImmediate(flush);
+function channelOf(name) {
+  if (!channels.has(name)) channels.set(name, { sockets: [], onTopic: 0, peers: [] });
+  return channels.get(name);
+}
+
+function flushSoon() {
+  if (!isFlushScheduled) setImmediate(flush);
+  isFlushScheduled = true;
 }
 
 function flush() {
-  const batch = pending;
-  pending = [];
-  for (const send of links) send(batch);
+  isFlushScheduled = false;
+  for (const ws of writers) {
+    if (ws.isOpen) ws.cork(() => ws.queue.forEach((data) => void ws.send(data)));
+    ws.queue = [];
+  }
+  writers = [];
+  for (const peer of peers) peer.flush();
 }
 
-/** Opens a stream to another node and returns a function that sends a batch on it. */
-function dial(port) {
-  const client = new grpc.Client(`127.0.0.1:${port}`, grpc.credentials.createInsecure(), OPTIONS);
-  const stream = client.makeBidiStreamRequest(PATH, encode, decode).on('error', ignore);
-  const unacknowledged = [];
-  stream.on('data', (counts) => {
-    unacknowledged.shift().forEach((entry, i) => {
-      entry.delivered += counts[i];
-      if (--entry.waiting === 0) entry.done(entry.delivered);
-    });
-  });
-  return (batch) => {
-    unacknowledged.push(batch);
-    stream.write(batch.map((entry) => entry.message));
-  };
+function send(ws, data) {
+  if (ws.queue.push(data) === 1) writers.push(ws);
+  flushSoon();
 }
 
-function servePeer(stream) {
-  stream.on('error', ignore).on('data', (messages) => {
-    for (const [channel, data] of messages) app.publish(channel, data);
-    const counts = messages.map(([channel]) => app.numSubscribers(channel));
+/** Returns the number of local deliveries. */
+function deliver(name, channel, data) {
+  const { sockets } = channel;
+  if (sockets.length < 2 || data.length >= LARGE_BYTES) for (const ws of sockets) send(ws, data);
+  else {
+    // Sockets join the topic only when it is used, because large messages cost more on a socket that has a topic.
+    while (channel.onTopic < sockets.length) sockets[channel.onTopic++].subscribe(name);
+    app.publish(name, data);
+  }
+  return sockets.length;
+}
+
+function publish(name, text, done) {
+  const channel = channelOf(name);
+  const data = Buffer.from(text);
+  const request = { name, data, done, count: deliver(name, channel, data), waiting: channel.peers.length };
+  for (const peer of channel.peers) peer.queued[PUBLISHES].push(request);
+  if (request.waiting === 0) done(request.count);
+  flushSoon();
+}
+
+function subscribe(ws, name) {
+  const channel = channelOf(name);
+  ws.channels.push(channel);
+  channel.sockets = [...channel.sockets, ws];
+  const done = () => send(ws, `{"op":"subscribe","channel":"${name}","success":true}`);
+  const request = { name, data: null, done, count: 0, waiting: peers.length };
+  for (const peer of peers) peer.queued[REGISTRATIONS].push(request);
+  flushSoon();
+}
+
+/** A stream to another node, which answers each batch with one count per request. */
+class Peer {
+  queued = [[], []];
+  #unanswered = [];
+
+  constructor(stream) {
+    this.stream = stream.on('error', ignore).on('data', (batch) => this.#receive(batch));
+    peers.push(this);
+  }
+
+  flush() {
+    for (const [kind, requests] of this.queued.entries()) {
+      if (requests.length === 0) continue;
+      this.queued[kind] = [];
+      this.#unanswered.push(requests);
+      this.stream.write(encode(kind, requests));
+    }
+  }
+
+  #receive(batch) {
+    if (batch[0] === COUNTS) return this.#complete(batch);
+    const counts = [COUNTS];
+    for (let at = 1; at < batch.length; ) {
+      const [nameEnd, size] = [at + 3 + batch[at], batch.readUInt16LE(at + 1)];
+      const name = batch.toString('latin1', at + 3, nameEnd);
+      at = nameEnd + size;
+      const channel = channelOf(name);
+      const count = batch[0] === PUBLISHES ? deliver(name, channel, batch.subarray(nameEnd, at)) : 0;
+      if (batch[0] === REGISTRATIONS && !channel.peers.includes(this)) channel.peers = [...channel.peers, this];
+      counts.push(count & 0xff, count >> 8);
+    }
     // uWebSockets.js writes to the subscribers at the end of this iteration, and the counts follow.
-    setImmediate(() => setImmediate(() => stream.write(counts)));
-  });
+    setImmediate(() => setImmediate(() => this.stream.write(Buffer.from(counts))));
+  }
+
+  #complete(counts) {
+    this.#unanswered.shift().forEach((request, i) => {
+      request.count += counts.readUInt16LE(1 + 2 * i);
+      if (--request.waiting === 0) request.done(request.count);
+    });
+  }
+}
+
+/** Writes each request as the length of its channel name, the length of its data, the name and the data. */
+function encode(kind, requests) {
+  const batch = Buffer.allocUnsafe(
+    requests.reduce((sum, { name, data }) => sum + 3 + name.length + (data?.length ?? 0), 1),
+  );
+  let at = batch.writeUInt8(kind);
+  for (const { name, data } of requests) {
+    at = batch.writeUInt16LE(data?.length ?? 0, batch.writeUInt8(name.length, at));
+    at += batch.write(name, at, 'latin1');
+    at += data?.copy(batch, at) ?? 0;
+  }
+  return batch;
 }
 
 function serveHttp(request, response) {
@@ -65,30 +154,49 @@ function serveHttp(request, response) {
   request.on('end', () => {
     const { channel, data } = JSON.parse(text);
     publish(channel, data, (delivered) => {
-      const body = `{"delivered":${delivered}}`;
+      const body = `{"delivered":${delivered},"failed":0,"unconfirmed":[],"position":null}`;
       response.writeHead(200, ['content-type', 'application/json', 'content-length', body.length]).end(body);
     });
   });
 }
 
-function serveClient(ws, message, binary) {
-  const bytes = Buffer.from(message);
-  if (binary) return publish(bytes.toString('utf8', 1, bytes[0] + 1), bytes.toString('utf8', bytes[0] + 1), ignore);
-  ws.subscribe(bytes.toString().slice(2));
-  ws.send('ok');
+function serveWebSocket(ws, message) {
+  const { op, channel, p, i } = JSON.parse(Buffer.from(message).toString());
+  if (op === 'subscribe') subscribe(ws, channel);
+  else publish(p.c, p.d, (count) => send(ws, `{"E":null,"r":{"s":${count},"f":0},"i":${i}}`));
 }
 
-const peers = new grpc.Server(OPTIONS);
-const method = { requestStream: true, responseStream: true, requestDeserialize: decode, responseSerialize: encode };
-peers.addService({ Data: { path: PATH, ...method } }, { Data: servePeer });
-const peerPort = await promisify(peers.bindAsync).call(peers, '127.0.0.1:0', grpc.ServerCredentials.createInsecure());
+const server = new grpc.Server(OPTIONS);
+const method = { requestStream: true, responseStream: true, requestDeserialize: same, responseSerialize: same };
+server.addService(
+  { Data: { path: PATH, ...method } },
+  { Data: (stream) => new Peer(stream).stream.sendMetadata(new grpc.Metadata()) },
+);
+const peerPort = await promisify(server.bindAsync).call(server, '127.0.0.1:0', grpc.ServerCredentials.createInsecure());
+for (const port of process.argv.slice(2)) {
+  const client = new grpc.Client(`127.0.0.1:${port}`, grpc.credentials.createInsecure(), OPTIONS);
+  await once(new Peer(client.makeBidiStreamRequest(PATH, same, same)).stream, 'metadata');
+}
 
 const api = createServer(serveHttp).listen(0, '127.0.0.1');
 await once(api, 'listening');
 
 const app = uws()
   .App()
-  .ws('/*', { maxBackpressure: 64 << 20, idleTimeout: 0, message: serveClient });
+  .ws('/*', {
+    maxPayloadLength: 1 << 20,
+    maxBackpressure: 64 << 20,
+    idleTimeout: 0,
+    open: (ws) => Object.assign(ws, { isOpen: true, queue: [], channels: [] }),
+    message: serveWebSocket,
+    close(ws) {
+      ws.isOpen = false;
+      for (const channel of ws.channels) {
+        channel.sockets = channel.sockets.filter((other) => other !== ws);
+        channel.onTopic = 0;
+      }
+    },
+  });
 app.listen('127.0.0.1', 0, (socket) =>
   process.send({ port: uws().us_socket_local_port(socket), apiPort: api.address().port, peerPort }),
 );

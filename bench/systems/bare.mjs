@@ -1,13 +1,14 @@
-/** The minimal servers on uWebSockets.js and ws, which share one client protocol (servers/bare.mjs). */
+/** The minimal servers on uWebSockets.js and ws, which share one client protocol (servers/bare.mjs), and the bare cluster. */
 import { BINARY, frame, RawClient } from '../clients/websocket.mjs';
 import { startScript } from '../lib/process.mjs';
+import { openPublisher as openApiPublisher, subscribeAll } from './lumesh.mjs';
 
 export const startBare = async () =>
   plainSystem('bare uWebSockets.js', await startScript(new URL('../servers/bare.mjs', import.meta.url)));
 
 export const startWs = async () => plainSystem('ws', await startScript(new URL('../servers/ws.mjs', import.meta.url)));
 
-/** Starts `count` nodes, of which the first forwards every publish to all the others. */
+/** Starts `count` nodes, of which the first connects to all the others. They use the same clients as lumesh. */
 export async function startBareCluster(count) {
   const script = new URL('../servers/bare-cluster.mjs', import.meta.url);
   const receivers = await Promise.all(Array.from({ length: count - 1 }, () => startScript(script)));
@@ -15,10 +16,13 @@ export async function startBareCluster(count) {
   const nodes = [await startScript(script, peerPorts), ...receivers];
   const servers = nodes.map(({ server }) => server);
   return {
-    ...plainSystem('Bare cluster', nodes[0]),
+    name: 'Bare cluster',
     servers,
     apis: [nodes[0].apiPort],
     address: (node = 0) => ({ port: nodes[node].port }),
+    subscribe: (client, channel) => subscribeAll(client, [channel]),
+    subscribeAll,
+    publisher: () => openApiPublisher(nodes[0].port),
     stop: () => Promise.all(servers.map((server) => server.stop())),
   };
 }

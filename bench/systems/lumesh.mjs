@@ -75,7 +75,7 @@ async function countMembers(api) {
 }
 
 /** Sends one subscribe message per channel without waiting, and resolves when all are acknowledged. */
-function subscribeAll(client, channels) {
+export function subscribeAll(client, channels) {
   return new Promise((resolve, reject) => {
     let left = channels.length;
     client.onMessage = (_client, buffer, start, end) => {
@@ -111,7 +111,7 @@ function numberIn(buffer, at) {
 }
 
 /** Opens a WebSocket API publisher that sums the delivery counts. With `json`, payloads are JSON strings. */
-async function openPublisher(api, { json = false } = {}) {
+export async function openPublisher(api, { json = false } = {}) {
   const client = await RawClient.open({ port: api, path: '/ws/v1' });
   const publisher = { answered: 0, success: 0, fail: 0, onAnswer: () => {}, close: () => client.close() };
   client.onMessage = (_client, buffer, start, end) => {
