@@ -53,6 +53,11 @@ export class RelayedLinks implements Links {
     const via = this.peers.find(third);
     this.clock.defer(() => {
       if (!via?.session) return this.events.closed(link, 'unreachable', `no session with ${third}`);
+      if (via.session.relayedBy !== null)
+        return this.events.closed(link, 'unreachable', `the session with ${third} is relayed`);
+      // Relay frames do not name their link, so the frames of two links along one path would be mixed.
+      if (this.find(via, other) !== undefined)
+        return this.events.closed(link, 'unreachable', `a link through ${third} is already open`);
       this.relayed.set(link, { link, via, other });
       this.events.opened(link, address, other);
     });

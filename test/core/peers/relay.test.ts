@@ -186,3 +186,17 @@ t.test('RelayedLinks: a relay frame whose contents were all skipped is ignored',
   links.onRelay(peer('a'), { kind: 'relay', from: 'far', to: 'me', lane: 'control', frames: [] });
   t.strictSame([...turn(), ...sent], []);
 });
+
+t.test('RelayedLinks: refuses a second link along the same path, and a path that is itself relayed', async (t) => {
+  const { links, peers, sent, turn } = createRelay();
+  const [first, second, other] = ['a', 'a', 'b'].map((via) => links.dial(viaAddress(via, 'far')));
+  const nested = links.dial(viaAddress('c', 'far'));
+  peers.get('c')!.session = { relayedBy: 'a' };
+  t.strictSame(turn(), [
+    `${first} opened by via/a/far to far`,
+    `${second} closed: unreachable, a link through a is already open`,
+    `${other} opened by via/b/far to far`,
+    `${nested} closed: unreachable, the session with c is relayed`,
+  ]);
+  t.strictSame(sent, []);
+});
