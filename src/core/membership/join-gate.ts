@@ -3,6 +3,7 @@
  * acknowledge, because other members would not know to send to it. In particular, a node may bootstrap a new mesh only
  * after it has tried every seed and found no other node.
  */
+import type { MemberRecord } from '../frames/index.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Clock, DialEnd } from '../ports.js';
 import type { Seeds } from './seeds.js';
@@ -11,7 +12,7 @@ import type { Seeds } from './seeds.js';
 export interface JoinGatePeers {
   readonly inView: readonly {
     readonly nodeId: string;
-    readonly record: { readonly address: string };
+    readonly record: Pick<MemberRecord, 'address' | 'role'>;
     /** Null while the peer has no session. */
     readonly session: { readonly peerReady: boolean } | null;
     /** The last digest of this node's view that the peer acknowledged. */
@@ -162,6 +163,15 @@ export class JoinGate {
     return this.obstacles().next().done === true;
   }
 
+  /**
+   * Returns true if this node may become an owner, which precedes opening the gate. Any acknowledged view is enough for
+   * that. Otherwise nodes that join together would keep invalidating each other's view, and become owners one by one.
+   */
+  mayOwn(): boolean {
+    if (!this.started || !this.deps.peers.inView.every(({ acked }) => acked !== '')) return false;
+    return this.seedReasons().next().done === true;
+  }
+
   private *obstacles(): Generator<string, void> {
     if (!this.started) return yield 'this node is starting and has not contacted its seeds yet';
     yield* this.seedReasons();
@@ -195,7 +205,13 @@ export class JoinGate {
     const signs = this.hiddenMeshSigns();
     if (signs.length > 0) return yield* signs;
     // Another node may have found the mesh after it acknowledged this view, and may since have become unreachable.
-    if (!this.reannounced) yield 'all known nodes are also joining';
+    if (!this.reannounced && !this.isAckedByOwner()) yield 'all known nodes are also joining';
+  }
+
+  /** An owner has finished seed discovery, and its acknowledgement of this view carried every member that it found. */
+  private isAckedByOwner(): boolean {
+    const { inView, digest } = this.deps.peers;
+    return inView.some(({ record, acked }) => record.role === 'full' && acked === digest);
   }
 
   /**

@@ -545,9 +545,8 @@ export class Mesh implements LinkEvents {
     const { gate, membership, peers } = this.parts;
     // True if the last owner is leaving and has no other node to transfer its channels to.
     const isWanted = gate.knowsMesh() && peers.view.ring.owners('').length === 0;
-    const gatePassed = gate.open || gate.mayOpen();
-    if ((isWanted || gatePassed) && membership.turnInto('full')) return;
-    if (!gatePassed) return;
+    if ((isWanted || gate.open || gate.mayOwn()) && membership.turnInto('full')) return;
+    if (!gate.open && !gate.mayOpen()) return;
     gate.open = true;
     this.phase = 'ready';
     const seeds = gate.refusedSeeds();

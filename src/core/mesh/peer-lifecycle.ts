@@ -49,9 +49,20 @@ export interface PeerLifecycleDeps {
 type PeerLifecycleLimits = OutboxLimits &
   Pick<Tuning, 'redialMinMs' | 'resumeMs' | 'stalledMs' | 'leaveStepMs' | 'relayAfterMs' | 'announcementsPerSecond'>;
 
+/** The longest time for which a round of announcements delays the next one while it waits for acknowledgements. */
+const MAX_ROUND_MS = 1000;
+/**
+ * The node with the higher ID dials a new member after this many times `redialMinMs`. A process that has just started
+ * is slow to complete its first handshakes, and a second link would be wasted.
+ */
+const NEW_MEMBER_DIAL_DELAY = 5;
+
 export class PeerLifecycle {
   private announcing = false;
   private announcedAt = Number.NEGATIVE_INFINITY;
+  /** The peers that have had a direct session, and the time at which the last one was added. */
+  private readonly reached = new WeakSet<Peer>();
+  private lastReachedAt = Number.NEGATIVE_INFINITY;
 
   constructor(
     private readonly parts: PeerLifecycleDeps,
@@ -114,21 +125,36 @@ export class PeerLifecycle {
     this.announceSoon();
   }
 
-  /** Announces the view now, or after a pause that grows with the number of members. */
+  /**
+   * Announces the view after a pause that grows with the number of members, and once half of them have acknowledged the
+   * previous round. A slow cluster therefore handles a burst of changes in fewer rounds.
+   */
   private announceSoon(): void {
     if (this.announcing) return;
-    const { peers, announcer, interests } = this.parts;
-    const pause = (peers.inView.length / this.limits.announcementsPerSecond) * 1000;
-    const announce = (): void => {
-      this.announcing = false;
-      this.announcedAt = this.ports.clock.now();
-      announcer.announceAll();
-      interests.registerAll();
-    };
-    const wait = this.announcedAt + pause - this.ports.clock.now();
-    if (wait <= 0) return announce();
     this.announcing = true;
-    this.ports.clock.after(wait, announce);
+    const pause = (this.parts.peers.inView.length / this.limits.announcementsPerSecond) * 1000;
+    const wait = this.announcedAt + pause - this.ports.clock.now();
+    if (wait <= 0) this.announceWhenAnswered();
+    else this.ports.clock.after(wait, () => this.announceWhenAnswered());
+  }
+
+  private announceWhenAnswered(): void {
+    const { announcer } = this.parts;
+    const { clock } = this.ports;
+    if (announcer.isAnswered) return this.announce();
+    const cancel = clock.after(Math.max(0, this.announcedAt + MAX_ROUND_MS - clock.now()), () => this.announce());
+    announcer.whenAnswered(() => {
+      cancel();
+      // The acknowledgement may carry records, which change the view at the end of the iteration.
+      clock.defer(() => this.announce());
+    });
+  }
+
+  private announce(): void {
+    this.announcing = false;
+    this.announcedAt = this.ports.clock.now();
+    this.parts.announcer.announceAll();
+    this.parts.interests.registerAll();
   }
 
   sessionBegan(peer: Peer): void {
@@ -143,6 +169,10 @@ export class PeerLifecycle {
     canaries.send(peer);
     turn.checkSoon();
     if (peer.session?.relayedBy) this.logRelayed(peer, peer.session.relayedBy);
+    else if (!this.reached.has(peer)) {
+      this.reached.add(peer);
+      this.lastReachedAt = this.ports.clock.now();
+    }
   }
 
   /**
@@ -206,7 +236,9 @@ export class PeerLifecycle {
    */
   private redial(peer: Peer): void {
     const { peers, dialer } = this.parts;
-    dialer.want(peer.record.address, peers.selfId < peer.nodeId ? 0 : this.limits.redialMinMs);
+    const delayMs = peers.selfId < peer.nodeId ? 0 : this.limits.redialMinMs;
+    if (peer.latestSession === 0) dialer.wantNew(peer.record.address, NEW_MEMBER_DIAL_DELAY * delayMs);
+    else dialer.want(peer.record.address, delayMs);
   }
 
   /**
@@ -224,6 +256,9 @@ export class PeerLifecycle {
     if (relayCandidates.length === 0) return;
     for (const peer of peers.inView) {
       if (peer.session !== null || peer.sessionLostAt > limit || peers.selfId > peer.nodeId) continue;
+      // While other new members are still connecting, this one is probably waiting its turn, and a relay only adds load.
+      const isUntried = peer.latestSession === 0 && dialer.failureAt(peer.record.address) === null;
+      if (isUntried && this.lastReachedAt > limit) continue;
       peers.sessionSought(peer, this.ports.clock.now());
       const third = relayCandidates[Math.floor(this.ports.random.fraction() * relayCandidates.length)];
       sessions.dial(viaAddress(third.nodeId, peer.nodeId));

@@ -3,6 +3,9 @@
  * dead member or a seed so that partitions heal. Both nodes of a pair dial: the lower node ID immediately and the other
  * after a delay. The network may allow connections in only one direction, and only a dial reveals that a port is closed
  * (see Membership.linkLost).
+ *
+ * First dials to new members are limited by a window. A node that is short of CPU would otherwise share it among all its
+ * handshakes, so that none finishes before the timeout.
  */
 import type { Tuning } from '../mesh-options.js';
 import type { Clock, Random } from '../ports.js';
@@ -18,6 +21,10 @@ export interface DialerDeps {
   reconnectCandidates(): readonly string[];
 }
 
+/** The number of concurrent first dials at the start of a burst. Each one that ends within FAST_DIAL_MS adds one. */
+const INITIAL_WINDOW = 2;
+const FAST_DIAL_MS = 500;
+
 /** The retry state of one address. */
 interface RetryState {
   failures: number;
@@ -26,10 +33,17 @@ interface RetryState {
   scheduled: boolean;
   /** The number of remaining dials to make even if `wanted` returns false for the address. */
   forcedDials: number;
+  /** True until the first dial to a new member has started. */
+  isFirst: boolean;
 }
 
 export class Dialer {
   private readonly retries = new Map<string, RetryState>();
+  /** The start time of each first dial in progress. */
+  private readonly firstDials = new Map<string, number>();
+  /** The addresses whose first dial waits for room in the window. */
+  private readonly queued: string[] = [];
+  private window = INITIAL_WINDOW;
   private stopped = false;
 
   constructor(
@@ -56,6 +70,12 @@ export class Dialer {
     });
   }
 
+  /** Like `want`, for a member that has never had a session. The first dial also waits for room in the window. */
+  wantNew(address: string, delayMs: number): void {
+    if (!this.retries.has(address)) this.retryStateOf(address).isFirst = true;
+    this.want(address, delayMs);
+  }
+
   /**
    * Dials an address once even though it belongs to no member. It may lead to the other side of a partition or to
    * another mesh.
@@ -67,6 +87,26 @@ export class Dialer {
 
   /** Records the result of a dial. A success resets the backoff. */
   ended(address: string, success: boolean, cause: string): void {
+    this.retryUnlessDone(address, success, cause);
+    const startedAt = this.firstDials.get(address);
+    if (startedAt === undefined) return;
+    this.firstDials.delete(address);
+    if (this.deps.clock.now() - startedAt < FAST_DIAL_MS) this.window++;
+    this.dialQueued();
+  }
+
+  /** Fills the window in random order, so that the members do not all dial the same new node first. */
+  private dialQueued(): void {
+    while (this.queued.length > 0 && this.firstDials.size < this.window) {
+      const [address] = this.queued.splice(Math.floor(this.deps.random.fraction() * this.queued.length), 1);
+      const retries = this.retryStateOf(address);
+      retries.scheduled = false;
+      this.dialIfWanted(address, retries);
+    }
+    if (this.firstDials.size === 0) this.window = INITIAL_WINDOW;
+  }
+
+  private retryUnlessDone(address: string, success: boolean, cause: string): void {
     const retries = this.retryStateOf(address);
     if (success) {
       this.retries.delete(address);
@@ -91,7 +131,7 @@ export class Dialer {
   private retryStateOf(address: string): RetryState {
     let retries = this.retries.get(address);
     if (retries === undefined) {
-      retries = { failures: 0, lastFailure: '', scheduled: false, forcedDials: 0 };
+      retries = { failures: 0, lastFailure: '', scheduled: false, forcedDials: 0, isFirst: false };
       this.retries.set(address, retries);
     }
     return retries;
@@ -102,6 +142,15 @@ export class Dialer {
     if (retries.forcedDials === 0 && !this.deps.wanted(address)) {
       this.retries.delete(address);
       return;
+    }
+    if (retries.isFirst) {
+      if (this.firstDials.size >= this.window) {
+        retries.scheduled = true;
+        this.queued.push(address);
+        return;
+      }
+      retries.isFirst = false;
+      this.firstDials.set(address, this.deps.clock.now());
     }
     this.deps.dial(address);
   }

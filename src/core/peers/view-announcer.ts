@@ -13,6 +13,10 @@ export class ViewAnnouncer {
   private readonly pendingAcks = new Map<Peer, string>();
   /** The membership change count that was last sent to each peer in its current session. */
   private readonly sentChangeCount = new Map<Peer, number>();
+  /** The digest of the last round of announcements, and the peers that have not acknowledged it. */
+  private roundDigest = '';
+  private readonly unanswered = new Set<Peer>();
+  private onAnswered: (() => void) | null = null;
 
   constructor(
     private readonly peers: PeerTable,
@@ -22,7 +26,30 @@ export class ViewAnnouncer {
   ) {}
 
   announceAll(): void {
-    for (const peer of this.peers.inView) this.announce(peer);
+    this.roundDigest = this.peers.digest;
+    this.unanswered.clear();
+    this.onAnswered = null;
+    for (const peer of this.peers.inView) {
+      if (peer.session !== null) this.unanswered.add(peer);
+      this.announce(peer);
+    }
+  }
+
+  /** True if at most half of the members have yet to acknowledge the last round. */
+  get isAnswered(): boolean {
+    return 2 * this.unanswered.size <= this.peers.inView.length;
+  }
+
+  /** Calls `fn` once when `isAnswered` becomes true, unless another round starts first. */
+  whenAnswered(fn: () => void): void {
+    this.onAnswered = fn;
+  }
+
+  private answered(peer: Peer): void {
+    const onAnswered = this.onAnswered;
+    if (!this.unanswered.delete(peer) || onAnswered === null || !this.isAnswered) return;
+    this.onAnswered = null;
+    onAnswered();
   }
 
   /**
@@ -38,6 +65,7 @@ export class ViewAnnouncer {
   sessionLost(peer: Peer): void {
     this.pendingAcks.delete(peer);
     this.sentChangeCount.delete(peer);
+    this.answered(peer);
   }
 
   private announce(peer: Peer): void {
@@ -71,6 +99,7 @@ export class ViewAnnouncer {
   onAnnounceAck(peer: Peer, { digest, members }: AnnounceAck): void {
     this.membership.merge(members);
     this.peers.acked(peer, digest);
+    if (digest === this.roundDigest) this.answered(peer);
     if (this.peers.isViewAcked()) this.onViewAcked();
   }
 

@@ -7,7 +7,7 @@ const LIMITS: JoinGateLimits = { seedsRefusedMs: 2000, seedsUnreachableMs: 10_00
 
 interface MetPeer {
   nodeId: string;
-  record: { address: string };
+  record: { address: string; role: 'full' | 'leaving' };
   session: { peerReady: boolean } | null;
   acked: string;
 }
@@ -39,7 +39,8 @@ function createGate(addresses: string[], limits: Partial<JoinGateLimits> = {}) {
     }
   };
   const meet = (nodeId: string, more: Partial<MetPeer> = {}): MetPeer => {
-    const peer = { nodeId, record: { address: `${nodeId}:1` }, session: { peerReady: false }, acked: 'd', ...more };
+    const record = { address: `${nodeId}:1`, role: 'leaving' } as const;
+    const peer = { nodeId, record, session: { peerReady: false }, acked: 'd', ...more };
     peers.inView.push(peer);
     return peer;
   };
@@ -184,4 +185,25 @@ t.test('JoinGate: joining nodes do not bootstrap while a seed rejects this node 
   pass(250);
   t.equal(events.length, 1);
   t.strictSame(gate.reasons(), []);
+});
+
+t.test('JoinGate: a node may become an owner once every member has acknowledged any of its views', async (t) => {
+  const { gate, meet } = createGate(['a:1']);
+  gate.start();
+  meet('a', { session: { peerReady: true } });
+  const b = meet('b', { acked: '' });
+  t.notOk(gate.mayOwn());
+  b.acked = 'earlier';
+  t.strictSame([gate.mayOwn(), gate.mayOpen()], [true, false]);
+});
+
+t.test('JoinGate: joining nodes stop waiting when an owner acknowledges the current view', async (t) => {
+  const { gate, meet } = createGate(['a:1']);
+  gate.start();
+  const a = meet('a');
+  t.strictSame([gate.mayOwn(), gate.reasons()], [false, ['all known nodes are also joining']]);
+  Object.assign(a, { record: { address: 'a:1', role: 'full' }, acked: 'earlier' });
+  t.notOk(gate.mayOwn(), 'an earlier acknowledgement may predate members that the owner found');
+  a.acked = 'd';
+  t.strictSame([gate.mayOwn(), gate.reasons()], [true, []]);
 });

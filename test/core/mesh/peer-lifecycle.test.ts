@@ -47,7 +47,12 @@ function setup(...names: string[]) {
     gate,
     history: null,
     presence: null,
-    announcer: { announceAll: () => note('announced'), sessionBegan: () => {}, sessionLost: () => {} },
+    announcer: {
+      isAnswered: true,
+      announceAll: () => note('announced'),
+      sessionBegan: () => {},
+      sessionLost: () => {},
+    },
     membership: {
       linkLost: (nodeId: string, end: string) => note(`${nodeId} is suspected: ${end}`),
       linkRestored: () => {},
@@ -55,9 +60,10 @@ function setup(...names: string[]) {
     },
     dialer: {
       want: (address: string, ms = 0) => note(`dials ${address} in ${ms}`),
+      wantNew: (address: string, ms: number) => note(`first dials ${address} in ${ms}`),
       tryOnce: (address: string) => note(`tries ${address}`),
       ended: (_address: string, success: boolean) => note(success ? 'content' : 'dials again'),
-      failureAt: () => 'connect ETIMEDOUT',
+      failureAt: (address: string) => (address.startsWith('untried') ? null : 'connect ETIMEDOUT'),
     },
     canaries: { send: ({ nodeId }: Peer) => note(`canary to ${nodeId}`), sessionLost: () => {} },
     sessions: {
@@ -243,6 +249,26 @@ t.test('PeerLifecycle: the lower node ID relays through a directly connected mem
   t.strictSame(around(499), ['dials z:1 in 0', 'dials via/b/y'], 'the direct link is still dialed');
   lose('b');
   t.strictSame(around(1000), ['dials z:1 in 0'], 'a relayed member is not used as a relay');
+});
+
+t.test('PeerLifecycle: does not relay to a new member while other new members are still connecting', async (t) => {
+  const { lifecycle, see, link, run } = setup('a');
+  const around = (ms: number): string[] => {
+    run(ms);
+    lifecycle.relayAround();
+    return run(0);
+  };
+  t.strictSame(see(['a', 'b', 'untried', 'z'].map((name) => record(name))), [
+    'first dials b:1 in 500',
+    'first dials untried:1 in 0',
+    'first dials z:1 in 0',
+    'announced',
+  ]);
+  run(400);
+  link('b');
+  t.strictSame(around(100), ['dials via/b/z'], 'a member whose dial has failed is not delayed');
+  t.strictSame(around(399), []);
+  t.strictSame(around(1), ['dials via/b/untried']);
 });
 
 t.test('PeerLifecycle: reports a failed dial to the membership unless the peer itself rejected it', async (t) => {

@@ -75,3 +75,30 @@ t.test('Dialer: dials an unwanted address once on request, and a reconnect candi
   end('y', false);
   t.strictSame(run(50_000), []);
 });
+
+t.test('Dialer: limits first dials to a window that only fast dials enlarge', async (t) => {
+  const { dialer, end, run } = createDialer(() => true);
+  for (const address of 'abcdefgh') dialer.wantNew(address, 0);
+  dialer.wantNew('c', 0);
+  dialer.want('known');
+  t.strictSame(run(500), ['0 a', '0 b', '0 known'], 'a redial does not wait for the window');
+  end('a', true);
+  t.strictSame(run(499), ['500 f'], 'a slow dial frees only its own slot');
+  end('f', true);
+  t.strictSame(run(0), ['999 e', '999 g']);
+  end('b', false);
+  t.strictSame(run(100), ['999 d', '1099 b'], 'a retry does not wait for the window');
+  for (const address of 'egdch') end(address, true);
+  t.strictSame(run(0), ['1099 h', '1099 c']);
+  for (const address of 'ijk') dialer.wantNew(address, 0);
+  t.strictSame(run(0), ['1099 i', '1099 j'], 'the next burst starts with the initial window');
+});
+
+t.test('Dialer: skips a queued first dial if the member has connected in the meantime', async (t) => {
+  const wanted = new Set('abc');
+  const { dialer, end, run } = createDialer((address) => wanted.has(address));
+  for (const address of wanted) dialer.wantNew(address, 0);
+  wanted.delete('c');
+  end('a', true);
+  t.strictSame(run(1000), ['0 a', '0 b']);
+});
