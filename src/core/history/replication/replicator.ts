@@ -1,7 +1,8 @@
 /**
  * Sends the leader's streams to the other replicas. A replica gets a full sync in each new session and then the new
- * entries. A former replica is asked to drop its log (rule H4). Full syncs and drops wait until the node has reported
- * its log, so that a diverged log is noticed and only the missing entries are sent.
+ * entries. A former replica is asked to drop its log (rule H4) once all current replicas have the log. Full syncs and
+ * drops wait until the node has reported its log, so that a diverged log is noticed and only the missing entries are
+ * sent.
  *
  * Active streams are served first. Idle streams use a small window, so that they do not delay appends on the data lane.
  */
@@ -77,6 +78,12 @@ export class Replicator {
       if (replica.acked < low) low = replica.acked;
     }
     return low;
+  }
+
+  /** Returns true if all replicas have the inherited and committed entries, so that former replicas are redundant. */
+  private isReplicated(stream: Stream, leaderState: LeaderState): boolean {
+    const acked = this.ackedByAll(stream, leaderState);
+    return acked !== null && acked >= Math.max(leaderState.begin, leaderState.committed);
   }
 
   private pendingWorkOf(nodeId: string): PendingWork {
@@ -188,7 +195,8 @@ export class Replicator {
     // The replica set is outdated. The scan in leadership.ts will update it and schedule the work again.
     if (stream.checkedViewDigest !== this.history.peers.digest) stream.checkedViewDigest = '';
     else if (leaderState.pendingDrops.has(peer.nodeId)) {
-      if (dropping.get(channel) === leaderState.epoch) return;
+      // `onReplicateAck` schedules the drop again when the replicas have caught up.
+      if (dropping.get(channel) === leaderState.epoch || !this.isReplicated(stream, leaderState)) return;
       dropping.set(channel, leaderState.epoch);
       peer.outbox.sendUnsequenced({ kind: 'dropReplica', channel, epoch: leaderState.epoch });
     } else if (leaderState.replicaIds.includes(peer.nodeId) && !this.isSyncing(leaderState, peer.nodeId))
@@ -355,6 +363,8 @@ export class Replicator {
       if (id >= replica.confirmId) replica.confirmId = 0;
       if (lastOffset > replica.acked) replica.acked = lastOffset;
       if (purgedOffset > replica.purgedOffset) replica.purgedOffset = purgedOffset;
+      if (leaderState.pendingDrops.size > 0 && this.isReplicated(stream, leaderState))
+        for (const nodeId of leaderState.pendingDrops) this.schedule(stream, nodeId);
       this.history.leader.commit(stream);
     });
     if (inFlight.fullSyncs < fullSyncs || inFlight.syncBytes < syncBytes || !fits) this.pump(peer.nodeId);

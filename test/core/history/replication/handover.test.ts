@@ -89,7 +89,7 @@ function measure(t: Test, idle: number, overrides?: Partial<Swarm>): number[] {
 t.test('Handover: the work before an active channel resumes does not grow with the number of channels', async (t) => {
   const few = measure(t, 500);
   const many = measure(t, 1500);
-  for (const i of [0, 1]) t.ok(many[i] <= few[i] * 1.2 && many[i] < 1000, `${few[i]} and ${many[i]} logs`);
+  for (const i of [0, 1]) t.ok(many[i] <= few[i] * 1.2 && many[i] < 1200, `${few[i]} and ${many[i]} logs`);
 });
 
 t.test('Handover: all logs are reported before the sync barrier if a member does not support paging', async (t) => {

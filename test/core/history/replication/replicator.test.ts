@@ -245,7 +245,11 @@ t.test(
     ack('a');
     takeSent();
     replicator.setReplicas(stream, leaderState, ['b']);
-    t.strictSame(takeSent(), ['a: dropReplica', 'b: c full sync after 0, 1 to 1']);
+    t.strictSame(takeSent(), ['b: c full sync after 0, 1 to 1']);
+    replicator.synced('a');
+    t.strictSame(takeSent(), [], 'the former replica keeps its log until its replacement has it');
+    ack('b');
+    t.strictSame(takeSent(), ['a: dropReplica']);
     t.strictSame([...leaderState.pendingDrops.keys()], ['a']);
     const report = {
       channel: 'c',
@@ -261,9 +265,9 @@ t.test(
     ackDrop('e-0');
     t.equal(leaderState.pendingDrops.size, 1, 'an acknowledgement from another epoch is ignored');
     ackDrop();
-    t.strictSame([leaderState.pendingDrops.size, stream.replicaReports, counts()[0]], [0, null, 2]);
+    t.strictSame([leaderState.pendingDrops.size, stream.replicaReports, counts()[0]], [0, null, 3]);
     ackDrop();
-    t.equal(counts()[0], 2);
+    t.equal(counts()[0], 3);
     replicator.dropReplica(stream, leaderState, 'a');
     replicator.dropReplica(stream, leaderState, 'a');
     t.strictSame(takeSent(), ['a: dropReplica'], 'the request is sent once per sync barrier');
