@@ -8,6 +8,7 @@
 export const DURABLE = 'durable';
 export const EXCLUDE = 'exclude';
 export const IDEMPOTENCY = 'idempotency';
+export const JOINT_LEAVE = 'joint-leave';
 export const OCCUPANCY = 'occupancy';
 export const PAGED_REPORTS = 'paged-reports';
 export const PRESENCE_SYNC = 'presence-sync';
@@ -21,6 +22,7 @@ export const FEATURES: readonly string[] = [
   DURABLE, // Roster requests, `DurableBatch` and the `durable` flag. Only a node with a data directory lists it.
   EXCLUDE, // The headers of a message can name a connection that must not receive it.
   IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.
+  JOINT_LEAVE, // The request with which a leaving node waits for the history transfer of another.
   OCCUPANCY, // Presence reports and streams under occupancy keys (presence-stream-name.ts).
   PAGED_REPORTS, // Replica reports can follow the sync barrier (ReportProgress and ReportRequest).
   PRESENCE_SYNC, // The requests that confirm presence members and correct reported events, and correction entries in presence streams.

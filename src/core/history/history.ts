@@ -353,6 +353,7 @@ export class History implements ReplicationGroup {
   }
 
   viewChanged(): void {
+    this.producer.viewProgressed();
     this.reportSender.viewChanged();
     this.policyCheck.compare();
     this.leadership.viewChanged();
@@ -375,6 +376,7 @@ export class History implements ReplicationGroup {
     this.leadership.clearReports(peer);
   }
   synced(peer: Peer): void {
+    this.producer.viewProgressed();
     this.policyCheck.compare();
     this.replicator.synced(peer.nodeId);
     this.check();

@@ -4,6 +4,7 @@
  * frames. Each wait has a timeout, so an unresponsive peer cannot block shutdown.
  */
 
+import { JOINT_LEAVE } from '../features.js';
 import type { GoodbyeAck } from '../frames/index.js';
 import type { History } from '../history/history.js';
 import type { Deduplicator } from '../idempotency/deduplicator.js';
@@ -11,6 +12,7 @@ import type { KeyReplicas } from '../idempotency/key-replicas.js';
 import type { Membership } from '../membership/membership.js';
 import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
+import type { PeerRpc } from '../peers/rpc.js';
 import type { Ports } from '../ports.js';
 import type { Presence } from '../presence/presence.js';
 import type { Interests } from '../routing/interest.js';
@@ -19,6 +21,9 @@ import type { Lookups } from '../routing/lookup.js';
 
 /** The transfer of history may take this many step timeouts, provided that it makes progress during each of them. */
 const MAX_TRANSFER_STEPS = 4;
+/** A leaving node responds to this request when it has transferred its history. Both bodies are empty. */
+const TRANSFERRED = 'leave.transferred';
+const EMPTY = new Uint8Array(0);
 
 /** A waiting step. `what` describes the condition for the log. */
 interface Step {
@@ -30,6 +35,7 @@ interface Step {
 export interface GracefulLeaveDeps {
   readonly membership: Membership;
   readonly peers: PeerTable;
+  readonly rpc: PeerRpc;
   readonly interests: Interests;
   readonly leases: LeaseGrants;
   readonly lookups: Lookups;
@@ -49,6 +55,10 @@ export class GracefulLeave {
   private step: Step | null = null;
   /** The last sequence number that each peer sent, from its GOODBYE acknowledgement. */
   private readonly lastSent = new Map<Peer, number>();
+  /** The responses that other leaving nodes are waiting for. */
+  private readonly waitingForTransfer: (() => void)[] = [];
+  /** The number of other leaving nodes that are still transferring history. */
+  private otherTransfers = 0;
 
   constructor(
     private readonly parts: GracefulLeaveDeps,
@@ -60,6 +70,10 @@ export class GracefulLeave {
   ) {}
 
   begin(): void {
+    this.parts.rpc.handle(TRANSFERRED, (_body, reply) => {
+      if (this.draining) reply(true, EMPTY);
+      else this.waitingForTransfer.push(() => reply(true, EMPTY));
+    });
     this.parts.membership.turnInto('leaving');
     this.wait(
       'all members to acknowledge the leave',
@@ -98,6 +112,7 @@ export class GracefulLeave {
 
   private drainClients(): void {
     this.draining = true;
+    for (const respond of this.waitingForTransfer.splice(0)) respond();
     this.drain(() => this.withdraw());
   }
 
@@ -105,9 +120,11 @@ export class GracefulLeave {
     const { interests, lookups, history, presence, deduplicator, keyReplicas } = this.parts;
     this.drained = true;
     interests.withdrawAll();
+    if (history !== null) this.awaitOtherTransfers();
     this.wait(
       'unregistrations and pending publishes to finish',
       () =>
+        this.otherTransfers === 0 &&
         interests.quiet() &&
         lookups.queued + deduplicator.queued === 0 &&
         keyReplicas.idle &&
@@ -115,6 +132,21 @@ export class GracefulLeave {
         (history?.handedOver() ?? true),
       () => this.sayGoodbye(),
     );
+  }
+
+  /**
+   * GOODBYE changes the view, which restarts every takeover in the cluster. Nodes that leave together therefore wait for
+   * each other's transfers, for at most the request timeout.
+   */
+  private awaitOtherTransfers(): void {
+    for (const peer of this.parts.peers.inView) {
+      if (peer.record.role !== 'leaving' || !peer.isRoutable || !peer.supports(JOINT_LEAVE)) continue;
+      this.otherTransfers++;
+      this.parts.rpc.request(peer, TRANSFERRED, EMPTY, () => {
+        this.otherTransfers--;
+        this.ports.clock.defer(() => this.check());
+      });
+    }
   }
 
   private sayGoodbye(): void {

@@ -16,6 +16,8 @@ import type { AppendResult } from '../replication/leader-state.js';
 import { type PendingPublish, PublishQueue } from './publish-queue.js';
 
 const TICK_MS = 25;
+/** Around a view change, a publish may take this many times `publishTimeoutMs`. */
+const TRANSFER_TIMEOUT_FACTOR = 3;
 /** The latency histogram samples one in this many publishes. */
 const LATENCY_SAMPLE_INTERVAL = 16;
 
@@ -35,6 +37,7 @@ export class Producer {
   private readonly pending = new Fifo<PendingPublish>();
   private lastSeq = 0;
   private ticking = false;
+  private viewProgressedAt = Number.NEGATIVE_INFINITY;
 
   constructor(
     private readonly context: CoreContext,
@@ -202,6 +205,14 @@ export class Producer {
 
   // ── timeouts ──
 
+  /**
+   * Extends the timeout for a while, because a publish may have to wait for a leadership transfer, which takes several
+   * round trips and needs every member. Called for each new view and sync barrier.
+   */
+  viewProgressed(): void {
+    this.viewProgressedAt = this.context.clock.now();
+  }
+
   private fail(item: PendingPublish): void {
     const { channel, rule } = item.queue;
     const leaderId = this.history.leaderIdOf(channel, rule) ?? this.context.selfId;
@@ -219,7 +230,10 @@ export class Producer {
   private tick(): void {
     this.ticking = true;
     this.context.clock.after(TICK_MS, () => {
-      this.expire(this.context.clock.now() - this.context.tuning.publishTimeoutMs);
+      const now = this.context.clock.now();
+      const { publishTimeoutMs } = this.context.tuning;
+      const extendedMs = TRANSFER_TIMEOUT_FACTOR * publishTimeoutMs;
+      this.expire(now - (now - this.viewProgressedAt < extendedMs ? extendedMs : publishTimeoutMs));
       for (const queue of [...this.blocked]) if (this.blocked.has(queue)) this.send(queue);
       this.deleteIdleQueues();
       this.ticking = this.waiting > 0;

@@ -112,3 +112,17 @@ t.test('Producer: reports a duplicate on the first attempt and samples the laten
   }
   t.strictSame(timed, [0.01, 0.01]);
 });
+
+t.test('Producer: triples the timeout around a view change', async (t) => {
+  const { producer, results, publish, run } = setup();
+  publish();
+  run(900);
+  producer.viewProgressed();
+  run(2075);
+  t.equal(results.length, 0);
+  run(25);
+  t.match(results.splice(0), [{ problem: /timed out/ }]);
+  publish();
+  run(1000);
+  t.match(results, [{ problem: /timed out/ }], 'the usual timeout applies once the view is stable');
+});
