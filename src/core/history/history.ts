@@ -17,6 +17,7 @@ import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import type { Delivered, Subscriber } from '../ports.js';
 import type { Presence } from '../presence/presence.js';
+import { channelOfPresenceStream } from '../presence-stream-name.js';
 import { notReady, type PublishRefusal } from '../publish-refusal.js';
 import type { ChannelState } from '../routing/channel-state.js';
 import { Producer } from './client/producer.js';
@@ -262,7 +263,12 @@ export class History implements ReplicationGroup {
     done: (outcome: SubscribeOutcome) => void,
   ): void {
     if (!this.hasReplicas) return done({ ok: false, reason: 'leaving' });
-    this.recoveries.subscribe(subscriber, channel, since, allowDegraded, done);
+    if (channelOfPresenceStream(channel) === null)
+      return this.recoveries.subscribe(subscriber, channel, since, allowDegraded, done);
+    this.recoveries.subscribe(subscriber, channel, since, allowDegraded, (outcome) => {
+      this.presence.views.subscribed(channel, subscriber, outcome);
+      done(outcome);
+    });
   }
   /** Cancels a subscribe that is still recovering. Returns false if there is none. */
   cancel(subscriber: Subscriber, channel: string): boolean {

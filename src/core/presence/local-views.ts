@@ -3,7 +3,7 @@
  * gap in a presence stream, the node compares the members that it has seen with a new list and sends the difference to
  * the affected subscribers.
  */
-import type { Message, PresenceOutcome } from '../message.js';
+import type { Message, PresenceOutcome, SubscribeOutcome } from '../message.js';
 import type { Clock, Subscriber } from '../ports.js';
 import { channelOfPresenceStream } from '../presence-stream-name.js';
 import { type PresenceChangeEntry, type PresenceMember, presenceEvent, writeChange } from './entry-codec.js';
@@ -24,6 +24,8 @@ interface View {
    * the event takes precedence over the list.
    */
   changed: Set<string> | null;
+  /** True once a subscribe has been confirmed. The node observes every later event. */
+  isLive: boolean;
 }
 
 const RETRY_MS = 1000;
@@ -39,11 +41,29 @@ export class LocalViews {
 
   joined(name: string, subscriber: Subscriber): void {
     const known = this.views.get(name);
-    const view: View = known ?? { subscribers: new Map(), members: new Map(), stale: new Set(), changed: null };
+    const view: View = known ?? {
+      subscribers: new Map(),
+      members: new Map(),
+      stale: new Set(),
+      changed: null,
+      isLive: false,
+    };
     view.subscribers.set(subscriber, (view.subscribers.get(subscriber) ?? 0) + 1);
     if (known !== undefined) return;
     this.views.set(name, view);
     this.refresh(name, view);
+  }
+
+  /**
+   * Called with the result of a subscribe. The first list may predate live delivery, and the events in between are only
+   * in the replay. Without a replay, the list is fetched again.
+   */
+  subscribed(name: string, subscriber: Subscriber, outcome: SubscribeOutcome): void {
+    const view = this.views.get(name);
+    if (!outcome.ok || !view?.subscribers.has(subscriber)) return;
+    for (const message of outcome.history?.replay ?? []) this.observe(message);
+    if (!view.isLive && !outcome.history?.recovered) this.refresh(name, view);
+    view.isLive = true;
   }
 
   left(name: string, subscriber: Subscriber): void {

@@ -1,0 +1,40 @@
+/** Tests the member lists that a node repairs for subscribers that only apply join and leave events. */
+import t from 'tap';
+import type { Message, PresenceOutcome, SubscribeOutcome } from '../../../src/core/message.js';
+import { presenceEvent } from '../../../src/core/presence/entry-codec.js';
+import { HistoryStage } from '../../sim/history-stage.js';
+
+for (const recovers of [true, false]) {
+  const kind = recovers ? 'recovering' : 'new';
+  t.test(`LocalViews: after a gap, reports the leave of a member that joined during a ${kind} subscribe`, async (t) => {
+    const stage = new HistoryStage({ nodes: 2, tuning: { replicas: 1 } }).ready().run(100);
+    const leader = stage.node(0).mesh.explainHistory('presence p')!.keepers[0] === 'n1' ? 0 : 1;
+    const node = stage.node(1 - leader);
+    const list = stage.call<PresenceOutcome>(1 - leader, (mesh, done) => mesh.presence('p', {}, done));
+    const events: string[] = [];
+    const onMessage = (message: Message): boolean => {
+      const change = presenceEvent(message);
+      if (change !== null) events.push(`${change.event} ${change.user}`);
+      return true;
+    };
+    const subscribed = (outcome: SubscribeOutcome): void => {
+      if (outcome.ok) outcome.history!.replay.forEach(onMessage);
+    };
+    // The node fetches its list on the data lane, while its registration is delayed on the control lane.
+    stage.sim.cluster.hold(node.site, stage.site(leader), ['control']);
+    const options = recovers && list.ok ? { since: list.position } : {};
+    const subscriber = stage.client(1 - leader, { onMessage });
+    stage.sim.time.turn(node, () => node.mesh.subscribe(subscriber, 'presence p', subscribed, options));
+    stage.run(20);
+    const ann = stage.client(leader, { presence: { user: 'ann', info: '' } });
+    stage.sim.time.turn(stage.node(leader), () => stage.node(leader).mesh.subscribe(ann, 'p', () => {}));
+    stage
+      .run(100)
+      .release(1 - leader, leader)
+      .run(100);
+    t.strictSame(events.splice(0), recovers ? ['join ann'] : []);
+    stage.sim.cluster.crash(stage.site(leader), false);
+    stage.run(5000);
+    t.strictSame(events, ['leave ann']);
+  });
+}
