@@ -51,6 +51,8 @@ t.test('Simulation: all invariants hold after a year of uptime', async (t) => {
   }
 });
 
+const ALL_FEATURES: SwarmChoice = { history: true, presence: true, zones: true };
+
 /** Regression seeds. Each title states the behavior that the seed checks. */
 const REGRESSIONS: readonly (readonly [title: string, seed: number, choice?: SwarmChoice])[] = [
   ['Relay: stops when the direct route is restored', 8255],
@@ -84,6 +86,8 @@ const REGRESSIONS: readonly (readonly [title: string, seed: number, choice?: Swa
     11007089,
     { profile: 'slow', history: true },
   ],
+  ['Presence: a subscriber learns that a replayed member has left', 720077, ALL_FEATURES],
+  ['History: a position issued before the two sides of a partition reconnect may be rejected', 720082, ALL_FEATURES],
 ];
 
 for (const [title, seed, choice = {}] of REGRESSIONS) {

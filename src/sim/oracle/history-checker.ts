@@ -9,7 +9,7 @@ import type { HistoryLoad } from '../workloads/history-load.js';
 import type { Cluster } from '../world/cluster.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { DeliveryModel, Moment } from './delivery-model.js';
-import type { ViewHistory } from './view-history.js';
+import { hasSyncBarrier, type ViewHistory } from './view-history.js';
 
 export class HistoryChecker {
   private readonly tuning: Tuning;
@@ -40,7 +40,7 @@ export class HistoryChecker {
       this.checkRetention(channel, leads);
       for (const [i, a] of leads.entries()) {
         for (const b of leads.slice(i + 1)) {
-          if (synced(a, b) && synced(b, a))
+          if (hasSyncBarrier(a, b) && hasSyncBarrier(b, a))
             this.oracle.reportViolation('single leader', `${a.name} and ${b.name} both lead ${channel}`, channel);
         }
       }
@@ -116,10 +116,10 @@ export class HistoryChecker {
   }
 
   /** Checks that a position was rejected as unknown only after all replicas were lost or the cluster was split. */
-  checkRejectedPositions(views: Pick<ViewHistory, 'wasSplit' | 'hadSeparateClusters'>): void {
+  checkRejectedPositions(views: Pick<ViewHistory, 'hadUnmergedLogs' | 'hadSeparateClusters'>): void {
     if (this.mayEvict) return;
     for (const { client, channel, position, since, at } of this.load.model.rejectedPositions) {
-      if (views.wasSplit(since, at) || views.hadSeparateClusters(since)) continue;
+      if (views.hadUnmergedLogs(since, at) || views.hadSeparateClusters(since)) continue;
       if (this.lost.some((one) => one.channel === channel && one.at >= since && one.at <= at)) continue;
       const text = `position ${position.epoch}:${position.offset} of ${client} was rejected as unknown, but the history was never lost`;
       this.oracle.reportViolation('stored positions are recoverable', text, channel);
@@ -149,11 +149,6 @@ export class HistoryChecker {
       });
     }
   }
-}
-
-/** Returns true if `a` has a sync barrier from `b` for its current view. */
-function synced(a: SimNode, b: SimNode): boolean {
-  return a.mesh.members().some(({ boot, synced }) => boot === b.mesh.boot && synced);
 }
 
 /**

@@ -16,6 +16,8 @@ interface Removal {
   readonly by: SimNode;
   readonly lost: SimNode;
   readonly absence: Absence;
+  /** The moment at which both nodes again had a sync barrier from each other. */
+  syncedAt: Moment;
 }
 
 /** The view history of one node. */
@@ -34,10 +36,17 @@ interface NodeViews {
   readonly apart: Set<SimNode>;
 }
 
+/** Returns true if `a` has a sync barrier from `b` for its current view. */
+export function hasSyncBarrier(a: SimNode, b: SimNode): boolean {
+  return a.mesh.members().some(({ boot, synced }) => boot === b.mesh.boot && synced);
+}
+
 export class ViewHistory {
   private readonly viewsByNode = new Map<SimNode, NodeViews>();
   /** The removals of members that were alive and not leaving. */
   private readonly removals: Removal[] = [];
+  /** The removals between running nodes that have not synced again. */
+  private readonly unsynced = new Set<Removal>();
   private readonly ended = new Map<SimNode, Moment>();
 
   constructor(
@@ -47,6 +56,7 @@ export class ViewHistory {
 
   /** Records the node's view after its turn. */
   observe(node: SimNode): void {
+    this.observeSyncs(node);
     const digest = node.mesh.digest();
     const viewsOf = this.viewsOf(node);
     if (viewsOf.digest === digest) return;
@@ -65,8 +75,11 @@ export class ViewHistory {
     for (const other of before) {
       if (viewsOf.view.has(other)) continue;
       const absence = { from: moment, to: NEVER };
-      if (other.alive && other.mesh.phase !== 'leaving' && other.mesh.phase !== 'left')
-        this.removals.push({ by: node, lost: other, absence });
+      if (other.alive && other.mesh.phase !== 'leaving' && other.mesh.phase !== 'left') {
+        const removal = { by: node, lost: other, absence, syncedAt: NEVER };
+        this.removals.push(removal);
+        this.unsynced.add(removal);
+      }
       const absences = viewsOf.away.get(other);
       if (absences) absences.push(absence);
       else viewsOf.away.set(other, [absence]);
@@ -76,6 +89,16 @@ export class ViewHistory {
     if (trace.recording) {
       const names = [...viewsOf.view].map((other) => other.name).sort();
       this.cluster.note(node.name, `has view ${digest.slice(0, 6)}: ${names.join(' ')}`);
+    }
+  }
+
+  private observeSyncs(node: SimNode): void {
+    for (const removal of this.unsynced) {
+      const { by, lost, absence } = removal;
+      if (absence.to === NEVER || (by !== node && lost !== node)) continue;
+      if (by.alive && lost.alive && !(hasSyncBarrier(by, lost) && hasSyncBarrier(lost, by))) continue;
+      removal.syncedAt = this.oracle.moment();
+      this.unsynced.delete(removal);
     }
   }
 
@@ -126,10 +149,20 @@ export class ViewHistory {
 
   /** Returns true if, during the interval, one live node had removed another live node from its view. */
   wasSplit(from: Moment, to: Moment): boolean {
-    return this.removals.some(({ by, lost, absence }) => {
-      const end = Math.min(absence.to, this.ended.get(by) ?? NEVER, this.ended.get(lost) ?? NEVER);
-      return absence.from <= to && end >= from;
-    });
+    return this.removals.some((removal) => this.overlaps(removal, removal.absence.to, from, to));
+  }
+
+  /**
+   * Like `wasSplit`, but a split lasts until the two nodes have reconnected and reported their logs. Gossip through a
+   * third node can restore their views long before that.
+   */
+  hadUnmergedLogs(from: Moment, to: Moment): boolean {
+    return this.removals.some((removal) => this.overlaps(removal, removal.syncedAt, from, to));
+  }
+
+  private overlaps({ by, lost, absence }: Removal, healedAt: Moment, from: Moment, to: Moment): boolean {
+    const end = Math.min(healedAt, this.ended.get(by) ?? NEVER, this.ended.get(lost) ?? NEVER);
+    return absence.from <= to && end >= from;
   }
 
   /**
