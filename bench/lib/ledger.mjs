@@ -1,4 +1,6 @@
 /** Publishes to history channels and checks that recovering subscribers receive every acknowledged message. */
+import { Agent, request } from 'node:http';
+import { json } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RawClient } from '../clients/websocket.mjs';
 import { until } from './fanout.mjs';
@@ -7,6 +9,14 @@ import { waitFor } from './wait.mjs';
 const PUBLISH_INTERVAL_MS = 20;
 const RECONNECT_MS = 50;
 const SETTLE_MS = 10_000;
+/** `fetch` would take several times as much CPU from the nodes. */
+const PUBLISH = {
+  host: '127.0.0.1',
+  method: 'POST',
+  path: '/v1/publish',
+  headers: { 'content-type': 'application/json' },
+  agent: new Agent({ keepAlive: true, timeout: 5000 }),
+};
 
 /** A client that reconnects to the node that `pickNode` returns and recovers from its last position. */
 class Subscriber {
@@ -65,13 +75,13 @@ class Subscriber {
 /** Resolves with true if the node acknowledged the publish with a position. */
 async function publish({ api }, channel, data) {
   try {
-    const response = await fetch(`http://127.0.0.1:${api}/v1/publish`, {
-      method: 'POST',
-      headers: { 'content-type': 'application/json' },
-      body: JSON.stringify({ channel, data }),
-    });
-    const { position } = await response.json();
-    return response.ok && typeof position === 'string';
+    const response = await new Promise((resolve, reject) =>
+      request({ ...PUBLISH, port: api }, resolve)
+        .on('error', reject)
+        .end(JSON.stringify({ channel, data })),
+    );
+    const { position } = await json(response);
+    return response.statusCode === 200 && typeof position === 'string';
   } catch {
     return false;
   }
@@ -97,7 +107,12 @@ export async function startLedger(channels, nodes, pickNode) {
     totals[isAcknowledged ? 'acknowledged' : 'failed']++;
     if (isAcknowledged) acknowledged.get(channel).push(data);
   };
-  const timer = setInterval(() => publishes.push(send(publishes.length)), PUBLISH_INTERVAL_MS);
+  const startedAt = performance.now();
+  // A late timer sends all the publishes that are due, so that a busy machine does not lower the rate.
+  const timer = setInterval(() => {
+    while (publishes.length < (performance.now() - startedAt) / PUBLISH_INTERVAL_MS)
+      publishes.push(send(publishes.length));
+  }, PUBLISH_INTERVAL_MS);
   const sum = (count) => subscribers.reduce((total, subscriber) => total + count(subscriber), 0);
   const lost = () => sum(({ channel, received }) => acknowledged.get(channel).filter((d) => !received.has(d)).length);
   return async () => {
