@@ -21,7 +21,8 @@ export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   '045267d75a0b1d70', // access.lua, 0.1.0
   'cb3c0ea25bfb3dfb', // rate.lua, 0.1.0
   '0f5b1c696b035607', // entry.websocket.lua, 0.2.0
-  '78bd1c18e5b7258c', // entry.websocket.lua
+  '78bd1c18e5b7258c', // entry.websocket.lua, 0.3.0
+  '42663513683b74f7', // entry.websocket.lua
   '483ef0e8f9391523', // access.lua
   'fbcb70cfab2083b5', // rate.lua
 ]);
