@@ -7,6 +7,9 @@ export const quick = process.argv.includes('--quick');
 export const WARM_UP_MS = quick ? 300 : 2000;
 export const MEASURE_MS = quick ? 500 : 2000;
 
+/** Scenarios with a CPU aim get more rounds, because the cost of one round can vary by more than the distance to the aim. */
+export const CPU_AIM_ROUNDS = 5;
+
 export function median(numbers) {
   const sorted = [...numbers].sort((a, b) => a - b);
   const middle = sorted.length >> 1;

@@ -1,6 +1,6 @@
 /** The cost of connections and subscriptions. */
 import { openConnections, publishToRandomChannels, subscribeWithoutWaiting } from '../lib/connections.mjs';
-import { lower, quick } from '../lib/measure.mjs';
+import { CPU_AIM_ROUNDS, lower, quick } from '../lib/measure.mjs';
 import { onNodes } from '../lib/workloads.mjs';
 import { BARE_CLUSTER, CENTRIFUGO, LUMESH, NATS } from '../systems/index.mjs';
 
@@ -40,6 +40,7 @@ export const CONNECTIONS = {
       'MB before': lower('Memory without connections, MB'),
       'MB after': lower('Memory with connections, MB', { headline: '10,000 connections: memory of all servers, MB' }),
     },
+    rounds: CPU_AIM_ROUNDS,
     run: onNodes(NODES, connections),
   },
   subscribes: {
@@ -59,6 +60,7 @@ export const CONNECTIONS = {
         headline: '100,000 channels: CPU µs per message',
       }),
     },
+    rounds: CPU_AIM_ROUNDS,
     run: onNodes(NODES, subscribes),
   },
 };

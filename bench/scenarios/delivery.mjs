@@ -1,5 +1,5 @@
 /** Throughput and latency of message delivery. */
-import { lower, quick, WARM_UP_MS } from '../lib/measure.mjs';
+import { CPU_AIM_ROUNDS, lower, quick, WARM_UP_MS } from '../lib/measure.mjs';
 import { measureChannels, measureFanOut, measureLatency, onNodes } from '../lib/workloads.mjs';
 import { BARE, BARE_CLUSTER, CENTRIFUGO, LUMESH, NATS, SOCKET_IO, WS } from '../systems/index.mjs';
 
@@ -48,6 +48,7 @@ export const DELIVERY = {
         headline: 'Fan-out to 500, unbatched: CPU µs per delivery',
       }),
     },
+    rounds: CPU_AIM_ROUNDS,
     run: onNodes(2, remoteFanOut),
   },
   'large-messages': {
@@ -63,6 +64,7 @@ export const DELIVERY = {
         headline: 'Fan-out of 16 KB messages: CPU ms per MB',
       }),
     },
+    rounds: CPU_AIM_ROUNDS,
     run: onNodes(2, largeMessages),
   },
   channels: {
@@ -76,6 +78,7 @@ export const DELIVERY = {
         headline: '5,000 channels: CPU µs per message',
       }),
     },
+    rounds: CPU_AIM_ROUNDS,
     run: onNodes(2, (system) => measureChannels(system, { channels: quick ? 500 : 5000, nodes: 2 })),
   },
   latency: {

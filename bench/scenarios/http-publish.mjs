@@ -1,7 +1,7 @@
 /** Publishing over HTTP. NATS has no HTTP API. */
 import { finish, httpLoad, measureLoad, subscribers } from '../lib/api-load.mjs';
 import { sleep } from '../lib/fanout.mjs';
-import { higher, lower, MEASURE_MS, WARM_UP_MS } from '../lib/measure.mjs';
+import { CPU_AIM_ROUNDS, higher, lower, MEASURE_MS, WARM_UP_MS } from '../lib/measure.mjs';
 import { cpuOf } from '../lib/process.mjs';
 import { onNodes } from '../lib/workloads.mjs';
 import { BARE_CLUSTER, CENTRIFUGO, LUMESH } from '../systems/index.mjs';
@@ -41,5 +41,6 @@ export const httpPublish = {
     }),
     'requests/s': higher('Requests per second'),
   },
+  rounds: CPU_AIM_ROUNDS,
   run: onNodes(3, publish),
 };
