@@ -123,8 +123,11 @@ export class DurableCluster {
     }
   }
 
-  /** Checks that each acknowledged message is stored once, at its position, and that recent keys are remembered. */
-  async check(node: NodeProcess): Promise<void> {
+  /**
+   * Checks that each acknowledged message is stored once, at its position, and that recent keys are remembered. Returns
+   * the payloads of all stored messages.
+   */
+  async check(node: NodeProcess): Promise<ReadonlySet<string>> {
     const { api } = node.addresses;
     const stored = new Map<string, string[]>();
     for (const channel of CHANNELS) {
@@ -150,6 +153,7 @@ export class DurableCluster {
       }, 'a retry is answered');
     this.checked = this.ledger.length;
     this.t.strictSame(forgotten, [], 'each retry returns the original position');
+    return new Set(stored.keys());
   }
 
   /** Subscribes as a client that had received `last`, and returns the `recovered` field of the reply. */

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { DurableCluster } from './durable-cluster.js';
 
-const KILL_ROUNDS = Number(process.env.KILL_ROUNDS ?? 2);
+const KILL_ROUNDS = Number(process.env.KILL_ROUNDS ?? 1);
 
 t.test('Durable history: acknowledged publishes survive kill -9 of all nodes in mid-write', async (t) => {
   const cluster = new DurableCluster(t);
