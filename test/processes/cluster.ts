@@ -9,11 +9,14 @@ import { NodeProcess } from './process.js';
 /** A profile that detects a silent member within three seconds. On a busy machine it can cause false positives. */
 export const SHORT_TIMEOUTS = 'cluster.profile=local';
 
+/** The settings of all nodes, or a function that returns the settings of one. */
+type Settings = readonly string[] | ((id: string) => readonly string[]);
+
 export class Cluster {
   readonly nodes: NodeProcess[] = [];
 
   private constructor(
-    private readonly settings: readonly string[],
+    private readonly settings: Settings,
     private readonly direct: boolean,
   ) {}
 
@@ -25,7 +28,7 @@ export class Cluster {
    */
   static async start(
     count: number,
-    settings: readonly string[] = [],
+    settings: Settings = [],
     { direct = false, program = MAIN } = {},
   ): Promise<Cluster> {
     const cluster = new Cluster(settings, direct);
@@ -56,7 +59,7 @@ export class Cluster {
       `api.redisPort=${redis}`,
       `servers=[{port: ${clients}, bind: 127.0.0.1}]`,
       'drainSeconds=1',
-      ...this.settings,
+      ...(typeof this.settings === 'function' ? this.settings(id) : this.settings),
     ];
     const others = () => this.nodes.filter((other) => other !== node).map((other) => other.proxy.address);
     const node: NodeProcess = new NodeProcess(id, flags, others, proxy);

@@ -1,4 +1,4 @@
-/** Builds release 0.1.0 from the git history, so that tests can run it beside the current code. */
+/** Builds earlier releases from the git history, so that tests can run them beside the current code. */
 
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
@@ -7,31 +7,44 @@ import { fileURLToPath } from 'node:url';
 import { missing } from '../missing.js';
 import { NODE } from '../program.js';
 
-const COMMIT = 'dd18a2449c03b6a3972caab4e1a8b8d78e05a389';
+const COMMITS = {
+  '0.1.0': 'dd18a2449c03b6a3972caab4e1a8b8d78e05a389',
+  '0.2.0': '50a59d6801b8013d54ec78409ca29010fed4118d',
+  '0.3.0': 'fddc799a2a2bfecf0e9c3214ab812300a9918c9f',
+};
+
+export type Release = keyof typeof COMMITS;
+/** All releases, oldest first. */
+export const RELEASES = Object.keys(COMMITS) as Release[];
 
 export const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url));
-/** The folder is inside node_modules, so the baseline resolves its dependencies to those of the checkout. */
+/** The folder is inside node_modules, so a release resolves its dependencies to those of the checkout. */
 const CACHE = join(CHECKOUT, 'node_modules/.cache');
-export const BASELINE = join(CACHE, `baseline-${COMMIT.slice(0, 7)}`);
 
 const GIT = ['-C', CHECKOUT];
 
-/** The reason to skip the upgrade tests: a shallow clone or a source archive does not contain the commit. */
-export const baselineMissing = missing('git', ...GIT, 'cat-file', '-e', `${COMMIT}^{commit}`);
+/** The reason to skip the upgrade tests: a shallow clone or a source archive does not contain the oldest release. */
+export const baselineMissing = missing('git', ...GIT, 'cat-file', '-e', `${COMMITS['0.1.0']}^{commit}`);
 
-/** Builds the baseline unless it is cached, and returns the path of its command-line entry point. */
-export function buildBaseline(): string {
-  const main = join(BASELINE, 'dist/main.js');
+/** Returns the path of a release's Lua reference, relative to its root. */
+export const luaReferenceOf = (release: Release): string =>
+  release === '0.1.0' ? 'docs/lua.md' : 'docs/reference/lua.md';
+
+/** Builds a release unless it is cached, and returns the path of its command-line entry point. */
+export function buildBaseline(release: Release = '0.1.0'): string {
+  const commit = COMMITS[release];
+  const root = join(CACHE, `baseline-${commit.slice(0, 7)}`);
+  const main = join(root, 'dist/main.js');
   if (existsSync(main)) return main;
   mkdirSync(CACHE, { recursive: true });
   // Test files run in parallel, so each one builds in its own folder and the first rename wins.
-  const folder = mkdtempSync(`${BASELINE}-`);
+  const folder = mkdtempSync(`${root}-`);
   try {
-    const paths = ['package.json', 'tsconfig.json', 'src', 'lua', 'proto', 'docs/lua.md'];
-    const archive = execFileSync('git', [...GIT, 'archive', COMMIT, ...paths], { maxBuffer: 64 * 2 ** 20 });
+    const paths = ['package.json', 'tsconfig.json', 'src', 'lua', 'proto', luaReferenceOf(release)];
+    const archive = execFileSync('git', [...GIT, 'archive', commit, ...paths], { maxBuffer: 64 * 2 ** 20 });
     execFileSync('tar', ['-x', '-f', '-'], { cwd: folder, input: archive });
     execFileSync(NODE, ['src/bundle.mjs'], { cwd: folder, env: { PATH: process.env.PATH } });
-    renameSync(folder, BASELINE);
+    renameSync(folder, root);
   } catch (error) {
     if (!existsSync(main)) throw error;
   } finally {

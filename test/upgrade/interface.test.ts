@@ -1,24 +1,50 @@
-/** Checks that the public names of release 0.1.0 still exist. Every list comes from the baseline build. */
-import { execFileSync, spawnSync } from 'node:child_process';
+/** Checks that the public names of every release still exist. Every list comes from that release's build. */
+import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import t, { type Test } from 'tap';
 import { WebSocket } from 'ws';
+import type * as Program from '../../src/cli/program.js';
 import { loadConfig } from '../../src/config/load.js';
 import type * as Library from '../../src/index.js';
 import { Cluster } from '../processes/cluster.js';
 import { MAIN, NODE } from '../program.js';
-import { BASELINE, baselineMissing, buildBaseline, CHECKOUT } from './baseline.js';
+import { baselineMissing, buildBaseline, CHECKOUT, luaReferenceOf, RELEASES, type Release } from './baseline.js';
 
-const options = { skip: baselineMissing };
+interface Baseline {
+  readonly release: Release;
+  readonly main: string;
+  readonly root: string;
+}
+
+/** Declares one test for each release. `subject` is the kind of names that it checks. */
+function testReleases(subject: string, check: (t: Test, baseline: Baseline) => Promise<void>): void {
+  for (const release of RELEASES)
+    t.test(`Compatibility: the ${subject} of ${release} exist`, { skip: baselineMissing }, (t) => {
+      const main = buildBaseline(release);
+      return check(t, { release, main, root: join(main, '../..') });
+    });
+}
 
 const matches = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map((match) => match[1]);
 const read = (root: string, path: string): string => readFileSync(join(root, path), 'utf8');
 
-function run(program: string, args: readonly string[], env: Record<string, string> = {}): string {
-  return execFileSync(NODE, [program, ...args], { encoding: 'utf8', env });
+/** Runs a command of a build and returns its output. It runs in this process, because the tests need about 150 commands. */
+async function run(t: Test, main: string, ...args: string[]): Promise<string> {
+  const parts = join(main, '../parts');
+  const file = readdirSync(parts).find((name) => /^program-\w+\.js$/.test(name))!;
+  const program: typeof Program = await import(pathToFileURL(join(parts, file)).href);
+  const written = t.capture(process.stdout, 'write', () => true);
+  const code = await program.run(args);
+  const output = written().map(({ args: [text] }) => String(text));
+  written.restore();
+  // Each run adds its own error listeners.
+  for (const stream of [process.stdout, process.stderr])
+    stream.off('error', stream.listeners('error').at(-1) as () => void);
+  if (code !== 0) throw new Error(`lumesh ${args.join(' ')} exited with ${code}`);
+  return output.join('');
 }
 
 /** `example` is a known name of the baseline. It proves that the list was extracted correctly. */
@@ -31,7 +57,8 @@ function assertKept(t: Test, before: readonly string[], now: readonly string[], 
   );
 }
 
-const settingsOf = (program: string): string[] => matches(run(program, ['config', 'docs']), /^\| `([\w.]+)` \|/gm);
+const settingsOf = async (t: Test, main: string): Promise<string[]> =>
+  matches(await run(t, main, 'config', 'docs'), /^\| `([\w.]+)` \|/gm);
 
 /** A recognized setting can still have an invalid value, so only a problem that calls the name unknown counts. */
 function isSetting(path: string): boolean {
@@ -45,20 +72,20 @@ function isSetting(path: string): boolean {
   }
 }
 
-t.test('Compatibility: the settings of 0.1.0 exist', options, async (t) => {
-  const baseline = buildBaseline();
-  const settings = settingsOf(baseline);
+testReleases('settings', async (t, { main }) => {
+  const settings = await settingsOf(t, main);
   t.notOk(isSetting('cluster.noSuchSetting'));
   assertKept(t, settings, settings.filter(isSetting), 'cluster.seeds');
-  const folder = t.testdir({ 'lumesh.yaml': run(baseline, ['config', 'print']) });
-  t.doesNotThrow(() => run(MAIN, ['config', 'check', join(folder, 'lumesh.yaml')]), 'its printed file is accepted');
+  const folder = t.testdir({ 'lumesh.yaml': await run(t, main, 'config', 'print') });
+  await t.resolves(run(t, MAIN, 'config', 'check', join(folder, 'lumesh.yaml')), 'its printed file is accepted');
 });
 
-t.test('Compatibility: the environment variables of 0.1.0 are recognized', options, async (t) => {
-  const variables = settingsOf(buildBaseline()).map(
+testReleases('environment variables', async (t, { main, root }) => {
+  const variables = (await settingsOf(t, main)).map(
     (path) => `LUMESH_${path.replace(/[A-Z]/g, '_$&').replaceAll('.', '_').toUpperCase()}`,
   );
-  variables.push(...matches(read(BASELINE, 'src/config/load.ts').match(/OTHER_VARIABLES = [^;]*/)![0], /'(\w+)'/g));
+  const sources = readdirSync(join(root, 'src/config')).map((name) => read(root, `src/config/${name}`));
+  variables.push(...matches(sources.join('').match(/OTHER_VARIABLES = [^;]*/)![0], /'(\w+)'/g));
   // An invalid value is reported under the path of its setting, and an unknown variable under its own name.
   const isRecognized = (name: string): boolean => {
     try {
@@ -73,15 +100,14 @@ t.test('Compatibility: the environment variables of 0.1.0 are recognized', optio
 });
 
 /** Lists the subcommands, flags and environment variables in the help of a command, recursively. */
-function commandLine(program: string, command: readonly string[] = []): string[] {
-  const help = run(program, [...command, '--help']);
+async function commandLine(t: Test, main: string, command: readonly string[] = []): Promise<string[]> {
+  const help = await run(t, main, ...command, '--help');
   const flags = matches(help, /^ {2}(-\w, --[\w-]+|--?[\w-]+)/gm).flatMap((names) => names.split(', '));
   const section = help.match(/^Commands:\n((?: .*\n)+)/m)?.[1] ?? '';
   const subcommands = matches(section, /^ {2}([a-z][\w-]*)/gm).filter((name) => name !== 'help');
-  return [
-    ...[...flags, ...matches(help, /\b(LUMESH_\w+)/g)].map((name) => [...command, name].join(' ')),
-    ...subcommands.flatMap((name) => commandLine(program, [...command, name])),
-  ];
+  const entries = [...flags, ...matches(help, /\b(LUMESH_\w+)/g)].map((name) => [...command, name].join(' '));
+  for (const name of subcommands) entries.push(...(await commandLine(t, main, [...command, name])));
+  return entries;
 }
 
 /** Detects a flag that the help no longer lists. The parser reports the first unknown option and does not run the command. */
@@ -91,18 +117,18 @@ function isHiddenFlag(entry: string): boolean {
   return /(^| )-/.test(entry) && stderr.includes("unknown option '--no-such-flag'");
 }
 
-t.test('Compatibility: the commands and flags of 0.1.0 exist', options, async (t) => {
-  const [before, listed] = [commandLine(buildBaseline()), commandLine(MAIN)];
-  t.notOk(isHiddenFlag('top --never-existed'));
+testReleases('commands and flags', async (t, { release, main }) => {
+  const [before, listed] = [await commandLine(t, main), await commandLine(t, MAIN)];
+  if (release === RELEASES[0]) t.notOk(isHiddenFlag('top --never-existed'));
   const accepted = before.filter((entry) => listed.includes(entry) || isHiddenFlag(entry));
   assertKept(t, before, accepted, 'config print --set');
 });
 
 /** A script that answers with the global names, and with those of the documented names and modules that resolve. */
-function luaProbe(): string {
-  const documented = matches(read(BASELINE, 'docs/lua.md'), /^#### ((?:conn:)?[\w.]+)$/gm);
-  const modules = readdirSync(join(BASELINE, 'lua'), { recursive: true, encoding: 'utf8' })
-    .filter((path) => path.endsWith('.lua') && !path.startsWith('entry.'))
+function luaProbe({ release, root }: Baseline): string {
+  const documented = matches(read(root, luaReferenceOf(release)), /^#### ((?:conn:)?[\w.]+)$/gm);
+  const modules = readdirSync(join(root, 'lua'), { recursive: true, encoding: 'utf8' })
+    .filter((path) => path.endsWith('.lua') && !/^(entry\.|meta\/)/.test(path))
     .map((path) => path.slice(0, -'.lua'.length).replaceAll('/', '.'));
   return `
     local names = {}
@@ -136,7 +162,7 @@ async function inspectNode(t: Test, program: string, script: string) {
   const socket = new WebSocket(`ws://${clients[0]}/`).on('error', () => {});
   await once(socket, 'open');
   socket.send('names');
-  const lua = String((await once(socket, 'message'))[0]).split(',');
+  const lua = String((await once(socket, 'message', { signal: AbortSignal.timeout(60_000) }))[0]).split(',');
   const { paths } = (await (await fetch(`http://${api}/openapi.json`)).json()) as { paths: Record<string, object> };
   const exposition = await (await fetch(`http://${api}/metrics`)).text();
   socket.terminate();
@@ -147,23 +173,21 @@ async function inspectNode(t: Test, program: string, script: string) {
   };
 }
 
-t.test('Compatibility: the routes, metrics and Lua names of 0.1.0 exist', options, async (t) => {
-  const baseline = buildBaseline();
-  const script = join(t.testdir({ 'probe.lua': luaProbe() }), 'probe.lua');
-  const [before, now] = await Promise.all([inspectNode(t, baseline, script), inspectNode(t, MAIN, script)]);
+testReleases('routes, metrics and Lua names', async (t, baseline) => {
+  const script = join(t.testdir({ 'probe.lua': luaProbe(baseline) }), 'probe.lua');
+  const [before, now] = await Promise.all([inspectNode(t, baseline.main, script), inspectNode(t, MAIN, script)]);
   assertKept(t, before.routes, now.routes, 'post /v1/mesh/publish');
   assertKept(t, before.metrics, now.metrics, 'lumesh_publishes_total counter');
   assertKept(t, before.lua, now.lua, 'conn:subscribe');
   t.ok(before.lua.includes('require protocols.websocket.input'), 'the Lua names include those of modules');
 });
 
-t.test('Compatibility: the gRPC methods of 0.1.0 exist', options, async (t) => {
-  buildBaseline();
+testReleases('gRPC methods', async (t, baseline) => {
   const methods = (root: string): string[] =>
-    readdirSync(join(BASELINE, 'proto')).flatMap((file) =>
-      matches(read(root, `proto/${file}`), /^\s*rpc (\w+)/gm).map((name) => `${file} ${name}`),
-    );
-  assertKept(t, methods(BASELINE), methods(CHECKOUT), 'lumesh.proto Publish');
+    readdirSync(join(baseline.root, 'proto'), { recursive: true, encoding: 'utf8' })
+      .filter((file) => file.endsWith('.proto'))
+      .flatMap((file) => matches(read(root, `proto/${file}`), /^\s*rpc (\w+)/gm).map((name) => `${file} ${name}`));
+  assertKept(t, methods(baseline.root), methods(CHECKOUT), 'lumesh.proto Publish');
 });
 
 async function libraryNames(root: string): Promise<string[]> {
@@ -182,7 +206,6 @@ async function libraryNames(root: string): Promise<string[]> {
   ];
 }
 
-t.test('Compatibility: the library exports, types and node methods of 0.1.0 exist', options, async (t) => {
-  buildBaseline();
-  assertKept(t, await libraryNames(BASELINE), await libraryNames(CHECKOUT), 'node.publish');
+testReleases('library exports, types and node methods', async (t, { root }) => {
+  assertKept(t, await libraryNames(root), await libraryNames(CHECKOUT), 'node.publish');
 });

@@ -1,0 +1,9 @@
+/** A rolling upgrade from every release. `npm test` covers only the oldest and the latest. */
+import t from 'tap';
+import { baselineMissing, RELEASES } from './baseline.js';
+import { upgradeAndRollBack } from './rolling.js';
+
+for (const release of RELEASES)
+  t.test(`Upgrade: a rolling upgrade from ${release} and a rollback lose nothing`, { skip: baselineMissing }, (t) =>
+    upgradeAndRollBack(t, release),
+  );
