@@ -8,7 +8,7 @@ import type { CoreContext } from '../../context.js';
 import type { Append, Appended } from '../../frames/history.js';
 import type { HistoryRule } from '../../mesh-options.js';
 import { bytesOf, type Message, type PublishResult } from '../../message.js';
-import type { Peer } from '../../peers/peer.js';
+import type { Peer, Session } from '../../peers/peer.js';
 import { overloaded, type PublishRefusal } from '../../publish-refusal.js';
 import { Fifo } from '../../util/fifo.js';
 import type { History } from '../history.js';
@@ -20,6 +20,14 @@ const TICK_MS = 25;
 const TRANSFER_TIMEOUT_FACTOR = 3;
 /** The latency histogram samples one in this many publishes. */
 const LATENCY_SAMPLE_INTERVAL = 16;
+
+/** An attempt that had no response when its publish was resent. */
+interface SupersededAttempt {
+  readonly item: PendingPublish;
+  /** Null if the attempt went to this node. */
+  readonly peer: Peer | null;
+  readonly session: Session | null;
+}
 
 export class Producer {
   waiting = 0;
@@ -33,6 +41,8 @@ export class Producer {
   /** Sent publishes, indexed by attempt ID starting at `firstId`. Some have since been resent or finished. */
   private readonly sent = new Fifo<PendingPublish>();
   private firstId = 1;
+  /** By attempt ID. Only the attempt that appended a message receives its delivery counts. */
+  private readonly superseded = new Map<number, SupersededAttempt>();
   /** Pending publishes, oldest first, for expiry. Some may already be finished. */
   private readonly pending = new Fifo<PendingPublish>();
   private lastSeq = 0;
@@ -73,6 +83,8 @@ export class Producer {
       done,
       id: 0,
       attempts: 0,
+      superseded: 0,
+      fallback: null,
       before: null,
       next: null,
       isFinished: false,
@@ -95,11 +107,20 @@ export class Producer {
     const peer = leaderId === this.context.selfId ? null : this.history.peers.find(leaderId ?? '');
     if (peer === undefined || peer?.session === null) return void this.blocked.add(queue);
     if (!queue.isOpen || queue.to !== peer) {
-      for (const item of queue.items()) item.id = 0;
+      for (const item of queue.items()) if (item.id !== 0) this.supersede(item);
       this.trimSent();
       queue.redirect(peer, peer?.session ?? null);
     }
     this.sendItems(queue);
+  }
+
+  private supersede(item: PendingPublish): void {
+    const { to: peer, session } = item.queue;
+    if (this.superseded.size < this.context.tuning.historyQueue) {
+      this.superseded.set(item.id, { item, peer, session });
+      item.superseded++;
+    }
+    item.id = 0;
   }
 
   private sendItems(queue: PublishQueue): void {
@@ -121,7 +142,7 @@ export class Producer {
     const { size, ttlMs } = rule;
     const durable = this.history.isDurable(channel, rule);
     const frame: Append = { kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers, durable };
-    if (peer === null) this.history.append(null, frame, (result) => this.onResult(id, result));
+    if (peer === null) this.history.append(null, frame, (result) => this.onResult(null, id, result));
     else peer.outbox.sendUnsequenced(frame);
   }
 
@@ -137,12 +158,14 @@ export class Producer {
   // ── responses ──
 
   onAppended(peer: Peer, response: Appended): void {
-    if (this.sent.at(response.id - this.firstId)?.queue.to === peer) this.onResult(response.id, response);
+    this.onResult(peer, response.id, response);
   }
 
-  private onResult(id: number, { outcome, epoch, offset, success, fail, unconfirmed }: AppendResult): void {
+  private onResult(from: Peer | null, id: number, result: AppendResult): void {
     const item = this.sent.at(id - this.firstId);
-    if (item?.id !== id) return;
+    if (item?.id !== id) return this.onLateResult(from, id, result);
+    if (item.queue.to !== from) return;
+    const { outcome, epoch, offset, success, fail, unconfirmed } = result;
     item.id = 0;
     this.trimSent();
     const { queue, attempts } = item;
@@ -153,15 +176,42 @@ export class Producer {
     }
     if (epoch === '') {
       const problem = `the position of a message on ${queue.channel} is unknown: it was retried after newer messages had replaced it in the history; it may have been delivered`;
-      return this.finish(item, { success, fail: 1, unconfirmed: [queue.to?.nodeId ?? this.context.selfId], problem });
+      return this.fallBack(item, { success, fail: 1, unconfirmed: [from?.nodeId ?? this.context.selfId], problem });
     }
     const position = { epoch, offset };
     if (outcome === 'accepted') return this.finish(item, { success, fail, unconfirmed, position });
     if (attempts === 1) return this.finish(item, { success, fail, unconfirmed, position, known: true });
-    // An earlier attempt succeeded, but its delivery counts are lost. Report a failure so that callers who see only
+    // An earlier attempt succeeded. If its delivery counts are lost, report a failure so that callers who see only
     // `success` and `fail` know that some deliveries are unconfirmed (rule 13).
-    const leaderId = queue.to?.nodeId ?? this.context.selfId;
-    this.finish(item, { success, fail: Math.max(1, fail), unconfirmed: [leaderId], position });
+    const leaderId = from?.nodeId ?? this.context.selfId;
+    this.fallBack(item, { success, fail: Math.max(1, fail), unconfirmed: [leaderId], position });
+  }
+
+  /** Finishes the publish with `result` once no earlier attempt can provide the delivery counts. */
+  private fallBack(item: PendingPublish, result: PublishResult): void {
+    if (item.superseded === 0) this.finish(item, result);
+    else item.fallback ??= result;
+  }
+
+  private onLateResult(from: Peer | null, id: number, result: AppendResult): void {
+    const attempt = this.superseded.get(id);
+    if (attempt?.peer !== from) return;
+    const { outcome, epoch, offset, success, fail, unconfirmed } = result;
+    if (outcome === 'accepted') this.abandon(attempt.item, { success, fail, unconfirmed, position: { epoch, offset } });
+    this.forget(id, attempt.item);
+  }
+
+  private forget(id: number, item: PendingPublish): void {
+    this.superseded.delete(id);
+    if (--item.superseded === 0 && item.fallback !== null) this.abandon(item, item.fallback);
+  }
+
+  /** Finishes the publish, unless it is already finished, and ignores the response to its latest attempt. */
+  private abandon(item: PendingPublish, result: PublishResult): void {
+    if (item.isFinished) return;
+    item.id = 0;
+    this.trimSent();
+    this.finish(item, result);
   }
 
   /** Removes finished and superseded attempts from the front of `sent`. */
@@ -214,12 +264,11 @@ export class Producer {
   }
 
   private fail(item: PendingPublish): void {
+    if (item.fallback !== null) return this.abandon(item, item.fallback);
     const { channel, rule } = item.queue;
     const leaderId = this.history.leaderIdOf(channel, rule) ?? this.context.selfId;
-    item.id = 0;
-    this.trimSent();
     this.context.meter.count('history_publishes_failed_total');
-    this.finish(item, {
+    this.abandon(item, {
       success: 0,
       fail: 1,
       unconfirmed: [leaderId],
@@ -234,6 +283,8 @@ export class Producer {
       const { publishTimeoutMs } = this.context.tuning;
       const extendedMs = TRANSFER_TIMEOUT_FACTOR * publishTimeoutMs;
       this.expire(now - (now - this.viewProgressedAt < extendedMs ? extendedMs : publishTimeoutMs));
+      for (const [id, { item, peer, session }] of this.superseded)
+        if (item.isFinished || (peer !== null && peer.session !== session)) this.forget(id, item);
       for (const queue of [...this.blocked]) if (this.blocked.has(queue)) this.send(queue);
       this.deleteIdleQueues();
       this.ticking = this.waiting > 0;

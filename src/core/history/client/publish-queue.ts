@@ -15,6 +15,10 @@ export interface PendingPublish {
   /** The ID of the latest attempt, or 0 if no attempt is in flight. */
   id: number;
   attempts: number;
+  /** The number of earlier attempts that may still get a response. */
+  superseded: number;
+  /** The result of a retry that found the message in the log. It is used unless an earlier attempt has the counts. */
+  fallback: PublishResult | null;
   /** Links to the adjacent publishes in the queue. */
   before: PendingPublish | null;
   next: PendingPublish | null;

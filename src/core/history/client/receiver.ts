@@ -43,7 +43,7 @@ export class StreamReceiver {
   leaderInstanceId = 0;
   /**
    * The delivery counts of backfilled messages, by position. They are reported to the publisher when the same message
-   * arrives live.
+   * arrives live. A former leader's message can arrive even after later ones from the new leader.
    */
   private backfilled: Map<string, Delivered> | null = null;
   private epochHistory: EpochHistory = [];
@@ -66,8 +66,6 @@ export class StreamReceiver {
   receive(message: Message): Delivered {
     const order = this.classify(message.position!);
     if (order === 'next') {
-      // A leader's messages arrive in order, so earlier backfilled messages can no longer arrive live.
-      this.backfilled = null;
       const delivered = this.accept(message);
       this.drain();
       return delivered;
@@ -201,19 +199,32 @@ export class StreamReceiver {
     this.epochHistory = response.epochHistory;
     if (response.outcome !== 'ok') return this.reset(response);
     let backfilled = 0;
+    const remembered: string[] = [];
     for (const message of messagesOf(this.name, response)) {
       if (this.classify(message.position!) !== 'next') continue;
       const delivered = this.accept(message);
       this.backfilled ??= new Map();
-      if (this.backfilled.size < MAX_BACKFILLED) this.backfilled.set(formatPosition(message.position!), delivered);
       backfilled++;
+      if (this.backfilled.size >= MAX_BACKFILLED) continue;
+      const position = formatPosition(message.position!);
+      this.backfilled.set(position, delivered);
+      remembered.push(position);
     }
+    if (remembered.length > 0) this.forgetLater(remembered);
     if (backfilled > 0) this.context.meter.count('history_received_total', backfilled, 'healed');
     this.drain();
     if (this.position !== null && this.position.offset < response.lastOffset) return this.backfill();
     if (this.buffered.length === 0) return;
     if (this.reads >= MAX_READS) return this.discardBuffered();
     this.context.clock.after(RETRY_MS, () => this.backfill());
+  }
+
+  /** Removes the delivery counts when the leader has certainly stopped waiting for them. */
+  private forgetLater(positions: readonly string[]): void {
+    this.context.clock.after(2 * this.context.tuning.publishTimeoutMs, () => {
+      for (const position of positions) this.backfilled?.delete(position);
+      if (this.backfilled?.size === 0) this.backfilled = null;
+    });
   }
 
   /**

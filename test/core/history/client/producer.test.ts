@@ -13,6 +13,7 @@ function setup(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueueB
   const { clock, pass: run } = testClock();
   const sent: Append[] = [];
   const peer = { nodeId: 'there', session: {}, outbox: { sendUnsequenced: (frame: Append) => sent.push(frame) } };
+  const leader = { peer };
   const counted: string[] = [];
   const timed: number[] = [];
   const producer = new Producer(
@@ -22,15 +23,19 @@ function setup(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueueB
       meter: { count: (name) => void counted.push(name), observe: (_, seconds) => void timed.push(seconds) },
       tuning: limits,
     }),
-    stubHistory({ leaderIdOf: () => 'there', isDurable: () => false, peers: { find: () => peer as unknown as Peer } }),
+    stubHistory({
+      leaderIdOf: () => 'there',
+      isDurable: () => false,
+      peers: { find: () => leader.peer as unknown as Peer },
+    }),
   );
   const results: PublishResult[] = [];
   const publish = (bytes = 1): string | null =>
     producer.publish({ channel: 'c', binary: false, data: new Uint8Array(bytes) }, RULE, undefined, (result) =>
       results.push(result),
     )?.text ?? null;
-  const respond = ({ id }: Append, outcome: 'accepted' | 'known' | 'refused', offset = 1): void =>
-    producer.onAppended(peer as unknown as Peer, {
+  const respond = ({ id }: Append, outcome: 'accepted' | 'known' | 'refused', offset = 1, from = leader.peer): void =>
+    producer.onAppended(from as unknown as Peer, {
       kind: 'appended',
       id,
       outcome,
@@ -39,7 +44,7 @@ function setup(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueueB
       ...(outcome === 'accepted' ? { success: 2, fail: 1 } : { success: 0, fail: 0 }),
       unconfirmed: [],
     });
-  return { producer, peer, sent, counted, timed, results, publish, respond, run };
+  return { producer, peer, leader, sent, counted, timed, results, publish, respond, run };
 }
 
 t.test('Producer: limits pending publishes by count and by bytes', async (t) => {
@@ -67,8 +72,9 @@ t.test("Producer: resends a channel's publishes in order after a refusal", async
       [3, 2],
     ],
   );
-  respond(sent[1], 'accepted');
-  t.strictSame(results, [], 'a response to an earlier attempt is ignored');
+  respond(sent[1], 'refused');
+  run(25);
+  t.strictSame([results, sent.length], [[], 5], 'the refusal of an earlier attempt is ignored');
   respond(sent[2], 'known');
   respond(sent[3], 'accepted', 2);
   t.match(results, [
@@ -76,6 +82,54 @@ t.test("Producer: resends a channel's publishes in order after a refusal", async
     { success: 2, fail: 1, unconfirmed: [], position: { offset: 2 } },
   ]);
   t.notOk(results[0].known, 'a retry is not reported as a duplicate');
+});
+
+/** Sends a publish to one leader and resends it to another. */
+function setupLeaderChange() {
+  const scene = setup();
+  const former = scene.peer;
+  scene.publish();
+  scene.leader.peer = { ...former, nodeId: 'next', session: {} };
+  scene.producer.retry();
+  const [first, second] = scene.sent;
+  return {
+    ...scene,
+    former,
+    respondFirst: (outcome: 'accepted' | 'refused') => scene.respond(first, outcome, 1, former),
+    respondSecond: (outcome: 'accepted' | 'known') => scene.respond(second, outcome),
+  };
+}
+const POSITION = { epoch: 'a-1', offset: 1 };
+
+t.test("Producer: reports the former leader's delivery counts, whichever response arrives first", async (t) => {
+  for (const isRetryFirst of [false, true]) {
+    const { producer, results, respondFirst, respondSecond } = setupLeaderChange();
+    if (isRetryFirst) respondSecond('known');
+    respondFirst('accepted');
+    if (!isRetryFirst) respondSecond('known');
+    t.strictSame([results, producer.waiting], [[{ success: 2, fail: 1, unconfirmed: [], position: POSITION }], 0]);
+  }
+});
+
+t.test('Producer: reports unconfirmed deliveries once the former leader cannot provide the counts', async (t) => {
+  for (const cause of ['refusal', 'lost session', 'timeout']) {
+    const { former, results, counted, respondFirst, respondSecond, run } = setupLeaderChange();
+    respondSecond('known');
+    run(500);
+    t.strictSame(results, []);
+    if (cause === 'refusal') respondFirst('refused');
+    if (cause === 'lost session') former.session = {};
+    run(cause === 'timeout' ? 525 : 25);
+    t.strictSame([results, counted], [[{ success: 0, fail: 1, unconfirmed: ['next'], position: POSITION }], []], cause);
+  }
+});
+
+t.test('Producer: does not wait for the former leader if the new one appends the message', async (t) => {
+  const { results, respondFirst, respondSecond } = setupLeaderChange();
+  respondSecond('accepted');
+  t.equal(results.length, 1);
+  respondFirst('accepted');
+  t.equal(results.length, 1);
 });
 
 t.test('Producer: resends pending publishes in a new session and fails them after the timeout', async (t) => {

@@ -83,7 +83,8 @@ t.test(
 );
 
 t.test("StreamReceiver: returns the backfill's delivery counts when the same message later arrives live", async (t) => {
-  const { receiver, delivered, respond } = setup();
+  const timers: (() => void)[] = [];
+  const { receiver, delivered, respond } = setup((_ms, fn) => timers.push(fn));
   receiver.backfill();
   respond(2, 3);
   t.strictSame(
@@ -91,11 +92,9 @@ t.test("StreamReceiver: returns the backfill's delivery counts when the same mes
     Array(2).fill({ success: 1, fail: 0 }),
   );
   receiver.receive(message(4));
-  t.strictSame(
-    receiver.receive(message(3)),
-    { success: 0, fail: 0 },
-    'the counts are discarded after the next live message',
-  );
+  t.strictSame(receiver.receive(message(3)), { success: 1, fail: 0 }, 'a former leader may be slower than the new one');
+  for (const fn of timers) fn();
+  t.strictSame(receiver.receive(message(3)), { success: 0, fail: 0 }, 'the counts expire');
   t.strictSame(offsets(delivered), [1, 2, 3, 4]);
 });
 
@@ -227,7 +226,8 @@ t.test('StreamReceiver: backfills if it is behind the position that the leader a
   t.strictSame(receiver.receive(message(3)), { success: 7, fail: 0 }, 'the offset belongs to another epoch');
   t.strictSame(receiver.receive(next), { success: 1, fail: 0 });
   t.strictSame(offsets(delivered), [1, 2, 3, 4]);
-  t.strictSame(receiver.receive(message(2)), { success: 0, fail: 0 }, 'a message from an ended epoch is dropped');
+  receiver.receive(message(2));
+  t.strictSame(offsets(delivered), [1, 2, 3, 4], 'a message from an ended epoch is dropped');
   t.ok(receiver.continuesFrom({ epoch: 'a-1', offset: 2 }));
   t.notOk(receiver.continuesFrom({ epoch: 'a-1', offset: 3 }), 'the offset belongs to another epoch');
 });
