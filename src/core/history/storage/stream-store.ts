@@ -28,6 +28,8 @@ const SWEEP_STREAMS = 500;
 const FAST_SWEEP_MS = 50;
 /** Compressing this many bytes counts as visiting one stream, which limits compression to about 5% of the time. */
 const COMPRESS_BYTES_PER_VISIT = 128;
+/** The cost of setting up the compressor, which dominates for small logs. */
+const VISITS_PER_COMPRESSION = 12;
 
 export interface StreamRule {
   readonly size: number;
@@ -59,6 +61,8 @@ export class StreamStore {
    * (idle-streams.ts).
    */
   private readonly byName = new Map<string, Stream | number>();
+  /** The streams that are not packed. */
+  private readonly unpacked = new Set<Stream>();
   /** The streams that are candidates for packing. `packBudget` is how many of them to check at the end of the tick. */
   private readonly packQueue = new Fifo<Stream>();
   private packBudget = 0;
@@ -97,9 +101,7 @@ export class StreamStore {
     return false;
   }
   awake(): Stream[] {
-    const streams: Stream[] = [];
-    for (const slot of this.byName.values()) if (typeof slot !== 'number') streams.push(slot);
-    return streams;
+    return [...this.unpacked];
   }
 
   /** Returns the address of the stream if it is packed without a leader state. */
@@ -135,6 +137,7 @@ export class StreamStore {
       const rule = this.ruleOf(name);
       if (rule !== null) this.applyRule(stream, rule);
       this.byName.set(name, stream);
+      this.unpacked.add(stream);
       this.schedulePack(stream);
       this.sweepLater();
     }
@@ -152,6 +155,7 @@ export class StreamStore {
     const stream = this.blank(name);
     this.packer.unpack(stream, address);
     this.byName.set(name, stream);
+    this.unpacked.add(stream);
     // A recently used stream stays unpacked until the sweep finds it idle.
     if (stream.touchedAt <= this.clock.now() - this.limits.historyAwakeMs) this.schedulePack(stream);
     return stream;
@@ -168,16 +172,17 @@ export class StreamStore {
     const { packQueue } = this;
     for (let left = Math.min(this.packBudget, packQueue.length); left > 0; left--) {
       const stream = packQueue.shift()!;
-      if (this.byName.get(stream.name) === stream && !this.pack(stream)) packQueue.push(stream);
+      if (this.unpacked.has(stream) && !this.pack(stream)) packQueue.push(stream);
     }
     this.packBudget = 0;
   };
 
   /** Packs the stream if possible. The sweep visits it at `latest`, or earlier if something expires. */
   private pack(stream: Stream, latest = this.clock.now() + this.limits.historyCompressMs): boolean {
-    const canPack = this.packer.canPack(stream);
-    if (canPack) this.byName.set(stream.name, this.packer.pack(stream, Math.min(latest, this.nextAt(stream))));
-    return canPack;
+    if (!this.packer.canPack(stream)) return false;
+    this.byName.set(stream.name, this.packer.pack(stream, Math.min(latest, this.nextAt(stream))));
+    this.unpacked.delete(stream);
+    return true;
   }
 
   /**
@@ -281,6 +286,7 @@ export class StreamStore {
   /** Removes all streams, which also ends the sweep. */
   stop(): void {
     this.byName.clear();
+    this.unpacked.clear();
   }
 
   /**
@@ -316,8 +322,7 @@ export class StreamStore {
     this.dropped(stream);
     // A parked request may have restarted the stream.
     if (stream.leaderState !== null || stream.replicaReports !== null || stream.waitingForLeader !== null) return;
-    if (this.byName.get(stream.name) !== stream) return;
-    this.byName.delete(stream.name);
+    if (this.unpacked.delete(stream)) this.byName.delete(stream.name);
   }
 
   /** Drops the stream if it has no log, reports or waiting requests. */
@@ -370,7 +375,8 @@ export class StreamStore {
       // Keep a stream that has subscribers. Otherwise the next message would reset it and report a false gap.
       else if (isOld) stream.touchedAt = now;
       else if (stream.touchedAt <= now - historyAwakeMs) {
-        if (wasPacked) left -= stream.log.compress() / COMPRESS_BYTES_PER_VISIT;
+        const inputBytes = wasPacked ? stream.log.compress() : 0;
+        if (inputBytes > 0) left -= VISITS_PER_COMPRESSION + inputBytes / COMPRESS_BYTES_PER_VISIT;
         if (!this.pack(stream, wasPacked ? Number.POSITIVE_INFINITY : undefined)) stream.log.dropIndexes();
       }
     }

@@ -30,7 +30,7 @@ function world() {
     {
       selfId: 'a',
       digest: () => view.digest,
-      replicas: (name) => REPLICAS[name as 'mine' | 'other'],
+      replicas: (name) => REPLICAS[name === 'mine' ? 'mine' : 'other'],
       hasSubscribers: () => false,
     },
   );
@@ -170,4 +170,15 @@ t.test('LeaderState: is idle only if nothing is in flight and all replicas are u
     { progress: [{ ...replica, session: {} as Session }] },
   ];
   t.strictSame(busy.map(idle), Array(9).fill(false));
+});
+
+t.test('IdleStreamPacker: compresses only a few dozen small logs in one sweep step', async (t) => {
+  const { streams, now, write, endTurn, sweep } = world();
+  const names = Array.from({ length: 100 }, (_, i) => `other-${i}`);
+  for (const name of names) write(name, ['x'.repeat(128)]);
+  endTurn();
+  now.ms += 1001;
+  sweep();
+  const compressed = names.filter((name) => streams.find(name)!.log.isCompressed).length;
+  t.ok(compressed > 0 && compressed < 40, `${compressed} logs`);
 });
