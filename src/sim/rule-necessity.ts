@@ -50,7 +50,7 @@ const DURABLE_CHOICE_OF: Readonly<Record<DurableRule, DurableChoice>> = {
 
 /** The seed at which the search starts for each rule. It is known to fail quickly without the rule. */
 const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
-  'history-barrier': 15,
+  'history-barrier': 19,
   'history-replicate-first': 189,
   'history-fence': 143,
   'history-forget': 1,

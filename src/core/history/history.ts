@@ -41,6 +41,7 @@ import { Replica } from './replication/replica.js';
 import { Replicator } from './replication/replicator.js';
 import { ReportSender } from './replication/report-sender.js';
 import { ReportTracker } from './replication/report-tracker.js';
+import { TransferPacer } from './replication/transfer-pacer.js';
 import type { Stream } from './storage/stream.js';
 import { StreamStore } from './storage/stream-store.js';
 
@@ -77,6 +78,7 @@ export class History implements ReplicationGroup {
   readonly peers: PeerTable;
   readonly policies: HistoryPolicies;
   readonly streams: StreamStore;
+  readonly pacer: TransferPacer;
   readonly replica: Replica;
   private readonly reportSender: ReportSender;
   readonly reports: ReportTracker;
@@ -106,6 +108,7 @@ export class History implements ReplicationGroup {
       replicas: (channel) => this.replicasOf(channel),
       hasSubscribers: (channel) => this.hasSubscribers(channel),
     });
+    this.pacer = new TransferPacer(context, () => this.resumeTransfer());
     this.replica = new Replica(context, this);
     this.reportSender = new ReportSender(context, this);
     this.reports = new ReportTracker(this);
@@ -360,12 +363,22 @@ export class History implements ReplicationGroup {
 
   viewChanged(): void {
     this.producer.viewProgressed();
+    this.pacer.viewChanged(this.streams.size);
     this.reportSender.viewChanged();
     this.policyCheck.compare();
     this.leadership.viewChanged();
     this.receivers.viewChanged();
     this.durable?.agent.requestRoster();
     this.retryRequests();
+  }
+
+  /** Continues the transfer of idle streams. Later steps come first, so that fewer streams are unpacked at a time. */
+  private resumeTransfer(): void {
+    this.replicator.pumpAll();
+    this.leadership.check();
+    this.reportSender.sendPages();
+    this.reports.requestPages();
+    this.leadership.scan();
   }
 
   /** Resends the pending publishes and reads whose leader has changed. */

@@ -16,6 +16,7 @@ import { laterNotifyOffset, type Stream } from '../storage/stream.js';
 import type { StreamStore } from '../storage/stream-store.js';
 import { DiscardedLogs } from './discarded-logs.js';
 import { LeaderState } from './leader-state.js';
+import { TRANSFER_COST } from './transfer-pacer.js';
 
 /** A log that is being fetched, possibly in several frames. */
 interface PendingFetch {
@@ -65,13 +66,11 @@ export class Leadership {
   private readonly waiting = new Set<Stream>();
   private readonly waitingActive = new Set<Stream>();
   private readonly fetches = new Map<Stream, PendingFetch>();
-  /** The streams that remain to be checked after a view or session change. */
-  private walk: Iterator<string> | null = null;
-  private walking = false;
-  private checkScheduled = false;
+  /** The streams that remain to be checked after a view or session change, in reverse. Null until the scan starts. */
+  private unchecked: string[] | null = [];
+  private uncheckedActive: Stream[] = [];
   private readonly discarded = new DiscardedLogs();
   private lastEpoch = 0;
-  private readonly streamsPerTick: number;
   private readonly othersOf = new WeakMap<readonly string[], readonly string[]>();
 
   constructor(
@@ -79,7 +78,6 @@ export class Leadership {
     private readonly history: History,
   ) {
     this.streams = history.streams;
-    this.streamsPerTick = Math.ceil(context.tuning.walkChannels / 8);
     this.streams.dropped = (stream) => this.close(stream);
   }
 
@@ -261,6 +259,8 @@ export class Leadership {
     // Nodes that were replicas under the previous leader state, but no longer are, must still drop their logs.
     for (const nodeId of before === undefined ? [] : [...before.pendingDrops, ...before.replicaIds])
       if (!others.includes(nodeId)) this.history.replicator.dropReplica(stream, leaderState, nodeId);
+    // Accept the parked publishes now. Otherwise later ones would overtake them and be refused.
+    this.history.leader.unpark(stream);
     this.history.leader.commit(stream);
   }
 
@@ -345,6 +345,7 @@ export class Leadership {
   // ── replica reports ──
 
   onReplicaState(peer: Peer, { entries }: ReplicaState): void {
+    this.history.pacer.spend(entries.length * TRANSFER_COST.report);
     for (const report of entries) {
       const stream = this.streams.get(report.channel);
       stream.replicaReports ??= new Map();
@@ -410,11 +411,11 @@ export class Leadership {
       if (!this.mayFetch(true)) return;
       this.retry(stream);
     }
-    if (this.checkScheduled || !this.history.reports.isComplete) return;
-    let left = this.streamsPerTick;
+    const { reports, pacer } = this.history;
+    if (!reports.isComplete) return;
     for (const stream of this.waiting) {
-      if (!this.mayFetch(false)) return;
-      if (left-- === 0) return this.checkLater();
+      if (pacer.isPaused || !this.mayFetch(false)) return;
+      pacer.spend(TRANSFER_COST.takeover);
       this.retry(stream);
     }
   }
@@ -423,14 +424,6 @@ export class Leadership {
     if (stream.checkedViewDigest === this.history.peers.digest) this.start(stream);
     else this.refreshLeadership(stream);
     this.streams.release(stream);
-  }
-
-  private checkLater(): void {
-    this.checkScheduled = true;
-    this.context.clock.after(0, () => {
-      this.checkScheduled = false;
-      this.check();
-    });
   }
 
   /**
@@ -446,25 +439,34 @@ export class Leadership {
   /** Starts a scan of all streams, active ones first. Packed streams are rechecked when they are unpacked. */
   private recheckAll(): void {
     this.streams.packer.invalidateReplicaSets();
-    const active = this.streams.awake().filter(({ isActive }) => isActive);
-    this.walk = [...active.map(({ name }) => name), ...this.streams.names()].values();
-    if (!this.walking) this.step();
+    this.unchecked = null;
+    const isScheduled = this.uncheckedActive.length > 0;
+    this.uncheckedActive = this.streams.awake().filter(({ isActive }) => isActive);
+    if (!isScheduled) this.scanActive();
+    this.scan();
   }
 
-  private step(): void {
-    this.walking = false;
-    for (let left = this.streamsPerTick; left > 0 && this.walk !== null; left--) {
-      const next = this.walk.next();
-      if (next.done) this.walk = null;
-      else this.recheck(next.value);
+  /** Checks the active streams in batches, without the pauses that apply to idle streams. */
+  private scanActive(): void {
+    const batch = this.uncheckedActive.splice(0, Math.ceil(this.context.tuning.walkChannels / 8));
+    if (this.uncheckedActive.length > 0) this.context.clock.after(0, () => this.scanActive());
+    for (const { name } of batch) this.recheck(name);
+  }
+
+  /** Continues the scan until the transfer is paused. */
+  scan(): void {
+    const { pacer } = this.history;
+    while (!pacer.isPaused) {
+      this.unchecked ??= this.streams.names().reverse();
+      const name = this.unchecked.pop();
+      if (name === undefined) return;
+      const isUnaffected = this.streams.isPackedUnled(name) && this.history.replicasOf(name)[0] !== this.context.selfId;
+      pacer.spend(isUnaffected ? TRANSFER_COST.lookup : TRANSFER_COST.check);
+      if (!isUnaffected) this.recheck(name);
     }
-    if (this.walk === null) return;
-    this.walking = true;
-    this.context.clock.after(0, () => this.step());
   }
 
   private recheck(name: string): void {
-    if (this.streams.isPackedUnled(name) && this.history.replicasOf(name)[0] !== this.context.selfId) return;
     const stream = this.streams.find(name);
     if (stream === undefined) return;
     this.leaderStateOf(stream);

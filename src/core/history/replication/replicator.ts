@@ -11,11 +11,13 @@ import type { CoreContext } from '../../context.js';
 import type { DropReplicaAck, Epoch, ReplicateAck, StoredEntry } from '../../frames/history.js';
 import type { Peer, Session } from '../../peers/peer.js';
 import { Fifo } from '../../util/fifo.js';
+import { SetQueue } from '../../util/set-queue.js';
 import type { History } from '../history.js';
 import { isPrefix } from '../position.js';
 import type { Stream } from '../storage/stream.js';
 import type { LeaderState, ReplicaProgress } from './leader-state.js';
 import { isSessionCurrent } from './leader-state.js';
+import { TRANSFER_COST } from './transfer-pacer.js';
 import { CHUNK_BYTES, chunks, entryBytes, toWireEntries } from './wire-entries.js';
 
 /** The empty epoch history sent with ordinary appends, for which the replica already has the epochs. */
@@ -27,7 +29,7 @@ const IDLE_SYNC_BYTES = CHUNK_BYTES;
 /** The streams for which one node needs a full sync or a drop request. */
 interface PendingWork {
   readonly active: Set<Stream>;
-  readonly idle: Set<Stream>;
+  readonly idle: SetQueue<Stream>;
   /** The epoch of each unacknowledged drop request, by channel. */
   readonly dropping: Map<string, string>;
 }
@@ -89,7 +91,7 @@ export class Replicator {
   private pendingWorkOf(nodeId: string): PendingWork {
     let pendingWork = this.pendingWork.get(nodeId);
     if (pendingWork === undefined) {
-      pendingWork = { active: new Set(), idle: new Set(), dropping: new Map() };
+      pendingWork = { active: new Set(), idle: new SetQueue(), dropping: new Map() };
       this.pendingWork.set(nodeId, pendingWork);
     }
     return pendingWork;
@@ -164,6 +166,10 @@ export class Replicator {
     this.serveIdle(peer, pendingWork);
   }
 
+  pumpAll(): void {
+    for (const nodeId of this.pendingWork.keys()) this.pump(nodeId);
+  }
+
   /** Active streams may use twice the window of idle streams, so idle streams cannot take all slots. */
   private serveActive(peer: Peer, pendingWork: PendingWork, streams: Iterable<Stream>): void {
     const inFlight = this.inFlightOf(peer.session!);
@@ -177,14 +183,15 @@ export class Replicator {
 
   private serveIdle(peer: Peer, pendingWork: PendingWork): void {
     const inFlight = this.inFlightOf(peer.session!);
+    const { pacer, reports } = this.history;
     const hasRoom = (): boolean =>
+      !pacer.isPaused &&
       inFlight.fullSyncs + pendingWork.dropping.size < this.context.tuning.historyCopies &&
       inFlight.syncBytes < IDLE_SYNC_BYTES;
-    if (!hasRoom() || !this.history.reports.isCompleteFrom(peer)) return;
-    for (const stream of pendingWork.idle) {
-      pendingWork.idle.delete(stream);
-      this.serve(stream, peer, pendingWork);
-      if (!hasRoom()) return;
+    if (!reports.isCompleteFrom(peer)) return;
+    while (pendingWork.idle.size > 0 && hasRoom()) {
+      pacer.spend(TRANSFER_COST.sync);
+      this.serve(pendingWork.idle.shift()!, peer, pendingWork);
     }
   }
 

@@ -10,10 +10,12 @@ import type { ReplicaStateEntry, ReportRequest } from '../../frames/history.js';
 import type { Peer } from '../../peers/peer.js';
 import { Fifo } from '../../util/fifo.js';
 import type { History } from '../history.js';
+import { TRANSFER_COST } from './transfer-pacer.js';
 
 /** One scan of this node's streams, which sorts their names by leader. */
 interface Scan {
-  readonly names: Fifo<string>;
+  /** The names that are not sorted yet. They are taken from the end. */
+  readonly names: string[];
   readonly byLeader: Map<string, Fifo<string>>;
 }
 
@@ -30,13 +32,15 @@ interface Round {
 
 export class ReportSender {
   private readonly rounds = new Map<Peer, Round>();
+  /** The leaders that have requested a page. */
+  private readonly requesters = new Set<Peer>();
   private readonly pageSize: number;
 
   constructor(
-    private readonly context: CoreContext,
+    context: CoreContext,
     private readonly history: History,
   ) {
-    this.pageSize = Math.ceil(context.tuning.walkChannels / 4);
+    this.pageSize = Math.ceil(context.tuning.walkChannels / 16);
   }
 
   /** The number of streams that remain to be sorted or reported, summed over the leaders. */
@@ -54,8 +58,7 @@ export class ReportSender {
     const { peers, streams } = this.history;
     const leaders = (only === null ? peers.inView : [only]).filter(({ session }) => session !== null);
     if (streams.size <= this.pageSize || !leaders.every((peer) => peer.supports(PAGED_REPORTS))) return false;
-    const scan: Scan = { names: new Fifo(), byLeader: new Map() };
-    for (const name of streams.names()) scan.names.push(name);
+    const scan: Scan = { names: streams.names(), byLeader: new Map() };
     for (const peer of leaders) {
       const names = new Fifo<string>();
       scan.byLeader.set(peer.nodeId, names);
@@ -69,7 +72,10 @@ export class ReportSender {
   onReportRequest(peer: Peer, { channels }: ReportRequest): void {
     const round = this.rounds.get(peer);
     if (round === undefined) return;
-    if (channels.length === 0) return this.sendPage(peer, round);
+    if (channels.length === 0) {
+      this.requesters.add(peer);
+      return this.sendPages();
+    }
     // A request from an earlier view may name channels that the peer does not lead in this one.
     const led = channels.filter((channel) => this.history.replicasOf(channel)[0] === peer.nodeId);
     if (led.length === 0) return;
@@ -78,10 +84,20 @@ export class ReportSender {
     peer.outbox.sendControl({ kind: 'reportProgress', channels: led, more: true });
   }
 
+  /** Sends the requested pages, until the transfer is paused. */
+  sendPages(): void {
+    for (const peer of this.requesters) {
+      if (this.history.pacer.isPaused) return;
+      this.requesters.delete(peer);
+      const round = this.rounds.get(peer);
+      if (round !== undefined) this.sendPage(peer, round);
+    }
+  }
+
   private sendPage(peer: Peer, { scan, names, answered }: Round): void {
-    let left = this.context.tuning.walkChannels;
-    for (; left > 0 && names.length < this.pageSize && scan.names.length > 0; left--) {
-      const name = scan.names.shift()!;
+    let sorted = 0;
+    for (; sorted < 4 * this.pageSize && names.length < this.pageSize && scan.names.length > 0; sorted++) {
+      const name = scan.names.pop()!;
       scan.byLeader.get(this.history.replicasOf(name)[0])?.push(name);
     }
     const page: string[] = [];
@@ -90,6 +106,7 @@ export class ReportSender {
       if (!answered.has(name)) page.push(name);
     }
     this.send(peer, page);
+    this.history.pacer.spend(sorted * TRANSFER_COST.lookup + page.length * TRANSFER_COST.report);
     const more = names.length + scan.names.length > 0;
     if (!more) this.rounds.delete(peer);
     peer.outbox.sendControl({ kind: 'reportProgress', channels: [], more });
@@ -106,9 +123,11 @@ export class ReportSender {
 
   sessionLost(peer: Peer): void {
     this.rounds.delete(peer);
+    this.requesters.delete(peer);
   }
 
   viewChanged(): void {
     this.rounds.clear();
+    this.requesters.clear();
   }
 }

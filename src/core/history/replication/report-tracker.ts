@@ -15,6 +15,8 @@ interface Outstanding {
   readonly requested: Map<string, boolean>;
   /** The requested channels to send at the end of the tick. */
   readonly unsent: string[];
+  /** True if the last page has arrived and the next one has not been requested. */
+  needsPage: boolean;
 }
 
 export class ReportTracker {
@@ -55,11 +57,23 @@ export class ReportTracker {
     if (!more) return this.clear(peer);
     let outstanding = this.outstanding.get(peer);
     if (outstanding === undefined) {
-      outstanding = { requested: new Map(), unsent: [] };
+      outstanding = { requested: new Map(), unsent: [], needsPage: false };
       this.outstanding.set(peer, outstanding);
     }
     for (const channel of channels) if (outstanding.requested.has(channel)) outstanding.requested.set(channel, true);
-    if (channels.length === 0) peer.outbox.sendControl({ kind: 'reportRequest', channels: [] });
+    if (channels.length > 0) return;
+    outstanding.needsPage = true;
+    this.requestPages();
+  }
+
+  /** Requests the next page from each peer whose last page has arrived, unless the transfer is paused. */
+  requestPages(): void {
+    if (this.history.pacer.isPaused) return;
+    for (const [peer, outstanding] of this.outstanding) {
+      if (!outstanding.needsPage) continue;
+      outstanding.needsPage = false;
+      peer.outbox.sendControl({ kind: 'reportRequest', channels: [] });
+    }
   }
 
   /** Called when the peer's reports are complete, when it announces a view and when its session is lost. */

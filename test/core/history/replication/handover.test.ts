@@ -5,7 +5,7 @@ import type { Swarm } from '../../../../src/sim/scenario/swarm.js';
 import { bytes, HistoryStage } from '../../../sim/history-stage.js';
 
 /** Pages of 10 reports and 4 concurrent copies make a few hundred channels behave like a large store. */
-const TUNING = { walkChannels: 40, historyCopies: 4 };
+const TUNING = { walkChannels: 160, historyCopies: 4 };
 const ACTIVE = Array.from({ length: 8 }, (_, i) => `h-active-${i}`);
 const JOINER = 3;
 
@@ -40,6 +40,7 @@ function setup(t: Test, idle: number, overrides: Partial<Swarm> = {}) {
   return {
     stage,
     channels,
+    work,
     /** Each of these returns as soon as the first node has changed its ring. */
     join(): void {
       cluster.start(cluster.addSite(), [stage.site(0)]);
@@ -92,6 +93,48 @@ t.test('Handover: the work before an active channel resumes does not grow with t
   for (const i of [0, 1]) t.ok(many[i] <= few[i] * 1.2 && many[i] < 1200, `${few[i]} and ${many[i]} logs`);
 });
 
+t.test('Handover: idle channels wait for the active ones and are then transferred in small slices', async (t) => {
+  const { stage, join, work, workBeforeResume, settle } = setup(t, 500, { tuning: { walkChannels: 160 } });
+  join();
+  t.ok(workBeforeResume() <= 8 * ACTIVE.length, 'only the active channels are transferred at first');
+  let largestStep = 0;
+  let before = work();
+  stage.until('half of the channels are transferred', () => {
+    largestStep = Math.max(largestStep, work() - before);
+    before = work();
+    return stage.node(JOINER).mesh.historyCounts()!.streams > 250;
+  });
+  t.ok(largestStep <= 30, `${largestStep} logs in one event-loop iteration`);
+  settle();
+});
+
+t.test('Handover: no publish is reported as failed while a node joins and leaves', async (t) => {
+  const { stage, settle } = setup(t, 0);
+  const { cluster, time } = stage.sim;
+  const results: PublishResult[] = [];
+  const ignore = (): void => {};
+  for (const channel of ACTIVE) stage.join(1, stage.client(1), channel);
+  const publishFor = (ms: number): void => {
+    for (let left = ms; left > 0; left--) {
+      time.turn(stage.node(0), () => {
+        for (const channel of ACTIVE) stage.node(0).mesh.publish(channel, bytes('m'), false, (r) => results.push(r));
+      });
+      stage.run(1);
+    }
+  };
+  cluster.start(cluster.addSite(), [stage.site(0)]);
+  publishFor(100);
+  t.ok(stage.node(JOINER).mesh.historyCounts()!.leading > 0);
+  cluster.leave(stage.site(JOINER), ignore, ignore);
+  publishFor(50);
+  settle();
+  t.equal(results.length, 150 * ACTIVE.length);
+  t.strictSame(
+    results.filter(({ fail }) => fail > 0),
+    [],
+  );
+});
+
 t.test('Handover: all logs are reported before the sync barrier if a member does not support paging', async (t) => {
   const { stage, join, leave, workBeforeResume, settle } = setup(t, 300, { olderNodes: ['n2'] });
   const progress = stage.frames('reportProgress');
@@ -114,7 +157,7 @@ t.test('Handover: a lost session during the reports does not stop the transfer',
 });
 
 t.test('Handover: a leaving node extends its step timeout while the transfer makes progress', async (t) => {
-  const { stage, join, settle } = setup(t, 500, { tuning: { ...TUNING, leaveStepMs: 60 } });
+  const { stage, join, settle } = setup(t, 500, { tuning: { ...TUNING, leaveStepMs: 600 } });
   join();
   settle();
   const { mesh } = stage.node(JOINER);
@@ -126,6 +169,6 @@ t.test('Handover: a leaving node extends its step timeout while the transfer mak
     () => {},
   );
   stage.until('the clients are drained', () => drains.length > 0);
-  t.ok(stage.now - began > 2 * 60, `the transfer took ${stage.now - began} ms of virtual time`);
+  t.ok(stage.now - began > 2 * 600, `the transfer took ${stage.now - began} ms of virtual time`);
   t.strictSame(drains, [0]);
 });

@@ -3,6 +3,7 @@ import type { StoredEntry } from '../../../../src/core/frames/history.js';
 import type { Frame } from '../../../../src/core/frames/index.js';
 import type { LeaderState } from '../../../../src/core/history/replication/leader-state.js';
 import { Leadership } from '../../../../src/core/history/replication/leadership.js';
+import { TRANSFER_COST, TransferPacer } from '../../../../src/core/history/replication/transfer-pacer.js';
 import type { Stream } from '../../../../src/core/history/storage/stream.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
 import { epoch, recordingClock, stubHistory, testContext, testStore } from '../fixtures.js';
@@ -10,7 +11,7 @@ import { epoch, recordingClock, stubHistory, testContext, testStore } from '../f
 const entry: StoredEntry = { key: '', by: 1, seq: 1, binary: false, data: new Uint8Array(1), ageMs: 0, headers: '' };
 
 /** Creates a node that leads all streams while `view.mine` is true. Peers `a` and `b` can report logs. */
-function setup(atOnce = 100) {
+function setup(slice = 1_000_000) {
   const counted: string[] = [];
   const meter = {
     count: (name: string, _by?: number, label?: string) => void counted.push(label ?? name),
@@ -35,15 +36,21 @@ function setup(atOnce = 100) {
     sessionLost: ({ nodeId }: Peer) => void calls.push(`lost ${nodeId}`),
     dropReplica: (_stream: Stream, _lead: LeaderState, nodeId: string) => void calls.push(`drop ${nodeId}`),
   };
-  const leadership = new Leadership(
-    testContext({
-      boot: 35,
-      meter,
-      clock: recordingClock((_ms, fn) => later.push(fn)),
-      tuning: { walkChannels: 8 * atOnce },
-    }),
+  const context = testContext({
+    boot: 35,
+    meter,
+    clock: recordingClock((_ms, fn) => later.push(fn)),
+    tuning: { walkChannels: 8 * slice },
+  });
+  const pacer = new TransferPacer(context, () => {
+    leadership.check();
+    leadership.scan();
+  });
+  const leadership: Leadership = new Leadership(
+    context,
     stubHistory({
       streams,
+      pacer,
       replicator,
       leader: {
         commit: () => void calls.push('commit'),
@@ -115,6 +122,7 @@ function setup(atOnce = 100) {
     nodes,
     fetches,
     later,
+    pacer,
     refused,
     calls,
     counted,
@@ -257,7 +265,7 @@ t.test('Leadership: ignores a late report of a prefix, fetches an extension and 
 });
 
 t.test('Leadership: truncates uncommitted entries when it steps down and rechecks streams in batches', async (t) => {
-  const { leadership, streams, view, later, calls, hold, describe } = setup(2);
+  const { leadership, streams, view, later, calls, hold, describe } = setup(2 * TRANSFER_COST.check);
   const stream = hold(5);
   leadership.leaderStateOf(stream);
   streams.store(stream, [entry, entry]);
@@ -301,7 +309,7 @@ t.test('Leadership: resets the history and drops former replicas if policies dif
   Object.assign(view, { digest: 'next', differ: true });
   leadership.leaderStateOf(stream);
   t.equal(describe(), 'leads 6 to 5: z-2@6');
-  t.strictSame([refused, calls], [['refused'], ['drop b', 'commit', 'commit']]);
+  t.strictSame([refused, calls], [['refused'], ['drop b', 'unpark', 'commit', 'commit']]);
 });
 
 t.test('Leadership: creates a new stream only when a request is waiting', async (t) => {
@@ -355,13 +363,30 @@ t.test('Leadership: fetches the next best log if the session is lost during a fe
   t.strictSame(fetches, ['b c', 'a c']);
 });
 
+t.test('Leadership: checks only the active streams when the view of a large store changes', async (t) => {
+  const { leadership, streams, view, later, pacer } = setup(2);
+  for (const name of 'abcdefgh') streams.resetLog(streams.get(name), [epoch('e-1')], 0, 1);
+  for (const name of 'fgh') streams.get(name).waitingForLeader = [];
+  const checked = () => streams.awake().flatMap((one) => (one.checkedViewDigest === 'next' ? one.name : []));
+  const listings = t.capture(streams, 'names', streams.names);
+  view.digest = 'next';
+  pacer.viewChanged(streams.size);
+  leadership.viewChanged();
+  t.strictSame(checked(), ['f', 'g']);
+  later.pop()!();
+  t.strictSame([checked(), listings().length], [['f', 'g', 'h'], 0]);
+  while (later.length > 0) later.shift()!();
+  t.equal(checked().length, 8);
+});
+
 t.test('Leadership: takes over waiting streams in batches', async (t) => {
-  const { leadership, view, fetches, later, a, report } = setup(2);
+  const { leadership, view, fetches, later, pacer, a, report } = setup(2 * TRANSFER_COST.takeover);
   view.synced = false;
   for (const channel of ['v', 'w', 'x', 'y', 'z']) report(a, 4, [epoch('e-1')], 1, channel);
   leadership.check();
   t.strictSame(fetches, []);
   view.synced = true;
+  pacer.viewChanged(0);
   leadership.check();
   for (const count of [2, 4]) {
     t.strictSame([fetches.length, later.length], [count, 1]);
@@ -371,7 +396,7 @@ t.test('Leadership: takes over waiting streams in batches', async (t) => {
 });
 
 t.test('Leadership: runs at most 128 fetches of idle streams, and 1,000 with active streams', async (t) => {
-  const { leadership, streams, view, fetches, a, report, fetchResponse, describe } = setup(2000);
+  const { leadership, streams, view, fetches, a, report, fetchResponse, describe } = setup();
   const next = (): string[] => fetches.splice(0).map((fetch) => fetch.slice(2));
   view.synced = false;
   for (let i = 0; i < 1005; i++) report(a, 4, [epoch('e-1')], 1, `c${i}`);

@@ -50,6 +50,7 @@ function setup(...synced: string[]) {
     testContext({ tuning: { historyCopies: 2 } }),
     stubHistory({
       streams,
+      pacer: { isPaused: false, spend: () => {} },
       reports: {
         isCompleteFrom: () => reports.answered === null,
         requireFrom: (_peer, channel) => {
