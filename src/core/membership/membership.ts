@@ -228,6 +228,7 @@ export class Membership {
    */
   linkLost(nodeId: string, end: LinkEnd): void {
     if (nodeId === this.me.nodeId || !this.table.has(nodeId)) return;
+    this.prober.linkLost(nodeId);
     if (end !== 'refused') return this.prober.probeSoon(nodeId);
     this.suspect(nodeId);
     this.suspects.refused(nodeId);

@@ -51,8 +51,11 @@ const EXPECTED_WITNESSES = 6;
  * a pair. A higher value saves messages in meshes of up to about ten members, but detects failures later.
  */
 const RECENT_CONTACT_INTERVALS = 3;
-/** The number of intervals during which a new member's missing session does not count as a failed probe. */
-const GRACE_INTERVALS = 3;
+/**
+ * The number of intervals during which a new member's missing session does not count as a failed probe, unless a dial to
+ * it has failed. First dials are paced, so they can take a while on a busy node.
+ */
+const GRACE_INTERVALS = 10;
 
 export class Prober {
   /**
@@ -103,6 +106,11 @@ export class Prober {
   /** Repeats an unanswered ping, which may have been lost with the previous link. */
   linkRestored(nodeId: string): void {
     if (this.current?.target === nodeId && !this.current.reached) this.ping(nodeId, this.current.seq);
+  }
+
+  /** Ends the member's grace period after a failed dial or a broken link. */
+  linkLost(nodeId: string): void {
+    this.newcomers.delete(nodeId);
   }
 
   /** Schedules the member to be probed next, out of turn. */

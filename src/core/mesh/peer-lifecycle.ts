@@ -56,13 +56,15 @@ const MAX_ROUND_MS = 1000;
  * is slow to complete its first handshakes, and a second link would be wasted.
  */
 const NEW_MEMBER_DIAL_DELAY = 5;
+/**
+ * A new member whose first dial has not failed is relayed only after this many times `relayAfterMs`. The dial may be
+ * queued or slow because a node is busy, and a relay would add to the load.
+ */
+const UNTRIED_RELAY_DELAY = 3;
 
 export class PeerLifecycle {
   private announcing = false;
   private announcedAt = Number.NEGATIVE_INFINITY;
-  /** The peers that have had a direct session, and the time at which the last one was added. */
-  private readonly reached = new WeakSet<Peer>();
-  private lastReachedAt = Number.NEGATIVE_INFINITY;
 
   constructor(
     private readonly parts: PeerLifecycleDeps,
@@ -169,10 +171,6 @@ export class PeerLifecycle {
     canaries.send(peer);
     turn.checkSoon();
     if (peer.session?.relayedBy) this.logRelayed(peer, peer.session.relayedBy);
-    else if (!this.reached.has(peer)) {
-      this.reached.add(peer);
-      this.lastReachedAt = this.ports.clock.now();
-    }
   }
 
   /**
@@ -252,13 +250,13 @@ export class PeerLifecycle {
       if (session !== null && session.relayedBy !== null) dialer.want(record.address);
     }
     const limit = this.ports.clock.now() - this.limits.relayAfterMs;
+    const untriedLimit = this.ports.clock.now() - UNTRIED_RELAY_DELAY * this.limits.relayAfterMs;
     const relayCandidates = peers.inView.filter((peer) => peer.session !== null && peer.session.relayedBy === null);
     if (relayCandidates.length === 0) return;
     for (const peer of peers.inView) {
       if (peer.session !== null || peer.sessionLostAt > limit || peers.selfId > peer.nodeId) continue;
-      // While other new members are still connecting, this one is probably waiting its turn, and a relay only adds load.
       const isUntried = peer.latestSession === 0 && dialer.failureAt(peer.record.address) === null;
-      if (isUntried && this.lastReachedAt > limit) continue;
+      if (isUntried && peer.sessionLostAt > untriedLimit) continue;
       peers.sessionSought(peer, this.ports.clock.now());
       const third = relayCandidates[Math.floor(this.ports.random.fraction() * relayCandidates.length)];
       sessions.dial(viaAddress(third.nodeId, peer.nodeId));

@@ -124,14 +124,26 @@ t.test(
     late.prober.probeSoon('a');
     late.prober.start();
     t.strictSame(late.run(500), [], 'a new member is not probed during its grace period');
-    late.run(2000);
+    late.run(7000);
     late.prober.probeSoon('a');
-    late.run(1000);
+    t.notOk(late.run(1000).includes('b pingRequest of a'));
+    late.prober.probeSoon('a');
+    late.run(2000);
     late.prober.probeSoon('a');
     t.ok(late.run(1000).includes('b pingRequest of a'), 'the member is probed after its grace period');
     t.equal(linked.size, 2);
   },
 );
+
+t.test("Prober: a failed dial ends a new member's grace period", async (t) => {
+  const { prober, linked, run } = createProber('a', 'b');
+  linked.delete('a');
+  prober.joined('a');
+  prober.linkLost('a');
+  prober.probeSoon('a');
+  prober.start();
+  t.strictSame(run(500), ['b pingRequest of a']);
+});
 
 t.test('Prober: repeats an unanswered ping when the link is restored', async (t) => {
   const { prober, linked, run, ack, said: takeResults } = createProber('a');

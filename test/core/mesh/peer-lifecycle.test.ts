@@ -251,7 +251,7 @@ t.test('PeerLifecycle: the lower node ID relays through a directly connected mem
   t.strictSame(around(1000), ['dials z:1 in 0'], 'a relayed member is not used as a relay');
 });
 
-t.test('PeerLifecycle: does not relay to a new member while other new members are still connecting', async (t) => {
+t.test('PeerLifecycle: waits longer before it relays to a new member whose first dial has not failed', async (t) => {
   const { lifecycle, see, link, run } = setup('a');
   const around = (ms: number): string[] => {
     run(ms);
@@ -264,10 +264,10 @@ t.test('PeerLifecycle: does not relay to a new member while other new members ar
     'first dials z:1 in 0',
     'announced',
   ]);
-  run(400);
   link('b');
-  t.strictSame(around(100), ['dials via/b/z'], 'a member whose dial has failed is not delayed');
-  t.strictSame(around(399), []);
+  t.strictSame(around(500), ['dials via/b/z'], 'a member whose dial has failed is not delayed');
+  link('z');
+  t.strictSame(around(999), []);
   t.strictSame(around(1), ['dials via/b/untried']);
 });
 
