@@ -16,8 +16,11 @@ import type { AppendResult } from '../replication/leader-state.js';
 import { type PendingPublish, PublishQueue } from './publish-queue.js';
 
 const TICK_MS = 25;
-/** Around a view change, a publish may take this many times `publishTimeoutMs`. */
-const TRANSFER_TIMEOUT_FACTOR = 3;
+/**
+ * Around a view change, a publish may take this many times `publishTimeoutMs`. The result must be shorter than the
+ * reservation of an idempotency key.
+ */
+const TRANSFER_TIMEOUT_FACTOR = 4;
 /** The latency histogram samples one in this many publishes. */
 const LATENCY_SAMPLE_INTERVAL = 16;
 

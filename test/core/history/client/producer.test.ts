@@ -167,12 +167,12 @@ t.test('Producer: reports a duplicate on the first attempt and samples the laten
   t.strictSame(timed, [0.01, 0.01]);
 });
 
-t.test('Producer: triples the timeout around a view change', async (t) => {
+t.test('Producer: extends the timeout around a view change', async (t) => {
   const { producer, results, publish, run } = setup();
   publish();
   run(900);
   producer.viewProgressed();
-  run(2075);
+  run(3075);
   t.equal(results.length, 0);
   run(25);
   t.match(results.splice(0), [{ problem: /timed out/ }]);
