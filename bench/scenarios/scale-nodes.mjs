@@ -108,8 +108,6 @@ export const scaleNodes = {
   title: '32 nodes',
   description:
     'The nodes start together in 4 zones, with 3 seeds and the default `lan` profile. The convergence time includes starting the processes, and ends when every node is ready and lists all members. Idle CPU is measured for 4 seconds, starting 2 seconds later. All nodes are then restarted with SIGTERM, one zone of 8 nodes at a time, which is safe because a channel has at most one replica in a zone. Meanwhile, 32 history channels receive a total of 50 HTTP publishes per second, without retries. Each channel has two subscribers, which reconnect to another node and recover from their last position. A ledger compares their messages with the acknowledged publishes.',
-  // One round takes about three minutes on two cores.
-  rounds: 1,
   systems: [LUMESH],
   metrics: {
     convergeSeconds: lower('Cold start until convergence, s'),
