@@ -460,9 +460,9 @@ export class Leadership {
       this.unchecked ??= this.streams.names().reverse();
       const name = this.unchecked.pop();
       if (name === undefined) return;
-      const isUnaffected = this.streams.isPackedUnled(name) && this.history.replicasOf(name)[0] !== this.context.selfId;
-      pacer.spend(isUnaffected ? TRANSFER_COST.lookup : TRANSFER_COST.check);
-      if (!isUnaffected) this.recheck(name);
+      const isUpToDate = this.streams.isPackedUpToDate(name);
+      pacer.spend(isUpToDate ? TRANSFER_COST.lookup : TRANSFER_COST.check);
+      if (!isUpToDate) this.recheck(name);
     }
   }
 

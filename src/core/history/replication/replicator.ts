@@ -190,8 +190,9 @@ export class Replicator {
       inFlight.syncBytes < IDLE_SYNC_BYTES;
     if (!reports.isCompleteFrom(peer)) return;
     while (pendingWork.idle.size > 0 && hasRoom()) {
-      pacer.spend(TRANSFER_COST.sync);
+      const before = peer.outbox.waiting;
       this.serve(pendingWork.idle.shift()!, peer, pendingWork);
+      pacer.spend(peer.outbox.waiting > before ? TRANSFER_COST.sync : TRANSFER_COST.lookup);
     }
   }
 

@@ -15,6 +15,9 @@ const FIRST_PAUSE_MS = 250;
 const SMOOTHING = 1 / 6;
 /** Load alone never makes a pause longer than this, so that an overloaded node still completes the transfer. */
 const MAX_PAUSE_MS = 25;
+/** When the pauses are shorter than this, the slices grow instead, because timers have a resolution of 1 ms. */
+const SHORT_PAUSE_MS = 12;
+const MAX_GROWTH = 3;
 
 export class TransferPacer {
   private readonly slice: number;
@@ -57,7 +60,7 @@ export class TransferPacer {
     const { clock } = this.context;
     const dueAt = clock.now() + this.pauseMs;
     this.cancel = clock.after(this.pauseMs, () => {
-      this.budget += this.slice;
+      this.budget += this.slice * Math.max(1, Math.min(MAX_GROWTH, SHORT_PAUSE_MS / this.pauseMs));
       if (!this.isPaused) this.resume();
       // This is the duration of the slice plus the delay of the timer, which measures the other load.
       const busyMs = Math.min(MAX_PAUSE_MS, Math.max(0, clock.now() - dueAt));

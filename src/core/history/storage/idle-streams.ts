@@ -90,10 +90,17 @@ export class IdleStreamPacker {
     return address;
   }
 
-  /** Returns a packed stream's next sweep time, its entry count and whether it has a leader state. */
-  peek(address: number): { readonly wakeAt: number; readonly entries: number; readonly isLed: boolean } {
+  /** Returns a packed stream's next sweep time, its entry count and its replica set, which is 0 if it is not led. */
+  peek(address: number): { readonly wakeAt: number; readonly entries: number; readonly replicaSet: number } {
     const cursor = this.cursor.to(address);
-    return { wakeAt: cursor.readSigned(), entries: cursor.readNumber(), isLed: cursor.readNumber() !== 0 };
+    return { wakeAt: cursor.readSigned(), entries: cursor.readNumber(), replicaSet: cursor.readNumber() };
+  }
+
+  /** Returns true if another node leads the packed stream, or if it was packed with the current view and sessions. */
+  isUpToDate(name: string, address: number): boolean {
+    const { replicaSet } = this.peek(address);
+    const replicas = this.deps.replicas(name);
+    return replicaSet === 0 ? replicas[0] !== this.deps.selfId : this.current.get(replicas)?.number === replicaSet;
   }
 
   unpack(stream: Stream, address: number): void {

@@ -104,22 +104,18 @@ export class StreamStore {
     return [...this.unpacked];
   }
 
-  /** Returns the address of the stream if it is packed without a leader state. */
-  private unledAddress(name: string): number | undefined {
+  /** Returns true if the stream is packed and the current view requires no change to it. */
+  isPackedUpToDate(name: string): boolean {
     const slot = this.byName.get(name);
-    return typeof slot === 'number' && !this.packer.peek(slot).isLed ? slot : undefined;
-  }
-  /** Returns true if the stream is packed and this node does not lead it. */
-  isPackedUnled(name: string): boolean {
-    return this.unledAddress(name) !== undefined;
+    return typeof slot === 'number' && this.packer.isUpToDate(name, slot);
   }
   /**
    * Returns a copy of the metadata of a packed stream that this node does not lead, or undefined for any other stream.
    * The stream stays packed, so the copy must not be modified.
    */
   peekUnled(name: string): Stream | undefined {
-    const address = this.unledAddress(name);
-    if (address === undefined) return undefined;
+    const address = this.byName.get(name);
+    if (typeof address !== 'number' || this.packer.peek(address).replicaSet !== 0) return undefined;
     const copy = this.blank(name);
     this.packer.read(copy, address);
     return copy;

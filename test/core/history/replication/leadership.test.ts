@@ -281,9 +281,7 @@ t.test('Leadership: truncates uncommitted entries when it steps down and recheck
   const seen = (): number => streams.awake().filter((one) => one.checkedViewDigest === 'next').length;
   t.strictSame([seen(), later.length], [2, 1]);
   later.shift()!();
-  t.strictSame([seen(), later.length], [4, 1]);
-  later.shift()!();
-  t.equal(later.length, 0);
+  t.strictSame([seen(), later.length], [4, 0]);
 });
 
 t.test('Leadership: resets the history when a policy mismatch starts and when it ends', async (t) => {
@@ -382,17 +380,19 @@ t.test('Leadership: checks only the active streams when the view of a large stor
 t.test('Leadership: takes over waiting streams in batches', async (t) => {
   const { leadership, view, fetches, later, pacer, a, report } = setup(2 * TRANSFER_COST.takeover);
   view.synced = false;
-  for (const channel of ['v', 'w', 'x', 'y', 'z']) report(a, 4, [epoch('e-1')], 1, channel);
+  for (const channel of 'rstuvwxyz') report(a, 4, [epoch('e-1')], 1, channel);
   leadership.check();
   t.strictSame(fetches, []);
   view.synced = true;
+  // Discard the pause that the reports caused.
+  later.length = 0;
   pacer.viewChanged(0);
   leadership.check();
-  for (const count of [2, 4]) {
+  for (const count of [2, 8]) {
     t.strictSame([fetches.length, later.length], [count, 1]);
     later.shift()!();
   }
-  t.strictSame([fetches.length, later.length], [5, 0]);
+  t.strictSame([fetches.length, later.length], [9, 0]);
 });
 
 t.test('Leadership: runs at most 128 fetches of idle streams, and 1,000 with active streams', async (t) => {

@@ -46,12 +46,24 @@ t.test('TransferPacer: shortens the pauses gradually, and lengthens them up to a
   t.strictSame([pauses(8).at(-1), pauses(5000).at(-1), pauses(0).at(-1)], [8, 25, 0]);
 });
 
+t.test('TransferPacer: enlarges the slices only while the pauses are short', async (t) => {
+  const { pacer, work, endPause } = setup();
+  pacer.viewChanged(1000);
+  const sliceAt = (lateMs: number): number => {
+    for (let i = 0; i < 99; i++) endPause(lateMs);
+    const before = work.steps;
+    endPause(lateMs);
+    return work.steps - before;
+  };
+  t.strictSame([0, 20].map(sliceAt), [30, 10]);
+});
+
 t.test('TransferPacer: charges a large step to the following slices', async (t) => {
   const { pacer, work, endPause } = setup();
-  pacer.spend(35);
+  pacer.spend(95);
   const steps = [1, 2, 3, 4].map(() => {
     endPause();
     return work.steps;
   });
-  t.strictSame(steps, [0, 0, 5, 15]);
+  t.strictSame(steps, [0, 0, 5, 35]);
 });

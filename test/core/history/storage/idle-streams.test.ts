@@ -182,3 +182,18 @@ t.test('IdleStreamPacker: compresses only a few dozen small logs in one sweep st
   const compressed = names.filter((name) => streams.find(name)!.log.isCompressed).length;
   t.ok(compressed > 0 && compressed < 40, `${compressed} logs`);
 });
+
+t.test('IdleStreamPacker: tells without unpacking whether a stream needs a leadership check', async (t) => {
+  const { streams, write, endTurn } = world();
+  write('other', ['one']);
+  const stream = write('mine', ['one']);
+  stream.checkedViewDigest = 'first';
+  stream.leaderState = new LeaderState('e1-é', 1);
+  stream.leaderState.ready = true;
+  const upToDate = (): boolean[] => ['other', 'mine'].map((name) => streams.isPackedUpToDate(name));
+  t.strictSame(upToDate(), [false, false]);
+  endTurn();
+  t.strictSame(upToDate(), [true, true]);
+  streams.packer.invalidateReplicaSets();
+  t.strictSame([upToDate(), streams.awake()], [[true, false], []]);
+});
