@@ -24,7 +24,7 @@ const V8_FLAGS = [
 
 /**
  * Packages that most tests load and that consist of many files. Each is bundled into `build/node_modules`, because
- * loading one file is several times faster. Child processes run `dist/`, which uses the installed packages.
+ * loading one file is several times faster.
  */
 const BUNDLED = {
   // tap omits its own frames from stack traces by package name.
@@ -47,28 +47,44 @@ exec '${process.execPath}' ${flags.join(' ')} "$@"
   writeFileSync(join(OUTPUT, 'node'), script, { mode: 0o755 });
 }
 
-/** An esbuild plugin for modules that locate other files relative to their own URL. */
-const keepModuleUrls = {
-  name: 'keep-module-urls',
+/** An esbuild plugin for packages that locate other files relative to their own path. */
+const keepModulePaths = {
+  name: 'keep-module-paths',
   setup(bundler) {
-    bundler.onLoad({ filter: /@tapjs.*\.m?js$/ }, ({ path }) => ({
-      contents: readFileSync(path, 'utf8').replaceAll('import.meta.url', JSON.stringify(pathToFileURL(path).href)),
+    bundler.onLoad({ filter: /node_modules.(@tapjs|@grpc|grpc-).*\.m?js$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8')
+        .replaceAll('import.meta.url', JSON.stringify(pathToFileURL(path).href))
+        .replaceAll('__dirname', JSON.stringify(dirname(path))),
     }));
   },
 };
 
-async function bundle(name, contents) {
-  const folder = join(OUTPUT, 'node_modules', name);
-  await build({
-    stdin: { contents, resolveDir: '.' },
-    outfile: join(folder, 'index.js'),
-    bundle: true,
-    platform: 'node',
-    format: 'esm',
-    banner: { js: "const require = process.getBuiltinModule('node:module').createRequire(import.meta.url);" },
-    plugins: [keepModuleUrls],
-    logLevel: 'error',
+const BUNDLE_OPTIONS = {
+  bundle: true,
+  platform: 'node',
+  target: 'node20',
+  format: 'esm',
+  banner: { js: "const require = process.getBuiltinModule('node:module').createRequire(import.meta.url);" },
+  plugins: [keepModulePaths],
+  logLevel: 'error',
+};
+
+/** Builds `MAIN` of program.ts. It differs from dist/main.js only in that it includes its dependencies. */
+function bundleProgram() {
+  return build({
+    ...BUNDLE_OPTIONS,
+    entryPoints: ['src/main.ts'],
+    outdir: OUTPUT,
+    splitting: true,
+    chunkNames: 'parts/[name]-[hash]',
+    // These packages load a binary from their own folder.
+    external: ['classic-level', 'wasmoon'],
   });
+}
+
+async function bundlePackage(name, contents) {
+  const folder = join(OUTPUT, 'node_modules', name);
+  await build({ ...BUNDLE_OPTIONS, stdin: { contents, resolveDir: '.' }, outfile: join(folder, 'index.js') });
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ name, type: 'module', exports: './index.js' }));
 }
 
@@ -98,7 +114,8 @@ if (process.argv[1] === import.meta.filename) {
   );
   await Promise.all([
     ...paths.filter((path) => path.endsWith('.ts')).map((path) => compile(path)),
-    ...Object.entries(BUNDLED).map(([name, contents]) => bundle(name, contents)),
+    ...Object.entries(BUNDLED).map(([name, contents]) => bundlePackage(name, contents)),
+    bundleProgram(),
   ]);
   writeNodeScript();
 }

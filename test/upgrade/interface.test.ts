@@ -10,7 +10,7 @@ import type * as Program from '../../src/cli/program.js';
 import { loadConfig } from '../../src/config/load.js';
 import type * as Library from '../../src/index.js';
 import { Cluster } from '../processes/cluster.js';
-import { MAIN, NODE } from '../program.js';
+import { NODE, RELEASED_MAIN } from '../program.js';
 import { baselineMissing, buildBaseline, CHECKOUT, luaReferenceOf, RELEASES, type Release } from './baseline.js';
 
 interface Baseline {
@@ -77,7 +77,10 @@ testReleases('settings', async (t, { main }) => {
   t.notOk(isSetting('cluster.noSuchSetting'));
   assertKept(t, settings, settings.filter(isSetting), 'cluster.seeds');
   const folder = t.testdir({ 'lumesh.yaml': await run(t, main, 'config', 'print') });
-  await t.resolves(run(t, MAIN, 'config', 'check', join(folder, 'lumesh.yaml')), 'its printed file is accepted');
+  await t.resolves(
+    run(t, RELEASED_MAIN, 'config', 'check', join(folder, 'lumesh.yaml')),
+    'its printed file is accepted',
+  );
 });
 
 testReleases('environment variables', async (t, { main, root }) => {
@@ -112,13 +115,13 @@ async function commandLine(t: Test, main: string, command: readonly string[] = [
 
 /** Detects a flag that the help no longer lists. The parser reports the first unknown option and does not run the command. */
 function isHiddenFlag(entry: string): boolean {
-  const args = [MAIN, ...entry.split(' '), '1', '--no-such-flag'];
+  const args = [RELEASED_MAIN, ...entry.split(' '), '1', '--no-such-flag'];
   const { stderr } = spawnSync(NODE, args, { encoding: 'utf8', env: {} });
   return /(^| )-/.test(entry) && stderr.includes("unknown option '--no-such-flag'");
 }
 
 testReleases('commands and flags', async (t, { release, main }) => {
-  const [before, listed] = [await commandLine(t, main), await commandLine(t, MAIN)];
+  const [before, listed] = [await commandLine(t, main), await commandLine(t, RELEASED_MAIN)];
   if (release === RELEASES[0]) t.notOk(isHiddenFlag('top --never-existed'));
   const accepted = before.filter((entry) => listed.includes(entry) || isHiddenFlag(entry));
   assertKept(t, before, accepted, 'config print --set');
@@ -175,7 +178,10 @@ async function inspectNode(t: Test, program: string, script: string) {
 
 testReleases('routes, metrics and Lua names', async (t, baseline) => {
   const script = join(t.testdir({ 'probe.lua': luaProbe(baseline) }), 'probe.lua');
-  const [before, now] = await Promise.all([inspectNode(t, baseline.main, script), inspectNode(t, MAIN, script)]);
+  const [before, now] = await Promise.all([
+    inspectNode(t, baseline.main, script),
+    inspectNode(t, RELEASED_MAIN, script),
+  ]);
   assertKept(t, before.routes, now.routes, 'post /v1/mesh/publish');
   assertKept(t, before.metrics, now.metrics, 'lumesh_publishes_total counter');
   assertKept(t, before.lua, now.lua, 'conn:subscribe');
