@@ -22,7 +22,7 @@ interface Stream {
 }
 
 export class DurableLedger {
-  /** What a read of each channel must return. */
+  /** The expected history of each channel. */
   private readonly streams = new Map<string, Stream>();
   private published = 0;
   private requests = 0;
