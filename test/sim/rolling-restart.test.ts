@@ -23,7 +23,7 @@ function channelWhere(stage: Stage, matches: (replicas: readonly string[]) => bo
   return names.find((name) => matches(stage.node(0).mesh.explainHistory(name)!.keepers))!;
 }
 
-t.test('Slow relay: a repeated attempt does not reset history as if the settings differed', async (t) => {
+t.test('Slow relay: a handshake that outlasts relayAfterMs is not repeated along the same path', async (t) => {
   const stage = new HistoryStage({ nodes: 3, tuning: { profile: 'wan', relayAfterMs: 500 } }).ready();
   const channel = channelWhere(stage, ([leader]) => leader === 'n3');
   stage.publishTexts(2, channel, 'kept');
