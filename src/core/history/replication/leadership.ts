@@ -96,7 +96,7 @@ export class Leadership {
   private refreshLeadership(stream: Stream): void {
     stream.checkedViewDigest = this.history.peers.digest;
     this.fetches.delete(stream);
-    if (!this.isAssigned(stream)) return this.close(stream);
+    if (!this.isAssigned(stream)) return this.resign(stream);
     const { leaderState } = stream;
     if (leaderState === null) {
       this.waiting.add(stream);
@@ -322,8 +322,17 @@ export class Leadership {
 
   // ── stepping down ──
 
-  /** Stops leading the stream or waiting to lead it, and retries the parked requests. */
+  /**
+   * Gives up the stream outside a leadership check. The last check becomes invalid, because its view can return: a
+   * joining member and a leaving one result in the same digest.
+   */
   close(stream: Stream): void {
+    stream.checkedViewDigest = '';
+    this.resign(stream);
+  }
+
+  /** Stops leading the stream or waiting to lead it, and retries the parked requests. */
+  private resign(stream: Stream): void {
     this.stopWaiting(stream);
     this.fetches.delete(stream);
     if (stream.leaderState !== null) this.stepDown(stream, stream.leaderState);

@@ -377,6 +377,17 @@ t.test('Leadership: checks only the active streams when the view of a large stor
   t.equal(checked().length, 8);
 });
 
+t.test('Leadership: takes a stream back if the view returns to an earlier digest before the scan', async (t) => {
+  const { leadership, view, hold } = setup();
+  const stream = hold(5);
+  t.ok(leadership.leaderStateOf(stream));
+  // A node joins and requests the report, which closes the stream. Then it leaves again.
+  Object.assign(view, { digest: 'joined', mine: false });
+  leadership.close(stream);
+  Object.assign(view, { digest: 'd', mine: true });
+  t.ok(leadership.leaderStateOf(stream));
+});
+
 t.test('Leadership: takes over waiting streams in batches', async (t) => {
   const { leadership, view, fetches, later, pacer, a, report } = setup(2 * TRANSFER_COST.takeover);
   view.synced = false;
