@@ -513,10 +513,14 @@ export class History implements ReplicationGroup {
     const durable = this.isDurable(channel) ? this.durable : null;
     const stream = (durable ?? this).streams.find(channel);
     const stored = stream !== undefined && stream.epochHistory.length > 0 ? stream : null;
+    const keepers = (durable ?? this).replicasOf(channel);
+    // A former leader keeps its state until the stream is accessed or the background scan reaches it.
+    const isReplaced =
+      durable === null && stored?.checkedViewDigest !== this.peers.digest && keepers[0] !== this.context.selfId;
     return {
       channel,
-      keepers: (durable ?? this).replicasOf(channel),
-      leads: stored?.leaderState?.ready ?? false,
+      keepers,
+      leads: !isReplaced && (stored?.leaderState?.ready ?? false),
       position: stored && positionAt(stored.epochHistory, stored.leaderState?.committed ?? stored.lastOffset),
       entries: stored?.log.length ?? 0,
       bytes: stored?.log.size ?? 0,
