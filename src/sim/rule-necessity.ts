@@ -59,7 +59,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'hold-while-reading': 1,
   'presence-roll': 17,
   'presence-of-the-dead': 1,
-  'list-after-keepers': 18,
+  'list-after-keepers': 93,
   'told-to-keepers': 10,
   'presence-before-confirmation': 4,
   'presence-corrections': 80,

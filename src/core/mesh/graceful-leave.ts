@@ -100,7 +100,8 @@ export class GracefulLeave {
     const mayExtend = (): boolean => {
       const before = untransferred;
       untransferred = history.untransferred;
-      return --stepsLeft > 0 && untransferred < before;
+      // The measure also grows once, when the reports start. That can happen after this step has begun.
+      return --stepsLeft > 0 && untransferred !== before;
     };
     this.wait(
       'history to be transferred to other nodes',

@@ -9,12 +9,16 @@ import type { CoreContext } from '../../context.js';
 /** The relative CPU cost of each step in the transfer of one stream. */
 export const TRANSFER_COST = { lookup: 1, check: 4, report: 4, sync: 8, takeover: 12 } as const;
 
-/** The first pause after a view change, during which the active streams are transferred. */
-const FIRST_PAUSE_MS = 250;
+/**
+ * The active streams are transferred during the first pause after a view change. It lasts this long for each `slice`
+ * streams in the store, up to the limit, so that a small store is not delayed.
+ */
+const FIRST_PAUSE_MS_PER_SLICE = 10;
+const MAX_FIRST_PAUSE_MS = 450;
 /** Each pause moves by this fraction toward the length that the load requires, so the transfer speeds up gradually. */
 const SMOOTHING = 1 / 6;
 /** Load alone never makes a pause longer than this, so that an overloaded node still completes the transfer. */
-const MAX_PAUSE_MS = 25;
+const MAX_PAUSE_MS = 50;
 /** When the pauses are shorter than this, the slices grow instead, because timers have a resolution of 1 ms. */
 const SHORT_PAUSE_MS = 12;
 const MAX_GROWTH = 3;
@@ -52,7 +56,7 @@ export class TransferPacer {
     this.cancel = null;
     const isLarge = streams > this.slice;
     this.budget = isLarge ? 0 : this.slice;
-    this.pauseMs = isLarge ? FIRST_PAUSE_MS : 0;
+    this.pauseMs = isLarge ? Math.min(MAX_FIRST_PAUSE_MS, (FIRST_PAUSE_MS_PER_SLICE * streams) / this.slice) : 0;
     if (isLarge) this.pause();
   }
 

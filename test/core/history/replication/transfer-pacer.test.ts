@@ -30,7 +30,7 @@ function setup() {
 t.test('TransferPacer: pauses after a view change only if the store is large', async (t) => {
   const { pacer, work, endPause } = setup();
   pacer.viewChanged(11);
-  t.strictSame([pacer.isPaused, endPause(), work.steps], [true, 250, 10]);
+  t.strictSame([pacer.isPaused, work.steps, endPause()], [true, 0, 11]);
   pacer.viewChanged(10);
   t.notOk(pacer.isPaused);
   pacer.spend(10);
@@ -42,8 +42,8 @@ t.test('TransferPacer: shortens the pauses gradually, and lengthens them up to a
   const pauses = (lateMs: number): number[] => Array.from({ length: 60 }, () => endPause(lateMs));
   pacer.viewChanged(1000);
   const idle = pauses(0);
-  t.strictSame([...idle.slice(0, 3), idle.at(-1)], [250, 208, 174, 0]);
-  t.strictSame([pauses(8).at(-1), pauses(5000).at(-1), pauses(0).at(-1)], [8, 25, 0]);
+  t.strictSame([...idle.slice(0, 3), idle.at(-1)], [450, 375, 313, 0]);
+  t.strictSame([pauses(8).at(-1), pauses(5000).at(-1), pauses(0).at(-1)], [8, 50, 0]);
 });
 
 t.test('TransferPacer: enlarges the slices only while the pauses are short', async (t) => {
