@@ -298,7 +298,8 @@ export class Simulation {
     if (this.presenceChecker === null) return;
     this.presenceChecker.queryAll();
     if (!this.runUntil(this.time.now + FINAL_PUBLISH_MS)) return;
-    this.presenceChecker.checkFinal((from) => this.views.wasSplit(from, this.oracle.moment()));
+    const { views, oracle } = this;
+    this.presenceChecker.checkFinal((from) => views.wasSplit(from, oracle.moment()) || views.hadSeparateClusters(from));
   }
 
   /** Publishes from each node to each channel with history, then runs the final history checks. */

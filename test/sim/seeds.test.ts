@@ -89,6 +89,12 @@ const REGRESSIONS: readonly (readonly [title: string, seed: number, choice?: Swa
   ['Presence: a subscriber learns that a replayed member has left', 720077, ALL_FEATURES],
   ['History: a position issued before the two sides of a partition reconnect may be rejected', 720082, ALL_FEATURES],
   ['History: a replaced leader is not reported as the leader before the scan reaches its stream', 900089, ALL_FEATURES],
+  ['Presence: clusters that started separately do not list each other’s members', 903697, ALL_FEATURES],
+  [
+    'History: a position that was assigned during a partition and delivered afterwards may be rejected',
+    904315,
+    ALL_FEATURES,
+  ],
 ];
 
 for (const [title, seed, choice = {}] of REGRESSIONS) {

@@ -119,7 +119,9 @@ export class HistoryChecker {
   checkRejectedPositions(views: Pick<ViewHistory, 'hadUnmergedLogs' | 'hadSeparateClusters'>): void {
     if (this.mayEvict) return;
     for (const { client, channel, position, since, at } of this.load.model.rejectedPositions) {
-      if (views.hadUnmergedLogs(since, at) || views.hadSeparateClusters(since)) continue;
+      // A position that was assigned during a partition can reach the client after the partition has healed.
+      const from = Math.min(since, this.load.model.requestedAt(channel, position) ?? since);
+      if (views.hadUnmergedLogs(from, at) || views.hadSeparateClusters(from)) continue;
       if (this.lost.some((one) => one.channel === channel && one.at >= since && one.at <= at)) continue;
       const text = `position ${position.epoch}:${position.offset} of ${client} was rejected as unknown, but the history was never lost`;
       this.oracle.reportViolation('stored positions are recoverable', text, channel);

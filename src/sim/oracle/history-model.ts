@@ -211,6 +211,13 @@ export class HistoryModel {
     }
   }
 
+  /** Returns the moment at which the accepted publish at this position was requested. */
+  requestedAt(channel: string, { epoch, offset }: Position): Moment | undefined {
+    return this.accepted.find(
+      (one) => one.channel === channel && one.position.epoch === epoch && one.position.offset === offset,
+    )?.requestedAt;
+  }
+
   private recordRejection({ name, channel, since }: ReconnectingClient, node: SimNode, position: Position): void {
     this.observeView(node);
     this.rejectedPositions.push({ client: name, channel, position, since: since ?? 0, at: this.oracle.moment() });
