@@ -151,7 +151,13 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
     readonly peer: Endpoint,
     private readonly deps: HttpConnectionDeps,
   ) {
-    super({ read: () => {}, write: (_chunk, _encoding, done) => done() });
+    // If queued responses reach the high-water mark, `node:http` pauses the stream and throws on further input. This class
+    // applies its own limit instead (canRead).
+    super({
+      writableHighWaterMark: Number.MAX_SAFE_INTEGER,
+      read: () => {},
+      write: (_chunk, _encoding, done) => done(),
+    });
     this.deadline = deps.now() + deps.limits.keepAliveMs;
     deps.server.emit('connection', this);
     socket.on('data', this.onData).on('end', this.onEnd).on('drain', this.schedule).on('close', this.onClose);

@@ -49,6 +49,20 @@ t.test('HTTP server: runs and answers pipelined requests one at a time, in order
   );
 });
 
+t.test('HTTP server: answers pipelined requests whose responses exceed the high-water mark of a stream', async (t) => {
+  // The clock stands still, so one time slice handles all requests before any response is flushed.
+  const { api } = await live(t, { now: () => 0 });
+  const client = await RawHttp.open(api.httpPort);
+  t.teardown(() => client.close());
+  const COUNT = 1000;
+  for (const one of [request('GET /healthz'), publish('x'), request('OPTIONS /v1/publish')]) {
+    client.write(one.repeat(COUNT));
+    let succeeded = 0;
+    for (let i = 0; i < COUNT; i++) if ((await client.answer()).status < 300) succeeded++;
+    t.equal(succeeded, COUNT, one.split('\r\n')[0]);
+  }
+});
+
 t.test('HTTP server: runs all received requests if the client disconnects without reading', async (t) => {
   const { api, mesh } = await live(t);
   const COUNT = 500;
