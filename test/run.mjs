@@ -12,6 +12,9 @@ const FILE_TIMEOUT_MS = 600_000;
 /** These folders have only short tests. They run last, so that no core is idle while a long test finishes. */
 const LAST = /^test\/(core|wire|config)\//;
 
+/** These tests add a network interface, which makes Chromium abort its requests, so they run after the browser tests. */
+const CHANGES_NETWORK = /(kubernetes|seed-resolution)\.test\.ts$/;
+
 function testsIn(path) {
   if (path.endsWith('.ts')) return [path];
   const names = readdirSync(path, { recursive: true }).filter((name) => name.endsWith('.test.ts'));
@@ -19,7 +22,7 @@ function testsIn(path) {
 }
 
 const files = (process.argv.length > 2 ? process.argv.slice(2) : ['test']).flatMap(testsIn);
-files.sort((a, b) => LAST.test(a) - LAST.test(b));
+files.sort((a, b) => LAST.test(a) - LAST.test(b) || CHANGES_NETWORK.test(a) - CHANGES_NETWORK.test(b));
 
 t.setTimeout(0);
 t.jobs = 4;

@@ -116,7 +116,9 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     const host = await startNode('ip-10-0-112-34.eu-central-1.compute.internal:6788', {
       cluster: { seeds: [node.addresses.peers] },
     });
+    t.teardown(() => host.close());
     const client = await Client.open(node.addresses.clients[0]);
+    t.teardown(() => client.close());
     client.send({ user: 'zoe', channels: ['user:zoe'], push: { a: 1 }, fail: 'out of tea' });
     await client.text();
     const shown: Record<string, string> = {
@@ -155,8 +157,6 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
       }
       t.strictSame(complaints, []);
     }
-    client.close();
-    await host.close();
   });
 
   t.test('Channels page: searches and paginates 10,000 channels and shows the details of one', async (t) => {
