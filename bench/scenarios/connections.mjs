@@ -48,7 +48,7 @@ export const CONNECTIONS = {
     description:
       '100 connections on two nodes each send 1,000 subscribe messages without waiting, with one channel per message. Node 1 then publishes to random channels.',
     caveat:
-      'lumesh and Centrifugo acknowledge every subscribe. NATS does not, so its clients end with one ping. NATS does not respond to publishes.',
+      'lumesh and Centrifugo acknowledge every subscribe. NATS does not, so its clients send one ping after their last subscribe. NATS does not respond to publishes.',
     systems: [LUMESH, NATS, CENTRIFUGO, BARE_CLUSTER],
     metrics: {
       'us CPU/subscribe': lower('CPU µs per subscribe', {

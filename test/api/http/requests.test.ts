@@ -50,7 +50,7 @@ t.test('HTTP server: runs and answers pipelined requests one at a time, in order
 });
 
 t.test('HTTP server: answers pipelined requests whose responses exceed the high-water mark of a stream', async (t) => {
-  // The clock stands still, so one time slice handles all requests before any response is flushed.
+  // The clock does not advance, so one time slice handles all requests before any response is flushed.
   const { api } = await live(t, { now: () => 0 });
   const client = await RawHttp.open(api.httpPort);
   t.teardown(() => client.close());
