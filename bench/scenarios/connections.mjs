@@ -46,7 +46,7 @@ export const CONNECTIONS = {
   subscribes: {
     title: '100,000 subscriptions',
     description:
-      '100 connections on two nodes each send 1,000 subscribe messages without waiting, with one channel per message. Node 1 then publishes to random channels.',
+      '100 connections on two nodes each send 1,000 subscribe messages without waiting, with one channel per message. Node 1 then publishes to random channels. lumesh runs its default Lua script for each subscribe, and the nodes are newly started, so the cost of a subscribe includes JIT compilation.',
     caveat:
       'lumesh and Centrifugo acknowledge every subscribe. NATS does not, so its clients send one ping after their last subscribe. NATS does not respond to publishes.',
     systems: [LUMESH, NATS, CENTRIFUGO, BARE_CLUSTER],
