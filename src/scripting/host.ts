@@ -46,7 +46,7 @@ export interface ScriptHost
   unsubscribeAll(connection: ScriptConnection, kind: 'channel' | 'pattern'): void;
   /**
    * Publishes a message and takes ownership of `data`. Pass null for `done` if the delivery counts are not needed.
-   * Returns an error message, or null if the publish was accepted.
+   * Returns the refusal, or null if the publish was accepted.
    */
   publish(
     channel: string,

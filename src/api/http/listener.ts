@@ -1,8 +1,7 @@
 /** Listens on the API port, with or without TLS, and runs the timeout checks of all its connections. */
 import { createServer, type Server, Socket } from 'node:net';
-import { MeshError } from '../../errors.js';
 import type { Endpoint } from '../../net/address.js';
-import { KEEP_ALIVE_MS, openServer } from '../../net/listen.js';
+import { KEEP_ALIVE_MS, openServer, settingError } from '../../net/listen.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import { withTimeout } from '../../runtime/with-timeout.js';
 import type { ClientAddressResolver } from '../auth/client-address.js';
@@ -71,7 +70,7 @@ export class HttpListener {
     try {
       this.port = await openServer(this.server, bind, port);
     } catch (error) {
-      throw new MeshError('invalid_argument', `api.port: ${(error as Error).message}`);
+      throw settingError('api.port', error as Error);
     }
   }
 

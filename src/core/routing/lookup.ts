@@ -83,7 +83,7 @@ export class Lookups {
   }
 
   /**
-   * Sends the publish using the channel's lease, or queues it for a lookup. Returns an error message if the queue is
+   * Sends the publish using the channel's lease, or queues it for a lookup. Returns a refusal if the queue is
    * full.
    */
   publish(channel: ChannelState, queued: Queued): PublishRefusal | null {

@@ -49,7 +49,7 @@ export class Router implements Forwarding {
   // ── Publish ──
 
   /**
-   * Returns an error message if the publish is rejected, and null otherwise. `done` receives the counts once, possibly
+   * Returns the refusal if the publish is rejected, and null otherwise. `done` receives the counts once, possibly
    * synchronously. `steps` receives a trace.
    */
   publish(

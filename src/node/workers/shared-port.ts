@@ -6,8 +6,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { createServer, type Socket } from 'node:net';
 import { API_CONNECTION } from '../../api/http/listener.js';
-import { MeshError } from '../../errors.js';
-import { openServer } from '../../net/listen.js';
+import { openServer, settingError } from '../../net/listen.js';
 
 export interface SharedPort {
   readonly port: number;
@@ -44,6 +43,6 @@ export async function openSharedPort(bind: string, port: number, next: () => Chi
   try {
     return { port: await openServer(server, bind, port), close: () => void server.close() };
   } catch (error) {
-    throw new MeshError('invalid_argument', `api.port: ${(error as Error).message}`);
+    throw settingError('api.port', error as Error);
   }
 }

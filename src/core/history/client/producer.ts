@@ -58,7 +58,7 @@ export class Producer {
   ) {}
 
   /**
-   * Returns an error message if the publish is refused. Otherwise returns null and calls `done` once, possibly before
+   * Returns the refusal if the publish is rejected. Otherwise returns null and calls `done` once, possibly before
    * returning.
    */
   publish(
