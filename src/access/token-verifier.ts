@@ -88,7 +88,14 @@ export class TokenVerifier {
 
   private async verify(token: string, keys: readonly Key[]): Promise<VerifiedToken | Rejected> {
     const payload = await this.verifySignature(token, keys);
-    if (payload instanceof Rejected) return payload;
+    if (!(payload instanceof Rejected)) return this.readClaims(payload);
+    if (payload.reason !== 'expired') return payload;
+    // An expired token has a valid signature, so the rejection can name its user.
+    const expired = this.readClaims(Buffer.from(token.split('.')[1], 'base64url'));
+    return new Rejected(payload.error, payload.reason, expired.user);
+  }
+
+  private readClaims(payload: Buffer): VerifiedToken | Rejected {
     try {
       const claims = parseBigIntJson(payload.toString()) as VerifiedToken['claims'];
       const user = userId(Object.hasOwn(claims, this.userClaim) ? claims[this.userClaim] : null);
@@ -112,7 +119,7 @@ export class TokenVerifier {
     let rejected: Rejected | undefined;
     for (const key of published === undefined ? fitting : [published]) {
       const result = await verifyWith(token, key, this.checks);
-      if (!(result instanceof Rejected) || result.why !== 'wrong') return result;
+      if (!(result instanceof Rejected) || result.reason !== 'invalid') return result;
       rejected ??= result;
     }
     return rejected ?? new Rejected(`no key is configured for ${algorithm.slice(0, 20)}`);

@@ -5,14 +5,6 @@ import type { Rejected } from './verification-key.js';
 const LOG_INTERVAL_MS = 10_000;
 const MAX_REASON_LENGTH = 200;
 
-const LABELS: Readonly<Record<Rejected['why'], string>> = {
-  wrong: 'invalid',
-  expired: 'expired',
-  foreign: 'mismatch',
-  unavailable: 'keys_unavailable',
-  missing: 'missing',
-};
-
 export class RejectionLog {
   /** Each rejection reason is rate-limited separately, so that routine expired tokens cannot hide a wrong signature. */
   private readonly recent = new Map<string, { loggedAt: number; suppressed: number }>();
@@ -22,17 +14,18 @@ export class RejectionLog {
     private readonly meter: Meter,
   ) {}
 
-  record({ why, error }: Rejected, remoteAddress: string | undefined): void {
-    this.meter.count('tokens_rejected_total', 1, LABELS[why]);
+  record({ reason, error, user }: Rejected, remoteAddress: string | undefined): void {
+    this.meter.count('tokens_rejected_total', 1, reason);
     const now = performance.now();
-    const last = this.recent.get(why);
+    const last = this.recent.get(reason);
     if (last !== undefined && now - last.loggedAt < LOG_INTERVAL_MS) {
       last.suppressed++;
       return;
     }
-    this.recent.set(why, { loggedAt: now, suppressed: 0 });
-    this.log[why === 'expired' || why === 'missing' ? 'info' : 'warn']('client token rejected', {
+    this.recent.set(reason, { loggedAt: now, suppressed: 0 });
+    this.log[reason === 'expired' || reason === 'missing' ? 'info' : 'warn']('client token rejected', {
       reason: error.slice(0, MAX_REASON_LENGTH),
+      user,
       remoteAddress,
       suppressed: last?.suppressed ?? 0,
     });

@@ -18,17 +18,26 @@ export interface FoundKeys {
   readonly algorithms: readonly string[];
 }
 
-/** The reason that a key or token was rejected. */
+/**
+ * Why a token was rejected. These values label `tokens_rejected_total`, so they must not change.
+ * - `missing`: the client sent no token.
+ * - `invalid`: the token is malformed, or its signature, issuer or audience is wrong.
+ * - `expired`: the signature is valid, but the current time is outside `nbf` and `exp`.
+ * - `mismatch`: the token is valid, but for another user, client or channel.
+ * - `revoked`: the token is valid, but its user's tokens were revoked after it was issued.
+ * - `keys_unavailable`: the keys could not be fetched, so the token was not checked.
+ */
+export type RejectionReason = 'missing' | 'invalid' | 'expired' | 'mismatch' | 'revoked' | 'keys_unavailable';
+
+/** A rejected key or token. */
 export class Rejected {
   static readonly MISSING = new Rejected('a token is needed: ?token=… or Authorization: Bearer …', 'missing');
 
   constructor(
     readonly error: string,
-    /**
-     * `expired`: the signature is valid, but the current time is outside `nbf` and `exp`. `foreign`: the token is valid, but for
-     * another user, client or channel. `unavailable`: the keys could not be fetched. `missing`: the client sent no token.
-     */
-    readonly why: 'wrong' | 'expired' | 'foreign' | 'unavailable' | 'missing' = 'wrong',
+    readonly reason: RejectionReason = 'invalid',
+    /** The user that the token names. It is set only if the signature is valid, because anyone can write the claims. */
+    readonly user?: string,
   ) {}
 }
 

@@ -39,10 +39,10 @@ export async function verifyWith(
     await verifying.catch((error) => allowNullTimes(error, checks));
     return Buffer.from(token.split('.')[1] ?? '', 'base64url');
   } catch (error) {
-    if (error instanceof KeysUnavailable) return new Rejected(error.message, 'unavailable');
+    if (error instanceof KeysUnavailable) return new Rejected(error.message, 'keys_unavailable');
     const isEarly =
       error instanceof errors.JWTClaimValidationFailed && error.claim === 'nbf' && error.reason !== 'invalid';
-    return new Rejected(explain(error as Error), isEarly || error instanceof errors.JWTExpired ? 'expired' : 'wrong');
+    return new Rejected(explain(error as Error), isEarly || error instanceof errors.JWTExpired ? 'expired' : 'invalid');
   }
 }
 

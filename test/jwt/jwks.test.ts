@@ -39,23 +39,24 @@ t.test('RemoteKeySet: follows redirects and keeps known keys for an hour of outa
   const verify = async (kid: string): Promise<string> => {
     const token = await new SignJWT({}).setProtectedHeader({ alg: 'ES256', kid }).sign(privateKey);
     const result = await verifyWith(token, keys, {});
-    return result instanceof Rejected ? result.why : 'valid';
+    return result instanceof Rejected ? result.reason : 'valid';
   };
 
   t.strictSame(await Promise.all([verify('known'), verify('known')]), ['valid', 'valid']);
-  t.equal(await verify('unknown'), 'unavailable', 'the key may be newer than the last fetch');
+  t.equal(await verify('unknown'), 'keys_unavailable', 'the key may be newer than the last fetch');
   t.equal(fetches, 1);
   now += 1000;
-  t.equal(await verify('unknown'), 'wrong');
+  t.equal(await verify('unknown'), 'invalid');
 
   isUp = false;
   now += 69 * MINUTE;
-  for (let i = 0; i < 5; i++) t.strictSame([await verify('known'), await verify('unknown')], ['valid', 'unavailable']);
+  for (let i = 0; i < 5; i++)
+    t.strictSame([await verify('known'), await verify('unknown')], ['valid', 'keys_unavailable']);
   t.equal(fetches, 3, 'one fetch per second');
   t.strictSame(counted, ['jwks_fetch_errors_total']);
   t.match(lines, [{ level: 'warn', message: /using cached keys/ }]);
   now += MINUTE;
-  t.equal(await verify('known'), 'unavailable');
+  t.equal(await verify('known'), 'keys_unavailable');
 
   isUp = true;
   now += 1000;
@@ -66,7 +67,7 @@ t.test('RemoteKeySet: follows redirects and keeps known keys for an hour of outa
 t.test('RejectionLog: counts every token and logs each reason once per interval', async (t) => {
   const { lines, counted, log, meter } = recorder();
   const rejections = new RejectionLog(log, meter);
-  for (let i = 0; i < 100; i++) rejections.record(new Rejected('reason', i < 50 ? 'expired' : 'wrong'), undefined);
+  for (let i = 0; i < 100; i++) rejections.record(new Rejected('reason', i < 50 ? 'expired' : 'invalid'), undefined);
   t.equal(counted.length, 100);
   t.strictSame(
     lines.map(({ level }) => level),

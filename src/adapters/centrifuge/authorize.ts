@@ -67,7 +67,7 @@ export function authorizeSubscribe(
   context.tokens.subscribe(token, channel, client.tokenSubject, client.socket).then((granted) => {
     if (client.isClosing) return done(deny(ERRORS.internal));
     if (!(granted instanceof Rejected)) runSubscribeHook(context, client, request, granted, done);
-    else if (granted.why !== 'wrong') done(rejection(granted));
+    else if (granted.reason !== 'invalid') done(rejection(granted));
     else done(deny(ERRORS.permissionDenied, `${ERRORS.permissionDenied.message}: ${granted.error}`));
   });
 }

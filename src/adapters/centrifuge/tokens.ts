@@ -56,7 +56,7 @@ export class Tokens {
     return this.read(tokens.verifyConnection(token), socket, ({ user, claims }) => {
       if (tokens.userClaim === 'sub' && typeof (claims.sub ?? '') !== 'string')
         return new Rejected('sub must be a string');
-      if (currentUser !== undefined && user !== currentUser) return new Rejected(OTHER_USER, 'foreign');
+      if (currentUser !== undefined && user !== currentUser) return new Rejected(OTHER_USER, 'mismatch', user);
       const subs = new Map([...grantsOf(claims.channels), ...grantsOf(claims.subs)]);
       return { ...grantOf(claims), user, subs, all: claims };
     });
@@ -65,10 +65,10 @@ export class Tokens {
   /** Returns what a subscription token grants. It must name this channel and user, and this connection if it names one. */
   subscribe(token: string, channel: string, currentUser: string, socket: Socket): Promise<Grant | Rejected> {
     return this.read(this.access.policy.tokens.verifySubscription(token), socket, ({ user, claims }) => {
-      if (claims.channel !== channel) return new Rejected('the token is for another channel', 'foreign');
-      if (user !== currentUser) return new Rejected(OTHER_USER, 'foreign');
+      if (claims.channel !== channel) return new Rejected('the token is for another channel', 'mismatch', user);
+      if (user !== currentUser) return new Rejected(OTHER_USER, 'mismatch', user);
       if ((claims.client ?? '') !== '' && claims.client !== socket.id)
-        return new Rejected('the token is for another connection', 'foreign');
+        return new Rejected('the token is for another connection', 'mismatch', user);
       return grantOf(claims);
     });
   }

@@ -13,7 +13,7 @@ function validateUser(user: string, currentUser: string | undefined): Rejected |
   if (Buffer.byteLength(user) > MAX_USER_BYTES)
     return new Rejected(`the user ID is longer than ${MAX_USER_BYTES} bytes`);
   if (currentUser !== undefined && currentUser !== user)
-    return new Rejected('the token belongs to a different user', 'foreign');
+    return new Rejected('the token belongs to a different user', 'mismatch', user);
   return null;
 }
 
