@@ -134,6 +134,34 @@ t.test('Imports: there are no cycles', async (t) => {
   t.strictSame(violations, []);
 });
 
+/** The maximum number of files that may refer to each other's types, directly or indirectly. */
+const MAX_CYCLE_FILES = 8;
+
+/** Returns the sets of files in which each file can reach all the others. */
+function cyclesOf(imports: ReadonlyMap<string, readonly string[]>): string[][] {
+  const reachable = new Map<string, Set<string>>();
+  for (const [path, targets] of imports) {
+    const found = new Set(targets);
+    for (const target of found) for (const next of imports.get(target) ?? []) found.add(next);
+    reachable.set(path, found);
+  }
+  return [...reachable]
+    .map(([path, found]) => ({ path, cycle: [...found].filter((other) => reachable.get(other)?.has(path)).sort() }))
+    .filter(({ path, cycle }) => cycle[0] === path)
+    .map(({ cycle }) => cycle);
+}
+
+t.test('Core: no cycle crosses a folder or exceeds eight files, counting type imports', async (t) => {
+  const core = src.filter(({ path }) => partOf(path) === 'core');
+  const cycles = cyclesOf(new Map(core.map((source) => [source.path, targetsOf(source)])));
+  t.strictSame(
+    cycles.filter((cycle) => cycle.length > MAX_CYCLE_FILES || new Set(cycle.map(dirname)).size > 1),
+    [],
+  );
+  const example = { a: ['b'], b: ['c'], c: ['a', 'd'], d: ['e'], e: ['d'], f: ['a'] };
+  t.strictSame(cyclesOf(new Map(Object.entries(example))).map(String), ['a,b,c', 'd,e']);
+});
+
 /** Returns a file's imports as `src/net/listen.ts listenOn`, or `src/net/listen.ts *` for a whole module. */
 function importedNames({ path, tree }: Source): string[] {
   const found: string[] = [];
@@ -202,7 +230,7 @@ const CORE_FOLDERS: Readonly<Record<string, readonly string[]>> = {
   mesh: ['membership', 'peers', 'routing', 'history', 'presence', 'idempotency'],
 };
 
-t.test('Core: folders import only from lower layers', async (t) => {
+t.test('Core: folders import only from lower layers, counting type imports', async (t) => {
   const violations: string[] = [];
   const folderOf = (path: string): string => {
     const [name, ...rest] = relative('src/core', path).split('/');
@@ -210,7 +238,9 @@ t.test('Core: folders import only from lower layers', async (t) => {
   };
   for (const source of src.filter((s) => partOf(s.path) === 'core')) {
     const folder = folderOf(source.path);
-    for (const target of targetsOf(source, { includeTypes: false }).filter((path) => partOf(path) === 'core')) {
+    for (const target of targetsOf(source).filter((path) => partOf(path) === 'core')) {
+      // `Ports` lists every port, including the one that durable history declares.
+      if (source.path === 'src/core/ports.ts' && target === 'src/core/history/durable/store.ts') continue;
       const other = folderOf(target);
       const allowed = other === folder || other === 'shared' || CORE_FOLDERS[folder]?.includes(other);
       if (!allowed)
@@ -221,6 +251,34 @@ t.test('Core: folders import only from lower layers', async (t) => {
   }
   t.strictSame(violations, []);
 });
+
+/** The other parts of core/history that each part may import. */
+const HISTORY_PARTS: Readonly<Record<string, readonly string[]>> = {
+  log: [],
+  'ports.ts': ['log'],
+  leader: ['log', 'ports.ts'],
+  memory: ['log', 'ports.ts', 'leader'],
+  durable: ['log', 'ports.ts', 'leader'],
+  client: ['log', 'ports.ts', 'leader'],
+};
+
+t.test(
+  'History: the replication groups and the client do not import each other, and none knows presence',
+  async (t) => {
+    const violations: string[] = [];
+    const historyPartOf = (path: string): string => relative('src/core/history', path).split('/')[0];
+    for (const source of src.filter(({ path }) => historyPartOf(path) !== '..')) {
+      const part = historyPartOf(source.path);
+      for (const target of targetsOf(source)) {
+        const other = historyPartOf(target);
+        const isAllowed = other === '..' || other === part || (HISTORY_PARTS[part]?.includes(other) ?? true);
+        if (!isAllowed || target.includes('presence'))
+          violations.push(`${source.path} imports ${target}; use an interface in ports.ts or leader/group.ts instead`);
+      }
+    }
+    t.strictSame(violations, []);
+  },
+);
 
 /** Globals and methods that would make the core nondeterministic or asynchronous, each with its replacement. */
 const CORE_BANS: readonly (readonly [RegExp, string])[] = [

@@ -1,5 +1,5 @@
 /** JSON encodings of messages, history and presence for the API. */
-import { formatPosition } from '../core/history/position.js';
+import { formatPosition } from '../core/history/log/position.js';
 import type { HistoryOutcome, Message, PresenceOutcome } from '../core/message.js';
 import { infoOf, type PresenceChangeEntry, type PresenceMember } from '../core/presence/entry-codec.js';
 import { SUCCESS } from './envelope.js';

@@ -1,5 +1,5 @@
 /** The subscriptions of one backend connection or stream, independent of the transport. */
-import { parsePosition, validatePosition } from '../core/history/position.js';
+import { parsePosition, validatePosition } from '../core/history/log/position.js';
 import type { Message, RecoveryResult, SubscribeOutcome } from '../core/message.js';
 import type { ReplaySubscriber, Subscriber } from '../core/ports.js';
 import { SUBSCRIBE_ERRORS, type SubscriptionKind } from '../core/subscription-kind.js';

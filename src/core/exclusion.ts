@@ -4,9 +4,7 @@
  * `Message.exclude` before delivery.
  */
 import { bootOfClientId } from './client-id.js';
-import { EXCLUDE } from './features.js';
 import type { Message } from './message.js';
-import type { PeerTable } from './peers/peer-table.js';
 import type { Subscriber } from './ports.js';
 
 const PREFIX = '{"exclude":"';
@@ -16,15 +14,6 @@ export function validateExclude(value: unknown, name = 'exclude'): string | null
   if (value === undefined || value === null) return null;
   if (typeof value === 'string' && bootOfClientId(value) !== null) return null;
   return `${name} must be the client ID of a connection, as a decimal string`;
-}
-
-/** Returns an error message if a member could deliver the message to the excluded connection. */
-export function exclusionRefusal(clientId: string, peers: PeerTable): string | null {
-  const boot = bootOfClientId(clientId);
-  const peer = peers.lacking(EXCLUDE)[0] ?? peers.inView.find((one) => one.record.boot === boot && !one.features);
-  if (peer === undefined) return null;
-  const why = peer.features === null ? 'has not connected yet' : 'does not support it; upgrade all nodes first';
-  return `cannot exclude a connection: node ${peer.nodeId} ${why}`;
 }
 
 /** Adds the client ID to `headers`, which must be empty or a JSON object. */

@@ -155,12 +155,12 @@ export interface Tuning {
   /** How long the position of a channel without messages is retained. Higher values use memory for unused channels. */
   readonly historyMetaTtlMs: number;
   /**
-   * A stream is packed after it has been idle for this long (history/storage/idle-streams.ts). Higher values use more
+   * A stream is packed after it has been idle for this long (history/memory/idle-streams.ts). Higher values use more
    * memory and less CPU.
    */
   readonly historyAwakeMs: number;
   /**
-   * A packed stream is compressed after this long (history/storage/log.ts). Higher values use more memory and less CPU.
+   * A packed stream is compressed after this long (history/log/entry-log.ts). Higher values use more memory and less CPU.
    */
   readonly historyCompressMs: number;
   /** The limits, in messages and bytes, for publishes that wait on the publishing node for a channel's leader. */

@@ -4,7 +4,7 @@ import { presenceError } from '../api/operations.js';
 import { validateChannelName } from '../core/channel-name.js';
 import { validateExclude } from '../core/exclusion.js';
 import { parseHistoryQuery, validateKey } from '../core/history/client/query.js';
-import { formatPosition, parsePosition, validatePosition } from '../core/history/position.js';
+import { formatPosition, parsePosition, validatePosition } from '../core/history/log/position.js';
 import type {
   Message as MeshMessage,
   PublishResult as MeshPublishResult,

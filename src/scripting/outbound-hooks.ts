@@ -3,7 +3,7 @@
  * that requested positions. Both may run inside the callback that publishes, so they cannot suspend.
  */
 
-import { formatPosition } from '../core/history/position.js';
+import { formatPosition } from '../core/history/log/position.js';
 import type { Message } from '../core/message.js';
 import type { ConnectionState } from './connection-state.js';
 import { isText, NOT_UTF8 } from './lua-api/connection.js';

@@ -20,7 +20,7 @@ import type {
   TrafficReport,
 } from '../../src/api/backplane.js';
 import type { HistoryQuery } from '../../src/core/history/client/query.js';
-import { formatPosition } from '../../src/core/history/position.js';
+import { formatPosition } from '../../src/core/history/log/position.js';
 import type {
   CallOutcome,
   HistoryOutcome,

@@ -3,7 +3,7 @@
  * events that would reset a channel if nodes only reloaded their replicas.
  */
 import t from 'tap';
-import { MAX_EPOCHS } from '../../src/core/history/position.js';
+import { MAX_EPOCHS } from '../../src/core/history/log/position.js';
 import { DurableStage } from './durable-stage.js';
 
 t.test('Jepsen, acknowledgement before sync: a publish waits for the disk of each replica', async (t) => {

@@ -3,7 +3,7 @@
  * proto/lumesh.proto, and tests compare the output with protobufjs. Unary calls use protobufjs.
  */
 import { isUtf8 } from 'node:buffer';
-import { formatPosition } from '../../core/history/position.js';
+import { formatPosition } from '../../core/history/log/position.js';
 import type { Message, PublishResult } from '../../core/message.js';
 import type { MeshError } from '../../errors.js';
 import {

@@ -11,7 +11,7 @@ import { loadSync } from '@grpc/proto-loader';
 import { HealthImplementation, protoPath as healthProto } from 'grpc-health-check';
 import type { ApiConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
-import { formatPosition } from '../../core/history/position.js';
+import { formatPosition } from '../../core/history/log/position.js';
 import type { Position, PublishResult } from '../../core/message.js';
 import type { LogFields } from '../../core/ports.js';
 import { MeshError } from '../../errors.js';

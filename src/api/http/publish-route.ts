@@ -1,7 +1,7 @@
 /** `POST /v1/publish`: publishes one text or JSON message, with full field names in the request and the response. */
 import { validateChannelName } from '../../core/channel-name.js';
 import { validateKey } from '../../core/history/client/query.js';
-import { formatPosition } from '../../core/history/position.js';
+import { formatPosition } from '../../core/history/log/position.js';
 import type { PublishResult } from '../../core/message.js';
 import { excerpt, type Params } from '../envelope.js';
 import { clientId, type JsonCallback, requestOfText } from '../methods.js';

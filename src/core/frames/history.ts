@@ -224,17 +224,13 @@ export interface StreamPosition {
 }
 
 export type HistoryControlFrame = HistoryRulesFrame | ReplicaState | ReportProgress | ReportRequest;
-export type HistoryDataFrame =
-  | DurableBatch
-  | Append
-  | Appended
+/** The data frames that replicate channels in memory. */
+export type ReplicationFrame =
   | Replicate
   | ReplicateAck
   | NotifyOffset
   | DropReplica
   | DropReplicaAck
   | FetchLog
-  | FetchLogResponse
-  | Read
-  | ReadAnswer
-  | StreamPosition;
+  | FetchLogResponse;
+export type HistoryDataFrame = Append | Appended | Read | ReadAnswer | StreamPosition | ReplicationFrame | DurableBatch;

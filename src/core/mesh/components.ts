@@ -6,6 +6,7 @@ import type { CoreContext } from '../context.js';
 import { DURABLE, FEATURES, ZONES } from '../features.js';
 import type { MembershipFrame } from '../frames/index.js';
 import { History } from '../history/history.js';
+import type { HistoryHost, LogConsumer } from '../history/ports.js';
 import { Deduplicator } from '../idempotency/deduplicator.js';
 import { KeyReplicas } from '../idempotency/key-replicas.js';
 import { JoinGate } from '../membership/join-gate.js';
@@ -13,6 +14,7 @@ import { Membership } from '../membership/membership.js';
 import { Seeds } from '../membership/seeds.js';
 import { PROFILES, subscribeTimeoutOf } from '../membership/timing-profiles.js';
 import { DEFAULTS, type MeshOptions, type Tuning } from '../mesh-options.js';
+import type { Phase } from '../mesh-status.js';
 import type { Message } from '../message.js';
 import { Canaries } from '../peers/canary.js';
 import { Dialer } from '../peers/dialer.js';
@@ -42,7 +44,7 @@ import { FrameDispatcher } from './frame-dispatcher.js';
 import type { Mesh } from './mesh.js';
 import { PeerLifecycle } from './peer-lifecycle.js';
 
-export class MeshComponents {
+export class MeshComponents implements HistoryHost {
   readonly tuning: Tuning;
   readonly context: CoreContext;
   readonly channels: ChannelTable;
@@ -210,7 +212,7 @@ export class MeshComponents {
       this.announcer,
       { takeAcks: (peer) => this.directory.takeAcks(peer) },
       () => mesh.check(),
-      () => this.history?.gather(),
+      () => this.history?.flush(),
     );
   }
 
@@ -235,14 +237,14 @@ export class MeshComponents {
       {
         want: (channel) => {
           this.interests.want(channel);
-          this.history?.began(channel.name);
+          if (this.history?.has(channel.name)) this.history.receivers.add(channel.name);
         },
         unwant: (channel) => {
           this.interests.unwant(channel);
-          this.history?.ended(channel.name);
+          this.history?.receivers.remove(channel.name);
         },
         acknowledged: (channel) => this.isAcknowledged(channel),
-        recovering: (subscriber) => this.history?.recovering(subscriber).size ?? 0,
+        recovering: (subscriber) => this.history?.recoveries.channelsOf(subscriber).size ?? 0,
         joined: ({ name }, subscriber) => {
           if (this.presenceEnabled) this.presence!.joined(name, subscriber);
           if (this.occupancyEnabled) this.presence!.occupancy.joined(name);
@@ -273,6 +275,18 @@ export class MeshComponents {
     );
   }
 
+  get phase(): Phase {
+    return this.mesh.phase;
+  }
+
+  get logConsumer(): LogConsumer {
+    return this.presence!.consumer;
+  }
+
+  raiseGap(channel: string, why: string): void {
+    this.mesh.raiseGap(channel, null, why);
+  }
+
   /** Returns false only for a simulated node that behaves like an older release. */
   supports(feature: string): boolean {
     return (this.options.node.features ?? FEATURES).includes(feature);
@@ -291,7 +305,7 @@ export class MeshComponents {
 
   private makeHistory(): History {
     const { subscribers, channels, peers, context } = this;
-    const history = new History(this.options.history ?? [], context, this);
+    const history = new History(context, this);
     this.presence = new Presence(
       {
         boot: context.boot,
@@ -302,18 +316,18 @@ export class MeshComponents {
           isSubscribed: (subscriber, name) => subscribers.isSubscribed(subscriber, name),
           subscribe: (subscriber, name, since, done) => history.subscribe(subscriber, name, since, false, done),
           unsubscribe: (subscriber, name) => {
-            if (!history.cancel(subscriber, name)) subscribers.unsubscribe(subscriber, name);
+            if (!history.recoveries.cancel(subscriber, name)) subscribers.unsubscribe(subscriber, name);
           },
         },
         newClientId: () => this.mesh.newClientId(),
         rpc: this.rpc,
-        streams: history.internalStreams,
+        streams: history.memory.internalStreams,
         confirmed: (name) => {
           const channel = channels.find(name);
           if (channel !== undefined) subscribers.reevaluate(channel);
         },
         has: (channel) => this.hasPresence(channel),
-        members: (...question) => history.members(...question),
+        members: (...request) => history.reader.readSnapshot(...request),
       },
       context,
     );
@@ -330,7 +344,7 @@ export class MeshComponents {
    */
   private preSyncSteps(only: Peer | null): Iterator<null> | null {
     if (this.history === null) return null;
-    const replicaStates = this.history.reportReplicaState(only);
+    const replicaStates = this.history.memory.reportReplicaState(only);
     if (!this.presenceEnabled && !this.occupancyEnabled) return replicaStates;
     const presenceDigests = this.presence!.sendDigests(only);
     return {
@@ -346,7 +360,7 @@ export class MeshComponents {
     const delivered =
       this.history === null || message.position === undefined
         ? this.subscribers.deliver(channel, message)
-        : this.history.deliver(channel, message);
+        : this.history.receivers.deliver(channel, message);
     this.traffic.delivered(message.channel, delivered.success);
     return delivered;
   }

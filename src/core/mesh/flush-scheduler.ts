@@ -20,7 +20,7 @@ export class FlushScheduler {
   private delivered: Peer[] = [];
   private flushScheduled = false;
   private checking = false;
-  private gathering = false;
+  private historyPending = false;
 
   constructor(
     private readonly clock: Clock,
@@ -33,7 +33,7 @@ export class FlushScheduler {
      */
     private readonly check: () => void,
     /** Queues the history frames that were held back for batching. */
-    private readonly gather: () => void,
+    private readonly flushHistory: () => void,
   ) {}
 
   /** Schedules a flush of the peer's outbox. */
@@ -73,8 +73,8 @@ export class FlushScheduler {
     this.endSoon();
   }
 
-  gatherSoon(): void {
-    this.gathering = true;
+  flushHistorySoon(): void {
+    this.historyPending = true;
     this.endSoon();
   }
 
@@ -92,9 +92,9 @@ export class FlushScheduler {
       this.checking = false;
       this.check();
     }
-    if (this.gathering) {
-      this.gathering = false;
-      this.gather();
+    if (this.historyPending) {
+      this.historyPending = false;
+      this.flushHistory();
     }
     const { awake } = this;
     this.awake = [];

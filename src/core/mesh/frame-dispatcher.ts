@@ -2,7 +2,7 @@
 
 import type { DataFrame, Frame, SequenceStart } from '../frames/index.js';
 import type { History } from '../history/history.js';
-import { isValidHistoryFrame } from '../history/replication/validate-frame.js';
+import { isValidHistoryFrame } from '../history/validate-frame.js';
 import type { Membership } from '../membership/membership.js';
 import type { Canaries } from '../peers/canary.js';
 import type { LostInstances } from '../peers/lost-instances.js';
@@ -87,7 +87,7 @@ export class FrameDispatcher {
         return to.membership.received(peer.nodeId, frame);
       case 'announce':
         to.announcer.onAnnounce(peer, frame);
-        to.history?.announced(peer);
+        to.history?.memory.announced(peer);
         return to.flusher.checkSoon();
       case 'announceAck':
         return to.announcer.onAnnounceAck(peer, frame);
@@ -126,11 +126,11 @@ export class FrameDispatcher {
         return to.relays.onRelayEnd(peer, frame);
       case 'replicaState':
         if (!isValidHistoryFrame(frame)) return this.resetOnUnexpected(peer, frame);
-        return to.needHistory().control(peer, frame);
+        return to.needHistory().memory.control(peer, frame);
       case 'historyRules':
       case 'reportProgress':
       case 'reportRequest':
-        return to.needHistory().control(peer, frame);
+        return to.needHistory().memory.control(peer, frame);
       case 'reject':
         to.sessions.rejected(frame);
         return to.sessions.close(peer, frame.reason, 'ended');

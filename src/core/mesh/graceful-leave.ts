@@ -96,10 +96,10 @@ export class GracefulLeave {
     const { history } = this.parts;
     if (history === null) return this.drainClients();
     let stepsLeft = MAX_TRANSFER_STEPS;
-    let { untransferred } = history;
+    let { untransferred } = history.memory;
     const mayExtend = (): boolean => {
       const before = untransferred;
-      untransferred = history.untransferred;
+      untransferred = history.memory.untransferred;
       // The measure also grows once, when the reports start. That can happen after this step has begun.
       return --stepsLeft > 0 && untransferred !== before;
     };

@@ -4,12 +4,12 @@
  */
 
 import { ClientIds } from '../client-id.js';
-import { encodeExclusion, exclusionRefusal, validateExclude } from '../exclusion.js';
+import { encodeExclusion, validateExclude } from '../exclusion.js';
 import { IDEMPOTENCY } from '../features.js';
 import type { Frame, MemberRecord } from '../frames/index.js';
 import type { HistoryQuery } from '../history/client/query.js';
 import type { StorageStatus } from '../history/durable/status.js';
-import type { HistoryCounts, StreamReport } from '../history/history.js';
+import type { HistoryCounts, StreamReport } from '../history/status.js';
 import type { MeshOptions } from '../mesh-options.js';
 import type { ChannelExplanation, DepartedMember, MeshCounts, PeerReport, Phase } from '../mesh-status.js';
 import type {
@@ -37,6 +37,7 @@ import { notReady, type PublishRefusal } from '../publish-refusal.js';
 import type { ChannelTraffic } from '../routing/channel-stats.js';
 import { explain } from '../routing/explain.js';
 import { MeshComponents } from './components.js';
+import { exclusionRefusal } from './exclusion-refusal.js';
 import { GracefulLeave } from './graceful-leave.js';
 import { NotReadyLogger } from './not-ready-logger.js';
 import { countsOf, departedMembers, membersOf } from './status.js';
@@ -228,7 +229,7 @@ export class Mesh implements LinkEvents {
   }
   /** Returns false if the subscriber was not subscribed. A pending subscribe fails with `closed`. */
   unsubscribe(subscriber: Subscriber, channel: string): boolean {
-    if (this.parts.history?.cancel(subscriber, channel)) return true;
+    if (this.parts.history?.recoveries.cancel(subscriber, channel)) return true;
     return this.parts.subscribers.unsubscribe(subscriber, channel);
   }
   /** Unsubscribes from all channels, all patterns, or both if `kind` is omitted. */
@@ -241,7 +242,7 @@ export class Mesh implements LinkEvents {
     return [...this.parts.subscribers.channelsOf(subscriber), ...this.recovering(subscriber)];
   }
   private recovering(subscriber: Subscriber): string[] {
-    return [...(this.parts.history?.recovering(subscriber) ?? [])];
+    return [...(this.parts.history?.recoveries.channelsOf(subscriber) ?? [])];
   }
 
   /** Returns each channel and pattern name that has local subscribers, with its subscriber count. */
@@ -318,9 +319,8 @@ export class Mesh implements LinkEvents {
     const { history, router } = this.parts;
     const rule = skipHistory ? null : history?.ruleFor(message.channel);
     // A durable channel that refuses publishes also refuses those that bypass its history.
-    const refusal =
-      skipHistory && history?.isDurable(message.channel) ? history.durable!.refusal(message.channel) : null;
-    if (refusal !== null) return refusal;
+    const refusal = skipHistory && history?.groupFor(message.channel).refusal(message.channel);
+    if (refusal) return refusal;
     if (!rule) return router.publish(message, done, steps, allNodes);
     router.entered();
     return history!.publish(message, rule, key, done);
@@ -355,7 +355,7 @@ export class Mesh implements LinkEvents {
    * local subscriber or no known position yet.
    */
   positionOf(channel: string): Position | null {
-    return this.parts.history?.positionOf(channel) ?? null;
+    return this.parts.history?.receivers.find(channel)?.position ?? null;
   }
   /** Returns true if the channel has a history policy. */
   hasHistory(channel: string): boolean {
@@ -363,7 +363,7 @@ export class Mesh implements LinkEvents {
   }
   /** Returns true if the channel's history is stored on disk. */
   isDurable(channel: string): boolean {
-    return this.parts.history?.isDurable(channel) ?? false;
+    return this.parts.history?.groupFor(channel).isDurable ?? false;
   }
   /** Describes this node's replica of the channel. Returns null if history is not in use. */
   explainHistory(channel: string): StreamReport | null {
@@ -471,7 +471,7 @@ export class Mesh implements LinkEvents {
   /** Reports that messages from `peer` (null: any publisher) may have been missed. Called by the components. */
   raiseGap(channel: string | null, peer: Peer | null, why: string): void {
     if (peer !== null) {
-      this.parts.history?.missed(channel, peer);
+      this.parts.history?.receivers.check(peer, channel);
       // No local subscriber is affected.
       if (channel !== null && this.subscribersTo(channel).size === 0) return;
     }

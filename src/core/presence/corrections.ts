@@ -6,7 +6,7 @@
  * whether the reported events are still part of the stream. If not, the leader writes corrections: a leave for each
  * reported member that is gone, and a join for each current member.
  */
-import { containsPosition, positionAt } from '../history/position.js';
+import { containsPosition, positionAt } from '../history/log/position.js';
 import type { Position } from '../message.js';
 import type { Clock } from '../ports.js';
 import { type PresenceEvent, type PresenceMember, readCorrection, readEntry } from './entry-codec.js';

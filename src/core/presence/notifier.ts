@@ -3,8 +3,9 @@
  * within a channel. The notification offset is replicated, so a new leader resumes from it. Events in flight during a
  * failover are delivered again with the same ID.
  */
-import type { InternalStreams, LedStream } from '../history/internal-streams.js';
-import { formatPosition, positionAt } from '../history/position.js';
+
+import { formatPosition, positionAt } from '../history/log/position.js';
+import type { InternalStreams, LedStream } from '../history/memory/internal-streams.js';
 import type { Position } from '../message.js';
 import type { Meter } from '../ports.js';
 import { isOccupancyKey, presenceStreamOf } from '../presence-stream-name.js';
@@ -25,7 +26,7 @@ export interface PresenceSink {
 
 export interface NotifierDeps {
   readonly meter: Pick<Meter, 'count'>;
-  readonly streams: Pick<InternalStreams, 'ledStream' | 'setNotifyOffset' | 'markNotified'>;
+  readonly streams: Pick<InternalStreams, 'ledStream' | 'setCursor' | 'advanceCursor'>;
   readonly corrections: Pick<Corrections, 'opened' | 'delivering'>;
   /** Receives the events of occupancy streams instead of the presence hooks. */
   readonly occupancy: PresenceSink;
@@ -58,7 +59,7 @@ export class PresenceNotifier {
     const { led, channel } = presenceLog;
     const { stream } = led;
     const isActive = this.sinkOf(channel).isActive();
-    this.deps.streams.setNotifyOffset(led, isActive ? stream.notifyOffset || stream.lastOffset + 1 : 0);
+    this.deps.streams.setCursor(led, isActive ? stream.notifyOffset || stream.lastOffset + 1 : 0);
     if (!isActive) return;
     this.deps.corrections.opened(presenceLog);
     this.committed(channel, stream.notifyOffset);
@@ -76,7 +77,7 @@ export class PresenceNotifier {
     for (const [channel, offset] of channels) {
       const led = this.inFlight.has(channel) ? null : this.deps.streams.ledStream(presenceStreamOf(channel));
       if (led === null) continue;
-      if (!this.sinkOf(channel).isActive()) this.deps.streams.setNotifyOffset(led, 0);
+      if (!this.sinkOf(channel).isActive()) this.deps.streams.setCursor(led, 0);
       else this.deliverBatch(channel, led, offset);
     }
   };
@@ -87,7 +88,7 @@ export class PresenceNotifier {
 
   private deliverBatch(channel: string, led: LedStream, offset: number): void {
     const { stream, leaderState } = led;
-    if (stream.notifyOffset === 0) this.deps.streams.setNotifyOffset(led, offset);
+    if (stream.notifyOffset === 0) this.deps.streams.setCursor(led, offset);
     const from = Math.max(stream.notifyOffset, stream.firstOffset);
     if (from > stream.notifyOffset) this.deps.meter.count('presence_untold_total', from - stream.notifyOffset);
     const entries = stream.log.from(from, Math.min(BATCH_SIZE, leaderState.committed - from + 1));
@@ -112,7 +113,7 @@ export class PresenceNotifier {
 
   private batchDelivered(channel: string, last: Position): void {
     if (!this.inFlight.delete(channel)) return;
-    this.deps.streams.markNotified(presenceStreamOf(channel), last);
+    this.deps.streams.advanceCursor(presenceStreamOf(channel), last);
     this.committed(channel, last.offset + 1);
   }
 }

@@ -2,9 +2,10 @@
  * Writes one channel's presence stream on its leader. The stream alone determines the member list. It starts with the
  * first change or with a snapshot, and periodic snapshots allow older entries to be trimmed.
  */
-import type { InternalStreams, LedStream } from '../history/internal-streams.js';
-import { epochIndexAt, MAX_EPOCHS } from '../history/position.js';
-import { FOREVER } from '../history/storage/stream-store.js';
+
+import { epochIndexAt, MAX_EPOCHS } from '../history/log/position.js';
+import type { InternalStreams, LedStream } from '../history/memory/internal-streams.js';
+import { FOREVER } from '../history/memory/stream-store.js';
 import {
   type PresenceChangeEntry,
   type PresenceMember,

@@ -10,21 +10,22 @@ import type { CoreContext } from '../context.js';
 import { PRESENCE_SYNC } from '../features.js';
 import type { DataFrame } from '../frames/index.js';
 import type { PresenceFrame } from '../frames/presence.js';
-import type { InternalStreams } from '../history/internal-streams.js';
+import type { InternalStreams } from '../history/memory/internal-streams.js';
 import type { OccupancyOptions, Tuning } from '../mesh-options.js';
-import type { Message, Position, PresenceOutcome, SubscribeOutcome } from '../message.js';
+import type { Position, PresenceOutcome, SubscribeOutcome } from '../message.js';
 import { JsonRequest } from '../peers/json-requests.js';
 import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import type { PeerRpc } from '../peers/rpc.js';
 import type { Cancel, Ports, PresenceIdentity, Subscriber } from '../ports.js';
-import { channelOfPresenceStream, isOccupancyKey, presenceStreamOf } from '../presence-stream-name.js';
+import { channelOfPresenceStream, presenceStreamOf } from '../presence-stream-name.js';
 import type { Placeholder } from '../routing/subscription-registry.js';
 import { Confirmations } from './confirmations.js';
 import { type CorrectionRequest, type CorrectionResponse, Corrections } from './corrections.js';
 import { type PresenceChangeEntry, readEntry } from './entry-codec.js';
 import { LocalPresence } from './local-presence.js';
 import { LocalViews } from './local-views.js';
+import { PresenceConsumer } from './log-consumer.js';
 import { PresenceNotifier } from './notifier.js';
 import { Occupancy } from './occupancy.js';
 import { PresenceReconciler } from './reconciler.js';
@@ -76,6 +77,7 @@ export class Presence {
   readonly views: LocalViews;
   readonly corrections: Corrections;
   readonly reconciler: PresenceReconciler;
+  readonly consumer: PresenceConsumer;
   private readonly confirmations: Confirmations;
   private readonly recordedRequest: JsonRequest<{ channel: string; clients: string[] }, readonly string[]>;
   private readonly correctRequest: JsonRequest<CorrectionRequest, CorrectionResponse>;
@@ -136,6 +138,7 @@ export class Presence {
       tuning,
     );
     this.notifier = new PresenceNotifier({ meter, streams, defer, occupancy, corrections: this.corrections });
+    this.consumer = new PresenceConsumer(this.reconciler, this.notifier, this.views);
   }
 
   private leaderOf(channel: string): string | undefined {
@@ -301,20 +304,6 @@ export class Presence {
     const all = (): string[] => [selfId, ...inView.map(({ nodeId }) => nodeId)];
     return this.localPresence.sendDigests(only === null ? all() : [only.nodeId]);
   }
-
-  // ── presence streams that this node leads ──
-
-  began(name: string): void {
-    this.reconciler.schedule(channelOfPresenceStream(name)!);
-  }
-  committed(message: Message): boolean {
-    const channel = channelOfPresenceStream(message.channel)!;
-    this.notifier.committed(channel, message.position!.offset);
-    // Occupancy streams have no subscribers, so their entries are not routed.
-    return this.reconciler.committed(channel, message) && !isOccupancyKey(channel);
-  }
-  readonly members = (name: string, limit: number): Uint8Array | null =>
-    this.reconciler.members(channelOfPresenceStream(name)!, limit);
 
   counts(): PresenceCounts {
     return {

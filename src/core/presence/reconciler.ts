@@ -4,8 +4,8 @@
  */
 
 import type { PresenceDigest, PresenceUpdate } from '../frames/presence.js';
-import type { InternalStreams } from '../history/internal-streams.js';
-import { containsPosition } from '../history/position.js';
+import { containsPosition } from '../history/log/position.js';
+import type { InternalStreams } from '../history/memory/internal-streams.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Message } from '../message.js';
 import type { Clock, Meter } from '../ports.js';

@@ -26,6 +26,17 @@ export class ChannelTable {
     }
     return channel;
   }
+
+  /** Returns the number of local subscribers of the channel, not counting pattern subscribers. */
+  subscriberCount(name: string): number {
+    return this.find(name)?.localSubscribers?.subscribers.size ?? 0;
+  }
+
+  /** Returns true if the channel has a subscriber on any node. Only the channel's owners know this. */
+  hasSubscribers(name: string): boolean {
+    return this.subscriberCount(name) > 0 || (this.find(name)?.rows?.length ?? 0) > 0;
+  }
+
   /** Yields each channel and pattern that has local subscribers, with its subscriber count. */
   *subscriberCounts(): Iterable<readonly [name: string, subscribers: number]> {
     for (const { name, localSubscribers } of this.byName.values())

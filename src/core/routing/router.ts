@@ -5,20 +5,19 @@
 
 import { recordDrop } from '../drop-reasons.js';
 import type { Publish } from '../frames/index.js';
-import type { MeshComponents } from '../mesh/components.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Message, PublishResult, TraceStep } from '../message.js';
 import type { Counted } from '../peers/outbox.js';
 import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import { PublishTracker, TracingPublishTracker } from '../peers/publish-tracker.js';
-import type { Cancel, Ports } from '../ports.js';
+import type { Cancel, Delivered, Ports } from '../ports.js';
 import type { PublishRefusal } from '../publish-refusal.js';
 import { timeoutAfterIo } from '../util/timeout.js';
 import { TokenBucket } from '../util/token-bucket.js';
 import type { ChannelState, Queued, RouteEntry } from './channel-state.js';
 import type { ChannelTable } from './channel-table.js';
-import type { Forwarding } from './lookup.js';
+import type { Forwarding, Lookups } from './lookup.js';
 import type { Owners } from './owners.js';
 import { planAsOwner, planFlood, planFromLookup, type RoutePlan, recipients } from './recipients.js';
 
@@ -26,6 +25,13 @@ import { planAsOwner, planFlood, planFromLookup, type RoutePlan, recipients } fr
 const EXPIRY_STEPS = 20;
 /** One in this many publishes is timed for the histogram. */
 const TIMED = 16;
+
+/** The parts of the node that are constructed after the router. */
+export interface RouterHost {
+  readonly lookups: Lookups;
+  /** Delivers a routed message to the local subscribers. */
+  deliver(channel: ChannelState | undefined, message: Message): Delivered;
+}
 
 export class Router implements Forwarding {
   private published = 0;
@@ -39,7 +45,7 @@ export class Router implements Forwarding {
     private readonly channels: ChannelTable,
     private readonly peers: PeerTable,
     private readonly owners: Pick<Owners, 'owns' | 'ownsAll'>,
-    private readonly node: Pick<MeshComponents, 'deliver' | 'lookups'>,
+    private readonly node: RouterHost,
     private readonly ports: Pick<Ports, 'clock' | 'log' | 'meter'>,
     private readonly limits: Pick<Tuning, 'publishTimeoutMs' | 'floodsPerSecond' | 'floodBurst' | 'replicateAllUpTo'>,
   ) {

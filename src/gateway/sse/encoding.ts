@@ -1,5 +1,5 @@
 /** Encodes server-sent events (WHATWG HTML, "Server-sent events") and their IDs. */
-import { formatPosition, parsePosition } from '../../core/history/position.js';
+import { formatPosition, parsePosition } from '../../core/history/log/position.js';
 import type { Message, Position } from '../../core/message.js';
 
 /**

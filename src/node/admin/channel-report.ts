@@ -1,7 +1,7 @@
 /** Reports where a channel's subscribers are and how this node would route a publish to it. */
 import type { ChannelReport, Reports } from '../../api/backplane.js';
-import type { StreamReport } from '../../core/history/history.js';
-import { formatPosition } from '../../core/history/position.js';
+import { formatPosition } from '../../core/history/log/position.js';
+import type { StreamReport } from '../../core/history/status.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { type Answers, ScatterGather } from '../../core/mesh/scatter-gather.js';
 import type { ChannelExplanation } from '../../core/mesh-status.js';

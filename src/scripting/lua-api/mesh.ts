@@ -3,7 +3,7 @@
 import { NOT_UTF8 as NOT_UTF8_CHANNEL, validateChannelName } from '../../core/channel-name.js';
 import { validateExclude } from '../../core/exclusion.js';
 import { type HistoryQuery, parseHistoryQuery, validateKey } from '../../core/history/client/query.js';
-import { formatPosition } from '../../core/history/position.js';
+import { formatPosition } from '../../core/history/log/position.js';
 import type { HistoryOutcome, PublishResult } from '../../core/message.js';
 import type { ConnectionState } from '../connection-state.js';
 import type { ScriptHost } from '../host.js';

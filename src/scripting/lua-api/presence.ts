@@ -3,7 +3,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { NOT_UTF8 as NOT_UTF8_CHANNEL, validateChannelName } from '../../core/channel-name.js';
-import { formatPosition } from '../../core/history/position.js';
+import { formatPosition } from '../../core/history/log/position.js';
 import type { PresenceOutcome } from '../../core/message.js';
 import { infoOf } from '../../core/presence/entry-codec.js';
 import { validateLimit } from '../../core/presence/local-presence.js';

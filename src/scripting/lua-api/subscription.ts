@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { ClientAccess } from '../../access/client-access.js';
 import { NOT_UTF8 } from '../../core/channel-name.js';
-import { formatPosition, parsePosition, validatePosition } from '../../core/history/position.js';
+import { formatPosition, parsePosition, validatePosition } from '../../core/history/log/position.js';
 import type { ClientSubscribeOptions, Position, RecoveryResult, SubscribeOutcome } from '../../core/message.js';
 import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../../core/subscription-kind.js';
 import type { Connections } from '../connection-state.js';

@@ -1,7 +1,7 @@
 /** Checks the state of a cluster after its faults: the roster is settled, and exactly the replicas hold each channel. */
 
 import type { EntryRecord, StreamRecord } from '../../core/history/durable/store.js';
-import { positionAt } from '../../core/history/position.js';
+import { positionAt } from '../../core/history/log/position.js';
 import { type DurableCluster, type DurableSite, statusOf } from './durable-cluster.js';
 import type { LogModel } from './log-model.js';
 import { replicasIn } from './roster-model.js';

@@ -1,6 +1,6 @@
 /** The deliberately wrong variants of durable history, one for each of its safety rules (see world/sim-mesh.ts). */
 
-import type { DurableHistory } from '../../core/history/durable/durable-history.js';
+import type { DurableGroup } from '../../core/history/durable/durable-group.js';
 import type { Store } from '../../core/history/durable/store.js';
 import type { Term } from '../../core/history/durable/term.js';
 import { segmentOf } from '../../core/history/durable/term-link.js';
@@ -9,7 +9,7 @@ import type { DurableRule } from '../safety-rules.js';
 import { override } from '../world/override.js';
 
 /** Applies `change` to each term before it is activated. */
-function inEachTerm(durable: DurableHistory, change: (term: Term) => void): void {
+function inEachTerm(durable: DurableGroup, change: (term: Term) => void): void {
   override(durable, 'createTerm', (createTerm) => (definition) => {
     const term = createTerm(definition);
     change(term);
@@ -29,44 +29,43 @@ function splitBatches(store: Store): void {
   });
 }
 
-export const DURABLE_OVERRIDES: Readonly<Record<DurableRule, (durable: DurableHistory, node: MeshComponents) => void>> =
-  {
-    'durable-sync-first': (durable, { context }) =>
-      inEachTerm(durable, (term) => {
-        Object.assign(term, { journal: { afterSync: (done: () => void) => context.clock.defer(done) } });
+export const DURABLE_OVERRIDES: Readonly<Record<DurableRule, (durable: DurableGroup, node: MeshComponents) => void>> = {
+  'durable-sync-first': (durable, { context }) =>
+    inEachTerm(durable, (term) => {
+      Object.assign(term, { journal: { afterSync: (done: () => void) => context.clock.defer(done) } });
+    }),
+  'durable-majority': (durable) => {
+    override(durable.agent.coordinator.planner, 'hasMajority', () => () => true);
+    inEachTerm(durable, ({ witnesses }) => override(witnesses, 'mayHaveContinued', () => () => false));
+  },
+  'durable-witness': (durable) =>
+    inEachTerm(durable, ({ witnesses }) => Object.assign(witnesses, { isComplete: true })),
+  'durable-term': (durable) =>
+    inEachTerm(durable, ({ leadership, witnesses }) => {
+      leadership.newestOf = (reports) => [...reports].sort(([, a], [, b]) => b.lastOffset - a.lastOffset)[0]?.[0];
+      witnesses.judge = () => 'current';
+    }),
+  'durable-copy-before-drop': (durable) =>
+    inEachTerm(durable, (term) =>
+      override(term.leadership, 'copyThenDrop', (copyThenDrop) => (stream, leaderState, reports, done) => {
+        const replicas = term.replicasOf(stream.name);
+        for (const nodeId of reports.keys())
+          if (!replicas.includes(nodeId)) term.links.get(nodeId)!.send(segmentOf('drop', stream.name));
+        copyThenDrop(stream, leaderState, reports, done);
       }),
-    'durable-majority': (durable) => {
-      override(durable.agent.coordinator.planner, 'hasMajority', () => () => true);
-      inEachTerm(durable, ({ witnesses }) => override(witnesses, 'mayHaveContinued', () => () => false));
-    },
-    'durable-witness': (durable) =>
-      inEachTerm(durable, ({ witnesses }) => Object.assign(witnesses, { isComplete: true })),
-    'durable-term': (durable) =>
-      inEachTerm(durable, ({ leadership, witnesses }) => {
-        leadership.newestOf = (reports) => [...reports].sort(([, a], [, b]) => b.lastOffset - a.lastOffset)[0]?.[0];
-        witnesses.judge = () => 'current';
-      }),
-    'durable-copy-before-drop': (durable) =>
-      inEachTerm(durable, (term) =>
-        override(term.leadership, 'copyThenDrop', (copyThenDrop) => (stream, leaderState, reports, done) => {
-          const replicas = term.replicasOf(stream.name);
-          for (const nodeId of reports.keys())
-            if (!replicas.includes(nodeId)) term.links.get(nodeId)!.send(segmentOf('drop', stream.name));
-          copyThenDrop(stream, leaderState, reports, done);
-        }),
-      ),
-    'durable-atomic-replace': ({ streams }, { ports }) => {
-      splitBatches(ports.store!);
-      override(streams, 'replace', (replace) => (stream, term, contents) => {
-        replace(stream, term, { ...contents, entries: [] });
-        for (const entry of contents.entries) streams.append(stream, entry);
-      });
-    },
-    'durable-disk-identity': ({ identity }, { context }) => {
-      override(identity, 'load', (load) => (id, record) => load(id, { ...record, diskId: context.selfId }));
-      override(identity, 'renew', (renew) => (replacesDamaged) => {
-        renew(replacesDamaged);
-        identity.diskId = context.selfId;
-      });
-    },
-  };
+    ),
+  'durable-atomic-replace': ({ streams }, { ports }) => {
+    splitBatches(ports.store!);
+    override(streams, 'replace', (replace) => (stream, term, contents) => {
+      replace(stream, term, { ...contents, entries: [] });
+      for (const entry of contents.entries) streams.append(stream, entry);
+    });
+  },
+  'durable-disk-identity': ({ identity }, { context }) => {
+    override(identity, 'load', (load) => (id, record) => load(id, { ...record, diskId: context.selfId }));
+    override(identity, 'renew', (renew) => (replacesDamaged) => {
+      renew(replacesDamaged);
+      identity.diskId = context.selfId;
+    });
+  },
+};

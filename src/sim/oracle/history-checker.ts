@@ -3,7 +3,7 @@
  * limits. After convergence, exactly the replicas must hold identical logs, every client must be at the last offset,
  * and every accepted message must be at its reported position.
  */
-import { positionAt } from '../../core/history/position.js';
+import { positionAt } from '../../core/history/log/position.js';
 import { DEFAULTS, type Tuning } from '../../core/mesh-options.js';
 import type { HistoryLoad } from '../workloads/history-load.js';
 import type { Cluster } from '../world/cluster.js';

@@ -2,7 +2,7 @@
  * Purges channel histories and checks that purged messages never reappear in a recovery, a read or the log of a
  * returning replica.
  */
-import { positionAt } from '../../core/history/position.js';
+import { positionAt } from '../../core/history/log/position.js';
 import type { Message, Position } from '../../core/message.js';
 import type { DeliveryModel, Moment } from '../oracle/delivery-model.js';
 import { type HistoryModel, nameOf } from '../oracle/history-model.js';

@@ -122,17 +122,17 @@ const OVERRIDES: Readonly<Record<Exclude<SafetyRule, DurableRule>, (node: MeshCo
     override(announcer, 'onAnnounce', (onAnnounce) => (peer, frame) => onAnnounce(peer, { ...frame, members: [] }));
     override(announcer, 'onAnnounceAck', (onAck) => (peer, frame) => onAck(peer, { ...frame, members: [] }));
   },
-  'history-barrier': ({ history }) => override(history?.leadership, 'mayStart', alwaysTrue),
+  'history-barrier': ({ history }) => override(history?.memory.leadership, 'mayStart', alwaysTrue),
   'history-replicate-first': ({ history }) => {
-    override(history?.leader, 'replicatedOffset', () => (stream) => stream.lastOffset);
-    override(history?.replicator, 'appended', (appended) => (stream, lead) => {
+    override(history?.memory.leader, 'replicatedOffset', () => (stream) => stream.lastOffset);
+    override(history?.memory.replicator, 'appended', (appended) => (stream, lead) => {
       appended(stream, lead);
-      if (lead.replicaIds.length > 0) history!.leader.commit(stream);
+      if (lead.replicaIds.length > 0) history!.memory.leader.commit(stream);
     });
   },
-  'history-fence': ({ history }) => override(history?.replica, 'isLeader', alwaysTrue),
-  'history-forget': ({ history }) => override(history?.replicator, 'dropReplica', skip),
-  'history-own-epoch': ({ history }) => override(history?.leadership, 'appendEpoch', skip),
+  'history-fence': ({ history }) => override(history?.memory.replica, 'isLeader', alwaysTrue),
+  'history-forget': ({ history }) => override(history?.memory.replicator, 'dropReplica', skip),
+  'history-own-epoch': ({ history }) => override(history?.memory.leadership, 'appendEpoch', skip),
   'read-after-acknowledgement': ({ history }) => {
     if (history === null) return;
     const { recoveries, receivers } = history;
@@ -161,8 +161,8 @@ const OVERRIDES: Readonly<Record<Exclude<SafetyRule, DurableRule>, (node: MeshCo
   'presence-roll': ({ presence }) => override(presence?.reconciler, 'onPresenceDigest', skip),
   'presence-of-the-dead': ({ presence }) => override(presence?.reconciler, 'clearDeadNodes', alwaysTrue),
   'list-after-keepers': ({ history }) =>
-    override(history?.readHandler, 'replyWhenCommitted', () => (_lead, answer, reply) => reply(answer)),
-  'told-to-keepers': ({ history }) => override(history?.internalStreams, 'replicateNotifyOffset', skip),
+    override(history?.memory.readHandler, 'replyWhenCommitted', () => (_lead, answer, reply) => reply(answer)),
+  'told-to-keepers': ({ history }) => override(history?.memory.internalStreams, 'replicateCursor', skip),
   'presence-before-confirmation': ({ presence }) => override(presence, 'isListed', alwaysTrue),
   'presence-corrections': ({ presence }) =>
     override(presence, 'requestCorrection', () => (_request, done) => done('intact')),

@@ -2,8 +2,8 @@
 
 import type { CoreContext } from '../../../src/core/context.js';
 import type { Epoch, StoredEntry } from '../../../src/core/frames/history.js';
-import type { History } from '../../../src/core/history/history.js';
-import { StreamStore } from '../../../src/core/history/storage/stream-store.js';
+import type { Reader } from '../../../src/core/history/client/reader.js';
+import { StreamStore } from '../../../src/core/history/memory/stream-store.js';
 import { DEFAULTS } from '../../../src/core/mesh-options.js';
 import type { Clock } from '../../../src/core/ports.js';
 
@@ -28,7 +28,13 @@ const STOPPED_CLOCK: Clock = { now: () => 0, after: () => () => {}, defer: () =>
  */
 export function testStore(clock = STOPPED_CLOCK): StreamStore {
   const limits = { ...DEFAULTS, historyBytes: 1e9, historyMetaTtlMs: 1e9, historyAwakeMs: 1e9, historyRecent: 0 };
-  const deps = { selfId: 'me', digest: () => '', replicas: () => ['me'], hasSubscribers: () => false };
+  const deps = {
+    selfId: 'me',
+    digest: () => '',
+    replicas: () => ['me'],
+    hasSubscribers: () => false,
+    isInternal: (name: string) => name.includes(' '),
+  };
   return new StreamStore(clock, { count: () => {}, observe: () => {} }, limits, () => null, deps);
 }
 
@@ -56,11 +62,11 @@ export function recordingClock(schedule: (ms: number, fn: () => void) => void): 
   };
 }
 
-/** Returns a `History` that has only the given members, for testing one component. Member names and signatures are type-checked. */
-export const stubHistory = (members: Stub<History>): History => members as History;
+/** Returns a dependency that has only the given members, for testing one component. Member names and signatures are type-checked. */
+export const stub = <T>(members: NoInfer<Stub<T>>): T => members as T;
 
-/** A stub for `History.readRequest`. */
-export const readRequest: History['readRequest'] = (channel, position) => {
+/** A stub for `Reader.requestFor`. */
+export const requestFor: Reader['requestFor'] = (channel, position) => {
   const { epoch, offset } = position ?? { epoch: '', offset: 0 };
   return {
     channel,

@@ -47,7 +47,7 @@ t.test('FlushScheduler: reports the view first and flushes each peer once', asyn
   const [a, b] = [peer('a'), peer('b')];
   acks.push(1, 1);
   for (const one of [a, b, a]) turn.wake(one);
-  turn.gatherSoon();
+  turn.flushHistorySoon();
   turn.checkSoon();
   t.strictSame(end(), ['view', 'acks of views', 'check', 'gather', 'a registerAck', 'a flushed', 'b flushed']);
   t.strictSame(end(), []);

@@ -1,9 +1,8 @@
 /** Tests history and presence through the Mesh interface, on replicas and on other nodes. */
 import t from 'tap';
-import { HistoryPolicies } from '../../../src/core/history/policy.js';
+import { HistoryPolicies } from '../../../src/core/history/log/policy.js';
 import type { HistoryOutcome, PresenceOutcome, PublishResult, SubscribeOutcome } from '../../../src/core/message.js';
 import type { PresenceChangeEntry } from '../../../src/core/presence/entry-codec.js';
-import { presenceStreamOf } from '../../../src/core/presence-stream-name.js';
 import type { World } from '../../../src/sim/world/sim-node.js';
 import { bytes, HistoryStage, textOf } from '../../sim/history-stage.js';
 
@@ -129,10 +128,10 @@ t.test('Mesh history: reports no_history for a channel without history', async (
 
 t.test('HistoryPolicies: invalid channel names have neither history nor presence', async (t) => {
   const rules = new HistoryPolicies([{ channels: ['*'], size: 1, ttlMs: 1, presence: true }]);
-  const kept = (name: string) => [rules.of(name), rules.of(presenceStreamOf(name))].map((rule) => rule !== null);
-  t.strictSame(kept('é'), [true, true]);
+  const enabled = (name: string) => [rules.of(name) !== null, rules.match(name)?.presence === true];
+  t.strictSame(enabled('é'), [true, true]);
   for (const name of ['', 'a b', 'a\n', '\ud800', 'x'.repeat(1025)])
-    t.strictSame(kept(name), [false, false], name.slice(0, 9));
+    t.strictSame(enabled(name), [false, false], name.slice(0, 9));
 });
 
 t.test('Mesh presence: any node can list members and watch joins, updates and leaves', async (t) => {

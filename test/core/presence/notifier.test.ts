@@ -1,10 +1,10 @@
 import t from 'tap';
-import type { LedStream } from '../../../src/core/history/internal-streams.js';
-import { LeaderState } from '../../../src/core/history/replication/leader-state.js';
-import { BlockAllocator } from '../../../src/core/history/storage/block-allocator.js';
-import { BlockCursor } from '../../../src/core/history/storage/block-cursor.js';
-import { EntryLog } from '../../../src/core/history/storage/log.js';
-import { Stream } from '../../../src/core/history/storage/stream.js';
+import { BlockAllocator } from '../../../src/core/history/log/block-allocator.js';
+import { BlockCursor } from '../../../src/core/history/log/block-cursor.js';
+import { EntryLog } from '../../../src/core/history/log/entry-log.js';
+import { LeaderState } from '../../../src/core/history/log/leader-state.js';
+import { Stream } from '../../../src/core/history/log/stream.js';
+import type { LedStream } from '../../../src/core/history/memory/internal-streams.js';
 import { writeChange } from '../../../src/core/presence/entry-codec.js';
 import { PresenceNotifier } from '../../../src/core/presence/notifier.js';
 import { PresenceLog } from '../../../src/core/presence/presence-log.js';
@@ -27,10 +27,10 @@ function setup() {
     meter: { count: (name, by) => void counted.push(`${by} ${name}`) },
     streams: {
       ledStream: () => led,
-      setNotifyOffset: (_, due) => {
+      setCursor: (_, due) => {
         stream.notifyOffset = due;
       },
-      markNotified: (_, { offset }) => {
+      advanceCursor: (_, { offset }) => {
         stream.notifyOffset = offset + 1;
       },
     },

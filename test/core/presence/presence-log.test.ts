@@ -1,9 +1,9 @@
 import t from 'tap';
 import { formatClientId } from '../../../src/core/client-id.js';
-import type { LedStream } from '../../../src/core/history/internal-streams.js';
-import { continued, MAX_EPOCHS } from '../../../src/core/history/position.js';
-import { LeaderState } from '../../../src/core/history/replication/leader-state.js';
-import type { StreamRule } from '../../../src/core/history/storage/stream-store.js';
+import { LeaderState } from '../../../src/core/history/log/leader-state.js';
+import { continued, MAX_EPOCHS } from '../../../src/core/history/log/position.js';
+import type { StreamRule } from '../../../src/core/history/log/stream.js';
+import type { LedStream } from '../../../src/core/history/memory/internal-streams.js';
 import { infoOf, presenceEvent, readEntry, writeChange } from '../../../src/core/presence/entry-codec.js';
 import { PresenceLog } from '../../../src/core/presence/presence-log.js';
 import { parseBigIntJson, stringifyBigIntJson } from '../../../src/core/util/bigint-json.js';

@@ -1,8 +1,8 @@
 import t from 'tap';
 import { formatClientId } from '../../../src/core/client-id.js';
-import type { InternalStreams, LedStream } from '../../../src/core/history/internal-streams.js';
-import { LeaderState } from '../../../src/core/history/replication/leader-state.js';
-import type { StreamRule } from '../../../src/core/history/storage/stream-store.js';
+import { LeaderState } from '../../../src/core/history/log/leader-state.js';
+import type { StreamRule } from '../../../src/core/history/log/stream.js';
+import type { InternalStreams, LedStream } from '../../../src/core/history/memory/internal-streams.js';
 import type { Message } from '../../../src/core/message.js';
 import { type PresenceMember, readEntry } from '../../../src/core/presence/entry-codec.js';
 import { addToChecksum, EMPTY_CHECKSUM } from '../../../src/core/presence/member-set.js';

@@ -11,8 +11,8 @@ import { bytesOf, type Message, type PublishResult } from '../../message.js';
 import type { Peer, Session } from '../../peers/peer.js';
 import { overloaded, type PublishRefusal } from '../../publish-refusal.js';
 import { Fifo } from '../../util/fifo.js';
-import type { History } from '../history.js';
-import type { AppendResult } from '../replication/leader-state.js';
+import type { AppendResult } from '../log/leader-state.js';
+import type { ClientParts } from './parts.js';
 import { type PendingPublish, PublishQueue } from './publish-queue.js';
 
 const TICK_MS = 25;
@@ -54,7 +54,7 @@ export class Producer {
 
   constructor(
     private readonly context: CoreContext,
-    private readonly history: History,
+    private readonly history: ClientParts,
   ) {}
 
   /**
@@ -106,8 +106,8 @@ export class Producer {
 
   /** Sends the unsent publishes in order. Resends all of them if the leader or its session has changed. */
   private send(queue: PublishQueue): void {
-    const leaderId = this.history.leaderIdOf(queue.channel, queue.rule);
-    const peer = leaderId === this.context.selfId ? null : this.history.peers.find(leaderId ?? '');
+    const leaderId = this.leaderIdOf(queue);
+    const peer = leaderId === this.context.selfId ? null : this.history.host.peers.find(leaderId ?? '');
     if (peer === undefined || peer?.session === null) return void this.blocked.add(queue);
     if (!queue.isOpen || queue.to !== peer) {
       for (const item of queue.items()) if (item.id !== 0) this.supersede(item);
@@ -115,6 +115,10 @@ export class Producer {
       queue.redirect(peer, peer?.session ?? null);
     }
     this.sendItems(queue);
+  }
+
+  private leaderIdOf({ channel, rule }: PublishQueue): string | undefined {
+    return this.history.groupFor(channel, rule).replicasOf(channel)[0];
   }
 
   private supersede(item: PendingPublish): void {
@@ -143,9 +147,10 @@ export class Producer {
     // Read this at send time, because the previous publish may have finished since this one was queued.
     const after = before?.seq ?? 0;
     const { size, ttlMs } = rule;
-    const durable = this.history.isDurable(channel, rule);
+    const group = this.history.groupFor(channel, rule);
+    const durable = group.isDurable;
     const frame: Append = { kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers, durable };
-    if (peer === null) this.history.append(null, frame, (result) => this.onResult(null, id, result));
+    if (peer === null) group.append(null, frame, (result) => this.onResult(null, id, result));
     else peer.outbox.sendUnsequenced(frame);
   }
 
@@ -268,8 +273,8 @@ export class Producer {
 
   private fail(item: PendingPublish): void {
     if (item.fallback !== null) return this.abandon(item, item.fallback);
-    const { channel, rule } = item.queue;
-    const leaderId = this.history.leaderIdOf(channel, rule) ?? this.context.selfId;
+    const { channel } = item.queue;
+    const leaderId = this.leaderIdOf(item.queue) ?? this.context.selfId;
     this.context.meter.count('history_publishes_failed_total');
     this.abandon(item, {
       success: 0,

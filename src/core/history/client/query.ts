@@ -3,8 +3,9 @@
 import { utf8Length } from '../../channel-name.js';
 import type { Since } from '../../message.js';
 import { bytesOf, type HistoryOutcome, type Message, type RecoveryFailure } from '../../message.js';
-import { parsePosition, positionAt, positionIn, validatePosition } from '../position.js';
-import { exceedsSize, type ReadReply, type ReadRequest } from '../replication/read-handler.js';
+import { exceedsSize, messagesOf, type ReadRequest } from '../leader/read-handler.js';
+import { parsePosition, positionAt, positionIn, validatePosition } from '../log/position.js';
+import type { Reader } from './reader.js';
 
 export interface HistoryQuery {
   /** Returns the messages after this position. If omitted, the query returns the newest messages. */
@@ -60,12 +61,6 @@ const describeValue = (value: unknown): string =>
 
 const DEFAULT_LIMIT = 100;
 
-export interface PagedReadDeps {
-  /** Calls `done` with null if the leader does not respond in time. */
-  read(request: ReadRequest, done: (response: ReadReply | null) => void): void;
-  messages(response: ReadReply): Message[];
-}
-
 /** Runs one history query, reading as many pages as it needs. */
 export class PagedRead {
   private readonly found: Message[] = [];
@@ -75,7 +70,7 @@ export class PagedRead {
   private readonly newest: boolean;
 
   constructor(
-    private readonly deps: PagedReadDeps,
+    private readonly reader: Pick<Reader, 'read'>,
     /** The initial request: for all entries after `query.since`, or for the channel's latest position. */
     private readonly request: ReadRequest,
     private readonly query: HistoryQuery,
@@ -95,7 +90,7 @@ export class PagedRead {
   }
 
   private read(request: ReadRequest): void {
-    this.deps.read(request, (response) => {
+    this.reader.read(request, (response) => {
       if (response === null) return this.done({ ok: false, reason: 'unavailable' });
       const { epochHistory, lastOffset } = response;
       const isFirstPage = request.what === 'after' && this.found.length === 0;
@@ -106,7 +101,7 @@ export class PagedRead {
       if (resolved !== null && resolved.epoch !== request.epoch) return this.read({ ...request, ...resolved });
       if (outcome !== 'ok')
         return this.done({ ok: true, position, recovered: false, reason: outcome as RecoveryFailure, messages: [] });
-      const messages = this.deps.messages(response);
+      const messages = messagesOf(request.channel, response);
       this.add(messages);
       const last = messages.at(-1)?.position;
       if (last !== undefined && last.offset < lastOffset && (this.newest || !this.isFull))

@@ -5,9 +5,11 @@
 
 import type { CoreContext } from '../../context.js';
 import type { ReadAnswer } from '../../frames/history.js';
+import type { Position } from '../../message.js';
 import type { Peer, Session } from '../../peers/peer.js';
-import type { History } from '../history.js';
-import type { ReadReply, ReadRequest } from '../replication/read-handler.js';
+import type { ReadReply, ReadRequest } from '../leader/read-handler.js';
+import { positionAt } from '../log/position.js';
+import type { ClientParts } from './parts.js';
 
 interface PendingRead {
   readonly request: ReadRequest;
@@ -20,6 +22,7 @@ interface PendingRead {
 }
 
 const RETRY_MS = 30;
+const NO_LIMIT = 1_000_000;
 
 export class Reader {
   private readonly pendingReads = new Set<PendingRead>();
@@ -31,11 +34,39 @@ export class Reader {
 
   constructor(
     private readonly context: CoreContext,
-    private readonly history: History,
+    private readonly history: ClientParts,
   ) {}
 
   get waiting(): number {
     return this.pendingReads.size;
+  }
+
+  /**
+   * Builds a request for the entries after `position`. A negative offset requests that many of the newest entries, and null requests
+   * only the channel's position.
+   */
+  requestFor(channel: string, position: Position | null): ReadRequest {
+    const rule = this.history.ruleFor(channel);
+    const { size, ttlMs } = rule ?? { size: 0, ttlMs: 0 };
+    const durable = this.history.groupFor(channel, rule).isDurable;
+    const { epoch, offset } = position ?? { epoch: '', offset: 0 };
+    if (offset < 0) return { channel, what: 'newest', epoch, offset: 0, limit: -offset, size, ttlMs, durable };
+    const what = position === null ? 'head' : 'after';
+    return { channel, what, epoch, offset, limit: NO_LIMIT, size, ttlMs, durable };
+  }
+
+  /** Requests the state of an internal stream from the consumer on its leader (`LogConsumer.snapshot`). */
+  readSnapshot(
+    name: string,
+    limit: number,
+    done: (position: Position, snapshot: Uint8Array) => void,
+    failed: () => void,
+  ): void {
+    this.read({ ...this.requestFor(name, null), what: 'members', limit }, (response) => {
+      const snapshot = response?.entries[0];
+      if (response === null || snapshot === undefined) failed();
+      else done(positionAt(response.epochHistory, response.lastOffset), snapshot.data);
+    });
   }
 
   /** Calls `done` asynchronously with the response, or with null on timeout. */
@@ -64,11 +95,15 @@ export class Reader {
 
   private send(pending: PendingRead): void {
     if (pending.id !== 0 || !this.pendingReads.has(pending)) return;
-    const leaderId = this.history.leaderIdOf(pending.request.channel);
+    const leaderId = this.leaderIdOf(pending.request);
     if (leaderId === undefined) return;
-    if (leaderId !== this.context.selfId) return this.sendTo(pending, this.history.peers.find(leaderId));
+    if (leaderId !== this.context.selfId) return this.sendTo(pending, this.history.host.peers.find(leaderId));
     const id = this.startAttempt(pending, null);
     this.history.serveRead(pending.request, (response) => this.onReply(id, response));
+  }
+
+  private leaderIdOf({ channel }: ReadRequest): string | undefined {
+    return this.history.groupFor(channel).replicasOf(channel)[0];
   }
 
   private sendTo(pending: PendingRead, peer: Peer | undefined): void {
@@ -111,7 +146,7 @@ export class Reader {
     for (const pending of this.pendingReads) {
       if (pending.id === 0 || (peer !== null && pending.to !== peer)) continue;
       const isSame = pending.to !== null && pending.to.session === pending.session;
-      const leaderId = this.history.leaderIdOf(pending.request.channel);
+      const leaderId = this.leaderIdOf(pending.request);
       if (isSame && pending.to!.nodeId === leaderId) continue;
       if (pending.to === null && leaderId === this.context.selfId) continue;
       this.inFlight.delete(pending.id);

@@ -2,13 +2,15 @@
  * Orders the live messages of one history channel for this node's subscribers. Duplicates are dropped. Messages that
  * follow an offset gap are buffered until the gap has been backfilled from the leader.
  */
+
 import type { CoreContext } from '../../context.js';
 import type { StreamPosition } from '../../frames/history.js';
 import { bytesOf, type Message, type Position } from '../../message.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Delivered } from '../../ports.js';
-import { channelOfPresenceStream } from '../../presence-stream-name.js';
-import type { History } from '../history.js';
+import type { ChannelState } from '../../routing/channel-state.js';
+import type { ReadReply } from '../leader/read-handler.js';
+import { messagesOf } from '../leader/read-handler.js';
 import {
   containsPosition,
   type EpochHistory,
@@ -16,9 +18,8 @@ import {
   epochIndexAt,
   formatPosition,
   positionAt,
-} from '../position.js';
-import type { ReadReply } from '../replication/read-handler.js';
-import { messagesOf } from '../replication/read-handler.js';
+} from '../log/position.js';
+import type { ClientParts } from './parts.js';
 
 const NOT_DELIVERED: Delivered = { success: 0, fail: 0 };
 /** The delay before an incomplete backfill is retried. */
@@ -39,6 +40,7 @@ export class StreamReceiver {
   /** The messages delivered since a recovery started, or null if no recovery is in progress. */
   recent: Message[] | null = null;
   closed = false;
+  readonly isInternal: boolean;
   /** The leader's instance ID at the last view change. */
   leaderInstanceId = 0;
   /**
@@ -56,8 +58,10 @@ export class StreamReceiver {
   constructor(
     readonly name: string,
     private readonly context: CoreContext,
-    private readonly history: History,
-  ) {}
+    private readonly history: ClientParts,
+  ) {
+    this.isInternal = history.host.logConsumer.owns(name);
+  }
 
   /**
    * Handles a live message. Returns the number of subscribers that received it, or that will receive it after the
@@ -75,7 +79,7 @@ export class StreamReceiver {
       return this.backfilled?.get(formatPosition(message.position!)) ?? NOT_DELIVERED;
     }
     this.buffer(message);
-    return { success: this.history.subscriberCount(this.name), fail: 0 };
+    return { success: this.history.host.channels.subscriberCount(this.name), fail: 0 };
   }
 
   private classify({ epoch, offset }: Position): 'next' | 'old' | 'ahead' {
@@ -106,7 +110,9 @@ export class StreamReceiver {
     this.position = message.position!;
     this.reads = 0;
     this.remember(message);
-    const delivered = this.history.deliverInOrder(message);
+    const { logConsumer, subscribers, channels } = this.history.host;
+    if (this.isInternal) logConsumer.delivering(message);
+    const delivered = subscribers.deliverToChannel(channels.find(this.name), message);
     this.history.recoveries.positionChanged(this.name);
     return delivered;
   }
@@ -127,7 +133,7 @@ export class StreamReceiver {
 
   /** Reports a gap to the subscribers and continues from `position`, or from the next message if `position` is null. */
   private skipTo(position: Position | null, reason: string): void {
-    this.history.node.mesh.raiseGap(this.name, null, reason);
+    this.history.host.raiseGap(this.name, reason);
     this.position = position;
     this.clearRecent();
   }
@@ -187,7 +193,7 @@ export class StreamReceiver {
     if (this.reading || this.closed || this.position === null) return;
     this.reading = true;
     this.reads++;
-    this.history.reader.read(this.history.readRequest(this.name, this.position), (response) => {
+    this.history.reader.read(this.history.reader.requestFor(this.name, this.position), (response) => {
       this.reading = false;
       if (this.closed) return;
       if (response === null) return void this.context.clock.after(RETRY_MS * 4, () => this.backfill());
@@ -234,7 +240,7 @@ export class StreamReceiver {
     this.buffered = [];
     this.bufferedBytes = 0;
     this.reads = 0;
-    this.history.node.mesh.raiseGap(this.name, null, 'received messages that are not in the history of the leader');
+    this.history.host.raiseGap(this.name, 'received messages that are not in the history of the leader');
   }
 
   /** Handles a failed backfill by continuing from the buffered messages or from the leader's last offset. */
@@ -304,11 +310,22 @@ export class StreamReceivers {
 
   constructor(
     private readonly context: CoreContext,
-    private readonly history: History,
+    private readonly history: ClientParts,
   ) {}
 
   find(name: string): StreamReceiver | undefined {
     return this.byName.get(name);
+  }
+
+  /**
+   * Delivers a message from the leader. Pattern subscribers receive it immediately, and channel subscribers receive it
+   * in order without gaps.
+   */
+  deliver(channel: ChannelState | undefined, message: Message): Delivered {
+    const { subscribers } = this.history.host;
+    const receiver = this.byName.get(message.channel);
+    if (receiver === undefined) return subscribers.deliver(channel, message);
+    return subscribers.deliverToPatterns(message, receiver.receive(message));
   }
 
   /** Called when the channel gets its first local subscriber. `remove` is called when the last one leaves. */
@@ -329,25 +346,31 @@ export class StreamReceivers {
   /** Backfills after messages from `peer` may have been lost: on one channel, or on all channels that it leads. */
   check(peer: Peer, channel: string | null): void {
     if (channel !== null) return this.byName.get(channel)?.backfill();
-    this.backfill(({ name }) => this.history.leaderIdOf(name) === peer.nodeId);
+    this.backfill(({ name }) => this.leaderIdOf(name) === peer.nodeId);
   }
 
   /**
-   * Backfills each presence stream whose leader has changed or restarted. On other streams, the next message reveals
-   * that all replicas were lost. A presence stream may never get another entry if its members were lost too.
+   * Backfills each internal stream whose leader has changed or restarted. On other streams, the next message reveals
+   * that all replicas were lost. An internal stream may never get another entry if its consumer's state was lost too.
    */
   viewChanged(): void {
     this.backfill((receiver) => {
-      if (channelOfPresenceStream(receiver.name) === null) return false;
+      if (!receiver.isInternal) return false;
       const before = receiver.leaderInstanceId;
-      receiver.leaderInstanceId = this.instanceIdOf(this.history.replicasOf(receiver.name)[0] ?? '');
+      receiver.leaderInstanceId = this.instanceIdOf(this.leaderIdOf(receiver.name) ?? '');
       return receiver.leaderInstanceId !== before;
     });
   }
 
+  private leaderIdOf(name: string): string | undefined {
+    return this.history.groupFor(name).replicasOf(name)[0];
+  }
+
   /** Returns the instance ID of the member with that node ID, or 0 if there is none. */
   private instanceIdOf(nodeId: string): number {
-    return nodeId === this.context.selfId ? this.context.boot : (this.history.peers.find(nodeId)?.record.boot ?? 0);
+    return nodeId === this.context.selfId
+      ? this.context.boot
+      : (this.history.host.peers.find(nodeId)?.record.boot ?? 0);
   }
 
   private backfill(predicate: (receiver: StreamReceiver) => boolean): void {

@@ -15,11 +15,10 @@ import {
   type SubscribeOutcome,
 } from '../../message.js';
 import type { Cancel, ReplaySubscriber, Subscriber } from '../../ports.js';
-import { channelOfPresenceStream } from '../../presence-stream-name.js';
 import type { SubscriptionRegistry } from '../../routing/subscription-registry.js';
-import type { History } from '../history.js';
-import { type EpochHistory, positionAt, positionIn } from '../position.js';
-import { exceedsSize, messagesOf, type ReadReply } from '../replication/read-handler.js';
+import { exceedsSize, messagesOf, type ReadReply } from '../leader/read-handler.js';
+import { type EpochHistory, positionAt, positionIn } from '../log/position.js';
+import type { ClientParts } from './parts.js';
 import { BUFFER_POLL_MS, RecoveryLimiter } from './recovery-limiter.js';
 
 /** A streamed replay is abandoned when the subscriber's send buffer stays full for this long. */
@@ -60,9 +59,9 @@ export class RecoveryCoordinator {
 
   constructor(
     private readonly context: CoreContext,
-    private readonly history: History,
+    private readonly history: ClientParts,
   ) {
-    this.subscribers = history.node.subscribers;
+    this.subscribers = history.host.subscribers;
     this.queue = new RecoveryLimiter(context.clock);
   }
 
@@ -194,10 +193,10 @@ export class RecoveryCoordinator {
 
   /** Reads the page after `after` from the leader. If `after` is null, reads only the channel's position. */
   private read(name: string, after: Position | null, done: (response: ReadReply | null) => void): void {
-    const request = this.history.readRequest(name, after);
+    const request = this.history.reader.requestFor(name, after);
     // A durable channel can wait indefinitely. Fail at once, because centrifuge-js drops its whole connection when a
     // subscribe takes longer than its own timeout.
-    if (request.durable && this.history.durable!.refusal(name)?.reason === 'not_ready')
+    if (this.history.groupFor(name).refusal(name)?.reason === 'not_ready')
       return void this.context.clock.defer(() => done(null));
     const limit = request.what === 'after' ? this.context.tuning.historyHeld : request.limit;
     this.history.reader.read({ ...request, limit }, done);
@@ -205,8 +204,8 @@ export class RecoveryCoordinator {
 
   private readMore(recovery: Recovery, after: Since): void {
     const { name, subscriber, since } = recovery;
-    // Presence streams are consumed by the node itself, and their leader decides how much they retain.
-    const isPresence = channelOfPresenceStream(name) !== null;
+    // Internal streams are consumed by the node itself, and their leader decides how much they retain.
+    const isInternal = this.history.host.logConsumer.owns(name);
     this.read(name, after, (response) => {
       if (recovery.finished) return;
       if (response === null) return this.fail(recovery, 'unavailable');
@@ -214,7 +213,7 @@ export class RecoveryCoordinator {
       if (resolved !== null) return this.readMore(recovery, resolved);
       if (response.outcome !== 'ok') return this.fail(recovery, response.outcome as RecoveryFailure, response);
       const isFirstPage = after.offset === since.offset && after.offset >= 0;
-      if (!isPresence && isFirstPage && exceedsSize(response, this.history.ruleFor(name)?.size ?? 0))
+      if (!isInternal && isFirstPage && exceedsSize(response, this.history.ruleFor(name)?.size ?? 0))
         return this.fail(recovery, 'too_old', response);
       for (const message of messagesOf(name, response)) {
         recovery.replay.push(message);
@@ -224,7 +223,7 @@ export class RecoveryCoordinator {
       const isTooLarge =
         recovery.replay.length > this.context.tuning.historyHeld ||
         recovery.bytes > this.context.tuning.historyHeldBytes;
-      if (!isPresence && recovery.replay.length > 0 && (reached < response.lastOffset || isTooLarge)) {
+      if (!isInternal && recovery.replay.length > 0 && (reached < response.lastOffset || isTooLarge)) {
         this.history.receivers.find(name)?.begin(response.epochHistory, response.lastOffset);
         if (subscriber.replay !== undefined) return this.streamPage(recovery);
         // A caller that asked for the newest messages may select among them, so it cannot use a partial replay.
@@ -316,7 +315,7 @@ export class RecoveryCoordinator {
   private fail(recovery: Recovery, reason: RecoveryFailure, response?: ReadReply): void {
     const { name, subscriber, done, degraded } = recovery;
     // A durable channel that cannot be read still has its messages, so the subscriber must keep its position and retry.
-    if (reason === 'unavailable' && this.history.isDurable(name))
+    if (reason === 'unavailable' && this.history.groupFor(name).isDurable)
       return this.end(recovery, { ok: false, reason: 'timeout' });
     const receiver = this.history.receivers.find(name);
     if (response) receiver?.begin(response.epochHistory, response.lastOffset);

@@ -7,10 +7,10 @@
 import type { CoreContext } from '../../context.js';
 import type { ReplicaSummary } from '../../frames/durable.js';
 import type { Epoch, StoredEntry } from '../../frames/history.js';
-import type { History } from '../history.js';
-import { continuedWithEntries } from '../position.js';
-import type { StreamLeadership } from '../replication/group.js';
-import type { LeaderState } from '../replication/leader-state.js';
+import type { GroupOwner } from '../leader/group.js';
+import type { StreamLeadership } from '../leader/protocol.js';
+import type { LeaderState } from '../log/leader-state.js';
+import { continuedWithEntries } from '../log/position.js';
 import { copyOffset, DurableLeaderState } from './durable-replicator.js';
 import type { DurableStream } from './durable-streams.js';
 import type { NodeState } from './roster-plan.js';
@@ -53,7 +53,7 @@ export class DurableLeadership implements StreamLeadership {
   constructor(
     private readonly term: Term,
     private readonly context: CoreContext,
-    private readonly history: History,
+    private readonly owner: GroupOwner,
   ) {
     this.reporting = new Set([context.selfId, ...term.links.keys()]);
   }
@@ -89,7 +89,8 @@ export class DurableLeadership implements StreamLeadership {
    * must know the subscribed nodes to announce its position to them.
    */
   check(): void {
-    if (this.hasStarted || this.term.hasEnded || this.reporting.size > 0 || !this.history.peers.isViewSynced()) return;
+    if (this.hasStarted || this.term.hasEnded || this.reporting.size > 0 || !this.owner.host.peers.isViewSynced())
+      return;
     this.hasStarted = true;
     for (const stream of this.requested) this.start(stream);
     this.startInBackground();
@@ -181,7 +182,7 @@ export class DurableLeadership implements StreamLeadership {
     const inherited = newest ?? { epochHistory: [], firstOffset: 1, lastOffset: 0, size: maxEntries, ttlMs };
     const { firstOffset, lastOffset } = inherited;
     const epoch = this.newEpoch(name, lastOffset + 1);
-    const rule = this.history.ruleFor(name) ?? inherited;
+    const rule = this.owner.ruleFor(name) ?? inherited;
     const idleMs = newest === undefined ? 0 : Math.min(...[...reports.values()].map((report) => report.idleMs));
     const isUnproven = newest !== undefined && term.witnesses.mayHaveContinued(newest.term);
     const epochHistory = isUnproven ? this.rebase(name, epoch, firstOffset) : continuedWithEntries(inherited, epoch);

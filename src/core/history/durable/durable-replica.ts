@@ -2,7 +2,7 @@
 
 import type { CoreContext } from '../../context.js';
 import type { LogSegment } from '../../frames/durable.js';
-import { toWireEntries } from '../replication/wire-entries.js';
+import { toWireEntries } from '../log/wire-entries.js';
 import type { DurableStream } from './durable-streams.js';
 import type { Term } from './term.js';
 import { segmentOf, type TermLink } from './term-link.js';

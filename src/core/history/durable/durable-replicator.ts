@@ -6,10 +6,10 @@
 import type { LogSegment, ReplicaSummary } from '../../frames/durable.js';
 import type { StoredEntry } from '../../frames/history.js';
 import type { Clock } from '../../ports.js';
-import { commonOffset, type LogRange } from '../position.js';
-import type { StreamReplicator } from '../replication/group.js';
-import { LeaderState } from '../replication/leader-state.js';
-import { toWireEntries } from '../replication/wire-entries.js';
+import type { StreamReplicator } from '../leader/protocol.js';
+import { LeaderState } from '../log/leader-state.js';
+import { commonOffset, type LogRange } from '../log/position.js';
+import { toWireEntries } from '../log/wire-entries.js';
 import type { DurableStream } from './durable-streams.js';
 import type { Term } from './term.js';
 import { segmentOf, type TermLink } from './term-link.js';

@@ -1,7 +1,7 @@
 /** Compares the history rules of a roster's nodes, which differ while a change is rolled out. */
 
 import type { HistoryRule } from '../../mesh-options.js';
-import { HistoryPolicies } from '../policy.js';
+import { HistoryPolicies } from '../log/policy.js';
 
 export class DurableRules {
   /** False in the usual case that all nodes have the same rules. */

@@ -7,9 +7,9 @@ import type { CoreContext } from '../../context.js';
 import { DURABLE } from '../../features.js';
 import { STORAGE_DEFAULTS } from '../../mesh-options.js';
 import type { Peer } from '../../peers/peer.js';
-import type { History } from '../history.js';
+import type { GroupOwner } from '../leader/group.js';
 import { randomId } from './disk-identity.js';
-import type { DurableHistory } from './durable-history.js';
+import type { DurableGroup } from './durable-group.js';
 import { type Disk, lastTerm, mergeLogs, missingDisks, nodeIdsOf } from './roster.js';
 import { type Proposal, RosterCoordinator, type RosterParticipant, type RosterUpdate } from './roster-coordinator.js';
 import { type NodeState, obstacleOf, RosterPlanner } from './roster-plan.js';
@@ -34,12 +34,12 @@ export class RosterAgent implements RosterParticipant {
 
   constructor(
     private readonly context: CoreContext,
-    private readonly history: History,
-    private readonly durable: DurableHistory,
+    private readonly owner: GroupOwner,
+    private readonly durable: DurableGroup,
   ) {
-    const { rpc, ports } = history.node;
+    const { rpc, ports, peers } = owner.host;
     const planner = new RosterPlanner(context.tuning.replicas, () => randomId(ports.random));
-    this.coordinator = new RosterCoordinator(context, rpc, history.peers, planner, this);
+    this.coordinator = new RosterCoordinator(context, rpc, peers, planner, this);
     this.startedAt = context.clock.now();
   }
 
@@ -53,7 +53,7 @@ export class RosterAgent implements RosterParticipant {
   /** Abandons the accepted roster and asks the coordinator for a new one. */
   requestRoster(): void {
     this.endTerm();
-    const lacking = this.history.peers.lacking(DURABLE).map(({ nodeId }) => nodeId);
+    const lacking = this.owner.host.peers.lacking(DURABLE).map(({ nodeId }) => nodeId);
     this.obstacle = null;
     if (lacking.length > 0) this.wait(obstacleOf('no_storage', lacking));
     else this.coordinator.stateChanged();
@@ -88,8 +88,8 @@ export class RosterAgent implements RosterParticipant {
   describe(respond: (state: NodeState) => void): void {
     const { identity, streams, journal, capacity } = this.durable;
     const { selfId: nodeId, clock } = this.context;
-    const { options, mesh } = this.history.node;
-    const isInRing = mesh.self().role === 'full';
+    const { options, membership, phase } = this.owner.host;
+    const isInRing = membership.self().role === 'full';
     const { diskId, rosters, replacesDamaged } = identity;
     const state: NodeState = {
       ...STORAGE_DEFAULTS,
@@ -105,7 +105,7 @@ export class RosterAgent implements RosterParticipant {
       forgetting: [...this.forgetting],
       uptimeMs: clock.now() - this.startedAt,
       wasActive: this.wasActive,
-      role: isInRing ? 'member' : mesh.phase === 'joining' ? 'joining' : 'leaving',
+      role: isInRing ? 'member' : phase === 'joining' ? 'joining' : 'leaving',
       isFull: capacity.isFull,
       isRetired: capacity.isRetired,
       term: this.term?.number ?? 0,
@@ -137,7 +137,7 @@ export class RosterAgent implements RosterParticipant {
       this.wait(obstacle);
     }
     // A graceful leave may be waiting for this update.
-    this.history.node.flusher.checkSoon();
+    this.owner.host.flusher.checkSoon();
   }
 
   private advance(term: Term, transfer: NodeState['transfer']): void {
@@ -147,7 +147,7 @@ export class RosterAgent implements RosterParticipant {
       this.obstacle = null;
       this.wasActive = true;
       term.activate();
-      this.history.retryRequests();
+      this.owner.retryRequests();
     }
     if (transfer === 'blocked') {
       this.logWaiting(
@@ -184,7 +184,7 @@ export class RosterAgent implements RosterParticipant {
   private wait(obstacle: RosterObstacle): void {
     this.obstacle = obstacle;
     // Starting the first nodes of a cluster, or stopping the last ones, is not a fault.
-    if (this.history.node.mesh.phase !== 'ready') return;
+    if (this.owner.host.phase !== 'ready') return;
     this.logWaiting(`durable channels are waiting: ${obstacle.text}`, obstacle.nodes);
   }
 

@@ -7,7 +7,7 @@ import type { DurableBatch, LogSegment, ReplicaSummary } from '../../frames/dura
 import type { StoredEntry } from '../../frames/history.js';
 import type { Peer, Session } from '../../peers/peer.js';
 import { Fifo } from '../../util/fifo.js';
-import { CHUNK_BYTES, chunks, entryBytes } from '../replication/wire-entries.js';
+import { CHUNK_BYTES, chunks, entryBytes } from '../log/wire-entries.js';
 
 /** The approximate encoded size of a segment or report without its name and lists, and of an epoch. */
 const ITEM_BYTES = 48;

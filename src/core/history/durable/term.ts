@@ -8,11 +8,11 @@ import type { DurableBatch, LogSegment } from '../../frames/durable.js';
 import type { HistoryRule } from '../../mesh-options.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Ring } from '../../peers/ring.js';
-import type { History } from '../history.js';
-import type { ReplicationGroup } from '../replication/group.js';
-import { Leader } from '../replication/leader.js';
-import { ReadHandler } from '../replication/read-handler.js';
-import type { Stream } from '../storage/stream.js';
+import type { GroupOwner } from '../leader/group.js';
+import { Leader } from '../leader/leader.js';
+import type { ReplicationProtocol } from '../leader/protocol.js';
+import { ReadHandler } from '../leader/read-handler.js';
+import type { Stream } from '../log/stream.js';
 import { DurableLeadership } from './durable-leadership.js';
 import { DurableReplica } from './durable-replica.js';
 import { DurableReplicator } from './durable-replicator.js';
@@ -43,7 +43,8 @@ export interface TermDeps {
   failed(peer: Peer, why: string): void;
 }
 
-export class Term implements ReplicationGroup {
+export class Term implements ReplicationProtocol {
+  readonly isDurable = true;
   readonly roster: Roster;
   readonly number: number;
   /** True once every participant has synced the roster. */
@@ -68,7 +69,7 @@ export class Term implements ReplicationGroup {
   constructor(
     readonly definition: TermDefinition,
     context: CoreContext,
-    private readonly history: History,
+    private readonly owner: GroupOwner,
     private readonly deps: TermDeps,
   ) {
     const { log, participants, ruleSets } = definition;
@@ -79,15 +80,15 @@ export class Term implements ReplicationGroup {
     this.journal = deps.journal;
     for (const { nodeId } of participants)
       if (nodeId !== context.selfId)
-        this.links.set(nodeId, new TermLink(this.number, history.peers.find(nodeId)!, () => this.flushSoon()));
+        this.links.set(nodeId, new TermLink(this.number, owner.host.peers.find(nodeId)!, () => this.flushSoon()));
     this.witnesses = new Witnesses(log, participants);
     this.rules = new DurableRules(ruleSets);
-    this.leadership = new DurableLeadership(this, context, history);
+    this.leadership = new DurableLeadership(this, context, owner);
     this.replicator = new DurableReplicator(this, context.clock);
     this.replica = new DurableReplica(this, context);
-    this.leader = new Leader(context, history, this);
-    this.readHandler = new ReadHandler(context, history, this);
-    this.expiry = new Expiry(this, context, (channel) => history.hasSubscribers(channel));
+    this.leader = new Leader(context, owner, this);
+    this.readHandler = new ReadHandler(context, owner.host, this);
+    this.expiry = new Expiry(this, context, (channel) => owner.host.channels.hasSubscribers(channel));
   }
 
   /** Returns the node IDs of the channel's replicas, with the leader first. */
@@ -118,7 +119,7 @@ export class Term implements ReplicationGroup {
   }
 
   flushSoon(): void {
-    this.history.node.flusher.gatherSoon();
+    this.owner.host.flusher.flushHistorySoon();
   }
   flush(): void {
     this.replicator.flush();

@@ -4,7 +4,7 @@ import { Producer } from '../../../../src/core/history/client/producer.js';
 import type { PublishResult } from '../../../../src/core/message.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
 import { testClock } from '../../test-clock.js';
-import { stubHistory, testContext } from '../fixtures.js';
+import { stub, testContext } from '../fixtures.js';
 
 const RULE = { channels: ['*'], size: 10, ttlMs: 1000 };
 
@@ -23,10 +23,9 @@ function setup(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueueB
       meter: { count: (name) => void counted.push(name), observe: (_, seconds) => void timed.push(seconds) },
       tuning: limits,
     }),
-    stubHistory({
-      leaderIdOf: () => 'there',
-      isDurable: () => false,
-      peers: { find: () => leader.peer as unknown as Peer },
+    stub({
+      groupFor: () => stub({ isDurable: false, replicasOf: () => ['there'] }),
+      host: { peers: { find: () => leader.peer as unknown as Peer } },
     }),
   );
   const results: PublishResult[] = [];

@@ -1,9 +1,9 @@
 import t from 'tap';
 import type { HistoryQuery } from '../../../../src/core/history/client/query.js';
 import { PagedRead, parseHistoryQuery, validateKey } from '../../../../src/core/history/client/query.js';
-import type { ReadReply, ReadRequest } from '../../../../src/core/history/replication/read-handler.js';
-import type { HistoryOutcome, Message } from '../../../../src/core/message.js';
-import { epoch } from '../fixtures.js';
+import type { ReadReply, ReadRequest } from '../../../../src/core/history/leader/read-handler.js';
+import type { HistoryOutcome } from '../../../../src/core/message.js';
+import { entry, epoch } from '../fixtures.js';
 
 t.test('parseHistoryQuery: accepts since, limit and reverse, and treats null as omitted', async (t) => {
   t.strictSame(parseHistoryQuery({}), { reverse: false });
@@ -39,13 +39,6 @@ const EPOCH_HISTORY = [epoch('a-1'), epoch('b-1', 31)];
 const LAST_OFFSET = 130;
 const PAGE_SIZE = 7;
 
-const message = (offset: number): Message => ({
-  channel: 'c',
-  binary: false,
-  data: new Uint8Array(10),
-  position: { epoch: offset < 31 ? 'a-1' : 'b-1', offset },
-});
-
 /** Runs the query against 130 messages of 10 bytes each. Returns the outcome and the read requests. */
 function runQuery(query: HistoryQuery, maxBytes = 1e6) {
   const reads: ReadRequest[] = [];
@@ -55,21 +48,21 @@ function runQuery(query: HistoryQuery, maxBytes = 1e6) {
     const isKnown = what !== 'after' || EPOCH_HISTORY.some((one) => one.epoch === epoch && one.from <= offset + 1);
     const first = what === 'head' ? LAST_OFFSET + 1 : what === 'newest' ? LAST_OFFSET - limit + 1 : offset + 1;
     const length = isKnown ? Math.max(0, Math.min(limit, PAGE_SIZE, LAST_OFFSET - first + 1)) : 0;
-    const messages = Array.from({ length }, (_, i) => message(first + i));
+    const entries = Array.from({ length }, () => entry({ data: new Uint8Array(10) }));
     const outcome = isKnown ? 'ok' : 'unknown_epoch';
     done({
       outcome,
       epochHistory: EPOCH_HISTORY,
       lastOffset: LAST_OFFSET,
-      first,
-      entries: messages,
-    } as unknown as ReadReply);
+      firstOffset: first,
+      entries,
+    });
   };
   const { epoch, offset } = query.since ?? { epoch: '', offset: 0 };
   const what = offset < 0 ? 'newest' : query.since ? 'after' : 'head';
   const outcomes: HistoryOutcome[] = [];
   new PagedRead(
-    { read, messages: (response) => response.entries as unknown as Message[] },
+    { read },
     { channel: 'c', what, epoch, offset, limit: offset < 0 ? -offset : 1000, size: 100_000, ttlMs: 0, durable: false },
     query,
     maxBytes,

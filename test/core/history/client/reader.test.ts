@@ -1,10 +1,10 @@
 import t from 'tap';
 import type { Read } from '../../../../src/core/frames/history.js';
 import { Reader } from '../../../../src/core/history/client/reader.js';
-import type { ReadReply, ReadRequest } from '../../../../src/core/history/replication/read-handler.js';
+import type { ReadReply, ReadRequest } from '../../../../src/core/history/leader/read-handler.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
 import { testClock } from '../../test-clock.js';
-import { stubHistory, testContext } from '../fixtures.js';
+import { stub, testContext } from '../fixtures.js';
 
 const REPLY: ReadReply = { outcome: 'ok', epochHistory: [], lastOffset: 5, firstOffset: 6, entries: [] };
 const request = (channel: string): ReadRequest => ({
@@ -38,10 +38,10 @@ function setup() {
   };
   const reader = new Reader(
     testContext({ clock, tuning: { subscribeTimeoutMs: 1000 } }),
-    stubHistory({
+    stub({
       serveRead: readHandler.read,
-      leaderIdOf: () => at.leader,
-      peers: { find: (nodeId) => peers.get(nodeId) as unknown as Peer },
+      groupFor: () => stub({ replicasOf: () => (at.leader === undefined ? [] : [at.leader]) }),
+      host: { peers: { find: (nodeId) => peers.get(nodeId) as unknown as Peer } },
     }),
   );
   const responses: string[] = [];

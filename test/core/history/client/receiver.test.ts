@@ -1,10 +1,10 @@
 import t from 'tap';
 import { StreamReceiver, StreamReceivers } from '../../../../src/core/history/client/receiver.js';
-import type { ReadReply } from '../../../../src/core/history/replication/read-handler.js';
+import type { ReadReply } from '../../../../src/core/history/leader/read-handler.js';
 import type { Message, Position } from '../../../../src/core/message.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
 import { presenceStreamOf } from '../../../../src/core/presence-stream-name.js';
-import { entry, epoch, readRequest, recordingClock, stubHistory, testContext } from '../fixtures.js';
+import { entry, epoch, recordingClock, requestFor, stub, testContext } from '../fixtures.js';
 
 const LIMITS = { historyHeld: 3, historyHeldBytes: 1000 };
 
@@ -14,12 +14,11 @@ const message = (offset: number, bytes = 1): Message => ({
   data: new Uint8Array(bytes),
   position: { epoch: 'a-1', offset },
 });
-const SIBLINGS = {
-  readRequest,
-  deliverInOrder: () => ({ success: 1, fail: 0 }),
-  subscriberCount: () => 7,
-  recoveries: { positionChanged: () => {} },
+const HOST = {
+  logConsumer: { owns: (name: string) => name.startsWith('presence ') },
+  channels: { find: () => undefined, subscriberCount: () => 7 },
 };
+const SIBLINGS = { host: HOST, recoveries: { positionChanged: () => {} } };
 const offsets = (messages: readonly Message[]) => messages.map(({ position }) => position!.offset);
 
 /**
@@ -38,14 +37,22 @@ function setup(later: (ms: number, fn: () => void) => void = () => {}) {
       meter: { count: (_name, by, what) => void counted.push(`${by} ${what}`), observe: () => {} },
       tuning: LIMITS,
     }),
-    stubHistory({
+    stub({
       ...SIBLINGS,
-      deliverInOrder: (one) => {
-        delivered.push(one);
-        return { success: 1, fail: 0 };
+      host: {
+        ...HOST,
+        subscribers: {
+          deliverToChannel: (_channel, one) => {
+            delivered.push(one);
+            return { success: 1, fail: 0 };
+          },
+        },
+        raiseGap: (_channel, reason) => void gaps.push(reason),
       },
-      reader: { read: ({ epoch, offset }, done) => void requested.push({ after: { epoch, offset }, done }) },
-      node: { mesh: { raiseGap: (_channel, _peer, reason) => void gaps.push(reason) } },
+      reader: {
+        requestFor,
+        read: ({ epoch, offset }, done) => void requested.push({ after: { epoch, offset }, done }),
+      },
     }),
   );
   receiver.receive(message(1));
@@ -270,10 +277,10 @@ t.test('StreamReceivers: backfills the channels of one leader in batches of 500'
   const later: { ms: number; fn: () => void }[] = [];
   const receivers = new StreamReceivers(
     testContext({ clock: recordingClock((ms, fn) => later.push({ ms, fn })), tuning: LIMITS }),
-    stubHistory({
+    stub({
       ...SIBLINGS,
-      reader: { read: ({ channel }) => void read.push(channel) },
-      leaderIdOf: (channel) => channel.at(-1),
+      reader: { requestFor, read: ({ channel }) => void read.push(channel) },
+      groupFor: () => stub({ replicasOf: (channel) => [channel.at(-1)!] }),
     }),
   );
   const names = [...Array.from({ length: 1001 }, (_, i) => `${i} a`), 'one b', presenceStreamOf('room a'), 'gone a'];
@@ -304,16 +311,17 @@ t.test(
     let boot = 1;
     const receivers = new StreamReceivers(
       testContext({ tuning: LIMITS }),
-      stubHistory({
+      stub({
         ...SIBLINGS,
         reader: {
+          requestFor,
           read: ({ channel }, done) => {
             read.push(channel);
             done(null);
           },
         },
-        replicasOf: () => ['a'],
-        peers: { find: () => ({ record: { boot } }) as Peer },
+        groupFor: () => stub({ replicasOf: () => ['a'] }),
+        host: { ...HOST, peers: { find: () => ({ record: { boot } }) as Peer } },
       }),
     );
     for (const name of ['c', presenceStreamOf('c')]) {

@@ -1,11 +1,11 @@
 import t from 'tap';
 import { StreamReceiver } from '../../../../src/core/history/client/receiver.js';
 import { RecoveryCoordinator } from '../../../../src/core/history/client/recovery.js';
-import type { ReadReply } from '../../../../src/core/history/replication/read-handler.js';
+import type { ReadReply } from '../../../../src/core/history/leader/read-handler.js';
 import type { Message, Position, Since, SubscribeOutcome } from '../../../../src/core/message.js';
 import type { Subscriber } from '../../../../src/core/ports.js';
 import { testClock } from '../../test-clock.js';
-import { entry, epoch, readRequest, stubHistory, testContext } from '../fixtures.js';
+import { entry, epoch, requestFor, stub, testContext } from '../fixtures.js';
 
 const EPOCH_HISTORY = [epoch('a-1')];
 const at = (offset: number): Position => ({ epoch: 'a-1', offset });
@@ -31,13 +31,15 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
   const receiver: StreamReceiver = new StreamReceiver(
     'c',
     testContext({ tuning: { historyHeld: 100, historyHeldBytes: 1e6 } }),
-    stubHistory({
-      readRequest,
-      deliverInOrder: () => ({ success: 0, fail: 0 }),
-      subscriberCount: () => 0,
-      reader: { read: (_request, done) => void backfills.push(done) },
+    stub({
+      host: {
+        logConsumer: { owns: () => false },
+        channels: { find: () => undefined, subscriberCount: () => 0 },
+        subscribers: { deliverToChannel: () => ({ success: 0, fail: 0 }) },
+        raiseGap: () => {},
+      },
+      reader: { requestFor, read: (_request, done) => void backfills.push(done) },
       recoveries: { positionChanged: (name) => recoveries.positionChanged(name) },
-      node: { mesh: { raiseGap: () => {} } },
     }),
   );
   const recoveries: RecoveryCoordinator = new RecoveryCoordinator(
@@ -46,10 +48,10 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
       meter: { count: (_name, _by, outcome) => void counted.push(outcome!), observe: () => {} },
       tuning: { ...limits, subscribeTimeoutMs: 1000 },
     }),
-    stubHistory({
-      readRequest,
-      isDurable: () => false,
-      node: {
+    stub({
+      groupFor: () => stub({ isDurable: false, refusal: () => null }),
+      host: {
+        logConsumer: { owns: () => false },
         subscribers: {
           subscribe: (subscriber, _name, _degraded, done) => {
             subscribed.add(subscriber);
@@ -66,6 +68,7 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
       },
       receivers: { find: () => receiver },
       reader: {
+        requestFor,
         read: ({ what, epoch, offset }, done) =>
           void reads.push({ after: what === 'head' ? null : { epoch, offset }, done }),
       },

@@ -1,7 +1,7 @@
 import t from 'tap';
 import type { DurableBatch } from '../../../../src/core/frames/durable.js';
 import { segmentOf, TermLink } from '../../../../src/core/history/durable/term-link.js';
-import { CHUNK_BYTES } from '../../../../src/core/history/replication/wire-entries.js';
+import { CHUNK_BYTES } from '../../../../src/core/history/log/wire-entries.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
 import { entry } from '../fixtures.js';
 

@@ -1,0 +1,61 @@
+/**
+ * A replication group stores one class of channels: `MemoryGroup` those in memory, and `DurableGroup` those on disk.
+ * `History.groupFor` selects the group once per request, and everything else is the same for both.
+ */
+
+import type { HistoryRule } from '../../mesh-options.js';
+import type { Peer } from '../../peers/peer.js';
+import type { PublishRefusal } from '../../publish-refusal.js';
+import type { AppendCallback } from '../log/leader-state.js';
+import type { HistoryPolicies } from '../log/policy.js';
+import type { Stream } from '../log/stream.js';
+import type { HistoryHost } from '../ports.js';
+import type { AppendRequest } from './leader.js';
+import type { ReadReply, ReadRequest } from './read-handler.js';
+
+export interface GroupCounts {
+  readonly streams: number;
+  readonly entries: number;
+  readonly bytes: number;
+  readonly leading: number;
+}
+
+export interface ReplicationGroup {
+  readonly isDurable: boolean;
+  /** Returns the node IDs of the channel's replicas with the leader first, or an empty array if there is no leader. */
+  replicasOf(channel: string): readonly string[];
+  /** Returns why a publish to the channel cannot succeed soon, or null. */
+  refusal(channel: string): PublishRefusal | null;
+  /** Handles a publish from `peer`, or from this node if it is null. Refuses it unless this node leads the channel. */
+  append(peer: Peer | null, request: AppendRequest, respond: AppendCallback): void;
+  /** Handles a read. Refuses it unless this node leads the channel. */
+  read(request: ReadRequest, reply: (response: ReadReply) => void): void;
+  /** Returns this node's stream for the channel, and whether this node is its ready leader. */
+  inspect(channel: string): { readonly stream: Stream | undefined; readonly leads: boolean };
+  counts(): GroupCounts;
+
+  /** Called when a session starts, before the view is announced in it. */
+  sessionBegan(peer: Peer): void;
+  viewChanged(): void;
+  /** Called at the end of a tick in which views or acknowledgements were received. */
+  check(): void;
+  /** Passes batched entries and acknowledgements to the outboxes at the end of a tick. */
+  flush(): void;
+  /** Returns true once a leaving node has transferred all the streams that it can. */
+  handedOver(): boolean;
+  stop(): void;
+}
+
+/** The `History` that a group belongs to. */
+export interface GroupOwner {
+  readonly host: HistoryHost;
+  readonly policies: HistoryPolicies;
+  /** Returns the history rule of a channel or internal stream, or null if it has none. */
+  ruleFor(channel: string): HistoryRule | null;
+  /** Called once all replicas have the log that this node inherited as the stream's leader. */
+  leadershipBegan(stream: Stream, isDurable: boolean): void;
+  /** Resends the pending publishes and reads whose leader has changed. */
+  retryRequests(): void;
+  /** Sets the part of `historyBytes` that is not available to channels in memory. */
+  reserveMemory(bytes: number): void;
+}

@@ -1,0 +1,279 @@
+/**
+ * Assigns offsets to published messages and delivers them once they are committed. Rule H2: an entry is neither
+ * delivered nor acknowledged until all replicas in the view have it. The replication protocol (protocol.ts) decides which
+ * streams this node leads and when the replicas have an entry.
+ */
+
+import type { CoreContext } from '../../context.js';
+import type { Append, StoredEntry } from '../../frames/history.js';
+import { bytesOf, type PublishResult } from '../../message.js';
+import type { Peer } from '../../peers/peer.js';
+import { NO_DEDUP_KEY } from '../log/entry-log.js';
+import {
+  type AppendCallback,
+  type AppendResult,
+  type LeaderState,
+  type PendingPurge,
+  UncommittedEntry,
+} from '../log/leader-state.js';
+import { positionAt } from '../log/position.js';
+import type { Stream, StreamRule } from '../log/stream.js';
+import type { GroupOwner } from './group.js';
+import type { ReplicationProtocol, StreamLogs } from './protocol.js';
+
+export type AppendRequest = Pick<Append, 'channel' | 'key' | 'binary' | 'data' | 'seq' | 'after' | 'headers'> &
+  StreamRule;
+
+export const APPEND_REFUSED: AppendResult = {
+  outcome: 'refused',
+  epoch: '',
+  offset: 0,
+  success: 0,
+  fail: 0,
+  unconfirmed: [],
+};
+
+const NOT_ROUTED: PublishResult = { success: 0, fail: 0, unconfirmed: [] };
+const IGNORE_RESULT: AppendCallback = () => {};
+
+/** The approximate memory overhead of an uncommitted entry. */
+const ENTRY_OVERHEAD_BYTES = 200;
+const uncommittedBytesOf = (entry: StoredEntry): number => ENTRY_OVERHEAD_BYTES + bytesOf(entry);
+
+/** Per-stream limits on requests that wait for the leader to be ready, and on uncommitted entries. */
+const MAX_PARKED = 4096;
+const MAX_UNCOMMITTED = 65_536;
+
+export class Leader {
+  private readonly streams: StreamLogs;
+  /** The size of the uncommitted entries of all streams. */
+  private uncommittedBytes = 0;
+
+  constructor(
+    private readonly context: CoreContext,
+    private readonly owner: GroupOwner,
+    private readonly protocol: ReplicationProtocol,
+  ) {
+    this.streams = protocol.streams;
+  }
+
+  // ── append ──
+
+  /**
+   * Handles a publish from `peer`, or from this node if it is null. `respond` is called once, when the entry is
+   * committed or refused.
+   */
+  append(peer: Peer | null, request: AppendRequest, respond: AppendCallback): void {
+    const stream = this.streams.get(request.channel);
+    const leaderState = this.protocol.leadership.leaderStateOf(stream);
+    if (leaderState !== null) return this.accept(stream, leaderState, peer, request, respond);
+    if (!this.protocol.leadership.isAssigned(stream)) {
+      this.streams.release(stream);
+      return respond(APPEND_REFUSED);
+    }
+    this.streams.applyRule(stream, request);
+    this.appendLater(stream, peer, request, respond);
+  }
+
+  private appendLater(stream: Stream, peer: Peer | null, request: AppendRequest, respond: AppendCallback): void {
+    this.park(
+      stream,
+      () => this.append(peer, request, respond),
+      () => respond(APPEND_REFUSED),
+    );
+  }
+
+  private accept(
+    stream: Stream,
+    leaderState: LeaderState,
+    peer: Peer | null,
+    request: AppendRequest,
+    respond: AppendCallback,
+  ): void {
+    const by = peer?.record.boot ?? this.context.boot;
+    const { seq, after, key } = request;
+    leaderState.lastSeqs ??= stream.log.lastSeqByPublisher();
+    const known = leaderState.lastSeqs.get(by);
+    const last = known ?? 0;
+    const isSame = seq <= last;
+    if (!isSame && after > last) return respond(APPEND_REFUSED);
+    if (this.isFull(leaderState)) return respond(APPEND_REFUSED);
+    if (!isSame && known === undefined) this.pruneDeparted(stream, leaderState.lastSeqs);
+    if (!isSame) leaderState.lastSeqs.set(by, seq);
+    const { binary, data, headers } = request;
+    const entry =
+      key === ''
+        ? { key, by, seq, binary, data, ageMs: 0, headers }
+        : { key, by: 0, seq: 0, binary, data, ageMs: 0, headers };
+    // A publish without a key and with a new sequence number cannot be a duplicate, so skip the lookup.
+    const offset = key === '' && !isSame ? undefined : stream.log.find(entry);
+    if (offset === undefined) {
+      // This is a retry of a publish whose entry has already been trimmed from the log.
+      if (isSame) return respond({ ...APPEND_REFUSED, outcome: 'known' });
+      this.streams.applyRule(stream, request);
+      return this.add(stream, leaderState, entry, respond);
+    }
+    const pending = leaderState.uncommitted.at(offset - leaderState.committed - 1);
+    if (pending !== undefined) pending.join(respond, isSame);
+    // This duplicates an entry inherited from the previous leader, which may not be on all replicas yet. Retry when the
+    // inherited log is fully replicated.
+    else if (!leaderState.ready) this.appendLater(stream, peer, request, respond);
+    else respond({ ...APPEND_REFUSED, outcome: 'known', ...positionAt(stream.epochHistory, offset) });
+  }
+
+  /**
+   * Removes the sequence numbers of processes that have left the cluster, because a channel can outlive thousands of
+   * processes. Those with entries still in the log are kept, because a new leader would rebuild their numbers from the
+   * log.
+   */
+  private pruneDeparted(stream: Stream, last: Map<number, number>): void {
+    const members = this.owner.host.peers.view.members;
+    if (last.size <= members.length) return;
+    const known = new Set([...members.map(({ boot }) => boot), ...stream.log.lastSeqByPublisher().keys()]);
+    for (const boot of last.keys()) if (!known.has(boot)) last.delete(boot);
+  }
+
+  /** Appends an entry that the leader itself produced. Returns false if too many entries are uncommitted. */
+  write(stream: Stream, leaderState: LeaderState, data: Uint8Array, rule: StreamRule): boolean {
+    if (this.isFull(leaderState)) return false;
+    this.streams.applyRule(stream, rule);
+    this.add(stream, leaderState, { ...NO_DEDUP_KEY, binary: false, data, ageMs: 0, headers: '' }, IGNORE_RESULT);
+    return true;
+  }
+
+  private isFull(leaderState: LeaderState): boolean {
+    return (
+      leaderState.uncommitted.length >= MAX_UNCOMMITTED || this.uncommittedBytes > this.context.tuning.historyQueueBytes
+    );
+  }
+
+  private add(stream: Stream, leaderState: LeaderState, entry: StoredEntry, respond: AppendCallback): void {
+    const offset = this.streams.append(stream, entry);
+    leaderState.uncommitted.push(new UncommittedEntry(offset, entry, respond));
+    this.uncommittedBytes += uncommittedBytesOf(entry);
+    this.context.meter.count('history_appends_total');
+    this.protocol.replicator.appended(stream, leaderState);
+    if (leaderState.replicaIds.length === 0) this.commit(stream);
+  }
+
+  /**
+   * Marks the entries that the previous leader had not delivered as uncommitted. This leader delivers them, and their
+   * publishers get the result when they retry.
+   */
+  resume(stream: Stream, leaderState: LeaderState, delivered: number): void {
+    leaderState.committed = Math.max(delivered, stream.firstOffset - 1);
+    for (const entry of stream.log.from(leaderState.committed + 1)) {
+      const pending = new UncommittedEntry(entry.offset, { ...entry, ageMs: 0 }, IGNORE_RESULT);
+      leaderState.uncommitted.push(pending);
+      this.uncommittedBytes += uncommittedBytesOf(pending.entry);
+    }
+  }
+
+  // ── commit (rule H2) ──
+
+  /** Delivers newly committed entries. Called after an acknowledgement or a change of the replica set. */
+  commit(stream: Stream): void {
+    const leaderState = this.protocol.leadership.leaderStateOf(stream);
+    if (leaderState === null || leaderState.delivering) return;
+    let acked = this.replicatedOffset(stream, leaderState);
+    if (acked === null || acked < leaderState.begin) return;
+    if (!leaderState.ready) {
+      leaderState.ready = true;
+      this.owner.leadershipBegan(stream, this.protocol.isDurable);
+    }
+    if (stream.waitingForLeader !== null && !leaderState.isConfirming) this.unpark(stream);
+    leaderState.delivering = true;
+    const before = leaderState.committed;
+    while (leaderState.uncommitted.length > 0 && leaderState.committed < acked && stream.leaderState === leaderState) {
+      this.deliver(stream, leaderState);
+      // A callback may have published another message. Without other replicas, no acknowledgement would trigger its
+      // commit.
+      if (leaderState.committed === acked) acked = this.replicatedOffset(stream, leaderState) ?? acked;
+    }
+    leaderState.delivering = false;
+    if (stream.leaderState !== leaderState) return;
+    if (leaderState.committed > before) this.streams.trim(stream);
+    this.completePurges(stream, leaderState);
+  }
+
+  /**
+   * Returns the last offset that all replicas have, or null if a replica has not started syncing or a former replica
+   * still has a log.
+   */
+  replicatedOffset(stream: Stream, leaderState: LeaderState): number | null {
+    return leaderState.pendingDrops.size > 0 ? null : this.protocol.replicator.ackedByAll(stream, leaderState);
+  }
+
+  private deliver(stream: Stream, leaderState: LeaderState): void {
+    const pending = leaderState.uncommitted.shift()!;
+    const { offset, entry } = pending;
+    this.uncommittedBytes -= uncommittedBytesOf(entry);
+    leaderState.committed = offset;
+    const position = positionAt(stream.epochHistory, offset);
+    const { epoch } = position;
+    const respond = ({ success, fail, unconfirmed }: PublishResult): void =>
+      pending.respondToPublisher({ outcome: 'accepted', epoch, offset, success, fail, unconfirmed });
+    if (pending.isShared) pending.respondToDuplicates({ ...APPEND_REFUSED, outcome: 'known', epoch, offset });
+    const message = { channel: stream.name, data: entry.data, binary: entry.binary, position, headers: entry.headers };
+    if (stream.isInternal && !this.owner.host.logConsumer.committed(message)) return respond(NOT_ROUTED);
+    const problem = this.owner.host.router.publish(message, respond);
+    // If the router refuses the message, the interested nodes detect the offset gap and backfill it.
+    if (problem !== null) respond({ success: 0, fail: 1, unconfirmed: [this.context.selfId] });
+  }
+
+  // ── purge ──
+
+  /** Purges the entries up to `upTo`. Uncommitted entries and offset numbering are not affected. */
+  remove(stream: Stream, leaderState: LeaderState, upTo: number, done: PendingPurge['done'] = () => {}): void {
+    if (leaderState.pendingPurges.length >= MAX_PARKED) return done(false);
+    leaderState.pendingPurges = [...leaderState.pendingPurges, { upTo, done }];
+    // Read the sequence numbers before the entries are deleted, so that retries are still recognized.
+    leaderState.lastSeqs ??= stream.log.lastSeqByPublisher();
+    this.streams.remove(stream, upTo);
+    this.protocol.replicator.removed(stream, leaderState);
+    this.commit(stream);
+  }
+
+  /** Completes the purges that all replicas have acknowledged. */
+  private completePurges(stream: Stream, leaderState: LeaderState): void {
+    if (leaderState.pendingPurges.length === 0 || this.replicatedOffset(stream, leaderState) === null) return;
+    const completed = leaderState.pendingPurges.filter(({ upTo }) => leaderState.isPurgedByAll(upTo));
+    leaderState.pendingPurges = leaderState.pendingPurges.filter((purge) => !completed.includes(purge));
+    for (const { done } of completed) done(true);
+  }
+
+  // ── stepping down ──
+
+  /** Refuses all uncommitted entries and pending purges, so that their senders retry. */
+  refuse(leaderState: LeaderState): void {
+    for (
+      let pending = leaderState.uncommitted.shift();
+      pending !== undefined;
+      pending = leaderState.uncommitted.shift()
+    ) {
+      this.uncommittedBytes -= uncommittedBytesOf(pending.entry);
+      pending.respondToPublisher(APPEND_REFUSED);
+      pending.respondToDuplicates(APPEND_REFUSED);
+    }
+    const { pendingPurges } = leaderState;
+    leaderState.pendingPurges = [];
+    for (const { done } of pendingPurges) done(false);
+  }
+
+  /**
+   * Calls `then` when the leader is ready or the stream is reassigned. Calls `full` instead if too many requests are
+   * waiting.
+   */
+  park(stream: Stream, then: () => void, full: () => void): void {
+    stream.waitingForLeader ??= [];
+    if (stream.waitingForLeader.length >= MAX_PARKED) return full();
+    stream.waitingForLeader.push(then);
+    if (stream.waitingForLeader.length === 1) this.protocol.leadership.start(stream);
+  }
+
+  unpark(stream: Stream): void {
+    const { waitingForLeader: parked } = stream;
+    stream.waitingForLeader = null;
+    for (const then of parked ?? []) then();
+  }
+}

@@ -1,0 +1,177 @@
+/**
+ * Serves reads on the leader. Responses contain only committed entries, and a position is recoverable only if the epoch
+ * history proves it.
+ */
+
+import type { CoreContext } from '../../context.js';
+import { decodeExclusion } from '../../exclusion.js';
+import type { Read, ReadAnswer } from '../../frames/history.js';
+import type { Message } from '../../message.js';
+import { NO_DEDUP_KEY } from '../log/entry-log.js';
+import type { LeaderState } from '../log/leader-state.js';
+import { endOf, epochIndex, positionAt, positionIn } from '../log/position.js';
+import type { Stream } from '../log/stream.js';
+import { CHUNK_BYTES, chunks, toWireEntries } from '../log/wire-entries.js';
+import type { HistoryHost } from '../ports.js';
+import type { ReplicationProtocol, StreamLogs } from './protocol.js';
+
+export type ReadRequest = Omit<Read, 'kind' | 'id'>;
+export type ReadReply = Omit<ReadAnswer, 'kind' | 'id'>;
+
+export const READ_REFUSED: ReadReply = {
+  outcome: 'refused',
+  epochHistory: [],
+  lastOffset: 0,
+  firstOffset: 1,
+  entries: [],
+};
+
+/**
+ * Returns true if a reply includes messages older than the newest `size`. A leader briefly retains more than `size`
+ * messages for publish retries and backfills, but clients must not see them.
+ */
+export function exceedsSize({ outcome, firstOffset: first, lastOffset }: ReadReply, size: number): boolean {
+  return outcome === 'ok' && lastOffset - first >= size;
+}
+
+/** Converts the entries of a reply to messages with their positions. */
+export function messagesOf(channel: string, { epochHistory, firstOffset: first, entries }: ReadReply): Message[] {
+  return entries.map(({ data, binary, headers }, i) => {
+    return decodeExclusion({ channel, data, binary, position: positionAt(epochHistory, first + i), headers });
+  });
+}
+
+export class ReadHandler {
+  private readonly streams: StreamLogs;
+  constructor(
+    private readonly context: CoreContext,
+    private readonly host: HistoryHost,
+    private readonly protocol: ReplicationProtocol,
+  ) {
+    this.streams = protocol.streams;
+  }
+
+  /**
+   * Calls `reply` once, waiting until the leader is ready if necessary. `isConfirmed` is true if the request has
+   * already waited.
+   */
+  read(request: ReadRequest, reply: (response: ReadReply) => void, isConfirmed = false): void {
+    const stream = this.streams.get(request.channel);
+    const leaderState = this.protocol.leadership.leaderStateOf(stream);
+    if (!this.protocol.leadership.isAssigned(stream)) {
+      this.streams.release(stream);
+      return reply(READ_REFUSED);
+    }
+    if (leaderState === null || !leaderState.ready) {
+      if (stream.epochHistory.length === 0) this.streams.applyRule(stream, request);
+      return this.park(stream, request, reply);
+    }
+    stream.touchedAt = this.context.clock.now();
+    this.streams.trim(stream);
+    if (request.what === 'members') this.snapshot(stream, leaderState, request.limit, reply);
+    else if (request.what === 'remove') this.remove(stream, leaderState, reply);
+    else if (isConfirmed || !this.isUnknownPosition(stream, leaderState, request))
+      reply(this.buildResponse(stream, leaderState, request));
+    else {
+      this.protocol.replicator.confirmLeadership(stream, leaderState);
+      this.park(stream, request, reply);
+    }
+  }
+
+  private park(stream: Stream, request: ReadRequest, reply: (response: ReadReply) => void): void {
+    this.protocol.leader.park(
+      stream,
+      () => this.read(request, reply, true),
+      () => reply(READ_REFUSED),
+    );
+  }
+
+  /**
+   * Returns true if the requested position is not in this leader's committed log. A newer leader may have issued it
+   * while this process was stalled, so the caller must confirm leadership with the replicas before it rejects the
+   * position.
+   */
+  private isUnknownPosition(
+    { epochHistory }: Stream,
+    leaderState: LeaderState,
+    { what, epoch, offset }: ReadRequest,
+  ): boolean {
+    if (what !== 'after' || epoch === '' || leaderState.replicaIds.length === 0) return false;
+    return positionIn({ epochHistory, lastOffset: leaderState.committed }, { epoch, offset }) === null;
+  }
+
+  /**
+   * Responds with the state of an internal stream as of the last entry, once that entry is committed. No later leader can then have a
+   * different state at that position.
+   */
+  private snapshot(
+    stream: Stream,
+    leaderState: LeaderState,
+    limit: number,
+    reply: (response: ReadReply) => void,
+  ): void {
+    const data = this.host.logConsumer.snapshot(stream.name, limit);
+    if (data === null) return reply(READ_REFUSED);
+    const { epochHistory, lastOffset } = stream;
+    const entries = [{ ...NO_DEDUP_KEY, binary: false, data, ageMs: 0, headers: '' }];
+    const response: ReadReply = { outcome: 'ok', epochHistory, lastOffset, firstOffset: lastOffset + 1, entries };
+    this.replyWhenCommitted(leaderState, response, reply);
+  }
+
+  /** Sends the reply once all entries appended so far are committed, or a refusal if the leader steps down first. */
+  replyWhenCommitted(leaderState: LeaderState, response: ReadReply, reply: (response: ReadReply) => void): void {
+    const last = leaderState.uncommitted.last();
+    if (last === undefined) reply(response);
+    else last.join(({ outcome }) => reply(outcome === 'refused' ? READ_REFUSED : response), true);
+  }
+
+  private remove(stream: Stream, leaderState: LeaderState, reply: (response: ReadReply) => void): void {
+    const lastOffset = leaderState.committed;
+    this.protocol.leader.remove(stream, leaderState, lastOffset, (purged) =>
+      reply(purged ? this.readEntries(stream, lastOffset, lastOffset + 1, 0) : READ_REFUSED),
+    );
+  }
+
+  private buildResponse(stream: Stream, leaderState: LeaderState, request: ReadRequest): ReadReply {
+    const { committed } = leaderState;
+    const { what, limit } = request;
+    if (what === 'newest') {
+      const from = Math.max(stream.firstOffset, committed - Math.min(limit, stream.maxEntries) + 1);
+      return this.readEntries(stream, committed, from, limit);
+    }
+    const failure = what === 'head' ? null : this.recoveryFailure(stream, committed, request);
+    if (failure !== null)
+      return {
+        outcome: failure,
+        epochHistory: stream.epochHistory,
+        lastOffset: committed,
+        firstOffset: committed + 1,
+        entries: [],
+      };
+    return this.readEntries(stream, committed, what === 'head' ? committed + 1 : request.offset + 1, limit);
+  }
+
+  private readEntries(stream: Stream, lastOffset: number, from: number, limit: number): ReadReply {
+    const wanted = Math.max(0, Math.min(limit, lastOffset - from + 1));
+    const [entries] = chunks(toWireEntries(stream.log.from(from, wanted, CHUNK_BYTES), this.context.clock.now()));
+    return { outcome: 'ok', epochHistory: stream.epochHistory, lastOffset, firstOffset: from, entries };
+  }
+
+  /** Returns the reason why the position cannot be recovered, or null if it can. */
+  private recoveryFailure(
+    stream: Stream,
+    lastOffset: number,
+    { epoch, offset }: ReadRequest,
+  ): Exclude<ReadReply['outcome'], 'ok' | 'refused'> | null {
+    const { epochHistory } = stream;
+    if (this.protocol.rulesDiffer(stream)) return 'rules_differ';
+    const at = epoch === '' && offset === 0 ? 0 : epochIndex(epochHistory, epoch);
+    if (at < 0) return 'unknown_epoch';
+    if (epochHistory.slice(at).some(({ unverified }) => unverified)) return 'rules_differ';
+    if (epoch === '') return epochHistory[0].from === 1 && stream.firstOffset === 1 ? null : 'too_old';
+    if (offset > endOf({ epochHistory, lastOffset }, at))
+      return at === epochHistory.length - 1 ? 'future' : 'unknown_epoch';
+    if (offset < epochHistory[at].from - 1) return 'unknown_epoch';
+    return offset + 1 < stream.firstOffset ? 'too_old' : null;
+  }
+}

@@ -1,0 +1,71 @@
+/** This node's state for one history channel: its log and pending work. Each replication group holds its own streams. */
+import type { ReplicaStateEntry } from '../../frames/history.js';
+import type { Peer } from '../../peers/peer.js';
+import type { EntryLog } from './entry-log.js';
+import type { LeaderState } from './leader-state.js';
+import type { EpochHistory, LogRange } from './position.js';
+
+export interface StreamRule {
+  readonly size: number;
+  readonly ttlMs: number;
+}
+
+/** Merges two cursors. The later one wins, unless `one` is 0. */
+export function laterNotifyOffset(one: number, other: number): number {
+  return one === 0 ? 0 : Math.max(one, other);
+}
+
+/** The part of the hash ring (peers/ring.ts) that streams use. */
+export interface ReplicaPlacement {
+  replicas(channel: string): readonly string[];
+}
+
+export class Stream implements LogRange {
+  /** Empty if this node has no log for the stream. */
+  epochHistory: EpochHistory = [];
+  /** 0 before the first entry. */
+  lastOffset = 0;
+  /** The channel's policy, taken from this node's settings or from the latest publish or read. */
+  maxEntries = 1000;
+  ttlMs = 3_600_000;
+  /** The cursor of an internal stream: the first offset that its consumer has not processed, or 0 if it needs none. */
+  notifyOffset = 0;
+  /** The last purged offset, or 0. Entries up to it must not reappear through replication. */
+  purgedOffset = 0;
+  /**
+   * `touchedAt` is the time of the last write or read. `latestAt` is when the stream last moved to the end of the
+   * eviction order. Both are in milliseconds.
+   */
+  touchedAt = 0;
+  latestAt = 0;
+  /** Caches the leader's node ID and the ring from which it was computed (memory/replica.ts). */
+  ring: ReplicaPlacement | null = null;
+  leaderId: string | undefined = undefined;
+  /** Set while this node leads the stream (leader/leader.ts). */
+  leaderState: LeaderState | null = null;
+  /** The digest of the view in which this node last checked whether it leads the stream. */
+  checkedViewDigest = '';
+  /** The logs that peers have reported since their last view announcement. */
+  replicaReports: Map<Peer, ReplicaStateEntry> | null = null;
+  /** The requests that wait for the leader to be ready, or null. */
+  waitingForLeader: (() => void)[] | null = null;
+
+  constructor(
+    readonly name: string,
+    readonly log: EntryLog,
+    /** True if the stream belongs to a `LogConsumer` (history/ports.ts). */
+    readonly isInternal = false,
+  ) {}
+
+  /** True if a request is waiting for the stream. An active stream is transferred before the others. */
+  get isActive(): boolean {
+    const { leaderState, waitingForLeader } = this;
+    if (waitingForLeader !== null) return true;
+    return leaderState !== null && leaderState.uncommitted.length + leaderState.pendingPurges.length > 0;
+  }
+
+  /** The offset of the oldest entry, or the next offset if the log is empty. */
+  get firstOffset(): number {
+    return this.log.first ?? this.lastOffset + 1;
+  }
+}

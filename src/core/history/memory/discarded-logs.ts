@@ -1,0 +1,39 @@
+/**
+ * Remembers the logs that this node discarded when it reset a stream. Such a log can still be reported afterwards,
+ * because reports and drop requests travel on different lanes, and because a member may be absent during the reset. It
+ * holds nothing that the reset did not account for, so it must not cause another one.
+ */
+
+import type { Epoch } from '../../frames/history.js';
+import { setBounded } from '../../util/bounded-map.js';
+import { isPrefix, type LogRange } from '../log/position.js';
+import type { Stream } from '../log/stream.js';
+
+type DiscardedLog = LogRange & { readonly purgedOffset: number };
+
+interface Reset {
+  /** The epoch that the reset started. */
+  readonly epoch: string;
+  readonly logs: readonly DiscardedLog[];
+}
+
+/** The maximum number of channels whose latest reset is remembered. */
+const MAX_RESETS = 10_000;
+
+export class DiscardedLogs {
+  private readonly resets = new Map<string, Reset>();
+
+  /** Records the stream's log and the reported ones. Call it before the reset replaces the log. */
+  add(stream: Stream, { epoch }: Epoch): void {
+    const { epochHistory, lastOffset, purgedOffset } = stream;
+    const logs = [{ epochHistory, lastOffset, purgedOffset }, ...(stream.replicaReports?.values() ?? [])];
+    setBounded(this.resets, stream.name, { epoch, logs }, MAX_RESETS);
+  }
+
+  /** Returns true if the stream's history starts with a reset that discarded `log` or an extension of it. */
+  includes(stream: Stream, log: DiscardedLog): boolean {
+    const reset = this.resets.get(stream.name);
+    if (reset === undefined || reset.epoch !== stream.epochHistory[0]?.epoch) return false;
+    return reset.logs.some((known) => isPrefix(log, known) && log.purgedOffset <= known.purgedOffset);
+  }
+}

@@ -1,0 +1,201 @@
+/**
+ * Packs idle streams to save memory, because a stream's objects use as much memory as ten small messages. A packed
+ * stream's state is serialized after its entries and is referenced by a single address. stream-store.ts unpacks the
+ * stream on access.
+ */
+import type { Epoch } from '../../frames/history.js';
+import type { Peer, Session } from '../../peers/peer.js';
+import type { BlockCursor } from '../log/block-cursor.js';
+import { LeaderState } from '../log/leader-state.js';
+import type { Stream } from '../log/stream.js';
+
+export interface PackerDeps {
+  readonly selfId: string;
+  digest(): string;
+  /** Returns the channel's replicas in the current view, with the leader first. */
+  replicas(channel: string): readonly string[];
+}
+
+/** The leader state that packed streams share: the other replicas, their sessions and the view. */
+interface ReplicaSet {
+  readonly number: number;
+  readonly digest: string;
+  readonly others: readonly string[];
+  readonly progress: readonly { readonly peer: Peer; readonly session: Session }[];
+  packedStreams: number;
+}
+
+export class IdleStreamPacker {
+  private readonly replicaSets = new Map<number, ReplicaSet>();
+  /**
+   * The replica sets of the current view and sessions, keyed by the replica array, which the ring shares among
+   * channels.
+   */
+  private current = new Map<readonly string[], ReplicaSet>();
+  private lastSetId = 0;
+
+  constructor(
+    private readonly cursor: BlockCursor,
+    private readonly deps: PackerDeps,
+  ) {}
+
+  /**
+   * Returns true if the stream has no pending work. Internal streams are never packed, because their consumer holds
+   * references to their objects.
+   */
+  canPack({
+    name,
+    isInternal,
+    waitingForLeader: parked,
+    replicaReports: reports,
+    epochHistory,
+    leaderState,
+    checkedViewDigest,
+    lastOffset,
+  }: Stream): boolean {
+    if (isInternal || parked !== null || epochHistory.length === 0) return false;
+    const { replicas, selfId, digest } = this.deps;
+    const isChecked = checkedViewDigest === digest();
+    if (leaderState === null)
+      return reports === null && (isChecked || checkedViewDigest === '') && replicas(name)[0] !== selfId;
+    if (!isChecked || !leaderState.isIdle(lastOffset)) return false;
+    // Reports from current replicas are superseded by their progress and can be discarded.
+    for (const peer of reports?.keys() ?? []) if (!leaderState.replicaIds.includes(peer.nodeId)) return false;
+    return true;
+  }
+
+  /** Serializes the stream and returns its address. `wakeAt` is the time at which the sweep must visit it. */
+  pack(stream: Stream, wakeAt: number): number {
+    const { leaderState, epochHistory, log } = stream;
+    const cursor = log.end();
+    const { address } = cursor;
+    cursor.writeSigned(Math.round(wakeAt));
+    cursor.writeNumber(log.length);
+    cursor.writeNumber(leaderState === null ? 0 : this.replicaSetOf(stream.name, leaderState).number);
+    log.save(cursor);
+    cursor.writeSigned(Math.floor(stream.touchedAt));
+    cursor.writeNumber(stream.lastOffset);
+    cursor.writeNumber(stream.maxEntries);
+    cursor.writeNumber(stream.ttlMs);
+    cursor.writeNumber(stream.purgedOffset);
+    cursor.writeNumber(epochHistory.length);
+    for (const { epoch, from, unverified } of epochHistory) {
+      cursor.writeText(epoch);
+      cursor.writeNumber(2 * from + (unverified ? 1 : 0));
+    }
+    if (leaderState !== null) writeLast(cursor, leaderState.lastSeqs);
+    // Clear the stream object's state, in case a stale reference to it remains.
+    stream.leaderState = null;
+    stream.replicaReports = null;
+    return address;
+  }
+
+  /** Returns a packed stream's next sweep time, its entry count and its replica set, which is 0 if it is not led. */
+  peek(address: number): { readonly wakeAt: number; readonly entries: number; readonly replicaSet: number } {
+    const cursor = this.cursor.to(address);
+    return { wakeAt: cursor.readSigned(), entries: cursor.readNumber(), replicaSet: cursor.readNumber() };
+  }
+
+  /** Returns true if another node leads the packed stream, or if it was packed with the current view and sessions. */
+  isUpToDate(name: string, address: number): boolean {
+    const { replicaSet } = this.peek(address);
+    const replicas = this.deps.replicas(name);
+    return replicaSet === 0 ? replicas[0] !== this.deps.selfId : this.current.get(replicas)?.number === replicaSet;
+  }
+
+  unpack(stream: Stream, address: number): void {
+    const replicaSet = this.replicaSets.get(this.read(stream, address));
+    if (replicaSet !== undefined) this.resume(stream, replicaSet, readLast(this.cursor));
+    stream.log.open(address);
+  }
+
+  /** Copies the metadata into `stream` and leaves the packed bytes intact. Returns the number of the replica set, or 0. */
+  read(stream: Stream, address: number): number {
+    const cursor = this.cursor.to(address);
+    cursor.readSigned();
+    const length = cursor.readNumber();
+    const replicaSetNumber = cursor.readNumber();
+    stream.log.load(cursor, length);
+    stream.touchedAt = cursor.readSigned();
+    stream.latestAt = stream.touchedAt;
+    stream.lastOffset = cursor.readNumber();
+    stream.maxEntries = cursor.readNumber();
+    stream.ttlMs = cursor.readNumber();
+    stream.purgedOffset = cursor.readNumber();
+    const epochHistory: Epoch[] = [];
+    for (let left = cursor.readNumber(); left > 0; left--) {
+      const epoch = cursor.readText();
+      const from = cursor.readNumber();
+      epochHistory.push({ epoch, from: Math.floor(from / 2), unverified: from % 2 === 1 });
+    }
+    stream.epochHistory = epochHistory;
+    return replicaSetNumber;
+  }
+
+  private resume(stream: Stream, replicaSet: ReplicaSet, last: Map<number, number> | null): void {
+    const { epochHistory, lastOffset, purgedOffset } = stream;
+    const leaderState = new LeaderState(epochHistory[epochHistory.length - 1].epoch, lastOffset);
+    leaderState.ready = true;
+    leaderState.lastSeqs = last;
+    leaderState.replicaIds = replicaSet.others;
+    leaderState.progress = replicaSet.progress.map(({ peer, session }) => ({
+      peer,
+      session,
+      sent: lastOffset,
+      acked: lastOffset,
+      purgedOffset,
+      confirmId: 0,
+    }));
+    stream.leaderState = leaderState;
+    // If the replica set is outdated, the digest stays empty and leadership.ts rechecks the replicas.
+    const isCurrent =
+      replicaSet.digest === this.deps.digest() && this.current.get(this.deps.replicas(stream.name)) === replicaSet;
+    if (isCurrent && leaderState.isIdle(lastOffset)) stream.checkedViewDigest = replicaSet.digest;
+    if (--replicaSet.packedStreams === 0 && !isCurrent) this.replicaSets.delete(replicaSet.number);
+  }
+
+  private replicaSetOf(name: string, { replicaIds: others, progress }: LeaderState): ReplicaSet {
+    const replicas = this.deps.replicas(name);
+    const digest = this.deps.digest();
+    let replicaSet = this.current.get(replicas);
+    if (replicaSet?.digest !== digest || !replicaSet.progress.every(({ peer, session }) => peer.session === session)) {
+      if (replicaSet !== undefined) this.invalidateReplicaSets();
+      replicaSet = {
+        number: ++this.lastSetId,
+        digest,
+        others,
+        progress: progress.map(({ peer, session }) => ({ peer, session })),
+        packedStreams: 0,
+      };
+      this.current.set(replicas, replicaSet);
+      this.replicaSets.set(replicaSet.number, replicaSet);
+    }
+    replicaSet.packedStreams++;
+    return replicaSet;
+  }
+
+  /** Marks all replica sets as outdated, so that packed streams are rechecked when they are unpacked. */
+  invalidateReplicaSets(): void {
+    for (const { number, packedStreams } of this.current.values())
+      if (packedStreams === 0) this.replicaSets.delete(number);
+    this.current = new Map();
+  }
+}
+
+function writeLast(cursor: BlockCursor, last: Map<number, number> | null): void {
+  cursor.writeNumber(last === null ? 0 : last.size + 1);
+  for (const [by, seq] of last ?? []) {
+    cursor.writeNumber(by);
+    cursor.writeNumber(seq);
+  }
+}
+function readLast(cursor: BlockCursor): Map<number, number> | null {
+  const count = cursor.readNumber();
+  if (count === 0) return null;
+  const last = new Map<number, number>();
+  for (let left = count - 1; left > 0; left--) {
+    const by = cursor.readNumber();
+    last.set(by, cursor.readNumber());
+  }
+  return last;
+}

@@ -1,0 +1,208 @@
+/**
+ * The replica role: stores the entries that leaders send, reports its logs and drops them on request. Rule H3: a
+ * replica accepts these changes only from the leader in its own view.
+ */
+
+import type { CoreContext } from '../../context.js';
+import type {
+  DropReplica,
+  FetchLog,
+  FetchLogResponse,
+  NotifyOffset,
+  ReplicaState,
+  ReplicaStateEntry,
+  Replicate,
+} from '../../frames/history.js';
+import type { Peer, Session } from '../../peers/peer.js';
+import { containsPosition } from '../log/position.js';
+import { laterNotifyOffset, type Stream } from '../log/stream.js';
+import { chunks, toWireEntries } from '../log/wire-entries.js';
+import type { MemoryGroup } from './memory-group.js';
+import type { StreamStore } from './stream-store.js';
+
+/** The maximum number of entries in one `ReplicaState` frame. */
+const REPORTS_PER_FRAME = 500;
+
+/** Consecutive `Replicate` frames that share one acknowledgement. */
+interface AckRange {
+  readonly session: Session | null;
+  readonly first: number;
+  last: number;
+  readonly fits: boolean;
+}
+
+export class Replica {
+  private readonly streams: StreamStore;
+  private readonly pendingAcks = new Map<Peer, AckRange>();
+
+  constructor(
+    private readonly context: CoreContext,
+    private readonly group: MemoryGroup,
+  ) {
+    this.streams = group.streams;
+  }
+
+  onReplicate(peer: Peer, frame: Replicate): void {
+    const existing = this.streams.find(frame.channel);
+    const fits =
+      this.isLeader(peer, frame.channel, existing) &&
+      (frame.epochHistory.length > 0 ? this.applyFullSync(frame, existing) : this.applyAppend(frame, existing));
+    this.queueAck(peer, frame.id, fits);
+  }
+
+  /**
+   * Applies the first frame of a full sync, which replaces or creates the log. Returns false if the log ends before
+   * `base`.
+   */
+  private applyFullSync(
+    { channel, from, entries, epochHistory, base, size, ttlMs, notifyOffset, purgedOffset }: Replicate,
+    existing: Stream | undefined,
+  ): boolean {
+    if (existing !== undefined) this.group.leadership.close(existing);
+    if (base > 0 && (existing?.lastOffset ?? 0) < base) return false;
+    const stream = this.streams.get(channel);
+    const before = Math.min(stream.notifyOffset, base + 1);
+    this.streams.resetLog(stream, epochHistory, base, from);
+    this.streams.applyRule(stream, { size, ttlMs });
+    this.streams.store(stream, entries);
+    this.streams.remove(stream, purgedOffset);
+    stream.notifyOffset = laterNotifyOffset(notifyOffset, before);
+    return true;
+  }
+
+  private applyAppend(frame: Replicate, stream: Stream | undefined): boolean {
+    if (
+      stream === undefined ||
+      stream.epochHistory.at(-1)?.epoch !== frame.epoch ||
+      stream.lastOffset !== frame.from - 1
+    )
+      return false;
+    this.streams.applyRule(stream, frame);
+    this.streams.store(stream, frame.entries);
+    this.streams.remove(stream, frame.purgedOffset);
+    return true;
+  }
+
+  /** Queues an acknowledgement. Consecutive frames with the same result in one tick share it. */
+  private queueAck(peer: Peer, id: number, fits: boolean): void {
+    const range = this.pendingAcks.get(peer);
+    if (range?.session === peer.session && range.last === id - 1 && range.fits === fits) {
+      range.last = id;
+      return;
+    }
+    if (range !== undefined) this.sendAck(peer, range);
+    this.pendingAcks.set(peer, { session: peer.session, first: id, last: id, fits });
+    if (this.pendingAcks.size === 1) this.group.host.flusher.flushHistorySoon();
+  }
+
+  private sendAck(peer: Peer, { session, first, last, fits }: AckRange): void {
+    if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'replicateAck', first, last, fits });
+  }
+
+  flush(): void {
+    for (const [peer, range] of this.pendingAcks) this.sendAck(peer, range);
+    this.pendingAcks.clear();
+  }
+
+  onNotifyOffset(peer: Peer, { channel, epoch, notifyOffset }: NotifyOffset): void {
+    const stream = this.streams.find(channel);
+    if (stream === undefined) return;
+    if (this.isLeader(peer, channel, stream)) {
+      if (stream.epochHistory.at(-1)?.epoch === epoch) stream.notifyOffset = notifyOffset;
+      return;
+    }
+    // A former leader's consumer processed entries after the transfer. That work did happen, so its cursor is accepted
+    // despite rule H3.
+    const report = stream.replicaReports?.get(peer);
+    if (report !== undefined)
+      stream.replicaReports!.set(peer, {
+        ...report,
+        notifyOffset: laterNotifyOffset(report.notifyOffset, notifyOffset),
+      });
+    if (containsPosition(stream, { epoch, offset: notifyOffset - 1 }))
+      stream.notifyOffset = laterNotifyOffset(stream.notifyOffset, notifyOffset);
+  }
+
+  onDropReplica(peer: Peer, { channel, epoch }: DropReplica): void {
+    const stream = this.streams.find(channel);
+    if (!this.isLeader(peer, channel, stream)) return;
+    if (stream !== undefined) {
+      this.group.leadership.close(stream);
+      this.streams.drop(stream);
+    }
+    peer.outbox.sendUnsequenced({ kind: 'dropReplicaAck', channel, epoch });
+  }
+
+  /**
+   * Rule H3: returns true if the peer leads the channel in this node's view. This runs for every message, so the result
+   * is cached per ring.
+   */
+  isLeader(peer: Peer, channel: string, stream: Stream | undefined): boolean {
+    const ring = this.group.peers.view.ring;
+    if (stream === undefined) return ring.replicas(channel)[0] === peer.nodeId;
+    if (stream.ring !== ring) {
+      stream.ring = ring;
+      stream.leaderId = ring.replicas(channel)[0];
+    }
+    return stream.leaderId === peer.nodeId;
+  }
+
+  /** Sends the log to a new leader. The response is empty if the log has been dropped since it was reported. */
+  onFetchLog(peer: Peer, { channel }: FetchLog): void {
+    const stream = this.streams.find(channel) ?? this.streams.blank(channel);
+    const { epochHistory, lastOffset, maxEntries: size, ttlMs, notifyOffset, purgedOffset } = stream;
+    let first = stream.firstOffset;
+    for (const entries of chunks(toWireEntries(stream.log.from(first), this.context.clock.now()))) {
+      const frame: FetchLogResponse = {
+        kind: 'fetchLogResponse',
+        channel,
+        epochHistory,
+        lastOffset,
+        firstOffset: first,
+        entries,
+        size,
+        ttlMs,
+        notifyOffset,
+        purgedOffset,
+      };
+      peer.outbox.sendUnsequenced(frame);
+      first += entries.length;
+    }
+  }
+
+  /** Stops leading the stream and returns its report, or null if this node has no log for it. */
+  reportOf(channel: string): ReplicaStateEntry | null {
+    const copy = this.streams.peekUnled(channel);
+    const stream = copy ?? this.streams.find(channel);
+    if (stream === undefined || stream.epochHistory.length === 0) return null;
+    if (copy === undefined) this.group.leadership.close(stream);
+    const { epochHistory, lastOffset, firstOffset, notifyOffset, purgedOffset } = stream;
+    return { channel, epochHistory, lastOffset, firstOffset, notifyOffset, purgedOffset };
+  }
+
+  /**
+   * Reports all of this node's logs to their leaders, or to just one leader if `only` is set. Yields after each stream,
+   * because there may be many. The reports must be complete before the sync barrier is sent, because the barrier then
+   * implies that all logs were reported. report-sender.ts is used instead if possible.
+   */
+  *reportState(only: Peer | null): Generator<null, void> {
+    const outgoing = new Map<Peer, ReplicaStateEntry[]>();
+    for (const name of this.streams.names()) {
+      yield null;
+      const leaderId = this.group.peers.view.ring.replicas(name)[0];
+      if (leaderId === undefined || leaderId === this.context.selfId) continue;
+      const entry = this.reportOf(name);
+      const peer = this.group.peers.find(leaderId);
+      if (entry === null || !peer?.session || (only !== null && peer !== only)) continue;
+      const entries = outgoing.get(peer);
+      if (entries) entries.push(entry);
+      else outgoing.set(peer, [entry]);
+    }
+    for (const [peer, entries] of outgoing) {
+      for (let i = 0; i < entries.length; i += REPORTS_PER_FRAME) {
+        const frame: ReplicaState = { kind: 'replicaState', entries: entries.slice(i, i + REPORTS_PER_FRAME) };
+        peer.outbox.sendControl(frame);
+      }
+    }
+  }
+}

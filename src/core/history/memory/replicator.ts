@@ -1,0 +1,437 @@
+/**
+ * Sends the leader's streams to the other replicas. A replica gets a full sync in each new session and then the new
+ * entries. A former replica is asked to drop its log (rule H4) once all current replicas have the log. Full syncs and
+ * drops wait until the node has reported its log, so that a diverged log is noticed and only the missing entries are
+ * sent.
+ *
+ * Active streams are served first. Idle streams use a small window, so that they do not delay appends on the data lane.
+ */
+
+import type { CoreContext } from '../../context.js';
+import type { DropReplicaAck, Epoch, ReplicateAck, StoredEntry } from '../../frames/history.js';
+import type { Peer, Session } from '../../peers/peer.js';
+import { Fifo } from '../../util/fifo.js';
+import { SetQueue } from '../../util/set-queue.js';
+import type { LeaderState, ReplicaProgress } from '../log/leader-state.js';
+import { isSessionCurrent } from '../log/leader-state.js';
+import { isPrefix } from '../log/position.js';
+import type { Stream } from '../log/stream.js';
+import { CHUNK_BYTES, chunks, entryBytes, toWireEntries } from '../log/wire-entries.js';
+import type { MemoryGroup } from './memory-group.js';
+import { TRANSFER_COST } from './transfer-pacer.js';
+
+/** The empty epoch history sent with ordinary appends, for which the replica already has the epochs. */
+const NO_EPOCH_HISTORY: readonly Epoch[] = [];
+
+/** No full sync of an idle stream starts while this many bytes of full syncs to the same node are unacknowledged. */
+const IDLE_SYNC_BYTES = CHUNK_BYTES;
+
+/** The streams for which one node needs a full sync or a drop request. */
+interface PendingWork {
+  readonly active: Set<Stream>;
+  readonly idle: SetQueue<Stream>;
+  /** The epoch of each unacknowledged drop request, by channel. */
+  readonly dropping: Map<string, string>;
+}
+
+export class Replicator {
+  private readonly pendingWork = new Map<string, PendingWork>();
+  private readonly inFlight = new WeakMap<Session, InflightQueue>();
+  /** Streams with unsent entries. */
+  private dirty: Stream[] = [];
+
+  constructor(
+    private readonly context: CoreContext,
+    private readonly group: MemoryGroup,
+  ) {}
+
+  /** Sets the stream's other replicas to `others`, and tells any other node that has a log to drop it. */
+  setReplicas(stream: Stream, leaderState: LeaderState, others: readonly string[]): void {
+    const before = leaderState.progress;
+    leaderState.replicaIds = others;
+    leaderState.progress = before.filter(
+      ({ peer }) => others.includes(peer.nodeId) && this.group.peers.find(peer.nodeId) === peer,
+    );
+    for (const nodeId of leaderState.pendingDrops) {
+      if (others.includes(nodeId) || !this.group.peers.find(nodeId)?.inView) leaderState.completeDrop(nodeId);
+      else this.schedule(stream, nodeId);
+    }
+    for (const { peer } of before)
+      if (!others.includes(peer.nodeId)) this.dropReplica(stream, leaderState, peer.nodeId);
+    for (const { nodeId } of stream.replicaReports?.keys() ?? [])
+      if (!others.includes(nodeId)) this.dropReplica(stream, leaderState, nodeId);
+    for (const nodeId of others)
+      if (!this.isSyncing(leaderState, nodeId)) this.scheduleFullSync(stream, leaderState, nodeId);
+  }
+
+  private isSyncing(leaderState: LeaderState, nodeId: string): boolean {
+    return leaderState.progress.some((replica) => replica.peer.nodeId === nodeId && isSessionCurrent(replica));
+  }
+
+  /**
+   * Returns the last offset that all other replicas have, or null if any of them has not started syncing in its current
+   * session.
+   */
+  ackedByAll(stream: Stream, { replicaIds: others, progress }: LeaderState): number | null {
+    if (progress.length < others.length) return null;
+    let low = stream.lastOffset;
+    for (const replica of progress) {
+      if (!isSessionCurrent(replica)) return null;
+      if (replica.acked < low) low = replica.acked;
+    }
+    return low;
+  }
+
+  /** Returns true if all replicas have the inherited and committed entries, so that former replicas are redundant. */
+  private isReplicated(stream: Stream, leaderState: LeaderState): boolean {
+    const acked = this.ackedByAll(stream, leaderState);
+    return acked !== null && acked >= Math.max(leaderState.begin, leaderState.committed);
+  }
+
+  private pendingWorkOf(nodeId: string): PendingWork {
+    let pendingWork = this.pendingWork.get(nodeId);
+    if (pendingWork === undefined) {
+      pendingWork = { active: new Set(), idle: new SetQueue(), dropping: new Map() };
+      this.pendingWork.set(nodeId, pendingWork);
+    }
+    return pendingWork;
+  }
+
+  private inFlightOf(session: Session): InflightQueue {
+    let inFlight = this.inFlight.get(session);
+    if (inFlight === undefined) {
+      inFlight = new InflightQueue();
+      this.inFlight.set(session, inFlight);
+    }
+    return inFlight;
+  }
+
+  scheduleFullSync(stream: Stream, leaderState: LeaderState, nodeId: string): void {
+    leaderState.progress = leaderState.progress.filter(({ peer }) => peer.nodeId !== nodeId);
+    this.schedule(stream, nodeId);
+  }
+
+  /** Tells a node that is not a replica to drop any log it has. */
+  dropReplica(stream: Stream, leaderState: LeaderState, nodeId: string): void {
+    leaderState.progress = leaderState.progress.filter(({ peer }) => peer.nodeId !== nodeId);
+    if (!this.group.peers.find(nodeId)?.inView) return;
+    leaderState.addPendingDrop(nodeId);
+    this.schedule(stream, nodeId);
+  }
+
+  /** Moves the stream's pending full syncs and drops ahead of those of idle streams. Called when it becomes active. */
+  expedite(stream: Stream, leaderState: LeaderState): void {
+    const { progress, replicaIds, pendingDrops } = leaderState;
+    if (progress.length === replicaIds.length && pendingDrops.size === 0) return;
+    for (const nodeId of [...replicaIds, ...pendingDrops])
+      if (this.pendingWork.get(nodeId)?.idle.delete(stream)) this.schedule(stream, nodeId);
+  }
+
+  private schedule(stream: Stream, nodeId: string): void {
+    const pendingWork = this.pendingWorkOf(nodeId);
+    (stream.isActive ? pendingWork.active : pendingWork.idle).add(stream);
+    const peer = this.syncedPeer(nodeId);
+    if (peer === undefined) return;
+    if (stream.isActive) this.serveActive(peer, pendingWork, [stream]);
+    else this.serveIdle(peer, pendingWork);
+  }
+
+  /** Returns the peer if it has sent its sync barrier for this view. */
+  private syncedPeer(nodeId: string): Peer | undefined {
+    const peer = this.group.peers.find(nodeId);
+    return peer?.session && peer.synced === this.group.peers.digest ? peer : undefined;
+  }
+
+  /**
+   * Called for a peer's sync barrier. Unacknowledged drop requests are sent again, because the peer may have lost them
+   * with a session or ignored them in another view.
+   */
+  synced(nodeId: string): void {
+    const pendingWork = this.pendingWork.get(nodeId);
+    if (pendingWork === undefined) return;
+    for (const channel of pendingWork.dropping.keys()) {
+      const stream = this.group.streams.find(channel);
+      if (stream !== undefined) (stream.isActive ? pendingWork.active : pendingWork.idle).add(stream);
+    }
+    pendingWork.dropping.clear();
+    this.pump(nodeId);
+  }
+
+  /** Starts the node's pending full syncs and drops, as far as its reports and the concurrency limits allow. */
+  pump(nodeId: string): void {
+    const peer = this.syncedPeer(nodeId);
+    const pendingWork = this.pendingWork.get(nodeId);
+    if (peer === undefined || pendingWork === undefined) return;
+    this.serveActive(peer, pendingWork, pendingWork.active);
+    this.serveIdle(peer, pendingWork);
+  }
+
+  pumpAll(): void {
+    for (const nodeId of this.pendingWork.keys()) this.pump(nodeId);
+  }
+
+  /** Active streams may use twice the window of idle streams, so idle streams cannot take all slots. */
+  private serveActive(peer: Peer, pendingWork: PendingWork, streams: Iterable<Stream>): void {
+    const inFlight = this.inFlightOf(peer.session!);
+    for (const stream of streams) {
+      if (inFlight.fullSyncs >= 2 * this.context.tuning.historyCopies) return;
+      if (!this.group.reports.requireFrom(peer, stream.name)) continue;
+      pendingWork.active.delete(stream);
+      this.serve(stream, peer, pendingWork);
+    }
+  }
+
+  private serveIdle(peer: Peer, pendingWork: PendingWork): void {
+    const inFlight = this.inFlightOf(peer.session!);
+    const { pacer, reports } = this.group;
+    const hasRoom = (): boolean =>
+      !pacer.isPaused &&
+      inFlight.fullSyncs + pendingWork.dropping.size < this.context.tuning.historyCopies &&
+      inFlight.syncBytes < IDLE_SYNC_BYTES;
+    if (!reports.isCompleteFrom(peer)) return;
+    while (pendingWork.idle.size > 0 && hasRoom()) {
+      const before = peer.outbox.waiting;
+      this.serve(pendingWork.idle.shift()!, peer, pendingWork);
+      pacer.spend(peer.outbox.waiting > before ? TRANSFER_COST.sync : TRANSFER_COST.lookup);
+    }
+  }
+
+  /** Sends the drop request or the full sync that the peer still needs, if any. */
+  private serve(stream: Stream, peer: Peer, { dropping }: PendingWork): void {
+    const { leaderState, name: channel } = stream;
+    if (leaderState === null) return;
+    // The replica set is outdated. The scan in leadership.ts will update it and schedule the work again.
+    if (stream.checkedViewDigest !== this.group.peers.digest) stream.checkedViewDigest = '';
+    else if (leaderState.pendingDrops.has(peer.nodeId)) {
+      // `onReplicateAck` schedules the drop again when the replicas have caught up.
+      if (dropping.get(channel) === leaderState.epoch || !this.isReplicated(stream, leaderState)) return;
+      dropping.set(channel, leaderState.epoch);
+      peer.outbox.sendUnsequenced({ kind: 'dropReplica', channel, epoch: leaderState.epoch });
+    } else if (leaderState.replicaIds.includes(peer.nodeId) && !this.isSyncing(leaderState, peer.nodeId))
+      this.sendFullSync(stream, leaderState, peer);
+  }
+
+  onDropReplicaAck(peer: Peer, { channel, epoch }: DropReplicaAck): void {
+    const pendingWork = this.pendingWork.get(peer.nodeId);
+    if (pendingWork?.dropping.get(channel) !== epoch) return;
+    pendingWork.dropping.delete(channel);
+    const stream = this.group.streams.find(channel);
+    if (stream?.leaderState?.epoch === epoch && stream.leaderState.completeDrop(peer.nodeId)) {
+      stream.replicaReports?.delete(peer);
+      if (stream.replicaReports?.size === 0) stream.replicaReports = null;
+      this.group.leader.commit(stream);
+    }
+    if (this.syncedPeer(peer.nodeId) === peer) this.serveIdle(peer, pendingWork);
+  }
+
+  /** Sends the epoch history and all entries that the replica lacks according to its report. */
+  private sendFullSync(stream: Stream, leaderState: LeaderState, peer: Peer): void {
+    const report = stream.replicaReports?.get(peer);
+    const fits =
+      report !== undefined &&
+      isPrefix(report, stream) &&
+      report.lastOffset + 1 >= stream.firstOffset &&
+      report.lastOffset > 0;
+    const base = fits ? Math.min(report.lastOffset, stream.lastOffset) : 0;
+    stream.replicaReports?.delete(peer);
+    if (stream.replicaReports?.size === 0) stream.replicaReports = null;
+    const replica = { peer, session: peer.session!, sent: stream.lastOffset, acked: 0, purgedOffset: 0, confirmId: 0 };
+    leaderState.progress = [...leaderState.progress, replica];
+    const first = base > 0 ? base + 1 : stream.firstOffset;
+    this.send(
+      stream,
+      leaderState,
+      replica,
+      stream.epochHistory,
+      base,
+      first,
+      chunks(toWireEntries(stream.log.from(first), this.context.clock.now())),
+    );
+  }
+
+  /** Sends one frame per chunk and returns the ID of the last frame. */
+  private send(
+    stream: Stream,
+    leaderState: LeaderState,
+    replica: ReplicaProgress,
+    epochHistory: readonly Epoch[],
+    base: number,
+    first: number,
+    parts: readonly (readonly StoredEntry[])[],
+  ): number {
+    const inFlight = this.inFlightOf(replica.session);
+    const { name: channel, maxEntries: size, ttlMs, notifyOffset, purgedOffset } = stream;
+    const { epoch } = leaderState;
+    let from = first;
+    let id = 0;
+    for (const part of parts) {
+      const isFullSync = epochHistory.length > 0 && from === first;
+      const syncBytes = epochHistory.length > 0 ? part.reduce((sum, entry) => sum + entryBytes(entry), 0) : 0;
+      const lastOffset = from - 1 + part.length;
+      id = inFlight.add({ stream, leaderState, replica, lastOffset, purgedOffset, isFullSync, syncBytes });
+      const frameEpochs = isFullSync ? epochHistory : NO_EPOCH_HISTORY;
+      replica.peer.outbox.sendUnsequenced({
+        kind: 'replicate',
+        id,
+        channel,
+        epoch,
+        from,
+        entries: part,
+        epochHistory: frameEpochs,
+        base,
+        size,
+        ttlMs,
+        notifyOffset,
+        purgedOffset,
+      });
+      from += part.length;
+    }
+    return id;
+  }
+
+  /** Sends the purge offset to the replicas. A replica that is not synced yet receives it with its full sync. */
+  removed(stream: Stream, leaderState: LeaderState): void {
+    for (const replica of leaderState.progress)
+      if (isSessionCurrent(replica)) this.sendEmptyAppend(stream, leaderState, replica);
+    this.expedite(stream, leaderState);
+  }
+
+  /** Asks the replicas whether they still accept this leader. */
+  confirmLeadership(stream: Stream, leaderState: LeaderState): void {
+    for (const replica of leaderState.progress)
+      if (isSessionCurrent(replica) && replica.confirmId === 0)
+        replica.confirmId = this.sendEmptyAppend(stream, leaderState, replica);
+  }
+
+  private sendEmptyAppend(stream: Stream, leaderState: LeaderState, replica: ReplicaProgress): number {
+    return this.send(stream, leaderState, replica, NO_EPOCH_HISTORY, 0, replica.sent + 1, [[]]);
+  }
+
+  /** Replicates the consumer's cursor, so that the next leader resumes from it. */
+  replicateCursor(stream: Stream, leaderState: LeaderState): void {
+    const { name: channel, notifyOffset } = stream;
+    for (const replica of leaderState.progress)
+      if (isSessionCurrent(replica))
+        replica.peer.outbox.sendUnsequenced({ kind: 'notifyOffset', channel, epoch: leaderState.epoch, notifyOffset });
+  }
+
+  /** Schedules the stream's new entries to be sent in one batch at the end of the tick. */
+  appended(stream: Stream, leaderState: LeaderState): void {
+    if (leaderState.isDirty || leaderState.replicaIds.length === 0) return;
+    leaderState.isDirty = true;
+    if (this.dirty.push(stream) === 1) this.group.host.flusher.flushHistorySoon();
+  }
+
+  flush(): void {
+    const { dirty } = this;
+    this.dirty = [];
+    for (const stream of dirty) {
+      const { leaderState } = stream;
+      if (leaderState === null) continue;
+      leaderState.isDirty = false;
+      this.sendUnsent(stream, leaderState);
+      this.expedite(stream, leaderState);
+    }
+  }
+
+  /** Sends each replica its unsent entries. Replicas at the same offset share the chunks. */
+  private sendUnsent(stream: Stream, leaderState: LeaderState): void {
+    let from = 0;
+    let parts: readonly (readonly StoredEntry[])[] = [];
+    for (const replica of leaderState.progress) {
+      if (!isSessionCurrent(replica) || replica.sent >= stream.lastOffset) continue;
+      if (replica.sent + 1 < stream.firstOffset) {
+        this.scheduleFullSync(stream, leaderState, replica.peer.nodeId);
+        continue;
+      }
+      if (replica.sent + 1 !== from) {
+        from = replica.sent + 1;
+        parts = chunks(this.entriesFrom(stream, leaderState, from));
+      }
+      replica.sent = stream.lastOffset;
+      this.send(stream, leaderState, replica, NO_EPOCH_HISTORY, 0, from, parts);
+    }
+  }
+
+  private entriesFrom(stream: Stream, { uncommitted }: LeaderState, from: number): readonly StoredEntry[] {
+    const first = uncommitted.first()?.offset ?? Number.POSITIVE_INFINITY;
+    if (from < first) return toWireEntries(stream.log.from(from), this.context.clock.now());
+    const skipped = from - first;
+    const entries = new Array<StoredEntry>(uncommitted.length - skipped);
+    for (let i = 0; i < entries.length; i++) entries[i] = uncommitted.at(skipped + i)!.entry;
+    return entries;
+  }
+
+  onReplicateAck(peer: Peer, { first, last, fits }: ReplicateAck): void {
+    const inFlight = this.inFlightOf(peer.session!);
+    const { syncBytes, fullSyncs } = inFlight;
+    inFlight.acknowledge(first, last, ({ stream, leaderState, replica, lastOffset, purgedOffset }, id) => {
+      if (stream.leaderState !== leaderState || !leaderState.progress.includes(replica)) return;
+      if (!fits) return this.scheduleFullSync(stream, leaderState, peer.nodeId);
+      if (id >= replica.confirmId) replica.confirmId = 0;
+      if (lastOffset > replica.acked) replica.acked = lastOffset;
+      if (purgedOffset > replica.purgedOffset) replica.purgedOffset = purgedOffset;
+      if (leaderState.pendingDrops.size > 0 && this.isReplicated(stream, leaderState))
+        for (const nodeId of leaderState.pendingDrops) this.schedule(stream, nodeId);
+      this.group.leader.commit(stream);
+    });
+    if (inFlight.fullSyncs < fullSyncs || inFlight.syncBytes < syncBytes || !fits) this.pump(peer.nodeId);
+  }
+
+  /** Schedules a full sync of each stream that the peer replicates, because frames in flight may have been lost. */
+  sessionLost(peer: Peer, streams: Iterable<Stream>): void {
+    for (const stream of streams)
+      if (stream.leaderState?.replicaIds.includes(peer.nodeId))
+        this.scheduleFullSync(stream, stream.leaderState, peer.nodeId);
+  }
+
+  /** Discards the pending work for members that have left. */
+  viewChanged(): void {
+    for (const nodeId of this.pendingWork.keys()) if (!this.group.peers.find(nodeId)) this.pendingWork.delete(nodeId);
+  }
+}
+
+export interface InflightFrame {
+  readonly stream: Stream;
+  readonly leaderState: LeaderState;
+  readonly replica: ReplicaProgress;
+  /** The replica's last offset after it applies the frame. */
+  readonly lastOffset: number;
+  /** The purge offset in the frame. */
+  readonly purgedOffset: number;
+  /** True if the frame starts a full sync. */
+  readonly isFullSync: boolean;
+  /** The size of the entries if the frame is part of a full sync, otherwise 0. */
+  readonly syncBytes: number;
+}
+
+/** The unacknowledged `Replicate` frames of one session. The replica acknowledges them in order, in ranges. */
+class InflightQueue {
+  /** The number of full syncs in flight, and the size of their entries. */
+  fullSyncs = 0;
+  syncBytes = 0;
+  private readonly sent = new Fifo<InflightFrame>();
+  private firstId = 1;
+
+  /** Adds a frame and returns its ID. */
+  add(sent: InflightFrame): number {
+    this.sent.push(sent);
+    if (sent.isFullSync) this.fullSyncs++;
+    this.syncBytes += sent.syncBytes;
+    return this.firstId + this.sent.length - 1;
+  }
+
+  /**
+   * Calls `each` for the frames from `first` to `last`. Earlier unacknowledged frames were dropped by a link limit and
+   * are discarded. Frames that `each` sends are never included, even if `last` covers them.
+   */
+  acknowledge(first: number, last: number, each: (sent: InflightFrame, id: number) => void): void {
+    for (let left = this.sent.length; left > 0 && this.firstId <= last; left--) {
+      const sent = this.sent.shift()!;
+      if (sent.isFullSync) this.fullSyncs--;
+      this.syncBytes -= sent.syncBytes;
+      const id = this.firstId++;
+      if (id >= first) each(sent, id);
+    }
+  }
+}

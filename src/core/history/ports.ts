@@ -1,0 +1,62 @@
+/** The interfaces between history and the rest of the node. History imports nothing from the layers above it. */
+
+import type { MemberRecord } from '../frames/index.js';
+import type { JoinGate } from '../membership/join-gate.js';
+import type { HistoryRule, MeshOptions } from '../mesh-options.js';
+import type { Phase } from '../mesh-status.js';
+import type { Message, SubscribeOutcome } from '../message.js';
+import type { PeerTable } from '../peers/peer-table.js';
+import type { PeerRpc } from '../peers/rpc.js';
+import type { Ports, Subscriber } from '../ports.js';
+import type { ChannelTable } from '../routing/channel-table.js';
+import type { Router } from '../routing/router.js';
+import type { SubscriptionRegistry } from '../routing/subscription-registry.js';
+import type { HistoryPolicies } from './log/policy.js';
+
+/** The node on which history runs. mesh/components.ts implements it. */
+export interface HistoryHost {
+  readonly options: MeshOptions;
+  readonly ports: Pick<Ports, 'random' | 'store'>;
+  readonly phase: Phase;
+  readonly membership: { self(): MemberRecord };
+  readonly gate: Pick<JoinGate, 'knowsMesh'>;
+  readonly peers: PeerTable;
+  readonly rpc: PeerRpc;
+  readonly channels: ChannelTable;
+  readonly subscribers: SubscriptionRegistry;
+  readonly router: Pick<Router, 'publish'>;
+  readonly flusher: {
+    /** Schedules a call of `History.check` at the end of the tick. */
+    checkSoon(): void;
+    /** Schedules a call of `History.flush` at the end of the tick. */
+    flushHistorySoon(): void;
+  };
+  /** The owner of the internal streams. It is not available while `History` is being constructed. */
+  readonly logConsumer: LogConsumer;
+  /** Tells the channel's local subscribers that they have permanently missed messages. */
+  raiseGap(channel: string, why: string): void;
+}
+
+/**
+ * A component that keeps its state in internal streams. An internal stream is replicated, transferred and read like a
+ * channel in memory, but only the consumer on its leader appends to it, and the consumer decides how much it retains.
+ * memory/internal-streams.ts lets the consumer write entries and replicate its cursor.
+ */
+export interface LogConsumer {
+  /** Returns true if `name` is one of this consumer's streams. Such a name must not be a valid channel name. */
+  owns(name: string): boolean;
+  /** Returns the retention of the stream until its first entry, or null if the stream is not enabled or not owned. */
+  ruleFor(name: string, policies: HistoryPolicies): HistoryRule | null;
+
+  /** Called on the leader once all replicas have the log that it inherited. */
+  leadershipBegan(name: string): void;
+  /** Called on the leader for each committed entry, in order. Returns false if subscribers must not receive the entry. */
+  committed(message: Message): boolean;
+  /** Returns the state as of the leader's last entry, with at most `limit` items, or null if it is not available yet. */
+  snapshot(name: string, limit: number): Uint8Array | null;
+
+  /** Called on the subscriber's node when a subscribe to one of the streams ends, before the subscriber is told. */
+  subscribed(name: string, subscriber: Subscriber, outcome: SubscribeOutcome): void;
+  /** Called on each subscribed node before its subscribers receive an entry. */
+  delivering(message: Message): void;
+}

@@ -1,0 +1,55 @@
+/** Connects presence to history, which stores and replicates the presence streams without knowing their contents. */
+
+import type { HistoryPolicies } from '../history/log/policy.js';
+import type { LogConsumer } from '../history/ports.js';
+import type { HistoryRule } from '../mesh-options.js';
+import type { Message, SubscribeOutcome } from '../message.js';
+import type { Subscriber } from '../ports.js';
+import { channelOfPresenceStream, isOccupancyKey } from '../presence-stream-name.js';
+import type { LocalViews } from './local-views.js';
+import type { PresenceNotifier } from './notifier.js';
+import type { PresenceReconciler } from './reconciler.js';
+
+/** The policy of a presence stream until its leader sets the retention (presence-log.ts). */
+const INITIAL_POLICY: HistoryRule = { channels: [], size: 100, ttlMs: 300_000 };
+
+export class PresenceConsumer implements LogConsumer {
+  constructor(
+    private readonly reconciler: PresenceReconciler,
+    private readonly notifier: PresenceNotifier,
+    private readonly views: LocalViews,
+  ) {}
+
+  owns(name: string): boolean {
+    return channelOfPresenceStream(name) !== null;
+  }
+
+  ruleFor(name: string, policies: HistoryPolicies): HistoryRule | null {
+    const channel = channelOfPresenceStream(name);
+    return channel !== null && policies.match(channel)?.presence ? INITIAL_POLICY : null;
+  }
+
+  leadershipBegan(name: string): void {
+    this.reconciler.schedule(channelOfPresenceStream(name)!);
+  }
+
+  committed(message: Message): boolean {
+    const channel = channelOfPresenceStream(message.channel)!;
+    this.notifier.committed(channel, message.position!.offset);
+    // Occupancy streams have no subscribers, so their entries are not routed.
+    return this.reconciler.committed(channel, message) && !isOccupancyKey(channel);
+  }
+
+  snapshot(name: string, limit: number): Uint8Array | null {
+    const channel = channelOfPresenceStream(name)!;
+    return this.reconciler.members(channel, limit);
+  }
+
+  subscribed(name: string, subscriber: Subscriber, outcome: SubscribeOutcome): void {
+    this.views.subscribed(name, subscriber, outcome);
+  }
+
+  delivering(message: Message): void {
+    this.views.observe(message);
+  }
+}

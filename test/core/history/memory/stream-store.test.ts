@@ -1,0 +1,199 @@
+import t from 'tap';
+import { LeaderState } from '../../../../src/core/history/log/leader-state.js';
+import { FOREVER, type StreamLimits, StreamStore } from '../../../../src/core/history/memory/stream-store.js';
+import { DEFAULTS } from '../../../../src/core/mesh-options.js';
+import { testClock } from '../../test-clock.js';
+import { epoch } from '../fixtures.js';
+
+const RULE = { size: 10, ttlMs: 60_000 };
+const DEPS = {
+  selfId: 'a',
+  digest: () => '',
+  replicas: () => ['b', 'a'],
+  hasSubscribers: (name: string) => name === 'heard',
+  isInternal: () => false,
+};
+
+function setup(some: Partial<StreamLimits> = {}) {
+  const { clock, pass: run } = testClock();
+  const counted: string[] = [];
+  const meter = { count: (name: string) => void counted.push(name), observe: () => {} };
+  const limits = { ...DEFAULTS, historyBytes: 1e9, historyMetaTtlMs: 1e9, historyCompressMs: 1e9, historyRecent: 0 };
+  const streams = new StreamStore(clock, meter, { ...limits, ...some }, () => RULE, DEPS);
+  const add = (name: string, count: number, bytes = 1, ageMs = 0): void => {
+    const stream = streams.get(name);
+    if (stream.epochHistory.length === 0) streams.resetLog(stream, [epoch('a-1')], 0, 1);
+    for (let i = 0; i < count; i++)
+      streams.append(stream, {
+        key: '',
+        by: 1,
+        seq: stream.lastOffset + 1,
+        binary: false,
+        data: new Uint8Array(bytes),
+        ageMs,
+        headers: '',
+      });
+    clock.endTurn();
+  };
+  const stored = (name: string): string => {
+    const stream = streams.find(name);
+    return stream === undefined ? 'nothing' : `${stream.firstOffset} to ${stream.lastOffset}`;
+  };
+  return { streams, add, run, stored, counted };
+}
+
+t.test('StreamStore: keeps up to 100 recent entries beyond the size while memory allows', async (t) => {
+  const { add, run, stored } = setup({ historyRecent: 100 });
+  add('c', 90);
+  t.equal(stored('c'), '1 to 90');
+  add('c', 20);
+  t.equal(stored('c'), '11 to 110');
+  run(4100);
+  add('c', 1);
+  t.equal(stored('c'), '102 to 111', 'the policy applies once the entries are no longer recent');
+  const full = setup({ historyRecent: 100, historyBytes: 10_000 });
+  full.add('c', 90, 100);
+  t.ok(full.streams.bytes < 5500, 'recent entries use at most half of the memory limit');
+});
+
+t.test('StreamStore: applies the size and TTL of the policy', async (t) => {
+  const { streams, add, run, stored } = setup();
+  add('c', 10);
+  t.equal(stored('c'), '1 to 10');
+  run(30_000);
+  add('c', 2);
+  t.equal(stored('c'), '3 to 12');
+  t.equal(streams.entries, 10);
+  run(29_000);
+  t.equal(stored('c'), '3 to 12');
+  run(2100);
+  t.equal(stored('c'), '11 to 12');
+  run(30_000);
+  t.equal(stored('c'), '13 to 12', 'the position outlives the entries');
+  t.equal(streams.entries, 0);
+  add('old', 1, 1, 59_500);
+  run(2000);
+  t.equal(stored('old'), '2 to 1', 'the age of a replicated entry counts toward the TTL');
+});
+
+t.test('StreamStore: evicts the least recently written channels first at the memory limit', async (t) => {
+  const { streams, add, run, stored, counted } = setup({ historyBytes: 600_000 });
+  for (const name of ['a', 'b', 'c', 'd']) {
+    add(name, 1, 150_000);
+    run(1500);
+  }
+  t.strictSame(['a', 'b', 'c', 'd'].map(stored), ['2 to 1', '1 to 1', '1 to 1', '1 to 1']);
+  add('b', 1);
+  add('e', 1, 150_000);
+  t.strictSame(['b', 'c', 'd', 'e'].map(stored), ['1 to 2', '2 to 1', '1 to 1', '1 to 1']);
+  t.strictSame(counted, ['history_evictions_total', 'drops_total', 'history_evictions_total', 'drops_total']);
+  t.ok(streams.bytes <= 600_000);
+});
+
+t.test('StreamStore: drops an empty, unused stream after the metadata TTL', async (t) => {
+  const { streams, add, run, stored } = setup({ historyMetaTtlMs: 5000 });
+  add('c', 3, 1, RULE.ttlMs - 1000);
+  run(4000);
+  add('d', 1, 1, RULE.ttlMs - 4000);
+  t.equal(streams.size, 2);
+  run(2100);
+  t.strictSame(['c', 'd'].map(stored), ['nothing', '1 to 1']);
+  t.equal(streams.entries, 1);
+  run(5000);
+  t.equal(streams.size, 0);
+  add('heard', 1);
+  run(100_000);
+  t.equal(stored('heard'), '2 to 1', 'a stream with subscribers is kept');
+});
+
+t.test('StreamStore: drops an unused stream even if more streams are written than one sweep step visits', async (t) => {
+  const { streams, add, run, stored } = setup({ historyMetaTtlMs: 3000 });
+  add('silent', 3, 1, RULE.ttlMs - 1000);
+  const busy = Array.from({ length: 12_000 }, (_, i) => `c${i}`);
+  for (let seconds = 0; seconds < 7; seconds++) {
+    for (const name of busy) add(name, 1);
+    run(1000);
+  }
+  t.strictSame(['silent', 'c0'].map(stored), ['nothing', '1 to 7']);
+  t.equal(streams.size, busy.length);
+});
+
+t.test('StreamStore: resetLog keeps the common prefix except for entries before the oldest epoch', async (t) => {
+  const { streams, add, stored } = setup();
+  add('c', 8);
+  const stream = streams.get('c');
+  const from = (first: number) => [epoch('b-1', first)];
+  streams.resetLog(stream, from(1), 6, 7);
+  t.equal(stored('c'), '1 to 6');
+  t.equal(streams.entries, 6);
+  streams.resetLog(stream, from(3), 6, 7);
+  t.equal(stored('c'), '3 to 6');
+  streams.resetLog(stream, from(1), 0, 20);
+  t.equal(stored('c'), '20 to 19');
+  t.equal(streams.entries, 0);
+  streams.release(stream);
+  t.equal(streams.size, 1, 'a stream with an epoch history is not released');
+  streams.drop(stream);
+  t.equal(streams.size, 0);
+  streams.release(streams.get('x'));
+  t.equal(streams.size, 0);
+});
+
+t.test('StreamStore: keeps uncommitted entries and does not count them toward the size', async (t) => {
+  const { streams, add, stored } = setup();
+  const stream = streams.get('c');
+  stream.leaderState = new LeaderState('a-1', 0);
+  add('c', 12);
+  t.equal(stored('c'), '1 to 12');
+  for (const [committed, first] of [
+    [10, 1],
+    [11, 2],
+    [12, 3],
+  ]) {
+    stream.leaderState.committed = committed;
+    streams.trim(stream);
+    t.equal(stream.firstOffset, first);
+  }
+});
+
+t.test('StreamStore: keeps the object of a dropped stream that is still in use, without its log', async (t) => {
+  const { streams, add } = setup();
+  const dropped: string[] = [];
+  streams.dropped = ({ name }) => void dropped.push(name);
+  const reasons = { leaderState: new LeaderState('a-1', 0), replicaReports: new Map(), waitingForLeader: [] };
+  for (const [name, reason] of Object.entries(reasons)) {
+    t.notOk(streams.holdsAny);
+    const stream = streams.get(name);
+    Object.assign(stream, { [name]: reason, notifyOffset: 2 });
+    add(name, 3);
+    t.ok(streams.holdsAny);
+    streams.drop(stream);
+    t.match(streams.find(name), { lastOffset: 0, notifyOffset: 0, epochHistory: [] });
+    streams.release(stream);
+    Object.assign(stream, { [name]: null });
+    streams.release(stream);
+    t.equal(streams.find(name), undefined);
+  }
+  t.strictSame(dropped, [
+    'leaderState',
+    'leaderState',
+    'replicaReports',
+    'replicaReports',
+    'waitingForLeader',
+    'waitingForLeader',
+  ]);
+});
+
+t.test(
+  'StreamStore: drops the oldest streams, except presence streams, if names alone exceed the memory limit',
+  async (t) => {
+    const { streams, add, stored, counted } = setup({ historyBytes: 20_000 });
+    streams.applyRule(streams.get('people'), { size: 10, ttlMs: FOREVER });
+    add('people', 1);
+    for (let i = 0; i < 300; i++) add(`c${i}`, 1);
+    t.strictSame(['people', 'c0', 'c299'].map(stored), ['1 to 1', 'nothing', '2 to 1']);
+    t.ok(streams.bytes <= 20_000);
+    t.ok(streams.size > 100);
+    t.equal(counted.length, 600);
+  },
+);
