@@ -1,14 +1,18 @@
 /**
  * The JSON API methods (docs/reference/api.md), with their HTTP routes, required roles and handlers. The HTTP server,
- * the WebSocket server and the OpenAPI document all use this list.
+ * the WebSocket server and the OpenAPI document all use this list. The admin methods are declared in admin/methods.ts.
  */
 
 import type { PublishResult } from '../core/message.js';
 import { withLongIntegersAsText } from '../core/util/bigint-json.js';
 import type { MeshError } from '../errors.js';
 import { isBase64 } from '../wire/text-encoding.js';
+import type { AdminMethod } from './admin/declaration.js';
+import { ADMIN_METHODS, type AdminName, type Handler } from './admin/methods.js';
+import { parseParams } from './admin/params.js';
 import { excerpt, mayBeRounded, type Params, parseObject, SUCCESS } from './envelope.js';
 import { historyJson, presenceJson } from './message-json.js';
+import { querySchemas } from './openapi/json-schema.js';
 import { invalid, type Operations } from './operations.js';
 import type { Effect } from './websocket/call-order.js';
 
@@ -24,7 +28,6 @@ export interface Request {
 /** Receives the result as JSON text. `json` is meaningless if there is an error. */
 export type JsonCallback = (error: MeshError | null, json: string) => void;
 
-type Outcome = (error: MeshError | null, outcome: unknown) => void;
 /** The query parameters of a GET route and their types. */
 type Query = Readonly<Record<string, 'string' | 'integer' | 'boolean'>>;
 
@@ -64,20 +67,27 @@ function publishing(operation: 'publish' | 'broadcast'): Call['run'] {
   };
 }
 
-const LIMIT = { limit: 'integer' } as const;
-
-/** Defines a read-only method whose result is serialized unchanged. */
-function report(
-  method: string,
-  path: string,
-  execute: (operations: Operations, request: Request, done: Outcome) => void,
-  query?: Query,
-): Call {
+/** Derives a method from the declaration of an admin method. */
+function adminCall([method, { route, role, params: schema }]: readonly [AdminName, AdminMethod]): Call {
+  const [verb, path] = route.split(' ') as ['GET' | 'POST', string];
+  const query = Object.entries(querySchemas(route, schema)).map(
+    ([name, { type }]) => [name, type === 'integer' || type === 'boolean' ? type : 'string'] as const,
+  );
   return {
     method,
-    role: 'read',
-    http: { verb: 'GET', path, query },
-    run: (operations, request, respond) => execute(operations, request, asJson(respond)),
+    role,
+    effect: verb === 'POST' ? 'change' : undefined,
+    http: { verb, path, query: Object.fromEntries(query) },
+    run(operations, request, respond) {
+      const params = parseParams(schema, request.exact());
+      if (typeof params === 'string') return respond(invalid(params), '');
+      const handler = operations.admin[method] as Handler;
+      handler(
+        params,
+        (result) => respond(null, JSON.stringify(result)),
+        (error) => respond(error, ''),
+      );
+    },
   };
 }
 
@@ -130,8 +140,6 @@ export const API_METHODS: readonly Call[] = [
       );
     },
   },
-  report('nodes', '/v1/nodes', (operations, { params }, done) => operations.nodes(params, done), { gone: 'boolean' }),
-  report('channel', '/v1/channels/*', (operations, { params }, done) => operations.channel(params.c, done)),
   {
     method: 'history',
     role: 'read',
@@ -156,57 +164,8 @@ export const API_METHODS: readonly Call[] = [
       );
     },
   },
-  report('links', '/v1/links', (operations, _, done) => operations.links(done)),
-  report('traffic', '/v1/traffic', (operations, { params }, done) => operations.traffic(params, done), LIMIT),
-  report('scripts', '/v1/scripts', (operations, _, done) => operations.scripts(done)),
-  report('queues', '/v1/queues', (operations, _, done) => operations.queues(done)),
-  report('events', '/v1/events', (operations, { params }, done) => operations.events(params, done), LIMIT),
-  report('channels', '/v1/channels', (operations, { params }, done) => operations.channels(params, done), {
-    prefix: 'string',
-    match: 'string',
-    after: 'string',
-    ...LIMIT,
-  }),
-  report(
-    'connections',
-    '/v1/connections',
-    (operations, request, done) => operations.connections(request.exact(), done),
-    {
-      c: 'string',
-      node: 'string',
-      user: 'string',
-      channel: 'string',
-      address: 'string',
-      after: 'string',
-      ...LIMIT,
-    },
-  ),
-  {
-    method: 'connections.close',
-    role: 'write',
-    effect: 'change',
-    http: { verb: 'POST', path: '/v1/connections/close' },
-    run(operations, request, respond) {
-      operations.closeConnections(request.exact(), asJson(respond));
-    },
-  },
-  report('storage', '/v1/storage', (operations, _, done) => operations.storage(done)),
-  {
-    method: 'storage.forget',
-    role: 'write',
-    effect: 'change',
-    http: { verb: 'POST', path: '/v1/storage/forget' },
-    run(operations, { params }, respond) {
-      operations.forgetStorageNode(params, (error) => respond(error, SUCCESS));
-    },
-  },
-  report('version', '/v1/version', (operations, _, done) => done(null, operations.version())),
+  ...ADMIN_METHODS.map(adminCall),
 ];
-
-/** Returns a callback that responds with the result as JSON. */
-function asJson(respond: JsonCallback): Outcome {
-  return (error, outcome) => respond(error, JSON.stringify(outcome));
-}
 
 /** Decodes the payload from `d` and `t`, or returns a validation error message. */
 function payload(params: Params): Buffer | string {

@@ -19,25 +19,10 @@ import { validateLimit } from '../core/presence/local-presence.js';
 import type { PublishRefusal } from '../core/publish-refusal.js';
 import { CHANNELS, PATTERNS, type SubscriptionKind } from '../core/subscription-kind.js';
 import { MeshError } from '../errors.js';
-import {
-  type Backplane,
-  type ChannelList,
-  type ChannelReport,
-  CONNECTION_CALLS,
-  type ConnectionCall,
-  type ConnectionFilter,
-  type ConnectionList,
-  type ConnectionsClosed,
-  type EventReport,
-  type LinkReport,
-  type NodeReport,
-  type QueueReport,
-  type ScriptReport,
-  type StorageReport,
-  type TrafficReport,
-} from './backplane.js';
+import type { Admin } from './admin/methods.js';
+import { type Backplane, CONNECTION_CALLS, type ConnectionCall } from './backplane.js';
+import { validateCloseCode, validateCloseReason } from './close-arguments.js';
 import { excerpt, type Params } from './envelope.js';
-import { channelQuery, connectionFilter, connectionQuery, limitOf } from './list-query.js';
 
 type HistoryResult = Extract<HistoryOutcome, { ok: true }>;
 type PresenceResult = Extract<PresenceOutcome, { ok: true }>;
@@ -48,22 +33,14 @@ export type Done<T> = (error: MeshError | null, result: T) => void;
 export const MAX_NAMES_PER_CALL = 1000;
 /** Maximum nesting of `conn.call` arguments, which are converted to Lua tables. */
 const MAX_DEPTH = 64;
-/** Longer than any node ID. It limits the text that an error message can quote. */
-const MAX_NODE_NAME_LENGTH = 1024;
-/** The WebSocket close code for a normal closure. */
-const NORMAL = 1000;
 const EMPTY: PublishResult = { success: 0, fail: 0, unconfirmed: [] };
-
-export interface Version {
-  readonly version: string;
-  /** The node name, or the machine name if several workers share the port. */
-  readonly node: string;
-  /** Names of all nodes that share the port. */
-  readonly nodes?: readonly string[];
-}
 
 export class Operations {
   constructor(private readonly backplane: Backplane) {}
+
+  get admin(): Admin {
+    return this.backplane.admin;
+  }
 
   /**
    * Returns the operations to use for one request, traced if the caller asks for it. Calls `traceparent` only if
@@ -178,30 +155,6 @@ export class Operations {
     );
   }
 
-  nodes({ gone }: Params, done: Done<readonly NodeReport[]>): void {
-    this.backplane.nodes(gone === true, (nodes) => done(null, nodes));
-  }
-
-  scripts(done: Done<readonly ScriptReport[]>): void {
-    this.backplane.scripts((scripts) => done(null, scripts));
-  }
-
-  queues(done: Done<readonly QueueReport[]>): void {
-    this.backplane.queues((queues) => done(null, queues));
-  }
-
-  events(params: Params, done: Done<readonly EventReport[]>): void {
-    const limit = limitOf(params);
-    if (typeof limit === 'string') return done(invalid(limit), []);
-    this.backplane.events(limit, (events) => done(null, events));
-  }
-
-  channel(channel: unknown, done: Done<ChannelReport | null>): void {
-    const problem = validateChannel(channel);
-    if (problem !== null) return done(invalid(problem), null);
-    this.backplane.channel(channel as string, (report) => done(null, report));
-  }
-
   /** Reads the newest messages of a channel, or the messages after a position. */
   history(channel: unknown, params: Parameters<typeof parseHistoryQuery>[0], done: Done<HistoryResult | null>): void {
     const problem = validateChannel(channel);
@@ -225,55 +178,6 @@ export class Operations {
       if (outcome.ok) done(null, outcome);
       else done(presenceError(channel as string, outcome.reason), null);
     });
-  }
-
-  links(done: Done<readonly LinkReport[]>): void {
-    this.backplane.links((links) => done(null, links));
-  }
-
-  traffic(params: Params, done: Done<readonly TrafficReport[]>): void {
-    const limit = limitOf(params);
-    if (typeof limit === 'string') return done(invalid(limit), []);
-    this.backplane.traffic(limit, (channels) => done(null, channels));
-  }
-
-  channels(params: Params, done: Done<ChannelList | null>): void {
-    const query = channelQuery(params);
-    if (typeof query === 'string') return done(invalid(query), null);
-    this.backplane.channels(query, (list) => done(null, list));
-  }
-
-  connections(params: Params, done: Done<ConnectionList | null>): void {
-    const query = connectionQuery(params);
-    if (typeof query === 'string') return done(invalid(query), null);
-    this.backplane.connections(query, (list) => done(null, list));
-  }
-
-  /** Closes all connections that match the filter, with an optional close code and reason. */
-  closeConnections(params: Params, done: Done<ConnectionsClosed | null>): void {
-    const { code = NORMAL, reason = '' } = params;
-    const filter = connectionFilter(params);
-    const problem = typeof filter === 'string' ? filter : validateClose([code, reason]);
-    if (problem !== null) return done(invalid(problem), null);
-    const [number, text] = [code ?? NORMAL, reason ?? ''] as [number, string];
-    this.backplane.closeConnections(filter as ConnectionFilter, number, text, (closed) => done(null, closed));
-  }
-
-  storage(done: Done<readonly StorageReport[]>): void {
-    this.backplane.storage((reports) => done(null, reports));
-  }
-
-  /** Declares the stored data of a missing node permanently lost. */
-  forgetStorageNode({ node }: Params, done: Done<null>): void {
-    if (typeof node !== 'string' || node === '' || node.length > MAX_NODE_NAME_LENGTH)
-      return done(invalid('node is required: the name of the missing node as a string'), null);
-    this.backplane.forgetStorageNode(node, (problem) => done(problem === null ? null : invalid(problem), null));
-  }
-
-  version(): Version {
-    const { version, nodeId, machine } = this.backplane;
-    const here = machine?.();
-    return here === undefined ? { version, node: nodeId } : { version, node: here.name, nodes: here.nodes };
   }
 
   private notAccepted({ reason, text }: PublishRefusal): MeshError {
@@ -357,23 +261,12 @@ function validateCall(name: unknown, args: unknown): string | null {
 function validateClose(list: readonly unknown[]): string | null {
   const [code, reason] = list;
   if (list.length > 2) return 'close takes a code and a reason, both optional';
-  if (code !== undefined && code !== null) {
-    const allowed = code === 1000 || (Number.isInteger(code) && (code as number) >= 3000 && (code as number) <= 4999);
-    if (!allowed && !isServerCloseCode(code))
-      return 'a close code must be 1000, 1001, 1003, 1008 to 1013, or 3000 to 4999';
-  }
-  if (reason === undefined || reason === null) return null;
-  if (typeof reason !== 'string' || !reason.isWellFormed() || Buffer.byteLength(reason) > 123)
-    return 'a close reason must be text of at most 123 bytes';
-  return null;
+  return validateCloseCode(code ?? 1000) ?? validateCloseReason(reason ?? '');
 }
 
 /** Validates the channel parameter `c`. Returns an error message, or null. */
 const validateChannel = (c: unknown): string | null =>
   c === undefined ? 'c is required: the channel name as a string' : validateChannelName(c);
-
-const isServerCloseCode = (code: unknown): boolean =>
-  code === 1001 || code === 1003 || (Number.isInteger(code) && (code as number) >= 1008 && (code as number) <= 1013);
 
 /** Returns true for an object or an empty array, which is how PHP encodes an empty object. */
 const isObject = (value: unknown): boolean =>

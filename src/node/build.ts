@@ -9,7 +9,7 @@ import type { NodeContext } from '../adapters/adapter.js';
 import { createDiscovery } from '../adapters/connmix/discovery.js';
 import { ADAPTERS } from '../adapters/index.js';
 import { type Api, createApi } from '../api/api.js';
-import type { Backplane, Reports } from '../api/backplane.js';
+import type { Backplane } from '../api/backplane.js';
 import { Queue } from '../api/queue/queue.js';
 import { shareQueue } from '../api/queue/worker-sharing.js';
 import type { Loaded } from '../config/load.js';
@@ -30,7 +30,7 @@ import type { Script } from '../scripting/script.js';
 import type { LevelStore } from '../storage/level-store.js';
 import { EventLog } from './admin/event-log.js';
 import type { SelfReport } from './admin/node-list.js';
-import { createReports } from './admin/reports.js';
+import { createAdmin } from './admin/reports.js';
 import { advertised, hasMoved, isUnreachableLoopback, lacksIPv6, reachable } from './advertise.js';
 import { CertificateMonitor } from './certificate-monitor.js';
 import type { CleanupStack } from './cleanup-stack.js';
@@ -254,7 +254,7 @@ function buildBackplane(
     siblings.report(() => ({ reasons: reasons(), leaving: state.leaving }));
   }
   const passThrough = { log, meter, version, notReadyReasons: reasons, metrics: () => meter.text() };
-  return createBackplane(mesh, router, { ...createReports(components, queue, self), ...passThrough });
+  return createBackplane(mesh, router, { admin: createAdmin(components, queue, self), ...passThrough });
 }
 
 function buildApi(
@@ -306,7 +306,7 @@ export function notReadyReasons({
 }
 
 /** Members of the backplane that are passed through unchanged. */
-type PassThrough = Reports & Pick<Backplane, 'log' | 'meter' | 'version' | 'notReadyReasons' | 'metrics'>;
+type PassThrough = Pick<Backplane, 'admin' | 'log' | 'meter' | 'version' | 'notReadyReasons' | 'metrics'>;
 
 function createBackplane(mesh: Mesh, router: ClientRouter, passThrough: PassThrough): Backplane {
   return {

@@ -1,24 +1,7 @@
 /** A fake single-node Backplane whose results the test controls. */
 
-import type {
-  Backplane,
-  ChannelList,
-  ChannelQuery,
-  ChannelReport,
-  ConnectionCall,
-  ConnectionFilter,
-  ConnectionList,
-  ConnectionQuery,
-  ConnectionsClosed,
-  EventReport,
-  LinkReport,
-  NodeReport,
-  NodeStats,
-  QueueReport,
-  ScriptReport,
-  StorageReport,
-  TrafficReport,
-} from '../../src/api/backplane.js';
+import type { Admin } from '../../src/api/admin/methods.js';
+import type { Backplane, ConnectionCall } from '../../src/api/backplane.js';
 import type { HistoryQuery } from '../../src/core/history/client/query.js';
 import { formatPosition } from '../../src/core/history/log/position.js';
 import type {
@@ -32,18 +15,7 @@ import type {
 } from '../../src/core/message.js';
 import { patternOf } from '../../src/core/pattern.js';
 import type { Log, Meter, Subscriber } from '../../src/core/ports.js';
-
-export const FIGURES: NodeStats = {
-  seconds: 60,
-  publishes: 1000,
-  deliveries: 3000,
-  received: 10,
-  drops: { slow_consumer: 2 },
-  cpuSeconds: 1.5,
-  memoryBytes: 100_000_000,
-  loopDelayMs: 1.5,
-  bounds: { historyBytes: 200_000_000, waitingBytes: 400_000_000 },
-};
+import { fakeAdmin } from './fake-admin.js';
 
 export class FakeBackplane implements Backplane {
   readonly nodeId = 'node-1';
@@ -95,6 +67,7 @@ export class FakeBackplane implements Backplane {
       { channel: 'room.1', data: Buffer.from([255]), binary: true, position: { epoch: 'a-1', offset: 2 } },
     ],
   };
+  readonly admin: Admin = fakeAdmin(this.nodeId, this.version);
   private ids = 0;
 
   notReadyReasons(): readonly string[] {
@@ -186,114 +159,8 @@ export class FakeBackplane implements Backplane {
     return String(2 ** 33 + ++this.ids);
   }
 
-  nodes(_gone: boolean, done: (nodes: readonly NodeReport[]) => void): void {
-    const address = { address: '127.0.0.1:6788', api: '127.0.0.1:6789', version: this.version, zone: 'eu-1a' };
-    const counts = { connections: 3, channels: 1, subscriptions: 3 };
-    done([
-      {
-        nodeId: this.nodeId,
-        state: 'alive',
-        role: 'full',
-        ...address,
-        self: true,
-        ...counts,
-        reasons: [],
-        figures: FIGURES,
-        gone: null,
-        link: null,
-      },
-    ]);
-  }
-
-  channel(channel: string, done: (report: ChannelReport) => void): void {
-    const route = [{ nodeId: this.nodeId, why: 'interest' }];
-    done({
-      channel,
-      subscribers: { [this.nodeId]: 3 },
-      patterns: [],
-      owners: [this.nodeId],
-      route,
-      lookup: null,
-      history: null,
-      presence: false,
-    });
-  }
-
-  links(done: (links: readonly LinkReport[]) => void): void {
-    const numbers = { roundTripMs: 0.4, lastCanaryMs: 300, queueBytes: 0, dropped: 0 };
-    done([{ from: this.nodeId, to: 'node-2', state: 'open', through: null, ...numbers }]);
-  }
-
-  traffic(_limit: number, done: (channels: readonly TrafficReport[]) => void): void {
-    done([{ channel: 'c', publishes: 10.5, deliveries: 31.5 }]);
-  }
-
-  scripts(done: (scripts: readonly ScriptReport[]) => void): void {
-    const error = 'entry.lua:3: no';
-    const counts = { callbacks: 9, errors: 1, waiting: 0, connections: 3, timers: 0, reloads: 2, seconds: 60 };
-    const at = '2026-12-17T15:04:41.123Z';
-    done([
-      {
-        node: this.nodeId,
-        server: 0,
-        protocol: 'websocket',
-        entry: 'lua/entry.websocket.lua',
-        version: '0a1b2c3d',
-        refused: null,
-        ...counts,
-        memoryBytes: 1_000_000,
-        memoryLimitBytes: 268_435_456,
-        latest: [{ at, callback: 'on_message', error, times: 1 }],
-      },
-    ]);
-  }
-
-  queues(done: (queues: readonly QueueReport[]) => void): void {
-    done([{ node: this.nodeId, topic: 'login', waiting: 3, seconds: 1.5, unacknowledged: 0, consumers: 1 }]);
-  }
-
-  events(_limit: number, done: (events: readonly EventReport[]) => void): void {
-    const fields = { member: 'node-3', why: 'it did not answer in time' };
-    const at = '2026-12-17T15:04:41.123Z';
-    done([{ at, event: 'dead', level: 'warn', text: 'member dead', times: 1, nodes: [this.nodeId], fields }]);
-  }
-
   isDurable(): boolean {
     return false;
-  }
-
-  storage(done: (reports: readonly StorageReport[]) => void): void {
-    done([{ node: this.nodeId, self: true, state: 'disabled', storage: null }]);
-  }
-
-  forgetStorageNode(_nodeId: string, done: (problem: string | null) => void): void {
-    done(null);
-  }
-
-  /** Recorded list queries and close requests. */
-  readonly queries: (ChannelQuery | ConnectionQuery)[] = [];
-  readonly closings: unknown[] = [];
-
-  channels(query: ChannelQuery, done: (list: ChannelList) => void): void {
-    this.queries.push(query);
-    done({ channels: [{ channel: 'c', subscribers: 3, nodes: 1 }], next: null, matching: { [this.nodeId]: 1 } });
-  }
-
-  connections(query: ConnectionQuery, done: (list: ConnectionList) => void): void {
-    this.queries.push(query);
-    const base = { id: '8589934593', node: this.nodeId, user: '', protocol: 'websocket', address: '127.0.0.1:5' };
-    const connections = [{ ...base, seconds: 7, waitingBytes: 0, subscriptions: 1, channels: ['c'] }];
-    done({ connections, next: null, matching: { [this.nodeId]: 1 } });
-  }
-
-  closeConnections(
-    filter: ConnectionFilter,
-    code: number,
-    reason: string,
-    done: (closed: ConnectionsClosed) => void,
-  ): void {
-    this.closings.push({ filter, code, reason });
-    done({ closed: 1, unconfirmed: [] });
   }
 
   async metrics(): Promise<string> {

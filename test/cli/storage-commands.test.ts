@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Centrifuge } from 'centrifuge';
 import t, { type Test } from 'tap';
 import WebSocket from 'ws';
-import type { StorageReport } from '../../src/api/backplane.js';
+import type { StorageReport } from '../../src/api/admin/storage.js';
 import { call } from '../../src/cli/api-client.js';
 import { claimPorts } from '../ports.js';
 import { MAIN, NODE } from '../program.js';

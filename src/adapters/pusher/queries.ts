@@ -1,5 +1,6 @@
 /** The HTTP API's requests about channels and users. Results cover the whole cluster; an incomplete result is a 503 error. */
-import type { ChannelList, ConnectionsClosed } from '../../api/backplane.js';
+import type { ChannelList } from '../../api/admin/channels.js';
+import type { ConnectionsClosed } from '../../api/admin/connections.js';
 import type { HistoryOutcome, PresenceOutcome } from '../../core/message.js';
 import type { AppService } from './app-service.js';
 import { isCache, isPresence, isUserChannel } from './channels.js';
@@ -62,7 +63,9 @@ export async function listChannels(service: AppService, query: URLSearchParams):
   const counts: (readonly [name: string, subscribers: number])[] = [];
   for (let after: string | null = ''; after !== null; ) {
     const request = { prefix: app.config.channelPrefix + filter, match: '', after, limit: PAGE_SIZE };
-    const page: ChannelList = await new Promise((resolve) => node.backplane.channels(request, resolve));
+    const page: ChannelList = await new Promise((resolve, reject) =>
+      node.backplane.admin.channels(request, resolve, reject),
+    );
     const silent = Object.keys(page.matching).filter((nodeId) => page.matching[nodeId] === null);
     if (silent.length > 0) throw noResponse(silent);
     for (const { channel, subscribers } of page.channels) {
@@ -119,9 +122,10 @@ async function cachedEvent({ app, node }: AppService, name: string): Promise<obj
 
 export async function terminateUser({ app, node }: AppService, userId: string): Promise<object> {
   check(app.validateUserId(userId));
-  const filter = { id: '', node: '', user: app.connectionUser(userId), channel: '', address: '' };
-  const { unconfirmed } = await new Promise<ConnectionsClosed>((resolve) =>
-    node.backplane.closeConnections(filter, CODES.unauthorized, 'the app terminated this connection', resolve),
+  const filter = { c: '', node: '', user: app.connectionUser(userId), channel: '', address: '' };
+  const params = { ...filter, code: CODES.unauthorized, reason: 'the app terminated this connection' };
+  const { unconfirmed } = await new Promise<ConnectionsClosed>((resolve, reject) =>
+    node.backplane.admin['connections.close'](params, resolve, reject),
   );
   if (unconfirmed.length > 0) throw noResponse(unconfirmed);
   return {};

@@ -156,7 +156,7 @@ export class RequestGuard {
 
   /** Returns the reasons why this node, or a worker that shares its port, is not ready. */
   notReadyReasons(): readonly string[] {
-    const others = this.backplane.machine?.().reasons ?? [];
+    const others = this.backplane.siblingReasons?.() ?? [];
     return [...this.backplane.notReadyReasons(), ...(this.draining ? ['draining'] : []), ...others];
   }
 

@@ -89,7 +89,7 @@ function get(deps: HttpDeps, call: Call, path: string): Serve {
       const tail = after === undefined ? '' : own.slice(before.length, own.length - after.length);
       const sent = new URLSearchParams(query.length === 0 ? '' : exchange.request.query);
       const named = decoded(tail);
-      const params: Record<string, unknown> = { c: named };
+      const params: Record<string, unknown> = after === undefined ? {} : { c: named };
       for (const [name, type] of query) params[name] = typed(sent.get(name), type);
       if (named === null) exchange.refuse(invalid('the path is not URL-encoded UTF-8'));
       else run(deps, call, exchange, { params, exact: () => params });

@@ -14,7 +14,6 @@ export type Asset = (path: string) => { readonly type: string; readonly body: st
 const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 
 export function routePages(routes: Routes, guard: RequestGuard, backplane: Backplane): void {
-  const document = JSON.stringify(openApi(backplane.version));
   const open = (path: string, serve: Serve): void =>
     routes.add(path, 'GET', (exchange) => {
       if (guard.access.metricsOpen) serve(exchange);
@@ -35,7 +34,14 @@ export function routePages(routes: Routes, guard: RequestGuard, backplane: Backp
   });
   const versions = JSON.stringify({ apis: ['v1'], version: backplane.version, node: backplane.nodeId });
   routes.add('/version', 'GET', (exchange) => exchange.admit('read', () => exchange.json(versions)));
-  routes.add('/openapi.json', 'GET', (exchange) => exchange.admit('read', () => exchange.json(document)));
+  // The document is built on first use, because most nodes never serve it.
+  let document: string | undefined;
+  routes.add('/openapi.json', 'GET', (exchange) =>
+    exchange.admit('read', () => {
+      document ??= JSON.stringify(openApi(backplane.version));
+      exchange.json(document);
+    }),
+  );
 }
 
 /** Returns the fallback handler, which serves console files or a 404. */

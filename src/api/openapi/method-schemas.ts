@@ -1,11 +1,19 @@
-/** JSON schemas of the API's requests and responses, for the OpenAPI document. */
+/** Describes the API's methods for the OpenAPI document. The admin methods are described by their declarations. */
 
+import { ADMIN_METHODS } from '../admin/methods.js';
 import { CONNECTION_CALLS } from '../backplane.js';
-import { DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE } from '../list-query.js';
 import { MAX_NAMES_PER_CALL } from '../operations.js';
-import { CHANNEL, count, object, type Schema, text } from './json-schema.js';
-import { REPORTS } from './report-schemas.js';
-import { STORAGE_REPORTS } from './storage-schemas.js';
+import { bodySchema, CHANNEL, count, fromZod, object, querySchemas, type Schema, text } from './json-schema.js';
+
+export interface MethodDescription {
+  readonly summary: string;
+  /** The query parameters of a GET route. */
+  readonly query?: Readonly<Record<string, Schema>>;
+  /** The body of a POST route. */
+  readonly body?: Schema;
+  readonly example?: unknown;
+  readonly result: Schema;
+}
 
 const clientId: Schema = {
   anyOf: [
@@ -39,57 +47,6 @@ const exclude: Schema = {
   description: 'Client ID of a connection, on any node, that does not receive the message and is not counted.',
 };
 
-const closeCode: Schema = {
-  type: ['integer', 'null'],
-  default: 1000,
-  description: 'WebSocket close code: 1000, 1001, 1003, 1008 to 1013, or 3000 to 4999.',
-};
-
-/** Builds the schema of an optional string, such as a connection filter. */
-const only = (description: string): Schema => ({ type: ['string', 'null'], description });
-const filter = {
-  c: { anyOf: [clientId, { type: 'null' }], description: 'Matches the connection with this client ID.' },
-  node: only('Matches connections on this node.'),
-  user: only('Matches connections of this user, as set by `conn:set_user` in Lua or by authentication.'),
-  channel: only('Matches connections subscribed to this channel, directly or through a pattern.'),
-  address: only('Matches client addresses. `*` matches any characters, as in `10.0.*`.'),
-};
-const page = {
-  after: text('The `next` value of the previous page.'),
-  limit: {
-    type: 'integer',
-    minimum: 1,
-    maximum: MAX_PAGE_SIZE,
-    default: DEFAULT_PAGE_SIZE,
-    description: 'Maximum number of items per page.',
-  },
-};
-
-/** The query parameters of each GET method. All are optional. */
-export const QUERIES: Readonly<Record<string, Readonly<Record<string, Schema>>>> = {
-  channels: {
-    prefix: text('Channel name prefix.'),
-    match: text('A channel pattern, such as `*1001*`.'),
-    ...page,
-  },
-  connections: { ...filter, ...page },
-  nodes: {
-    gone: { type: 'boolean', default: false, description: 'Includes nodes that died or left within the last hour.' },
-  },
-  history: {
-    limit: { type: 'integer', description: 'Maximum number of messages. The default is 100 and the limit is 10,000.' },
-    since: text(
-      'Returns messages after this position. "0" is the start of the channel, and "-20" is 20 messages before the end.',
-    ),
-    reverse: { type: 'boolean', description: 'Newest first.' },
-  },
-  presence: {
-    limit: { type: 'integer', description: 'Maximum number of members, up to 10,000. 0 returns only the counts.' },
-  },
-  traffic: { limit: page.limit },
-  events: { limit: page.limit },
-};
-
 export const PUBLISH_REQUEST: Schema = {
   ...object(
     {
@@ -114,53 +71,6 @@ export const PUBLISH_RESPONSE: Schema = object({
     description: 'Position of the message, or null if the channel has no history.',
   },
 });
-
-export const REQUESTS: Readonly<Record<string, Schema>> = {
-  'mesh.publish': object({ c: CHANNEL, ...payload, a: wait, k: key, exclude }, ['c', 'd']),
-  'mesh.broadcast': object(
-    {
-      c: { type: 'array', items: CHANNEL, minItems: 1, maxItems: MAX_NAMES_PER_CALL },
-      ...payload,
-      a: wait,
-      k: key,
-      exclude,
-    },
-    ['c', 'd'],
-  ),
-  'mesh.send': object({ c: clientId, ...payload }, ['c', 'd']),
-  'conn.call': object(
-    {
-      c: clientId,
-      f: { enum: [...CONNECTION_CALLS], description: 'The connection method to call.' },
-      a: {
-        type: 'array',
-        items: {},
-        description:
-          'The arguments, depending on the method: [key, value], [object], [channel, …], [channel, …], [code, reason].',
-      },
-    },
-    ['c', 'f'],
-  ),
-  'mesh.trace': object(
-    { c: CHANNEL, d: only('The payload. Defaults to a message that identifies itself as a trace.') },
-    ['c'],
-  ),
-  'connections.close': object(
-    { ...filter, code: closeCode, reason: { type: ['string', 'null'], description: 'At most 123 bytes.' } },
-    [],
-  ),
-  'storage.forget': object({ node: { ...text('The name of the node.'), minLength: 1, maxLength: 1024 } }),
-};
-
-export const EXAMPLES: Readonly<Record<string, unknown>> = {
-  'mesh.publish': { c: 'user:1001', d: 'Hello,World!' },
-  'mesh.broadcast': { c: ['user:1001', 'user:1002'], d: 'Hello,World!' },
-  'mesh.send': { c: '6442450944000000001', d: 'Hello,World!' },
-  'conn.call': { c: '6442450944000000001', f: 'set_context_value', a: ['uid', 1001] },
-  'mesh.trace': { c: 'user:1001' },
-  'connections.close': { user: '1001', code: 4001, reason: 'logged out' },
-  'storage.forget': { node: 'node-3' },
-};
 
 const counts = object(
   {
@@ -215,29 +125,108 @@ const presenceResult = object({
   },
 });
 
-export const RESULTS: Readonly<Record<string, Schema>> = {
-  'mesh.publish': counts,
-  'mesh.broadcast': counts,
-  'mesh.send': success,
-  'conn.call': success,
-  history: historyResult,
-  presence: presenceResult,
-  ...REPORTS,
-  storage: STORAGE_REPORTS,
-  'storage.forget': success,
-  version: object(
-    {
-      version: text('The lumesh version.'),
-      node: text('The node name, or the machine name with --workers.'),
-      nodes: {
-        type: 'array',
-        items: text('Name of a node that shares the port.'),
-        description: 'With --workers only.',
+const traceResult = object({
+  s: count('Number of subscribers that the message was sent to.'),
+  f: count('Number of subscribers that the message could not be sent to.'),
+  way: {
+    type: 'array',
+    items: object({
+      ms: { type: 'number', description: 'Time since the publish started.' },
+      what: { enum: ['asked', 'answered', 'sent', 'delivered', 'silent'] },
+      node: { type: ['string', 'null'], description: 'The node involved. Null means an owner of the channel.' },
+      success: count('Successful deliveries of a `delivered` step.'),
+      fail: count('Failed deliveries of a `delivered` step.'),
+    }),
+  },
+});
+
+const publishOptions = { ...payload, a: wait, k: key, exclude };
+
+const MESSAGING_METHODS: Readonly<Record<string, MethodDescription>> = {
+  'mesh.publish': {
+    summary: 'Publish to a channel, in the CONNMIX request format.',
+    body: object({ c: CHANNEL, ...publishOptions }, ['c', 'd']),
+    example: { c: 'user:1001', d: 'Hello,World!' },
+    result: counts,
+  },
+  'mesh.broadcast': {
+    summary: 'Publish the same data to several channels.',
+    body: object(
+      { c: { type: 'array', items: CHANNEL, minItems: 1, maxItems: MAX_NAMES_PER_CALL }, ...publishOptions },
+      ['c', 'd'],
+    ),
+    example: { c: ['user:1001', 'user:1002'], d: 'Hello,World!' },
+    result: counts,
+  },
+  'mesh.send': {
+    summary: 'Send a message to one client on any node.',
+    body: object({ c: clientId, ...payload }, ['c', 'd']),
+    example: { c: '6442450944000000001', d: 'Hello,World!' },
+    result: success,
+  },
+  'conn.call': {
+    summary: 'Call a method of one connection on any node.',
+    body: object(
+      {
+        c: clientId,
+        f: { enum: [...CONNECTION_CALLS], description: 'The connection method to call.' },
+        a: {
+          type: 'array',
+          items: {},
+          description:
+            'The arguments, depending on the method: [key, value], [object], [channel, …], [channel, …], [code, reason].',
+        },
       },
+      ['c', 'f'],
+    ),
+    example: { c: '6442450944000000001', f: 'set_context_value', a: ['uid', 1001] },
+    result: success,
+  },
+  'mesh.trace': {
+    summary: 'Publish a message and report its route with timings.',
+    body: object(
+      {
+        c: CHANNEL,
+        d: {
+          type: ['string', 'null'],
+          description: 'The payload. Defaults to a message that identifies itself as a trace.',
+        },
+      },
+      ['c'],
+    ),
+    example: { c: 'user:1001' },
+    result: traceResult,
+  },
+  history: {
+    summary: 'Read the history of a channel.',
+    query: {
+      limit: {
+        type: 'integer',
+        description: 'Maximum number of messages. The default is 100 and the limit is 10,000.',
+      },
+      since: text(
+        'Returns messages after this position. "0" is the start of the channel, and "-20" is 20 messages before the end.',
+      ),
+      reverse: { type: 'boolean', description: 'Newest first.' },
     },
-    ['version', 'node'],
-  ),
+    result: historyResult,
+  },
+  presence: {
+    summary: 'List the members of a presence channel.',
+    query: {
+      limit: { type: 'integer', description: 'Maximum number of members, up to 10,000. 0 returns only the counts.' },
+    },
+    result: presenceResult,
+  },
 };
+
+export function describeMethod(method: string): MethodDescription {
+  const declaration = ADMIN_METHODS.find(([name]) => name === method)?.[1];
+  if (declaration === undefined) return MESSAGING_METHODS[method];
+  const { summary, route, params, example, result } = declaration;
+  const body = route.startsWith('POST') ? bodySchema(params) : undefined;
+  return { summary, query: querySchemas(route, params), body, example, result: fromZod(result) };
+}
 
 export const READINESS = object({
   ready: { type: 'boolean' },

@@ -4,45 +4,21 @@ import { PUBLISH_PATH } from '../http/publish-route.js';
 import { API_METHODS, type Call } from '../methods.js';
 import { CHANNEL } from './json-schema.js';
 import {
+  describeMethod,
   ERROR_ENVELOPE,
-  EXAMPLES,
+  type MethodDescription,
   PUBLISH_REQUEST,
   PUBLISH_RESPONSE,
-  QUERIES,
   READINESS,
-  REQUESTS,
-  RESULTS,
   resultEnvelope,
 } from './method-schemas.js';
-
-const SUMMARIES: Readonly<Record<string, string>> = {
-  'mesh.publish': 'Publish to a channel, in the CONNMIX request format.',
-  'mesh.broadcast': 'Publish the same data to several channels.',
-  'mesh.send': 'Send a message to one client on any node.',
-  'conn.call': 'Call a method of one connection on any node.',
-  'mesh.trace': 'Publish a message and report its route with timings.',
-  nodes: 'List the cluster members known to this node.',
-  channel: 'Describe the subscribers and route of a channel.',
-  history: 'Read the history of a channel.',
-  presence: 'List the members of a presence channel.',
-  links: 'List the peer links of every node.',
-  traffic: 'List the busiest channels. Traffic is counted only while it is being queried.',
-  scripts: 'List the Lua scripts of every node, with versions, memory use and errors.',
-  queues: 'List the `mix.queue` topics and their consumers.',
-  events: 'List recent cluster events.',
-  channels: 'List the channels that have subscribers, with pagination.',
-  connections: 'List client connections, with pagination.',
-  'connections.close': 'Close connections by client ID, user, channel or address.',
-  storage: 'Show the state of durable history on every node.',
-  'storage.forget': 'Declare the stored data of a missing node permanently lost. Acknowledged messages can be lost.',
-  version: 'Get the version and node name.',
-};
 
 export function openApi(version: string): object {
   const paths: Record<string, object> = { [PUBLISH_PATH]: { post: publishOperation() } };
   for (const call of API_METHODS) {
     if (call.http === null) continue;
-    paths[call.http.path.replace('*', '{channel}')] = { [call.http.verb.toLowerCase()]: operation(call) };
+    const path = call.http.path.replace('*', '{channel}');
+    paths[path] = { ...paths[path], [call.http.verb.toLowerCase()]: operation(call) };
   }
   return {
     openapi: '3.1.0',
@@ -81,15 +57,15 @@ function publishOperation(): object {
 }
 
 function operation(call: Call): object {
-  const request = REQUESTS[call.method];
+  const { summary, query, body: request, example, result } = describeMethod(call.method);
   return {
     operationId: call.method,
-    summary: SUMMARIES[call.method],
+    summary,
     description: `Requires the "${call.role}" role. WebSocket method: \`${call.method}\`.`,
-    ...parameters(call),
-    ...(request === undefined ? {} : { requestBody: body(request, EXAMPLES[call.method]) }),
+    ...parameters(call, query),
+    ...(request === undefined ? {} : { requestBody: body(request, example) }),
     responses: {
-      200: { description: 'Success.', ...content(resultEnvelope(RESULTS[call.method])) },
+      200: { description: 'Success.', ...content(resultEnvelope(result)) },
       ...errorResponses(),
     },
   };
@@ -128,9 +104,9 @@ function operatorPaths(): Record<string, object> {
   };
 }
 
-function parameters({ method, http }: Call): object {
+function parameters({ http }: Call, schemas: MethodDescription['query'] = {}): object {
   const channel = { name: 'channel', in: 'path', required: true, schema: CHANNEL, example: 'user:1001' };
-  const query = Object.entries(QUERIES[method] ?? {}).map(([name, schema]) => ({ name, in: 'query', schema }));
+  const query = Object.entries(schemas).map(([name, schema]) => ({ name, in: 'query', schema }));
   const all = http?.path.includes('*') ? [channel, ...query] : query;
   return all.length === 0 ? {} : { parameters: all };
 }

@@ -40,9 +40,9 @@ export function gatherRows<Row>(
   mesh: Surveyed,
   op: string,
   own: () => readonly Row[],
-): (done: (rows: Row[]) => void) => void {
+): (params: unknown, done: (rows: Row[]) => void) => void {
   const survey = new ScatterGather<null, readonly Row[]>(mesh, op, (_, told) => told(own()));
-  return (done) => survey.ask(null, (answers) => done([...answers.values()].flatMap((rows) => rows ?? [])));
+  return (_, done) => survey.ask(null, (answers) => done([...answers.values()].flatMap((rows) => rows ?? [])));
 }
 
 const encoder = new TextEncoder();

@@ -1,7 +1,9 @@
 /**
  * Lists the channels of the cluster with pagination. Each node returns its own first page, and the pages are merged.
  */
-import type { ChannelList, ChannelQuery } from '../../api/backplane.js';
+
+import type { ChannelQuery } from '../../api/admin/channels.js';
+import type { Admin } from '../../api/admin/methods.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { ScatterGather } from '../../core/mesh/scatter-gather.js';
 import { isPatternName, patternName, patternOf } from '../../core/pattern.js';
@@ -20,7 +22,7 @@ interface ChannelPage {
 const byName = ([a]: Row, [b]: Row): number => (a < b ? -1 : a > b ? 1 : 0);
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
-export function listChannels(mesh: Mesh): (query: ChannelQuery, done: (list: ChannelList) => void) => void {
+export function listChannels(mesh: Mesh): Admin['channels'] {
   const scatterGather = new ScatterGather<ChannelQuery, ChannelPage>(mesh, 'channels', (query, reply) =>
     listLocalChannels(mesh.subscriberCounts(), query, reply),
   );

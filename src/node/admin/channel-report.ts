@@ -1,5 +1,7 @@
 /** Reports where a channel's subscribers are and how this node would route a publish to it. */
-import type { ChannelReport, Reports } from '../../api/backplane.js';
+
+import type { ChannelReport } from '../../api/admin/channels.js';
+import type { Admin } from '../../api/admin/methods.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { StreamReport } from '../../core/history/status.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
@@ -11,11 +13,12 @@ import { explainLookup } from '../../core/routing/explain.js';
 type NodeChannelReport = ChannelExplanation & { readonly history?: StreamReport | null };
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
-export function reportChannel(mesh: Mesh): Reports['channel'] {
+export function reportChannel(mesh: Mesh): Admin['channel'] {
   const scatterGather = new ScatterGather<string, NodeChannelReport>(mesh, 'channel', (name, reply) =>
     reply({ ...mesh.explain(name), history: mesh.explainHistory(name) }),
   );
-  return (channel, done) => scatterGather.ask(channel, (responses) => done(channelReport(mesh, channel, responses)));
+  return ({ c: channel }, done) =>
+    scatterGather.ask(channel, (responses) => done(channelReport(mesh, channel, responses)));
 }
 
 /**

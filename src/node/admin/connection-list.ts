@@ -2,13 +2,9 @@
  * Lists and closes client connections across the cluster. Each node filters its own connections. For calls on a single
  * connection, see local-connections.ts.
  */
-import type {
-  ConnectionFilter,
-  ConnectionList,
-  ConnectionQuery,
-  ConnectionReport,
-  ConnectionsClosed,
-} from '../../api/backplane.js';
+
+import type { ConnectionList, ConnectionReport } from '../../api/admin/connections.js';
+import type { Admin } from '../../api/admin/methods.js';
 import type { Connection } from '../../core/connection.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { ScatterGather } from '../../core/mesh/scatter-gather.js';
@@ -24,9 +20,17 @@ export interface Clients {
   connection(clientId: string): Connection | undefined;
 }
 
-export interface ConnectionCalls {
-  list(query: ConnectionQuery, done: (list: ConnectionList) => void): void;
-  close(filter: ConnectionFilter, code: number, reason: string, done: (closed: ConnectionsClosed) => void): void;
+/** The filter as it travels between nodes, where the parameter `c` is named `id`. An empty field matches everything. */
+interface ConnectionFilter {
+  readonly id: string;
+  readonly user: string;
+  readonly channel: string;
+  readonly address: string;
+}
+
+interface ConnectionQuery extends ConnectionFilter {
+  readonly after: string;
+  readonly limit: number;
 }
 
 interface ConnectionPage {
@@ -48,8 +52,8 @@ const MAX_LISTED_CHANNELS = 5;
 const byId = (a: { readonly id: string }, b: { readonly id: string }): number =>
   a.id.length - b.id.length || (a.id < b.id ? -1 : a.id > b.id ? 1 : 0);
 
-/** Registers this node's request handlers and returns the cluster-wide operations. */
-export function connectionCalls(mesh: Mesh, clients: Clients): ConnectionCalls {
+/** Registers this node's request handler and returns a function that queries all nodes. */
+export function listConnections(mesh: Mesh, clients: Clients): Admin['connections'] {
   const lists = new ScatterGather<ConnectionQuery, ConnectionPage>(mesh, 'connections', (query, reply) => {
     const page = new TopK<Connection>(query.limit, byId);
     const after = { id: query.after };
@@ -62,6 +66,12 @@ export function connectionCalls(mesh: Mesh, clients: Clients): ConnectionCalls {
       reply({ rows: page.items().map((candidate) => reportOf(mesh, candidate)), matching, more: page.truncated }),
     );
   });
+  return ({ c: id, ...query }, done) =>
+    lists.ask({ id, ...query }, (responses) => done(listOf(responses, query.limit)), query.node || undefined);
+}
+
+/** Registers this node's request handler and returns a function that closes connections on all nodes. */
+export function closeConnections(mesh: Mesh, clients: Clients): Admin['connections.close'] {
   const closeRequests = new ScatterGather<CloseRequest, number>(mesh, 'close', ({ filter, code, reason }, reply) => {
     let closed = 0;
     const close = (connection: Connection): void => {
@@ -70,17 +80,13 @@ export function connectionCalls(mesh: Mesh, clients: Clients): ConnectionCalls {
     };
     find(mesh, clients, filter, close, () => reply(closed));
   });
-  return {
-    list: (query, done) =>
-      lists.ask(query, (responses) => done(listOf(responses, query.limit)), query.node || undefined),
-    close(filter, code, reason, done) {
-      const reply = (responses: ReadonlyMap<string, number | null>): void => {
-        const counts = [...responses.values()];
-        const unconfirmed = [...responses].filter(([, count]) => count === null).map(([nodeId]) => nodeId);
-        done({ closed: counts.reduce<number>((sum, count) => sum + (count ?? 0), 0), unconfirmed });
-      };
-      closeRequests.ask({ filter, code, reason }, reply, filter.node || undefined);
-    },
+  return ({ c: id, code, reason, ...filter }, done) => {
+    const reply = (responses: ReadonlyMap<string, number | null>): void => {
+      const counts = [...responses.values()];
+      const unconfirmed = [...responses].filter(([, count]) => count === null).map(([nodeId]) => nodeId);
+      done({ closed: counts.reduce<number>((sum, count) => sum + (count ?? 0), 0), unconfirmed });
+    };
+    closeRequests.ask({ filter: { id, ...filter }, code, reason }, reply, filter.node || undefined);
   };
 }
 

@@ -2,7 +2,9 @@
  * Stores recent events for the admin API. Log lines with an `event` field (core/events.ts) are recorded regardless of
  * the log level. An event that several nodes observe, such as a member's failure, is merged into one.
  */
-import type { EventReport } from '../../api/backplane.js';
+
+import type { EventReport } from '../../api/admin/events.js';
+import type { Admin } from '../../api/admin/methods.js';
 import type { EventName } from '../../core/events.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { ScatterGather } from '../../core/mesh/scatter-gather.js';
@@ -108,14 +110,11 @@ const firstLine = (value: unknown): unknown =>
   typeof value === 'string' ? value.split('\n', 1)[0].slice(0, MAX_FIELD_LENGTH) : value;
 
 /** Registers this node's request handler and returns a function that collects recent events from all nodes. */
-export function listEvents(
-  mesh: Mesh,
-  events: EventLog,
-): (limit: number, done: (events: readonly EventReport[]) => void) => void {
+export function listEvents(mesh: Mesh, events: EventLog): Admin['events'] {
   const scatterGather = new ScatterGather<number, readonly RecordedEvent[]>(mesh, 'events', (limit, reply) =>
     reply(events.newest(limit)),
   );
-  return (limit, done) =>
+  return ({ limit }, done) =>
     scatterGather.ask(limit, (responses) => {
       const all = [...responses].flatMap(([node, recorded]) => (recorded ?? []).map((one) => ({ node, one })));
       done(

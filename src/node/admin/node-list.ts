@@ -1,5 +1,6 @@
 /** Lists the cluster's members with their status, and the links between them. */
-import type { LinkReport, NodeReport, Reports } from '../../api/backplane.js';
+import type { Admin } from '../../api/admin/methods.js';
+import type { LinkReport, NodeReport } from '../../api/admin/nodes.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { type Answers, gatherRows, ScatterGather } from '../../core/mesh/scatter-gather.js';
 import type { DepartedMember, PeerReport } from '../../core/mesh-status.js';
@@ -13,9 +14,9 @@ export type SelfReport = {
 };
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
-export function listNodes(mesh: Mesh, self: () => SelfReport): Reports['nodes'] {
+export function listNodes(mesh: Mesh, self: () => SelfReport): Admin['nodes'] {
   const scatterGather = new ScatterGather<null, SelfReport>(mesh, 'self', (_, reply) => reply(self()));
-  return (gone, done) => {
+  return ({ gone }, done) => {
     const members = mesh.members();
     scatterGather.ask(null, (responses) => {
       const current = nodeReports(mesh, members, responses);
@@ -25,7 +26,7 @@ export function listNodes(mesh: Mesh, self: () => SelfReport): Reports['nodes'] 
   };
 }
 
-export function listLinks(mesh: Mesh): Reports['links'] {
+export function listLinks(mesh: Mesh): Admin['links'] {
   return gatherRows(mesh, 'links', () => linkReports(mesh));
 }
 

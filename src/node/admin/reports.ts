@@ -1,32 +1,28 @@
-/** Assembles the cluster-wide queries of the admin API. */
+/** Implements the admin methods that api/admin/methods.ts declares. */
 
-import type { QueueReport, Reports, ScriptReport, TrafficReport } from '../../api/backplane.js';
+import type { TrafficReport } from '../../api/admin/channels.js';
+import type { Admin } from '../../api/admin/methods.js';
+import type { QueueReport, ScriptReport } from '../../api/admin/scripts.js';
 import type { Queue } from '../../api/queue/queue.js';
 import type { Config } from '../../config/schema.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { gatherRows } from '../../core/mesh/scatter-gather.js';
 import { busier, type ChannelTraffic } from '../../core/routing/channel-stats.js';
+import { version } from '../../runtime/version.js';
 import type { Script } from '../../scripting/script.js';
 import { listChannels } from './channel-list.js';
 import { reportChannel } from './channel-report.js';
-import { type Clients, connectionCalls } from './connection-list.js';
+import { type Clients, closeConnections, listConnections } from './connection-list.js';
 import { type EventLog, listEvents } from './event-log.js';
 import { listLinks, listNodes, type SelfReport } from './node-list.js';
-import { listStorage, type StorageDeps } from './storage-report.js';
+import { forgetStorageNode, listStorage, type StorageDeps } from './storage-report.js';
 
 /** Response types, re-exported for the command-line tool. */
-export type {
-  ChannelList,
-  ChannelReport,
-  ConnectionList,
-  ConnectionsClosed,
-  EventReport,
-  LinkReport,
-  NodeReport,
-  NodeStorage,
-  StorageReport,
-  TrafficReport,
-} from '../../api/backplane.js';
+export type { ChannelList, ChannelReport, TrafficReport } from '../../api/admin/channels.js';
+export type { ConnectionList, ConnectionsClosed } from '../../api/admin/connections.js';
+export type { EventReport } from '../../api/admin/events.js';
+export type { LinkReport, NodeReport } from '../../api/admin/nodes.js';
+export type { NodeStorage, StorageReport } from '../../api/admin/storage.js';
 
 export interface ReportDeps extends StorageDeps {
   readonly config: Config;
@@ -35,28 +31,28 @@ export interface ReportDeps extends StorageDeps {
   readonly scripts: readonly Script[];
 }
 
-export function createReports(deps: ReportDeps, queue: Queue, self: () => SelfReport): Reports {
+export function createAdmin(deps: ReportDeps, queue: Queue, self: () => SelfReport): Admin {
   const { mesh, config, gateway, events, scripts } = deps;
-  const connections = connectionCalls(mesh, gateway);
   return {
     nodes: listNodes(mesh, self),
     links: listLinks(mesh),
+    version: (_, done) => done({ version, node: mesh.nodeId }),
     channel: reportChannel(mesh),
     channels: listChannels(mesh),
     traffic: listTraffic(mesh),
-    connections: connections.list,
-    closeConnections: connections.close,
+    connections: listConnections(mesh, gateway),
+    'connections.close': closeConnections(mesh, gateway),
     scripts: listScripts(mesh, config, scripts),
     queues: listQueues(mesh, queue),
     storage: listStorage(deps),
-    forgetStorageNode: (nodeId, done) => done(mesh.forgetStorageNode(nodeId)),
+    'storage.forget': forgetStorageNode(mesh),
     events: listEvents(mesh, events),
   };
 }
 
-function listTraffic(mesh: Mesh): Reports['traffic'] {
-  const gather = gatherRows(mesh, 'traffic', () => mesh.traffic());
-  return (limit, done) => gather((rows) => done(busiest(rows, limit)));
+function listTraffic(mesh: Mesh): Admin['traffic'] {
+  const queryNodes = gatherRows(mesh, 'traffic', () => mesh.traffic());
+  return ({ limit }, done) => queryNodes(null, (rows) => done(busiest(rows, limit)));
 }
 
 /** Sums each channel's rates over all nodes and returns the busiest channels. */
@@ -75,7 +71,7 @@ function busiest(rows: readonly ChannelTraffic[], limit: number): TrafficReport[
 }
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
-function listQueues(mesh: Mesh, queue: Queue): (done: (queues: readonly QueueReport[]) => void) => void {
+function listQueues(mesh: Mesh, queue: Queue): Admin['queues'] {
   const localRows = (): QueueReport[] => {
     const ages = queue.ages();
     const unacknowledged = queue.unacknowledged();
@@ -100,7 +96,7 @@ function listScripts(
   mesh: Mesh,
   { servers, lua }: Pick<Config, 'servers' | 'lua'>,
   scripts: readonly Script[],
-): (done: (scripts: readonly ScriptReport[]) => void) => void {
+): Admin['scripts'] {
   const localRows = (): ScriptReport[] =>
     scripts.map((script, i) => {
       const { protocol } = servers[i];

@@ -1,8 +1,10 @@
 /** Reports the state of durable history on every node. */
-import type { NodeStorage, Reports, StorageReport } from '../../api/backplane.js';
+import type { Admin } from '../../api/admin/methods.js';
+import type { NodeStorage, StorageReport } from '../../api/admin/storage.js';
 import { STORAGE_REPORT } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { readAnswer, requestAll } from '../../core/mesh/scatter-gather.js';
+import { MeshError } from '../../errors.js';
 import type { Metrics } from '../../observability/prometheus.js';
 import type { LevelStore } from '../../storage/level-store.js';
 
@@ -26,10 +28,10 @@ function localStorage({ mesh, metrics, store }: StorageDeps): NodeStorage | null
 }
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
-export function listStorage(deps: StorageDeps): Reports['storage'] {
+export function listStorage(deps: StorageDeps): Admin['storage'] {
   const { mesh } = deps;
   mesh.handle(REQUEST, (_, reply) => reply(true, Buffer.from(JSON.stringify({ storage: localStorage(deps) }))));
-  return (done) => {
+  return (_, done) => {
     const nodes = [mesh.nodeId, ...mesh.members().map(({ nodeId }) => nodeId)].sort();
     const outdated = mesh.membersLacking(STORAGE_REPORT);
     const queried = nodes.filter((node) => node === mesh.nodeId || !outdated.includes(node));
@@ -49,5 +51,13 @@ export function listStorage(deps: StorageDeps): Reports['storage'] {
       },
       queried,
     );
+  };
+}
+
+export function forgetStorageNode(mesh: Mesh): Admin['storage.forget'] {
+  return ({ node }, done, fail) => {
+    const problem = mesh.forgetStorageNode(node);
+    if (problem === null) done({ s: true });
+    else fail(new MeshError('invalid_argument', problem));
   };
 }

@@ -3,49 +3,32 @@
  * metrics of all workers, member lists and routes come from the primary worker, and the machine is ready only if every
  * worker is.
  */
-import type { Backplane, ChannelReport, NodeReport } from '../../api/backplane.js';
+import { ADMIN_METHODS, type Admin, type AdminName, type Handler } from '../../api/admin/methods.js';
+import type { Backplane } from '../../api/backplane.js';
+import { MeshError } from '../../errors.js';
 import { mergeMetrics } from '../../observability/merge-metrics.js';
 import type { Sibling, WorkerGroup } from './worker-group.js';
 
 /** Wraps this worker's backplane so that it responds for all workers. */
 export function aggregateWorkers(backplane: Backplane, siblings: WorkerGroup): Backplane {
-  const nodes = (gone: boolean) => new Promise<readonly NodeReport[]>((resolve) => backplane.nodes(gone, resolve));
-  const channel = (name: string) => new Promise<ChannelReport>((resolve) => backplane.channel(name, resolve));
   siblings.onRequest('metrics', () => backplane.metrics());
-  siblings.onRequest('nodes', (gone) => nodes(gone as boolean));
-  siblings.onRequest('channel', (name) => channel(name as string));
-  // The result is wrapped, because null means that the primary worker did not respond.
-  const forget = (nodeId: string) =>
-    new Promise<{ problem: string | null }>((resolve) =>
-      backplane.forgetStorageNode(nodeId, (problem) => resolve({ problem })),
-    );
-  siblings.onRequest('forget', (nodeId) => forget(nodeId as string));
-
-  /**
-   * Forwards a request to the primary worker. Handles it locally if this is the primary or the primary does not
-   * respond.
-   */
-  const fromPrimary = async <T>(op: string, body: unknown, local: () => Promise<T>): Promise<T> => {
-    const primary = siblings.primary();
-    return ((primary && (await siblings.request(primary.key, op, body))) as T | null) ?? local();
-  };
+  const forwarded = ADMIN_METHODS.filter(([, { onPrimary }]) => onPrimary).map(([name]) => [
+    name,
+    onPrimaryWorker(name, backplane.admin[name] as Handler, siblings),
+  ]);
+  const admin: Admin = { ...backplane.admin, ...Object.fromEntries(forwarded) };
   return {
     ...backplane,
-    machine: () => ({
-      name: siblings.machine || backplane.nodeId,
-      nodes: siblings.nodeIds(),
-      reasons: siblings.reasons(),
-    }),
-    nodes(gone, done) {
-      void fromPrimary('nodes', gone, () => nodes(gone)).then((reports) => {
-        const localIds = new Set([backplane.nodeId, ...siblings.nodeIds()]);
-        done(reports.map((report) => ({ ...report, self: localIds.has(report.nodeId) })));
-      });
+    siblingReasons: () => siblings.reasons(),
+    admin: {
+      ...admin,
+      version: (_, done) =>
+        done({ version: backplane.version, node: siblings.machine || backplane.nodeId, nodes: siblings.nodeIds() }),
+      nodes(params, done, fail) {
+        const isLocal = (nodeId: string): boolean => nodeId === backplane.nodeId || siblings.nodeIds().includes(nodeId);
+        admin.nodes(params, (nodes) => done(nodes.map((node) => ({ ...node, self: isLocal(node.nodeId) }))), fail);
+      },
     },
-    channel: (name, done) => void fromPrimary('channel', name, () => channel(name)).then(done),
-    // One worker collects all requests, so that they take effect together.
-    forgetStorageNode: (nodeId, done) =>
-      void fromPrimary('forget', nodeId, () => forget(nodeId)).then(({ problem }) => done(problem)),
     async metrics() {
       const request = async ({ key, nodeId }: Sibling) =>
         [nodeId, await siblings.request(key, 'metrics', null)] as const;
@@ -53,5 +36,32 @@ export function aggregateWorkers(backplane: Backplane, siblings: WorkerGroup): B
       const texts = others.filter((one): one is readonly [string, string] => typeof one[1] === 'string');
       return mergeMetrics([[backplane.nodeId, await backplane.metrics()], ...texts]);
     },
+  };
+}
+
+/** The outcome of an admin method, in a form that can be sent to another worker. */
+type Outcome = { readonly result: unknown } | { readonly error: Pick<MeshError, 'kind' | 'message' | 'retryAfter'> };
+
+/**
+ * Returns a handler that forwards each request to the primary worker. It handles the request locally if this is the
+ * primary or the primary does not respond.
+ */
+function onPrimaryWorker(name: AdminName, handler: Handler, siblings: WorkerGroup): Handler {
+  const op = `admin.${name}`;
+  const runLocally = (params: unknown) =>
+    new Promise<Outcome>((resolve) =>
+      handler(
+        params,
+        (result) => resolve({ result }),
+        ({ kind, message, retryAfter }) => resolve({ error: { kind, message, retryAfter } }),
+      ),
+    );
+  siblings.onRequest(op, runLocally);
+  return async (params, done, fail) => {
+    const primary = siblings.primary();
+    const forwarded = primary && ((await siblings.request(primary.key, op, params)) as Outcome | null);
+    const outcome = forwarded ?? (await runLocally(params));
+    if ('result' in outcome) done(outcome.result);
+    else fail(new MeshError(outcome.error.kind, outcome.error.message, outcome.error.retryAfter));
   };
 }

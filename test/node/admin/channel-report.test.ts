@@ -1,6 +1,7 @@
 /** `GET /v1/channels/{c}` must be accurate on every node, including nodes that do not own the channel. */
 import t from 'tap';
-import type { ChannelReport, Reports } from '../../../src/api/backplane.js';
+import type { ChannelReport } from '../../../src/api/admin/channels.js';
+import type { Admin } from '../../../src/api/admin/methods.js';
 import type { RouteReason } from '../../../src/core/mesh-status.js';
 import { explainLookup } from '../../../src/core/routing/explain.js';
 import { reportChannel } from '../../../src/node/admin/channel-report.js';
@@ -13,16 +14,20 @@ const ASK_TIMEOUT_MS = 50;
 /** Creates a simulated cluster of twelve nodes, three of which own channel `c`. */
 function twelve() {
   const stage = new Stage({ nodes: 12, tuning: { lingerMs: 1000, requestTimeoutMs: ASK_TIMEOUT_MS } }).ready();
-  const reports = stage.sim.cluster.nodes.map(({ mesh }: SimNode): Reports['channel'] => reportChannel(mesh));
+  const reports = stage.sim.cluster.nodes.map(({ mesh }: SimNode): Admin['channel'] => reportChannel(mesh));
   const owners = stage.owners('c');
   const others = reports.map((_, i) => i).filter((i) => !owners.includes(i));
   const nameOf = (node: number): string => stage.site(node).nodeId;
   const report = (node: number, waitMs = 20): ChannelReport => {
     let result: ChannelReport | null = null;
     stage.sim.time.turn(stage.node(node), () =>
-      reports[node]('c', (answer) => {
-        result = answer;
-      }),
+      reports[node](
+        { c: 'c' },
+        (answer) => {
+          result = answer;
+        },
+        t.error,
+      ),
     );
     stage.run(waitMs);
     return result!;

@@ -1,6 +1,9 @@
 /** Tests the paginated, cluster-wide lists of the admin API. */
 import t from 'tap';
-import type { ChannelList, ConnectionList, ConnectionReport, ScriptReport } from '../../../src/api/backplane.js';
+import type { ChannelList } from '../../../src/api/admin/channels.js';
+import type { ConnectionList, ConnectionReport } from '../../../src/api/admin/connections.js';
+import { ADMIN_METHODS } from '../../../src/api/admin/methods.js';
+import type { ScriptReport } from '../../../src/api/admin/scripts.js';
 import { listLocalChannels } from '../../../src/node/admin/channel-list.js';
 import { Client, post, startMesh } from '../cluster.js';
 
@@ -120,6 +123,28 @@ t.test("Script and queue lists: report each node's script version, recent errors
   t.match(at.latest[0].error, /^entry\.lua:5: second\nstack traceback:/);
   const queues = await get('/v1/queues');
   t.match(queues, [{ node: 'node-2', topic: 'waiting', waiting: 3, unacknowledged: 0, consumers: 0 }]);
+});
+
+t.test('Admin methods: real results have exactly the declared fields', async (t) => {
+  for (const [name, { route, result }] of ADMIN_METHODS.filter(([, { route }]) => route.startsWith('GET'))) {
+    const response = await get(route.slice('GET '.length).replace('*', 'a'));
+    t.strictSame(result.parse(response), response, name);
+  }
+});
+
+t.test('Admin methods: an error names the invalid parameter and the expected value', async (t) => {
+  const messageOf = async (path: string, body?: object) => {
+    const init = body && { method: 'POST', body: JSON.stringify(body) };
+    const response = await fetch(`http://${nodes[0].addresses.api}${path}`, init);
+    return ((await response.json()) as { E: { m: string } }).E.m;
+  };
+  t.equal(await messageOf('/v1/events?limit=0'), 'limit: expected an integer from 1 to 1000, not 0');
+  t.equal(await messageOf('/v1/channels?limit=x'), 'limit: expected an integer from 1 to 1000, not "x"');
+  t.equal(await messageOf('/v1/nodes?gone=maybe'), 'gone: expected true or false, not "maybe"');
+  t.equal(await messageOf('/v1/connections?c=abc'), 'c: expected a decimal client ID, not "abc"');
+  t.match(await messageOf('/v1/connections?channel=a%20b'), /^channel: a channel must not contain white space/);
+  t.match(await messageOf('/v1/connections/close', { user: 'x', code: 1005 }), /^code: a close code must be 1000/);
+  t.equal(await messageOf('/v1/storage/forget', { node: null }), 'node is required');
 });
 
 t.test('Channel list: scans a million channels in batches and excludes patterns', async (t) => {

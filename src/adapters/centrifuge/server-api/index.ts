@@ -38,11 +38,17 @@ export function createServerApi({ mesh, backplane, gateway, subscribing }: NodeC
     presence: (channel, options, done) => mesh.presence(channel, options, done),
     history: (channel, query, done) => backplane.history(channel, query, done),
     removeHistory: (channel, done) => mesh.removeHistory(channel, done),
-    channels: (match, limit, done) => backplane.channels({ prefix: '', match, after: '', limit }, done),
-    nodes: (done) => backplane.nodes(false, done),
+    channels: (match, limit, done) =>
+      backplane.admin.channels({ prefix: '', match, after: '', limit }, done, unexpected),
+    nodes: (done) => backplane.admin.nodes({ gone: false }, done, unexpected),
     control: (order, done) => commands.ask(order, (results) => done(problemOf(results))),
   });
   return new ServerApi(calls, new ServerGrpc(calls));
+}
+
+/** Listing channels or nodes cannot fail, because a node that does not respond is omitted from the result. */
+function unexpected(error: Error): never {
+  throw error;
 }
 
 function problemOf(results: ReadonlyMap<string, ControlResult | null>): string | null {

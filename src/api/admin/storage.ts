@@ -1,0 +1,74 @@
+/** The admin methods that inspect and repair durable history. */
+import * as z from 'zod';
+import type { StorageStatus } from '../../core/history/durable/status.js';
+import { type AdminMethod, count, flag, type Infer, number, success, text, texts } from './declaration.js';
+import { expected, noParams, shortText } from './params.js';
+
+const STATES = ['waiting', 'degraded', 'transferring', 'settled'] as const;
+
+const disk = { nodeId: text('The node name.'), diskId: text("The random ID of the node's data directory.") };
+
+/** The core cannot import zod, so it has its own type. The compiler checks that both have the same fields. */
+const status = {
+  state: z.enum(STATES),
+  diskId: disk.diskId,
+  clusterId: text('Null until the node has accepted a roster.').nullable(),
+  obstacle: z
+    .object({
+      reason: text('A short code, such as bootstrap, cold_start or majority.'),
+      nodes: texts('The nodes that the reason refers to.'),
+      text: text('The cause and the remedy.'),
+    })
+    .nullable()
+    .describe('Why all durable channels wait, or null.'),
+  term: count('The number of the newest roster that the node has accepted, or 0.'),
+  members: z.array(z.object({ ...disk, zone: text('The zone of the node.') })).describe('The members of that roster.'),
+  missing: z.array(z.object(disk)).describe('Absent nodes that may hold acknowledged messages.'),
+  full: texts('Nodes whose disk or historyBytes is full.'),
+  wasDamaged: flag('True if the node found a damaged store at startup.'),
+  channels: count('Durable channels with a replica on the node.'),
+  entries: count('Messages in those replicas.'),
+  bytes: count('Memory used by those replicas.'),
+  waitingChannels: count('Channels with a replica on the node that cannot be served.'),
+} satisfies Record<keyof StorageStatus, z.ZodType>;
+
+const storage = z.object({
+  ...status,
+  diskBytes: count('Size of the store on disk.'),
+  freeBytes: count('Free space on the disk, or null if it is unknown.').nullable(),
+  syncs: count('Disk syncs since the node started.'),
+  syncSeconds: number('Total duration of those syncs.'),
+});
+export type NodeStorage = Infer<typeof storage>;
+
+const report = z.object({
+  node: text('The node name.'),
+  self: flag('True for the responding node.'),
+  state: z
+    .enum([...STATES, 'disabled', 'unsupported', 'unknown'])
+    .describe(
+      '`disabled`: the node has no data directory. `unsupported`: it runs an older release. `unknown`: it did not respond in time.',
+    ),
+  storage: storage.nullable().describe('Null in those three states.'),
+});
+export type StorageReport = Infer<typeof report>;
+
+export const STORAGE_METHODS = {
+  storage: {
+    summary: 'Show the state of durable history on every node.',
+    route: 'GET /v1/storage',
+    role: 'read',
+    params: noParams,
+    result: z.array(report),
+  },
+  'storage.forget': {
+    summary: 'Declare the stored data of a missing node permanently lost. Acknowledged messages can be lost.',
+    route: 'POST /v1/storage/forget',
+    role: 'write',
+    params: z.object({ node: shortText.min(1, expected('a node name')).describe('The name of the missing node.') }),
+    result: success,
+    example: { node: 'node-3' },
+    // One worker collects all requests, so that they take effect together.
+    onPrimary: true,
+  },
+} satisfies Record<string, AdminMethod>;
