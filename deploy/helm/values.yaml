@@ -63,6 +63,9 @@ persistence:
   enabled: false
   size: 10Gi
   storageClass: ""
+  # Labels and annotations of the volume claims, for example to select them for backups.
+  labels: {}
+  annotations: {}
 
 # Custom Lua scripts. Each key is mounted as a file in /scripts for use as an `entry` above. Nodes reload changed
 # scripts without a restart.

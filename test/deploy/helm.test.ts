@@ -110,6 +110,39 @@ function rendered(): void {
     );
   });
 
+  t.test('Helm chart: its checks accept the same spellings as the node', async (t) => {
+    const render = (config: object, ...args: string[]) => {
+      const values = Object.entries(config).map(([name, value]) => `config.${name}=${JSON.stringify(value)}`);
+      return helm('template', 'x', chart, ...REQUIRED, ...values.flatMap((value) => ['--set-json', value]), ...args);
+    };
+    const clients = { token: { hmacSecret: 's' } };
+    for (const options of [
+      { inherit_clients: 'No' },
+      { inherit_clients: { value: 0 } },
+      [{ path: '/' }, { name: 'inherit_clients', value: 'off' }],
+      { inherit_clients: false, connect_proxy: '' },
+      { inherit_clients: false, comment: 'token_hmac_secret' },
+    ])
+      t.match(render({ clients, servers: [{ port: 1, options }] }).out, /accept any client/, JSON.stringify(options));
+    const servers = [
+      { port: 1, options: { inherit_clients: 'yes' } },
+      { port: 2, protocol: 'Pusher', options: { inherit_clients: false } },
+      { port: 3, options: { inherit_clients: false, connect_proxy: { valueFile: '/url' } } },
+    ];
+    const env = ['--set', 'env[0].name=LUMESH_CLIENTS_TOKEN_HMAC_SECRET,env[0].value=s'];
+    const { out } = render({ servers, lua: { shutdownGraceSeconds: '1m 30 seconds' } }, ...env);
+    t.match(out, `terminationGracePeriodSeconds: ${5 + 20 + 90 + 30}`);
+    t.match(render({ clients, history: { channels: 'a', durable: 'yes' } }).out, /set persistence\.enabled=true/);
+  });
+
+  t.test('Helm chart: labels and annotates the volume claims', async (t) => {
+    const values = 'persistence.enabled=true,persistence.labels.backup=daily,persistence.annotations.owner=chat';
+    const { out } = helm('template', 'x', chart, ...SECRETS, '--set', values);
+    const objects = parseAllDocuments(out).map((document) => document.toJS());
+    const [{ metadata }] = objects.find(({ kind }) => kind === 'StatefulSet').spec.volumeClaimTemplates;
+    t.strictSame(metadata, { name: 'data', labels: { backup: 'daily' }, annotations: { owner: 'chat' } });
+  });
+
   t.test('Helm chart: adds environment variables, volumes, annotations, an Ingress and a ServiceMonitor', async (t) => {
     const set = (...values: string[]) => helm('template', 'x', chart, ...SECRETS, '--set', values.join());
     const { ok, out } = set(

@@ -3,7 +3,7 @@
 {{- $secure := dig "api" "tls" "cert" "" .Values.config }}
 {{- $persistent := include "lumesh.persistent" . }}
 {{- /* A node with a volume transfers its durable channels before it exits, and verifies its store before it listens. */}}
-terminationGracePeriodSeconds: {{ add .Values.config.acceptWhileDrainingSeconds .Values.config.drainSeconds (dig "lua" "shutdownGraceSeconds" (dig "lua" "farewellSeconds" 5 .Values.config) .Values.config) (empty $persistent | ternary 30 90) }}
+terminationGracePeriodSeconds: {{ add .Values.config.acceptWhileDrainingSeconds .Values.config.drainSeconds (dig "lua" "shutdownGraceSeconds" (dig "lua" "farewellSeconds" 5 .Values.config) .Values.config | include "lumesh.seconds") (empty $persistent | ternary 30 90) }}
 enableServiceLinks: false
 automountServiceAccountToken: false
 securityContext:

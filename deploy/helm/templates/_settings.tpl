@@ -6,7 +6,7 @@
   "secretFile" "/etc/lumesh-secret/cluster-secret"
   "previousSecretFile" "/etc/lumesh-secret/previous-cluster-secret" }}
 {{- $backend := dict "username" "back-end" "passwordFile" "/etc/lumesh-secret/api-password" "roles" (list "read" "write") }}
-{{- $users := concat (list $backend) (dig "access" "users" list .Values.config) }}
+{{- $users := concat (list $backend) (include "lumesh.items" (dig "access" "users" list .Values.config) | fromJsonArray) }}
 {{- $defaults := dict "cluster" $cluster "api" (dict "bind" "0.0.0.0") }}
 {{- if .Values.secrets.clientToken }}
 {{- if .Values.secrets.existing }}
@@ -15,27 +15,41 @@
 {{- $_ := set $defaults "clients" (dict "token" (dict "hmacSecretFile" "/etc/lumesh-secret/client-token-secret")) }}
 {{- end }}
 {{- if include "lumesh.persistent" . }}
-{{- if ne (dig "storage" "directory" "/var/lib/lumesh" .Values.config) "/var/lib/lumesh" }}
+{{- if ne (dig "storage" "directory" "/var/lib/lumesh" .Values.config | toString | clean) "/var/lib/lumesh" }}
 {{- fail "config.storage.directory cannot be changed while persistence.enabled is true, because the volume is mounted at /var/lib/lumesh" }}
 {{- end }}
 {{- $_ := set $defaults "storage" (dict "directory" "/var/lib/lumesh" "bootstrap" (min .Values.replicas 3)) }}
-{{- else if and (contains "\"durable\":true" (dig "history" list .Values.config | toJson)) (not (dig "storage" "directory" "" .Values.config)) }}
+{{- else if not (dig "storage" "directory" "" .Values.config) }}
+{{- range include "lumesh.items" (dig "history" list .Values.config) | fromJsonArray }}
+{{- if eq (include "lumesh.boolean" .durable) "true" }}
 {{- fail "a history rule is durable, but the nodes have no volumes: set persistence.enabled=true" }}
 {{- end }}
+{{- end }}
+{{- end }}
 {{- $settings := mustMergeOverwrite $defaults (deepCopy .Values.config) (dict "access" (dict "users" $users)) }}
-{{- if not .Values.allowAnonymousClients }}{{ include "lumesh.requireAuthentication" $settings }}{{ end }}
+{{- if not .Values.allowAnonymousClients }}{{ include "lumesh.requireAuthentication" (dict "settings" $settings "env" .Values.env) }}{{ end }}
 {{- toYaml $settings }}
 {{- end }}
 
 {{/* Fails if a listener runs a bundled script without a token key or a connect proxy. Pusher listeners use their apps' secrets instead. */}}
 {{- define "lumesh.requireAuthentication" -}}
-{{- $shared := regexMatch "\"(hmacSecret|rsaPublicKey|ecdsaPublicKey|jwksUrl)(File)?\":\"[^\"]" (dig "clients" "token" dict . | toJson) }}
-{{- range .servers }}
-{{- $options := toJson .options }}
-{{- $inherits := and $shared (not (regexMatch "\"inherit_clients\"(,\"value\")?:\"?false" $options)) }}
-{{- $own := regexMatch "\"(token_(hmac_secret|rsa_public_key|ecdsa_public_key|jwks_url)|connect_proxy)\"" $options }}
-{{- $bundled := regexMatch "^((/app/)?lua/entry\\..*)?$" (.entry | default "") }}
-{{- if and $bundled (not $inherits) (not $own) (ne (toString .protocol) "pusher") }}
+{{- $shared := false }}
+{{- range $name, $value := (.settings.clients | default dict).token }}
+{{- if and $value (regexMatch "^(hmacSecret|rsaPublicKey|ecdsaPublicKey|jwksUrl)(File)?$" $name) }}{{ $shared = true }}{{ end }}
+{{- end }}
+{{- range .env }}
+{{- if regexMatch "^LUMESHCLIENTSTOKEN(HMACSECRET|RSAPUBLICKEY|ECDSAPUBLICKEY|JWKSURL)(FILE)?$" (replace "_" "" .name) }}
+{{- if or .value .valueFrom }}{{ $shared = true }}{{ end }}
+{{- end }}
+{{- end }}
+{{- range .settings.servers }}
+{{- $options := include "lumesh.options" .options | fromJson }}
+{{- $inherits := and $shared (eq (include "lumesh.boolean" ($options.inherit_clients | default (dict "value" true)).value) "true") }}
+{{- /* A node refuses an empty key, but an empty connect_proxy means that there is no proxy. */}}
+{{- $proxy := $options.connect_proxy | default dict }}
+{{- $own := or $proxy.value $proxy.valueFile (pick $options "token_hmac_secret" "token_rsa_public_key" "token_ecdsa_public_key" "token_jwks_url") }}
+{{- $bundled := or (not .entry) (regexMatch "^(/app/)?lua/entry\\." (toString .entry | clean)) }}
+{{- if and $bundled (not $inherits) (not $own) (ne (toString .protocol | trim | lower) "pusher") }}
 {{- fail (printf "the listener on port %v would accept any client: set secrets.clientToken (openssl rand -hex 32) or config.clients.token, or set allowAnonymousClients=true" .port) }}
 {{- end }}
 {{- end }}
