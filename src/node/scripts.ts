@@ -76,6 +76,8 @@ export function subscribeClient(
   { since, positions = false }: ClientSubscribeOptions = {},
 ): void {
   if (!connection.isOpen) return done({ ok: false, reason: 'closed' });
+  // An adapter's protocol defines the format of its messages, so `on_publish` does not apply.
+  if (connection.adapter) return mesh.subscribe(connection, channel, done);
   // Whether a subscription uses `on_publish` is fixed when it starts, because sockets are grouped by that choice.
   // Changing it requires unsubscribing first. Other nodes do not notice, because this node stays registered for the
   // channel for a while after its last unsubscribe.

@@ -21,8 +21,9 @@ export function createSubscriptionDispatch(mesh: SubscriptionDispatch): Subscrip
       adapterOf(subscriber)?.unsubscribe(channel) ?? mesh.unsubscribe(subscriber, channel),
     unsubscribeAll(subscriber, kind) {
       const adapter = adapterOf(subscriber);
-      if (adapter) adapter.unsubscribeAll();
-      else mesh.unsubscribeAll(subscriber, kind);
+      if (!adapter) mesh.unsubscribeAll(subscriber, kind);
+      // The adapters' protocols have no pattern subscriptions.
+      else if (kind !== 'pattern') adapter.unsubscribeAll();
     },
   };
 }

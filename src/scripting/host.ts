@@ -11,7 +11,8 @@ import type { InboundBudget } from '../flow-control/inbound-budget.js';
 export type ScriptConnection = Omit<
   Connection,
   'contexts' | 'adapter' | 'deliver' | 'bufferedBytes' | 'ageSeconds' | 'maxPatterns'
->;
+> &
+  Partial<Pick<Connection, 'adapter'>>;
 
 /** `length` is the topic's length after the push. `error` is the message that the script receives. */
 export type PushOutcome =

@@ -146,7 +146,7 @@ export class JsonEncoder {
       largest = Math.max(largest, key);
       count++;
     }
-    if (largest !== count && !(lua.nullIsNil && largest - count <= Math.max(count, MIN_ALLOWED_HOLES))) {
+    if (largest !== count && !(lua.isConnmix && largest - count <= Math.max(count, MIN_ALLOWED_HOLES))) {
       throw new Unencodable(`a sparse array (${count} values, the last at ${largest}): use string keys`, at);
     }
     this.byte(OPEN_BRACKET);

@@ -100,7 +100,9 @@ function timeOf(stack: Stack, L: number): number {
       if (fallback === undefined) throw new ScriptError(`field '${name}' missing in date table`);
       return fallback;
     }
-    if (Number.isNaN(value)) throw new ScriptError(`field '${name}' is not an integer`);
+    // CONNMIX truncates fractions, whereas Lua 5.4 rejects them.
+    if (stack.isConnmix ? Number.isNaN(value) : !Number.isInteger(value))
+      throw new ScriptError(`field '${name}' is not an integer`);
     return Math.trunc(value);
   };
   const [year, month, day] = [field('year', undefined), field('month', undefined), field('day', undefined)];

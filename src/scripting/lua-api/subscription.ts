@@ -14,6 +14,7 @@ import { Options, pushTable } from './tables.js';
 
 /** Decoding replaces invalid UTF-8 with this character, but valid input may also contain it. */
 const REPLACED = '\ufffd';
+const SINCE_UNSUPPORTED = 'since is not supported for Centrifugo and Pusher clients; their protocols control recovery';
 
 /** Reads names from arguments 2 to `last`, or from a list in argument 2. Returns an error message if one is invalid. */
 function namesAt(stack: Stack, L: number, last: number, target: SubscriptionKind): string[] | string {
@@ -80,6 +81,7 @@ export function subscriptionMethods(
       const options = hasOptions ? optionsAt(stack, L, top, names.length) : undefined;
       if (typeof options === 'string') return stack.pushTextOrNil(L, options);
       if (!state?.connection.isOpen) return stack.pushTextOrNil(L, SUBSCRIBE_ERRORS.closed);
+      if (options?.delivery.since && state.connection.adapter) return stack.pushTextOrNil(L, SINCE_UNSUPPORTED);
       return wait(L, (resume) => {
         let left = names.length;
         let failed: string | null = null;

@@ -1,6 +1,6 @@
 /**
  * Support for `lua.dialect`. The `lua54` dialect is plain Lua 5.4. In the `connmix` dialect:
- * - JSON null decodes to nil (`Stack.nullIsNil`).
+ * - JSON null decodes to nil.
  * - Floats are formatted as in CONNMIX (floats.ts).
  * - Functions that Lua 5.4 removed are available (lua/connmix.lua).
  * - String literals may contain unknown escapes such as "\/".
@@ -45,7 +45,7 @@ const ONLY_CONNMIX = [
 ];
 const MISSING = new RegExp(`(?:global|field|method) '(${ONLY_CONNMIX.join('|')})'`);
 /** Matches errors caused by mix.null, or by a fraction where an integer is required. */
-const OTHER_VALUES = /a userdata value|number has no integer representation|mix\.null/;
+const OTHER_VALUES = /a userdata value|number has no integer representation|is not an integer|mix\.null/;
 
 /** Adds a hint to an error message if the dialect is the likely cause. */
 export function withDialect(text: string, dialect: Dialect): string {

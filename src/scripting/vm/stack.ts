@@ -66,8 +66,8 @@ export class Stack {
 
   /** The most recent `nil, err` result in a running callback. It is used to explain a later error about a nil value. */
   failure: { readonly L: number; readonly text: string } | null = null;
-  /** If true, JSON null becomes nil instead of mix.null (dialect.ts). */
-  nullIsNil = false;
+  /** True in the `connmix` dialect, which changes how null and fractions are converted (dialect.ts). */
+  isConnmix = false;
   private memory = Buffer.alloc(0);
   private view = new DataView(new ArrayBuffer(0));
   /** Address for the output parameters of Lua API calls. */
@@ -239,7 +239,7 @@ export class Stack {
   }
   /** Pushes the dialect's value for a nested JSON null: mix.null or nil. */
   pushNull(L: number): void {
-    if (this.nullIsNil) this.lua.lua_pushnil(L);
+    if (this.isConnmix) this.lua.lua_pushnil(L);
     else this.pushNullConstant(L);
   }
   /** Pushes mix.null. */

@@ -47,7 +47,7 @@ export class Vm {
   ) {
     this.collectAbove = memoryLimitBytes / 2;
     this.stack = new Stack(wasm.lua);
-    this.stack.nullIsNil = dialect === 'connmix';
+    this.stack.isConnmix = dialect === 'connmix';
     this.L = wasm.lua.lua_newstate(wasm.allocator, 0);
     if (this.L === 0) throw new Error('cannot create the Lua VM: lua.memoryLimitMb is too small');
     cpu.attach(

@@ -44,7 +44,9 @@ const ROWS: readonly (readonly [code: string, connmix: string, lua54: string])[]
   ['("abc"):rep(5/2) .. ("abc"):byte(3/2) .. string.char(65.9)', 'abcabc97A', 'error'],
   ['math.random(3.5) <= 3', 'true', 'error'],
   ['pcall(math.randomseed, 1700000000.25)', 'true', 'false'],
-  ['os.time({ year = 2020.5, month = 2, day = 3.9 }) == os.time({ year = 2020, month = 2, day = 3 })', 'true', 'true'],
+  ['os.time({ year = 2020.5, month = 2, day = 3.9 }) == os.time({ year = 2020, month = 2, day = 3 })', 'true', 'error'],
+  ['os.time({ year = 2020, month = 2, day = 3, hour = 1.5 }) % 900', '0', 'error'],
+  ['os.time({ year = 2020, month = 2, day = 3, hour = 2.0, min = "15" }) % 900', '0', '0'],
   ['table.concat({ 1, 2, 3 }, ",", 1, 5/2) .. select("#", unpack({ 1, 2, 3 }, 1, 5/2))', '1,22', 'error'],
   // Tables.
   ['(function(t) table.insert(t, 3/2, "x") return table.concat(t, ",") end)({ 1, 2 })', 'x,1,2', 'error'],
