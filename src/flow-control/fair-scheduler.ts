@@ -58,6 +58,12 @@ export class FairScheduler {
     this.scheduleTick();
   }
 
+  /** Like `wake`, but never serves the connection before the call returns. */
+  enqueue(task: Schedulable): void {
+    if (!this.runQueue.has(task)) this.deferred.add(task);
+    this.scheduleTick();
+  }
+
   /** Returns true during the connection's time slice. */
   isServing(task: Schedulable): boolean {
     return task === this.current;
@@ -96,7 +102,7 @@ export class FairScheduler {
     while (more && !this.throttle.isFull && this.now() - start < ms);
     this.current = null;
     task.endSlice();
-    if (more) this.runQueue.add(task);
+    if (more && !this.deferred.has(task)) this.runQueue.add(task);
     return this.now() - start;
   }
 

@@ -9,6 +9,7 @@ import { TrustedProxies } from '../net/trusted-proxies.js';
 import { type Closable, closeGradually } from './drain.js';
 import { Fanout } from './fanout.js';
 import type { Subscribe, TcpHandler, WebSocketHandler } from './handlers.js';
+import { InputThrottle } from './input-throttle.js';
 import type { ServerOptions } from './listener-context.js';
 import { ReadThrottle } from './read-throttle.js';
 import { TcpListener } from './tcp/listener.js';
@@ -114,6 +115,7 @@ export class Gateway {
       share,
       batcher: turn,
       readThrottle: intake,
+      inputThrottle: new InputThrottle(clock, turn),
       outboundBudget: this.outbound,
       waitingBytes,
       proxies,

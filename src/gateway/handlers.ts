@@ -68,6 +68,8 @@ export interface HttpRoute {
   readonly methods: readonly string[];
   /** A larger body is answered with 413. The default is the listener's `maxPayloadBytes`. */
   readonly maxBodyBytes?: number;
+  /** Names the settings that determine `maxBodyBytes`, for the error message. */
+  readonly maxBodySource?: string;
   /** Must call `respond` once, which may be after the client has disconnected. */
   serve(request: HandshakeRequest, body: Uint8Array, respond: (status: number, json?: string) => void): void;
 }

@@ -28,6 +28,11 @@ export class InboundBuffer {
     return this.store.length;
   }
 
+  /** The size of the oldest message. The buffer must not be empty. */
+  get nextLength(): number {
+    return this.store.readUInt32LE(this.begin);
+  }
+
   push(data: Uint8Array, binary: boolean): void {
     this.reserve(HEADER_BYTES + data.length);
     const { store, end } = this;
@@ -45,7 +50,7 @@ export class InboundBuffer {
 
   /** Removes and returns the oldest message, which is valid until the next call. The buffer must not be empty. */
   shift(): { readonly data: Uint8Array; readonly binary: boolean } {
-    const length = this.store.readUInt32LE(this.begin);
+    const length = this.nextLength;
     const binary = this.store[this.begin + 4] === 1;
     const from = this.begin + HEADER_BYTES;
     this.begin = from + length;

@@ -9,6 +9,8 @@ import type { OutboundBudget } from '../flow-control/outbound-budget.js';
 import type { SendLimit } from '../flow-control/session.js';
 import type { TrustedProxies } from '../net/trusted-proxies.js';
 import type { MessageEncoder, ServerScript, Subscribe } from './handlers.js';
+import { Responder } from './http/responder.js';
+import type { InputThrottle } from './input-throttle.js';
 import type { ReadThrottle } from './read-throttle.js';
 import { Compression } from './websocket/compression.js';
 import type { WriteBatcher } from './write-batcher.js';
@@ -18,8 +20,6 @@ import type { WriteBatcher } from './write-batcher.js';
  */
 const REFUSAL_LOG_BURST = 10;
 const REFUSALS_PER_SECOND = 0.2;
-/** After this many plain HTTP responses in one tick, each further response closes its connection. */
-const RESPONSES_PER_TICK = 500;
 /** Maximum length of a rejection reason in the log. */
 const REASON_CHARACTERS = 200;
 
@@ -34,6 +34,7 @@ export interface ServerOptions<Script> {
   readonly meter: Meter;
   readonly batcher: WriteBatcher;
   readonly readThrottle: ReadThrottle;
+  readonly inputThrottle: InputThrottle;
   readonly outboundBudget: OutboundBudget;
   readonly unfinished: InboundBudget;
   /** The node-wide buffer limit, which also limits how much of an oversized message uWebSockets.js buffers. */
@@ -70,6 +71,8 @@ export class ListenerContext<Script extends ServerScript> {
   readonly script: Script;
   readonly batcher: WriteBatcher;
   readonly readThrottle: ReadThrottle;
+  readonly inputThrottle: InputThrottle;
+  readonly responder: Responder;
   readonly outboundBudget: OutboundBudget;
   readonly unfinished: InboundBudget;
   /** Removes a closing or closed connection from all channels. Idempotent. */
@@ -85,8 +88,6 @@ export class ListenerContext<Script extends ServerScript> {
   readonly log: Log;
   private readonly refusals: TokenBucket;
   private received = 0;
-  /** Number of plain HTTP responses in this tick. */
-  private responses = 0;
   /** Upper bound on the topic bytes sent to any one client in the tick `topicTick`. */
   private topicBytesInTick = 0;
   private topicTick = 0;
@@ -103,6 +104,7 @@ export class ListenerContext<Script extends ServerScript> {
       meter,
       batcher: turn,
       readThrottle: intake,
+      inputThrottle,
       outboundBudget,
       unfinished,
       unsubscribe,
@@ -113,7 +115,7 @@ export class ListenerContext<Script extends ServerScript> {
     this.maxBufferedBytes = config.maxBackpressureBytes;
     this.sendLimit = { maxBytes: this.maxBufferedBytes, reason: 'slow_consumer', skip: config.onSlow !== 'close' };
     this.maxPayload = config.maxPayloadBytes;
-    this.compression = config.compression ? new Compression(config, turn) : null;
+    this.compression = config.compression ? new Compression(config, turn, inputThrottle) : null;
     this.script = script;
     this.clock = clock;
     this.meter = meter;
@@ -121,6 +123,9 @@ export class ListenerContext<Script extends ServerScript> {
     this.refusals = new TokenBucket(REFUSALS_PER_SECOND, REFUSAL_LOG_BURST, clock.now());
     this.batcher = turn;
     this.readThrottle = intake;
+    this.inputThrottle = inputThrottle;
+    const onEvicted = (): void => recordDrop(this, 'waiting_bytes', { port: config.port });
+    this.responder = new Responder(clock, turn, outboundBudget, onEvicted);
     this.outboundBudget = outboundBudget;
     this.unfinished = unfinished;
     this.unsubscribe = unsubscribe;
@@ -149,19 +154,6 @@ export class ListenerContext<Script extends ServerScript> {
   private readonly reportReceived = (): void => {
     this.meter.count('messages_received_total', this.received, this.protocol);
     this.received = 0;
-  };
-
-  /**
-   * Counts a plain HTTP response and returns true if it should close the connection. One read can contain thousands of
-   * pipelined requests, which would block the event loop.
-   */
-  closesAfterResponse(): boolean {
-    if (this.responses++ === 0) this.batcher.atEnd(this.resetResponses);
-    return this.responses > RESPONSES_PER_TICK;
-  }
-
-  private readonly resetResponses = (): void => {
-    this.responses = 0;
   };
 
   /** The encoder that runs `on_publish`. It is used for subscribers that requested history positions. */

@@ -55,6 +55,7 @@ export function apiRoute(services: readonly AppService[], basePath: string, log:
     path: `${basePath}/apps/*`,
     methods: ['get', 'post'],
     maxBodyBytes: Math.max(...services.map(({ app }) => maxBodyBytes(app))),
+    maxBodySource: 'the largest request that maxDataBytes and maxBatchSize allow',
     serve(request, body, respond) {
       handle(request, body).then(
         (result) => respond(200, JSON.stringify(result)),

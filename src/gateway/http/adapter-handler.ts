@@ -8,15 +8,9 @@ import type { HandshakeOutcome, HttpEndpoints, HttpRoute, StreamCodec, WebSocket
 import type { ListenerContext, ServerOptions } from '../listener-context.js';
 import { headerSizeRefusal, originRefusal, remoteOf, requestOf } from '../websocket/handshake.js';
 import { HttpStreamConnection } from './adapter-connection.js';
-import { readBody } from './body.js';
-import {
-  corsHeaders,
-  type HeaderList,
-  refuseStream,
-  respond,
-  respondToPreflight,
-  STREAM_HEADERS,
-} from './response-headers.js';
+import { readBody, whenAdmitted } from './body.js';
+import { corsHeaders, type HeaderList, preflightHeaders, STREAM_HEADERS } from './response-headers.js';
+import { remover } from './stream-connection.js';
 
 /** An HTTP request handler. */
 export type Serve = (app: TemplatedApp, res: HttpResponse, req: HttpRequest) => void;
@@ -57,11 +51,11 @@ export class HttpStreamHandler {
     const head = forbidden === null ? corsHeaders(req.getHeader('origin'), config) : [];
     const method = req.getMethod();
     const refuse = (status: number, body: string): void =>
-      readBody(res, req, 0, () => refuseStream(res, status, method === 'head' ? '' : body, head));
+      readBody(res, req, 0, () => this.shared.responder.refuse(res, status, method === 'head' ? null : body, head));
     if (refusal !== null) {
       this.shared.refused(this.addressOf(res, req), refusal);
       refuse(refusal.status, refusal.body);
-    } else if (method === 'options') respondToPreflight(this.shared, res, req);
+    } else if (method === 'options') this.shared.responder.respond(res, 204, preflightHeaders(req, config));
     else if (!methods.includes(method)) refuse(405, `Use ${methods.join(' or ').toUpperCase()}.\n`);
     else return head;
     return null;
@@ -79,13 +73,16 @@ export class HttpStreamHandler {
     const request = requestOf(req, remoteAddress);
     const begin = (body: Buffer | null): void => {
       const id = this.options.newClientId();
-      const onClosed = (): void => void this.connections.delete(id);
-      const stream = new HttpStreamConnection(id, remoteAddress, app, res, this.shared, onClosed);
+      const stream = new HttpStreamConnection(id, remoteAddress, app, res, this.shared, remover(this.connections, id));
       this.connections.set(id, stream);
       this.shared.script.handshake(stream, request, (decision) => this.decide(stream, decision, res, head, body));
     };
     if (request.method === 'GET') begin(null);
-    else this.read(res, req, head, remoteAddress, this.shared.maxPayload, begin);
+    // The listener can fill up or start draining while the body arrives.
+    else
+      this.read(res, req, head, remoteAddress, null, (body) =>
+        this.isUnavailable(remoteAddress) ? res.close() : begin(body),
+      );
   }
 
   private decide(
@@ -98,7 +95,7 @@ export class HttpStreamHandler {
     if (!stream.isPending) return;
     if (!decision.accept) {
       stream.cleanUp();
-      return refuseStream(res, decision.status, decision.body, head);
+      return this.shared.responder.refuse(res, decision.status, decision.body, head);
     }
     stream.begin(decision.codec as StreamCodec, [...head, ...STREAM_HEADERS]);
     const first = body ?? decision.first;
@@ -109,14 +106,14 @@ export class HttpStreamHandler {
     const head = this.validate(res, req, route.methods);
     if (head === null) return;
     const request = requestOf(req, this.addressOf(res, req));
-    this.read(res, req, head, request.remoteAddress, route.maxBodyBytes ?? this.shared.maxPayload, (body) => {
+    this.read(res, req, head, request.remoteAddress, route, (body) => {
       this.shared.countReceived();
       let aborted = false;
       res.onAborted(() => {
         aborted = true;
       });
       route.serve(request, body, (status, json) => {
-        if (!aborted) respond(this.shared, res, status, head, json);
+        if (!aborted) this.shared.responder.respond(res, status, head, json);
       });
     });
   }
@@ -126,15 +123,18 @@ export class HttpStreamHandler {
     req: HttpRequest,
     head: HeaderList,
     address: string,
-    maxBytes: number,
+    route: HttpRoute | null,
     done: (body: Buffer) => void,
   ): void {
+    const { shared } = this;
+    const maxBytes = route?.maxBodyBytes ?? shared.maxPayload;
     const read = (body: Buffer | null): void => {
-      if (body !== null) return done(body);
-      const reason = `The request body exceeds ${maxBytes} bytes.`;
-      this.shared.refused(address, { status: 413, body: reason, drop: 'too_large' });
-      respond(this.shared, res, 413, head);
+      if (body !== null) return whenAdmitted(shared, res, body, done);
+      const setting = route?.maxBodyBytes === undefined ? 'maxPayloadBytes' : route.maxBodySource;
+      const error = `the request body exceeds ${maxBytes} bytes${setting === undefined ? '' : ` (${setting})`}`;
+      shared.refused(address, { status: 413, body: error, drop: 'too_large' });
+      shared.responder.respond(res, 413, head, JSON.stringify({ error }));
     };
-    readBody(res, req, maxBytes, read, this.shared.unfinished);
+    readBody(res, req, maxBytes, read, shared.unfinished);
   }
 }

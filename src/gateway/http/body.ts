@@ -1,6 +1,7 @@
 /** Reads or discards an HTTP request body. */
 import type { HttpRequest, HttpResponse } from 'uWebSockets.js';
 import { CHUNK_OVERHEAD_BYTES, InboundBudget, type InboundSource } from '../../flow-control/inbound-budget.js';
+import type { InputThrottle } from '../input-throttle.js';
 
 /**
  * Maximum number of bytes to read and discard from a rejected body. The body is read because a client that is
@@ -53,4 +54,35 @@ export function readBody(
     budget.update(sender, finished || chunks.length === 0 ? 0 : bytes + chunks.length * CHUNK_OVERHEAD_BYTES);
     if (finished) done(bytes > maxBytes ? null : chunks.length === 1 ? chunks[0] : Buffer.concat(chunks));
   });
+}
+
+/**
+ * Passes a complete body to `handle`, in a later tick if the node is overloaded. Does not call it if the client
+ * disconnects first.
+ */
+export function whenAdmitted(
+  { inputThrottle, unfinished }: { readonly inputThrottle: InputThrottle; readonly unfinished: InboundBudget },
+  res: HttpResponse,
+  body: Buffer,
+  handle: (body: Buffer) => void,
+): void {
+  if (inputThrottle.admits(body.length)) return handle(body);
+  let waiting: Buffer | null = body;
+  const sender: InboundSource = { rejectPartial: () => res.close() };
+  const take = (): Buffer | null => {
+    const taken = waiting;
+    waiting = null;
+    unfinished.forget(sender);
+    return taken;
+  };
+  res.onAborted(take);
+  inputThrottle.defer({
+    runSlice() {
+      const taken = take();
+      if (taken !== null) handle(taken);
+      return false;
+    },
+    endSlice() {},
+  });
+  unfinished.update(sender, body.length);
 }

@@ -137,3 +137,11 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
       this.shared.callHandler(() => this.shared.script.closed(this, this.closeReason?.error ?? null));
   }
 }
+
+/**
+ * Returns a function that removes a connection from its table. A closure in the request handler would retain the request's
+ * headers and body for as long as the connection lives.
+ */
+export function remover(connections: Map<string, unknown>, id: string): () => void {
+  return () => void connections.delete(id);
+}

@@ -12,7 +12,7 @@ export class StreamingResponse {
   private queuedBytes = 0;
   /** Length of the last write if the socket is still buffering part of it, or else 0. */
   private unflushedBytes = 0;
-  private phase: 'waiting' | 'begun' | 'over' = 'waiting';
+  private phase: 'waiting' | 'begun' | 'ending' | 'over' = 'waiting';
 
   constructor(
     private readonly res: HttpResponse,
@@ -73,17 +73,22 @@ export class StreamingResponse {
       this.queue.push(filler);
       this.queuedBytes += filler.length;
     }
-    this.flush();
+    if (this.phase === 'ending') this.end();
+    else this.flush();
     return true;
   }
 
-  /** Writes the entire queue and ends the response. */
+  /**
+   * Ends the response once the socket has accepted the queue. If it ended earlier, a client that does not read could send
+   * another request and so accumulate unread responses.
+   */
   end(): void {
+    this.phase = 'ending';
     this.res.cork(() => {
-      if (this.queue.length > 0) this.res.write(Buffer.concat(this.queue));
+      if (this.unflushedBytes === 0) this.write();
       // With the close flag, uWebSockets.js would write a header into the last chunk. `Connection: close` makes the
       // client close instead.
-      this.res.end();
+      if (this.unflushedBytes === 0) this.res.end();
     });
   }
 
@@ -92,8 +97,8 @@ export class StreamingResponse {
     this.res.close();
   }
 
-  /** Marks the response as ended, so that queued chunks are not written. */
+  /** Marks the response as ended, so that queued chunks are not written unless `end` was called. */
   markEnded(): void {
-    this.phase = 'over';
+    if (this.phase !== 'ending') this.phase = 'over';
   }
 }

@@ -7,13 +7,8 @@ import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import { endpointText } from '../../net/address.js';
 import type { HandshakeOutcome, WebSocketHandler } from '../handlers.js';
-import {
-  corsHeaders,
-  type HeaderList,
-  refuseStream,
-  respondToPreflight,
-  STREAM_HEADERS,
-} from '../http/response-headers.js';
+import { corsHeaders, type HeaderList, preflightHeaders, STREAM_HEADERS } from '../http/response-headers.js';
+import { remover } from '../http/stream-connection.js';
 import type { ListenerContext, ServerOptions } from '../listener-context.js';
 import { type HttpRejection, headerSizeRefusal, originRefusal, remoteOf, requestOf } from '../websocket/handshake.js';
 import { SseConnection } from './connection.js';
@@ -42,11 +37,11 @@ export class SseHandler {
     const remoteAddress = endpointText(remoteOf(res, req, proxies));
     const refuse = (refusal: HttpRejection, head: HeaderList): void => {
       this.shared.refused(remoteAddress, refusal);
-      refuseStream(res, refusal.status, refusal.body, head);
+      this.shared.responder.refuse(res, refusal.status, refusal.body, head);
     };
     const forbidden = originRefusal(req, config);
     if (forbidden !== null) return refuse(forbidden, []);
-    if (req.getMethod() === 'options') return respondToPreflight(this.shared, res, req);
+    if (req.getMethod() === 'options') return this.shared.responder.respond(res, 204, preflightHeaders(req, config));
     const cors = corsHeaders(req.getHeader('origin'), config);
     const [query, lastEventId] = [req.getQuery() ?? '', req.getHeader('last-event-id')];
     const { usedBytes, maxIdLength } = eventIdAllowance(query, lastEventId, config.maxHeaderBytes);
@@ -56,11 +51,10 @@ export class SseHandler {
       return refuse({ ...tooLarge, body }, cors);
     }
     const eventRequest = readEventRequest(query, lastEventId, config.maxSubscriptions);
-    if (typeof eventRequest === 'string') return refuseStream(res, 400, `${eventRequest}\n`, cors);
+    if (typeof eventRequest === 'string') return this.shared.responder.refuse(res, 400, `${eventRequest}\n`, cors);
     if (this.isUnavailable(remoteAddress)) return void res.close();
     const request = requestOf(req, remoteAddress);
     const id = newClientId();
-    const onClosed = (): void => void this.connections.delete(id);
     const stream = new SseConnection(
       id,
       remoteAddress,
@@ -70,7 +64,7 @@ export class SseHandler {
       res,
       this.shared,
       this.events,
-      onClosed,
+      remover(this.connections, id),
     );
     this.connections.set(id, stream);
     const decide = (decision: HandshakeOutcome): void => this.decide(stream, decision, cors, res);
@@ -84,7 +78,7 @@ export class SseHandler {
     if (!decision.accept) {
       stream.cleanUp();
       this.shared.refused(stream.remoteAddress, decision);
-      return refuseStream(res, decision.status, decision.body, cors);
+      return this.shared.responder.refuse(res, decision.status, decision.body, cors);
     }
     const head = [...SSE_HEADERS, ...cors];
     stream.accepted(head);

@@ -3,6 +3,7 @@
  * decompressor for all sockets. Each message is therefore compressed on its own, and a connection needs no extra memory.
  */
 import type { ServerConfig } from '../../config/schema.js';
+import type { InputThrottle } from '../input-throttle.js';
 import type { WriteBatcher } from '../write-batcher.js';
 
 /** Estimated CPU cost in microseconds of compressing one message for one client, and of each byte in it. */
@@ -13,10 +14,13 @@ const BYTE_US = 0.01;
  * cannot be paused, so a few megabytes on the wire could otherwise block the event loop for seconds.
  */
 const MAX_BURST_BYTES = 16 * 1024 * 1024;
+/** Once all clients together have delivered this much in one tick, a client may deliver only two messages of the maximum size. */
+const MAX_NODE_BYTES = 32 * 1024 * 1024;
 
 export class Compression {
   private readonly minBytes: number;
   private readonly maxBurstBytes: number;
+  private readonly minBurstBytes: number;
   /** The ID of the client that sent the last message, the tick of that message, and the bytes it has sent in a row. */
   private sender = '';
   private tick = 0;
@@ -25,9 +29,11 @@ export class Compression {
   constructor(
     config: ServerConfig,
     private readonly batcher: WriteBatcher,
+    private readonly throttle: InputThrottle,
   ) {
     this.minBytes = config.compressionMinBytes;
-    this.maxBurstBytes = Math.max(MAX_BURST_BYTES, 2 * config.maxPayloadBytes);
+    this.minBurstBytes = 2 * config.maxPayloadBytes;
+    this.maxBurstBytes = Math.max(MAX_BURST_BYTES, this.minBurstBytes);
   }
 
   appliesTo(data: Uint8Array): boolean {
@@ -45,7 +51,8 @@ export class Compression {
     this.sender = clientId;
     this.tick = this.batcher.number;
     this.burstBytes += bytes;
-    return this.burstBytes <= this.maxBurstBytes;
+    this.throttle.countInflated(bytes);
+    return this.burstBytes <= (this.throttle.inflatedBytes > MAX_NODE_BYTES ? this.minBurstBytes : this.maxBurstBytes);
   }
 }
 

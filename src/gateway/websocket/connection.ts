@@ -1,12 +1,14 @@
 /**
  * A WebSocket client. A node may have 100,000 of them, so the class avoids per-connection timers, closures and sets.
  *
- * While the connection is paused, messages are buffered in order, and above a threshold reading stops
- * (read-throttle.ts). If input still exceeds maxBackpressureBytes plus one read, the client is closed with code 1008.
+ * While the connection is paused or the node is overloaded (input-throttle.ts), messages are buffered in order, and above a
+ * threshold reading stops (read-throttle.ts). If input still exceeds maxBackpressureBytes plus one read, the client is
+ * closed with code 1008.
  */
 import type { TemplatedApp, WebSocket } from 'uWebSockets.js';
 import type { ChannelView, FramedConnection, SendOutcome } from '../../core/connection.js';
 import type { Message } from '../../core/message.js';
+import type { Schedulable } from '../../flow-control/fair-scheduler.js';
 import type { InboundSource } from '../../flow-control/inbound-budget.js';
 import { ChannelViews } from '../channel-views.js';
 import { ClientConnection } from '../client-connection.js';
@@ -56,7 +58,7 @@ export interface SocketData {
 
 export class WebSocketConnection
   extends ClientConnection<WebSocketHandler>
-  implements FramedConnection, ThrottledSocket, InboundSource
+  implements FramedConnection, ThrottledSocket, InboundSource, Schedulable
 {
   /** The adapter's codec, or null if messages are sent unchanged. */
   codec: Codec | null = null;
@@ -282,7 +284,10 @@ export class WebSocketConnection
     shared.countReceived();
     const data = new Uint8Array(message);
     if (this.pauses > 0 || this.inbound !== null) this.buffer(data, binary);
-    else {
+    else if (!shared.inputThrottle.admits(data.length)) {
+      this.buffer(data, binary);
+      shared.inputThrottle.defer(this);
+    } else {
       shared.readThrottle.recordHandled(this);
       shared.dispatching = this;
       shared.script.message(this, data, binary);
@@ -331,6 +336,7 @@ export class WebSocketConnection
    * Discards buffered input and closes immediately, because a pending callback could retain the memory for a long time.
    */
   rejectPartial(reason: string): void {
+    if (this.pendingClose !== null) return this.endInput();
     if (!this.isOpen) return;
     this.inbound = null;
     const closeReason = { ...INBOUND_OVERFLOW, reason, error: reason };
@@ -342,20 +348,40 @@ export class WebSocketConnection
     this.pauses++;
   }
 
-  /** Handles buffered messages until the connection is paused again. Resumes reading once the buffer is empty. */
+  /** Handles buffered messages until the connection is paused again or the node is overloaded. */
   resume(): void {
     if (this.pauses === 0 || --this.pauses > 0) return;
-    const { inbound: held } = this;
-    if (held === null) return;
-    while (held.count > 0 && this.pauses === 0 && this.closeReason === null) {
-      const { data, binary } = held.shift();
-      this.shared.script.message(this, data, binary);
-    }
-    if (this.ws !== null) this.shared.unfinished.update(this, held.count > 0 ? held.size : 0);
-    if (held.count > 0 && this.closeReason === null) return;
+    const { inputThrottle } = this.shared;
+    while (this.hasInput && inputThrottle.admits(this.inbound!.nextLength)) this.runSlice();
+    if (this.hasInput) inputThrottle.defer(this);
+    this.endSlice();
+  }
+
+  /** True if a buffered message may be handled. */
+  private get hasInput(): boolean {
+    return this.inbound !== null && this.inbound.count > 0 && this.pauses === 0 && this.closeReason === null;
+  }
+
+  /** Handles one buffered message. Returns true if another may be handled. */
+  runSlice(): boolean {
+    if (!this.hasInput) return false;
+    const { data, binary } = this.inbound!.shift();
+    this.shared.script.message(this, data, binary);
+    return this.hasInput;
+  }
+
+  /** Resumes reading if no buffered message remains to be handled. */
+  endSlice(): void {
+    if (this.inbound !== null && (this.inbound.count === 0 || this.closeReason !== null)) this.endInput();
+  }
+
+  private endInput(): void {
+    const { pendingClose, shared } = this;
     this.inbound = null;
-    if (this.stopped) this.shared.readThrottle.restart(this);
-    if (this.pendingClose !== null) this.shared.script.closed(this, this.pendingClose.error);
+    this.pendingClose = null;
+    shared.unfinished.forget(this);
+    if (this.stopped) shared.readThrottle.restart(this);
+    if (pendingClose !== null) shared.script.closed(this, pendingClose.error);
   }
 
   /** Handles a ping, which uWebSockets.js has already answered. Unread pongs count toward the send buffer limit. */
@@ -412,9 +438,12 @@ export class WebSocketConnection
     }
     if (this.queuedBytes > 0) shared.drop('unsent');
     shared.unsubscribe(this);
-    shared.unfinished.forget(this);
-    // The script receives the buffered messages before `closed`, unless this node initiated the close.
+    // The script receives the buffered messages before `closed`, unless this node initiated the close. They count
+    // toward the inbound budget until then.
     if (this.inbound !== null && this.closeReason === null) this.pendingClose = { error };
-    else shared.script.closed(this, error);
+    else {
+      shared.unfinished.forget(this);
+      shared.script.closed(this, error);
+    }
   }
 }

@@ -1,14 +1,12 @@
 /** Validates, accepts and rejects WebSocket upgrade requests. */
 
 import type { HttpRequest, HttpResponse, us_socket_context_t } from 'uWebSockets.js';
-import { STATUS_CODES } from 'node:http';
 import type { ServerConfig } from '../../config/schema.js';
 import type { HandshakeRequest } from '../../core/connection.js';
 import { type Endpoint, ipOfBytes } from '../../net/address.js';
 import { matchesOrigin } from '../../net/origins.js';
 import type { TrustedProxies } from '../../net/trusted-proxies.js';
 import type { HandshakeOutcome } from '../handlers.js';
-import { readBody } from '../http/body.js';
 import { selectOffer } from './compression.js';
 import type { SocketData, WebSocketConnection } from './connection.js';
 
@@ -129,28 +127,6 @@ export function requestOf(req: HttpRequest, remoteAddress: string): HandshakeReq
   };
 }
 
-/** Sends an error response and closes the connection. */
-export function refuse(res: HttpResponse, status: number, body: string, header?: readonly [string, string]): void {
-  res.cork(() => {
-    res.writeStatus(`${status} ${STATUS_CODES[status] ?? 'Refused'}`);
-    if (header) res.writeHeader(header[0], header[1]);
-    res.writeHeader('content-type', 'text/plain; charset=utf-8');
-    res.end(body, true);
-  });
-}
-
-/** Like `refuse`, for any method. Discards the request body first, and omits the response body for HEAD. */
-export function refuseAny(
-  res: HttpResponse,
-  req: HttpRequest,
-  status: number,
-  body: string,
-  header?: readonly [string, string],
-): void {
-  const isHead = req.getMethod() === 'head';
-  readBody(res, req, 0, () => refuse(res, status, isHead ? '' : body, header));
-}
-
 /**
  * Works around a use-after-free in release 20.51 (uWebSockets pull request 1929). After an upgrade, `cork` reads the
  * freed response state and may close the new socket. Allocating a buffer of the same size reclaims that memory and
@@ -193,7 +169,7 @@ export class Handshake {
     const res = this.res;
     if (!decision.accept) {
       this.connection.shared.refused(this.connection.remoteAddress, decision);
-      return refuse(res, decision.status, decision.body);
+      return this.connection.shared.responder.refuse(res, decision.status, decision.body);
     }
     const attached: SocketData = { connection: this.connection };
     const { protocol = '', codec = null, first } = decision;

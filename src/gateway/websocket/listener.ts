@@ -19,6 +19,8 @@ import { listenOn, openPort } from '../../net/listen.js';
 import { readCertificate } from '../../net/tls.js';
 import type { HandshakeOutcome, WebSocketHandler } from '../handlers.js';
 import { HttpStreamHandler, type Serve } from '../http/adapter-handler.js';
+import { readBody } from '../http/body.js';
+import type { HeaderList } from '../http/response-headers.js';
 import type { StreamConnection } from '../http/stream-connection.js';
 import { maxIdleSeconds, SWEEPS, sweepIdle } from '../idle-timeout.js';
 import { ListenerContext, type ServerOptions } from '../listener-context.js';
@@ -27,16 +29,7 @@ import { SseHandler } from '../sse/handler.js';
 import { EVENTS_PATH } from '../sse/request.js';
 import { uws } from '../uws.js';
 import { type SocketData, WebSocketConnection } from './connection.js';
-import {
-  Handshake,
-  type HttpRejection,
-  hasUnclearLength,
-  refusalOf,
-  refuse,
-  refuseAny,
-  remoteOf,
-  requestOf,
-} from './handshake.js';
+import { Handshake, type HttpRejection, hasUnclearLength, refusalOf, remoteOf, requestOf } from './handshake.js';
 
 /**
  * The number of bytes by which a message may exceed maxPayloadBytes and still be rejected with code 1009.
@@ -199,8 +192,8 @@ export class WebSocketListener {
     const address = endpointText(remoteOf(res, req, this.options.proxies));
     if (!this.servesWebSocket(url))
       return this.reject(res, address, { status: 404, body: this.notFoundMessage(url), drop: null });
-    if (this.draining) return refuse(res, LEAVING.status, LEAVING.body);
-    if (this.isFull(address)) return refuse(res, 503, this.full.body);
+    if (this.draining) return this.shared.responder.refuse(res, LEAVING.status, LEAVING.body);
+    if (this.isFull(address)) return this.shared.responder.refuse(res, 503, this.full.body);
     const refusal = refusalOf(req, this.config);
     if (refusal !== null) return this.reject(res, address, refusal);
     this.pauser ??= new SocketPauser(res);
@@ -226,7 +219,7 @@ export class WebSocketListener {
 
   private reject(res: HttpResponse, address: string, refusal: HttpRejection): void {
     this.shared.refused(address, refusal);
-    refuse(res, refusal.status, refusal.body, refusal.header);
+    this.shared.responder.refuse(res, refusal.status, refusal.body, refusal.header && [refusal.header]);
   }
 
   private get full(): HttpRejection {
@@ -250,11 +243,11 @@ export class WebSocketListener {
 
   private refusePlain(res: HttpResponse, req: HttpRequest): void {
     const url = req.getUrl();
-    if (!this.servesWebSocket(url)) return refuseAny(res, req, 404, this.notFoundMessage(url));
-    refuseAny(res, req, 426, `${url} accepts only WebSocket connections; send an upgrade request.\n`, [
-      'upgrade',
-      'websocket',
-    ]);
+    const isHead = req.getMethod() === 'head';
+    const refuse = (status: number, body: string, headers?: HeaderList): void =>
+      readBody(res, req, 0, () => this.shared.responder.refuse(res, status, isHead ? null : body, headers));
+    if (!this.servesWebSocket(url)) return refuse(404, this.notFoundMessage(url));
+    refuse(426, `${url} accepts only WebSocket connections; send an upgrade request.\n`, [['upgrade', 'websocket']]);
   }
 
   private notFoundMessage(url: string): string {
