@@ -1,7 +1,7 @@
 /** Verifies the signatures that an app's backend issues for subscriptions and sign-ins. */
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { PresenceIdentity } from '../../core/ports.js';
-import { memberText } from '../raw-json.js';
+import { memberText } from '../../wire/raw-json.js';
 import type { App } from './app.js';
 import { isPresence, isUserChannel, needsSignature, USER_CHANNEL } from './channels.js';
 import { type JsonObject, objectOf, type SubscriptionError } from './frames.js';

@@ -2,7 +2,7 @@
 import type { AdapterSession, FramedConnection } from '../../core/connection.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import type { PresenceIdentity } from '../../core/ports.js';
-import { memberText } from '../raw-json.js';
+import { memberText } from '../../wire/raw-json.js';
 import type { AppService } from './app-service.js';
 import { authorizeSignIn, authorizeSubscription } from './authorize.js';
 import { isEncrypted, needsSignature } from './channels.js';

@@ -1,8 +1,10 @@
 /** `POST /v1/publish`: publishes one text or JSON message, with full field names in the request and the response. */
+
 import { validateChannelName } from '../../core/channel-name.js';
 import { validateKey } from '../../core/history/client/query.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { PublishResult } from '../../core/message.js';
+import { memberText } from '../../wire/raw-json.js';
 import { excerpt, type Params } from '../envelope.js';
 import { clientId, type JsonCallback, requestOfText } from '../methods.js';
 import { invalid, type Operations } from '../operations.js';
@@ -19,13 +21,14 @@ export function publishBody(operations: Operations, body: string, answer: JsonCa
   if (problem !== null) return answer(invalid(problem), '');
   const { channel, data, idempotencyKey } = params;
   // Serializing the parsed value again would round large integers, so the source text is published instead.
-  const payload = Buffer.from(typeof data === 'string' ? data : memberSource(body, 'data'));
+  // Trimming removes a byte order mark.
+  const payload = Buffer.from(typeof data === 'string' ? data : memberText(body.trimStart(), ['data']));
   operations.publish(
     channel,
     payload,
     false,
     true,
-    (error, result) => answer(error, resultJson(result)),
+    (error, result) => answer(error, JSON.stringify(responseOf(result))),
     idempotencyKey,
     clientId(request, 'exclude'),
   );
@@ -41,32 +44,11 @@ function requestProblem(params: Params): string | null {
   return validateChannelName(channel) ?? validateKey(idempotencyKey, 'idempotencyKey');
 }
 
-function resultJson({ success, fail, unconfirmed, position }: PublishResult): string {
-  const nodes = unconfirmed.length === 0 ? '[]' : JSON.stringify(unconfirmed);
-  const at = position === undefined ? 'null' : JSON.stringify(formatPosition(position));
-  return `{"delivered":${success},"failed":${fail},"unconfirmed":${nodes},"position":${at}}`;
-}
-
-/** Returns the source text of a top-level member of a valid JSON object. As in `JSON.parse`, the last duplicate wins. */
-function memberSource(json: string, name: string): string {
-  let source = '';
-  let depth = 0;
-  let keyStart = 0;
-  let valueStart = 0;
-  for (let at = 0; at < json.length; at++) {
-    const char = json[at];
-    if (char === '"') {
-      for (at++; json[at] !== '"'; at++) if (json[at] === '\\') at++;
-    } else if (char === '{' || char === '[') {
-      if (++depth === 1) keyStart = at + 1;
-    } else if (depth > 1) {
-      if (char === '}' || char === ']') depth--;
-    } else if (char === ':') {
-      valueStart = at + 1;
-    } else if (char === ',' || char === '}') {
-      if (JSON.parse(json.slice(keyStart, valueStart - 1)) === name) source = json.slice(valueStart, at).trim();
-      keyStart = at + 1;
-    }
-  }
-  return source;
+function responseOf({ success, fail, unconfirmed, position }: PublishResult): object {
+  return {
+    delivered: success,
+    failed: fail,
+    unconfirmed,
+    position: position === undefined ? null : formatPosition(position),
+  };
 }

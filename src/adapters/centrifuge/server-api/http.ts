@@ -4,7 +4,7 @@
  * cannot be decoded gets status 400, and none of its commands run.
  */
 import { depthProblem } from '../../../core/util/bigint-json.js';
-import { itemTexts, memberText } from '../../raw-json.js';
+import { itemTexts, memberText } from '../../../wire/raw-json.js';
 import { badRequest, type ErrorCode } from '../codes.js';
 import { type Fields, Malformed } from '../wire/frames.js';
 import { readFields, writeJson } from '../wire/json.js';

@@ -4,7 +4,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { depthProblem } from '../../../core/util/bigint-json.js';
-import { memberText, memberTexts } from '../../raw-json.js';
+import { memberText, memberTexts } from '../../../wire/raw-json.js';
 import {
   type Command,
   checkRequest,

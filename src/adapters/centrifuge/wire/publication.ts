@@ -3,7 +3,7 @@
  * offsets advance, so any epoch of the same history is accepted from them.
  */
 import type { Message, RecoveryResult, Since } from '../../../core/message.js';
-import { memberText } from '../../raw-json.js';
+import { memberText } from '../../../wire/raw-json.js';
 import type { Fields } from './frames.js';
 import { writeJson } from './json.js';
 import { Payload } from './payload.js';
