@@ -19,7 +19,7 @@ import { readSecretFiles } from './secret-files.js';
 import { isLinkVariable } from './service-env-vars.js';
 import { decodeText } from './text-file.js';
 import { type Environment, expandVariables, readVariable, WHOLE_REFERENCE } from './variables.js';
-import { parseYaml } from './yaml.js';
+import { parseYaml, YamlError } from './yaml.js';
 
 export type { DeepPartial } from './renamed.js';
 
@@ -126,7 +126,7 @@ class Layers {
       given = parseYaml(text) ?? {};
     } catch (error) {
       const { message } = error as Error;
-      return fail(`cannot be read${message.startsWith('at line') ? '' : ':'} ${message}`);
+      return fail(`cannot be read${error instanceof YamlError ? '' : ':'} ${message}`);
     }
     if (!isTree(given)) return fail('expected settings as "name: value"');
     this.addTree(given, file, () => true);

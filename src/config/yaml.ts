@@ -36,7 +36,10 @@ const CAUSES: Partial<Record<ErrorCode, string>> = {
 const hideBraces = (text: string): string => text.replace(/\$\{([A-Za-z_][^{}\n]*)\}/g, '$$\ufdd0$1\ufdd1');
 const restoreBraces = (text: string): string => text.replaceAll('\ufdd0', '{').replaceAll('\ufdd1', '}');
 
-/** Returns plain data and NumberLiterals. Throws an error whose message begins with "at line". */
+/** A syntax error. Its message begins with "at line". */
+export class YamlError extends Error {}
+
+/** Returns plain data and NumberLiterals, or throws a YamlError. */
 export function parseYaml(text: string): unknown {
   const lineCounter = new LineCounter();
   // YAML 1.2 (section 5.4) allows a lone carriage return as a line break, but the library does not.
@@ -48,7 +51,7 @@ export function parseYaml(text: string): unknown {
   });
   const fail = (offset: number, cause: string): never => {
     const { line, col } = lineCounter.linePos(offset);
-    throw new Error(`at line ${line}, column ${col}: ${cause}`);
+    throw new YamlError(`at line ${line}, column ${col}: ${cause}`);
   };
   // An unknown tag is only a warning, but it would turn the password `!abc` into an empty one.
   const [error] = [...document.errors, ...document.warnings.filter(({ code }) => code === 'TAG_RESOLVE_FAILED')];

@@ -286,19 +286,17 @@ function buildApi(
   });
 }
 
-const LEAVING = 'this node is leaving';
-
 /** Returns the reasons why the node is not ready, or an empty list if it is. */
 export function notReadyReasons({
   mesh,
   state,
 }: {
-  readonly mesh: Pick<NodeComponents['mesh'], 'notReadyReasons'>;
+  readonly mesh: Pick<NodeComponents['mesh'], 'notReadyReasons' | 'phase'>;
   readonly state: NodeState;
 }): string[] {
   const reasons = mesh.notReadyReasons();
   // The mesh reports this reason itself once it starts leaving.
-  if (state.leaving && !reasons.includes(LEAVING)) reasons.push(LEAVING);
+  if (state.leaving && mesh.phase !== 'leaving') reasons.push('this node is leaving');
   // Check the reasons rather than the mesh's phase, because a bootstrapping mesh stops reporting reasons shortly before
   // its phase becomes ready.
   else if (!state.open && reasons.length === 0) reasons.push('client listeners are not open yet');

@@ -2,6 +2,7 @@
  * The dialer side of the link handshake. It opens two connections to one address, authenticates on the first, and joins
  * the second to it. The result is a pair of open lanes or an error.
  */
+import { connect, type Socket } from 'node:net';
 import { Client, status as Status } from '@grpc/grpc-js';
 import type { LinkEnd } from '../core/ports.js';
 import { readBatch } from '../wire/batch.js';
@@ -29,6 +30,7 @@ import { grpcOptions, type LinkLimits } from './options.js';
 export const PATHS = { control: '/lumesh.peer.Peer/Control', data: '/lumesh.peer.Peer/Data' } as const;
 /** Only host:port addresses are dialed. In particular, gossip must not be able to make a node dial `unix:/…`. */
 const ADDRESS = /^(\[[0-9a-fA-F:.%]+\]|[A-Za-z0-9._-]+):[0-9]{1,5}$/;
+const MAX_PORT = 65_535;
 
 /** This node's identity in the handshake. */
 export interface LocalIdentity {
@@ -59,6 +61,7 @@ export class Dial {
   private control: Lane | null = null;
   private data: Lane | null = null;
   private expects: 'challenge' | 'welcome' | 'data welcome' = 'challenge';
+  private probe: Socket | null = null;
   private finished = false;
 
   constructor(
@@ -186,7 +189,22 @@ export class Dial {
     if (end.code === Status.PERMISSION_DENIED) this.fail('denied', end.text);
     else if (tlsProblem !== null) this.fail('denied', `TLS: ${tlsProblem}`);
     else if (end.code === Status.UNIMPLEMENTED) this.fail('unreachable', 'the remote end is not a lumesh peer');
-    else this.fail(end.text.includes('ECONNREFUSED') ? 'refused' : 'unreachable', reasonOf(end.text));
+    else if (this.credentials.sockets.length > 0) this.fail('unreachable', reasonOf(end.text));
+    else this.diagnose(reasonOf(end.text));
+  }
+
+  /**
+   * Finds out whether the address refuses connections, which allows this node to start a new cluster. grpc-js reports a
+   * failed connection only as text, so this method connects once more to get the system's error code.
+   */
+  private diagnose(text: string): void {
+    if (this.finished) return;
+    const colon = this.address.lastIndexOf(':');
+    const [host, port] = [this.address.slice(0, colon).replace(/^\[|\]$/g, ''), Number(this.address.slice(colon + 1))];
+    if (port > MAX_PORT) return this.fail('unreachable', text);
+    this.probe = connect({ host, port });
+    this.probe.on('connect', () => this.fail('unreachable', text));
+    this.probe.on('error', (error) => this.fail(isRefusal(error) ? 'refused' : 'unreachable', text));
   }
 
   private fail(end: LinkEnd, text: string): void {
@@ -202,7 +220,15 @@ export class Dial {
   private destroy(): void {
     this.release();
     this.credentials.destroySockets();
+    this.probe?.destroy();
   }
+}
+
+/** A name with several addresses, such as localhost, fails with one error for each. A timeout proves nothing. */
+function isRefusal(error: Error): boolean {
+  const errors: NodeJS.ErrnoException[] = error instanceof AggregateError ? error.errors : [error];
+  const codes = errors.map(({ code }) => code);
+  return codes.includes('ECONNREFUSED') && !codes.includes('ETIMEDOUT');
 }
 
 /** Extracts the system error from a grpc-js message, which adds its own text and a timestamp. */

@@ -7,9 +7,10 @@ export type FrameResult =
   | { readonly is: 'packet'; readonly packet: Buffer }
   /** More bytes are needed. */
   | { readonly is: 'more' }
-  | { readonly is: 'close'; readonly why: string };
+  | { readonly is: 'close'; readonly reason: FramingError };
 
-export const TOO_LARGE = 'packet too large';
+/** Why a client is disconnected. Each value is also a drop reason. */
+export type FramingError = 'packet_too_large' | 'protocol_error';
 
 const EMPTY = Buffer.alloc(0);
 
@@ -71,9 +72,9 @@ export class Framing {
   /** Takes the first packet, given the size that protocol_input returned. */
   take(size: number): FrameResult {
     this.needed = 0;
-    if (size < 0) return { is: 'close', why: 'refused by protocol_input' };
+    if (size < 0) return { is: 'close', reason: 'protocol_error' };
     if (size > this.maxPacketBytes || (size === 0 && this.length >= this.maxPacketBytes)) {
-      return { is: 'close', why: TOO_LARGE };
+      return { is: 'close', reason: 'packet_too_large' };
     }
     if (size === 0) return { is: 'more' };
     if (size > this.length) {

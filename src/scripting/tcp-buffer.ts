@@ -1,7 +1,7 @@
 /** The `buf` object that `protocol_input` reads, and the host functions that take packets from it. */
 import { clientFields, recordDrop } from '../core/drop-reasons.js';
 import type { ConnectionState, Connections } from './connection-state.js';
-import { TOO_LARGE } from './framing.js';
+import type { FramingError } from './framing.js';
 import { findHeader } from './handshake.js';
 import type { ScriptHost } from './host.js';
 import type { HostFunction } from './lua-api/module.js';
@@ -46,7 +46,7 @@ export function dispatchFunctions(
         stack.pushBytes(L, taken.packet);
         return 1;
       }
-      if (taken.is === 'close') refuse(state, host, taken.why);
+      if (taken.is === 'close') refuse(state, host, taken.reason);
       return 0;
     },
     /** has_parameter(fn, name) returns true if the function has a parameter with that name. */
@@ -68,15 +68,20 @@ export function dispatchFunctions(
 /** Treats a failed protocol_input as a request for more bytes, so that the size limit still applies. */
 export function handleInputError(state: ConnectionState, host: ScriptHost): void {
   const taken = state.framing?.take(0);
-  if (taken?.is === 'close') refuse(state, host, taken.why);
+  if (taken?.is === 'close') refuse(state, host, taken.reason);
 }
 
-function refuse(state: ConnectionState, host: ScriptHost, why: string): void {
+const CLOSES: Readonly<Record<FramingError, { readonly code: number; readonly why: string }>> = {
+  packet_too_large: { code: 1009, why: 'packet too large' },
+  protocol_error: { code: 1002, why: 'refused by protocol_input' },
+};
+
+function refuse(state: ConnectionState, host: ScriptHost, reason: FramingError): void {
   state.framing?.clear();
   if (!state.connection.isOpen) return;
-  const reason = why === TOO_LARGE ? 'packet_too_large' : 'protocol_error';
+  const { code, why } = CLOSES[reason];
   recordDrop(host, reason, { ...clientFields(state.connection), why });
-  state.refuse(why === TOO_LARGE ? 1009 : 1002, why);
+  state.refuse(code, why);
 }
 
 /** Returns the methods of `buf`. */

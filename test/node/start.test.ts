@@ -87,7 +87,7 @@ t.test('Startup: reports a missing, invalid or failing script with its file and 
 
 t.test('Readiness: a node is not ready until its client listeners are open', (t) => {
   const reasons = (open: boolean) =>
-    notReadyReasons({ mesh: { notReadyReasons: () => [] }, state: { open, leaving: false } });
+    notReadyReasons({ mesh: { phase: 'ready', notReadyReasons: () => [] }, state: { open, leaving: false } });
   t.strictSame(reasons(false), ['client listeners are not open yet']);
   t.strictSame(reasons(true), []);
   t.end();
@@ -106,10 +106,9 @@ t.test('Readiness: a node without seeds rejects publishes until it is ready', as
 
 t.test('Readiness: the leaving reason is reported only once', (t) => {
   const state = { open: true, leaving: true };
-  for (const expectedReasons of [[], ['this node is leaving']])
-    t.strictSame(notReadyReasons({ mesh: { notReadyReasons: () => [...expectedReasons] }, state }), [
-      'this node is leaving',
-    ]);
+  const before = notReadyReasons({ mesh: { phase: 'ready', notReadyReasons: () => [] }, state });
+  t.strictSame(before, ['this node is leaving']);
+  t.strictSame(notReadyReasons({ mesh: { phase: 'leaving', notReadyReasons: () => [...before] }, state }), before);
   t.end();
 });
 

@@ -27,8 +27,21 @@ export interface ConnectionEvents {
   ended(connection: RedisConnection): void;
 }
 
-/** The command was not sent because there is no connection. */
-export class NotReachable extends Error {}
+/**
+ * Why a command failed.
+ * - `reply`: the server responded with an error.
+ * - `unreachable`: the command was not sent, because there is no connection.
+ * - `timeout`: the server did not respond within `timeoutSeconds`.
+ * - `lost`: the connection failed, so the command may or may not have run.
+ */
+export class CommandFailure extends Error {
+  constructor(
+    readonly reason: 'reply' | 'unreachable' | 'timeout' | 'lost',
+    message = '',
+  ) {
+    super(message);
+  }
+}
 
 export class RedisConnection {
   /** Number of commands that are queued or awaiting a reply. */
@@ -36,6 +49,7 @@ export class RedisConnection {
   /** The most recent connection error. */
   lastError: string | null = null;
   private readonly client: IoRedis.Redis | IoRedis.Cluster;
+  private readonly timeoutMs: number;
   private readonly connected: Promise<void>;
   /** True once the connection has been established. */
   wasConnected = false;
@@ -46,6 +60,7 @@ export class RedisConnection {
   /** Connects after `delayMs`. */
   constructor(config: RedisConfig, delayMs: number, events: ConnectionEvents) {
     this.client = clientOf(config);
+    this.timeoutMs = config.timeoutSeconds * 1000;
     const recordError = (error: Error): void => {
       const { lastNodeError } = error as Error & { lastNodeError?: Error };
       this.lastError =
@@ -67,20 +82,32 @@ export class RedisConnection {
     );
   }
 
-  /**
-   * Sends a command once connected. Rejects with NotReachable, the server's error, or a timeout or connection error.
-   */
+  /** Sends a command once connected. Rejects with a CommandFailure. */
   async send(name: string, args: readonly Buffer[]): Promise<unknown> {
     this.pending++;
     try {
       if (!this.wasConnected) await this.connected;
-      if (!this.wasConnected) throw new NotReachable(this.lastError ?? 'the connection was closed');
-      // An uppercase name bypasses ioredis's reply transformers for HGETALL and similar commands.
-      return await this.client.callBuffer(name, [...args]);
+      if (!this.wasConnected) throw new CommandFailure('unreachable', this.lastError ?? 'the connection was closed');
+      return await this.call(name, args);
     } finally {
       this.pending--;
       if (this.isRetired && this.pending === 0) this.close();
     }
+  }
+
+  /** The timeout error of ioredis has no type. This method's own timer starts earlier, and therefore fires first. */
+  private call(name: string, args: readonly Buffer[]): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      const timer =
+        this.timeoutMs > 0 ? setTimeout(() => reject(new CommandFailure('timeout')), this.timeoutMs) : undefined;
+      // An uppercase name bypasses ioredis's reply transformers for HGETALL and similar commands.
+      this.client
+        .callBuffer(name, [...args])
+        .then(resolve, (error: Error) =>
+          reject(new CommandFailure(error.name === 'ReplyError' ? 'reply' : 'lost', error.message)),
+        )
+        .finally(() => clearTimeout(timer));
+    });
   }
 
   /** Closes the connection after its pending commands have completed. */

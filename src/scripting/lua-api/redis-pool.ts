@@ -7,7 +7,7 @@ import type { RedisConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import type { Log, Meter } from '../../core/ports.js';
 import { LuaApiError } from './module.js';
-import { describeServer, NotReachable, RedisConnection } from './redis-connection.js';
+import { CommandFailure, describeServer, RedisConnection } from './redis-connection.js';
 
 /** A Redis reply: nil, an integer, bytes, an error or a list. A list may contain errors. */
 export type RedisReply = null | bigint | Buffer | LuaApiError | readonly RedisReply[];
@@ -83,9 +83,9 @@ export class RedisPool {
     try {
       return reply(await connection.send(name, args));
     } catch (error) {
-      const { message } = error as Error;
-      if ((error as Error).name === 'ReplyError' && WRONG_SERVER.test(message)) this.replace(connection, message);
-      return new LuaApiError(this.describeError(error as Error));
+      if (!(error instanceof CommandFailure)) throw error;
+      if (error.reason === 'reply' && WRONG_SERVER.test(error.message)) this.replace(connection, error.message);
+      return new LuaApiError(this.describeFailure(error));
     } finally {
       this.pending--;
       this.pendingBytes -= size;
@@ -156,16 +156,22 @@ export class RedisPool {
     this.connections = [];
   }
 
-  private describeError(error: Error): string {
-    const { name, timeoutSeconds } = this.config;
-    if (error.name === 'ReplyError') return error.message;
+  private describeFailure({ reason, message }: CommandFailure): string {
+    const { name, timeoutSeconds, cluster } = this.config;
     const server = `Redis "${name}" at ${this.address}`;
-    if (error.message === 'Command timed out') return `${server} did not respond within ${timeoutSeconds} s`;
-    if (error instanceof NotReachable) return `${server} is not reachable: ${error.message}`;
-    if (error.name === 'MaxRetriesPerRequestError' || error.message === 'Connection is closed.') {
-      return `the connection to ${server} was lost; the command may or may not have run`;
+    switch (reason) {
+      case 'reply':
+        return message;
+      case 'timeout':
+        return `${server} did not respond within ${timeoutSeconds} s`;
+      case 'unreachable':
+        return `${server} is not reachable: ${message}`;
+      case 'lost': {
+        // A cluster can also fail in other ways, such as too many redirections.
+        const cause = cluster.length > 0 ? ` (${message})` : '';
+        return `the connection to ${server} was lost${cause}; the command may or may not have run`;
+      }
     }
-    return `${server}: ${error.message}`;
   }
 }
 
