@@ -11,7 +11,9 @@ import type { Ports, Subscriber } from '../ports.js';
 import type { ChannelTable } from '../routing/channel-table.js';
 import type { Router } from '../routing/router.js';
 import type { SubscriptionRegistry } from '../routing/subscription-registry.js';
+import type { Entry } from './log/entry-log.js';
 import type { HistoryPolicies } from './log/policy.js';
+import type { Stream } from './log/stream.js';
 
 /** The node on which history runs. mesh/components.ts implements it. */
 export interface HistoryHost {
@@ -35,6 +37,25 @@ export interface HistoryHost {
   readonly logConsumer: LogConsumer;
   /** Tells the channel's local subscribers that they have permanently missed messages. */
   raiseGap(channel: string, why: string): void;
+}
+
+/** Selects at most `limit` entries, starting at offset `from`. The page ends once its payloads exceed `maxBytes`. */
+export interface PageRange {
+  readonly from: number;
+  readonly limit: number;
+  readonly maxBytes: number;
+}
+
+export type LogPage = readonly Entry[] | 'damaged';
+
+/** Reads stored entries for clients and for copies to other nodes. Use it through leader/page-loader.ts. */
+export interface LogReader {
+  /**
+   * Calls `done` exactly once, immediately or later, and in any order relative to other calls. The page has consecutive
+   * entries, and at least one if the stream retains any in the range, even if they are not synced yet. It may omit
+   * entries that are removed while it is being read.
+   */
+  read(stream: Stream, range: PageRange, done: (page: LogPage) => void): void;
 }
 
 /**

@@ -3,6 +3,8 @@
 import type { CoreContext } from '../../../src/core/context.js';
 import type { Epoch, StoredEntry } from '../../../src/core/frames/history.js';
 import type { Reader } from '../../../src/core/history/client/reader.js';
+import { MemoryLogReader } from '../../../src/core/history/leader/memory-log-reader.js';
+import { PageLoader } from '../../../src/core/history/leader/page-loader.js';
 import { StreamStore } from '../../../src/core/history/memory/stream-store.js';
 import { DEFAULTS } from '../../../src/core/mesh-options.js';
 import type { Clock } from '../../../src/core/ports.js';
@@ -50,6 +52,8 @@ export function testContext({
   const meter = { count: ignore, observe: ignore };
   return { selfId: 'me', boot: 9, clock: STOPPED_CLOCK, log, meter, tuning: { ...DEFAULTS, ...tuning }, ...overrides };
 }
+
+export const testPages = (): PageLoader => new PageLoader(testContext(), new MemoryLogReader());
 
 /** Returns a clock that passes each timer to `schedule` and never fires it. */
 export function recordingClock(schedule: (ms: number, fn: () => void) => void): Clock {

@@ -9,6 +9,8 @@ import type { Peer } from '../../peers/peer.js';
 import { notReady, overloaded, type PublishRefusal } from '../../publish-refusal.js';
 import type { GroupCounts, GroupOwner, ReplicationGroup } from '../leader/group.js';
 import { APPEND_REFUSED, type AppendRequest } from '../leader/leader.js';
+import { MemoryLogReader } from '../leader/memory-log-reader.js';
+import { PageLoader } from '../leader/page-loader.js';
 import { READ_REFUSED, type ReadReply, type ReadRequest } from '../leader/read-handler.js';
 import type { AppendCallback } from '../log/leader-state.js';
 import { Capacity } from './capacity.js';
@@ -29,6 +31,7 @@ export class DurableGroup implements ReplicationGroup {
   readonly journal: Journal;
   readonly identity: DiskIdentity;
   readonly streams: DurableStreams;
+  readonly pages: PageLoader;
   readonly capacity: Capacity;
   readonly agent: RosterAgent;
   /** The rules of the nodes in the latest roster. They outlive its term. */
@@ -44,6 +47,7 @@ export class DurableGroup implements ReplicationGroup {
     this.journal = new Journal(store, context.clock);
     this.identity = new DiskIdentity(context.selfId, this.journal, owner.host.ports.random);
     this.streams = new DurableStreams(this.journal, store, context.clock, context.tuning);
+    this.pages = new PageLoader(context, new MemoryLogReader());
     this.capacity = new Capacity(context, store);
     this.agent = new RosterAgent(context, owner, this);
   }
@@ -71,6 +75,7 @@ export class DurableGroup implements ReplicationGroup {
   createTerm(definition: TermDefinition): Term {
     const term = new Term(definition, this.context, this.owner, {
       streams: this.streams,
+      pages: this.pages,
       journal: this.journal,
       transferred: () => this.agent.coordinator.stateChanged(),
       failed: ({ nodeId: member }, why) => {

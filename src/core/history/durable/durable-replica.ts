@@ -45,15 +45,23 @@ export class DurableReplica {
       case 'discard':
         if (stream !== undefined) streams[segment.action](stream);
         return true;
-      case 'fetch': {
+      case 'fetch':
         if (stream === undefined || segment.from < stream.firstOffset) return false;
-        const entries = toWireEntries(stream.log.from(segment.from), this.context.clock.now());
-        link.send(segmentOf('fetched', stream.name, { from: segment.from, entries }));
+        this.sendFetched(link, stream, segment.from);
         return true;
-      }
       default:
         return false;
     }
+  }
+
+  /** Only the requesting leader can change the replica in this term, and it waits for the response first. */
+  private sendFetched(link: TermLink, stream: DurableStream, from: number): void {
+    const isWanted = (): boolean => !this.term.hasEnded;
+    this.term.pages.loadCopy(stream, from, isWanted, (copy) => {
+      if (copy === null) return;
+      const entries = toWireEntries(copy.entries, this.context.clock.now());
+      link.send(segmentOf('fetched', stream.name, { from: copy.first, entries }));
+    });
   }
 
   private append(stream: DurableStream, segment: LogSegment): boolean {

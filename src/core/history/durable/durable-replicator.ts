@@ -23,6 +23,8 @@ export class DurableLeaderState extends LeaderState {
   /** The number of purges that were requested, and how many of them all replicas have synced. */
   purgesRequested = 0;
   purgesSynced = 0;
+  /** True while the inherited log is being read for the replicas. Later changes must follow it, so they wait. */
+  isLoading = false;
   /** The progress of a request to confirm this leader. */
   confirmation: 'none' | 'requested' | 'sent' = 'none';
 
@@ -63,7 +65,7 @@ export class DurableReplicator implements StreamReplicator {
   appended(stream: DurableStream, leaderState: DurableLeaderState): void {
     if (leaderState.isDirty) return;
     leaderState.isDirty = true;
-    if (this.dirty.push(stream) === 1) this.term.flushSoon();
+    if (!leaderState.isLoading) this.scheduleFlush(stream);
   }
   removed(stream: DurableStream, leaderState: DurableLeaderState): void {
     leaderState.purgesRequested++;
@@ -82,14 +84,33 @@ export class DurableReplicator implements StreamReplicator {
     reports: ReadonlyMap<string, ReplicaSummary>,
     done: () => void,
   ): void {
-    const { name, firstOffset, epochHistory, maxEntries: size, ttlMs } = stream;
-    const idleMs = this.term.streams.idleMsOf(stream);
-    const segmentFor = (nodeId: string): LogSegment => {
-      const from = copyOffset(reports.get(nodeId), stream);
-      const entries = toWireEntries(stream.log.from(from), this.clock.now());
-      return segmentOf('replace', name, { from, entries, firstOffset, epochHistory, size, ttlMs, idleMs });
-    };
-    this.replicate(stream, leaderState, segmentFor, done);
+    const { name, lastOffset, epochHistory } = stream;
+    const fromOf = (nodeId: string): number => copyOffset(reports.get(nodeId), stream);
+    const isWanted = (): boolean => stream.leaderState === leaderState;
+    leaderState.isLoading = true;
+    // The leader is not ready until this copy is synced, so it removes no entries meanwhile. It may append some.
+    this.term.pages.loadCopy(
+      stream,
+      Math.min(lastOffset + 1, ...leaderState.replicaIds.map(fromOf)),
+      isWanted,
+      (copy) => {
+        if (copy === null) return;
+        const { firstOffset, maxEntries: size, ttlMs } = stream;
+        const idleMs = this.term.streams.idleMsOf(stream);
+        const segmentFor = (nodeId: string): LogSegment => {
+          const from = fromOf(nodeId);
+          const entries = toWireEntries(copy.entries.slice(from - copy.first), this.clock.now());
+          return segmentOf('replace', name, { from, entries, firstOffset, epochHistory, size, ttlMs, idleMs });
+        };
+        leaderState.isLoading = false;
+        this.replicate(stream, leaderState, lastOffset, segmentFor, done);
+        if (leaderState.isDirty) this.scheduleFlush(stream);
+      },
+    );
+  }
+
+  private scheduleFlush(stream: DurableStream): void {
+    if (this.dirty.push(stream) === 1) this.term.flushSoon();
   }
 
   flush(): void {
@@ -110,17 +131,18 @@ export class DurableReplicator implements StreamReplicator {
     for (let i = uncommitted.length - (lastOffset - sentLast); i < uncommitted.length; i++)
       entries.push(uncommitted.at(i)!.entry);
     const segment = segmentOf('append', name, { from: sentLast + 1, entries, firstOffset, size, ttlMs });
-    this.replicate(stream, leaderState, () => segment, null);
+    this.replicate(stream, leaderState, lastOffset, () => segment, null);
   }
 
-  /** Sends a segment to each other replica, and commits when they and this node have synced the stream's current state. */
+  /** Sends a segment to each other replica, and commits when they and this node have synced the log up to `lastOffset`. */
   private replicate(
     stream: DurableStream,
     leaderState: DurableLeaderState,
+    lastOffset: number,
     segmentFor: (nodeId: string) => LogSegment,
     done: (() => void) | null,
   ): void {
-    const { firstOffset, lastOffset } = stream;
+    const { firstOffset } = stream;
     const { purgesRequested } = leaderState;
     const confirms = leaderState.confirmation === 'requested';
     if (confirms) leaderState.confirmation = 'sent';

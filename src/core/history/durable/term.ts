@@ -10,6 +10,7 @@ import type { Peer } from '../../peers/peer.js';
 import type { Ring } from '../../peers/ring.js';
 import type { GroupOwner } from '../leader/group.js';
 import { Leader } from '../leader/leader.js';
+import type { PageLoader } from '../leader/page-loader.js';
 import type { ReplicationProtocol } from '../leader/protocol.js';
 import { ReadHandler } from '../leader/read-handler.js';
 import type { Stream } from '../log/stream.js';
@@ -36,6 +37,7 @@ export interface TermDefinition {
 
 export interface TermDeps {
   readonly streams: DurableStreams;
+  readonly pages: PageLoader;
   readonly journal: Journal;
   /** Called when this node has taken over all channels that it can. */
   transferred(): void;
@@ -52,6 +54,7 @@ export class Term implements ReplicationProtocol {
   isSettled = false;
   hasEnded = false;
   readonly streams: DurableStreams;
+  readonly pages: PageLoader;
   readonly journal: Journal;
   /** The links to the other participants, by node ID. */
   readonly links = new Map<string, TermLink>();
@@ -77,6 +80,7 @@ export class Term implements ReplicationProtocol {
     this.number = this.roster.number;
     this.ring = ringOf(this.roster);
     this.streams = deps.streams;
+    this.pages = deps.pages;
     this.journal = deps.journal;
     for (const { nodeId } of participants)
       if (nodeId !== context.selfId)

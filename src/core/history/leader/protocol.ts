@@ -7,6 +7,7 @@ import type { StoredEntry } from '../../frames/history.js';
 import type { LeaderState } from '../log/leader-state.js';
 import type { Stream, StreamRule } from '../log/stream.js';
 import type { Leader } from './leader.js';
+import type { PageLoader } from './page-loader.js';
 
 export interface StreamLogs {
   /** Returns the stream, and creates an empty one if necessary. `release` removes such a stream if it is unused. */
@@ -43,6 +44,7 @@ export interface StreamReplicator {
 export interface ReplicationProtocol {
   readonly isDurable: boolean;
   readonly streams: StreamLogs;
+  readonly pages: PageLoader;
   readonly leadership: StreamLeadership;
   readonly replicator: StreamReplicator;
   readonly leader: Leader;

@@ -11,7 +11,7 @@ import { NO_DEDUP_KEY } from '../log/entry-log.js';
 import type { LeaderState } from '../log/leader-state.js';
 import { endOf, epochIndex, positionAt, positionIn } from '../log/position.js';
 import type { Stream } from '../log/stream.js';
-import { CHUNK_BYTES, chunks, toWireEntries } from '../log/wire-entries.js';
+import { chunks, toWireEntries } from '../log/wire-entries.js';
 import type { HistoryHost } from '../ports.js';
 import type { ReplicationProtocol, StreamLogs } from './protocol.js';
 
@@ -39,6 +39,10 @@ export function messagesOf(channel: string, { epochHistory, firstOffset: first, 
   return entries.map(({ data, binary, headers }, i) => {
     return decodeExclusion({ channel, data, binary, position: positionAt(epochHistory, first + i), headers });
   });
+}
+
+function withoutEntries(outcome: ReadReply['outcome'], { epochHistory }: Stream, lastOffset: number): ReadReply {
+  return { outcome, epochHistory, lastOffset, firstOffset: lastOffset + 1, entries: [] };
 }
 
 export class ReadHandler {
@@ -71,7 +75,7 @@ export class ReadHandler {
     if (request.what === 'members') this.snapshot(stream, leaderState, request.limit, reply);
     else if (request.what === 'remove') this.remove(stream, leaderState, reply);
     else if (isConfirmed || !this.isUnknownPosition(stream, leaderState, request))
-      reply(this.buildResponse(stream, leaderState, request));
+      this.serve(stream, leaderState, request, reply);
     else {
       this.protocol.replicator.confirmLeadership(stream, leaderState);
       this.park(stream, request, reply);
@@ -128,33 +132,36 @@ export class ReadHandler {
   private remove(stream: Stream, leaderState: LeaderState, reply: (response: ReadReply) => void): void {
     const lastOffset = leaderState.committed;
     this.protocol.leader.remove(stream, leaderState, lastOffset, (purged) =>
-      reply(purged ? this.readEntries(stream, lastOffset, lastOffset + 1, 0) : READ_REFUSED),
+      reply(purged ? withoutEntries('ok', stream, lastOffset) : READ_REFUSED),
     );
   }
 
-  private buildResponse(stream: Stream, leaderState: LeaderState, request: ReadRequest): ReadReply {
+  private serve(
+    stream: Stream,
+    leaderState: LeaderState,
+    request: ReadRequest,
+    reply: (response: ReadReply) => void,
+  ): void {
     const { committed } = leaderState;
     const { what, limit } = request;
-    if (what === 'newest') {
-      const from = Math.max(stream.firstOffset, committed - Math.min(limit, stream.maxEntries) + 1);
-      return this.readEntries(stream, committed, from, limit);
-    }
-    const failure = what === 'head' ? null : this.recoveryFailure(stream, committed, request);
-    if (failure !== null)
-      return {
-        outcome: failure,
-        epochHistory: stream.epochHistory,
-        lastOffset: committed,
-        firstOffset: committed + 1,
-        entries: [],
-      };
-    return this.readEntries(stream, committed, what === 'head' ? committed + 1 : request.offset + 1, limit);
-  }
-
-  private readEntries(stream: Stream, lastOffset: number, from: number, limit: number): ReadReply {
-    const wanted = Math.max(0, Math.min(limit, lastOffset - from + 1));
-    const [entries] = chunks(toWireEntries(stream.log.from(from, wanted, CHUNK_BYTES), this.context.clock.now()));
-    return { outcome: 'ok', epochHistory: stream.epochHistory, lastOffset, firstOffset: from, entries };
+    if (what === 'head') return reply(withoutEntries('ok', stream, committed));
+    const failure = what === 'newest' ? null : this.recoveryFailure(stream, committed, request);
+    if (failure !== null) return reply(withoutEntries(failure, stream, committed));
+    const from =
+      what === 'newest'
+        ? Math.max(stream.firstOffset, committed - Math.min(limit, stream.maxEntries) + 1)
+        : request.offset + 1;
+    this.protocol.pages.loadPage(stream, from, Math.min(committed, from + limit - 1), (page) => {
+      // The requester retries a refused read until its timeout, so an unreadable page never looks like an expired one.
+      if (typeof page === 'string' || this.protocol.leadership.leaderStateOf(stream) !== leaderState)
+        return reply(READ_REFUSED);
+      // Entries were removed while the page was being read. The reply must not skip them silently.
+      if (page.first > from && what === 'after') return reply(withoutEntries('too_old', stream, leaderState.committed));
+      if (page.first > from && page.entries.length === 0) return reply(READ_REFUSED);
+      const [entries] = chunks(toWireEntries(page.entries, this.context.clock.now()));
+      const { epochHistory } = stream;
+      reply({ outcome: 'ok', epochHistory, lastOffset: leaderState.committed, firstOffset: page.first, entries });
+    });
   }
 
   /** Returns the reason why the position cannot be recovered, or null if it can. */

@@ -52,6 +52,8 @@ export interface ReplicaProgress {
   purgedOffset: number;
   /** The ID of the frame sent to confirm leadership, or 0. Cleared when that frame or a later one is acknowledged. */
   confirmId: number;
+  /** True while the entries for its full sync are being read. No other frame may be sent before them. */
+  isLoading: boolean;
 }
 
 /** A request that waits until all replicas have purged the entries up to `upTo`. */
@@ -134,7 +136,7 @@ export class LeaderState {
       return false;
     return (
       progress.length === replicaIds.length &&
-      progress.every((replica) => isSessionCurrent(replica) && replica.acked === lastOffset)
+      progress.every((replica) => isSessionCurrent(replica) && !replica.isLoading && replica.acked === lastOffset)
     );
   }
 }

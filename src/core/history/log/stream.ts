@@ -49,6 +49,8 @@ export class Stream implements LogRange {
   replicaReports: Map<Peer, ReplicaStateEntry> | null = null;
   /** The requests that wait for the leader to be ready, or null. */
   waitingForLeader: (() => void)[] | null = null;
+  /** The number of reads in progress (leader/page-loader.ts). They refer to this object, so it must not be packed. */
+  pins = 0;
 
   constructor(
     readonly name: string,

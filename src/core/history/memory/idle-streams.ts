@@ -46,6 +46,7 @@ export class IdleStreamPacker {
   canPack({
     name,
     isInternal,
+    pins,
     waitingForLeader: parked,
     replicaReports: reports,
     epochHistory,
@@ -53,7 +54,7 @@ export class IdleStreamPacker {
     checkedViewDigest,
     lastOffset,
   }: Stream): boolean {
-    if (isInternal || parked !== null || epochHistory.length === 0) return false;
+    if (isInternal || pins > 0 || parked !== null || epochHistory.length === 0) return false;
     const { replicas, selfId, digest } = this.deps;
     const isChecked = checkedViewDigest === digest();
     if (leaderState === null)
@@ -145,6 +146,7 @@ export class IdleStreamPacker {
       acked: lastOffset,
       purgedOffset,
       confirmId: 0,
+      isLoading: false,
     }));
     stream.leaderState = leaderState;
     // If the replica set is outdated, the digest stays empty and leadership.ts rechecks the replicas.

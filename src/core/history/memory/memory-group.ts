@@ -11,6 +11,8 @@ import type { Peer } from '../../peers/peer.js';
 import type { PeerTable } from '../../peers/peer-table.js';
 import type { GroupCounts, GroupOwner, ReplicationGroup } from '../leader/group.js';
 import { type AppendRequest, Leader } from '../leader/leader.js';
+import { MemoryLogReader } from '../leader/memory-log-reader.js';
+import { PageLoader } from '../leader/page-loader.js';
 import type { ReplicationProtocol } from '../leader/protocol.js';
 import { ReadHandler, type ReadReply, type ReadRequest } from '../leader/read-handler.js';
 import type { AppendCallback } from '../log/leader-state.js';
@@ -31,6 +33,7 @@ export class MemoryGroup implements ReplicationGroup, ReplicationProtocol {
   readonly host: HistoryHost;
   readonly peers: PeerTable;
   readonly streams: StreamStore;
+  readonly pages: PageLoader;
   readonly pacer: TransferPacer;
   readonly replica: Replica;
   private readonly reportSender: ReportSender;
@@ -56,6 +59,7 @@ export class MemoryGroup implements ReplicationGroup, ReplicationProtocol {
       hasSubscribers: (channel) => host.channels.hasSubscribers(channel),
       isInternal: (name) => host.logConsumer.owns(name),
     });
+    this.pages = new PageLoader(context, new MemoryLogReader());
     this.pacer = new TransferPacer(context, () => this.resumeTransfer());
     this.replica = new Replica(context, this);
     this.reportSender = new ReportSender(context, this);

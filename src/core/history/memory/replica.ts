@@ -14,6 +14,7 @@ import type {
   Replicate,
 } from '../../frames/history.js';
 import type { Peer, Session } from '../../peers/peer.js';
+import type { LoadedEntries } from '../leader/page-loader.js';
 import { containsPosition } from '../log/position.js';
 import { laterNotifyOffset, type Stream } from '../log/stream.js';
 import { chunks, toWireEntries } from '../log/wire-entries.js';
@@ -148,11 +149,21 @@ export class Replica {
   }
 
   /** Sends the log to a new leader. The response is empty if the log has been dropped since it was reported. */
-  onFetchLog(peer: Peer, { channel }: FetchLog): void {
-    const stream = this.streams.find(channel) ?? this.streams.blank(channel);
-    const { epochHistory, lastOffset, maxEntries: size, ttlMs, notifyOffset, purgedOffset } = stream;
-    let first = stream.firstOffset;
-    for (const entries of chunks(toWireEntries(stream.log.from(first), this.context.clock.now()))) {
+  onFetchLog(peer: Peer, request: FetchLog): void {
+    const { session } = peer;
+    const stream = this.streams.find(request.channel) ?? this.streams.blank(request.channel);
+    const { lastOffset } = stream;
+    const isWanted = (): boolean => peer.session === session;
+    this.group.pages.loadCopy(stream, stream.firstOffset, isWanted, (copy) => {
+      if (copy !== null && stream.lastOffset === lastOffset) this.sendLog(peer, stream, copy);
+      else if (isWanted()) this.onFetchLog(peer, request);
+    });
+  }
+
+  private sendLog(peer: Peer, stream: Stream, copy: LoadedEntries): void {
+    const { name: channel, epochHistory, lastOffset, maxEntries: size, ttlMs, notifyOffset, purgedOffset } = stream;
+    let { first } = copy;
+    for (const entries of chunks(toWireEntries(copy.entries, this.context.clock.now()))) {
       const frame: FetchLogResponse = {
         kind: 'fetchLogResponse',
         channel,

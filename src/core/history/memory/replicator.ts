@@ -235,18 +235,37 @@ export class Replicator {
     const base = fits ? Math.min(report.lastOffset, stream.lastOffset) : 0;
     stream.replicaReports?.delete(peer);
     if (stream.replicaReports?.size === 0) stream.replicaReports = null;
-    const replica = { peer, session: peer.session!, sent: stream.lastOffset, acked: 0, purgedOffset: 0, confirmId: 0 };
+    const session = peer.session!;
+    const replica = {
+      peer,
+      session,
+      sent: stream.lastOffset,
+      acked: 0,
+      purgedOffset: 0,
+      confirmId: 0,
+      isLoading: true,
+    };
     leaderState.progress = [...leaderState.progress, replica];
-    const first = base > 0 ? base + 1 : stream.firstOffset;
-    this.send(
-      stream,
-      leaderState,
-      replica,
-      stream.epochHistory,
-      base,
-      first,
-      chunks(toWireEntries(stream.log.from(first), this.context.clock.now())),
-    );
+    this.loadFullSync(stream, leaderState, replica, base);
+  }
+
+  /** Reads and sends the entries after `base`, or all entries if it is 0. The sync counts as in flight from now on. */
+  private loadFullSync(stream: Stream, leaderState: LeaderState, replica: ReplicaProgress, base: number): void {
+    const inFlight = this.inFlightOf(replica.session);
+    const isWanted = (): boolean =>
+      stream.leaderState === leaderState && leaderState.progress.includes(replica) && isSessionCurrent(replica);
+    inFlight.fullSyncs++;
+    this.group.pages.loadCopy(stream, base > 0 ? base + 1 : stream.firstOffset, isWanted, (copy) => {
+      inFlight.fullSyncs--;
+      // A leader's log is replaced only together with its leader state, so the sync is no longer needed.
+      if (copy === null) return this.context.clock.defer(() => this.pump(replica.peer.nodeId));
+      const { first } = copy;
+      const parts = chunks(toWireEntries(copy.entries, this.context.clock.now()));
+      replica.isLoading = false;
+      // The replica's entries cannot be kept if those that follow them have expired meanwhile.
+      this.send(stream, leaderState, replica, stream.epochHistory, first === base + 1 ? base : 0, first, parts);
+      if (replica.sent < stream.lastOffset) this.appended(stream, leaderState);
+    });
   }
 
   /** Sends one frame per chunk and returns the ID of the last frame. */
@@ -303,7 +322,9 @@ export class Replicator {
         replica.confirmId = this.sendEmptyAppend(stream, leaderState, replica);
   }
 
+  /** Returns the ID of the frame. A full sync that is yet to be sent replaces it, and gets that ID or a later one. */
   private sendEmptyAppend(stream: Stream, leaderState: LeaderState, replica: ReplicaProgress): number {
+    if (replica.isLoading) return this.inFlightOf(replica.session).nextId;
     return this.send(stream, leaderState, replica, NO_EPOCH_HISTORY, 0, replica.sent + 1, [[]]);
   }
 
@@ -339,7 +360,7 @@ export class Replicator {
     let from = 0;
     let parts: readonly (readonly StoredEntry[])[] = [];
     for (const replica of leaderState.progress) {
-      if (!isSessionCurrent(replica) || replica.sent >= stream.lastOffset) continue;
+      if (!isSessionCurrent(replica) || replica.isLoading || replica.sent >= stream.lastOffset) continue;
       if (replica.sent + 1 < stream.firstOffset) {
         this.scheduleFullSync(stream, leaderState, replica.peer.nodeId);
         continue;
@@ -413,12 +434,16 @@ class InflightQueue {
   private readonly sent = new Fifo<InflightFrame>();
   private firstId = 1;
 
+  get nextId(): number {
+    return this.firstId + this.sent.length;
+  }
+
   /** Adds a frame and returns its ID. */
   add(sent: InflightFrame): number {
     this.sent.push(sent);
     if (sent.isFullSync) this.fullSyncs++;
     this.syncBytes += sent.syncBytes;
-    return this.firstId + this.sent.length - 1;
+    return this.nextId - 1;
   }
 
   /**

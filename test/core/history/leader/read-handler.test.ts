@@ -1,7 +1,7 @@
 import t from 'tap';
 import { ReadHandler, type ReadReply, type ReadRequest } from '../../../../src/core/history/leader/read-handler.js';
 import { LeaderState, UncommittedEntry } from '../../../../src/core/history/log/leader-state.js';
-import { epoch, stub, testContext, testStore } from '../fixtures.js';
+import { epoch, stub, testContext, testPages, testStore } from '../fixtures.js';
 
 const REFUSED = { outcome: 'refused', epoch: '', offset: 0, success: 0, fail: 0, unconfirmed: [] } as const;
 const entry = { key: '', by: 0, seq: 0, binary: false, data: new Uint8Array(1), ageMs: 0, headers: '' };
@@ -30,11 +30,13 @@ function setup() {
   stream.leaderState = leaderState;
   const parked: { then: () => void; full: () => void }[] = [];
   const removals: ((purged: boolean) => void)[] = [];
+  const pages = testPages();
   const handler = new ReadHandler(
     testContext({ clock }),
     stub({ logConsumer: { snapshot: () => state.snapshot } }),
     stub({
       streams,
+      pages,
       leadership: { leaderStateOf: (one) => (state.leads ? one.leaderState : null), isAssigned: () => state.mine },
       leader: {
         park: (_stream, then, full) => void parked.push({ then, full }),
@@ -58,7 +60,7 @@ function setup() {
         outcome === 'ok' ? `${first} to ${first + entries.length - 1} of ${lastOffset}` : outcome,
       )
       .join();
-  return { time, state, streams, stream, last, epochHistory, parked, removals, read, responses };
+  return { pages, time, state, streams, stream, last, epochHistory, parked, removals, read, responses };
 }
 
 t.test('ReadHandler: returns only committed entries for after, newest and head requests', async (t) => {
@@ -147,4 +149,42 @@ t.test('ReadHandler: returns the position after a purge, or refuses if the purge
   t.strictSame([read('remove'), read('remove')], ['', '']);
   for (const [i, done] of removals.entries()) done(i === 0);
   t.equal(responses(), '7 to 6 of 6,refused');
+});
+
+t.test('ReadHandler: rechecks its leadership and the retained offsets when a page arrives late', async (t) => {
+  /** Starts a read, applies `meanwhile` before its page arrives, and returns the response. */
+  const readLate = (
+    what: ReadRequest['what'],
+    meanwhile: (leader: ReturnType<typeof setup>) => void,
+    isDamaged = false,
+  ): string => {
+    const leader = setup();
+    let arrive = (): void => {};
+    leader.pages.reader.read = ({ log }, { from, limit }, done) => {
+      const page = log.from(from, limit);
+      arrive = () => done(isDamaged ? 'damaged' : page);
+    };
+    t.equal(leader.read(what, 'a-1:1'), '');
+    meanwhile(leader);
+    arrive();
+    return leader.responses();
+  };
+  const purge = (upTo: number) => (leader: ReturnType<typeof setup>) => leader.streams.remove(leader.stream, upTo);
+  t.equal(readLate('after', purge(1)), '2 to 6 of 6');
+  t.equal(readLate('after', purge(2)), 'too_old');
+  t.equal(readLate('newest', purge(2)), '3 to 6 of 6');
+  t.equal(readLate('newest', purge(6)), 'refused', 'the requester reads again');
+  t.equal(readLate('after', purge(0), true), 'refused', 'damage is not reported as expiry');
+  t.equal(
+    readLate('after', ({ stream }) => stream.leaderState!.committed++),
+    '2 to 6 of 7',
+  );
+  t.equal(
+    readLate('after', ({ state }) => Object.assign(state, { leads: false })),
+    'refused',
+  );
+  t.equal(
+    readLate('after', ({ stream }) => Object.assign(stream, { leaderState: new LeaderState('c-1', 7) })),
+    'refused',
+  );
 });

@@ -128,7 +128,9 @@ t.test('IdleStreamPacker: restores the leader state and forces a recheck if the 
   const leaderState = new LeaderState('e1-é', 0);
   Object.assign(led, { leaderState, checkedViewDigest: view.digest });
   Object.assign(leaderState, { ready: true, committed: 1, replicaIds: ['b'], lastSeqs: new Map([[7, 1]]) });
-  leaderState.progress = [{ peer, session: peer.session!, sent: 1, acked: 0, purgedOffset: 0, confirmId: 0 }];
+  leaderState.progress = [
+    { peer, session: peer.session!, sent: 1, acked: 0, purgedOffset: 0, confirmId: 0, isLoading: false },
+  ];
   endTurn();
   t.equal(streams.find('mine'), led, 'the stream is not packed before the replica acknowledges');
   leaderState.progress[0].acked = 1;
@@ -151,7 +153,15 @@ t.test('IdleStreamPacker: restores the leader state and forces a recheck if the 
 
 t.test('LeaderState: is idle only if nothing is in flight and all replicas are up to date', async (t) => {
   const session = {} as Session;
-  const replica = { peer: { session } as Peer, session, sent: 3, acked: 3, purgedOffset: 0, confirmId: 0 };
+  const replica = {
+    peer: { session } as Peer,
+    session,
+    sent: 3,
+    acked: 3,
+    purgedOffset: 0,
+    confirmId: 0,
+    isLoading: false,
+  };
   const idle = (more: Partial<LeaderState>): boolean =>
     Object.assign(new LeaderState('e-1', 3), { ready: true, replicaIds: ['a'], progress: [replica], ...more }).isIdle(
       3,

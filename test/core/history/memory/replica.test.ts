@@ -6,7 +6,7 @@ import { chunks } from '../../../../src/core/history/log/wire-entries.js';
 import { InternalStreams } from '../../../../src/core/history/memory/internal-streams.js';
 import { Replica } from '../../../../src/core/history/memory/replica.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { entry, epoch, stub, testContext, testStore } from '../fixtures.js';
+import { entry, epoch, stub, testContext, testPages, testStore } from '../fixtures.js';
 
 /** Creates a replica. Node `b` leads the channels that start with `b`, and node `a` leads the others. */
 function setup() {
@@ -30,6 +30,7 @@ function setup() {
     testContext({ clock }),
     stub({
       streams,
+      pages: testPages(),
       peers: { view: { ring }, find: peerOf },
       leadership: { close: ({ name }) => void closed.push(name) },
       host: { flusher: { flushHistorySoon: () => void flushes++ } },

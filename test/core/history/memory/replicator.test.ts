@@ -4,7 +4,7 @@ import { LeaderState } from '../../../../src/core/history/log/leader-state.js';
 import type { Stream } from '../../../../src/core/history/log/stream.js';
 import { Replicator } from '../../../../src/core/history/memory/replicator.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
-import { entry, epoch, stub, testContext, testStore } from '../fixtures.js';
+import { entry, epoch, stub, testContext, testPages, testStore } from '../fixtures.js';
 
 /**
  * Creates a leader with peers `a` and `b`, of which those in `synced` have reported their logs. Each peer allows two
@@ -50,6 +50,7 @@ function setup(...synced: string[]) {
     testContext({ tuning: { historyCopies: 2 } }),
     stub({
       streams,
+      pages: testPages(),
       pacer: { isPaused: false, spend: () => {} },
       reports: {
         isCompleteFrom: () => reports.answered === null,
