@@ -17,14 +17,25 @@ export interface ApiCommandOptions extends ClientOptions {
   readonly json?: boolean;
 }
 
+interface PublishResponse {
+  readonly s: number;
+  readonly f: number;
+  readonly u?: readonly string[];
+  /** The epoch and offset, if the channel has history. */
+  readonly ep?: string;
+  readonly o?: number;
+}
+
 export async function publish(options: ApiCommandOptions, channel: string, text: string, print: Print): Promise<void> {
   const payload = await payloadOf(text);
-  const result = await call<{ s: number; f: number; u?: string[] }>(options, '/v1/mesh/publish', {
+  const result = await call<PublishResponse>(options, '/v1/mesh/publish', {
     c: channel,
     ...payload,
   });
   if (options.json) return print(JSON.stringify(result));
-  print(`success ${result.s}, fail ${result.f}${result.u ? `, not confirmed by ${result.u.join(', ')}` : ''}`);
+  const unconfirmed = result.u ? `, not confirmed by ${result.u.join(', ')}` : '';
+  const stored = result.ep === undefined ? '' : `, stored at position ${result.ep}:${result.o}`;
+  print(`success ${result.s}, fail ${result.f}${unconfirmed}${stored}`);
 }
 
 interface TraceResult {

@@ -1,7 +1,16 @@
 /** `lumesh init`: writes a small application from templates/app. It never changes a file that exists. */
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join, relative, resolve } from 'node:path';
 import { packagePath } from '../runtime/package-path.js';
 import { DEFAULT_FILES } from './config-file.js';
 import { CommandError, EXIT } from './exit.js';
@@ -29,11 +38,38 @@ export function init(directory: string, print: (text: string) => void): void {
       const path = join(directory, name);
       print(`${create(path, content) ? 'created' : 'kept   '} ${path}`);
     }
+    if (isNew) addDependency(directory, print);
     if (isNew) print(nextSteps(directory));
   } catch (error) {
     if (!(error instanceof Error && 'syscall' in error)) throw error;
     throw new CommandError(EXIT.refused, `cannot create the application in ${directory}: ${error.message}`);
   }
+}
+
+/**
+ * Makes `npx lumesh` in the directory run this copy of lumesh. Without the links, npx would look for the name in the public
+ * registry until the user has run `npm install`.
+ */
+function addDependency(directory: string, print: (text: string) => void): void {
+  const installed = realpathSync(packagePath('.'));
+  const from = realpathSync(directory);
+  const source = `file:${relative(from, installed)}`;
+  const manifest = {
+    private: true,
+    scripts: { start: 'lumesh start', test: 'lumesh test' },
+    dependencies: { lumesh: source },
+  };
+  const path = join(directory, 'package.json');
+  const isCreated = create(path, `${JSON.stringify(manifest, null, 2)}\n`);
+  print(`${isCreated ? 'created' : 'kept   '} ${path}`);
+  const modules = resolve(from, 'node_modules');
+  if (existsSync(join(modules, '.bin/lumesh'))) return;
+  if (!isCreated || existsSync(modules))
+    return print(`\nBefore you use npx lumesh in that directory, add the dependency there:\n  npm install "${source}"`);
+  create(join(modules, '.gitignore'), IGNORE_ALL);
+  mkdirSync(join(modules, '.bin'));
+  symlinkSync(relative(modules, installed), join(modules, 'lumesh'), 'junction');
+  symlinkSync('../lumesh/bin/lumesh.js', join(modules, '.bin/lumesh'));
 }
 
 function secretFiles(): Files {
@@ -75,11 +111,11 @@ function create(path: string, content: string): boolean {
 function nextSteps(directory: string): string {
   return `
 In ${directory === '.' ? 'this directory' : directory}, run the tests and start a node:
-  lumesh test
-  lumesh start
+  npx lumesh test
+  npx lumesh start
 
 Then connect from another terminal, and type the last two lines at the prompt:
-  lumesh connect "ws://127.0.0.1:6790/?token=$(lumesh token --sub ann)"
+  npx lumesh connect "ws://127.0.0.1:6790/?token=$(npx lumesh token --sub ann)"
   {"op":"join","room":"lobby"}
   {"op":"say","room":"lobby","text":"Hello"}`;
 }

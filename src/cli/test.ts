@@ -32,8 +32,17 @@ function findTests(path: string): string[] {
     if (path.endsWith('.lua')) return [path];
     throw new CommandError(EXIT.usage, `${path} is not a Lua file; to select a configuration file, use --config`);
   }
-  const names = readdirSync(path, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('_test.lua'));
+  const names = testsBelow(path);
   if (names.length === 0)
     throw new CommandError(EXIT.usage, `cannot find tests: no file name in ${path} ends with _test.lua`);
-  return names.sort().map((name) => join(path, name));
+  return names.sort();
+}
+
+/** Skips node_modules, where the lumesh package has tests of its own and may link back to this directory. */
+function testsBelow(directory: string): string[] {
+  return readdirSync(directory).flatMap((name) => {
+    const path = join(directory, name);
+    if (name.endsWith('_test.lua')) return [path];
+    return name !== 'node_modules' && statSync(path, { throwIfNoEntry: false })?.isDirectory() ? testsBelow(path) : [];
+  });
 }

@@ -33,24 +33,43 @@ export type DeepPartial<T> = T extends readonly (infer Item)[]
     ? { [K in keyof T]?: DeepPartial<T[K]> | undefined }
     : T;
 
+/** The names of settings that hold a duration or a size. */
+type QuantityName = `${string}${'Seconds' | 'Ms' | 'Bytes' | 'Mb' | 'BytesPerSecond'}`;
+
+/** Lets durations and sizes be written with a unit, such as `10m` or `64MB`, and listener options as an object. */
+type AsWritten<T> = T extends readonly (infer Item)[]
+  ? AsWritten<Item>[]
+  : T extends object
+    ? {
+        [K in keyof T]:
+          | AsWritten<T[K]>
+          | (K extends QuantityName ? `${number}${string}` : never)
+          | (K extends 'options' ? OptionsByName : never);
+      }
+    : T;
+
+type OptionsByName = Readonly<Record<string, string | number | boolean | readonly string[] | { valueFile: string }>>;
+
 /** The settings of `createNode`. Every part is optional, and a renamed setting may be given under either name, but not both. */
-export type Settings = DeepPartial<
-  Omit<Config, 'servers' | 'presence' | 'occupancy'> & {
-    maxBufferedBytes: number;
-    cluster: { bootstrap: Config['cluster']['beginAlone'] };
-    lua: { shutdownGraceSeconds: number };
-    api: { http: { maxHeaderBytes: number; requestTimeoutSeconds: number } };
-    servers: (Omit<Config['servers'][number], 'protocol'> & {
-      protocol: Config['servers'][number]['protocol'] | 'tcp';
-      slowConsumerPolicy: Config['servers'][number]['onSlow'];
-    })[];
-    occupancy: Omit<Config['occupancy'], 'webhooks'> & {
-      webhooks: (Config['occupancy']['webhooks'][number] & { maxRetrySeconds: number })[];
-    };
-    presence: Omit<Config['presence'], 'webhooks'> & {
-      maxListSize: number;
-      maxMembersForEvents: number;
-      webhooks: (Config['presence']['webhooks'][number] & { maxRetrySeconds: number })[];
-    };
-  }
+export type Settings = AsWritten<
+  DeepPartial<
+    Omit<Config, 'servers' | 'presence' | 'occupancy'> & {
+      maxBufferedBytes: number;
+      cluster: { bootstrap: Config['cluster']['beginAlone'] };
+      lua: { shutdownGraceSeconds: number };
+      api: { http: { maxHeaderBytes: number; requestTimeoutSeconds: number } };
+      servers: (Omit<Config['servers'][number], 'protocol'> & {
+        protocol: Config['servers'][number]['protocol'] | 'tcp';
+        slowConsumerPolicy: Config['servers'][number]['onSlow'];
+      })[];
+      occupancy: Omit<Config['occupancy'], 'webhooks'> & {
+        webhooks: (Config['occupancy']['webhooks'][number] & { maxRetrySeconds: number })[];
+      };
+      presence: Omit<Config['presence'], 'webhooks'> & {
+        maxListSize: number;
+        maxMembersForEvents: number;
+        webhooks: (Config['presence']['webhooks'][number] & { maxRetrySeconds: number })[];
+      };
+    }
+  >
 >;

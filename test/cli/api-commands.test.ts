@@ -9,7 +9,7 @@ import { top } from '../../src/cli/top.js';
 import { Client, post, startMesh, startNode } from '../node/cluster.js';
 import { MAIN, NODE } from '../program.js';
 
-const nodes = await startMesh(2);
+const nodes = await startMesh(2, { history: [{ channels: ['stored'] }] });
 t.teardown(() => Promise.all(nodes.map((node) => node.close())));
 const second = { api: `http://${nodes[1].addresses.api}` };
 
@@ -27,6 +27,11 @@ async function printed(command: (print: (text: string) => void) => Promise<void>
   await command((text) => output.push(text));
   return output;
 }
+
+t.test('publish: prints the position of a message only if the channel has history', async (t) => {
+  t.match(await published('stored', 'a'), /^success 0, fail 0, stored at position \S+:1$/);
+  t.equal(await published('not-stored', 'a'), 'success 0, fail 0');
+});
 
 t.test('members: lists live and departed nodes as seen by the queried node', async (t) => {
   const third = await startNode('node-3', { cluster: { seeds: [nodes[0].addresses.peers] } });

@@ -1,10 +1,12 @@
 /** `lumesh init`, and the application that it writes. */
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { parse } from 'yaml';
 import { loadConfig } from '../../src/config/load.js';
+import { packagePath } from '../../src/runtime/package-path.js';
 import { lumesh } from '../testing/run-command.js';
 
 function temporaryDirectory(t: Test): string {
@@ -18,6 +20,10 @@ t.test('lumesh init: the application is valid, passes its tests and keeps its se
   const read = (name: string) => readFileSync(join(app, name), 'utf8');
   t.equal(lumesh(tmpdir(), 'init', app).status, 0);
   t.strictSame(lumesh(app, 'config', 'check'), { status: 0, stdout: 'lumesh.yaml is valid\n', stderr: '' });
+  const source = JSON.parse(read('package.json')).dependencies.lumesh;
+  t.equal(realpathSync(join(app, source.replace(/^file:/, ''))), realpathSync(packagePath('.')));
+  const npx = execFileSync('npx', ['--offline', '--no', 'lumesh', 'config', 'check'], { cwd: app, encoding: 'utf8' });
+  t.equal(npx, 'lumesh.yaml is valid\n', 'npx finds the command without a registry');
   t.equal(statSync(join(app, 'secrets')).mode & 0o077, 0);
   t.equal(read('secrets/.gitignore'), '*\n');
   t.ok(existsSync(join(app, /\$schema=(.*)/.exec(read('lumesh.yaml'))?.[1] ?? '?')), 'the schema path exists');
@@ -32,7 +38,11 @@ t.test('lumesh init: the application is valid, passes its tests and keeps its se
   const secret = read('secrets/token');
   t.match(secret, /^[0-9a-f]{64}\n$/);
   rmSync(join(app, 'secrets'), { recursive: true });
-  t.match(lumesh(app, 'test', '--timeout', '30'), { status: 0, stdout: '# 3 passed' }, 'the tests need no secrets');
+  t.match(
+    lumesh(app, 'test', '.', '--timeout', '30'),
+    { status: 0, stdout: '# 3 passed' },
+    'the tests need no secrets',
+  );
   rmSync(join(app, 'lua'), { recursive: true });
   t.equal(lumesh(app, 'init', '.').status, 0);
   t.not(read('secrets/token'), secret, 'a second run creates new secrets');
@@ -42,7 +52,9 @@ t.test('lumesh init: the application is valid, passes its tests and keeps its se
 t.test('lumesh init: keeps existing files and reports a directory that cannot be created', async (t) => {
   const app = temporaryDirectory(t);
   writeFileSync(join(app, 'compose.yaml'), 'mine');
-  t.match(lumesh(app, 'init', '.'), { status: 0, stdout: /kept +compose.yaml/ });
+  writeFileSync(join(app, 'package.json'), '{}');
+  t.match(lumesh(app, 'init', '.'), { status: 0, stdout: /kept +compose.yaml[\s\S]*npm install "file:/ });
+  t.notOk(existsSync(join(app, 'node_modules')));
   t.equal(readFileSync(join(app, 'compose.yaml'), 'utf8'), 'mine');
   t.match(lumesh(app, 'init', 'compose.yaml'), { status: 1, stderr: 'cannot create the application in compose.yaml' });
   t.equal(lumesh(app, 'init', '').status, 2);

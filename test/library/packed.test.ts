@@ -30,7 +30,7 @@ const PROGRAM = `
 import type * as L from 'lumesh';
 import { createNode, ConfigError, MeshError, type LumeshNode, type PublishResult } from 'lumesh';
 
-const node: LumeshNode = await createNode({ cluster: { port: 0, secret: process.env.NOBODY_SETS_THIS }, api: { port: 0, grpcPort: 0, redisPort: 0 }, servers: [{ port: 0 }], logging: { level: 'error' } });
+const node: LumeshNode = await createNode({ cluster: { port: 0, secret: process.env.NOBODY_SETS_THIS }, api: { port: 0, grpcPort: 0, redisPort: 0 }, servers: [{ port: 0, maxPayloadBytes: '64KB', options: { path: '/ws' } }], history: [{ channels: ['h'], ttlSeconds: '10m' }], logging: { level: 'error' } });
 const got: string[] = [];
 const subscription = await node.subscribe('c', (message) => got.push(message.text()));
 const result: PublishResult = await node.publish('c', 'x');
