@@ -46,7 +46,9 @@ config:
     - port: 6790
       protocol: websocket
       entry: /app/lua/entry.websocket.lua
-    # For Centrifugo clients (docs/compatibility/centrifugo.md).
+      # Serves centrifuge-js and the other Centrifugo clients too, so that the Ingress needs only this port.
+      centrifuge: true
+    # A port for Centrifugo clients only. Remove it if your clients use port 6790.
     - port: 6791
       protocol: centrifuge
       entry: /app/lua/entry.centrifuge.lua

@@ -38,7 +38,9 @@ data:
       - port: 6790
         protocol: websocket
         entry: /app/lua/entry.websocket.lua
-      # For Centrifugo clients (docs/compatibility/centrifugo.md).
+        # Serves centrifuge-js and the other Centrifugo clients too.
+        centrifuge: true
+      # A port for Centrifugo clients only.
       - port: 6791
         protocol: centrifuge
         entry: /app/lua/entry.centrifuge.lua

@@ -30,8 +30,11 @@ export type AccessMode = 'token' | 'token or anonymous' | 'connect proxy' | 'app
 
 /** A value of `servers[].protocol`. */
 export interface ClientProtocol {
-  /** Opens the port with `gateway.listenWebSocket` or `gateway.listenSocket`. */
-  listen(node: NodeContext, server: ServerConfig, script: Script): Promise<Listening>;
+  /**
+   * Opens the port with `gateway.listenWebSocket` or `gateway.listenSocket`. `centrifugeScript` is given if the listener
+   * sets `centrifuge`.
+   */
+  listen(node: NodeContext, server: ServerConfig, script: Script, centrifugeScript?: Script): Promise<Listening>;
   /** Omitted if the listener authenticates through access.lua. */
   accessMode?(script: Script): AccessMode;
   /** Throws a MeshError if `listen` would reject the settings. This checks a configuration without starting a node. */

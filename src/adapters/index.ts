@@ -1,14 +1,22 @@
 /** The registry of protocol adapters. */
 import type { ServerConfig } from '../config/schema.js';
+import { combineHandlers } from '../gateway/combined-handler.js';
 import type { Adapter, ClientProtocol } from './adapter.js';
-import { centrifuge } from './centrifuge/index.js';
+import { centrifuge, centrifugeHandler } from './centrifuge/index.js';
 import { pusher } from './pusher/index.js';
 import { redis } from './redis/index.js';
 
 /** WebSocket and TCP listeners whose protocol is implemented by their Lua script. */
 const scripted: Adapter = {
   protocols: {
-    websocket: { listen: ({ gateway }, server, script) => gateway.listenWebSocket(server, script) },
+    websocket: {
+      listen(node, server, script, centrifugeScript) {
+        if (centrifugeScript === undefined) return node.gateway.listenWebSocket(server, script);
+        const path = String(server.options.find(({ name }) => name === 'path')?.value ?? '/');
+        const handler = combineHandlers(path, script, centrifugeHandler(node, server, centrifugeScript));
+        return node.gateway.listenWebSocket(server, handler);
+      },
+    },
     socket: { listen: ({ gateway }, server, script) => gateway.listenSocket(server, script) },
   },
 };

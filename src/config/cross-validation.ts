@@ -140,6 +140,16 @@ function tokenKeys(options: Config['servers'][number]['options'], at: string, re
   });
 }
 
+function centrifugeEndpoints(server: Config['servers'][number], at: string, report: Reporter): void {
+  if (!server.centrifuge) {
+    if (server.centrifugeEntry !== '')
+      report(`${at}.centrifugeEntry`, 'has no effect without centrifuge; set centrifuge to true');
+  } else if (server.protocol !== 'websocket')
+    report(`${at}.centrifuge`, 'applies only to a listener with protocol websocket; remove it or change the protocol');
+  else if (server.options.some(({ name, value }) => name === 'path' && /[*:]/.test(String(value))))
+    report(`${at}.options`, 'with centrifuge, the option "path" is a prefix and must not contain "*" or ":"');
+}
+
 function clients({ servers, lua }: Config, report: Reporter): void {
   servers.forEach((server, i) => {
     tlsPair(`servers.${i}.tls`, server.tls, report);
@@ -153,6 +163,7 @@ function clients({ servers, lua }: Config, report: Reporter): void {
     if (!server.compression && server.compressionMinBytes !== COMPRESSION_MIN_BYTES)
       report(`servers.${i}.compressionMinBytes`, 'has no effect without compression; set compression to true');
     tokenKeys(server.options, `servers.${i}`, report);
+    centrifugeEndpoints(server, `servers.${i}`, report);
     if (server.maxBackpressureBytes < server.maxPayloadBytes) {
       report(
         `servers.${i}.maxBackpressureBytes`,

@@ -125,6 +125,14 @@ const server = z.strictObject({
     'Lua script that defines the callbacks, relative to the configuration file. If empty, the bundled script for the protocol is used, such as `lua/entry.websocket.lua`.',
     '',
   ),
+  centrifuge: flag(
+    'Also serve the Centrifugo endpoints, such as `/connection/websocket`, on this `websocket` listener. Both protocols share the listener’s port, TLS, limits and options.',
+    false,
+  ),
+  centrifugeEntry: text(
+    'With `centrifuge`, the Lua script for Centrifugo clients, to which `entry` does not apply. If empty, `lua/entry.centrifuge.lua` is used.',
+    '',
+  ),
   options: z
     .array(option)
     .default([{ name: 'path', value: '/' }])

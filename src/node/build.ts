@@ -66,7 +66,7 @@ interface MeshComponents {
 
 export interface NodeComponents extends MeshComponents {
   readonly router: ClientRouter;
-  /** One script per entry of `servers`, in the same order. */
+  /** One script per entry of `scriptSlots`, in the same order. */
   readonly scripts: readonly Script[];
   /**
    * Returns the reason why the implicit Centrifugo listener must stay closed, or null. The result can change when a

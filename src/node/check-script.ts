@@ -5,6 +5,7 @@ import type { ClientsConfig } from '../config/clients-schema.js';
 import type { Problem } from '../config/errors.js';
 import type { Loaded } from '../config/load.js';
 import type { LuaConfig, ServerConfig } from '../config/schema.js';
+import { scriptSlots } from '../config/script-slots.js';
 import { MeshError } from '../errors.js';
 import { packagePath } from '../runtime/package-path.js';
 import { usedNames } from '../scripting/api-usage-scanner.js';
@@ -36,8 +37,7 @@ export async function checkScripts({ config, folder, file, sources }: Loaded): P
 }> {
   const problems: Problem[] = [];
   const warnings: string[] = [];
-  for (const [i, server] of config.servers.entries()) {
-    const path = `servers.${i}.entry`;
+  for (const { setting: path, server } of scriptSlots(config)) {
     const entry = entryFile(server, folder);
     const warn = (message: string) => void warnings.push(`${entry}: ${message}`);
     const text = await loadError(config.lua, { ...server, clients: config.clients }, entry, {

@@ -38,7 +38,7 @@ export function logListeners(listeners: readonly OpenListener[], log: Log): stri
       { address },
     );
   }
-  return described.map(({ address }) => address);
+  return [...new Set(described.map(({ address }) => address))];
 }
 
 function scriptAccessMode({ access: { listener, usage } }: Script): AccessMode {

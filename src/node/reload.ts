@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { ACCESS_OPTIONS, mergeOptions } from '../access/listener-options.js';
 import { applyReloadable, differences, settingsNeedingRestart } from '../config/hot-reload.js';
 import type { Config, ServerConfig } from '../config/schema.js';
+import { scriptSlots } from '../config/script-slots.js';
 import { MeshError } from '../errors.js';
 import type { Script } from '../scripting/script.js';
 import type { NodeComponents } from './build.js';
@@ -44,7 +45,8 @@ type Options = ServerConfig['options'];
  */
 function reloadAccess({ config, scripts, log }: NodeComponents, requested: Config): boolean {
   const updates: (() => void)[] = [];
-  for (const [i, server] of config.servers.entries()) {
+  for (const [slot, { listener: i, server: scripted }] of scriptSlots(config).entries()) {
+    const server = config.servers[i];
     // Other changes to `servers` need a restart. Until then, a listener that was moved or removed keeps its current
     // options.
     const match = [requested.servers[i], ...requested.servers].find(
@@ -52,7 +54,7 @@ function reloadAccess({ config, scripts, log }: NodeComponents, requested: Confi
     );
     try {
       const options = reloadedOptions(server.options, match?.options ?? server.options);
-      updates.push(prepare(server, scripts[i], options, requested));
+      updates.push(prepare(scripted, scripts[slot], options, requested));
     } catch (error) {
       if (!(error instanceof MeshError)) throw error;
       log.error('cannot apply the changed client access settings; the previous settings stay in effect', {

@@ -4,6 +4,7 @@
  */
 
 import { clientProtocol } from '../adapters/index.js';
+import { scriptSlots } from '../config/script-slots.js';
 import { channelOfPresenceStream } from '../core/presence-stream-name.js';
 import { MeshError } from '../errors.js';
 import { DescriptorWatch, descriptorLimit } from '../runtime/file-descriptors.js';
@@ -94,6 +95,7 @@ function addressesOf({ config, mesh, api }: NodeComponents, clients: readonly st
 async function openClients(components: NodeComponents, clients: string[]) {
   const { config, scripts, log, mesh, api, state } = components;
   const listeners: OpenListener[] = [];
+  const slots = scriptSlots(config).map((slot, i) => ({ ...slot, script: scripts[i] }));
   for (const [i, server] of config.servers.entries()) {
     const bypass = components.implicitBypass(i);
     if (bypass !== null) {
@@ -104,9 +106,15 @@ async function openClients(components: NodeComponents, clients: string[]) {
     }
     try {
       await components.openPort(`servers.${i}.port`, async () => {
-        const { port } = await clientProtocol(server).listen(components.adapterContext, server, scripts[i]);
+        const own = slots.filter(({ listener }) => listener === i);
+        const { port } = await clientProtocol(server).listen(
+          components.adapterContext,
+          server,
+          scripts[i],
+          own[1]?.script,
+        );
         clients.push(`${reachable(server.bind)}:${port}`);
-        listeners.push({ server, port, script: scripts[i] });
+        listeners.push(...own.map((slot) => ({ ...slot, port })));
       });
     } catch (error) {
       throw new StartError(`servers.${i}: ${(error as Error).message}`);

@@ -1,8 +1,9 @@
-/** Loads a node's scripts, with one Lua VM per client listener, and implements the ScriptHost that they call. */
+/** Loads a node's scripts, each in its own Lua VM, and implements the ScriptHost that they call. */
 
 import { existsSync } from 'node:fs';
 import { isAbsolute, resolve } from 'node:path';
 import type { Config, ServerConfig } from '../config/schema.js';
+import { scriptSlots } from '../config/script-slots.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { ClientSubscribeOptions, SubscribeOutcome } from '../core/message.js';
 import { packagePath } from '../runtime/package-path.js';
@@ -12,7 +13,7 @@ import type { CleanupStack } from './cleanup-stack.js';
 import type { ClientRouter } from './client-router.js';
 import type { SubscriptionDispatch } from './subscription-dispatch.js';
 
-/** Returns the scripts in the order of `servers`. Throws a MeshError if a script is missing or invalid. */
+/** Returns the scripts in the order of `scriptSlots`. Throws a MeshError if a script is missing or invalid. */
 export async function loadScripts(
   { lua, servers, clients }: Config,
   folder: string,
@@ -20,7 +21,7 @@ export async function loadScripts(
   cleanup: CleanupStack,
 ): Promise<Script[]> {
   const scripts: Script[] = [];
-  for (const server of servers) {
+  for (const { server } of scriptSlots({ servers })) {
     const script = await createScript({ ...lua, ...server, clients, entry: entryFile(server, folder) }, host);
     cleanup.add(() => script.close());
     scripts.push(script);

@@ -103,6 +103,9 @@ function rendered(): void {
     const secured = 'config.servers[0].port=6791,config.servers[0].options[0].name=token_hmac_secret';
     t.match(render(secured), { ok: true });
     t.match(render(secured, 'config.servers[1].port=6790'), { ok: false, out: /port 6790 would accept any client/ });
+    const custom = 'config.servers[0].port=6790,config.servers[0].entry=/scripts/entry.lua';
+    t.match(render(custom), { ok: true });
+    t.match(render(custom, 'config.servers[0].centrifuge=true'), { ok: false, out: /would accept any client/ });
     t.match(render('config.clients.token.jwksUrl=https://id.example.com/keys'), { ok: true });
     t.match(
       render('secrets.clientToken=s').out,

@@ -49,6 +49,9 @@
 {{- $proxy := $options.connect_proxy | default dict }}
 {{- $own := or $proxy.value $proxy.valueFile (pick $options "token_hmac_secret" "token_rsa_public_key" "token_ecdsa_public_key" "token_jwks_url") }}
 {{- $bundled := or (not .entry) (regexMatch "^(/app/)?lua/entry\\." (toString .entry | clean)) }}
+{{- if and .centrifuge (ne (include "lumesh.boolean" .centrifuge) "false") }}
+{{- $bundled = or $bundled (not .centrifugeEntry) (regexMatch "^(/app/)?lua/entry\\." (toString .centrifugeEntry | clean)) }}
+{{- end }}
 {{- if and $bundled (not $inherits) (not $own) (ne (toString .protocol | trim | lower) "pusher") }}
 {{- fail (printf "the listener on port %v would accept any client: set secrets.clientToken (openssl rand -hex 32) or config.clients.token, or set allowAnonymousClients=true" .port) }}
 {{- end }}

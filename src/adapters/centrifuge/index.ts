@@ -3,7 +3,7 @@ import { booleanOption, KEY_OPTIONS } from '../../access/listener-options.js';
 import { isLoopback } from '../../config/cross-validation.js';
 import type { ServerConfig } from '../../config/schema.js';
 import type { FramedConnection } from '../../core/connection.js';
-import type { Listening } from '../../gateway/gateway.js';
+import type { WebSocketHandler } from '../../gateway/handlers.js';
 import { createRandom } from '../../runtime/clock.js';
 import { version } from '../../runtime/version.js';
 import type { Script } from '../../scripting/script.js';
@@ -16,13 +16,17 @@ import { emulationPath, socketPaths, streamPaths } from './wire/transports.js';
 
 export const centrifuge: Adapter = {
   protocols: {
-    // Reading the policy parses the keys and channel rules.
-    centrifuge: { listen, accessMode, validate: (_server, script) => void script.access.listener.policy },
+    centrifuge: {
+      listen: (node, server, script) => node.gateway.listenWebSocket(server, centrifugeHandler(node, server, script)),
+      accessMode,
+      // Reading the policy parses the keys and channel rules.
+      validate: (_server, script) => void script.access.listener.policy,
+    },
   },
   httpApi: createServerApi,
 };
 
-function listen(node: NodeContext, server: ServerConfig, script: Script): Promise<Listening> {
+export function centrifugeHandler(node: NodeContext, server: ServerConfig, script: Script): WebSocketHandler {
   const { gateway, mesh, clock, log, meter } = node;
   // The adapter passes the script only connections that it received from the gateway.
   const hooks: ScriptHooks<FramedConnection> = script;
@@ -32,7 +36,7 @@ function listen(node: NodeContext, server: ServerConfig, script: Script): Promis
   );
   node.onClose(() => adapter.stop());
   const emulation = new Emulation(mesh, (id) => gateway.connection(id)?.adapter);
-  return gateway.listenWebSocket(server, {
+  return {
     paths: socketPaths,
     http: (prefix) => ({
       streams: streamPaths(prefix),
@@ -46,7 +50,7 @@ function listen(node: NodeContext, server: ServerConfig, script: Script): Promis
     publication: (message) => adapter.publication(message),
     setContextValue: (...values) => script.setContextValue(...values),
     setContext: (...values) => script.setContext(...values),
-  });
+  };
 }
 
 function accessMode(script: Script): AccessMode {

@@ -5,6 +5,7 @@ import type { Admin } from '../../api/admin/methods.js';
 import type { QueueReport, ScriptReport } from '../../api/admin/scripts.js';
 import type { Queue } from '../../api/queue/queue.js';
 import type { Config } from '../../config/schema.js';
+import { scriptSlots } from '../../config/script-slots.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { gatherRows } from '../../core/mesh/scatter-gather.js';
 import { busier, type ChannelTraffic } from '../../core/routing/channel-stats.js';
@@ -90,7 +91,7 @@ function listQueues(mesh: Mesh, queue: Queue): Admin['queues'] {
 
 /**
  * Registers this node's request handler and returns a function that queries all nodes. `scripts` must be in the order
- * of `servers`.
+ * of `scriptSlots`.
  */
 function listScripts(
   mesh: Mesh,
@@ -99,13 +100,13 @@ function listScripts(
 ): Admin['scripts'] {
   const localRows = (): ScriptReport[] =>
     scripts.map((script, i) => {
-      const { protocol } = servers[i];
+      const { listener, server } = scriptSlots({ servers })[i];
       const { callbacks, errors, waiting, connections, timers, reloads, memoryBytes } = script.stats();
       const { entry, version, seconds, refused, latest } = script.about();
       return {
         node: mesh.nodeId,
-        server: i,
-        protocol,
+        server: listener,
+        protocol: server.protocol,
         entry,
         version,
         seconds,

@@ -1,0 +1,24 @@
+/** Lists the scripts that a configuration needs: one for each listener, and a second one if it sets `centrifuge`. */
+import type { Config, ServerConfig } from './schema.js';
+
+export interface ScriptSlot {
+  /** The listener's index in `servers`. */
+  readonly listener: number;
+  /** The path of the setting that names the script. */
+  readonly setting: string;
+  /** The listener's settings, with the protocol and entry of this script. */
+  readonly server: ServerConfig;
+}
+
+/** The second scripts come last, so that a listener's index is also the index of its first script. */
+export function scriptSlots({ servers }: Pick<Config, 'servers'>): ScriptSlot[] {
+  const first = servers.map((server, listener) => ({ listener, setting: `servers.${listener}.entry`, server }));
+  const second = first
+    .filter(({ server }) => server.centrifuge)
+    .map(({ listener, server }) => ({
+      listener,
+      setting: `servers.${listener}.centrifugeEntry`,
+      server: { ...server, protocol: 'centrifuge' as const, entry: server.centrifugeEntry },
+    }));
+  return [...first, ...second];
+}
