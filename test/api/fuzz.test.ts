@@ -84,10 +84,10 @@ t.test('API fuzzing: WebSocket handles random calls and text', async (t) => {
     fc.json(),
   );
   await fc.assert(
-    fc.asyncProperty(text, async (sent) => (sent === 'ping' ? true : isAnswer(await client.ask(sent)))),
+    fc.asyncProperty(text, async (sent) => (sent === 'ping' ? true : isAnswer(await client.request(sent)))),
     { numRuns: RUNS },
   );
-  t.equal(await client.ask('ping'), 'pong');
+  t.equal(await client.request('ping'), 'pong');
 });
 
 t.test('API fuzzing: WebSocket handles random topic and channel lists', async (t) => {
@@ -96,9 +96,9 @@ t.test('API fuzzing: WebSocket handles random topic and channel lists', async (t
     fc.asyncProperty(fc.oneof(value, fc.array(fc.string(), { maxLength: 5 })), async (list) => {
       const client: Client = await running.socket();
       const answers = [
-        await client.ask({ m: 'queue.pop', p: { t: list } }),
-        await client.ask({ m: 'mesh.subscribe', p: { c: list } }),
-        await client.ask({ m: 'mesh.psubscribe', p: { p: list } }),
+        await client.request({ m: 'queue.pop', p: { t: list } }),
+        await client.request({ m: 'mesh.subscribe', p: { c: list } }),
+        await client.request({ m: 'mesh.psubscribe', p: { p: list } }),
       ];
       client.ws.terminate();
       return answers.every(isAnswer);

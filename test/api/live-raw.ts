@@ -85,7 +85,7 @@ export class RawHttp {
   }
 
   /** Sends a request and reads its response. */
-  ask(bytes: string | Uint8Array): Promise<Answer> {
+  request(bytes: string | Uint8Array): Promise<Answer> {
     return this.write(bytes).answer();
   }
 

@@ -111,7 +111,7 @@ export class Client {
     return this.arrivals.next();
   }
 
-  async ask(value: unknown): Promise<string> {
+  async request(value: unknown): Promise<string> {
     this.send(value);
     return this.next();
   }

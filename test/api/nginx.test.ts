@@ -45,7 +45,7 @@ t.test('nginx: forwards the client address and WebSocket connections as a truste
   const headers = { authorization, 'x-forwarded-for': '203.0.113.7' };
   t.equal((await fetch(`${url}/v1/version`, { headers })).status, 200);
   const client = await Client.open(`${url.replace('http', 'ws')}/ws/v1`, headers);
-  t.equal(await client.ask('ping'), 'pong');
+  t.equal(await client.request('ping'), 'pong');
   client.ws.close();
   await client.closed;
 });

@@ -18,7 +18,7 @@ async function stalledRedis(t: Test, node: RunningNode): Promise<void> {
 async function stalledWebSocket(t: Test, node: RunningNode): Promise<void> {
   const client = await Client.open(node.addresses.api, '/ws/v1');
   t.teardown(() => client.socket.terminate());
-  await client.ask({ m: 'mesh.subscribe', p: { c: ['news'] } });
+  await client.request({ m: 'mesh.subscribe', p: { c: ['news'] } });
   client.socket.pause();
 }
 

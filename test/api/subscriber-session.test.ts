@@ -45,15 +45,15 @@ t.test("SubscriberSession: if one channel fails, the call's confirmed and pendin
 
 t.test('SubscriberSession: a synchronous failure skips the remaining channels', (t) => {
   const { mesh, one, subscribed } = backEnd();
-  const asked: string[] = [];
+  const requested: string[] = [];
   mesh.subscribe = (subscriber, channel, done) => {
-    asked.push(channel);
+    requested.push(channel);
     if (channel === 'full') return done({ ok: false, reason: 'limit' });
     mesh.subscribers.set(channel, new Set([subscriber]));
     done(OK);
   };
   one.subscribe(CHANNELS, ['a', 'full', 'b'], (error) => t.match(error, { kind: 'overloaded' }));
-  t.strictSame(asked, ['a', 'full']);
+  t.strictSame(requested, ['a', 'full']);
   t.strictSame(subscribed(), []);
   t.end();
 });

@@ -38,9 +38,9 @@ t.test('API TLS: serves HTTP and gRPC and reloads the certificate without droppi
   api.reloadTls();
   t.equal(api.httpPort, port);
   t.strictSame([await shown(port), await shown(api.grpcPort)], ['second', 'second']);
-  t.equal(await early.ask('ping'), 'pong', 'keeps an existing connection open');
+  t.equal(await early.request('ping'), 'pong', 'keeps an existing connection open');
   const late = await Client.open(`wss://127.0.0.1:${port}/ws/v1`);
-  t.match(await late.ask({ m: 'version' }), /"node":"node-1"/);
+  t.match(await late.request({ m: 'version' }), /"node":"node-1"/);
 
   const anyName = { checkServerIdentity: () => undefined };
   const client = lumeshClient(
@@ -93,7 +93,7 @@ t.test('API TLS: a queue consumer receives consecutive values', async (t) => {
   const tls = { cert: join(fixtures, 'first.cert.pem'), key: join(fixtures, 'first.key.pem') };
   const { api, queue } = await live(t, { api: { tls } });
   const client = await Client.open(`wss://127.0.0.1:${api.httpPort}/ws/v1`);
-  t.match(await client.ask({ m: 'queue.pop', p: ['a'] }), /"s":true/);
+  t.match(await client.request({ m: 'queue.pop', p: ['a'] }), /"s":true/);
   for (const value of ['1', '2', '3']) {
     queue.push('a', '5', value);
     t.match(JSON.parse(await client.next()), { p: { d: Number(value) } });

@@ -120,7 +120,7 @@ t.test('subscribe: reports gaps separately from messages', async (t) => {
 
 t.test('publish: sends standard input byte for byte, as text or binary', async (t) => {
   const client = await Client.open(nodes[0].addresses.clients[0]);
-  await client.ask({ op: 'subscribe', channel: 'stdin' });
+  await client.request({ op: 'subscribe', channel: 'stdin' });
   const bytes = Buffer.from('two\nlines\n');
   const { out } = await piped(bytes, 'publish', 'stdin', '-', '--json', '--api', second.api);
   t.equal(out, '{"s":1,"f":0}\n');
@@ -146,7 +146,7 @@ t.test('subscribe: escapes control characters unless --raw or --json is set', as
 
 t.test('trace: delivers the message and prints each routing step with its time', async (t) => {
   const clients = await Promise.all(nodes.map((node) => Client.open(node.addresses.clients[0])));
-  for (const client of clients) await client.ask({ op: 'subscribe', channel: 'traced' });
+  for (const client of clients) await client.request({ op: 'subscribe', channel: 'traced' });
   const lines = await printed((print) => trace(second, 'traced', print));
   for (const client of clients) t.equal(await client.text(), '{"lumesh":"trace"}');
   t.match(lines[0], /^ +\d+\.\d\d ms {2}sent to node-1$/);
@@ -158,7 +158,7 @@ t.test('trace: delivers the message and prints each routing step with its time',
 
 t.test('top: shows node rates, channel rates and links', async (t) => {
   const client = await Client.open(nodes[0].addresses.clients[0]);
-  await client.ask({ op: 'subscribe', channel: 'busy' });
+  await client.request({ op: 'subscribe', channel: 'busy' });
   let isRunning = true;
   const load = (async () => {
     while (isRunning) await published('busy', 'x');
@@ -180,7 +180,7 @@ t.test('top: shows node rates, channel rates and links', async (t) => {
 
 t.test('channels and connections: list one page or all pages, and close connections', async (t) => {
   const client = await Client.open(nodes[0].addresses.clients[0]);
-  for (const channel of ['list:1', "list:2'", 'list:3']) await client.ask({ op: 'subscribe', channel });
+  for (const channel of ['list:1', "list:2'", 'list:3']) await client.request({ op: 'subscribe', channel });
   const page = { ...second, limit: 2 };
   const [first, more] = await printed((print) => channels(page, 'list:', print));
   t.match(first, /^CHANNEL +SUBSCRIBERS +NODES\nlist:1 +1 +1\nlist:2' +1 +1$/);

@@ -153,10 +153,10 @@ t.test('CLI: exits with 3 after the timeout if the node accepts connections but 
 });
 
 /** Runs a command in a child process, so that a leaked handle would prevent it from exiting. */
-async function runInChild(t: Test, ...args: string[]): Promise<{ code: unknown; said: string }> {
+async function runInChild(t: Test, ...args: string[]): Promise<{ code: unknown; output: string }> {
   const running = new Running(spawn(NODE, [MAIN, ...args], { stdio: ['pipe', 'pipe', 'pipe'] }), false);
   t.teardown(() => running.child.kill('SIGKILL'));
-  return { code: await running.ended, said: running.output };
+  return { code: await running.ended, output: running.output };
 }
 
 t.test('CLI: exits if the node hangs after accepting a WebSocket', async (t) => {
@@ -176,12 +176,12 @@ t.test('CLI: exits if the node hangs after accepting a WebSocket', async (t) => 
   });
   const place = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const subscribe = ['subscribe', 'c', '--timeout', '1', '--api', place];
-  t.match(await runInChild(t, ...subscribe), { code: 3, said: /timed out after 1 s/ });
+  t.match(await runInChild(t, ...subscribe), { code: 3, output: /timed out after 1 s/ });
   answers.push('{"E":null,"r":{"s":true},"i":1}');
-  t.match(await runInChild(t, ...subscribe), { code: 3, said: /the node closed the connection \(connection lost\)/ });
+  t.match(await runInChild(t, ...subscribe), { code: 3, output: /the node closed the connection \(connection lost\)/ });
   t.match(await runInChild(t, 'connect', '--wait', '1', `ws://${place}`), {
     code: 3,
-    said: /closed \(connection lost\)/,
+    output: /closed \(connection lost\)/,
   });
 });
 
@@ -190,7 +190,7 @@ t.test('connect: exits with 0 if the server closes without a status code', async
   await once(server, 'listening');
   t.teardown(() => server.close());
   const place = `ws://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  t.match(await runInChild(t, 'connect', place), { code: 0, said: /closed \(1005\)/ });
+  t.match(await runInChild(t, 'connect', place), { code: 0, output: /closed \(1005\)/ });
 });
 
 t.test('subscribe: reports a WebSocket server that is not a lumesh API', async (t) => {
@@ -198,8 +198,8 @@ t.test('subscribe: reports a WebSocket server that is not a lumesh API', async (
   await once(server, 'listening');
   t.teardown(() => server.close());
   const { port } = server.address() as AddressInfo;
-  const said = await runHere(t, 'subscribe', 'c', '--api', `127.0.0.1:${port}`);
-  t.match(said, { code: 3, err: /the response is not JSON: hello/ });
+  const output = await runHere(t, 'subscribe', 'c', '--api', `127.0.0.1:${port}`);
+  t.match(output, { code: 3, err: /the response is not JSON: hello/ });
 });
 
 t.test('CLI: accepts an untrusted certificate only with --cacert or --insecure', async (t) => {
@@ -208,17 +208,17 @@ t.test('CLI: accepts an untrusted certificate only with --cacert or --insecure',
   const server = createHttpsServer({ cert: readFileSync(file('cert')), key: readFileSync(file('key')) }, answer);
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => server.close());
-  const ask = ['members', '--api', `https://127.0.0.1:${(server.address() as AddressInfo).port}`];
-  t.match(await runHere(t, ...ask), { code: 3, err: /SELF_SIGNED.*--cacert FILE/ });
+  const membersArgs = ['members', '--api', `https://127.0.0.1:${(server.address() as AddressInfo).port}`];
+  t.match(await runHere(t, ...membersArgs), { code: 3, err: /SELF_SIGNED.*--cacert FILE/ });
   for (const how of [['--cacert', file('cert')], ['--insecure']])
-    t.match(await runHere(t, ...ask, ...how), { code: 1, err: /a login is needed/ }, how[0]);
-  t.match(await runHere(t, ...ask, '--cacert', join(folder, 'none')), { code: 2, err: /cannot read --cacert/ });
-  const plain = ask.map((word) => word.replace('https', 'http'));
+    t.match(await runHere(t, ...membersArgs, ...how), { code: 1, err: /a login is needed/ }, how[0]);
+  t.match(await runHere(t, ...membersArgs, '--cacert', join(folder, 'none')), { code: 2, err: /cannot read --cacert/ });
+  const plain = membersArgs.map((word) => word.replace('https', 'http'));
   t.match(await runHere(t, ...plain), { code: 3, err: /may require TLS; try https:/ });
   const signed = (end: string) => readFileSync(new URL(`../peer-transport/tls/node-a.${end}`, import.meta.url));
   server.setSecureContext({ cert: signed('crt'), key: signed('key') });
   t.match(
-    await runHere(t, ...ask),
+    await runHere(t, ...membersArgs),
     { code: 3, err: /LEAF_SIGNATURE.*--cacert FILE/ },
     'a certificate from a private CA is also rejected',
   );
@@ -255,8 +255,8 @@ t.test('CLI: sends credentials, and exits with 1 and the message on an API error
     response.setHeader('content-type', 'application/json');
     response.end('{"E":{"c":401,"m":"there is no connection 7"}}');
   });
-  const said = await runHere(t, 'send', '7', 'x', '--api', `http://127.0.0.1:${port}`, '--user', 'ann:secret');
-  t.strictSame(said, { code: 1, err: 'lumesh: error 401: there is no connection 7\n' });
+  const output = await runHere(t, 'send', '7', 'x', '--api', `http://127.0.0.1:${port}`, '--user', 'ann:secret');
+  t.strictSame(output, { code: 1, err: 'lumesh: error 401: there is no connection 7\n' });
   t.equal(authorization, `Basic ${Buffer.from('ann:secret').toString('base64')}`);
 });
 
@@ -278,9 +278,9 @@ t.test('config hash: prompts on a terminal without echoing the password', { skip
   const terminal = spawn('script', ['-qec', `"${NODE}" "${MAIN}" config hash`, '/dev/null']);
   let shown = '';
   terminal.stdout.on('data', (chunk) => {
-    const asked = shown.includes('Password: ');
+    const wasPrompted = shown.includes('Password: ');
     shown += chunk;
-    if (!asked && shown.includes('Password: ')) terminal.stdin.write('hunter2\r');
+    if (!wasPrompted && shown.includes('Password: ')) terminal.stdin.write('hunter2\r');
   });
   await new Promise((resolve) => terminal.on('close', resolve));
   t.notMatch(shown, /hunter2/);

@@ -85,20 +85,20 @@ async function migrated(t: Test, files: Readonly<Record<string, string>>, file =
   }
   const folder = t.testdir(nested);
   const printed: string[] = [];
-  const told: string[] = [];
+  const messages: string[] = [];
   let error: CommandError | null = null;
   try {
     await migrate(
       join(folder, file),
       (text) => printed.push(text),
-      (text) => told.push(text),
+      (text) => messages.push(text),
       folder,
     );
   } catch (thrown) {
     if (!(thrown instanceof CommandError)) throw thrown;
     error = thrown;
   }
-  return { folder, printed, told, error };
+  return { folder, printed, messages, error };
 }
 
 t.test('migrate: converts a CONNMIX 1.0.3 file to a valid configuration and comments on each change', async (t) => {

@@ -113,8 +113,8 @@ t.test(
     running.signal('SIGTERM');
     await until(async () => (await status(api, '/readyz')) === 503);
     const late = await Client.open(address);
-    t.match(await late.ask({ op: 'subscribe', channel: 'c' }), { success: true });
-    t.match(await early.ask({ op: 'publish', channel: 'c', data: 'still here' }), { success: 1, fail: 0 });
+    t.match(await late.request({ op: 'subscribe', channel: 'c' }), { success: true });
+    t.match(await early.request({ op: 'publish', channel: 'c', data: 'still here' }), { success: 1, fail: 0 });
     t.equal(await late.text(), 'still here');
 
     // Reloading a shorter period ends the wait early.

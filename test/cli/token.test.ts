@@ -30,7 +30,7 @@ t.test("lumesh token: a listener accepts the token for its key, as the user's", 
     const { iat = 0, ...claims } = decodeJwt(jwt);
     t.strictSame(claims, { uid: 'ann', iss: 'shop', aud: 'chat', exp: iat + 900, role: 'a' });
     const client = await Client.open(address, `/?token=${jwt}`);
-    t.hasStrict(await client.ask({ op: 'subscribe', channel: 'user:ann' }), { success: true });
+    t.hasStrict(await client.request({ op: 'subscribe', channel: 'user:ann' }), { success: true });
   }
 });
 

@@ -113,7 +113,7 @@ async function checkSharedApi(t: Test, { running, api, clients }: Machine): Prom
   );
   t.match((await nodesOf(api)).map(({ zone }) => zone).join(), /^(host-[0-9a-f]{8}),\1$/, 'the workers share a zone');
   const connections = await spread(api, clients[0]);
-  for (const client of connections) t.match(await client.ask({ op: 'subscribe', channel: 'c' }), { success: true });
+  for (const client of connections) t.match(await client.request({ op: 'subscribe', channel: 'c' }), { success: true });
   const response = await fetch(`http://${api}/v1/mesh/publish`, { method: 'POST', body: '{"c":"c","d":"hello"}' });
   t.equal(await response.text(), `{"E":null,"r":{"s":${connections.length},"f":0}}`);
   for (const client of connections) t.equal(await client.text(), 'hello');
@@ -172,12 +172,12 @@ async function checkSharedQueue(t: Test, { api, clients }: Machine): Promise<voi
   await push(40, 80);
   await until(() => lazy.every(({ got }) => got.length === 2));
   for (const one of lazy) one.socket.close();
-  const diligent = await connectBackend(api);
-  t.match(await diligent.request('queue.pop', { t: ['jobs'], k: 100 }), { r: { s: true } });
-  await until(() => new Set(diligent.got.map(({ d }) => d)).size >= 40);
-  t.strictSame(diligent.got.map(({ d }) => d).sort(), jobs(40, 80));
-  t.match(await diligent.request('queue.ack', { q: diligent.got.map(({ q }) => q) }), { r: { s: true } });
-  diligent.socket.terminate();
+  const ackingConsumer = await connectBackend(api);
+  t.match(await ackingConsumer.request('queue.pop', { t: ['jobs'], k: 100 }), { r: { s: true } });
+  await until(() => new Set(ackingConsumer.got.map(({ d }) => d)).size >= 40);
+  t.strictSame(ackingConsumer.got.map(({ d }) => d).sort(), jobs(40, 80));
+  t.match(await ackingConsumer.request('queue.ack', { q: ackingConsumer.got.map(({ q }) => q) }), { r: { s: true } });
+  ackingConsumer.socket.terminate();
   await until(async () => {
     const text = await (await fetch(`http://${api}/metrics`)).text();
     const counts = [...text.matchAll(/^lumesh_queue_(?:depth|unacknowledged)\{.*\} ([0-9]+)$/gm)];

@@ -52,16 +52,16 @@ const open = (node: typeof first, which: number, path: string) => Client.open(no
 
 t.test('CONNMIX chat room: 1002 and 1002.0 name the same room, and an HTTP broadcast reaches it', async (t) => {
   const [ann, bob] = [await open(first, ROOMS, '/rooms'), await open(second, ROOMS, '/rooms')];
-  t.strictSame(await ann.ask('{"op":"join","room_id":1002}'), { status: 'success' });
-  t.strictSame(await bob.ask('{"op":"join","room_id":1002.0}'), { status: 'success' });
-  t.strictSame(await ann.ask('{"op":"join","room_id":null}'), { error: 'which room?' });
-  t.strictSame(await bob.ask('{"op":"send","msg":"Hello"}'), { status: 'success' });
+  t.strictSame(await ann.request('{"op":"join","room_id":1002}'), { status: 'success' });
+  t.strictSame(await bob.request('{"op":"join","room_id":1002.0}'), { status: 'success' });
+  t.strictSame(await ann.request('{"op":"join","room_id":null}'), { error: 'which room?' });
+  t.strictSame(await bob.request('{"op":"send","msg":"Hello"}'), { status: 'success' });
   const [annMessage, bobMessage] = [await ann.text(), await bob.text()];
   t.match(JSON.parse(annMessage), { client_id: /^\d+$/, msg: 'Hello' });
   t.equal(annMessage, bobMessage);
   t.equal(await post(second, '/v1/mesh/publish', { c: 'room:1002', d: 'all', t: '' }), '{"E":null,"r":{"s":2,"f":0}}');
   t.strictSame([await ann.text(), await bob.text()], ['all', 'all']);
-  t.strictSame(await bob.ask('{"op":"quit"}'), { status: 'success' });
+  t.strictSame(await bob.request('{"op":"quit"}'), { status: 'success' });
   t.equal(await post(first, '/v1/mesh/publish', { c: 'room:1002', d: 'x', t: null }), '{"E":null,"r":{"s":1,"f":0}}');
 });
 
@@ -79,19 +79,19 @@ t.test(
 
 t.test('CONNMIX message center: authenticates over HTTP and subscribes to private and public channels', async (t) => {
   const ann = await open(second, ROOMS, '/rooms');
-  t.strictSame(await ann.ask('{"op":"auth","token":null}'), { code: 1, msg: 'no user' });
-  t.strictSame(await ann.ask('{"op":"subscribe","channel":"@balance"}'), { code: 1, msg: 'Not Auth' });
-  t.strictSame(await ann.ask('{"op":"subscribe","channel":null}'), { code: 1, msg: '?' });
-  t.strictSame(await ann.ask('{"op":"auth","token":"ann"}'), { result: true });
-  t.strictSame(await ann.ask('{"op":"subscribe","channel":"@balance"}'), { result: true });
-  t.strictSame(await ann.ask('{"op":"subscribe","channel":"BTC@depth"}'), { result: true });
+  t.strictSame(await ann.request('{"op":"auth","token":null}'), { code: 1, msg: 'no user' });
+  t.strictSame(await ann.request('{"op":"subscribe","channel":"@balance"}'), { code: 1, msg: 'Not Auth' });
+  t.strictSame(await ann.request('{"op":"subscribe","channel":null}'), { code: 1, msg: '?' });
+  t.strictSame(await ann.request('{"op":"auth","token":"ann"}'), { result: true });
+  t.strictSame(await ann.request('{"op":"subscribe","channel":"@balance"}'), { result: true });
+  t.strictSame(await ann.request('{"op":"subscribe","channel":"BTC@depth"}'), { result: true });
   t.strictSame(loginRequests, [
     ['{"token":""}', 'Basic Z2F0ZTp3YXk=', 'rooms'],
     ['{"token":"ann"}', 'Basic Z2F0ZTp3YXk=', 'rooms'],
   ]);
-  t.match(await ann.ask('{"op":"subscribe","channel":"a b@depth"}'), { code: 1, msg: /must not contain white space/ });
+  t.match(await ann.request('{"op":"subscribe","channel":"a b@depth"}'), { code: 1, msg: /must not contain white space/ });
   const long = `${'d'.repeat(1000)}@depth`;
-  t.strictSame(await ann.ask({ op: 'subscribe', channel: long }), { result: true });
+  t.strictSame(await ann.request({ op: 'subscribe', channel: long }), { result: true });
   for (const channel of ['ex:1001@balance', 'ex:BTC@depth', `ex:${long}`]) {
     t.equal(await post(first, '/v1/mesh/publish', { c: channel, d: channel }), '{"E":null,"r":{"s":1,"f":0}}');
     t.equal(await ann.text(), channel);
@@ -151,26 +151,26 @@ t.test(
     await t.rejects(open(first, OLD, '/elsewhere'), { message: /404/ });
     t.match(JSON.parse(await php.line()), { kind: 'close', uid: 0 });
 
-    t.strictSame(await ann.ask('{"op":"subscribe","args":["room"]}'), { op: 'subscribe', error: 'No access' });
-    t.strictSame(await ann.ask('{"op":"login","args":["ann","open"]}'), { op: 'login', uid: 1 });
-    t.strictSame(await bob.ask('{"op":"login","args":["bob","open"]}'), { op: 'login', uid: 2 });
+    t.strictSame(await ann.request('{"op":"subscribe","args":["room"]}'), { op: 'subscribe', error: 'No access' });
+    t.strictSame(await ann.request('{"op":"login","args":["ann","open"]}'), { op: 'login', uid: 1 });
+    t.strictSame(await bob.request('{"op":"login","args":["bob","open"]}'), { op: 'login', uid: 2 });
     // After the "success" response, an immediate publish on the other node must reach Bob.
     for (let i = 0; i < 20; i++) {
-      t.strictSame(await bob.ask(`{"op":"subscribe","args":["room-${i}"]}`), { op: 'subscribe', success: true });
+      t.strictSame(await bob.request(`{"op":"subscribe","args":["room-${i}"]}`), { op: 'subscribe', success: true });
       t.equal(await post(first, '/v1/mesh/publish', { c: `room-${i}`, d: `${i}` }), '{"E":null,"r":{"s":1,"f":0}}');
       t.equal(await bob.text(), `${i}`);
     }
-    t.strictSame(await ann.ask('{"op":"subscribe","args":["room-1","news"]}'), { op: 'subscribe', success: true });
+    t.strictSame(await ann.request('{"op":"subscribe","args":["room-1","news"]}'), { op: 'subscribe', success: true });
     bob.send('{"op":"say","args":["room-1","Grüße"]}');
     t.strictSame(
       [await ann.text(), JSON.parse(await bob.text()).data],
       ['{"channel":"room-1","data":"2: Gr\\u00fc\\u00dfe"}', '2: Grüße'],
     );
     t.strictSame(JSON.parse(await bob.text()), { op: 'say', success: true });
-    t.strictSame(await ann.ask('{"op":"unsubscribe","args":["room-1"]}'), { op: 'unsubscribe', success: true });
+    t.strictSame(await ann.request('{"op":"unsubscribe","args":["room-1"]}'), { op: 'unsubscribe', success: true });
     t.equal(await post(second, '/v1/mesh/publish', { c: 'room-1', d: 'x' }), '{"E":null,"r":{"s":1,"f":0}}');
     t.equal(await bob.text(), 'x');
-    t.strictSame(await ann.ask('{"op":"context"}'), { op: 'context', success: true });
+    t.strictSame(await ann.request('{"op":"context"}'), { op: 'context', success: true });
 
     ann.close();
     t.match(JSON.parse(await php.line()), { kind: 'close', uid: 1 });

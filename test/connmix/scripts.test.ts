@@ -80,7 +80,7 @@ class Packets {
     this.bytes = this.bytes.subarray(end);
     return text;
   }
-  async ask(value: unknown): Promise<Record<string, unknown>> {
+  async request(value: unknown): Promise<Record<string, unknown>> {
     this.send(value);
     return JSON.parse(await this.next());
   }
@@ -94,7 +94,7 @@ const web = (node: RunningNode) => Client.open(node.addresses.clients[0]!, '/cha
 /** Consumes a node's queue. */
 async function consumer(node: RunningNode): Promise<Client> {
   const client = await Client.open(node.addresses.api, '/ws/v1');
-  await client.ask({ m: 'queue.pop', p: { t: ['login', 'closed'] }, i: 1 });
+  await client.request({ m: 'queue.pop', p: { t: ['login', 'closed'] }, i: 1 });
   return client;
 }
 const queues = [await consumer(first), await consumer(second)] as const;
@@ -110,7 +110,7 @@ const approveLogin = (node: RunningNode, client: string, uid: number) =>
 
 t.test('CONNMIX scripts: callbacks receive the documented arguments', async (t) => {
   const phone = await web(first);
-  const seen = await phone.ask({ op: 'handshake' });
+  const seen = await phone.request({ op: 'handshake' });
   t.match(seen, {
     client_id: /^\d+$/,
     version: '13',
@@ -126,7 +126,7 @@ t.test('CONNMIX scripts: callbacks receive the documented arguments', async (t) 
   t.strictSame(await phone.next(), { data: Buffer.from(bytes).reverse(), binary: true });
 
   const meter = await Packets.open(first);
-  t.strictSame(await meter.ask({ op: 'context' }), {
+  t.strictSame(await meter.request({ op: 'context' }), {
     connected: String(BigInt(seen.client_id as string) + 1n),
     address: `127.0.0.1:${meter.socket.localPort}`,
   });
@@ -144,7 +144,7 @@ t.test(
   'CONNMIX scripts: WebSocket and TCP clients on two nodes log in and receive a publish in their own framing',
   async (t) => {
     const [phone, meter, other] = [await web(first), await Packets.open(second), await web(second)];
-    t.match(await other.ask({ op: 'login', token: 'wrong' }), { success: false, error: /^status 403 of http:/ });
+    t.match(await other.request({ op: 'login', token: 'wrong' }), { success: false, error: /^status 403 of http:/ });
     t.ok(isLogged('error', /^login: status 403/));
 
     phone.send({ op: 'login', token: '7', name: 'Ann' });
@@ -153,7 +153,7 @@ t.test(
     meter.send({ op: 'login', token: '8', name: 'Bob' });
     const [, meterId, meterUser] = await popped(queues[1]);
     t.strictSame(meterUser, { id: 8, channels: 2 });
-    t.match(await other.ask({ op: 'publish', channel: 'everyone', data: 'too early' }), {
+    t.match(await other.request({ op: 'publish', channel: 'everyone', data: 'too early' }), {
       success: 0,
       fail: 0,
       finish: true,
@@ -169,20 +169,20 @@ t.test(
       ['/user?token=8', 'tcp', 'session=s1'],
     ]);
 
-    t.match(await other.ask({ op: 'publish', channel: 'everyone', data: 'Grüße' }), { success: 2, fail: 0 });
+    t.match(await other.request({ op: 'publish', channel: 'everyone', data: 'Grüße' }), { success: 2, fail: 0 });
     t.strictSame(await phone.next(), { data: Buffer.from('Grüße'), binary: false });
     t.equal(await meter.next(), 'Grüße');
-    t.match(await meter.ask({ op: 'publish', channel: 'user:7', data: 'from TCP' }), { success: 1, fail: 0 });
+    t.match(await meter.request({ op: 'publish', channel: 'user:7', data: 'from TCP' }), { success: 1, fail: 0 });
     t.equal(await phone.text(), 'from TCP');
-    t.strictSame(await phone.ask({ op: 'send', client_id: meterId, data: 'only you' }), { sent: true });
+    t.strictSame(await phone.request({ op: 'send', client_id: meterId, data: 'only you' }), { sent: true });
     t.equal(await meter.next(), 'only you');
 
     phone.close();
     t.strictSame(await popped(queues[0]), ['closed', phoneId, { client_id: phoneId, kind: 'nil', uid: 1007 }]);
     meter.socket.end();
     t.strictSame(await popped(queues[1]), ['closed', meterId, { client_id: meterId, kind: 'nil', uid: 1008 }]);
-    t.match(await other.ask({ op: 'publish', channel: 'everyone', data: 'x' }), { success: 0, fail: 0 });
-    t.match(await other.ask({ op: 'send', client_id: phoneId, data: 'x' }), { sent: false, error: /./ });
+    t.match(await other.request({ op: 'publish', channel: 'everyone', data: 'x' }), { success: 0, fail: 0 });
+    t.match(await other.request({ op: 'send', client_id: phoneId, data: 'x' }), { sent: false, error: /./ });
   },
 );
 

@@ -250,7 +250,7 @@ t.test('CONNMIX HTTP API: supports both documented calls and their errors', asyn
 
 t.test('CONNMIX queue: delivers a pushed value to the consumer on the same node', async (t) => {
   const [mine, other] = [await openApi(first), await openApi(second)];
-  for (const api of [mine, other]) await api.ask('{"m":"queue.pop","p":{"t":["topic1"]},"i":1}');
+  for (const api of [mine, other]) await api.request('{"m":"queue.pop","p":{"t":["topic1"]},"i":1}');
   localClient.send(
     `return mix.queue.push("topic1", { frame = { type = "text", data = "json str", finish = true }, n = 10 / 2 })`,
   );

@@ -31,19 +31,19 @@ function on_message(msg)
 end`;
 
 t.test('consoleAsset: serves the page and the files it references, and no other paths', async (t) => {
-  const asked = new Set(['/']);
-  for (const path of asked) {
+  const requestedPaths = new Set(['/']);
+  for (const path of requestedPaths) {
     const asset = consoleAsset(path);
     t.ok(asset, path);
     const text = String(asset?.body);
-    for (const [, next] of text.matchAll(/(?:href|src)="(\/console\/[^"]+)"/g)) asked.add(next!);
-    for (const [, next] of text.matchAll(/from '\.\/([^']+)'/g)) asked.add(`/console/${next}`);
+    for (const [, next] of text.matchAll(/(?:href|src)="(\/console\/[^"]+)"/g)) requestedPaths.add(next!);
+    for (const [, next] of text.matchAll(/from '\.\/([^']+)'/g)) requestedPaths.add(`/console/${next}`);
   }
-  t.ok(asked.size > 15);
+  t.ok(requestedPaths.size > 15);
   for (const path of ['/console/page.js', '/console/', '/index.html', '/console/../page.ts', '/etc/passwd', '']) {
     t.equal(consoleAsset(path), null, path);
   }
-  for (const path of asked) {
+  for (const path of requestedPaths) {
     const text = String(consoleAsset(path)?.body);
     t.notMatch(text, /https?:\/\/(?!www\.w3\.org)/, `${path} loads no external resources`);
     t.notMatch(
@@ -93,22 +93,22 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
   ) => {
     const context = await browser.newContext({ viewport: size, colorScheme });
     const page = await context.newPage();
-    const complaints: string[] = [];
+    const browserErrors: string[] = [];
     t.teardown(async () => {
-      if (!t.passing()) t.comment(`${page.url()} showed:`, await page.locator('body').innerText(), complaints);
+      if (!t.passing()) t.comment(`${page.url()} showed:`, await page.locator('body').innerText(), browserErrors);
       await context.close();
     });
     page.on('console', (message) => {
-      if (message.type() === 'error' || message.type() === 'warning') complaints.push(message.text());
+      if (message.type() === 'error' || message.type() === 'warning') browserErrors.push(message.text());
     });
-    page.on('pageerror', (error) => complaints.push(String(error)));
+    page.on('pageerror', (error) => browserErrors.push(String(error)));
     page.on('request', (request) => {
-      if (new URL(request.url()).host !== at) complaints.push(`asked for ${request.url()}`);
+      if (new URL(request.url()).host !== at) browserErrors.push(`asked for ${request.url()}`);
     });
     await page.goto(`http://${at}/`);
     // The browser can lose a key press that comes before the first render.
     await page.locator('#overview h1').waitFor();
-    return { page, complaints };
+    return { page, browserErrors };
   };
 
   t.test('Console: every page shows cluster data and fits large and small screens', async (t) => {
@@ -312,10 +312,10 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     api.reloadAccess(accessOf({ users: [{ ...users[0], password: 'new' }] }));
     await page.getByText('Your login is no longer valid.').waitFor();
     await page.locator('#listen-state').getByText('The login is no longer valid.').waitFor();
-    let asked = 0;
-    page.on('request', () => asked++);
+    let requestCount = 0;
+    page.on('request', () => requestCount++);
     await page.clock.runFor(60_000);
-    t.equal(asked, 0, 'polling stops after a 401, so the browser does not prompt repeatedly');
+    t.equal(requestCount, 0, 'polling stops after a 401, so the browser does not prompt repeatedly');
   });
 }
 

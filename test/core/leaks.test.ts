@@ -65,12 +65,12 @@ t.test('Mesh: retains no state after nodes, clients, channels and requests are g
     }
     cluster.start(stage.site(3), [stage.site(0)]);
     // Nodes with new IDs join once and then leave or crash.
-    for (const polite of [true, false]) {
+    for (const isGraceful of [true, false]) {
       const guest = cluster.addSite();
       const { mesh } = cluster.start(guest, [stage.site(0)]);
       stage.until('the guest is ready', () => mesh.phase === 'ready');
       stage.run(500);
-      if (polite) stage.left(guest.index);
+      if (isGraceful) stage.left(guest.index);
       else cluster.crash(guest, false);
     }
     // Two nodes temporarily relay through the third.
@@ -108,18 +108,18 @@ t.test('Mesh: retains no state after nodes, clients, channels and requests are g
 });
 
 t.test('Membership: remembers no more departed members than the tombstone limit', async (t) => {
-  const flock = new TestCluster({ ...PROFILES.lan, tombstones: 10 });
-  const [a] = flock.addAll(2);
+  const testCluster = new TestCluster({ ...PROFILES.lan, tombstones: 10 });
+  const [a] = testCluster.addAll(2);
   const { deps } = a as unknown as { deps: object };
   let names = 0;
   const round = (): Map<string, number> => {
     for (let i = 0; i < 20; i++) {
       const record = { ...a.self(), nodeId: `pod-${++names}`, boot: names };
       a.merge([record]);
-      flock.run(1);
+      testCluster.run(1);
       a.merge([{ ...record, state: i % 2 === 0 ? 'dead' : 'left' }]);
     }
-    flock.run(30_000);
+    testCluster.run(30_000);
     return sizes(a, [deps, ...Object.values(deps)]);
   };
   const before = round();

@@ -37,19 +37,19 @@ t.test('ChannelTable: finds the matching patterns while patterns are added and r
   fc.assert(
     fc.property(fc.array(change, { maxLength: 40 }), fc.array(letters, { minLength: 1 }), (changes, names) => {
       const channels = new ChannelTable();
-      const kept = new Set<string>();
+      const expectedPatterns = new Set<string>();
       const right = (name: string): boolean => {
         const found = channels.matching(name).map(({ pattern }) => pattern!.text);
-        const expected = [...kept].filter((pattern) => new Pattern(pattern).matches(name));
+        const expected = [...expectedPatterns].filter((pattern) => new Pattern(pattern).matches(name));
         return found.sort().join(' ') === expected.sort().join(' ');
       };
       for (const { pattern, on } of changes) {
         // Repeat the query before and after each change, to exercise the cached result.
         if (!right(names[0])) return false;
         const record = channels.get(patternName(pattern));
-        if (on) kept.add(pattern);
+        if (on) expectedPatterns.add(pattern);
         else {
-          kept.delete(pattern);
+          expectedPatterns.delete(pattern);
           channels.release(record);
         }
         if (!right(names[0])) return false;

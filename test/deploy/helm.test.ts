@@ -29,11 +29,11 @@ t.test("Helm chart: has the package's version, and its templates use only define
   t.match(parse(read('Chart.yaml')), { version, appVersion: version });
   const values = parse(read('values.yaml')) as Tree;
   t.strictSame(Object.keys(values), Object.keys(JSON.parse(read('values.schema.json')).properties).slice(1));
-  const asked = readdirSync(`${chart}templates`).flatMap((name) => [
+  const usedValues = readdirSync(`${chart}templates`).flatMap((name) => [
     ...read(`templates/${name}`).matchAll(/\.Values\.([\w.]+)/g),
   ]);
-  t.ok(asked.length > 20);
-  for (const [, path = ''] of asked) {
+  t.ok(usedValues.length > 20);
+  for (const [, path = ''] of usedValues) {
     const value = path.split('.').reduce<unknown>((tree, name) => (tree as Tree | undefined)?.[name], values);
     t.not(value, undefined, `${path} is in values.yaml`);
   }

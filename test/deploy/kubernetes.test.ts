@@ -34,7 +34,7 @@ if (why !== null) {
 
       const [first, second] = addresses;
       const client = await Client.open(`${second}:6790`);
-      t.match(await client.ask({ op: 'subscribe', channel: 'news' }), { success: true });
+      t.match(await client.request({ op: 'subscribe', channel: 'news' }), { success: true });
       const publish = async (password: string) => {
         const authorization = `Basic ${Buffer.from(`back-end:${password}`).toString('base64')}`;
         const headers = { authorization, 'content-type': 'application/json' };

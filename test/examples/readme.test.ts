@@ -118,7 +118,7 @@ t.test('README: the quick start works in a fresh clone', { skip: missing('curl',
   t.equal(withoutRetry(subscriber.output.trim()), withoutRetry(subscribe.output));
 
   const clients = await Promise.all([6800, 6810].map((port) => Client.open(`127.0.0.1:${portOf(port)}`)));
-  for (const client of clients) t.match(await client.ask({ op: 'subscribe', channel: 'news' }), { success: true });
+  for (const client of clients) t.match(await client.request({ op: 'subscribe', channel: 'news' }), { success: true });
   t.match(JSON.parse(runPublish()), { delivered: 3, failed: 0 });
   for (const client of clients) t.equal(await client.text(), 'Hello');
 

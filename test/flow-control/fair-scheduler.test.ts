@@ -191,7 +191,7 @@ t.test('FairScheduler: answers a health check while other clients flood the API 
   t.teardown(() => flooders.map((socket) => socket.destroy()));
   const all = mesh.awaitPublishes(each * flooders.length);
   const honest = await RawHttp.open(api.httpPort);
-  t.equal((await honest.ask(request('GET /healthz'))).status, 200);
+  t.equal((await honest.request(request('GET /healthz'))).status, 200);
   t.ok(mesh.published.length < each * flooders.length, `after ${mesh.published.length} publishes`);
   await all;
   honest.close();

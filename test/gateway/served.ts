@@ -43,7 +43,7 @@ export async function served(
     meter: host.meter,
     log: host.log,
     newClientId: () => String(++last),
-    subscribe: (connection, channel, done, wish) => host.subscribe(connection, channel, done, wish),
+    subscribe: (connection, channel, done, subscribeOptions) => host.subscribe(connection, channel, done, subscribeOptions),
     unsubscribe: () => undefined,
     trustedProxies,
     maxHeaderBytes: 16384,

@@ -44,9 +44,9 @@ const node = (seeds: string[]): Promise<LumeshNode> =>
   });
 
 /** Polls until the channel has the given number of members. A client is listed shortly after it subscribes. */
-async function there(asked: LumeshNode, channel: string, clients: number): Promise<PresenceResult> {
+async function waitForMembers(target: LumeshNode, channel: string, clients: number): Promise<PresenceResult> {
   for (;;) {
-    const answer = await asked.presence(channel);
+    const answer = await target.presence(channel);
     if (answer.clients === clients) return answer;
   }
 }
@@ -57,14 +57,14 @@ t.test('Library: history and presence work across three nodes', async (t) => {
   const three = await node([one.addresses.peers]);
 
   const first: Message[] = [];
-  const began = await one.subscribe('room.1', (message) => first.push(message));
-  t.match(began.position, /^[0-9a-z]+-[0-9a-z]+:0$/, 'subscribe returns the current position');
+  const subscribeResult = await one.subscribe('room.1', (message) => first.push(message));
+  t.match(subscribeResult.position, /^[0-9a-z]+-[0-9a-z]+:0$/, 'subscribe returns the current position');
   const { position, success } = await two.publish('room.1', 'a');
   t.equal(success, 1, 'the publish counts the subscriber');
   t.equal(first[0].position, position);
   const [epoch, offset] = position?.split(':') ?? [];
   t.equal(offset, '1');
-  began.close();
+  subscribeResult.close();
 
   await two.publish('room.1', 'b');
   await three.publish('room.1', 'c', { key: 'once' });
@@ -129,7 +129,7 @@ t.test('Library: history and presence work across three nodes', async (t) => {
   const ann = await one.subscribe('hall.1', () => {}, { presence: { user: 'ann', info: { name: 'Ann' } } });
   await two.subscribe('hall.1', () => {}, { presence: { user: 'ben' } });
   await two.subscribe('hall.1', () => {});
-  const both = await there(three, 'hall.1', 2);
+  const both = await waitForMembers(three, 'hall.1', 2);
   t.match(both, { users: 2, complete: true });
   t.strictSame(both.members.map(({ user, info }) => [user, info]).sort(), [
     ['ann', { name: 'Ann' }],
@@ -138,7 +138,7 @@ t.test('Library: history and presence work across three nodes', async (t) => {
   const listed = await fetch(`http://${two.addresses.api}/v1/channels/hall.1/presence?limit=0`);
   t.match(await listed.json(), { E: null, r: { clients: 2, users: 2, complete: false, members: [] } });
   ann.close();
-  t.match(await there(two, 'hall.1', 1), { members: [{ user: 'ben' }] });
+  t.match(await waitForMembers(two, 'hall.1', 1), { members: [{ user: 'ben' }] });
   const webhookEvents = (): readonly { id: string }[] => webhookRequests.slice(1).flatMap(({ events }) => events);
   // Watchers are notified independently of presence queries, so the change may arrive later.
   await until(() => changes.length === 3);

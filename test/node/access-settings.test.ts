@@ -44,9 +44,9 @@ async function accepts(address: string, secret: string): Promise<boolean> {
 
 async function centrifugoSubscribes(address: string, connect: object = {}): Promise<boolean> {
   const client = await Client.open(address, '/connection/websocket');
-  const ask = (command: object) => Promise.race([client.ask(command), client.closed]);
-  await ask({ id: 1, connect });
-  const reply = await ask({ id: 2, subscribe: { channel: 'news' } });
+  const sendCommand = (command: object) => Promise.race([client.request(command), client.closed]);
+  await sendCommand({ id: 1, connect });
+  const reply = await sendCommand({ id: 2, subscribe: { channel: 'news' } });
   client.close();
   return 'subscribe' in reply;
 }

@@ -114,7 +114,7 @@ function unidirectional(name: 'uni_websocket' | 'uni_http_stream' | 'uni_sse'): 
     if (name === 'uni_sse') return (await stream(t, `http://${address}${path}${query(connect)}`))();
     if (name === 'uni_http_stream') return (await stream(t, `http://${address}${path}`, connect))();
     const client = (await webSocket(t, address, path)) as Client;
-    return Promise.race([client.ask(connect), client.closed]);
+    return Promise.race([client.request(connect), client.closed]);
   };
   return {
     name: `Centrifugo ${name}`,
@@ -145,7 +145,7 @@ const TRANSPORTS: readonly Transport[] = [
     listener: 0,
     async open(t, address, token) {
       const client = await webSocket(t, address, token ? `/?token=${token}` : '/');
-      return client && (async (op, channel) => !('error' in (await client.ask({ op, channel, data: 'x' }))));
+      return client && (async (op, channel) => !('error' in (await client.request({ op, channel, data: 'x' }))));
     },
   },
   ...['history', 'presence'].map(
@@ -155,7 +155,7 @@ const TRANSPORTS: readonly Transport[] = [
       receiveOnly: true,
       async open(t, address, token) {
         const client = await webSocket(t, address, token ? `/?token=${token}` : '/');
-        return client && (async (_, channel) => (await client.ask({ op, channel })).op === op);
+        return client && (async (_, channel) => (await client.request({ op, channel })).op === op);
       },
     }),
   ),
@@ -199,9 +199,9 @@ const TRANSPORTS: readonly Transport[] = [
     listener: CENTRIFUGE,
     async open(t, address, token) {
       const client = (await webSocket(t, address, '/connection/websocket')) as Client;
-      const reply = await Promise.race([client.ask({ id: 1, connect: { token } }), client.closed]);
+      const reply = await Promise.race([client.request({ id: 1, connect: { token } }), client.closed]);
       return 'connect' in reply
-        ? async (action, channel) => action in (await client.ask(command(action, channel)))
+        ? async (action, channel) => action in (await client.request(command(action, channel)))
         : null;
     },
   },

@@ -27,12 +27,12 @@ function nodes(...boots: number[]) {
         return true;
       },
     };
-    const ask = (to: number, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void => {
+    const request = (to: number, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void => {
       const answer = answers.get(`${to} ${op}`);
       if (answer === undefined) done({ ok: false, reason: 'no_such_node', text: '' });
       else answer(body, (ok, reply) => done({ ok, body: reply } as RpcOutcome));
     };
-    return new ClientRouter({ boot, request: ask, handle: (op, fn) => void answers.set(`${boot} ${op}`, fn) }, local);
+    return new ClientRouter({ boot, request: request, handle: (op, fn) => void answers.set(`${boot} ${op}`, fn) }, local);
   });
   return { routers, calls };
 }
@@ -72,9 +72,9 @@ t.test('ClientRouter: reports an unknown connection, a departed node and an inva
 });
 
 t.test('ClientRouter: reports a response that is not JSON as unreachable', async (t) => {
-  const ask = (_to: number, _op: string, _body: Uint8Array, done: (outcome: RpcOutcome) => void): void =>
+  const request = (_to: number, _op: string, _body: Uint8Array, done: (outcome: RpcOutcome) => void): void =>
     done({ ok: true, body: Buffer.from('{') });
-  const router = new ClientRouter({ boot: 7, request: ask, handle() {} }, { send: () => null, call: () => false });
+  const router = new ClientRouter({ boot: 7, request: request, handle() {} }, { send: () => null, call: () => false });
   const outcomes: CallOutcome[] = [];
   router.call(formatClientId(8, 1), 'close', [], (outcome) => void outcomes.push(outcome));
   t.match(outcomes, [{ ok: false, reason: 'unreachable', text: /failed: the response is not valid JSON/ }]);

@@ -103,7 +103,7 @@ export class Client {
   }
 
   /** Sends a request to the default script and returns the response. */
-  async ask(request: unknown): Promise<Record<string, unknown>> {
+  async request(request: unknown): Promise<Record<string, unknown>> {
     this.send(request);
     return JSON.parse(await this.text());
   }

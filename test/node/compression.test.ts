@@ -17,11 +17,11 @@ t.test('Compression: works in both directions with the default, Centrifugo and P
   const paths = ['/', '/connection/websocket', '/app/key?protocol=7'];
   const clients = await Promise.all(paths.map((path, i) => Client.open(node.addresses.clients[i], path)));
   const [plain, centrifugo, pusher] = clients;
-  t.match(await plain.ask({ op: 'subscribe', channel: 'c', id: PADDING }), { success: true });
-  await centrifugo.ask({ id: 1, connect: { data: PADDING } });
-  t.match(await centrifugo.ask({ id: 2, subscribe: { channel: 'c' } }), { subscribe: {} });
+  t.match(await plain.request({ op: 'subscribe', channel: 'c', id: PADDING }), { success: true });
+  await centrifugo.request({ id: 1, connect: { data: PADDING } });
+  t.match(await centrifugo.request({ id: 2, subscribe: { channel: 'c' } }), { subscribe: {} });
   await pusher.next();
-  const reply = await pusher.ask({ event: 'pusher:subscribe', data: { channel: 'c', padding: PADDING } });
+  const reply = await pusher.request({ event: 'pusher:subscribe', data: { channel: 'c', padding: PADDING } });
   t.equal(reply.event, 'pusher_internal:subscription_succeeded');
 
   await post(node, '/v1/mesh/publish', { c: 'c', d: JSON.stringify(PADDING) });

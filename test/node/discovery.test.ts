@@ -10,12 +10,12 @@ import { Client, joiningNode, luaFolder, post, quietLog, startNode } from './clu
 
 /** A resolver whose results and timing the test controls. */
 class TestNames implements Resolver {
-  readonly asked: { readonly seed: string; readonly answer: (resolution: Resolution) => void }[] = [];
+  readonly lookups: { readonly seed: string; readonly answer: (resolution: Resolution) => void }[] = [];
   /** The immediate result of every lookup. If null, lookups stay pending. */
   always: Resolution | null = null;
 
   resolve(seed: string, done: (resolution: Resolution) => void): void {
-    if (this.always === null) this.asked.push({ seed, answer: done });
+    if (this.always === null) this.lookups.push({ seed, answer: done });
     else done(this.always);
   }
 }
@@ -76,14 +76,14 @@ t.test('Discovery: two joining nodes become ready only after the seed lookup com
   t.teardown(() => peer.close());
   await until(() => node.mesh.members().some(({ connected }) => connected) && node.mesh.isViewAcked());
   t.strictSame(await readiness(node), { status: 503, reasons: 'seed mesh.test is being resolved' });
-  t.equal(names.asked.length, 1, 'only one lookup is in flight');
+  t.equal(names.lookups.length, 1, 'only one lookup is in flight');
   t.strictSame(await roles(node), ['joining', 'joining']);
-  names.asked[0].answer({ ok: true, addresses: [peer.addresses.peers] });
+  names.lookups[0].answer({ ok: true, addresses: [peer.addresses.peers] });
   await Promise.all([node.ready, peer.ready]);
   t.strictSame(await readiness(node), { status: 200, reasons: '' });
   t.strictSame(await roles(node), ['full', 'full']);
   const client = await Client.open(node.addresses.clients[0]);
-  t.strictSame(await client.ask({ op: 'ping' }), { op: 'pong' }, 'a ready node accepts clients');
+  t.strictSame(await client.request({ op: 'ping' }), { op: 'pong' }, 'a ready node accepts clients');
   client.close();
 });
 
@@ -139,7 +139,7 @@ for (const [id, title] of [
     const node = await startNode(id, { cluster });
     t.teardown(() => node.close());
     const client = await Client.open(node.addresses.clients[0]);
-    await client.ask({ op: 'subscribe', channel: 'news' });
+    await client.request({ op: 'subscribe', channel: 'news' });
     t.match(await post(first, '/v1/mesh/publish', { c: 'news', d: 'x' }), /"s":1,"f":0/);
     client.close();
   });
@@ -161,7 +161,7 @@ t.test('Discovery: nodes form a cluster over [::1]', { skip: without }, async (t
   const second = await startNode('node-2', settings([first.addresses.peers]));
   t.teardown(() => second.close());
   const client = await Client.open(second.addresses.clients[0]);
-  await client.ask({ op: 'subscribe', channel: 'news' });
+  await client.request({ op: 'subscribe', channel: 'news' });
   t.match(await post(first, '/v1/mesh/publish', { c: 'news', d: 'x' }), /"s":1,"f":0/);
   client.close();
 });

@@ -26,7 +26,7 @@ t.test('Durable history: every kind of publisher gets a retryable error while ch
 
   const socket = await Client.open(api, '/ws/v1');
   for (const a of [true, false]) {
-    const reply = await socket.ask({ m: 'mesh.publish', p: { c: CHANNEL, d: 'x' }, i: 1, a });
+    const reply = await socket.request({ m: 'mesh.publish', p: { c: CHANNEL, d: 'x' }, i: 1, a });
     t.match(reply, { E: { c: 104, m: NOT_READY } }, `WebSocket API with "a":${a}`);
   }
   socket.close();
@@ -41,7 +41,7 @@ t.test('Durable history: every kind of publisher gets a retryable error while ch
   client.close();
 
   const lua = await Client.open(clients[1]);
-  t.match(await lua.ask('publish'), [NOT_READY, NOT_READY], 'Lua, with and without waiting');
+  t.match(await lua.request('publish'), [NOT_READY, NOT_READY], 'Lua, with and without waiting');
   lua.close();
 
   const publisher = new Redis(`redis://${redis}`);

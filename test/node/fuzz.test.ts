@@ -56,7 +56,7 @@ t.test(
     const { clients, api, grpc, redis, peers } = node.addresses;
     const ports = [...clients, api, grpc, redis, peers].map(portOf);
     const client = await Client.open(clients[0]);
-    await client.ask({ op: 'subscribe', channel: 'steady' });
+    await client.request({ op: 'subscribe', channel: 'steady' });
 
     const message = fc.oneof(
       fc.json({ maxDepth: 3 }),
@@ -108,7 +108,7 @@ t.test(
       { numRuns: 60 },
     );
 
-    const kept = async () => {
+    const storedCount = async () => {
       const metrics = await (await fetch(`http://${api}/metrics`)).text();
       const sum = (name: string) =>
         [...metrics.matchAll(new RegExp(`^${name}(?:\\{.*\\})? (\\d+)$`, 'gm'))].reduce(
@@ -122,7 +122,7 @@ t.test(
         sum('lumesh_publishes_waiting'),
       ];
     };
-    await until(async () => (await kept()).join() === '1,0,1,0', 'the node releases the closed connections');
+    await until(async () => (await storedCount()).join() === '1,0,1,0', 'the node releases the closed connections');
     t.equal(node.mesh.notReadyReasons().length, 0);
     await until(() => other.mesh.counts().publishesWaiting === 0);
     client.close();

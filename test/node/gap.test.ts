@@ -74,8 +74,8 @@ async function setUp(t: Test) {
  */
 async function backends(t: Test, node: RunningNode) {
   const webSocket = await Client.open(node.addresses.api, '/ws/v1');
-  await webSocket.ask({ m: 'mesh.subscribe', p: { c: ['room'] }, i: 1 });
-  await webSocket.ask({ m: 'mesh.psubscribe', p: { p: ['ro*'] }, i: 2 });
+  await webSocket.request({ m: 'mesh.subscribe', p: { c: ['room'] }, i: 1 });
+  await webSocket.request({ m: 'mesh.psubscribe', p: { p: ['ro*'] }, i: 2 });
   const client = lumeshClient(node.addresses.grpc);
   const stream = subscribe(client, ['room']);
   stream.on('error', () => {});

@@ -84,9 +84,9 @@ t.test('Metrics: every metric is exported and increases with the activity that i
     t.equal(await client.text(), 'done');
   }
   const backend = await Client.open(one.addresses.api, '/ws/v1');
-  await backend.ask({ m: 'queue.pop', p: { t: ['jobs'], k: 1 } });
-  const kept = JSON.parse(await post(one, '/v1/mesh/publish', { c: 'kept.a', d: 'x' }));
-  await backend.ask({ m: 'mesh.subscribe', p: { c: ['kept.a'], since: { 'kept.a': `${kept.r.ep}:0` } } });
+  await backend.request({ m: 'queue.pop', p: { t: ['jobs'], k: 1 } });
+  const publishResult = JSON.parse(await post(one, '/v1/mesh/publish', { c: 'kept.a', d: 'x' }));
+  await backend.request({ m: 'mesh.subscribe', p: { c: ['kept.a'], since: { 'kept.a': `${publishResult.r.ep}:0` } } });
   for (let i = 0; i < 20; i++)
     for (const node of nodes) for (const c of CHANNELS) await post(node, '/v1/mesh/publish', { c, d: 'x' });
   for (let i = 0; i < 100; i++) clients[0].send('its callback waits');

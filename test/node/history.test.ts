@@ -12,10 +12,10 @@ t.teardown(() => Promise.all(nodes.map((node) => node.close())));
 t.test('History: a client of the default script reconnects to another node and recovers all messages', async (t) => {
   const first = await Client.open(nodes[0].addresses.clients[0]);
   const publisher = await Client.open(nodes[2].addresses.clients[0]);
-  const publishText = (data: string, key?: string) => publisher.ask({ op: 'publish', channel: 'room.1', data, key });
+  const publishText = (data: string, key?: string) => publisher.request({ op: 'publish', channel: 'room.1', data, key });
 
-  const began = await first.ask({ op: 'subscribe', channel: 'room.1', positions: true, id: 1 });
-  t.match(began, { op: 'subscribe', success: true, position: /:0$/, id: 1 });
+  const subscribeReply = await first.request({ op: 'subscribe', channel: 'room.1', positions: true, id: 1 });
+  t.match(subscribeReply, { op: 'subscribe', success: true, position: /:0$/, id: 1 });
   const { position } = await publishText('one');
   t.strictSame(JSON.parse(await first.text()), { op: 'message', channel: 'room.1', data: 'one', position });
   first.close();
@@ -37,7 +37,7 @@ t.test('History: a client of the default script reconnects to another node and r
   t.match(JSON.parse(await second.text()), { success: true, recovered: true, position: three.position });
   await publishText('four');
   t.equal(await second.text(), 'four');
-  const again = await second.ask({ op: 'subscribe', channel: 'room.1', since: position });
+  const again = await second.request({ op: 'subscribe', channel: 'room.1', since: position });
   t.match(again, { recovered: false, reason: 'subscribed' });
   second.send({ op: 'subscribe', channel: 'room.1', since: three.position, positions: true });
   t.match(
@@ -56,7 +56,7 @@ t.test('History: a client of the default script reconnects to another node and r
     ['room.old', old, 'too_old'],
   ] as const) {
     const other = await Client.open(nodes[1].addresses.clients[0]);
-    const answer = await other.ask({ op: 'subscribe', channel, since });
+    const answer = await other.request({ op: 'subscribe', channel, since });
     t.match(answer, { success: true, recovered: false, reason }, JSON.stringify(answer));
     other.close();
   }
@@ -66,19 +66,19 @@ t.test('History: switching positions on and off on a high fan-out channel delive
   const open = () => Client.open(nodes[0].addresses.clients[0]);
   const publisher = await open();
   const clients = await Promise.all(Array.from({ length: 9 }, open));
-  for (const client of clients) await client.ask({ op: 'subscribe', channel: 'wide' });
-  const publishText = (data: string) => publisher.ask({ op: 'publish', channel: 'wide', data });
+  for (const client of clients) await client.request({ op: 'subscribe', channel: 'wide' });
+  const publishText = (data: string) => publisher.request({ op: 'publish', channel: 'wide', data });
 
   const [one] = clients;
-  await one.ask({ op: 'subscribe', channel: 'wide', positions: true });
+  await one.request({ op: 'subscribe', channel: 'wide', positions: true });
   t.match(await publishText('a'), { success: 9, fail: 0 });
   t.strictSame(JSON.parse(await one.text()), { op: 'message', channel: 'wide', data: 'a' });
-  await one.ask({ op: 'subscribe', channel: 'wide' });
+  await one.request({ op: 'subscribe', channel: 'wide' });
   t.match(await publishText('b'), { success: 9, fail: 0 });
   t.equal(await one.text(), 'b');
-  await one.ask({ op: 'unsubscribe', channel: 'wide' });
+  await one.request({ op: 'unsubscribe', channel: 'wide' });
   t.match(await publishText('c'), { success: 8, fail: 0 });
-  t.strictSame(await one.ask({ op: 'ping' }), { op: 'pong' }, 'nothing arrives after unsubscribing');
+  t.strictSame(await one.request({ op: 'ping' }), { op: 'pong' }, 'nothing arrives after unsubscribing');
 });
 
 t.test('History: a negative since replays the most recent retained messages', async (t) => {
@@ -176,19 +176,19 @@ t.test('History: the gRPC API accepts idempotency keys and positions and returns
   const client = lumeshClient(nodes[1].addresses.grpc);
   t.teardown(() => client.close());
   type Unary = (request: object, done: (error: Error | null, reply: Record<string, unknown>) => void) => void;
-  const ask = (method: 'publish' | 'history', request: object): Promise<Record<string, unknown>> =>
+  const callGrpc = (method: 'publish' | 'history', request: object): Promise<Record<string, unknown>> =>
     new Promise((resolve, reject) =>
       (client as unknown as Record<string, Unary>)[method](request, (error, reply) =>
         error === null ? resolve(reply) : reject(error),
       ),
     );
-  const one = await ask('publish', { channel: 'room.g', data: Buffer.from('g1'), key: 'k' });
+  const one = await callGrpc('publish', { channel: 'room.g', data: Buffer.from('g1'), key: 'k' });
   t.match(one, { success: '0', position: /:1$/ });
-  t.match(await ask('publish', { channel: 'room.g', data: Buffer.from('g1'), key: 'k' }), { position: one.position });
-  const { position } = await ask('publish', { channel: 'room.g', data: Buffer.from('g2') });
-  const kept = await ask('history', { channel: 'room.g', limit: 1 });
-  t.match(kept, { position, recovered: true, messages: [{ data: Buffer.from('g2'), position }] });
-  await t.rejects(ask('history', { channel: 'plain' }), /INVALID_ARGUMENT: the channel has no history/);
+  t.match(await callGrpc('publish', { channel: 'room.g', data: Buffer.from('g1'), key: 'k' }), { position: one.position });
+  const { position } = await callGrpc('publish', { channel: 'room.g', data: Buffer.from('g2') });
+  const historyReply = await callGrpc('history', { channel: 'room.g', limit: 1 });
+  t.match(historyReply, { position, recovered: true, messages: [{ data: Buffer.from('g2'), position }] });
+  await t.rejects(callGrpc('history', { channel: 'plain' }), /INVALID_ARGUMENT: the channel has no history/);
 
   const call = subscribeByGrpc(client, ['room.g', 'plain'], undefined, [], {
     'room.g': String(one.position),

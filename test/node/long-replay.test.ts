@@ -62,7 +62,7 @@ for (const [i, node] of nodes.entries()) {
     const client = await Client.open(node.addresses.clients[0]);
     t.teardown(() => client.close());
     const texts: unknown[] = [];
-    let frame = await client.ask({ op: 'subscribe', channel: 'h', positions: true, since });
+    let frame = await client.request({ op: 'subscribe', channel: 'h', positions: true, since });
     for (; frame.op === 'message'; frame = JSON.parse(await client.text())) texts.push(frame.data);
     t.strictSame(summary(frame.recovered, texts), COMPLETE);
   });

@@ -24,7 +24,7 @@ t.teardown(() => Promise.all(nodes.map((node) => node.close())));
 const open = (node: number): Promise<Client> => Client.open(nodes[node].addresses.clients[0]);
 
 async function expectOk(client: Client, op: string, ...names: string[]): Promise<void> {
-  t.match(await client.ask({ op, names }), { op, err: null });
+  t.match(await client.request({ op, names }), { op, err: null });
 }
 
 const publish = (node: number, channel: string, text: string): Promise<string> =>
@@ -79,7 +79,7 @@ for (const count of [1, 10]) {
     async (t) => {
       const clients = await Promise.all(Array.from({ length: count }, () => open(0)));
       for (const client of clients) {
-        t.match(await client.ask({ op: 'subscribe', names: ['as.1', { positions: true }] }), { err: null });
+        t.match(await client.request({ op: 'subscribe', names: ['as.1', { positions: true }] }), { err: null });
         await expectOk(client, 'psubscribe', 'as.*');
       }
       t.equal(await publish(0, 'as.1', 'it'), counts(2 * count));
@@ -114,10 +114,10 @@ t.test(
   async (t) => {
     const client = await open(0);
     await expectOk(client, 'psubscribe', 'a*', 'b*', 'c*');
-    t.match(await client.ask({ op: 'psubscribe', names: ['d*'] }), { err: /cluster\.maxPatterns/ });
+    t.match(await client.request({ op: 'psubscribe', names: ['d*'] }), { err: /cluster\.maxPatterns/ });
     await expectOk(client, 'subscribe', 'a');
-    t.match(await client.ask({ op: 'subscribe', names: ['b'] }), { err: /maxSubscriptions/ });
-    t.match(await client.ask({ op: 'psubscribe', names: ['a b*'] }), { err: /a pattern must not contain white space/ });
+    t.match(await client.request({ op: 'subscribe', names: ['b'] }), { err: /maxSubscriptions/ });
+    t.match(await client.request({ op: 'psubscribe', names: ['a b*'] }), { err: /a pattern must not contain white space/ });
     const metrics = await (await fetch(`http://${nodes[0].addresses.api}/metrics`)).text();
     t.match(metrics, /^lumesh_patterns 3$/m);
     t.match(metrics, /^lumesh_drops_total\{reason="too_many_patterns"\} 1$/m);
@@ -129,15 +129,15 @@ t.test(
 t.test('Patterns: a backend subscribed on one node receives publishes from another', async (t) => {
   const backEnd = await Client.open(nodes[1].addresses.api, '/ws/v1');
   const done = { E: null, r: { s: true } };
-  t.strictSame(await backEnd.ask({ m: 'mesh.psubscribe', p: { p: ['order.*'] } }), done);
+  t.strictSame(await backEnd.request({ m: 'mesh.psubscribe', p: { p: ['order.*'] } }), done);
   t.equal(await publish(0, 'order.7', 'paid'), counts(1));
   const event = { e: 'mesh.psubscribe', p: { p: 'order.*', c: 'order.7', t: 'text', d: 'paid' } };
   t.strictSame(JSON.parse(await backEnd.text()), event);
-  t.match(await backEnd.ask({ m: 'mesh.psubscribe', p: { p: ['a*', 'b*', 'c*'] } }), {
+  t.match(await backEnd.request({ m: 'mesh.psubscribe', p: { p: ['a*', 'b*', 'c*'] } }), {
     E: { c: 104, m: /cluster\.maxPatterns/ },
   });
   t.equal(nodes[1].mesh.counts().patterns, 1, 'a failed call adds no patterns');
-  t.strictSame(await backEnd.ask({ m: 'mesh.punsubscribe' }), done);
+  t.strictSame(await backEnd.request({ m: 'mesh.punsubscribe' }), done);
   t.equal(await publish(0, 'order.7', 'too late'), counts(0));
   backEnd.close();
 });
@@ -166,7 +166,7 @@ t.test('Patterns: cancelling a gRPC stream removes its subscriptions', async (t)
 
 t.test('Patterns: conn.call subscribes and unsubscribes a connection on another node', async (t) => {
   const client = await open(1);
-  const { clientId: c } = await client.ask({ op: 'client_id', names: [] });
+  const { clientId: c } = await client.request({ op: 'client_id', names: [] });
   const call = (f: string, ...a: string[]) => post(nodes[0], '/v1/conn/call', { c, f, a });
   t.equal(await call('psubscribe', 'order.*', '*.7'), '{"E":null,"r":{"s":true}}');
   t.equal(await publish(2, 'order.7', 'paid'), counts(2));

@@ -18,7 +18,7 @@ t.test('Presence: retains no state for a channel that is empty or was only queri
     );
   const client = await Client.open(node.addresses.clients[0]);
   for (const channel of ['a', 'b', 'c']) {
-    await client.ask({ op: 'subscribe', channel });
+    await client.request({ op: 'subscribe', channel });
     await until(async () => (await there(channel)) === 1);
   }
   t.equal(mesh.presenceCounts()?.recorded, 3);
@@ -40,20 +40,20 @@ t.test('Webhook: leaks no abort listeners and logs a request timeout', async (t)
   const url = `http://127.0.0.1:${(outside.address() as AddressInfo).port}/`;
   const problems: unknown[] = [];
   const log = { debug() {}, info() {}, warn: (_: string, more?: object) => void problems.push(more), error() {} };
-  const telling = (timeoutSeconds: number) => {
+  const createWebhook = (timeoutSeconds: number) => {
     const { webhooks } = schema.parse({ presence: { webhooks: [{ url, timeoutSeconds, giveUpSeconds: 0 }] } }).presence;
     const webhook = new Webhook(webhooks[0], 'n1', log, { count() {}, observe() {} });
     t.teardown(() => webhook.stop());
-    return { webhook, tell: () => new Promise<void>((done) => webhook.send([{}], done)) };
+    return { webhook, send: () => new Promise<void>((done) => webhook.send([{}], done)) };
   };
-  const { webhook, tell } = telling(300);
-  for (let i = 0; i < 20; i++) await tell();
+  const { webhook, send } = createWebhook(300);
+  for (let i = 0; i < 20; i++) await send();
   // Node.js stores a signal's listeners and dependent signals under symbols.
   const { signal } = (webhook as unknown as { stopped: AbortController }).stopped;
-  const kept = signal as unknown as Record<symbol, { size?: number } | undefined>;
-  const full = Object.getOwnPropertySymbols(signal).filter((name) => (kept[name]?.size ?? 0) > 0);
+  const signalFields = signal as unknown as Record<symbol, { size?: number } | undefined>;
+  const full = Object.getOwnPropertySymbols(signal).filter((name) => (signalFields[name]?.size ?? 0) > 0);
   t.strictSame([problems, full], [[], []]);
   answers = false;
-  await telling(0.1).tell();
+  await createWebhook(0.1).send();
   t.strictSame(problems, [{ event: 'webhook_failed', url: url.slice(0, -1), problem: 'timed out after 0.1 s' }]);
 });

@@ -6,18 +6,18 @@ type RequestHandler = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) 
 
 /** A fake mesh of three nodes whose last node times out. `finish` delivers the responses in reverse order. */
 function mesh() {
-  const asked: string[] = [];
+  const requested: string[] = [];
   const late: (() => void)[] = [];
   let handler: RequestHandler = () => {};
   return {
     nodeId: 'n1',
     members: () => [{ nodeId: 'n2' }, { nodeId: 'n3' }],
-    asked,
+    requested,
     handle: (_op: string, fn: RequestHandler) => {
       handler = fn;
     },
     request: (nodeId: string, _op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void) => {
-      asked.push(nodeId);
+      requested.push(nodeId);
       late.push(() => {
         if (nodeId === 'n3') done({ ok: false, reason: 'timeout', text: '' });
         else handler(body, (ok, answer) => done(ok ? { ok, body: answer } : { ok, reason: 'refused', text: '' }));

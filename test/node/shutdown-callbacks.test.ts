@@ -7,8 +7,8 @@ import { Client, quietLog, startMesh, startNode } from './cluster.js';
 
 /** Starts a backend whose responses the test controls. */
 async function backEnd(t: Test) {
-  const asked = new Arrivals<ServerResponse>();
-  const server = createServer((_, response) => asked.push(response));
+  const pendingResponses = new Arrivals<ServerResponse>();
+  const server = createServer((_, response) => pendingResponses.push(response));
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => server.close());
   const { port } = server.address() as { port: number };
@@ -19,7 +19,7 @@ async function backEnd(t: Test) {
        mix.mesh.publish("room", id .. " has left")
      end`,
   });
-  return { asked, servers: [{ port: 0, bind: '127.0.0.1', entry: join(folder, 'entry.lua') }] };
+  return { pendingResponses, servers: [{ port: 0, bind: '127.0.0.1', entry: join(folder, 'entry.lua') }] };
 }
 
 t.test('Shutdown: waits for an on_close that calls a backend, and delivers its publish', async (t) => {

@@ -26,7 +26,7 @@ async function refusal(settings: Parameters<typeof startNode>[1]): Promise<strin
 const hex = (port: number): string => port.toString(16).toUpperCase().padStart(4, '0');
 
 t.test('Startup: names a port that is in use and leaves no timers running', async (t) => {
-  const begun = t.capture(globalThis, 'setInterval', setInterval);
+  const intervals = t.capture(globalThis, 'setInterval', setInterval);
   const ended = t.capture(globalThis, 'clearInterval', clearInterval);
   const taken = createServer();
   await new Promise<void>((resolve) => taken.listen(0, '127.0.0.1', resolve));
@@ -37,7 +37,7 @@ t.test('Startup: names a port that is in use and leaves no timers running', asyn
   t.match(await refusal({ api: { port, grpcPort: 0, redisPort: 0 } }), new RegExp(String(port)));
   t.match(await refusal({ api: { port: 0, grpcPort: port, redisPort: 0 } }), new RegExp(String(port)));
   t.match(await refusal({ servers: [{ port, bind: '127.0.0.1', entry }] }), new RegExp(String(port)));
-  t.equal(begun().length, ended().filter(({ args: [timer] }) => timer !== undefined).length);
+  t.equal(intervals().length, ended().filter(({ args: [timer] }) => timer !== undefined).length);
 });
 
 t.test(
@@ -141,8 +141,8 @@ t.test('Startup: the maximum value of every duration setting causes no timer ove
     lua: { ...longest('lua.'), farewellSeconds: 0 },
   } as never);
   const client = await Client.open(node.addresses.clients[0]);
-  t.match(await client.ask({ op: 'subscribe', channel: 'c' }), { success: true });
-  t.match(await client.ask({ op: 'publish', channel: 'other', data: 'x' }), { success: 0 });
+  t.match(await client.request({ op: 'subscribe', channel: 'c' }), { success: true });
+  t.match(await client.request({ op: 'publish', channel: 'other', data: 'x' }), { success: 0 });
   client.close();
   await node.close();
   t.strictSame(warnings, []);

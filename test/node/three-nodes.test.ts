@@ -6,7 +6,7 @@ t.teardown(() => Promise.all(nodes.map((node) => node.close())));
 
 async function subscribed(node: number, channel: string): Promise<Client> {
   const client = await Client.open(nodes[node].addresses.clients[0]);
-  t.strictSame(await client.ask({ op: 'subscribe', channel }), { op: 'subscribe', channel, success: true });
+  t.strictSame(await client.request({ op: 'subscribe', channel }), { op: 'subscribe', channel, success: true });
   return client;
 }
 
@@ -26,7 +26,7 @@ t.test('Cluster: an HTTP publish reaches and counts subscribers on three nodes',
 t.test('Cluster: a publish from Lua reaches all nodes and returns the counts', async (t) => {
   const subscribers = await Promise.all([0, 1, 2].map((node) => subscribed(node, 'from-lua')));
   const publisher = await Client.open(nodes[1].addresses.clients[0]);
-  t.strictSame(await publisher.ask({ op: 'publish', channel: 'from-lua', data: 'ünïcödé' }), {
+  t.strictSame(await publisher.request({ op: 'publish', channel: 'from-lua', data: 'ünïcödé' }), {
     op: 'publish',
     success: 3,
     fail: 0,
@@ -75,8 +75,8 @@ t.test(
     let missed = 0;
     for (let i = 0; i < rounds; i++) {
       const channel = `promise:${i}`;
-      const { success } = await subscriber.ask({ op: 'subscribe', channel });
-      const counts = await publisher.ask({ op: 'publish', channel, data: channel });
+      const { success } = await subscriber.request({ op: 'subscribe', channel });
+      const counts = await publisher.request({ op: 'publish', channel, data: channel });
       if (!success || counts.success !== 1 || counts.fail !== 0) missed += 1;
       else if ((await subscriber.text()) !== channel) missed += 1;
     }
@@ -88,7 +88,7 @@ t.test(
 
 t.test('Cluster: nothing is delivered after an unsubscribe', async (t) => {
   const client = await subscribed(1, 'left');
-  t.strictSame(await client.ask({ op: 'unsubscribe', channel: 'left' }), {
+  t.strictSame(await client.request({ op: 'unsubscribe', channel: 'left' }), {
     op: 'unsubscribe',
     channel: 'left',
     success: true,

@@ -57,7 +57,7 @@ function seen(): ReadableSpan[] {
 
 t.test('Tracing: a publish is a child span of the caller, with one span per destination node', async (t) => {
   const client = await Client.open(second.addresses.clients[0]);
-  await client.ask({ op: 'subscribe', channel: 'news' });
+  await client.request({ op: 'subscribe', channel: 'news' });
   const webSocket = await Client.open(first.addresses.api, '/ws/v1');
   const scripted = await Client.open(first.addresses.clients[1]);
   const rpc = lumeshClient(first.addresses.grpc);

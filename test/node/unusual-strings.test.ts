@@ -98,10 +98,10 @@ t.test('Unusual strings: a publish through any protocol arrives unchanged or is 
   const publishers: Record<string, (c: string, d: string, k?: string) => Promise<string | null>> = {
     http: async (c, d, k) => JSON.parse(await post(one, '/v1/mesh/publish', { c, d, k })).E?.m ?? null,
     websocket: async (c, d, k) => {
-      const { E } = await api.ask({ m: 'mesh.publish', p: { c, d, k }, i: 1 });
+      const { E } = await api.request({ m: 'mesh.publish', p: { c, d, k }, i: 1 });
       return (E as { m: string } | null)?.m ?? null;
     },
-    lua: async (c, d, k) => (await lua.ask(['publish', c, d, k]))[2] as string | null,
+    lua: async (c, d, k) => (await lua.request(['publish', c, d, k]))[2] as string | null,
     grpc: (channel, d, key) =>
       new Promise((resolve) =>
         publish.publish({ channel, data: Buffer.from(d), key }, (error) => resolve(error?.message ?? null)),
@@ -113,7 +113,7 @@ t.test('Unusual strings: a publish through any protocol arrives unchanged or is 
   };
   const inboxes = { api: new Arrivals<[string, string]>(), grpc: new Arrivals<[string, string]>() };
   const listener = await Client.open(two.addresses.api, '/ws/v1');
-  await listener.ask({ m: 'mesh.psubscribe', p: { p: ['*'] } });
+  await listener.request({ m: 'mesh.psubscribe', p: { p: ['*'] } });
   listener.socket.on('message', (event) => {
     const { c, d } = JSON.parse(String(event)).p;
     inboxes.api.push([c, d]);
@@ -167,7 +167,7 @@ t.test(
   async (t) => {
     const api = await Client.open(two.addresses.api, '/ws/v1');
     t.teardown(() => api.close());
-    const ask = async (m: string, p: object) => (await api.ask({ m, p })) as { E: unknown; r: Record<string, never[]> };
+    const callApi = async (m: string, p: object) => (await api.request({ m, p })) as { E: unknown; r: Record<string, never[]> };
     const value = fc.oneof(
       odd,
       fc.dictionary(odd, fc.oneof(odd, fc.constantFrom(0.1, 1e21, true)), { noNullPrototype: true }),
@@ -181,29 +181,29 @@ t.test(
         const c = `room:${rooms++}`;
         const user = rawUser.toWellFormed();
         const client = await Client.open(one.addresses.clients[0]);
-        const [id, as] = (await client.ask(['be', c, user, info])) as unknown as string[];
+        const [id, as] = (await client.request(['be', c, user, info])) as unknown as string[];
         if (/at most/.test(id)) return client.close();
         deepStrictEqual(as, user);
-        let there: Awaited<ReturnType<typeof ask>>;
-        do there = await ask('presence', { c });
-        while (there.r.members.length === 0);
-        deepStrictEqual(there.r.members, [{ client: id, user, info: whole(info) }]);
-        const found = await ask('connections', { user, channel: c });
+        let readPresence: Awaited<ReturnType<typeof callApi>>;
+        do readPresence = await callApi('presence', { c });
+        while (readPresence.r.members.length === 0);
+        deepStrictEqual(readPresence.r.members, [{ client: id, user, info: whole(info) }]);
+        const found = await callApi('connections', { user, channel: c });
         deepStrictEqual(
           found.r.connections.map((one: { id: string; user: string }) => [one.id, one.user]),
           [[id, user]],
         );
         const isWhole = !/\\ud[89a-f]/.test(JSON.stringify([text, data]));
-        const { E } = await ask('conn.call', { c: id, f: 'set_context_value', a: [text, data] });
+        const { E } = await callApi('conn.call', { c: id, f: 'set_context_value', a: [text, data] });
         deepStrictEqual(E === null, isWhole);
-        if (isWhole) deepStrictEqual(await client.ask(['context']), [{ [text]: data }]);
-        const [length] = (await client.ask(['push', text, data])) as unknown as unknown[];
+        if (isWhole) deepStrictEqual(await client.request(['context']), [{ [text]: data }]);
+        const [length] = (await client.request(['push', text, data])) as unknown as unknown[];
         const consumer = await Client.open(one.addresses.api, '/ws/v1');
-        const { E: refused } = await consumer.ask({ m: 'queue.pop', p: { t: [text.toWellFormed()] } });
+        const { E: refused } = await consumer.request({ m: 'queue.pop', p: { t: [text.toWellFormed()] } });
         deepStrictEqual(refused === null, length === 1);
         if (length === 1) deepStrictEqual(JSON.parse(await consumer.text()).p.d, whole(data));
         consumer.close();
-        const closed = await ask('connections.close', { c: id, code: 4000, reason: text });
+        const closed = await callApi('connections.close', { c: id, code: 4000, reason: text });
         deepStrictEqual(closed.E === null, text.isWellFormed() && Buffer.byteLength(text) <= 123);
         if (closed.E === null) deepStrictEqual(await client.closed, { code: 4000, reason: text });
         else client.close();
@@ -218,17 +218,17 @@ t.test('Unusual strings: deeply nested values arrive intact or are rejected', as
   const api = await Client.open(two.addresses.api, '/ws/v1');
   t.teardown(() => [client, api].forEach((one) => one.close()));
   const nested = (depth: number): unknown => JSON.parse(`${'['.repeat(depth)}7${']'.repeat(depth)}`);
-  const [id] = (await client.ask(['be', 'deep', 'ann', nested(100)])) as unknown as string[];
-  let there: unknown;
+  const [id] = (await client.request(['be', 'deep', 'ann', nested(100)])) as unknown as string[];
+  let readPresence: unknown;
   await until(async () => {
-    there = (await client.ask(['presence', 'deep']))[0];
-    return (there as unknown[]).length === 1;
+    readPresence = (await client.request(['presence', 'deep']))[0];
+    return (readPresence as unknown[]).length === 1;
   });
-  t.strictSame(there, [{ client: id, user: 'ann', info: nested(100) }]);
+  t.strictSame(readPresence, [{ client: id, user: 'ann', info: nested(100) }]);
   for (const depth of [31, 32, 33, 64]) {
     const p = { c: id, f: 'set_context_value', a: [`${depth}`, nested(depth)] };
-    const { E } = await api.ask({ m: 'conn.call', p });
-    const [context] = (await client.ask(['context'])) as unknown as Record<string, unknown>[];
+    const { E } = await api.request({ m: 'conn.call', p });
+    const [context] = (await client.request(['context'])) as unknown as Record<string, unknown>[];
     t.strictSame(context[depth], E === null ? nested(depth) : undefined, `${depth} levels`);
   }
 });
@@ -239,8 +239,8 @@ t.test('Unusual strings: integers above 2^53 retain their precision', async (t) 
   client.send({ id: 1, connect: {} });
   t.match(await client.text(), '"data":{"id":9007199254740993}');
   const member = /"user":"9007199254740993","info":\{"conn_info":\{"id":9007199254740993\}\}/;
-  const there = async () => (await fetch(`http://${two.addresses.api}/v1/channels/long/presence`)).text();
-  while (!member.test(await there()));
+  const readPresence = async () => (await fetch(`http://${two.addresses.api}/v1/channels/long/presence`)).text();
+  while (!member.test(await readPresence()));
   await until(() => member.test(hookBodies));
   const lua = await Client.open(two.addresses.clients[0]);
   t.teardown(() => lua.close());

@@ -8,13 +8,13 @@ for (const dialect of ['connmix', 'lua54'] as const) {
     t.teardown(() => Promise.all(nodes.map((node) => node.close())));
     const [member, reader] = await Promise.all(nodes.map((node) => Client.open(node.addresses.clients[0])));
     const channel = 'room.1';
-    const history = (fields = {}) => reader.ask({ op: 'history', channel, ...fields });
+    const history = (fields = {}) => reader.request({ op: 'history', channel, ...fields });
     t.strictSame((await history()).messages, []);
-    t.strictSame((await reader.ask({ op: 'presence', channel })).members, []);
+    t.strictSame((await reader.request({ op: 'presence', channel })).members, []);
 
-    const { position: first } = await member.ask({ op: 'publish', channel, data: 'one' });
+    const { position: first } = await member.request({ op: 'publish', channel, data: 'one' });
     await new Promise((resolve) => nodes[0].mesh.publish(channel, Buffer.of(255), true, resolve));
-    const { position } = await member.ask({ op: 'subscribe', channel });
+    const { position } = await member.request({ op: 'subscribe', channel });
     const messages = [
       { data: 'one', position: first },
       { data: '/w==', type: 'binary', position },
@@ -24,7 +24,7 @@ for (const dialect of ['connmix', 'lua54'] as const) {
     t.strictSame((await history({ since: first })).messages, [messages[1]]);
     t.strictSame((await history({ reverse: true })).messages, messages.toReversed());
 
-    const presence = await member.ask({ op: 'presence', channel });
+    const presence = await member.request({ op: 'presence', channel });
     t.match(presence, {
       op: 'presence',
       channel,
@@ -33,8 +33,8 @@ for (const dialect of ['connmix', 'lua54'] as const) {
       complete: true,
       members: [{ client: /^\d+$/ }],
     });
-    t.hasStrict(await reader.ask({ op: 'presence', channel, limit: 0 }), { clients: 1, complete: false });
+    t.hasStrict(await reader.request({ op: 'presence', channel, limit: 0 }), { clients: 1, complete: false });
     for (const op of ['history', 'presence'])
-      t.match(await reader.ask({ op, channel: 'news' }), { error: `${op}: the channel has no ${op}` });
+      t.match(await reader.request({ op, channel: 'news' }), { error: `${op}: the channel has no ${op}` });
   });
 }

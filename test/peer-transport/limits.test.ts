@@ -192,11 +192,11 @@ t.test('HandshakeLimiter: leaks no timers for connections that are reset before 
 
 t.test('HandshakeLimiter: a flood from one address does not evict other addresses', async (t) => {
   const b = await node(t, 'node-b', { maxOpening: 10, openMs: 60_000 });
-  const patient = await openIdleConnections(t, b.links.address(), '127.0.0.2', 2);
+  const idleConnections = await openIdleConnections(t, b.links.address(), '127.0.0.2', 2);
   const many = await openIdleConnections(t, b.links.address(), '127.0.0.3', 30);
   const others = await openIdleConnections(t, b.links.address(), '127.0.0.4', 2);
   await until('the flood is limited to the remaining slots', () => many.gone === 24);
-  t.strictSame([patient.gone, others.gone], [0, 0]);
+  t.strictSame([idleConnections.gone, others.gone], [0, 0]);
 });
 
 t.test('HandshakeLimiter: groups IPv6 addresses by their /64 prefix', async (t) => {
@@ -242,8 +242,8 @@ t.test('Dial: leaves no connection open when it is canceled at any stage', async
     for (let turn = 0; turn < turns; turn++) await new Promise((resolve) => setImmediate(resolve));
     a.links.close(link, 'canceled');
   }
-  const kept = a.links.dial(proxy.address);
-  await until('the last link is open', () => a.events.opens.includes(kept));
+  const openLink = a.links.dial(proxy.address);
+  await until('the last link is open', () => a.events.opens.includes(openLink));
   await untilYes(() => proxy.size === 2, 'all others are gone');
   t.ok(proxy.seen() > 2, 'some canceled dials had connected');
 });

@@ -28,11 +28,11 @@ t.test('Resolver: returns all addresses of a name in order, without duplicates',
 t.test('Resolver: returns an IP address synchronously, without a lookup', async (t) => {
   const service = createResolver(async () => t.fail('unexpected lookup') as never, all);
   for (const seed of ['127.0.0.1:1', '[::1]:2']) {
-    let told: Resolution | null = null;
+    let result: Resolution | null = null;
     service.resolve(seed, (resolution) => {
-      told = resolution;
+      result = resolution;
     });
-    t.strictSame(told, { ok: true, addresses: [seed] });
+    t.strictSame(result, { ok: true, addresses: [seed] });
   }
 });
 
@@ -62,18 +62,18 @@ t.test('hasFamilyOf: counts addresses on any interface, including routed address
 });
 
 t.test('Resolver: runs at most two lookups at once and queues the rest', async (t) => {
-  const asked: string[] = [];
+  const queriedNames: string[] = [];
   const answers: (() => void)[] = [];
   const slow = (name: string) => {
-    asked.push(name);
+    queriedNames.push(name);
     return new Promise<string[]>((resolve) => answers.push(() => resolve(['10.0.0.9'])));
   };
   const service = createResolver(slow, all);
   const third = ['one:1', 'two:1', 'three:1'].map((seed) => resolved(service, seed))[2];
-  t.strictSame(asked, ['one', 'two']);
+  t.strictSame(queriedNames, ['one', 'two']);
   answers[0]();
   await new Promise(setImmediate);
-  t.strictSame(asked, ['one', 'two', 'three']);
+  t.strictSame(queriedNames, ['one', 'two', 'three']);
   answers[2]();
   t.strictSame(await third, { ok: true, addresses: ['10.0.0.9:1'] });
 });

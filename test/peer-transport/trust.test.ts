@@ -107,10 +107,10 @@ t.test('Handshake: the dialer rejects a listener that accepts it but does not kn
   t.teardown(() => server.forceShutdown());
   const a = await startLinks('node-a');
   t.teardown(() => a.links.closeAll());
-  const heard = recordEvents(a);
+  const recorded = recordEvents(a);
   a.links.dial(`127.0.0.1:${port}`);
-  await until('the dial has ended', () => heard.ends.length === 1);
-  t.match(heard.ends, [{ end: 'denied', text: 'the peer does not know the cluster secret' }]);
+  await until('the dial has ended', () => recorded.ends.length === 1);
+  t.match(recorded.ends, [{ end: 'denied', text: 'the peer does not know the cluster secret' }]);
   t.match(warnings(a), [{ fields: { peer: '' } }]);
 });
 

@@ -39,7 +39,7 @@ function closed(socket: Socket): Promise<void> {
   return new Promise((resolve) => socket.once('close', () => resolve()));
 }
 
-async function ask(socket: Socket, text: string): Promise<string> {
+async function roundTrip(socket: Socket, text: string): Promise<string> {
   socket.write(text);
   const [answer] = (await once(socket, 'data')) as [Buffer];
   return answer.toString();
@@ -48,48 +48,48 @@ async function ask(socket: Socket, text: string): Promise<string> {
 t.test('Fault proxy: forwards bytes in both directions', async (t) => {
   const { proxy, dial } = await setUp(t);
   const socket = await dial();
-  t.equal(await ask(socket, 'one'), 'one');
+  t.equal(await roundTrip(socket, 'one'), 'one');
   t.equal(proxy.size, 1);
 });
 
 t.test('Fault proxy: cut resets open and new connections until it is healed', async (t) => {
   const { proxy, dial } = await setUp(t);
   const socket = await dial();
-  await ask(socket, 'one');
+  await roundTrip(socket, 'one');
   const ended = closed(socket);
   proxy.cut();
   await ended;
   await dial().then(closed, (error: Error) => t.match(error, { code: 'ECONNRESET' }));
   t.equal(proxy.size, 0);
   proxy.heal();
-  t.equal(await ask(await dial(), 'two'), 'two');
+  t.equal(await roundTrip(await dial(), 'two'), 'two');
 });
 
 t.test('Fault proxy: reset closes open connections and accepts new ones', async (t) => {
   const { proxy, dial } = await setUp(t);
   const socket = await dial();
-  await ask(socket, 'one');
+  await roundTrip(socket, 'one');
   const ended = closed(socket);
   proxy.reset();
   await ended;
-  t.equal(await ask(await dial(), 'two'), 'two');
+  t.equal(await roundTrip(await dial(), 'two'), 'two');
 });
 
 t.test('Fault proxy: close frees the port until the proxy is reopened', async (t) => {
   const { proxy, dial } = await setUp(t);
   const socket = await dial();
-  await ask(socket, 'one');
+  await roundTrip(socket, 'one');
   const ended = closed(socket);
   await Promise.all([proxy.close(), ended]);
   await t.rejects(dial(), { code: 'ECONNREFUSED' });
   await proxy.open();
-  t.equal(await ask(await dial(), 'two'), 'two');
+  t.equal(await roundTrip(await dial(), 'two'), 'two');
 });
 
 t.test('Fault proxy: an outbound block passes inbound bytes and releases held bytes when healed', async (t) => {
   const { proxy, dial, received } = await setUp(t);
   const socket = await dial();
-  await ask(socket, 'one');
+  await roundTrip(socket, 'one');
   proxy.block('out');
   let answered = false;
   socket.on('data', () => {
@@ -109,7 +109,7 @@ t.test('Fault proxy: an outbound block passes inbound bytes and releases held by
 t.test('Fault proxy: an inbound block holds the bytes of open and new connections', async (t) => {
   const { proxy, dial, received } = await setUp(t);
   const socket = await dial();
-  await ask(socket, 'one');
+  await roundTrip(socket, 'one');
   proxy.block('in');
   socket.write('two');
   const other = await dial();

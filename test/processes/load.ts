@@ -94,18 +94,18 @@ export function reaches(node: NodeProcess, count: number): Promise<void> {
 
 /** Returns the milliseconds until the node reports the given presence count for the workload's channel. */
 export async function timeToCount(node: NodeProcess, clients: number): Promise<number> {
-  const began = performance.now();
+  const startedAt = performance.now();
   const counts = async () => {
     const answer = await fetch(`http://${node.addresses.api}/v1/channels/${CHANNEL}/presence?limit=0`);
     return ((await answer.json()) as { r?: { clients: number } }).r?.clients === clients;
   };
   await until(counts, `${node.id} counts ${clients} clients`);
-  return Math.round(performance.now() - began);
+  return Math.round(performance.now() - startedAt);
 }
 
 /** Returns the milliseconds until the given nodes, by default all, agree on the membership. */
 export async function timeToAgree(cluster: Cluster, nodes?: readonly NodeProcess[]): Promise<number> {
-  const began = performance.now();
+  const startedAt = performance.now();
   await cluster.agrees(nodes);
-  return Math.round(performance.now() - began);
+  return Math.round(performance.now() - startedAt);
 }

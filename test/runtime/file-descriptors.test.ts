@@ -58,7 +58,7 @@ t.test(
       for (const socket of crowd) socket.destroy();
     });
     const OUT = 'out of file descriptors; client listeners are paused until descriptors are available';
-    const told = () => running.lines().filter(({ msg }) => msg === OUT).length;
+    const warningCount = () => running.lines().filter(({ msg }) => msg === OUT).length;
     await until(() => {
       for (let i = 0; i < 20; i++) {
         const socket = connect(port, '127.0.0.1');
@@ -66,18 +66,18 @@ t.test(
         socket.on('error', () => crowd.delete(socket));
         socket.on('close', () => crowd.delete(socket));
       }
-      return told() > 0;
+      return warningCount() > 0;
     });
     t.equal(await status(api, '/healthz'), 200);
     t.equal(await status(api, '/readyz'), 200);
-    t.strictSame(await client.ask({ op: 'ping' }), { op: 'pong' });
-    t.equal(told(), 1);
+    t.strictSame(await client.request({ op: 'ping' }), { op: 'pong' });
+    t.equal(warningCount(), 1);
     t.match(await (await fetch(`http://${api}/metrics`)).text(), /^lumesh_drops_total\{reason="no_descriptors"\} 1$/m);
 
     for (const socket of crowd) socket.destroy();
     await running.line(({ msg }) => msg.startsWith('file descriptors are available again'));
     const late = await Client.open(address);
-    t.strictSame(await late.ask({ op: 'ping' }), { op: 'pong' });
+    t.strictSame(await late.request({ op: 'ping' }), { op: 'pong' });
     running.signal('SIGTERM');
     t.equal(await running.ended, 0);
   },

@@ -66,9 +66,9 @@ t.test('Slow cluster: a publish outlasts a leadership transfer that exceeds the 
   stage.publishTexts(0, channel, 'before');
   slowAll(stage, 400);
   leave(stage, 4);
-  const began = stage.now;
+  const startedAt = stage.now;
   const result = stage.call<PublishResult>(0, (mesh, done) => mesh.publish(channel, bytes('during'), false, done));
-  t.ok(stage.now - began > 2000);
+  t.ok(stage.now - startedAt > 2000);
   t.strictSame([result.problem, result.position?.offset], [undefined, 2]);
 });
 

@@ -38,10 +38,10 @@ t.test('Paused node: responses that arrived in time are not reported as timeouts
   const { mesh } = stage.node(1);
   stage.join(1, stage.client(1), 'c');
   mesh.handle('op', (body, reply) => reply(true, body));
-  const ends: { asked?: RpcOutcome; subscribed?: SubscribeOutcome; published?: PublishResult } = {};
+  const ends: { requested?: RpcOutcome; subscribed?: SubscribeOutcome; published?: PublishResult } = {};
   stage.sim.time.turn(stage.node(0), () => {
     const { mesh } = stage.node(0);
-    mesh.request('n2', 'op', new Uint8Array(1), (asked) => Object.assign(ends, { asked }));
+    mesh.request('n2', 'op', new Uint8Array(1), (requested) => Object.assign(ends, { requested }));
     mesh.subscribe(stage.client(0), 'd', (subscribed) => Object.assign(ends, { subscribed }));
     mesh.publish('c', new Uint8Array(1), false, (published) => Object.assign(ends, { published }));
   });
@@ -49,7 +49,7 @@ t.test('Paused node: responses that arrived in time are not reported as timeouts
   t.strictSame(ends, {});
   stage.sim.cluster.stall(stage.site(0), 6000);
   stage.run(7000);
-  t.match(ends, { asked: { ok: true }, subscribed: { ok: true }, published: { success: 1, unconfirmed: [] } });
+  t.match(ends, { requested: { ok: true }, subscribed: { ok: true }, published: { success: 1, unconfirmed: [] } });
 });
 
 t.test('Slow link: a blocked link stays open while responses keep arriving', async (t) => {

@@ -221,8 +221,8 @@ t.test('Damage: the oldest and the three newest damaged stores are kept, and eac
     await reopen(directory, lines);
   }
   const moved = lines.flatMap(({ movedTo }) => movedTo ?? []);
-  const kept = readdirSync(join(directory, 'damaged')).map((name) => join(directory, 'damaged', name));
-  t.strictSame(kept.sort(), [moved[0], ...moved.slice(3)]);
+  const savedFiles = readdirSync(join(directory, 'damaged')).map((name) => join(directory, 'damaged', name));
+  t.strictSame(savedFiles.sort(), [moved[0], ...moved.slice(3)]);
   t.strictSame(
     lines.flatMap(({ level, deleted }) => (deleted ? [[level, deleted]] : [])),
     moved.slice(1, 3).map((path) => ['error', path]),

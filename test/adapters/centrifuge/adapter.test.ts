@@ -299,18 +299,18 @@ t.test(
     );
     const exp = Math.floor(node.now) + 60;
     const socket = node.open();
-    const ask = async (command: object) => {
+    const sendCommand = async (command: object) => {
       node.send(socket, command);
       while (socket.frames.length === 0 && socket.end === null) await new Promise((resolve) => setImmediate(resolve));
       t.equal(socket.end, null);
       return socket.takeFrames();
     };
-    await ask({ id: 1, connect: { token: await sign({ sub: '42', exp }) } });
+    await sendCommand({ id: 1, connect: { token: await sign({ sub: '42', exp }) } });
     t.equal(socket.user, 'Ann');
-    t.match(await ask({ id: 2, refresh: { token: await sign({ sub: '42', exp }) } }), [{ refresh: { expires: true } }]);
+    t.match(await sendCommand({ id: 2, refresh: { token: await sign({ sub: '42', exp }) } }), [{ refresh: { expires: true } }]);
     const token = await sign({ sub: '42', channel: 'a', exp });
-    t.match(await ask({ id: 3, subscribe: { channel: 'a', token } }), [{ subscribe: { expires: true } }]);
-    t.match(await ask({ id: 4, sub_refresh: { channel: 'a', token } }), [{ sub_refresh: { expires: true } }]);
+    t.match(await sendCommand({ id: 3, subscribe: { channel: 'a', token } }), [{ subscribe: { expires: true } }]);
+    t.match(await sendCommand({ id: 4, sub_refresh: { channel: 'a', token } }), [{ sub_refresh: { expires: true } }]);
   },
 );
 

@@ -77,7 +77,7 @@ export class FakeNode {
   /** One function per pending history query on `slow`. Calling it completes the query. */
   readonly reads: (() => void)[] = [];
   /** The start time in Unix seconds. */
-  private readonly begun = Math.floor(Date.now() / 1000);
+  private readonly startSeconds = Math.floor(Date.now() / 1000);
   private last = 0;
   /** The number of commands in this event-loop iteration. */
   private inTurn = 0;
@@ -101,14 +101,14 @@ export class FakeNode {
       log: new Lines(),
       meter: this.counts,
       random: { fraction: () => 0.5, uint32: () => 7 },
-      unixTime: () => this.begun + this.clock.now() / 1000,
+      unixTime: () => this.startSeconds + this.clock.now() / 1000,
       mesh: this.mesh(),
       script: this.script(callbacks),
     });
   }
 
   get now(): number {
-    return this.begun + this.clock.now() / 1000;
+    return this.startSeconds + this.clock.now() / 1000;
   }
 
   open(requestUri = '/connection/websocket'): FakeSocket {

@@ -87,8 +87,8 @@ t.test(
     ]) {
       const endpoint = `${scheme}://${here}/connection/${transport}`;
       const emulationEndpoint = `http://${there}/emulation`;
-      const told = await page.evaluate(`(${FOLLOW})(${JSON.stringify({ transport, endpoint, emulationEndpoint })})`);
-      t.strictSame(told, [transport, { from: 'a page' }, 1], transport);
+      const browserEvents = await page.evaluate(`(${FOLLOW})(${JSON.stringify({ transport, endpoint, emulationEndpoint })})`);
+      t.strictSame(browserEvents, [transport, { from: 'a page' }, 1], transport);
     }
   },
 );

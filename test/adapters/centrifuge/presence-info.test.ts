@@ -86,9 +86,9 @@ t.test('Presence info: a server-side subscription over the limit is refused', as
 t.test('Presence info: a refresh over the limit is refused and keeps the old info', async (t) => {
   const client = await Client.open(one.addresses.clients[0], '/connection/websocket');
   t.teardown(() => client.close());
-  await client.ask({ id: 1, connect: { token: await sign({ sub: 'ann', info: FITS }) } });
-  await client.ask({ id: 2, subscribe: { channel: 'room.4' } });
-  const reply = await client.ask({ id: 3, refresh: { token: await sign({ sub: 'ann', info: TOO_LARGE }) } });
+  await client.request({ id: 1, connect: { token: await sign({ sub: 'ann', info: FITS }) } });
+  await client.request({ id: 2, subscribe: { channel: 'room.4' } });
+  const reply = await client.request({ id: 3, refresh: { token: await sign({ sub: 'ann', info: TOO_LARGE }) } });
   t.match(reply, { error: { code: 106, message: LIMIT } });
   t.strictSame(await members('room.4'), [['ann', FITS]]);
 });

@@ -234,8 +234,8 @@ t.test('Proxies: the refresh proxies decide for clients and subscriptions with a
   });
   t.equal(await expiring.closed(), 'close 3005');
   t.match(await client.line('"unsubscribe"'), '"code":2501');
-  const asked = backend.requests.map(({ kind, body }) => `${kind} ${body.user}`);
-  t.strictSame(asked.sort(), ['refresh ann', 'sub_refresh bob']);
+  const proxyCalls = backend.requests.map(({ kind, body }) => `${kind} ${body.user}`);
+  t.strictSame(proxyCalls.sort(), ['refresh ann', 'sub_refresh bob']);
   t.equal(await client.outcome('refresh', { token }), 'close 3501', 'a token does not replace the proxy');
 });
 

@@ -29,20 +29,20 @@ t.teardown(() => Promise.all([one.close(), two.close()]));
 
 const url = `http://${one.addresses.api}/api`;
 
-async function ask(path: string, body: unknown, headers: Record<string, string> = { 'x-api-key': KEY }) {
+async function callHttp(path: string, body: unknown, headers: Record<string, string> = { 'x-api-key': KEY }) {
   const text = typeof body === 'string' ? body : JSON.stringify(body);
   const response = await fetch(`${url}${path}`, { method: 'POST', body: text, headers });
   return { status: response.status, text: await response.text() };
 }
 
 /** Calls a method and returns its parsed response. */
-const call = async (method: string, request: unknown) => JSON.parse((await ask(`/${method}`, request)).text);
+const call = async (method: string, request: unknown) => JSON.parse((await callHttp(`/${method}`, request)).text);
 const nothing = { result: {} };
 
 t.test('Server API: publish and broadcast preserve payloads', async (t) => {
   const [, got] = await subscribe(connect(t, urlOf(two), { data: 'ann' }), 'news');
   t.strictSame(await call('publish', { channel: 'news', data: { a: 1 } }), nothing);
-  t.strictSame((await ask('/publish', '{"data":{"n":12345678901234567890},"channel":"news"}')).text, '{"result":{}}');
+  t.strictSame((await callHttp('/publish', '{"data":{"n":12345678901234567890},"channel":"news"}')).text, '{"result":{}}');
   t.strictSame(await call('publish', { channel: 'news', b64data: 'AAEC' }), nothing);
   t.strictSame(await call('publish', { channel: 'news', b64data: btoa('{"b":2}') }), nothing);
   t.match(
@@ -147,17 +147,17 @@ t.test(
     const ids = await Promise.all(
       [phone, tablet, other].map((client) => next<{ client: string }>(client, 'connected')),
     );
-    const told = (name: string) => Promise.all([phone, tablet].map((client) => next(client, name)));
+    const nextOnBoth = (name: string) => Promise.all([phone, tablet].map((client) => next(client, name)));
     other.on('subscribed', () => t.fail("another user's connection must not be subscribed"));
 
-    const subscribed = told('subscribed');
+    const subscribed = nextOnBoth('subscribed');
     t.strictSame(await call('subscribe', { user: 'bea', channel: 'hers', data: { hi: 1 } }), nothing);
     t.match(await subscribed, [{ channel: 'hers', data: { hi: 1 } }, { channel: 'hers' }]);
-    const publications = told('publication');
+    const publications = nextOnBoth('publication');
     await call('publish', { channel: 'hers', data: 'x' });
     t.match(await publications, [{ data: 'x' }, { data: 'x' }]);
     t.match(await call('channels', { pattern: 'her*' }), { result: { channels: { hers: { num_clients: 2 } } } });
-    const unsubscribed = told('unsubscribed');
+    const unsubscribed = nextOnBoth('unsubscribed');
     t.strictSame(await call('unsubscribe', { user: 'bea', channel: 'hers' }), nothing);
     await unsubscribed;
 
@@ -182,11 +182,11 @@ t.test(
 
 t.test('Server API: accepts batches and the legacy line format', async (t) => {
   const commands = [{ publish: { channel: 'x', data: 1 } }, { dance: {} }, { info: {} }];
-  const { replies } = JSON.parse((await ask('/batch', { commands })).text);
+  const { replies } = JSON.parse((await callHttp('/batch', { commands })).text);
   t.match(replies, [{ publish: {} }, { error: { code: 104 } }, { info: { nodes: { length: 2 } } }]);
-  t.strictSame(JSON.parse((await ask('/batch', { commands, parallel: true })).text).replies.length, 3);
+  t.strictSame(JSON.parse((await callHttp('/batch', { commands, parallel: true })).text).replies.length, 3);
   const lines = ['{"method":"publish","params":{"channel":"x","data":{}}}', '{"method":"nothing"}'].join('\n');
-  t.equal((await ask('', lines)).text, '{"result":{}}\n{"error":{"code":104,"message":"method not found"}}');
+  t.equal((await callHttp('', lines)).text, '{"result":{}}\n{"error":{"code":104,"message":"method not found"}}');
   t.strictSame(await call('rpc', { method: 'a' }), { error: { code: 104, message: 'method not found' } });
 });
 
@@ -211,13 +211,13 @@ t.test('MethodDispatcher: yields to the event loop during a large batch', async 
 });
 
 t.test('Server API: checks credentials and roles, and explains invalid requests', async (t) => {
-  t.equal((await ask('/info', {}, {})).status, 401);
-  t.equal((await ask('/info', {}, { 'x-api-key': 'guessed' })).status, 401);
-  t.equal((await ask('/info', {}, { authorization: `apikey ${KEY}` })).status, 200);
-  t.equal((await ask('/info', {}, { authorization: `Bearer shop:${KEY}` })).status, 200);
+  t.equal((await callHttp('/info', {}, {})).status, 401);
+  t.equal((await callHttp('/info', {}, { 'x-api-key': 'guessed' })).status, 401);
+  t.equal((await callHttp('/info', {}, { authorization: `apikey ${KEY}` })).status, 200);
+  t.equal((await callHttp('/info', {}, { authorization: `Bearer shop:${KEY}` })).status, 200);
   const looking = { 'x-api-key': 'read-only key' };
-  t.match((await ask('/info', {}, looking)).text, /"nodes"/);
-  t.match((await ask('/publish', { channel: 'a', data: 1 }, looking)).text, /"code":103/);
+  t.match((await callHttp('/info', {}, looking)).text, /"nodes"/);
+  t.match((await callHttp('/publish', { channel: 'a', data: 1 }, looking)).text, /"code":103/);
   for (const [method, request, why] of [
     ['publish', 'nothing', /not JSON/],
     ['publish', [], /not a JSON object/],
@@ -233,7 +233,7 @@ t.test('Server API: checks credentials and roles, and explains invalid requests'
     ['batch', { commands: 1 }, /commands must be a list/],
     ['batch', { commands: [{}] }, /method not found/],
   ] as const) {
-    t.match((await ask(`/${method}`, request)).text, why, `${method} ${JSON.stringify(request)}`);
+    t.match((await callHttp(`/${method}`, request)).text, why, `${method} ${JSON.stringify(request)}`);
   }
 });
 
@@ -256,31 +256,31 @@ function grpcClient() {
 }
 
 t.test('Server API: methods, batches and authorization work over gRPC', async (t) => {
-  const ask = grpcClient();
+  const callGrpc = grpcClient();
   const dan = connect(t, urlOf(two), { data: 'dan' });
   await next(dan, 'connected');
   const [publication, end] = [next(dan, 'publication'), next(dan, 'disconnected')];
   const json = (value: unknown) => Buffer.from(JSON.stringify(value));
-  t.strictSame(await ask('Subscribe', { user: 'dan', channel: 'kept.grpc' }), { result: {} });
+  t.strictSame(await callGrpc('Subscribe', { user: 'dan', channel: 'kept.grpc' }), { result: {} });
   const tags = { a: 'b' };
-  t.match(await ask('Publish', { channel: 'kept.grpc', data: json({ a: 1 }), tags }), { result: { offset: 1 } });
+  t.match(await callGrpc('Publish', { channel: 'kept.grpc', data: json({ a: 1 }), tags }), { result: { offset: 1 } });
   t.match(await publication, { channel: 'kept.grpc', data: { a: 1 }, tags });
-  t.match(await ask('History', { channel: 'kept.grpc', limit: 9 }), {
+  t.match(await callGrpc('History', { channel: 'kept.grpc', limit: 9 }), {
     result: { offset: 1, publications: [{ data: json({ a: 1 }), offset: 1, tags }] },
   });
-  t.strictSame(await ask('HistoryRemove', { channel: 'kept.grpc' }), { result: {} });
+  t.strictSame(await callGrpc('HistoryRemove', { channel: 'kept.grpc' }), { result: {} });
   const commands = [{ publish: { channel: 'a b', data: json(1) } }, { channels: { pattern: 'kept.g*' } }, {}];
-  t.match(await ask('Batch', { commands }), {
+  t.match(await callGrpc('Batch', { commands }), {
     replies: [
       { error: { code: 107, message: /white space/ } },
       { channels: { channels: { 'kept.grpc': { num_clients: 1 } } } },
       { error: { code: 104 } },
     ],
   });
-  t.strictSame(await ask('Disconnect', { user: 'dan', disconnect: { code: 4500, reason: 'sold' } }), { result: {} });
+  t.strictSame(await callGrpc('Disconnect', { user: 'dan', disconnect: { code: 4500, reason: 'sold' } }), { result: {} });
   t.strictSame(await end, { code: 4500, reason: 'sold' });
-  t.match(await ask('Publish', { channel: 'a', data: json(1) }, 'read-only key'), { error: { code: 103 } });
-  await t.rejects(ask('Info', {}, 'guessed'), { code: grpc.status.UNAUTHENTICATED });
+  t.match(await callGrpc('Publish', { channel: 'a', data: json(1) }, 'read-only key'), { error: { code: 103 } });
+  await t.rejects(callGrpc('Info', {}, 'guessed'), { code: grpc.status.UNAUTHENTICATED });
 });
 
 const run = promisify(execFile);

@@ -235,7 +235,7 @@ t.test('WebSocket transport: ignores unknown subprotocols, including Object.prot
   const headers = { 'sec-websocket-protocol': 'constructor, toString, __proto__' };
   const client = await Client.open(one.addresses.clients[0], '/connection/websocket', { headers });
   t.teardown(() => client.close());
-  t.match(await client.ask({ id: 1, connect: {} }), { id: 1, connect: { ping: 25 } });
+  t.match(await client.request({ id: 1, connect: {} }), { id: 1, connect: { ping: 25 } });
 });
 
 t.test('Emulation: discards a request with ambiguous framing and the requests behind it', async (t) => {
@@ -266,7 +266,7 @@ t.test('Emulation: discards a request with ambiguous framing and the requests be
     client.write(first + emulationRequest('behind'));
     await client.closed;
   }
-  t.match(await (await RawHttp.open(port)).ask(emulationRequest('third')), { status: 204 });
+  t.match(await (await RawHttp.open(port)).request(emulationRequest('third')), { status: 204 });
   t.match(JSON.parse(await listener.text()), { pub: { data: 'third' } });
 });
 

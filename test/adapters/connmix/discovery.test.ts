@@ -68,7 +68,7 @@ t.test('CONNMIX discovery: rejects unknown paths and methods, and names the corr
 t.test('CONNMIX discovery: parses and rejects requests like the API port', async (t) => {
   const { api } = await open(t);
   const answer = await RawHttp.open(api.grpcPort).then((client) =>
-    client.ask(request('POST /v1/mesh/publish', ['Content-Length: 5000000'], 'x'.repeat(5_000_000))),
+    client.request(request('POST /v1/mesh/publish', ['Content-Length: 5000000'], 'x'.repeat(5_000_000))),
   );
   t.match(
     answer,
@@ -76,13 +76,13 @@ t.test('CONNMIX discovery: parses and rejects requests like the API port', async
     'a client that is still sending its body receives the response',
   );
   const client = await RawHttp.open(api.grpcPort);
-  t.equal((await client.ask(request('GET http://localhost/version'))).status, 200);
-  t.equal((await client.ask(request('OPTIONS *'))).status, 204);
-  t.equal((await client.ask(request('GET /v1/nodes', [], '', '1.0'))).status, 200);
+  t.equal((await client.request(request('GET http://localhost/version'))).status, 200);
+  t.equal((await client.request(request('OPTIONS *'))).status, 204);
+  t.equal((await client.request(request('GET /v1/nodes', [], '', '1.0'))).status, 200);
   t.match(await get('elsewhere.example'), { status: 421 }, 'an unknown Host header is refused');
   async function get(host: string) {
     const client = await RawHttp.open(api.grpcPort);
-    return client.ask(`GET /v1/nodes HTTP/1.1\r\nHost: ${host}\r\n\r\n`);
+    return client.request(`GET /v1/nodes HTTP/1.1\r\nHost: ${host}\r\n\r\n`);
   }
 });
 

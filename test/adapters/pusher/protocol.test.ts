@@ -175,8 +175,8 @@ t.test('Pusher: messages cross between Pusher and other protocols', async (t) =>
 
   const centrifugo = await Client.open(node.addresses.clients[1], '/connection/websocket');
   t.teardown(() => centrifugo.close());
-  await centrifugo.ask({ id: 1, connect: {} });
-  await centrifugo.ask({ id: 2, subscribe: { channel: 'two.mixed' } });
+  await centrifugo.request({ id: 1, connect: {} });
+  await centrifugo.request({ id: 2, subscribe: { channel: 'two.mixed' } });
   await otherSdk.trigger('mixed', 'named', { n: 1 }, { socket_id: client.socketId });
   t.strictSame(JSON.parse(await centrifugo.text()).push.pub, { data: { n: 1 }, tags: { pusher_event: 'named' } });
 });

@@ -36,7 +36,7 @@ t.test('Redis listener: accepts a PROXY protocol header from a trusted proxy, fo
     const socket = connectTls({ socket: raw, rejectUnauthorized: false });
     await once(socket, 'secureConnect');
     const client = new Raw(socket);
-    await client.ask('AUTH p\r\n', login);
+    await client.expectReply('AUTH p\r\n', login);
     if (header !== '') t.match(await client.exchange('CLIENT INFO\r\n', '\n\r\n'), / addr=198\.51\.100\.9:56324 /);
   }
 });
@@ -50,13 +50,13 @@ t.test(
     });
     t.teardown(() => node.close());
     const [half, silent, idle, late] = [0, 1, 2, 3].map(() => Raw.open(t, node.addresses.redis));
-    await (await half).ask('AUTH p\r\n*2\r\n$4\r\nECHO\r\n$3\r\nab', '+OK\r\n');
-    await (await idle).ask('AUTH p\r\n', '+OK\r\n');
+    await (await half).expectReply('AUTH p\r\n*2\r\n$4\r\nECHO\r\n$3\r\nab', '+OK\r\n');
+    await (await idle).expectReply('AUTH p\r\n', '+OK\r\n');
     const wrong = '-WRONGPASS invalid username-password pair or user is disabled.\r\n';
     // The login throttle delays the seventh attempt by one second and the eighth by two more.
-    const login = (await late).ask(`${'AUTH late guess\r\n'.repeat(7)}AUTH late p\r\n`, `${wrong.repeat(7)}+OK\r\n`);
+    const login = (await late).expectReply(`${'AUTH late guess\r\n'.repeat(7)}AUTH late p\r\n`, `${wrong.repeat(7)}+OK\r\n`);
     await Promise.all([(await half).closed, (await silent).closed]);
-    await (await idle).ask('PING\r\n', '+PONG\r\n');
+    await (await idle).expectReply('PING\r\n', '+PONG\r\n');
     await login;
     t.equal(await dropped(node, 'silent_back_end'), 2);
   },
@@ -88,12 +88,12 @@ t.test('Redis listener: refuses a client beyond api.maxConnections and releases 
   const node = await startNode('full', { api: { maxConnections: 1 } });
   t.teardown(() => node.close());
   const first = await Raw.open(t, node.addresses.redis);
-  await first.ask('PING\r\n', '+PONG\r\n');
+  await first.expectReply('PING\r\n', '+PONG\r\n');
   const sockets = (): number => process.getActiveResourcesInfo().filter((name) => name === 'TCPSocketWrap').length;
   const before = sockets();
   for (let i = 0; i < 3; i++) {
     const refused = await Raw.open(t, node.addresses.redis);
-    await refused.ask('HELLO 3\r\n', '-ERR max number of clients reached\r\n');
+    await refused.expectReply('HELLO 3\r\n', '-ERR max number of clients reached\r\n');
     await refused.closed;
   }
   await until(() => sockets() === before, 'the sockets of refused clients are closed');

@@ -28,13 +28,13 @@ const listening = fc.oneof(
   { weight: 5, arbitrary: fc.tuple(verb, names).map(([verb, all]) => [verb, ...all]) },
   fc.constantFrom(['HELLO', '3'], ['RESET'], ['PING'], ['SUBSCRIBE']),
 );
-const asking = fc.oneof(
+const queryCommands = fc.oneof(
   { weight: 5, arbitrary: name.map((channel) => ['PUBLISH', channel, '\0\xff']) },
   names.map((all) => ['PUBSUB', 'NUMSUB', ...all]),
   fc.constant(['PUBSUB', 'NUMPAT']),
 );
 /** The first two clients subscribe. The third publishes and queries. */
-const step = fc.oneof(fc.tuple(fc.constantFrom(0, 1), listening), fc.tuple(fc.constant(2), asking));
+const step = fc.oneof(fc.tuple(fc.constantFrom(0, 1), listening), fc.tuple(fc.constant(2), queryCommands));
 
 /** Runs the steps and returns what each client received after each one. */
 async function runSteps(
@@ -100,13 +100,13 @@ t.test(
     t.teardown(() => node.close());
     const answers = async (address: string): Promise<string[]> => {
       const client = await Raw.open(t, address);
-      const ask = (request: string) => client.exchange(`${request}\r\nECHO end\r\n`, '$3\r\nend\r\n');
+      const sendRequest = (request: string) => client.exchange(`${request}\r\nECHO end\r\n`, '$3\r\nend\r\n');
       const found: string[] = [];
-      for (const index of ['0', '15', '16', '-1', '01', '+1', 'x']) found.push(await ask(`SELECT ${index}`));
+      for (const index of ['0', '15', '16', '-1', '01', '+1', 'x']) found.push(await sendRequest(`SELECT ${index}`));
       for (const protocol of [2, 3]) {
-        await ask(`HELLO ${protocol}`);
-        found.push(await ask('INFO cluster'), await ask('INFO unknown'));
-        found.push((await ask('CLIENT INFO'))[0], (await ask('CLIENT LIST'))[0]);
+        await sendRequest(`HELLO ${protocol}`);
+        found.push(await sendRequest('INFO cluster'), await sendRequest('INFO unknown'));
+        found.push((await sendRequest('CLIENT INFO'))[0], (await sendRequest('CLIENT LIST'))[0]);
       }
       return found;
     };

@@ -28,14 +28,14 @@ export class Raw {
   }
 
   /** Sends the bytes and expects exactly the given reply. */
-  async ask(bytes: string, answer: string): Promise<void> {
+  async expectReply(bytes: string, answer: string): Promise<void> {
     this.socket.write(Buffer.from(bytes, 'latin1'));
     await this.expect(answer);
   }
 
   /** Subscribes to a channel. The connection must have no other subscriptions. */
   subscribe(channel: string): Promise<void> {
-    return this.ask(words('SUBSCRIBE', channel), `*3\r\n$9\r\nsubscribe\r\n$${channel.length}\r\n${channel}\r\n:1\r\n`);
+    return this.expectReply(words('SUBSCRIBE', channel), `*3\r\n$9\r\nsubscribe\r\n$${channel.length}\r\n${channel}\r\n:1\r\n`);
   }
 
   async expect(answer: string): Promise<void> {

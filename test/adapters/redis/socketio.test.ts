@@ -65,11 +65,11 @@ async function subscribed(command: 'NUMSUB' | 'SHARDNUMSUB', channel: string): P
 }
 
 /** Unrefs the timer that the adapter keeps for an acknowledged broadcast, so that the test does not wait for it. */
-function withUnrefTimers<T>(ask: () => T): T {
+function withUnrefTimers<T>(action: () => T): T {
   const { setTimeout } = globalThis;
   globalThis.setTimeout = ((fn: () => void, ms: number) => setTimeout(fn, ms).unref()) as typeof setTimeout;
   try {
-    return ask();
+    return action();
   } finally {
     globalThis.setTimeout = setTimeout;
   }

@@ -70,8 +70,8 @@ t.test('Authenticator: the read role allows queries but not publishing', async (
   t.equal(JSON.parse(body).E.c, 102);
   t.match(mesh.warnings, [{ fields: { event: 'wrong_login', user: 'r', why: 'user r has no role "write"' } }]);
   const client = await socket(basic('r:p'));
-  t.match(JSON.parse(await client.ask({ m: 'mesh.publish', p: MESSAGE, i: 1 })), { E: { c: 102 }, i: 1 });
-  t.match(JSON.parse(await client.ask({ m: 'version', i: 2 })), { E: null, i: 2 });
+  t.match(JSON.parse(await client.request({ m: 'mesh.publish', p: MESSAGE, i: 1 })), { E: { c: 102 }, i: 1 });
+  t.match(JSON.parse(await client.request({ m: 'version', i: 2 })), { E: null, i: 2 });
 });
 
 t.test('Authenticator: a WebSocket upgrade requires authentication', async (t) => {
@@ -159,13 +159,13 @@ t.test('Authenticator: a reload applies immediately to open connections', async 
     await socket(basic(`${long}:w`)),
     await socket(basic(`${long}:w`)),
   ];
-  await consumer.ask({ m: 'queue.pop', p: { t: ['login'] } });
+  await consumer.request({ m: 'queue.pop', p: { t: ['login'] } });
   api.reloadAccess(accessOf({ users: [{ username: long, password: 'w', roles: ['write'] }] }));
   t.equal((await answer('/v1/mesh/publish', MESSAGE, basic('a:b')))[0], 401);
   t.equal(await client.closed, 1008, 'disconnects a removed user');
   t.equal(await consumer.closed, 1008, 'disconnects a consumer that lost the read role');
-  t.match(JSON.parse(await kept.ask({ m: 'version' })), { E: { c: 102, m: /no role "read"/ } });
-  t.match(JSON.parse(await kept.ask({ m: 'mesh.publish', p: MESSAGE })), { E: null });
+  t.match(JSON.parse(await kept.request({ m: 'version' })), { E: { c: 102, m: /no role "read"/ } });
+  t.match(JSON.parse(await kept.request({ m: 'mesh.publish', p: MESSAGE })), { E: null });
   api.reloadAccess(accessOf({ users: [{ username: long, password: 'new' }] }));
   t.equal(await kept.closed, 1008, 'disconnects a user whose password changed');
 });

@@ -396,13 +396,13 @@ t.test('gRPC Subscribe: the server enforces short deadlines and ignores very lon
     call.end(Buffer.concat([Buffer.from([0, 0, 0, 0, 3, 0x0a, 1]), Buffer.from(channel)]));
     return call.resume();
   };
-  const patient = ['720H', '2592000S', '99999999H'].map((timeout) => subscribed(timeout, 'b'));
+  const longDeadlines = ['720H', '2592000S', '99999999H'].map((timeout) => subscribed(timeout, 'b'));
   const call = subscribed('100m', 'a');
   const [trailers] = await once(call, 'trailers');
   t.equal(Number(trailers['grpc-status']), grpc.status.DEADLINE_EXCEEDED);
   while (mesh.subscribers.get('a')?.size) await new Promise(setImmediate);
   t.match(await unary(client, 'publish', { channel: 'b' }), { success: '3' });
-  for (const one of patient) one.close();
+  for (const one of longDeadlines) one.close();
 });
 
 t.test("gRPC health: reflects the node's readiness", async (t) => {
@@ -433,14 +433,14 @@ t.test('gRPC reflection: lists the services and uses the names from the .proto f
   const call = client.makeBidiStreamRequest(path, asIs, asIs);
   call.on('error', () => {});
   /** Sends a ServerReflectionRequest with one string field. */
-  const ask = async (field: number, text: string): Promise<string> => {
+  const sendField = async (field: number, text: string): Promise<string> => {
     call.write(Buffer.concat([Buffer.from([field * 8 + 2, text.length]), Buffer.from(text)]));
     return (await once(call, 'data'))[0].toString('latin1');
   };
-  const services = await ask(7, '*');
+  const services = await sendField(7, '*');
   t.match(services, /lumesh\.v1\.Lumesh/);
   t.match(services, /grpc\.health\.v1\.Health/);
-  const [lumesh, health] = [await ask(4, 'lumesh.v1.Lumesh'), await ask(4, 'grpc.health.v1.Health')];
+  const [lumesh, health] = [await sendField(4, 'lumesh.v1.Lumesh'), await sendField(4, 'grpc.health.v1.Health')];
   call.end();
   t.match(lumesh, /client_id/);
   t.match(lumesh, /retry_after_ms/);

@@ -190,14 +190,14 @@ t.test('HTTP API: answers pipelined requests and tolerates an aborted request', 
   const text = await raw(api.httpPort, one('1') + one('2'), /(?:"f":0.*){2}/s);
   t.equal(text.match(/\{"E":null,"r":\{"s":0,"f":0\}\}/g)?.length, 2);
   mesh.held = [];
-  const impatient = connect(api.httpPort, '127.0.0.1');
-  impatient.write(one('3'));
+  const abortedClient = connect(api.httpPort, '127.0.0.1');
+  abortedClient.write(one('3'));
   while (mesh.published.length < 3) await new Promise(setImmediate);
-  impatient.destroy();
-  const patient = raw(api.httpPort, one('4'), /"f":0/);
+  abortedClient.destroy();
+  const waitingClient = raw(api.httpPort, one('4'), /"f":0/);
   while (mesh.published.length < 4) await new Promise(setImmediate);
   for (const answer of mesh.held) answer();
-  t.match(await patient, /"s":0/);
+  t.match(await waitingClient, /"s":0/);
 });
 
 t.test('HTTP publish: returns 503 if the node is not ready and 429 if it is overloaded', async (t) => {
@@ -293,7 +293,7 @@ t.test('HTTP API: the origin check ignores ports and exempts Bearer tokens', asy
     t.equal((await users.answer('/v1/mesh/publish', body, { origin, ...login }))[0], 200, origin);
   }
   const listed = await users.socket({ ...login, origin: 'http://elsewhere' });
-  t.equal(await listed.ask('ping'), 'pong');
+  t.equal(await listed.request('ping'), 'pong');
 });
 
 t.test('HTTP API: names the setting if the port is already in use', async (t) => {

@@ -18,9 +18,9 @@ t.test('HTTP server: accepts chunk extensions and trailers and keeps the connect
     `${BODY.length.toString(16)};name=value;other="a;b"\r\n${BODY}\r\n0;last\r\n\r\n`,
     `${[...BODY].map((c) => `1\r\n${c}\r\n`).join('')}0\r\nA: b\r\nC: d\r\n\r\n`,
   ]) {
-    t.match(await client.ask(request(POST, CHUNKED, body)), { status: 200, body: OK });
+    t.match(await client.request(request(POST, CHUNKED, body)), { status: 200, body: OK });
   }
-  t.match(await client.ask(publish('y')), { status: 200, body: OK });
+  t.match(await client.request(publish('y')), { status: 200, body: OK });
   t.equal(mesh.published.length, 4);
 });
 
@@ -87,13 +87,13 @@ t.test('HTTP server: HEAD matches GET on every path and keeps the connection usa
   const client = await RawHttp.open(api.httpPort);
   t.teardown(() => client.close());
   for (const path of ['/healthz', '/v1/nodes', '/v1/channels/c', '/metrics', '/openapi.json', '/', '/none']) {
-    const get = await client.ask(request(`GET ${path}`));
+    const get = await client.request(request(`GET ${path}`));
     const head = await client.write(request(`HEAD ${path}`)).answer(true);
     t.equal(head.status, get.status, path);
     t.equal(head.headers['content-length'], String(Buffer.byteLength(get.body)), path);
   }
   t.match(await client.write(request('HEAD /v1/mesh/publish')).answer(true), { status: 405 });
-  t.match(await client.ask(publish('x')), { status: 200, body: OK });
+  t.match(await client.request(publish('x')), { status: 200, body: OK });
 });
 
 t.test('HTTP server: the client receives 413 for an oversized body before the connection closes', async (t) => {
@@ -121,7 +121,7 @@ t.test('HTTP server: discards the body of a rejected request and keeps the conne
   client.write(request(POST, [`Content-Length: ${body.length}`]));
   t.match(await client.answer(), { status: 401 });
   client.write(body);
-  t.match(await client.ask(publish('x', ['Authorization: Bearer u:p'])), { status: 200 });
+  t.match(await client.request(publish('x', ['Authorization: Bearer u:p'])), { status: 200 });
   t.equal(mesh.published.length, 1);
 });
 
@@ -131,7 +131,7 @@ t.test('HTTP server: answers Expect: 100-continue with 100, or rejects and close
   const expect = 'Expect: 100-continue';
   client.write(request(POST, [`Content-Length: ${BODY.length}`, expect]));
   t.match(await client.answer(), { status: 100 });
-  t.match(await client.ask(BODY), { status: 200, body: OK });
+  t.match(await client.request(BODY), { status: 200, body: OK });
   client.write(request(POST, ['Content-Length: 5000', expect]));
   t.match(await client.answer(), { status: 413, headers: { connection: 'close' } });
   await client.closed;
@@ -140,29 +140,29 @@ t.test('HTTP server: answers Expect: 100-continue with 100, or rejects and close
 t.test('HTTP server: keeps an HTTP/1.0 connection open only on request', async (t) => {
   const { api } = await live(t);
   const once = await RawHttp.open(api.httpPort);
-  t.match(await once.ask('GET /healthz HTTP/1.0\r\n\r\n'), { status: 200, headers: { connection: 'close' } });
+  t.match(await once.request('GET /healthz HTTP/1.0\r\n\r\n'), { status: 200, headers: { connection: 'close' } });
   await once.closed;
-  const kept = await RawHttp.open(api.httpPort);
-  t.teardown(() => kept.close());
-  const ask = 'GET /healthz HTTP/1.0\r\nConnection: keep-alive\r\n\r\n';
+  const persistent = await RawHttp.open(api.httpPort);
+  t.teardown(() => persistent.close());
+  const healthRequest = 'GET /healthz HTTP/1.0\r\nConnection: keep-alive\r\n\r\n';
   for (let i = 0; i < 2; i++)
-    t.match(await kept.ask(ask), { status: 200, headers: { connection: 'keep-alive' }, body: '{"alive":true}' });
+    t.match(await persistent.request(healthRequest), { status: 200, headers: { connection: 'keep-alive' }, body: '{"alive":true}' });
 });
 
 t.test('HTTP server: accepts absolute URLs, OPTIONS *, leading blank lines, padded values and a BOM', async (t) => {
   const { api } = await live(t, { asset: () => ({ type: 'text/html', body: '' }) });
   const client = await RawHttp.open(api.httpPort);
   t.teardown(() => client.close());
-  t.match(await client.ask(request('GET http://127.0.0.1:6789/healthz?x=1')), { status: 200 });
-  t.match(await client.ask(request('GET http://evil.example.com/healthz')), { status: 421 });
-  t.match(await client.ask(request('OPTIONS *')), { status: 204, headers: { allow: 'GET, POST, HEAD, OPTIONS' } });
-  t.match(await client.ask(request('OPTIONS /')), { status: 204 }, "answers HAProxy's default health check");
-  t.match(await client.ask(`\r\n\r\n${request('GET /healthz')}`), { status: 200 });
-  t.match(await client.ask('GET /healthz HTTP/1.1\r\nHost:\tlocalhost \t\r\n\r\n'), { status: 200 });
+  t.match(await client.request(request('GET http://127.0.0.1:6789/healthz?x=1')), { status: 200 });
+  t.match(await client.request(request('GET http://evil.example.com/healthz')), { status: 421 });
+  t.match(await client.request(request('OPTIONS *')), { status: 204, headers: { allow: 'GET, POST, HEAD, OPTIONS' } });
+  t.match(await client.request(request('OPTIONS /')), { status: 204 }, "answers HAProxy's default health check");
+  t.match(await client.request(`\r\n\r\n${request('GET /healthz')}`), { status: 200 });
+  t.match(await client.request('GET /healthz HTTP/1.1\r\nHost:\tlocalhost \t\r\n\r\n'), { status: 200 });
   const body = `\ufeff${BODY}`;
-  t.match(await client.ask(request(POST, [`Content-Length: ${Buffer.byteLength(body)}`], body)), { status: 200 });
+  t.match(await client.request(request(POST, [`Content-Length: ${Buffer.byteLength(body)}`], body)), { status: 200 });
   const upgrade = ['Connection: Upgrade, HTTP2-Settings', 'Upgrade: h2c', 'HTTP2-Settings: AAMAAABk'];
-  t.match(await client.ask(request(POST, [...upgrade, `Content-Length: ${BODY.length}`], BODY)), { body: OK });
+  t.match(await client.request(request(POST, [...upgrade, `Content-Length: ${BODY.length}`], BODY)), { body: OK });
 });
 
 const MALFORMED: readonly (readonly [string, string, number])[] = [
@@ -244,14 +244,14 @@ t.test('HTTP server: enforces the keep-alive and request timeouts', async (t) =>
   let now = 0;
   const { api } = await live(t, { api: { http: { ...http } }, now: () => now });
   const idle = await RawHttp.open(api.httpPort);
-  t.match(await idle.ask(request('GET /healthz')), { status: 200 });
+  t.match(await idle.request(request('GET /healthz')), { status: 200 });
   const slow = await RawHttp.open(api.httpPort);
   slow.write('GET /healthz HT');
   // Once this later request is answered, the server has also read the partial one.
-  t.match(await (await RawHttp.open(api.httpPort)).ask(request('GET /healthz')), { status: 200 });
+  t.match(await (await RawHttp.open(api.httpPort)).request(request('GET /healthz')), { status: 200 });
   now = 6000;
   t.match(await slow.answer(), { status: 408, headers: { connection: 'close' } });
-  t.match(await idle.ask(request('GET /healthz')), { status: 200 });
+  t.match(await idle.request(request('GET /healthz')), { status: 200 });
   now = 17_000;
   await idle.closed;
 });
@@ -259,7 +259,7 @@ t.test('HTTP server: enforces the keep-alive and request timeouts', async (t) =>
 t.test('HTTP server: closes and counts connections over the limit', async (t) => {
   const { api, mesh } = await live(t, { api: { http: { maxConnections: 1 } } });
   const first = await RawHttp.open(api.httpPort);
-  t.match(await first.ask(request('GET /healthz')), { status: 200 });
+  t.match(await first.request(request('GET /healthz')), { status: 200 });
   const second = await RawHttp.open(api.httpPort);
   await second.closed;
   t.equal(mesh.counted.get('drops_total/connection_limit'), 1);
@@ -289,13 +289,13 @@ t.test('HTTP server: finishes in-flight requests and closes idle connections at 
 
 t.test('HTTP server: answers requests that were in transit when shutdown began', async (t) => {
   const { api } = await live(t);
-  const kept = await RawHttp.open(api.httpPort);
+  const persistent = await RawHttp.open(api.httpPort);
   const waiting = Array.from({ length: 20 }, () => RawHttp.open(api.httpPort));
   const closed = api.close();
-  const asked = kept.ask(publish('x'));
-  for (const answer of [asked, ...waiting.map(async (client) => (await client).ask(publish('x')))])
+  const pendingResponse = persistent.request(publish('x'));
+  for (const answer of [pendingResponse, ...waiting.map(async (client) => (await client).request(publish('x')))])
     t.match(await answer, { status: 200, headers: { connection: 'close' }, body: OK });
-  kept.close();
+  persistent.close();
   for (const client of waiting) (await client).close();
   await closed;
 });
@@ -311,7 +311,7 @@ t.test('HTTP server: gives a slow reader time to receive a large final response'
   await once(slow.socket, 'data');
   slow.socket.pause();
   late.write('GET / HT');
-  t.match(await (await RawHttp.open(api.httpPort)).ask(request('GET /healthz')), { status: 200 });
+  t.match(await (await RawHttp.open(api.httpPort)).request(request('GET /healthz')), { status: 200 });
   now = 31_000;
   // The 408 shows that the timeout check has run.
   t.match(await late.answer(), { status: 408 });

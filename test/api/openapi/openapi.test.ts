@@ -45,7 +45,7 @@ async function documented(t: import('tap').Test) {
     Object.entries(verbs).map(([verb, operation]) => ({ path, verb: verb.toUpperCase(), operation })),
   );
   /** Sends a request and validates the status and body against the document. */
-  const ask = async (entry: (typeof operations)[number], body: unknown, what: string): Promise<number> => {
+  const callOperation = async (entry: (typeof operations)[number], body: unknown, what: string): Promise<number> => {
     const path = entry.path.replace('{channel}', encodeURIComponent(entry.operation.parameters?.[0]?.example ?? ''));
     const init = body === undefined ? {} : { body: JSON.stringify(body) };
     const response = await fetch(running.url + path, { method: entry.verb, ...init });
@@ -59,7 +59,7 @@ async function documented(t: import('tap').Test) {
     }
     return response.status;
   };
-  return { ...running, document, operations, ask };
+  return { ...running, document, operations, callOperation };
 }
 
 t.test('OpenAPI: the document is version 3.1 and describes every path once, with a summary', async (t) => {

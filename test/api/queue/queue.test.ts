@@ -56,7 +56,7 @@ const push = (queue: Queue, topic: string, ...values: number[]) => {
 t.test('Queue: delivers values in the event format that CONNMIX clients expect', async (t) => {
   const { queue, socket } = await live(t);
   const client = await socket();
-  t.equal(await client.ask({ m: 'queue.pop', p: { t: ['login'] }, i: 1 }), '{"E":null,"r":{"s":true},"i":1}');
+  t.equal(await client.request({ m: 'queue.pop', p: { t: ['login'] }, i: 1 }), '{"E":null,"r":{"s":true},"i":1}');
   t.strictSame(queue.push('login', '6442450944000000001', '{"user":"ann"}'), { ok: true, length: 1 });
   t.equal(
     await client.next(),
@@ -288,18 +288,18 @@ t.test('Queue: every value is acknowledged once or remains queued, for any seque
 t.test('Queue: supports acknowledgment and redelivery over WebSocket', async (t) => {
   const { queue, socket } = await live(t);
   const first = await socket();
-  await first.ask({ m: 'queue.pop', p: { t: ['login'], k: 10 } });
+  await first.request({ m: 'queue.pop', p: { t: ['login'], k: 10 } });
   queue.push('login', '7', '"ann"');
   queue.push('login', '7', '"bob"');
   t.equal(await first.next(), '{"e":"queue.pop","p":{"n":"node-1","c":"7","t":"login","d":"ann","q":1},"id":null}');
   await first.next();
-  t.equal(await first.ask({ m: 'queue.ack', p: { q: 1 }, i: 5 }), '{"E":null,"r":{"s":true},"i":5}');
-  t.match(JSON.parse(await first.ask({ m: 'queue.ack', p: { q: [1] } })), {
+  t.equal(await first.request({ m: 'queue.ack', p: { q: 1 }, i: 5 }), '{"E":null,"r":{"s":true},"i":5}');
+  t.match(JSON.parse(await first.request({ m: 'queue.ack', p: { q: [1] } })), {
     E: { c: 101, m: /value 1 is not awaiting acknowledgement/ },
   });
   first.ws.terminate();
   const second = await socket();
-  await second.ask({ m: 'queue.pop', p: { t: ['login'], k: 10 } });
+  await second.request({ m: 'queue.pop', p: { t: ['login'], k: 10 } });
   t.equal(
     await second.next(),
     '{"e":"queue.pop","p":{"n":"node-1","c":"7","t":"login","d":"bob","q":3,"r":true},"id":null}',
@@ -339,11 +339,11 @@ t.test('Queue: counts values against the byte limit until they are complete', as
   t.strictSame(drops, ['queue_bytes', 'queue_bytes']);
   t.notOk(queue.depths().has('c'), 'a rejected push creates no topic');
 
-  const careful = new FakeConsumer();
-  queue.consume(careful, ['a'], 5);
+  const ackingConsumer = new FakeConsumer();
+  queue.consume(ackingConsumer, ['a'], 5);
   turn();
   t.match(queue.push('a', '1', value), full, 'counts unacknowledged values');
-  queue.acknowledge(careful, [1, 1]);
+  queue.acknowledge(ackingConsumer, [1, 1]);
   t.equal(queue.heldBytes, size, 'releases the bytes only once');
   const slow = new FakeConsumer(10);
   queue.consume(slow, ['b']);
@@ -377,20 +377,20 @@ t.test('Queue: reports the depth and age of each topic', async (t) => {
 t.test('Queue: returns error 202 for a second pop and 203 for an unpop without a pop', async (t) => {
   const { socket, queue } = await live(t);
   const client = await socket();
-  t.match(JSON.parse(await client.ask({ m: 'queue.unpop', i: 1 })), { E: { c: 203 }, i: 1 });
-  await client.ask({ m: 'queue.pop', p: { t: ['a'] } });
-  t.match(JSON.parse(await client.ask({ m: 'queue.pop', p: { t: ['b'] } })), { E: { c: 202 } });
-  t.equal(await client.ask({ m: 'queue.unpop', i: 2 }), '{"E":null,"r":{"s":true},"i":2}');
+  t.match(JSON.parse(await client.request({ m: 'queue.unpop', i: 1 })), { E: { c: 203 }, i: 1 });
+  await client.request({ m: 'queue.pop', p: { t: ['a'] } });
+  t.match(JSON.parse(await client.request({ m: 'queue.pop', p: { t: ['b'] } })), { E: { c: 202 } });
+  t.equal(await client.request({ m: 'queue.unpop', i: 2 }), '{"E":null,"r":{"s":true},"i":2}');
   queue.push('a', '1', '1');
-  t.match(JSON.parse(await client.ask({ m: 'queue.pop', p: { t: ['a'] } })), { E: null });
+  t.match(JSON.parse(await client.request({ m: 'queue.pop', p: { t: ['a'] } })), { E: null });
   t.match(JSON.parse(await client.next()), { e: 'queue.pop', p: { d: 1 } });
-  for (const p of [{}, { t: ['\ud800'] }]) t.match(await client.ask({ m: 'queue.pop', p }), '{"E":{"c":101');
+  for (const p of [{}, { t: ['\ud800'] }]) t.match(await client.request({ m: 'queue.pop', p }), '{"E":{"c":101');
 });
 
 t.test('Queue: redelivers unsent values after a stalled WebSocket connection is reset', async (t) => {
   const { socket, queue } = await live(t, { queue: { topicSize: 500, maxTopics: 10 } });
   const stuck = await socket();
-  await stuck.ask({ m: 'queue.pop', p: { t: ['a'] } });
+  await stuck.request({ m: 'queue.pop', p: { t: ['a'] } });
   stuck.ws.pause();
   const value = JSON.stringify('x'.repeat(100_000));
   for (let i = 0; i < 400; i++) queue.push('a', String(i), value);
@@ -399,7 +399,7 @@ t.test('Queue: redelivers unsent values after a stalled WebSocket connection is 
   t.ok(waiting > 100, `${waiting} wait`);
   stuck.ws.terminate();
   const next = await socket();
-  await next.ask({ m: 'queue.pop', p: { t: ['a'] } });
+  await next.request({ m: 'queue.pop', p: { t: ['a'] } });
   const got = new Set<string>();
   while (!got.has('399')) got.add(JSON.parse(await next.next()).p.c);
   t.ok(got.size >= waiting, `${got.size} arrived`);

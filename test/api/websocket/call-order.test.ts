@@ -6,14 +6,14 @@ import { publish, RawHttp, request } from '../live-raw.js';
 /** Submits calls in order. `begun` lists those that have started, and `done` finishes one by name. */
 function calls(...names: string[]) {
   const order = new CallOrder();
-  const begun: string[] = [];
+  const started: string[] = [];
   const effects: Record<string, Effect> = { p: 'publish', s: 'send', c: 'change' };
   const effectOf = (name: string) => effects[name[0]];
   for (const name of names) {
-    if (order.begin(effectOf(name))) begun.push(name);
-    else order.enqueue(effectOf(name), () => begun.push(name));
+    if (order.begin(effectOf(name))) started.push(name);
+    else order.enqueue(effectOf(name), () => started.push(name));
   }
-  return { begun, order, done: (name: string) => order.done(effectOf(name)) };
+  return { started, order, done: (name: string) => order.done(effectOf(name)) };
 }
 
 t.test('CallOrder: calls of the same kind run concurrently', async (t) => {
@@ -52,31 +52,31 @@ t.test('CallOrder: a send waits for changes and publishes, but a change does not
 t.test('CallOrder: synchronous completions do not recurse', async (t) => {
   const order = new CallOrder();
   t.ok(order.begin('change'));
-  let begun = 0;
+  let started = 0;
   for (let i = 0; i < 100_000; i++) {
     const effect = i % 2 === 0 ? 'publish' : 'change';
     order.enqueue(effect, () => {
-      begun++;
+      started++;
       order.done(effect);
     });
   }
   order.done('change');
-  t.equal(begun, 100_000);
+  t.equal(started, 100_000);
 });
 
 const CONNECTION = '6442450944000000001';
 const call = { m: 'conn.call', p: { c: CONNECTION, f: 'subscribe', a: ['c'] }, i: 'call' };
 const send = { m: 'mesh.send', p: { c: CONNECTION, d: 'x' }, i: 'send' };
 const quick = { m: 'mesh.publish', p: { c: 'c', d: 'x' }, i: 1 };
-const wordy = { i: 'wordy', p: { d: 'y', c: 'c' }, m: 'mesh.publish' };
+const reordered = { i: 'wordy', p: { d: 'y', c: 'c' }, m: 'mesh.publish' };
 
 t.test('WebSocket API: a publish waits for earlier calls, but a query does not', async (t) => {
   const { socket, mesh } = await live(t);
   const client = await socket();
   const changes: (() => void)[] = [];
   mesh.heldChanges = changes;
-  for (const message of [call, send, quick, wordy]) client.send(message);
-  t.match(JSON.parse(await client.ask({ m: 'version', i: 'looks' })), { i: 'looks' });
+  for (const message of [call, send, quick, reordered]) client.send(message);
+  t.match(JSON.parse(await client.request({ m: 'version', i: 'looks' })), { i: 'looks' });
   t.equal(changes.length, 1, 'a send waits for earlier changes');
   t.equal(mesh.published.length, 0);
   changes[0]();
@@ -93,7 +93,7 @@ t.test('WebSocket API: a publish waits for earlier calls, but a query does not',
   mesh.held = [];
   mesh.heldChanges = null;
   for (const message of [quick, send]) client.send(message);
-  t.match(JSON.parse(await client.ask({ m: 'version', i: 'looks' })), { i: 'looks' });
+  t.match(JSON.parse(await client.request({ m: 'version', i: 'looks' })), { i: 'looks' });
   t.equal(mesh.sent.length, 1, 'a send waits for earlier publishes');
   mesh.held[0]();
   const both = [await client.next(), await client.next()];
@@ -110,7 +110,7 @@ t.test('WebSocket API: completes a large backlog of queued publishes', async (t)
   const count = 5000;
   for (let i = 1; i <= count; i++) client.send({ ...quick, p: { c: 'c', d: `${i}` }, i });
   const other = await socket();
-  t.equal(await other.ask('ping'), 'pong');
+  t.equal(await other.request('ping'), 'pong');
   t.equal(mesh.published.length, 0);
   mesh.heldChanges = null;
   changes[0]();
@@ -134,7 +134,7 @@ t.test('HTTP API: the requests of one connection take effect sequentially', asyn
   const body = JSON.stringify(call.p);
   client.write(request('POST /v1/conn/call', [`Content-Length: ${body.length}`], body) + publish('x'));
   const other = await RawHttp.open(api.httpPort);
-  t.match(await other.ask(request('GET /healthz')), { status: 200 });
+  t.match(await other.request(request('GET /healthz')), { status: 200 });
   t.equal(mesh.published.length, 0);
   mesh.heldChanges = null;
   changes[0]();

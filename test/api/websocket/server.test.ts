@@ -11,40 +11,40 @@ t.test('WebSocket API: echoes a numeric or string request ID given as i or id', 
   mesh.result = { success: 9, fail: 0, unconfirmed: [] };
   const client = await socket();
   const call = { m: 'mesh.publish', p: { c: 'c', d: 'x' } };
-  t.equal(await client.ask({ ...call, i: 12345 }), '{"E":null,"r":{"s":9,"f":0},"i":12345}');
-  t.equal(await client.ask({ ...call, id: 'abc' }), '{"E":null,"r":{"s":9,"f":0},"i":"abc"}');
-  t.equal(await client.ask(call), '{"E":null,"r":{"s":9,"f":0}}');
+  t.equal(await client.request({ ...call, i: 12345 }), '{"E":null,"r":{"s":9,"f":0},"i":12345}');
+  t.equal(await client.request({ ...call, id: 'abc' }), '{"E":null,"r":{"s":9,"f":0},"i":"abc"}');
+  t.equal(await client.request(call), '{"E":null,"r":{"s":9,"f":0}}');
   const long = `{"m":"mesh.send","p":{"c":6442450944000000001,"d":"x"},"i":18446744073709551615}`;
-  t.equal(await client.ask(long), '{"E":null,"r":{"s":true},"i":18446744073709551615}');
+  t.equal(await client.request(long), '{"E":null,"r":{"s":true},"i":18446744073709551615}');
   t.equal(mesh.sent[0].clientId, '6442450944000000001');
 });
 
 t.test('WebSocket API: answers the text ping with pong', async (t) => {
   const client = await (await live(t)).socket();
-  t.equal(await client.ask('ping'), 'pong');
+  t.equal(await client.request('ping'), 'pong');
 });
 
 t.test('WebSocket API: ignores unknown fields and rejects unknown methods and invalid messages', async (t) => {
   const client = await (await live(t)).socket();
-  t.match(await client.ask({ m: 'version', v: 2, i: 1, x: {} }), /"version":"1\.2\.3"/);
-  t.match(JSON.parse(await client.ask({ m: 'mesh.shout', i: 2 })), { E: { c: 105 }, i: 2 });
+  t.match(await client.request({ m: 'version', v: 2, i: 1, x: {} }), /"version":"1\.2\.3"/);
+  t.match(JSON.parse(await client.request({ m: 'mesh.shout', i: 2 })), { E: { c: 105 }, i: 2 });
   const deep = `${'['.repeat(900)}${']'.repeat(900)}`;
-  t.match(JSON.parse(await client.ask(`{"m":${deep},"i":2}`)), { E: { c: 105, m: /a list$/ }, i: 2 });
-  t.match(JSON.parse(await client.ask({ i: 3 })), { E: { c: 105, m: 'm must name a method' }, i: 3 });
-  t.match(JSON.parse(await client.ask('{"m":')), { E: { c: 101 } });
-  t.match(JSON.parse(await client.ask('[1]')), { E: { c: 101 } });
-  t.match(JSON.parse(await client.ask({ m: 'version', i: {} })), { E: { c: 101 } });
-  t.match(JSON.parse(await client.ask({ m: 'version', p: [1], i: 4 })), { E: { c: 101 }, i: 4 });
-  t.match(JSON.parse(await client.ask({ m: 'mesh.publish', i: 5 })), { E: { c: 101, m: /d is required/ }, i: 5 });
-  t.equal(await client.ask('ping'), 'pong');
+  t.match(JSON.parse(await client.request(`{"m":${deep},"i":2}`)), { E: { c: 105, m: /a list$/ }, i: 2 });
+  t.match(JSON.parse(await client.request({ i: 3 })), { E: { c: 105, m: 'm must name a method' }, i: 3 });
+  t.match(JSON.parse(await client.request('{"m":')), { E: { c: 101 } });
+  t.match(JSON.parse(await client.request('[1]')), { E: { c: 101 } });
+  t.match(JSON.parse(await client.request({ m: 'version', i: {} })), { E: { c: 101 } });
+  t.match(JSON.parse(await client.request({ m: 'version', p: [1], i: 4 })), { E: { c: 101 }, i: 4 });
+  t.match(JSON.parse(await client.request({ m: 'mesh.publish', i: 5 })), { E: { c: 101, m: /d is required/ }, i: 5 });
+  t.equal(await client.request('ping'), 'pong');
 });
 
 t.test('WebSocket API: accepts an empty array for an empty object, as PHP sends it', async (t) => {
   const { mesh, socket } = await live(t);
   const client = await socket();
-  t.match(JSON.parse(await client.ask({ m: 'version', p: [] })), { E: null });
+  t.match(JSON.parse(await client.request({ m: 'version', p: [] })), { E: null });
   const p = { c: '6442450944000000001', f: 'set_context', a: [[]] };
-  t.match(JSON.parse(await client.ask({ m: 'conn.call', p })), { E: null });
+  t.match(JSON.parse(await client.request({ m: 'conn.call', p })), { E: null });
   t.strictSame(mesh.calls[0].args, [{}]);
 });
 
@@ -70,7 +70,7 @@ t.test('WebSocket API: keeps serving after a client disconnects with calls in fl
   await client.closed;
   mesh.held[0]();
   mesh.held = null;
-  t.match(await (await socket()).ask({ m: 'mesh.publish', p: { c: 'c', d: 'x' } }), /"s":0/);
+  t.match(await (await socket()).request({ m: 'mesh.publish', p: { c: 'c', d: 'x' } }), /"s":0/);
 });
 
 t.test(
@@ -85,11 +85,11 @@ t.test(
     client.send({ m: 'presence.unfollow', p: { c: 'room.1' }, i: 3 });
     t.match(JSON.parse(await client.next()), { i: 2, E: { c: 104 } });
     t.match(JSON.parse(await client.next()), { i: 3, E: null });
-    t.match(await client.ask({ m: 'mesh.publish', p: { c: 'c', d: 'x' } }), /"s":0/);
+    t.match(await client.request({ m: 'mesh.publish', p: { c: 'c', d: 'x' } }), /"s":0/);
     const called = mesh.awaitPublishes(2);
     client.send(follow);
     client.send({ m: 'mesh.publish', p: { c: 'c', d: 'last' } });
-    t.match(await client.ask('ping'), 'pong');
+    t.match(await client.request('ping'), 'pong');
     client.ws.terminate();
     await called;
   },
@@ -105,7 +105,7 @@ t.test('WebSocket API: a queued subscribe is skipped after the client disconnect
   while (mesh.held.length < 1) await new Promise(setImmediate);
   client.ws.terminate();
   await client.closed;
-  t.match(await (await socket()).ask({ m: 'version' }), /version/);
+  t.match(await (await socket()).request({ m: 'version' }), /version/);
   const called = mesh.awaitPublishes(2);
   mesh.held[0]();
   await called;
@@ -145,37 +145,37 @@ t.test('WebSocket API: closes the connection if a message has too many fragments
 t.test('WebSocket API: an oversized message gets error 103 and the connection stays open', async (t) => {
   const { socket } = await live(t, { api: { maxBodyBytes: 1024 } });
   const client = await socket();
-  t.match(JSON.parse(await client.ask('x'.repeat(1500))), { E: { c: 103 } });
+  t.match(JSON.parse(await client.request('x'.repeat(1500))), { E: { c: 103 } });
   const publish = { m: 'mesh.publish', p: { c: 'a', d: 'x'.repeat(1500) }, i: 'mine' };
-  t.match(JSON.parse(await client.ask(publish)), { E: { c: 103 }, i: 'mine' }, 'the error carries the request ID');
-  t.equal(await client.ask('ping'), 'pong');
+  t.match(JSON.parse(await client.request(publish)), { E: { c: 103 }, i: 'mine' }, 'the error carries the request ID');
+  t.equal(await client.request('ping'), 'pong');
 });
 
 t.test('WebSocket API: delivers messages of subscribed channels as events', async (t) => {
   const { socket, mesh } = await live(t);
   const client = await socket();
-  t.equal(await client.ask({ m: 'mesh.subscribe', p: { c: ['a', 'b'] }, i: 1 }), '{"E":null,"r":{"s":true},"i":1}');
+  t.equal(await client.request({ m: 'mesh.subscribe', p: { c: ['a', 'b'] }, i: 1 }), '{"E":null,"r":{"s":true},"i":1}');
   const publisher = await socket();
-  t.equal(await publisher.ask({ m: 'mesh.publish', p: { c: 'a', d: 'hi "you"' } }), '{"E":null,"r":{"s":1,"f":0}}');
+  t.equal(await publisher.request({ m: 'mesh.publish', p: { c: 'a', d: 'hi "you"' } }), '{"E":null,"r":{"s":1,"f":0}}');
   t.strictSame(JSON.parse(await client.next()), { e: 'mesh.subscribe', p: { c: 'a', t: 'text', d: 'hi "you"' } });
-  await publisher.ask({ m: 'mesh.publish', p: { c: 'b', d: 'AP8=', t: 'binary' } });
+  await publisher.request({ m: 'mesh.publish', p: { c: 'b', d: 'AP8=', t: 'binary' } });
   t.strictSame(JSON.parse(await client.next()), { e: 'mesh.subscribe', p: { c: 'b', t: 'binary', d: 'AP8=' } });
-  t.match(JSON.parse(await client.ask({ m: 'mesh.unsubscribe', p: { c: 'a' } })), { E: { c: 101, m: /list/ } });
-  t.equal(await client.ask({ m: 'mesh.unsubscribe', p: { c: ['a'] }, i: 2 }), '{"E":null,"r":{"s":true},"i":2}');
+  t.match(JSON.parse(await client.request({ m: 'mesh.unsubscribe', p: { c: 'a' } })), { E: { c: 101, m: /list/ } });
+  t.equal(await client.request({ m: 'mesh.unsubscribe', p: { c: ['a'] }, i: 2 }), '{"E":null,"r":{"s":true},"i":2}');
   t.strictSame(
     [...mesh.subscribers.values()].map(({ size }) => size),
     [0, 1],
   );
-  await client.ask({ m: 'mesh.unsubscribe' });
+  await client.request({ m: 'mesh.unsubscribe' });
   t.equal(mesh.subscribers.get('b')?.size, 0);
   mesh.subscribeOutcome = { ok: false, reason: 'timeout' };
-  t.match(JSON.parse(await client.ask({ m: 'mesh.subscribe', p: { c: ['z'] } })), { E: { c: 104, m: /timeout/ } });
+  t.match(JSON.parse(await client.request({ m: 'mesh.subscribe', p: { c: ['z'] } })), { E: { c: 104, m: /timeout/ } });
 });
 
 t.test('WebSocket API: preserves publish order if the subscriber publishes in the same tick', async (t) => {
   const { socket } = await live(t);
   const [client, other] = [await socket(), await socket()];
-  await client.ask({ m: 'mesh.subscribe', p: { c: ['c'] } });
+  await client.request({ m: 'mesh.subscribe', p: { c: ['c'] } });
   // The server reads both messages in the same event-loop iteration.
   other.send({ m: 'mesh.publish', p: { c: 'c', d: 'first' } });
   client.send({ m: 'mesh.publish', p: { c: 'c', d: 'second' } });
@@ -188,25 +188,25 @@ t.test('WebSocket API: pattern events name the matching pattern', async (t) => {
   const [client, publisher] = [await socket(), await socket()];
   const nextMessage = async () => JSON.parse(await client.next());
   t.equal(
-    await client.ask({ m: 'mesh.psubscribe', p: { p: ['room.*', '*"1'] }, i: 1 }),
+    await client.request({ m: 'mesh.psubscribe', p: { p: ['room.*', '*"1'] }, i: 1 }),
     '{"E":null,"r":{"s":true},"i":1}',
   );
-  await client.ask({ m: 'mesh.subscribe', p: { c: ['room."1'] } });
-  t.match(JSON.parse(await publisher.ask({ m: 'mesh.publish', p: { c: 'room."1', d: 'hi' } })), { r: { s: 3, f: 0 } });
+  await client.request({ m: 'mesh.subscribe', p: { c: ['room."1'] } });
+  t.match(JSON.parse(await publisher.request({ m: 'mesh.publish', p: { c: 'room."1', d: 'hi' } })), { r: { s: 3, f: 0 } });
   const message = { c: 'room."1', t: 'text', d: 'hi' };
   t.strictSame(await nextMessage(), { e: 'mesh.psubscribe', p: { p: 'room.*', ...message } });
   t.strictSame(await nextMessage(), { e: 'mesh.psubscribe', p: { p: '*"1', ...message } });
   t.strictSame(await nextMessage(), { e: 'mesh.subscribe', p: message });
-  await client.ask({ m: 'mesh.unsubscribe' });
-  await publisher.ask({ m: 'mesh.publish', p: { c: 'room.2', d: 'AP8=', t: 'binary' } });
+  await client.request({ m: 'mesh.unsubscribe' });
+  await publisher.request({ m: 'mesh.publish', p: { c: 'room.2', d: 'AP8=', t: 'binary' } });
   t.strictSame(await nextMessage(), { e: 'mesh.psubscribe', p: { p: 'room.*', c: 'room.2', t: 'binary', d: 'AP8=' } });
-  await client.ask({ m: 'mesh.punsubscribe' });
+  await client.request({ m: 'mesh.punsubscribe' });
   t.strictSame(new Set([...mesh.subscribers.values()].map(({ size }) => size)), new Set([0]));
-  t.match(JSON.parse(await client.ask({ m: 'mesh.psubscribe', p: { c: ['room.*'] } })), {
+  t.match(JSON.parse(await client.request({ m: 'mesh.psubscribe', p: { c: ['room.*'] } })), {
     E: { c: 101, m: 'patterns must be a list of strings' },
   });
   mesh.subscribeOutcome = { ok: false, reason: 'node_limit' };
-  t.match(JSON.parse(await client.ask({ m: 'mesh.psubscribe', p: { p: ['z*'] } })), {
+  t.match(JSON.parse(await client.request({ m: 'mesh.psubscribe', p: { p: ['z*'] } })), {
     E: { c: 104, m: /cluster\.maxPatterns/ },
   });
 });
@@ -214,18 +214,18 @@ t.test('WebSocket API: pattern events name the matching pattern', async (t) => {
 t.test('WebSocket API: disconnects and counts a slow consumer without affecting others', async (t) => {
   const { socket, mesh } = await live(t, { api: { maxBackpressureBytes: 1_000_000 } });
   const stuck = await socket();
-  await stuck.ask({ m: 'mesh.subscribe', p: { c: ['a'] } });
+  await stuck.request({ m: 'mesh.subscribe', p: { c: ['a'] } });
   stuck.ws.pause();
   const publisher = await socket();
   let failed = 0;
   for (let i = 0; i < 500 && failed === 0; i++) {
-    failed = JSON.parse(await publisher.ask({ m: 'mesh.publish', p: { c: 'a', d: 'x'.repeat(100_000) } })).r.f;
+    failed = JSON.parse(await publisher.request({ m: 'mesh.publish', p: { c: 'a', d: 'x'.repeat(100_000) } })).r.f;
   }
   t.equal(failed, 1);
   t.equal(mesh.counted.get('drops_total/slow_back_end'), 1);
   stuck.ws.resume();
   t.equal(await stuck.closed, 1013);
-  t.equal(await publisher.ask({ m: 'mesh.publish', p: { c: 'a', d: 'x' } }), '{"E":null,"r":{"s":0,"f":0}}');
+  t.equal(await publisher.request({ m: 'mesh.publish', p: { c: 'a', d: 'x' } }), '{"E":null,"r":{"s":0,"f":0}}');
 });
 
 t.test("WebSocket API: pending subscriptions count against the connection's limits", async (t) => {
@@ -244,8 +244,8 @@ t.test("WebSocket API: pending subscriptions count against the connection's limi
 t.test('WebSocket API: removes channel and pattern subscriptions on disconnect', async (t) => {
   const { socket, mesh } = await live(t);
   const client = await socket();
-  await client.ask({ m: 'mesh.subscribe', p: { c: ['a'] } });
-  await client.ask({ m: 'mesh.psubscribe', p: { p: ['a*'] } });
+  await client.request({ m: 'mesh.subscribe', p: { c: ['a'] } });
+  await client.request({ m: 'mesh.psubscribe', p: { p: ['a*'] } });
   const subscribed = () => [...mesh.subscribers.values()].reduce((sum, { size }) => sum + size, 0);
   t.equal(subscribed(), 2);
   client.ws.terminate();
@@ -256,14 +256,14 @@ t.test('WebSocket API: removes channel and pattern subscriptions on disconnect',
 t.test('WebSocket API: stops delivering as soon as the client sends a close frame', async (t) => {
   const { socket, queue } = await live(t);
   const [leaving, other] = [await socket(), await socket()];
-  await leaving.ask({ m: 'mesh.subscribe', p: { c: ['a'] } });
-  await leaving.ask({ m: 'queue.pop', p: ['a'] });
+  await leaving.request({ m: 'mesh.subscribe', p: { c: ['a'] } });
+  await leaving.request({ m: 'queue.pop', p: ['a'] });
   leaving.ws.pause();
   leaving.ws.close();
-  t.equal(await other.ask({ m: 'mesh.publish', p: { c: 'a', d: 'x' } }), '{"E":null,"r":{"s":0,"f":0}}');
+  t.equal(await other.request({ m: 'mesh.publish', p: { c: 'a', d: 'x' } }), '{"E":null,"r":{"s":0,"f":0}}');
   queue.push('a', '5', '"kept"');
-  t.match(await other.ask('ping'), 'pong');
-  await other.ask({ m: 'queue.pop', p: ['a'] });
+  t.match(await other.request('ping'), 'pong');
+  await other.request({ m: 'queue.pop', p: ['a'] });
   t.match(JSON.parse(await other.next()), { p: { d: 'kept' } });
   leaving.ws.resume();
 });
@@ -286,7 +286,7 @@ t.test('WebSocket API: rejects upgrades over the connection limit or from other 
   t.equal(full.statusCode, 429);
   const [, foreign] = await once(new WebSocket(address, { origin: 'https://evil.example.com' }), 'unexpected-response');
   t.equal(foreign.statusCode, 403);
-  t.equal(await first.ask('ping'), 'pong');
+  t.equal(await first.request('ping'), 'pong');
 });
 
 t.test('WebSocket API: explains an upgrade on the wrong path and a plain request on the right one', async (t) => {
@@ -317,7 +317,7 @@ t.test('WebSocket API: draining finishes in-flight calls and rejects new ones', 
   while (held.length === 0) await new Promise(setImmediate);
   api.drain();
   t.equal(await idle.closed, 1012);
-  t.match(JSON.parse(await busy.ask({ m: 'version', i: 2 })), { E: { c: 104, m: 'this node is draining' }, i: 2 });
+  t.match(JSON.parse(await busy.request({ m: 'version', i: 2 })), { E: { c: 104, m: 'this node is draining' }, i: 2 });
   held[0]();
   t.equal(await busy.next(), '{"E":null,"r":{"s":true},"i":1}');
   t.equal(await busy.closed, 1012);
@@ -326,7 +326,7 @@ t.test('WebSocket API: draining finishes in-flight calls and rejects new ones', 
 t.test("WebSocket API: finishes a queue consumer's in-flight call at shutdown", async (t) => {
   const { api, mesh, socket } = await live(t);
   const client = await socket();
-  await client.ask({ m: 'queue.pop', p: ['a'] });
+  await client.request({ m: 'queue.pop', p: ['a'] });
   mesh.held = [];
   const called = mesh.awaitPublishes(1);
   client.send({ m: 'mesh.publish', p: { c: 'c', d: 'x' }, i: 1 });
@@ -344,13 +344,13 @@ t.test('WebSocket API: a slow reader receives all events and the close code whil
   let now = 0;
   const { api, socket } = await live(t, { now: () => now });
   const [slow, publisher, late] = [await socket(), await socket(), await RawHttp.open(api.httpPort)];
-  await slow.ask({ m: 'mesh.subscribe', p: { c: ['a'] } });
+  await slow.request({ m: 'mesh.subscribe', p: { c: ['a'] } });
   slow.ws.pause();
   // More data than the kernel's socket buffers hold.
   const events = 15;
-  for (let i = 0; i < events; i++) await publisher.ask({ m: 'mesh.publish', p: { c: 'a', d: 'x'.repeat(1_000_000) } });
+  for (let i = 0; i < events; i++) await publisher.request({ m: 'mesh.publish', p: { c: 'a', d: 'x'.repeat(1_000_000) } });
   late.write('GET / HT');
-  t.match(await (await RawHttp.open(api.httpPort)).ask(request('GET /healthz')), { status: 200 });
+  t.match(await (await RawHttp.open(api.httpPort)).request(request('GET /healthz')), { status: 200 });
   api.drain();
   now = 31_000;
   // The 408 shows that the timeout check has run.
@@ -363,9 +363,9 @@ t.test('WebSocket API: a slow reader receives all events and the close code whil
 t.test('WebSocket API: counts a drop if events are still unsent at shutdown', async (t) => {
   const { api, mesh, socket } = await live(t);
   const [stuck, publisher] = [await socket(), await socket()];
-  await stuck.ask({ m: 'mesh.subscribe', p: { c: ['a'] } });
+  await stuck.request({ m: 'mesh.subscribe', p: { c: ['a'] } });
   stuck.ws.pause();
-  for (let i = 0; i < 15; i++) await publisher.ask({ m: 'mesh.publish', p: { c: 'a', d: 'x'.repeat(1_000_000) } });
+  for (let i = 0; i < 15; i++) await publisher.request({ m: 'mesh.publish', p: { c: 'a', d: 'x'.repeat(1_000_000) } });
   await api.close();
   t.equal(mesh.counted.get('drops_total/slow_back_end'), 1);
 });

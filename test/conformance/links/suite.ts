@@ -176,9 +176,9 @@ export function linksConformance(t: Test, name: string, makeWorld: () => Promise
       const { world, a, b } = await pair(t);
       const given = a.dial(b.address);
       a.close(given, 'changed my mind');
-      const kept = a.dial(b.address);
+      const openLink = a.dial(b.address);
       await world.until('the other dial is open', () => a.opens.length === 1);
-      t.equal(a.opens[0].link, kept);
+      t.equal(a.opens[0].link, openLink);
       t.strictSame(a.ends, []);
     });
 

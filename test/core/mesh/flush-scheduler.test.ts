@@ -7,21 +7,21 @@ import type { Peer } from '../../../src/core/peers/peer.js';
 /** Creates a scheduler with stub peers. `end` finishes an iteration and returns its actions. */
 function setup() {
   const log: string[] = [];
-  const say = (text: string) => () => void log.push(text);
+  const logging = (text: string) => () => void log.push(text);
   let ends: (() => void)[] = [];
   const acks: number[] = [];
   const turn = new FlushScheduler(
     { now: () => 0, after: () => () => {}, defer: (fn) => void ends.push(fn) },
-    { reportNow: say('view') },
-    { acknowledge: say('acks of views') },
+    { reportNow: logging('view') },
+    { acknowledge: logging('acks of views') },
     { takeAcks: () => acks.splice(0) },
-    say('check'),
-    say('gather'),
+    logging('check'),
+    logging('gather'),
   );
-  const peer = (nodeId: string, owed = 0) => {
+  const peer = (nodeId: string, pendingCount = 0) => {
     const send = ({ kind }: Frame): void => void log.push(`${nodeId} ${kind}`);
-    const outbox = { takesData: true, sendControl: send, sendUnsequenced: send, flush: say(`${nodeId} flushed`) };
-    const takeCounts = () => (owed-- > 0 ? { kind: 'publishAck' } : null);
+    const outbox = { takesData: true, sendControl: send, sendUnsequenced: send, flush: logging(`${nodeId} flushed`) };
+    const takeCounts = () => (pendingCount-- > 0 ? { kind: 'publishAck' } : null);
     const due = { awake: false, counts: false, goodbye: false };
     return {
       nodeId,

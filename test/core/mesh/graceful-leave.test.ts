@@ -26,11 +26,11 @@ function leaving(stage: Stage, index: number) {
 
 t.test('GracefulLeave: a single node stops as soon as its clients are closed', async (t) => {
   const stage = new Stage({ nodes: 1 }).ready();
-  const began = stage.now;
+  const startedAt = stage.now;
   const state = leaving(stage, 0);
   t.equal(stage.node(0).mesh.phase, 'leaving');
   state.drain();
-  t.equal(state.leftAt, began);
+  t.equal(state.leftAt, startedAt);
 });
 
 t.test("GracefulLeave: delivers the node's last publish and then stops promptly", async (t) => {
@@ -85,7 +85,7 @@ t.test('GracefulLeave: accepts subscribes until draining starts and publishes un
   const stage = new HistoryStage({ nodes: 2 }).ready();
   const { mesh } = stage.node(0);
   const client = stage.client(0);
-  const said = (): unknown[] => {
+  const takeMessages = (): unknown[] => {
     const outcomes: SubscribeOutcome[] = [];
     mesh.subscribe(client, 'c', (outcome) => outcomes.push(outcome));
     const [outcome] = outcomes;
@@ -97,20 +97,20 @@ t.test('GracefulLeave: accepts subscribes until draining starts and publishes un
     ];
   };
   stage.join(0, client, 'c');
-  t.strictSame(said(), [true, null, 'ready', []]);
+  t.strictSame(takeMessages(), [true, null, 'ready', []]);
   const state = leaving(stage, 0);
-  t.strictSame(said(), ['waits', null, 'leaving', ['this node is leaving']]);
+  t.strictSame(takeMessages(), ['waits', null, 'leaving', ['this node is leaving']]);
   const again = (): void => void t.fail('a second leave must be ignored');
   stage.sim.time.turn(stage.node(0), () => mesh.leave(again, again));
   stage.run(1000);
-  t.strictSame(said(), ['leaving', null, 'leaving', ['this node is leaving']]);
+  t.strictSame(takeMessages(), ['leaving', null, 'leaving', ['this node is leaving']]);
   t.match(stage.node(1).mesh.members(), [{ role: 'leaving' }]);
   state.drain();
-  t.strictSame(said(), ['leaving', 'not ready: this node is leaving', 'leaving', ['this node is leaving']]);
+  t.strictSame(takeMessages(), ['leaving', 'not ready: this node is leaving', 'leaving', ['this node is leaving']]);
   t.equal(state.leftAt, Number.POSITIVE_INFINITY);
   stage.run(1000);
   t.ok(state.leftAt < stage.now);
-  t.strictSame(said(), [
+  t.strictSame(takeMessages(), [
     'leaving',
     'not ready: this node has left the cluster',
     'left',
@@ -140,10 +140,10 @@ t.test('GracefulLeave: an unresponsive member delays each step only until its ti
       () => void leftAt.push(stage.now),
     ),
   );
-  const began = stage.now;
+  const startedAt = stage.now;
   stage.run(5000);
   t.equal(leftAt.length, 1);
-  t.ok(leftAt[0] - began >= 600 && leftAt[0] - began <= 1500, `${leftAt[0] - began} ms`);
+  t.ok(leftAt[0] - startedAt >= 600 && leftAt[0] - startedAt <= 1500, `${leftAt[0] - startedAt} ms`);
 });
 
 t.test('GracefulLeave: an owner does not wait for its leases to expire, even if a holder lost its link', async (t) => {

@@ -70,7 +70,7 @@ t.test('Mesh history: continues after lost sessions and a leader crash', async (
   stage.publishTexts(0, 'h', 'first');
   const since = stage.node(0).mesh.positionOf('h')!;
   const texts = ['first'];
-  const say = (text: string): void => {
+  const publishText = (text: string): void => {
     texts.push(text);
     // The publish is in flight when the sessions are lost.
     const counts: PublishResult[] = [];
@@ -84,13 +84,13 @@ t.test('Mesh history: continues after lost sessions and a leader crash', async (
     for (const node of [1, 2, 3]) if (cluster.isUp(stage.site(node))) cluster.reset(stage.site(0), stage.site(node));
     stage.until(`${text} is counted`, () => counts.length > 0).run(1000);
   };
-  say('second');
+  publishText('second');
   const { keepers } = stage.node(0).mesh.explainHistory('h')!;
   const sequencer = cluster.sites.find(({ nodeId }) => nodeId === keepers[0] && nodeId !== stage.site(0).nodeId);
   cluster.crash(sequencer ?? stage.site(1), false);
-  say('third');
+  publishText('third');
   stage.until('three are left', () => stage.node(0).mesh.members().length === 2).run(3000);
-  say('fourth');
+  publishText('fourth');
   t.strictSame(reader.got, texts);
   const back = stage.join(0, stage.client(0), 'h', { since });
   t.strictSame(back.ok && back.history!.replay.map(textOf), texts.slice(1));
@@ -241,14 +241,14 @@ t.test('Mesh presence: lists and watchers converge after lost sessions and a cra
 
 t.test('Mesh presence: suppresses events and truncates lists above their limits', async (t) => {
   const stage = new HistoryStage({ nodes: 2, tuning: { presenceChangesUpTo: 3, presenceListed: 4 } }).ready();
-  const heard: number[] = [];
+  const receivedOffsets: number[] = [];
   stage.call(1, (mesh, done) => {
-    mesh.followPresence('p', ({ clients }) => heard.push(clients), done);
+    mesh.followPresence('p', ({ clients }) => receivedOffsets.push(clients), done);
   });
   const clients = Array.from({ length: 6 }, (_, i) => stage.client(0, { presence: { user: `u${i % 2}`, info: '' } }));
   for (const client of clients) stage.join(0, client, 'p');
   stage.run(1000);
-  t.strictSame(heard, [1, 2, 3, 4], 'the join that exceeds the limit is the last event');
+  t.strictSame(receivedOffsets, [1, 2, 3, 4], 'the join that exceeds the limit is the last event');
   const outcome = stage.call<PresenceOutcome>(1, (mesh, done) => mesh.presence('p', {}, done));
   t.match(outcome, { clients: 6, users: 2, complete: false });
   t.equal(outcome.ok && outcome.members.length, 4);
@@ -373,7 +373,7 @@ t.test('Mesh: history and presence queries fail if the leader is unreachable or 
   t.strictSame([plain.hasHistory('h'), plain.hasPresence('p'), plain.presenceCounts()], [false, false, null]);
 });
 
-const kept = (stage: HistoryStage, node: number, channel: string): string[] | string => {
+const storedMessages = (stage: HistoryStage, node: number, channel: string): string[] | string => {
   const outcome = stage.call<HistoryOutcome>(node, (mesh, done) => mesh.history(channel, {}, done));
   return outcome.ok ? outcome.messages.map(textOf) : outcome.reason;
 };
@@ -393,7 +393,7 @@ t.test('Mesh history: a purge clears all replicas while offsets and live deliver
     { top: 2, first: 3 },
     { top: 2, first: 3 },
   ]);
-  t.strictSame(kept(stage, 3, 'h'), []);
+  t.strictSame(storedMessages(stage, 3, 'h'), []);
   const recovered = (offset: number): unknown => {
     const outcome = stage.join(3, stage.client(3), 'h', { since: { ...two, offset } });
     return outcome.ok && [outcome.history!.recovered, outcome.history!.reason, outcome.history!.replay.length];
@@ -408,7 +408,7 @@ t.test('Mesh history: a purge clears all replicas while offsets and live deliver
   stage.publishTexts(0, 'h', 'three');
   t.strictSame(live.got, ['one', 'two', 'three']);
   t.strictSame(stage.node(1).mesh.positionOf('h'), { ...two, offset: 3 });
-  t.strictSame(kept(stage, 3, 'h'), ['three']);
+  t.strictSame(storedMessages(stage, 3, 'h'), ['three']);
   t.equal(remove(stage, 0, 'h'), null);
   t.equal(remove(stage, 0, 'plain'), 'no_history');
   // The purge survives a leader crash.
@@ -417,7 +417,7 @@ t.test('Mesh history: a purge clears all replicas while offsets and live deliver
     (a, b) => Number(keepers[0] === b.nodeId) - Number(keepers[0] === a.nodeId),
   );
   stage.sim.cluster.crash(first, false);
-  t.strictSame(kept(stage, others[0].index, 'h'), []);
+  t.strictSame(storedMessages(stage, others[0].index, 'h'), []);
 });
 
 for (const place of [0, 1]) {
@@ -445,7 +445,7 @@ for (const place of [0, 1]) {
     stage.until('it is back', members(2)).run(1000);
     for (const node of [0, 1, 2]) {
       t.match(stage.node(node).mesh.explainHistory('h'), { entries: 0, copy: { top: 2, first: 3 } });
-      t.strictSame(kept(stage, node, 'h'), []);
+      t.strictSame(storedMessages(stage, node, 'h'), []);
     }
   });
 }

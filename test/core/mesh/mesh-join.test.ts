@@ -46,10 +46,10 @@ t.test('Mesh join: starts a new cluster after the seed refuses connections for t
   const stage = new HistoryStage({ nodes: 1 }).ready();
   const { cluster } = stage.sim;
   cluster.crash(stage.site(0), false);
-  const began = stage.now;
+  const startedAt = stage.now;
   const { mesh } = cluster.start(cluster.addSite(), [stage.site(0)]);
   stage.until('it is ready', () => mesh.phase === 'ready');
-  t.ok(stage.now - began >= 2000 && stage.now - began < 3000, `after ${stage.now - began} ms`);
+  t.ok(stage.now - startedAt >= 2000 && stage.now - startedAt < 3000, `after ${stage.now - startedAt} ms`);
   t.strictSame(mesh.members(), []);
 });
 
@@ -95,17 +95,17 @@ t.test(
     });
     const { cluster, names } = stage.ready().sim;
     const site = cluster.addSite();
-    let asked = 0;
+    let lookupCount = 0;
     let known = ['nobody:1'];
-    names.override = (asker) => {
-      if (asker !== site.address) return { ok: true, addresses: [asker] };
-      asked++;
+    names.override = (caller) => {
+      if (caller !== site.address) return { ok: true, addresses: [caller] };
+      lookupCount++;
       return { ok: true, addresses: known };
     };
     const lookUps = (ms: number): number => {
-      asked = 0;
+      lookupCount = 0;
       stage.run(ms);
-      return asked;
+      return lookupCount;
     };
     const { mesh } = cluster.start(site, [stage.site(0)]);
     const joining = lookUps(20_000);

@@ -53,21 +53,21 @@ t.test('Mesh: routes requests by node ID or instance ID, and rejects unknown nod
       reply(true, bytes(mesh.nodeId));
       reply(true, bytes('twice'));
     });
-  const ask = (target: string | number, op = 'who'): string => {
+  const sendRequest = (target: string | number, op = 'who'): string => {
     const outcome = stage.call<RpcOutcome>(0, (mesh, done) => mesh.request(target, op, bytes(''), done));
     return outcome.ok ? new TextDecoder().decode(outcome.body) : `${outcome.reason}: ${outcome.text}`;
   };
   const { mesh } = stage.node(0);
   t.strictSame(
-    ['n1', mesh.boot, 'n2', other.boot].map((target) => ask(target)),
+    ['n1', mesh.boot, 'n2', other.boot].map((target) => sendRequest(target)),
     ['n1', 'n1', 'n2', 'n2'],
   );
   t.strictSame(
-    ['n3', 5].map((target) => ask(target)),
+    ['n3', 5].map((target) => sendRequest(target)),
     ['no_such_node: no node n3 in this cluster', 'no_such_node: no node 5 in this cluster'],
   );
   t.strictSame(
-    ['n1', 'n2'].map((target) => ask(target, 'why')),
+    ['n1', 'n2'].map((target) => sendRequest(target, 'why')),
     Array(2).fill('refused: unknown request "why"'),
   );
 });
@@ -96,14 +96,14 @@ t.test('Mesh: reports the local subscribers of channels and patterns', async (t)
 t.test('Mesh: notifies subscribers of gaps that history does not backfill', async (t) => {
   const stage = new HistoryStage({ nodes: 2, tuning: { queueFrames: 2, replicas: 1 } }).ready();
   const { mesh } = stage.node(0);
-  const kept = Array.from({ length: 100 }, (_, i) => `h${i}`).find(
+  const unmovedChannel = Array.from({ length: 100 }, (_, i) => `h${i}`).find(
     (name) => mesh.explainHistory(name)!.keepers[0] === 'n2',
   )!;
   const gaps: string[] = [];
-  const wary = (name: string) => stage.client(0, { gap: (channel) => gaps.push(`${name} ${channel}`) });
-  const [onChat, onKept, onAll] = [wary('chat'), wary('kept'), wary('all')];
+  const gapClient = (name: string) => stage.client(0, { gap: (channel) => gaps.push(`${name} ${channel}`) });
+  const [onChat, onKept, onAll] = [gapClient('chat'), gapClient('kept'), gapClient('all')];
   stage.join(0, onChat, 'chat');
-  stage.join(0, onKept, kept);
+  stage.join(0, onKept, unmovedChannel);
   stage.join(0, onAll, patternName('*'));
   /** Publishes a burst on the other node that overflows its queue for this one. */
   const flood = (channel: string, count: number): string[] => {
@@ -114,7 +114,7 @@ t.test('Mesh: notifies subscribers of gaps that history does not backfill', asyn
     return gaps.splice(0);
   };
   t.strictSame(flood('chat', 5), ['chat chat', 'all chat']);
-  t.strictSame(flood(kept, 5), [`all ${kept}`], 'only the pattern subscriber sees a gap');
+  t.strictSame(flood(unmovedChannel, 5), [`all ${unmovedChannel}`], 'only the pattern subscriber sees a gap');
   t.strictSame(onKept.got, ['0', '1', '2', '3', '4'], 'the channel subscriber is backfilled');
   t.strictSame(flood('chat', 100), ['chat null', 'all null'], 'a large overflow raises a gap for all channels');
   mesh.unsubscribeAll(onAll, 'pattern');
@@ -238,9 +238,9 @@ t.test('Mesh: a slow node takes longer to declare a peer dead', async (t) => {
     const stage = new HistoryStage({ nodes: 2, tuning: { profile: 'local' } }).ready();
     const { mesh } = stage.node(0);
     stage.sim.cluster.crash(stage.site(1), true);
-    const began = stage.now;
+    const startedAt = stage.now;
     for (let i = 0; i < 4; i++) mesh.loopDelay(late);
-    return stage.until('it is dead', () => mesh.members().length === 0).now - began;
+    return stage.until('it is dead', () => mesh.members().length === 0).now - startedAt;
   });
   t.ok(slow > 2 * usual, `${usual} ms and ${slow} ms`);
 });

@@ -56,7 +56,7 @@ t.test('Mesh registration: acknowledges many registrations as one range', async 
 });
 
 /** Returns a function that publishes to channels whose owner is unreachable and returns the error. */
-function unheard(tuning: object): (channel: string) => string | null {
+function withoutSubscribers(tuning: object): (channel: string) => string | null {
   const stage = new Stage({ nodes: 2, tuning: { ...ONE_OWNER, ...tuning } }).ready();
   const channels = new Map(['a', 'b', 'c'].map((name) => [name, '']));
   const theirs = Array.from({ length: 50 }, (_, i) => `c${i}`).filter((name) => stage.owners(name)[0] === 1);
@@ -69,7 +69,7 @@ function unheard(tuning: object): (channel: string) => string | null {
 }
 
 t.test('Mesh lookups: enforce the per-channel and total queue limits', async (t) => {
-  const publish = unheard({ lookupQueue: 2, lookupQueueTotal: 5 });
+  const publish = withoutSubscribers({ lookupQueue: 2, lookupQueueTotal: 5 });
   t.strictSame(['a', 'a', 'a'].map(publish), [null, null, 'overloaded: 2 publishes are waiting for a lookup of a']);
   t.strictSame(['b', 'b', 'b'].map(publish), [null, null, 'overloaded: 2 publishes are waiting for a lookup of b']);
   t.strictSame(['c', 'c'].map(publish), [null, 'overloaded: 1 publishes are waiting for a lookup of c']);

@@ -105,8 +105,8 @@ t.test('Mesh ring: a subscribed node that becomes an owner confirms further subs
   for (const node of others) stage.subscribed(node, 'c');
   stage.sim.cluster.crash(stage.site(before[0]), true);
   const owners = () => stage.node(watcher).mesh.explain('c').owners;
-  const heir = () => others.find((node) => owners().includes(stage.site(node).nodeId));
-  stage.until('another one is an owner', () => heir() !== undefined).run(1000);
-  stage.subscribed(heir()!, 'c', 1);
+  const successor = () => others.find((node) => owners().includes(stage.site(node).nodeId));
+  stage.until('another one is an owner', () => successor() !== undefined).run(1000);
+  stage.subscribed(successor()!, 'c', 1);
   t.strictSame(stage.published(watcher, 'c'), complete(others.length + 1));
 });

@@ -4,23 +4,23 @@ import type { Log } from '../../../src/core/ports.js';
 
 t.test('NotReadyLogger: logs after two seconds and then at growing intervals', async (t) => {
   let now = 5000;
-  const said: number[] = [];
-  const log = { warn: () => void said.push(now - 5000) } as unknown as Log;
+  const logged: number[] = [];
+  const log = { warn: () => void logged.push(now - 5000) } as unknown as Log;
   const reminder = new NotReadyLogger({ now: () => now }, log, () => ['why']);
   for (; now < 305_000; now += 250) reminder.tick();
-  t.strictSame(said, [2000, 4000, 8000, 16_000, 32_000, 64_000, 124_000, 184_000, 244_000]);
+  t.strictSame(logged, [2000, 4000, 8000, 16_000, 32_000, 64_000, 124_000, 184_000, 244_000]);
 });
 
 t.test('NotReadyLogger: logs nothing if there are no reasons', async (t) => {
   let now = 0;
-  const said: object[] = [];
-  const log = { warn: (_: string, about: object) => void said.push(about) } as unknown as Log;
+  const logged: object[] = [];
+  const log = { warn: (_: string, about: object) => void logged.push(about) } as unknown as Log;
   const missing: string[] = [];
   const reminder = new NotReadyLogger({ now: () => now }, log, () => missing);
   now = 2000;
   reminder.tick();
-  t.strictSame(said, []);
+  t.strictSame(logged, []);
   missing.push('a seed does not answer');
   reminder.tick();
-  t.strictSame(said, [{ reasons: ['a seed does not answer'] }]);
+  t.strictSame(logged, [{ reasons: ['a seed does not answer'] }]);
 });

@@ -244,8 +244,8 @@ t.test('PeerLifecycle: the lower node ID relays through a directly connected mem
   t.strictSame(around(499), [], 'the relay attempt gets a full interval');
   lose('y');
   t.strictSame(around(1), ['dials via/b/z']);
-  const told = 'member is reachable only through a relay: b, connect ETIMEDOUT';
-  t.strictSame(link('z', 'b'), ['canary to z', told], 'the relay is logged with its cause');
+  const relayWarning = 'member is reachable only through a relay: b, connect ETIMEDOUT';
+  t.strictSame(link('z', 'b'), ['canary to z', relayWarning], 'the relay is logged with its cause');
   t.strictSame(around(499), ['dials z:1 in 0', 'dials via/b/y'], 'the direct link is still dialed');
   lose('b');
   t.strictSame(around(1000), ['dials z:1 in 0'], 'a relayed member is not used as a relay');
@@ -315,12 +315,12 @@ t.test("PeerLifecycle: calls every component's view and session handlers", async
   const uncalled = new Set<string>();
   for (const [name, part] of Object.entries(parts)) {
     for (const event of ['viewChanged', 'sessionBegan', 'sessionLost']) {
-      const tell = part?.[event];
-      if (typeof tell !== 'function' || name === 'peerLifecycle') continue;
+      const handler = part?.[event];
+      if (typeof handler !== 'function' || name === 'peerLifecycle') continue;
       uncalled.add(`${name}.${event}`);
       part![event] = (...what: unknown[]) => {
         uncalled.delete(`${name}.${event}`);
-        tell.apply(part, what);
+        handler.apply(part, what);
       };
     }
   }

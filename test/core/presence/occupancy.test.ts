@@ -139,8 +139,8 @@ t.test('Occupancy: events pause while an older node is a member, which receives 
 t.test('Occupancy: the last node leaves without waiting for a leader to accept its corrections', async (t) => {
   const { stage } = setUp({ nodes: 1 });
   stage.subscribed(0, 'room.1');
-  const began = stage.run(100).now;
-  t.ok(stage.left(0).now - began < DEFAULTS.leaveStepMs);
+  const startedAt = stage.run(100).now;
+  t.ok(stage.left(0).now - startedAt < DEFAULTS.leaveStepMs);
 });
 
 t.test('Occupancy: events alternate and end in the true state under seeded faults', async (t) => {

@@ -14,14 +14,14 @@ t.test('Presence: notifies hooks of each change once across a leader failure', a
   const received: string[] = [];
   const ids = new Set<string>();
   let listens = true;
-  const tell = (events: readonly PresenceEvent[], done: () => void): void => {
+  const deliverEvents = (events: readonly PresenceEvent[], done: () => void): void => {
     for (const { event, user, channel, clients, id } of events) {
       received.push(`${event} ${user} ${channel} ${clients}`);
       ids.add(id);
     }
     done();
   };
-  for (const { mesh } of stage.sim.cluster.nodes) mesh.onPresence({ isActive: () => listens, deliver: tell });
+  for (const { mesh } of stage.sim.cluster.nodes) mesh.onPresence({ isActive: () => listens, deliver: deliverEvents });
   const ann = stage.client(0, named('ann'));
   stage.join(0, ann, 'p');
   stage.run(500);

@@ -17,7 +17,7 @@ function channel(answers = true) {
     unsubscribes: 0,
   };
   const received: string[] = [];
-  const began: PresenceOutcome[] = [];
+  const outcomes: PresenceOutcome[] = [];
   const deps = {
     clientId: '9',
     list(_channel: string, done: (outcome: PresenceOutcome) => void) {
@@ -44,7 +44,7 @@ function channel(answers = true) {
     'c',
     deps,
     ({ event, client, info }) => received.push(`${event} ${client}${info}`),
-    (outcome) => began.push(outcome),
+    (outcome) => outcomes.push(outcome),
   );
   const emit = (event: PresenceChangeEntry['event'], one: PresenceMember): void => {
     const data = writeChange({ event, ...one, clients: 2, users: 1 });
@@ -56,7 +56,7 @@ function channel(answers = true) {
     waiting.clear();
     for (const fn of due) fn();
   };
-  return { later, played, received, began, watcher, emit };
+  return { later, played, received, outcomes, watcher, emit };
 }
 
 t.test('PresenceWatcher: reports the list, then each change, and the differences after a gap', async (t) => {

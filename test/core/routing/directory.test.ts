@@ -47,7 +47,7 @@ function setup() {
     const off = names.flatMap((name, i) => (name.startsWith('-') ? [i] : []));
     directory.onRegister(peer, { kind: 'register', first, channels: names.map((name) => name.replace('-', '')), off });
   };
-  const ask = (name: string, lease = false, digest = 'd'): LookupAnswer => {
+  const lookUp = (name: string, lease = false, digest = 'd'): LookupAnswer => {
     directory.onLookup(a, { kind: 'lookup', id: 7, channel: name, digest, lease });
     return answers.pop()!;
   };
@@ -55,7 +55,7 @@ function setup() {
     nodes[place].session = null;
     directory.sessionLost(nodes[place] as unknown as Peer);
   };
-  return { directory, channels, nodes, a, b, copied, waiting, due, later, register, lose, ask };
+  return { directory, channels, nodes, a, b, copied, waiting, due, later, register, lose, lookUp };
 }
 
 t.test('Directory: adds and removes entries and acknowledges each registration once', async (t) => {

@@ -64,12 +64,12 @@ t.test('Interests: interest lingers after the last unsubscribe and is reused by 
  */
 function setup(besides = 0) {
   const { clock, pass } = testClock();
-  const said: string[] = [];
+  const logged: string[] = [];
   const nodes = ['x', 'y', 'z'].map((nodeId) => {
     const sendControl = (frame: Frame): void => {
-      if (frame.kind !== 'register') return void said.push(`${nodeId} ${frame.kind}`);
+      if (frame.kind !== 'register') return void logged.push(`${nodeId} ${frame.kind}`);
       const names = frame.channels.map((name, i) => `${frame.off.includes(i) ? '-' : '+'}${name}`);
-      said.push(`${nodeId} ${frame.first}: ${names.join(' ')}`);
+      logged.push(`${nodeId} ${frame.first}: ${names.join(' ')}`);
     };
     return { nodeId, session: {} as object | null, inView: true, outbox: { sendControl, takesControl: true } };
   });
@@ -108,7 +108,7 @@ function setup(besides = 0) {
   );
   const run = (ms: number): string[] => {
     pass(ms);
-    return said.splice(0);
+    return logged.splice(0);
   };
   const want = (...names: string[]): void => {
     for (const name of names) interests.want(channels.get(name));

@@ -39,8 +39,8 @@ function setup() {
     pass(ms);
     return done.splice(0);
   };
-  const told = (): string[] => texts.splice(0);
-  return { leases, channels, nodes, sent, grant, add, run, told };
+  const takeSent = (): string[] => texts.splice(0);
+  return { leases, channels, nodes, sent, grant, add, run, takeSent };
 }
 
 t.test('LeaseGrants: confirms new interest once every lease is updated or expired', async (t) => {

@@ -70,13 +70,13 @@ function setup() {
     pass(ms);
     return did.splice(0);
   };
-  const asked = (): string[] =>
+  const takeRequests = (): string[] =>
     sent
       .splice(0)
       .map(({ to, frame }) =>
         frame.kind === 'lookup' ? `${to}${frame.lease ? ' for a lease' : ''}` : `${to} ${frame.kind}`,
       );
-  return { lookups, channels, peers, nodes, peer, budget, sent, ended, publish, answer, run, asked };
+  return { lookups, channels, peers, nodes, peer, budget, sent, ended, publish, answer, run, takeRequests };
 }
 
 t.test('Lookups: asks the second owner after the hedge delay and uses the first response', async (t) => {

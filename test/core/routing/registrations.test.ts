@@ -5,7 +5,7 @@ import { ChannelState, type Registration } from '../../../src/core/routing/chann
 import { Registrations } from '../../../src/core/routing/registrations.js';
 
 /** Records the frames sent to one peer as `first: channels`, with a minus sign before unregistrations. */
-function told() {
+function createRegistrations() {
   const frames: string[] = [];
   const sendControl = (frame: Frame): void => {
     if (frame.kind !== 'register') return;
@@ -22,24 +22,24 @@ function told() {
     frames,
     registrations,
     acknowledge,
-    tell: (name: string, on = true) => registrations.add(new ChannelState(name), on),
+    register: (name: string, on = true) => registrations.add(new ChannelState(name), on),
   };
 }
 
 t.test('Registrations: numbers entries consecutively and acknowledges each once, in any order', async (t) => {
-  const { frames, registrations, acknowledge, tell } = told();
+  const { frames, registrations, acknowledge, register } = createRegistrations();
   t.ok(registrations.quiet);
-  for (const name of ['a', 'b', 'c']) tell(name);
+  for (const name of ['a', 'b', 'c']) register(name);
   registrations.flush();
   registrations.flush();
   t.strictSame(acknowledge(2, 1), ['b']);
   t.notOk(registrations.quiet);
-  tell('d');
-  tell('a', false);
+  register('d');
+  register('a', false);
   registrations.flush();
   t.strictSame(frames, ['1: a b c', '4: d -a']);
   t.strictSame(acknowledge(1, 2), ['a'], 'b is not acknowledged twice');
-  tell('e');
+  register('e');
   registrations.flush();
   t.equal(frames.at(-1), '6: e');
   t.strictSame(acknowledge(1, 1, 3, 1, 5, 9), ['c', 'a', 'e']);
@@ -49,8 +49,8 @@ t.test('Registrations: numbers entries consecutively and acknowledges each once,
 });
 
 t.test('Registrations: sends a frame as soon as it has 1,000 entries', async (t) => {
-  const { frames, registrations, tell } = told();
-  for (let i = 0; i < 1100; i++) tell(`c${i}`);
+  const { frames, registrations, register } = createRegistrations();
+  for (let i = 0; i < 1100; i++) register(`c${i}`);
   t.strictSame(frames, ['1: 1000']);
   registrations.flush();
   t.strictSame(frames, ['1: 1000', '1001: 100']);

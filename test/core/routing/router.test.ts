@@ -51,7 +51,7 @@ function routing(count = 3, limits: object = {}) {
     mismatched: () => inView.filter(({ announced }) => announced !== 'd'),
   };
   const channels = new ChannelTable();
-  const asked: string[] = [];
+  const lookupCalls: string[] = [];
   const router = new Router(
     channels,
     peers as unknown as PeerTable,
@@ -59,7 +59,7 @@ function routing(count = 3, limits: object = {}) {
     {
       deliver: () => ({ success: 2, fail: 1 }),
       lookups: {
-        publish: ({ name }) => (asked.push(name) > 3 ? { reason: 'overloaded', text: 'full' } : null),
+        publish: ({ name }) => (lookupCalls.push(name) > 3 ? { reason: 'overloaded', text: 'full' } : null),
       } as Pick<Lookups, 'publish'> as Lookups,
     },
     {
@@ -79,7 +79,7 @@ function routing(count = 3, limits: object = {}) {
     const refused = router.publish(message, (result) => results.push(result), steps);
     return refused === null ? sent.splice(0) : [refused.reason];
   };
-  return { router, channels, inView, state, waiting, refused, results, counted, observed, asked, publish, run };
+  return { router, channels, inView, state, waiting, refused, results, counted, observed, lookupCalls, publish, run };
 }
 
 t.test('Router: an owner sends to interested and unsynced peers and adds its local counts', async (t) => {

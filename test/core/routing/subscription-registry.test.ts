@@ -50,8 +50,8 @@ function subscribers() {
     all.subscribe(subscriber, channel, allowDegraded, (outcome) => outcomes.push(outcome));
     return outcomes;
   };
-  const heard = (): string[] => events.splice(0);
-  return { all, channels, run, known, counted, named, subscribe, heard };
+  const takeEvents = (): string[] => events.splice(0);
+  return { all, channels, run, known, counted, named, subscribe, takeEvents };
 }
 
 t.test('SubscriptionRegistry: a subscribe that times out leaves no subscription', (t) => {
@@ -96,17 +96,17 @@ t.test(
   (t) => {
     const { all, known, counted, subscribe } = subscribers();
     const outcomes: SubscribeOutcome[] = [];
-    const attend = (channel: string) => all.holdInterest(one(), channel, false, (outcome) => outcomes.push(outcome));
+    const holdInterest = (channel: string) => all.holdInterest(one(), channel, false, (outcome) => outcomes.push(outcome));
     const subscriber = one(2);
     subscribe(subscriber, 'a');
     known.recovering = 1;
     t.strictSame(subscribe(subscriber, 'b'), [{ ok: false, reason: 'limit' }]);
     t.strictSame(subscribe(subscriber, 'a'), [{ ok: true, degraded: false }], 'an existing subscription is accepted');
-    const leave = attend('b');
+    const leave = holdInterest('b');
     for (let i = 0; i < 8; i++) subscribe(one(), `more-${i}`);
-    attend('one too many');
+    holdInterest('one too many');
     leave();
-    attend('one too many');
+    holdInterest('one too many');
     t.strictSame(outcomes, [
       { ok: true, degraded: false },
       { ok: false, reason: 'node_limit' },
@@ -264,7 +264,7 @@ t.test('SubscriptionRegistry: delivers to a channel and all matching patterns, a
   const [news, all1] = ['news.*', '*.1'].map(patternName);
   const deliver = (channel: string) =>
     all.deliver(channels.find(channel), { channel, binary: false, data: new Uint8Array() });
-  const hear = (channel: string): string => [...all.matching(channel)].map(({ id }) => id).join('');
+  const matchingIds = (channel: string): string => [...all.matching(channel)].map(({ id }) => id).join('');
   subscribe(a, 'news.1');
   t.strictSame(
     [deliver('news.1'), deliver('news.2')],
@@ -282,9 +282,9 @@ t.test('SubscriptionRegistry: delivers to a channel and all matching patterns, a
       { success: 2, fail: 1 },
     ],
   );
-  t.strictSame(['news.1', 'news.2', 'other', 'none'].map(hear), ['abc', 'bc', 'b', '']);
-  const told = (name: string): string[] => all.gapListenersFor((one) => one === name).map(({ id }) => id);
-  t.strictSame([told('news.1'), told(news)], [['b'], ['b', 'c']], 'a has no gap callback');
+  t.strictSame(['news.1', 'news.2', 'other', 'none'].map(matchingIds), ['abc', 'bc', 'b', '']);
+  const gapListenerIds = (name: string): string[] => all.gapListenersFor((one) => one === name).map(({ id }) => id);
+  t.strictSame([gapListenerIds('news.1'), gapListenerIds(news)], [['b'], ['b', 'c']], 'a has no gap callback');
   t.ok(all.isSubscribed(a, 'news.1'));
   t.notOk(all.isSubscribed(c, 'news.1'));
   all.unsubscribeAll(b, 'pattern');
@@ -293,7 +293,7 @@ t.test('SubscriptionRegistry: delivers to a channel and all matching patterns, a
   all.unsubscribeAll(b, 'channel');
   t.strictSame(all.channelsOf(b), [news]);
   all.unsubscribeAll(b);
-  t.strictSame([all.channelsOf(b), told(news)], [[], ['c']]);
+  t.strictSame([all.channelsOf(b), gapListenerIds(news)], [[], ['c']]);
   t.end();
 });
 

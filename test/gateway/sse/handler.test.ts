@@ -245,28 +245,28 @@ t.test('SSE: flushes all buffered messages before the close event', async (t) =>
 
 t.test('SSE: answers CORS preflight requests from allowed origins only', async (t) => {
   const { port } = await listening(t, { origins: ['https://a.test'] });
-  const ask = (origin: string): Promise<Response> =>
+  const fetchFrom = (origin: string): Promise<Response> =>
     fetch(`http://127.0.0.1:${port}/sse?channel=a`, {
       method: 'OPTIONS',
       headers: { origin, 'access-control-request-headers': 'authorization,last-event-id' },
     });
-  const allowed = await ask('https://a.test');
+  const allowed = await fetchFrom('https://a.test');
   t.equal(allowed.status, 204);
   t.equal(allowed.headers.get('access-control-allow-origin'), 'https://a.test');
   t.equal(allowed.headers.get('access-control-allow-headers'), 'authorization,last-event-id');
-  t.equal((await ask('https://b.test')).status, 403);
+  t.equal((await fetchFrom('https://b.test')).status, 403);
 });
 
 t.test('SSE: errors carry CORS headers for allowed origins only', async (t) => {
   const { port } = await listening(t, { origins: ['https://a.test'], maxHeaderBytes: 1024 });
-  const ask = async (query: string, origin = 'https://a.test') => {
+  const openStream = async (query: string, origin = 'https://a.test') => {
     const { response } = await Reader.open(port, query, { origin });
     return [response.statusCode, response.headers['access-control-allow-origin']];
   };
-  t.strictSame(await ask(''), [400, 'https://a.test']);
-  t.strictSame(await ask('channel=secret'), [403, 'https://a.test']);
-  t.strictSame(await ask(`channel=a&padding=${'x'.repeat(1024)}`), [431, 'https://a.test']);
-  t.strictSame(await ask('channel=a', 'https://b.test'), [403, undefined]);
+  t.strictSame(await openStream(''), [400, 'https://a.test']);
+  t.strictSame(await openStream('channel=secret'), [403, 'https://a.test']);
+  t.strictSame(await openStream(`channel=a&padding=${'x'.repeat(1024)}`), [431, 'https://a.test']);
+  t.strictSame(await openStream('channel=a', 'https://b.test'), [403, undefined]);
 });
 
 t.test('SSE: a request near maxHeaderBytes is accepted again with its own event ID', async (t) => {
@@ -277,13 +277,13 @@ t.test('SSE: a request near maxHeaderBytes is accepted again with its own event 
     const outcomes = channels.map(() => subscribed({ position: at(offset) }));
     const { reader, wishes: subscribeOptions } = await open(query + suffix, outcomes, headers);
     const text = await reader.until('data: {}\n\n');
-    return { text, wish: subscribeOptions[74][1], id: /event: ready\nid: (.*)/.exec(text)![1] };
+    return { text, options: subscribeOptions[74][1], id: /event: ready\nid: (.*)/.exec(text)![1] };
   };
   const { id } = await connect(123_456);
   const resumed = { since: at(123_456), positions: false };
-  t.strictSame((await connect(123_456, '', { 'last-event-id': id })).wish, resumed, 'in the header');
+  t.strictSame((await connect(123_456, '', { 'last-event-id': id })).options, resumed, 'in the header');
   const inUrl = await connect(123_456, `&lastEventId=${id}`);
-  t.strictSame(inUrl.wish, resumed, 'in the URL');
+  t.strictSame(inUrl.options, resumed, 'in the URL');
   t.equal(inUrl.id, 'too-long', 'a second copy would not fit');
   t.equal((await connect(10 ** 14)).id, 'too-long');
   const { text } = await connect(1, `&lastEventId=${id}`, { 'last-event-id': 'too-long' });

@@ -77,9 +77,9 @@ t.test('TcpListener: frames deliveries through the script and leaves direct send
   const { script, port, counts } = await listening(t);
   const socket = await dial(port);
   const [connection] = await script.connections.first(1);
-  const lent = Buffer.from('lent');
-  t.equal(connection.send(lent, true), 'sent');
-  lent.fill('x');
+  const reusedBuffer = Buffer.from('lent');
+  t.equal(connection.send(reusedBuffer, true), 'sent');
+  reusedBuffer.fill('x');
   t.equal(connection.deliver(Buffer.from('pushed'), false), 'sent');
   t.equal(connection.deliver(Buffer.from('!'), false), 'refused');
   t.equal(await read(socket, 12), 'lent<pushed>');

@@ -198,14 +198,14 @@ t.test('WebSocketListener: lets the caller reuse a buffer immediately after send
   const { script, port } = await serving(t);
   const client = await Client.open(port);
   const [{ connection }] = script.handshakes.all;
-  const lent = Buffer.from('first');
-  connection.send(lent, false);
-  lent.write('xxxxx');
-  connection.deliver(lent, false);
-  lent.write('yyyyy');
+  const reusedBuffer = Buffer.from('first');
+  connection.send(reusedBuffer, false);
+  reusedBuffer.write('xxxxx');
+  connection.deliver(reusedBuffer, false);
+  reusedBuffer.write('yyyyy');
   script.message = () => {
-    connection.send(lent, false);
-    lent.write('zzzzz');
+    connection.send(reusedBuffer, false);
+    reusedBuffer.write('zzzzz');
   };
   client.socket.send('now');
   t.strictSame(await client.received.first(3), ['first', 'xxxxx', 'yyyyy']);

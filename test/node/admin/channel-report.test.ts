@@ -167,7 +167,7 @@ t.test('Channel report: three nodes return the same report over HTTP when each c
   const client = await Client.open(nodes[1].addresses.clients[0]);
   // Each channel has one owner, so two of the three reports always involve a lookup.
   for (const channel of ['a', 'b', 'c', 'd', 'e', 'f']) {
-    t.ok((await client.ask({ op: 'subscribe', channel })).success);
+    t.ok((await client.request({ op: 'subscribe', channel })).success);
     for (const node of nodes) {
       const answer = await fetch(`http://${node.addresses.api}/v1/channels/${channel}`);
       const { r } = (await answer.json()) as { r: ChannelReport };

@@ -35,17 +35,17 @@ t.test('EventLog: logs the first clients that exceed a limit individually and su
   const lines: { fields?: { client?: string; count?: number } }[] = [];
   const log = quietLog(lines as never);
   const events = new EventLog(100);
-  const kept = events.wrap(log);
+  const recordingLog = events.wrap(log);
   const meter = { count() {} };
   for (let i = 0; i < 25; i++) {
     const client = i < 6 ? `c${i % 2}` : `c${i}`;
-    recordDrop({ log: kept, meter }, 'too_large', { client });
+    recordDrop({ log: recordingLog, meter }, 'too_large', { client });
   }
-  events.logDrops(new Map([['too_large', 25]]), kept);
+  events.logDrops(new Map([['too_large', 25]]), recordingLog);
   const clients = ['c0', 'c1', ...Array.from({ length: 8 }, (_, i) => `c${i + 6}`)];
   const logged = lines.map(({ fields }) => fields?.client ?? fields?.count);
   t.strictSame(logged, [...clients, 15]);
-  events.logDrops(new Map([['too_large', 25]]), kept);
+  events.logDrops(new Map([['too_large', 25]]), recordingLog);
   t.equal(events.newest(100).length, 11, 'each drop is reported once');
 });
 

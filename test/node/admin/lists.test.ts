@@ -172,7 +172,7 @@ t.test('Channel list: scans a million channels in batches and excludes patterns'
 });
 
 t.test('ScatterGather: refuses a request that it does not understand', async (t) => {
-  const ask = (op: string, body: string) =>
+  const sendRequest = (op: string, body: string) =>
     new Promise((resolve) => nodes[1].mesh.request(nodes[0].mesh.nodeId, op, Buffer.from(body), resolve));
   const { id } = await join(0, null, []);
   const newer = JSON.stringify({ id, name: 'dance', args: [] });
@@ -181,5 +181,5 @@ t.test('ScatterGather: refuses a request that it does not understand', async (t)
     ['close', 'null'],
     ['call', newer],
   ])
-    t.match(await ask(op, body), { ok: false, reason: 'refused', text: `cannot handle request "${op}"` });
+    t.match(await sendRequest(op, body), { ok: false, reason: 'refused', text: `cannot handle request "${op}"` });
 });

@@ -50,7 +50,7 @@ export class BareVm {
     const { stack, L } = this;
     const { lua } = this.wasm;
     const co = lua.lua_newthread(L);
-    const kept = stack.ref(L);
+    const reference = stack.ref(L);
     try {
       this.load(co, code, '=chunk');
       for (const arg of args) stack.pushBytes(co, Buffer.from(arg as string));
@@ -63,7 +63,7 @@ export class BareVm {
       if (status !== 0) throw new Error(stack.describe(co, -1));
       return Array.from({ length: stack.getTop(co) }, (_, i) => this.read(co, i + 1));
     } finally {
-      stack.unref(L, kept);
+      stack.unref(L, reference);
     }
   }
 
@@ -111,11 +111,11 @@ export class BareVm {
     const { stack, L } = this;
     const { lua } = this.wasm;
     const co = lua.lua_newthread(L);
-    const kept = stack.ref(L);
+    const reference = stack.ref(L);
     this.load(co, code, '=start');
     push(co);
     if (lua.lua_resume(co, 0, 1, this.counts) !== 0) throw new Error(stack.describe(co, -1));
-    stack.unref(L, kept);
+    stack.unref(L, reference);
   }
 
   private pushFunction(L: number, fn: HostFunction): void {
