@@ -4,6 +4,7 @@ WORKDIR /app
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts
 COPY tsconfig.json ./
+COPY scripts ./scripts
 COPY src ./src
 # Source maps, type declarations and the tests of dependencies are not needed at run time.
 RUN npm run bundle && npm prune --omit=dev --ignore-scripts \

@@ -11,6 +11,7 @@ const COMMITS = {
   '0.1.0': 'dd18a2449c03b6a3972caab4e1a8b8d78e05a389',
   '0.2.0': '50a59d6801b8013d54ec78409ca29010fed4118d',
   '0.3.0': 'fddc799a2a2bfecf0e9c3214ab812300a9918c9f',
+  '0.4.0': 'c5f6583fde5e214d661a00a929e47809d9941f6f',
 };
 
 export type Release = keyof typeof COMMITS;
@@ -40,10 +41,11 @@ export function buildBaseline(release: Release = '0.1.0'): string {
   // Test files run in parallel, so each one builds in its own folder and the first rename wins.
   const folder = mkdtempSync(`${root}-`);
   try {
-    const paths = ['package.json', 'tsconfig.json', 'src', 'lua', 'proto', luaReferenceOf(release)];
-    const archive = execFileSync('git', [...GIT, 'archive', commit, ...paths], { maxBuffer: 64 * 2 ** 20 });
+    const archive = execFileSync('git', [...GIT, 'archive', commit], { maxBuffer: 64 * 2 ** 20 });
     execFileSync('tar', ['-x', '-f', '-'], { cwd: folder, input: archive });
-    execFileSync(NODE, ['src/bundle.mjs'], { cwd: folder, env: { PATH: process.env.PATH } });
+    // Releases up to 0.4.0 have the build script in src/.
+    const script = existsSync(join(folder, 'scripts')) ? 'scripts/bundle.mjs' : 'src/bundle.mjs';
+    execFileSync(NODE, [script], { cwd: folder, env: { PATH: process.env.PATH } });
     renameSync(folder, root);
   } catch (error) {
     if (!existsSync(main)) throw error;
