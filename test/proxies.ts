@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import type { Test } from 'tap';
 import { Running } from './cli/running.js';
 import { claimPorts } from './ports.js';
+import { until } from './until.js';
 
 /** Starts a proxy that is killed when the test ends. Resolves when `isReady` returns true. */
 export async function startFront(
@@ -18,10 +19,10 @@ export async function startFront(
     front.child.kill('SIGKILL');
     await front.ended;
   });
-  while (!(await isReady().catch(() => false))) {
+  await until(() => {
     if (front.isOver) throw new Error(`${program} ended: ${front.output}`);
-    await new Promise(setImmediate);
-  }
+    return isReady().catch(() => false);
+  }, `${program} to start`);
 }
 
 /**

@@ -8,6 +8,7 @@ import { subscribe } from '../../src/cli/subscribe.js';
 import { top } from '../../src/cli/top.js';
 import { Client, post, startMesh, startNode } from '../node/cluster.js';
 import { MAIN, NODE } from '../program.js';
+import { until } from '../until.js';
 
 const nodes = await startMesh(2, { history: [{ channels: ['stored'] }] });
 t.teardown(() => Promise.all(nodes.map((node) => node.close())));
@@ -54,7 +55,7 @@ for (const [kind, names, options] of [
     const ended = subscribe({ api: `http://${node.addresses.api}`, ...options }, names, (line) => printed.write(line));
     const [channel] = names[0];
     // The command prints no confirmation, so publish until it has subscribed.
-    while ((await published(`${channel}.1`, 'Hello')).startsWith('success 0,'));
+    await until(async () => !(await published(`${channel}.1`, 'Hello')).startsWith('success 0,'));
     t.equal((await lines.next()).value, `${channel}.1\tHello`);
     await post(nodes[1], '/v1/mesh/publish', { c: `${channel}.2`, d: 'AP8=', t: 'binary' });
     t.equal((await lines.next()).value, `${channel}.2\tbase64:AP8=`);
@@ -109,7 +110,7 @@ t.test('subscribe: reports gaps separately from messages', async (t) => {
     ),
     subscribe({ api, json: true }, ['gap'], (line) => json.push(line)),
   ];
-  while (!(await published('gap', 'Hello')).startsWith('success 2,'));
+  await until(async () => (await published('gap', 'Hello')).startsWith('success 2,'));
   node.mesh.notifyGap('gap');
   node.mesh.notifyGap(null);
   await Promise.all([...ended.map((one) => t.rejects(one, { code: 3 })), node.close()]);
@@ -137,7 +138,7 @@ t.test('subscribe: escapes control characters unless --raw or --json is set', as
     const ended = subscribe({ api: `http://${node.addresses.api}`, ...way }, ['evil'], (line) => lines.write(line));
     return { ended, next: async () => (await lines[Symbol.asyncIterator]().next()).value as string };
   });
-  while (!(await published('evil', evil)).startsWith('success 3,'));
+  await until(async () => (await published('evil', evil)).startsWith('success 3,'));
   t.equal(await ways[0].next(), 'evil\t\\x1b]0;owned\\x07 two\\r\\nlines\t{"a":"\\\\n"} \\u202e');
   t.equal(await ways[1].next(), `evil\t${evil}`);
   t.strictSame(JSON.parse(await ways[2].next()), { c: 'evil', t: 'text', d: evil });
@@ -167,7 +168,10 @@ t.test('top: shows node rates, channel rates and links', async (t) => {
     (await printed((print) => top({ ...second, interval: 1, once: true }, print))).join('\n');
   let text = '';
   // Channel rates are measured from the first request and reported after a two-second window.
-  while (!text.includes('busy')) text = await channelsOf();
+  await until(async () => {
+    text = await channelsOf();
+    return text.includes('busy');
+  });
   isRunning = false;
   await load;
   t.match(text, /^NODE +STATE .*\nnode-1 +alive +1 +0 +[1-9].*\nnode-2 +alive +0 +[1-9]/);

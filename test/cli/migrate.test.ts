@@ -102,7 +102,7 @@ async function migrated(t: Test, files: Readonly<Record<string, string>>, file =
 }
 
 t.test('migrate: converts a CONNMIX 1.0.3 file to a valid configuration and comments on each change', async (t) => {
-  const { folder, printed, told, error } = await migrated(t, {
+  const { folder, printed, messages, error } = await migrated(t, {
     'conf/connmix.yaml': CURRENT_CONFIG,
     'lua/chat.lua': CHAT,
     'lua/rooms.lua': ROOMS,
@@ -133,7 +133,7 @@ t.test('migrate: converts a CONNMIX 1.0.3 file to a valid configuration and comm
   t.notMatch(text, /TOPSECRET/);
   writeFileSync(join(folder, 'lumesh.yaml'), text);
   t.equal(loadConfig({ file: join(folder, 'lumesh.yaml') }).config.servers.length, 2);
-  t.strictSame(told, [
+  t.strictSame(messages, [
     'lua/chat.lua: loaded successfully',
     '  chat.lua:8: mix.nothing.here is not available',
     '  rooms.lua:1: os.execute is not available',
@@ -190,7 +190,7 @@ t.test('migrate: finds scripts in the usual directories and reports those that f
   t.match(beside.printed[0], /# was chat\.lua; paths are relative.*\n +entry: conf\/chat\.lua/);
   const broken = await migrated(t, { 'conf/connmix.yaml': `${server}lua/a.lua\n`, 'lua/a.lua': 'print(1)\nend' });
   t.equal(broken.printed.length, 1);
-  t.match(broken.told[0], /^lua\/a\.lua: .*a\.lua:2: /);
+  t.match(broken.messages[0], /^lua\/a\.lua: .*a\.lua:2: /);
   t.match(broken.error, { code: 1, message: /1 of 1 scripts failed to load/ });
   const nowhere = await migrated(t, { 'conf/connmix.yaml': `${server}lua/none.lua\n` });
   t.match(nowhere.printed[0], /# script not found/);
@@ -199,9 +199,9 @@ t.test('migrate: finds scripts in the usual directories and reports those that f
 
 t.test('migrate: resolves YAML aliases', async (t) => {
   const yaml = 'engine:\n  meshPoint: &here\n    port: 0\n    bind: 127.0.0.1\n  apiServer: *here\n';
-  const { printed, told, error } = await migrated(t, { 'conf/connmix.yaml': yaml });
+  const { printed, messages, error } = await migrated(t, { 'conf/connmix.yaml': yaml });
   t.match(parse(printed[0]), { cluster: { port: 0 }, api: { port: 0, bind: '127.0.0.1' } });
-  t.strictSame([told, error], [[], null], 'no script errors are reported if the file names no scripts');
+  t.strictSame([messages, error], [[], null], 'no script errors are reported if the file names no scripts');
 });
 
 t.test('migrate: reports invalid input with its key and line and writes nothing', async (t) => {

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import t, { type Test } from 'tap';
 import { MAIN, NODE } from '../program.js';
+import { until } from '../until.js';
 
 const users = 'users: [{ username: ann, password: secret }]';
 const ann = { authorization: `Basic ${Buffer.from('ann:secret').toString('base64')}` };
@@ -86,7 +87,7 @@ t.test('start: reloads the log level, log format and users, and ignores an inval
 
   change('logging: { level: warn }\n');
   child.kill('SIGHUP');
-  while ((await status()) === 401) await new Promise(setImmediate);
+  await until(async () => (await status()) !== 401);
   t.notMatch(rest(), 'configuration reloaded', 'the info message is suppressed at level warn');
   change('clustr: {}\n');
   child.kill('SIGHUP');

@@ -2,7 +2,6 @@
 import { spawn } from 'node:child_process';
 import { cpSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { Centrifuge } from 'centrifuge';
 import t, { type Test } from 'tap';
 import WebSocket from 'ws';
@@ -10,9 +9,8 @@ import type { StorageReport } from '../../src/api/admin/storage.js';
 import { call } from '../../src/cli/api-client.js';
 import { claimPorts } from '../ports.js';
 import { MAIN, NODE } from '../program.js';
+import { until } from '../until.js';
 import { ALONE, Running, run } from './running.js';
-
-const POLL_INTERVAL_MS = 50;
 
 /** Starts a machine and waits until all its nodes are in `state`. */
 async function start(t: Test, directory: string, state: string, workers = 1) {
@@ -34,7 +32,7 @@ async function start(t: Test, directory: string, state: string, workers = 1) {
   const isInState = (reports: StorageReport[]) =>
     reports.length === workers &&
     reports.every((one) => one.state === state && (state !== 'waiting' || one.storage?.obstacle));
-  while (!isInState(await call({ api }, '/v1/storage'))) await delay(POLL_INTERVAL_MS);
+  await until(async () => isInState(await call({ api }, '/v1/storage')));
   return {
     api,
     endpoint: `ws://${clients[0]}/connection/websocket`,

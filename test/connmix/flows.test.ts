@@ -89,7 +89,10 @@ t.test('CONNMIX message center: authenticates over HTTP and subscribes to privat
     ['{"token":""}', 'Basic Z2F0ZTp3YXk=', 'rooms'],
     ['{"token":"ann"}', 'Basic Z2F0ZTp3YXk=', 'rooms'],
   ]);
-  t.match(await ann.request('{"op":"subscribe","channel":"a b@depth"}'), { code: 1, msg: /must not contain white space/ });
+  t.match(await ann.request('{"op":"subscribe","channel":"a b@depth"}'), {
+    code: 1,
+    msg: /must not contain white space/,
+  });
   const long = `${'d'.repeat(1000)}@depth`;
   t.strictSame(await ann.request({ op: 'subscribe', channel: long }), { result: true });
   for (const channel of ['ex:1001@balance', 'ex:BTC@depth', `ex:${long}`]) {

@@ -13,7 +13,7 @@ import { claimPorts } from '../ports.js';
 import { until } from '../until.js';
 import { browserPath, startBrowser } from './browser.js';
 
-const KEPT = [{ channels: ['kept.*'], presence: true }];
+const HISTORY_RULES = [{ channels: ['stored.*'], presence: true }];
 /** A browser expression that counts the tables that overflow their container. */
 const CUT_OFF =
   "[...document.querySelectorAll('article:not([hidden]) .frame')].filter((f) => f.scrollWidth > f.clientWidth).length";
@@ -65,7 +65,10 @@ if (browserPath === null) {
 
 async function inBrowser(t: Test, browser: Browser): Promise<void> {
   const entry = `${t.testdir({ 'entry.lua': ENTRY })}/entry.lua`;
-  const node = await startNode('node-1', { servers: [{ port: 0, bind: '127.0.0.1', entry }] as never, history: KEPT });
+  const node = await startNode('node-1', {
+    servers: [{ port: 0, bind: '127.0.0.1', entry }] as never,
+    history: HISTORY_RULES,
+  });
   t.teardown(() => node.close());
   const [peers, api] = await claimPorts(2);
   const start = (): Running =>
@@ -79,7 +82,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
       'api.redisPort=0',
       `servers=[{port: 0, bind: 127.0.0.1, entry: "${entry}"}]`,
       'drainSeconds=0',
-      `history=${JSON.stringify(KEPT)}`,
+      `history=${JSON.stringify(HISTORY_RULES)}`,
     ]);
   let other = start();
   await other.line(({ msg }) => msg === 'ready');
@@ -146,7 +149,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
           ] as const)
         : []),
     ] as const) {
-      const { page, complaints } = await open(t, node.addresses.api, { width, height: 844 }, scheme);
+      const { page, browserErrors } = await open(t, node.addresses.api, { width, height: 844 }, scheme);
       for (const name of PAGES) {
         await page.locator(`nav a[href="#${name}"]`).click();
         await page.locator(`#${name}`).getByText(shown[name]!).first().waitFor();
@@ -155,7 +158,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
         if (process.env.SCREENSHOTS)
           await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-${width}-${scheme}.png`, fullPage: true });
       }
-      t.strictSame(complaints, []);
+      t.strictSame(browserErrors, []);
     }
   });
 
@@ -164,7 +167,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
       node,
       Array.from({ length: 10_000 }, (_, i) => `many:${String(i).padStart(5, '0')}`),
     );
-    const { page, complaints } = await open(t, node.addresses.api);
+    const { page, browserErrors } = await open(t, node.addresses.api);
     const rows = page.locator('#channels tbody tr');
     await page.keyboard.press('3');
     await page.getByText('node-1: 10,0').waitFor();
@@ -185,26 +188,26 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.getByRole('link', { name: 'Channels', exact: true }).last().click();
     await rows.first().getByText('many:00777').waitFor();
     t.equal(await page.getByRole('searchbox').inputValue(), '*777*', 'the search box keeps its text');
-    t.strictSame(complaints, []);
+    t.strictSame(browserErrors, []);
   });
 
   t.test("Channels page: shows a channel's history, replicas and presence", async (t) => {
     const client = await Client.open(node.addresses.clients[0]);
-    client.send({ user: 'zoe', channels: ['kept.1'] });
+    client.send({ user: 'zoe', channels: ['stored.1'] });
     await client.text();
-    await post(node, '/v1/mesh/publish', { c: 'kept.1', d: 'remember me' });
-    const { page, complaints } = await open(t, `${node.addresses.api}`);
-    await page.goto(`http://${node.addresses.api}/#channels/kept.1`);
+    await post(node, '/v1/mesh/publish', { c: 'stored.1', d: 'remember me' });
+    const { page, browserErrors } = await open(t, `${node.addresses.api}`);
+    await page.goto(`http://${node.addresses.api}/#channels/stored.1`);
     await page.locator('#channels').getByText('remember me').waitFor();
     const shown = await page.locator('#channels').innerText();
     t.match(shown, /Replicas: node-\d \(1 message, leader\), node-\d \(1 message\); \d+ bytes each/);
     t.match(shown, /1 client present/i);
-    t.strictSame(complaints, []);
+    t.strictSame(browserErrors, []);
     client.close();
   });
 
   t.test('Live page: shows published messages as plain text and displays API errors', async (t) => {
-    const { page, complaints } = await open(t, node.addresses.api);
+    const { page, browserErrors } = await open(t, node.addresses.api);
     await page.keyboard.press('9');
     await page.fill('#listen-channels', 'news room.*');
     await page.check('#listen-patterns');
@@ -217,14 +220,14 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.getByText('Delivered to 1 subscriber.').waitFor();
     t.equal(await page.locator('#messages pre').innerText(), evil);
     t.equal(await page.title(), 'Live · node-1 · lumesh');
-    t.strictSame(complaints, []);
+    t.strictSame(browserErrors, []);
     await page.fill('#publish-channel', 'not a channel');
     await page.getByRole('button', { name: 'Publish' }).click();
     await page.getByText('a channel must not contain white space').waitFor();
   });
 
   t.test("Console: a link's channel replaces text that was typed on an earlier visit", async (t) => {
-    const { page, complaints } = await open(t, node.addresses.api);
+    const { page, browserErrors } = await open(t, node.addresses.api);
     await page.goto(`http://${node.addresses.api}/#channels/100%`);
     await page.locator('#channels h1').getByText('100%').waitFor();
     for (const [link, field] of [
@@ -238,7 +241,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
         await field.fill(typed);
       }
     }
-    t.strictSame(complaints, []);
+    t.strictSame(browserErrors, []);
   });
 
   t.test('Connections page: closes all connections of a user after confirmation', async (t) => {
@@ -247,7 +250,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
       client.send({ user: 'bob' });
       await client.text();
     }
-    const { page, complaints } = await open(t, `127.0.0.1:${api}`);
+    const { page, browserErrors } = await open(t, `127.0.0.1:${api}`);
     await page.keyboard.press('4');
     await page.getByLabel('User').fill('bob');
     await page.getByRole('button', { name: 'Close all 2' }).dblclick();
@@ -257,7 +260,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.getByRole('button', { name: 'Confirm' }).click();
     await page.getByText('2 connections closed.').waitFor();
     for (const client of clients) t.match(await client.closed, { code: 1000, reason: 'closed by the operator' });
-    t.strictSame(complaints, []);
+    t.strictSame(browserErrors, []);
   });
 
   t.test("Console: reports a dead node, warns on that node's own page, and recovers after a restart", async (t) => {

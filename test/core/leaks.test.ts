@@ -54,7 +54,7 @@ t.test('Mesh: retains no state after nodes, clients, channels and requests are g
       stage.join(0, late, channel, { since: { epoch: '', offset: -5 } });
       if (name === 'c') cluster.crash(stage.site(3), false);
       stage.call(0, ({ history }, done) => history.call(mesh, channel, {}, done));
-      stage.call(0, ({ request: ask }, done) => ask.call(mesh, 'n2', 'unknown', new Uint8Array(0), done));
+      stage.call(0, ({ request }, done) => request.call(mesh, 'n2', 'unknown', new Uint8Array(0), done));
       let unfollow = (): void => {};
       stage.call(0, (_, done) => {
         unfollow = mesh.followPresence(channel, () => {}, done);

@@ -8,12 +8,13 @@
 import { spawn } from 'node:child_process';
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Test } from 'tap';
 import { parseAllDocuments } from 'yaml';
 import { childrenOf, Running } from '../cli/running.js';
 import type { Hosts } from '../processes/hosts.js';
+import { until } from '../until.js';
 import { Volume } from '../volume.js';
 import { type ServicePort, serviceVariables } from './service-variables.js';
 
@@ -144,10 +145,10 @@ export class Pod {
   /** Waits until the probe succeeds. Throws if the container exits first. */
   async passes(name: 'startup' | 'readiness' | 'liveness'): Promise<void> {
     const running = this.running as Running;
-    while (!(await this.probe(name))) {
+    await until(() => {
       if (running.isOver) throw new Error(`${this.name} ended:\n${running.output}`);
-      await new Promise((resolve) => setTimeout(resolve, 100));
-    }
+      return this.probe(name);
+    }, `the ${name} probe of ${this.name}`);
   }
 
   /** Sends SIGTERM, as deleting the pod does. */
@@ -193,7 +194,7 @@ export class Pod {
         ? fields[valueFrom.fieldRef.fieldPath]
         : value.replace(/\$\((\w+)\)/g, (all, other: string) => own[other] ?? services[other] ?? all);
     }
-    return { PATH: '/usr/local/bin:/usr/bin:/bin', HOSTNAME: this.name, ...services, ...own };
+    return { PATH: `${dirname(process.execPath)}:/usr/bin:/bin`, HOSTNAME: this.name, ...services, ...own };
   }
 
   private find(kind: string, name: string): Manifested {

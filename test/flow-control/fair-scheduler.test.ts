@@ -6,6 +6,7 @@ import { FairScheduler, type Schedulable } from '../../src/flow-control/fair-sch
 import { live } from '../api/live.js';
 import { publish, RawHttp, request } from '../api/live-raw.js';
 import { frame, upgrade } from '../raw-web-socket.js';
+import { until } from '../until.js';
 
 /** A connection with `pieces` units of work, each of which advances the test clock by `ms`. */
 class Work implements Schedulable {
@@ -145,7 +146,7 @@ t.test('FairScheduler: pauses connections while the output throttle is full', as
   outflow.isFull = false;
   waiting.pop()?.();
   t.strictSame([heavy.done, light.done], [52, 1]);
-  while (heavy.done < 100) await nextTurn();
+  await until(() => heavy.done >= 100);
 });
 
 t.test('FairScheduler: closes a deferred connection that ended with a partial request', async (t) => {

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import t from 'tap';
 import type { Message } from '../../src/core/message.js';
 import type { Subscriber } from '../../src/core/ports.js';
+import { until } from '../until.js';
 import { Client, CONFIG, setup, TestAudience, turn } from './harness.js';
 
 /** Subscriber counts well above and below the threshold for topic fan-out. */
@@ -57,7 +58,7 @@ for (const size of [NARROW, WIDE]) {
       t.match(await clients[0].closed, { code: 1013, reason: 'slow consumer' });
       let received = clients[0].received.all.length;
       for (const client of clients.slice(1)) {
-        while (client.received.all.at(-1) !== 'end') await turn();
+        await until(() => client.received.all.at(-1) === 'end');
         received += client.received.all.length;
       }
       t.equal(received, sent, 'every counted delivery arrives, including those to the slow consumer');
@@ -79,7 +80,7 @@ for (const size of [NARROW, WIDE]) {
       t.strictSame(localSubscribers.publish('caught up'), { success: size, fail: 0 });
       let received = 0;
       for (const client of clients) {
-        while (client.received.all.at(-1) !== 'caught up') await turn();
+        await until(() => client.received.all.at(-1) === 'caught up');
         received += client.received.all.length;
       }
       t.equal(received, counts.get('deliveries_total'), 'the received messages match the delivery count');
@@ -105,7 +106,7 @@ for (const text of [CHUNK, LARGE]) {
       while (script.closes.all.length < silent.length) {
         localSubscribers.publish(text);
         sent++;
-        while (reading.some(({ received }) => received.all.length < sent)) await turn();
+        await until(() => !reading.some(({ received }) => received.all.length < sent));
       }
       t.strictSame(new Set(script.closes.all.map(({ error }) => error)), new Set(['slow consumer']));
       t.equal(counts.get('drops_total:waiting_bytes'), silent.length);
@@ -323,6 +324,6 @@ t.test('WriteBatcher: resumes throttled publishers in round-robin order', async 
   t.notOk(outflow.isFull, 'one message does not fill the throttle');
   source('a')();
   source('b')();
-  while (turns.length < 7) await turn();
+  await until(() => turns.length >= 7);
   t.equal(turns.join(''), 'aababab');
 });

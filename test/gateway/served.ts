@@ -9,6 +9,7 @@ import { Gateway } from '../../src/gateway/gateway.js';
 import { createClock, createRandom } from '../../src/runtime/clock.js';
 import { createScript } from '../../src/scripting/script.js';
 import { FakeHost } from '../scripting/fake-host.js';
+import { until } from '../until.js';
 import { CONFIG } from './harness.js';
 
 export interface Served {
@@ -43,7 +44,8 @@ export async function served(
     meter: host.meter,
     log: host.log,
     newClientId: () => String(++last),
-    subscribe: (connection, channel, done, subscribeOptions) => host.subscribe(connection, channel, done, subscribeOptions),
+    subscribe: (connection, channel, done, subscribeOptions) =>
+      host.subscribe(connection, channel, done, subscribeOptions),
     unsubscribe: () => undefined,
     trustedProxies,
     maxHeaderBytes: 16384,
@@ -57,7 +59,7 @@ export async function served(
   const { port } = await gateway[config.protocol === 'socket' ? 'listenSocket' : 'listenWebSocket'](config, script);
   const logged = () => host.lines.map(({ message }) => message);
   const line = async (text: string) => {
-    while (!logged().some((one) => one.includes(text))) await new Promise((resolve) => setImmediate(resolve));
+    await until(() => logged().some((one) => one.includes(text)));
   };
   return { gateway, host, port, logged, line };
 }

@@ -10,6 +10,7 @@ import type { ServerConfig } from '../../src/config/schema.js';
 import type { Message } from '../../src/core/message.js';
 import type { WebSocketConnection } from '../../src/gateway/websocket/connection.js';
 import { sendBrokenRecord } from '../broken-tls.js';
+import { until } from '../until.js';
 import { CONFIG, NO_CONTEXTS, setup, TestAudience, turn } from './harness.js';
 
 const certificates = join(dirname(fileURLToPath(import.meta.url)), 'certificates');
@@ -88,7 +89,7 @@ t.test('TLS: delivers to clients that connected before and after a certificate r
   const localSubscribers = new TestAudience('c', gateway);
   for (const { connection } of script.handshakes.all) localSubscribers.join(connection);
   t.strictSame(localSubscribers.publish('to all'), { success: 20, fail: 0 });
-  while (received.length < 20) await turn();
+  await until(() => received.length >= 20);
   t.equal(gateway.count(), 20);
   gateway.reloadTls();
   await open();

@@ -45,10 +45,8 @@ const node = (seeds: string[]): Promise<LumeshNode> =>
 
 /** Polls until the channel has the given number of members. A client is listed shortly after it subscribes. */
 async function waitForMembers(target: LumeshNode, channel: string, clients: number): Promise<PresenceResult> {
-  for (;;) {
-    const answer = await target.presence(channel);
-    if (answer.clients === clients) return answer;
-  }
+  await until(async () => (await target.presence(channel)).clients === clients);
+  return target.presence(channel);
 }
 
 t.test('Library: history and presence work across three nodes', async (t) => {

@@ -32,7 +32,10 @@ function nodes(...boots: number[]) {
       if (answer === undefined) done({ ok: false, reason: 'no_such_node', text: '' });
       else answer(body, (ok, reply) => done({ ok, body: reply } as RpcOutcome));
     };
-    return new ClientRouter({ boot, request: request, handle: (op, fn) => void answers.set(`${boot} ${op}`, fn) }, local);
+    return new ClientRouter(
+      { boot, request: request, handle: (op, fn) => void answers.set(`${boot} ${op}`, fn) },
+      local,
+    );
   });
   return { routers, calls };
 }

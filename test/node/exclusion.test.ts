@@ -63,7 +63,9 @@ for (const [channel, size] of [
     const numeric = await post(nodes[1], '/v1/mesh/broadcast', `{"c":["${channel}"],"d":"id","exclude":${exclude}}`);
     t.match(JSON.parse(numeric), { r: { s: rest, f: 0 } });
     const api = await Client.open(nodes[1].addresses.api, '/ws/v1');
-    t.match(await api.request({ m: 'mesh.publish', p: { c: channel, d: 'ws', exclude }, i: 1 }), { r: { s: rest, f: 0 } });
+    t.match(await api.request({ m: 'mesh.publish', p: { c: channel, d: 'ws', exclude }, i: 1 }), {
+      r: { s: rest, f: 0 },
+    });
     api.close();
     const grpc = lumeshClient(nodes[1].addresses.grpc!);
     t.teardown(() => grpc.close());

@@ -145,7 +145,7 @@ t.test('Gaps: scripts and backends are notified without a channel when a partiti
     ],
   );
   t.match(await notified.gRPC(), { channel: '', pattern: '', gap: true });
-  while ((await publish(nodes[0], 'after')).success === 0);
+  await until(async () => (await publish(nodes[0], 'after')).success > 0);
   t.equal(await client.text(), 'after');
   t.strictSame(client.rest(), []);
 });

@@ -34,13 +34,13 @@ const FAILURE_METRICS = [
 ];
 
 /** Channels with and without history, with owners on both nodes, and one invalid name. */
-const CHANNELS = ['kept.a', 'plain', 'p1', 'p2', 'p3', 'a b'];
+const CHANNELS = ['stored.a', 'plain', 'p1', 'p2', 'p3', 'a b'];
 
 const ENTRY = `
 function on_message(msg)
   local conn = mix.websocket()
   conn:set_user("ann")
-  conn:subscribe("plain", "kept.a")
+  conn:subscribe("plain", "stored.a")
   conn:psubscribe("p*")
   for i = 1, 3 do mix.queue.push("jobs", i) end
   conn:send("done")
@@ -73,7 +73,7 @@ t.test('Metrics: every metric is exported and increases with the activity that i
       { port: 0, bind: '127.0.0.1', entry, tls: { cert: pem('cert'), key: pem('key') } },
     ],
     lua: { queue: { topicSize: 2 }, pendingMessages: 10 },
-    history: [{ channels: ['kept.*'], presence: true }],
+    history: [{ channels: ['stored.*'], presence: true }],
     presence: { webhooks: [{ url: `http://127.0.0.1:${(webhook.address() as AddressInfo).port}/` }] },
   });
   t.teardown(() => Promise.all(nodes.map((node) => node.close())));
@@ -85,8 +85,11 @@ t.test('Metrics: every metric is exported and increases with the activity that i
   }
   const backend = await Client.open(one.addresses.api, '/ws/v1');
   await backend.request({ m: 'queue.pop', p: { t: ['jobs'], k: 1 } });
-  const publishResult = JSON.parse(await post(one, '/v1/mesh/publish', { c: 'kept.a', d: 'x' }));
-  await backend.request({ m: 'mesh.subscribe', p: { c: ['kept.a'], since: { 'kept.a': `${publishResult.r.ep}:0` } } });
+  const publishResult = JSON.parse(await post(one, '/v1/mesh/publish', { c: 'stored.a', d: 'x' }));
+  await backend.request({
+    m: 'mesh.subscribe',
+    p: { c: ['stored.a'], since: { 'stored.a': `${publishResult.r.ep}:0` } },
+  });
   for (let i = 0; i < 20; i++)
     for (const node of nodes) for (const c of CHANNELS) await post(node, '/v1/mesh/publish', { c, d: 'x' });
   for (let i = 0; i < 100; i++) clients[0].send('its callback waits');

@@ -12,7 +12,8 @@ t.teardown(() => Promise.all(nodes.map((node) => node.close())));
 t.test('History: a client of the default script reconnects to another node and recovers all messages', async (t) => {
   const first = await Client.open(nodes[0].addresses.clients[0]);
   const publisher = await Client.open(nodes[2].addresses.clients[0]);
-  const publishText = (data: string, key?: string) => publisher.request({ op: 'publish', channel: 'room.1', data, key });
+  const publishText = (data: string, key?: string) =>
+    publisher.request({ op: 'publish', channel: 'room.1', data, key });
 
   const subscribeReply = await first.request({ op: 'subscribe', channel: 'room.1', positions: true, id: 1 });
   t.match(subscribeReply, { op: 'subscribe', success: true, position: /:0$/, id: 1 });
@@ -184,7 +185,9 @@ t.test('History: the gRPC API accepts idempotency keys and positions and returns
     );
   const one = await callGrpc('publish', { channel: 'room.g', data: Buffer.from('g1'), key: 'k' });
   t.match(one, { success: '0', position: /:1$/ });
-  t.match(await callGrpc('publish', { channel: 'room.g', data: Buffer.from('g1'), key: 'k' }), { position: one.position });
+  t.match(await callGrpc('publish', { channel: 'room.g', data: Buffer.from('g1'), key: 'k' }), {
+    position: one.position,
+  });
   const { position } = await callGrpc('publish', { channel: 'room.g', data: Buffer.from('g2') });
   const historyReply = await callGrpc('history', { channel: 'room.g', limit: 1 });
   t.match(historyReply, { position, recovered: true, messages: [{ data: Buffer.from('g2'), position }] });

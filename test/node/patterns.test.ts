@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import grpc from '@grpc/grpc-js';
 import t from 'tap';
 import { lumeshClient, subscribe } from '../api/grpc/lumesh-client.js';
+import { until } from '../until.js';
 import { Client, post, startMesh } from './cluster.js';
 
 /** The script calls the connection method that the client names. */
@@ -117,7 +118,9 @@ t.test(
     t.match(await client.request({ op: 'psubscribe', names: ['d*'] }), { err: /cluster\.maxPatterns/ });
     await expectOk(client, 'subscribe', 'a');
     t.match(await client.request({ op: 'subscribe', names: ['b'] }), { err: /maxSubscriptions/ });
-    t.match(await client.request({ op: 'psubscribe', names: ['a b*'] }), { err: /a pattern must not contain white space/ });
+    t.match(await client.request({ op: 'psubscribe', names: ['a b*'] }), {
+      err: /a pattern must not contain white space/,
+    });
     const metrics = await (await fetch(`http://${nodes[0].addresses.api}/metrics`)).text();
     t.match(metrics, /^lumesh_patterns 3$/m);
     t.match(metrics, /^lumesh_drops_total\{reason="too_many_patterns"\} 1$/m);
@@ -161,7 +164,7 @@ t.test('Patterns: cancelling a gRPC stream removes its subscriptions', async (t)
   stream.cancel();
   t.match(await ended, { code: grpc.status.CANCELLED });
   client.close();
-  while ((await publish(0, 'order.7', 'too late')) !== counts(0));
+  await until(async () => (await publish(0, 'order.7', 'too late')) === counts(0));
 });
 
 t.test('Patterns: conn.call subscribes and unsubscribes a connection on another node', async (t) => {
@@ -185,7 +188,6 @@ t.test("Patterns: a client's patterns are removed when it disconnects", async (t
   await expectOk(client, 'psubscribe', 'gone.*');
   client.close();
   await client.closed;
-  let answer = '';
-  while (answer !== counts(0)) answer = await publish(0, 'gone.1', 'x');
+  await until(async () => (await publish(0, 'gone.1', 'x')) === counts(0));
   t.equal(nodes[1].mesh.counts().patterns, 0);
 });

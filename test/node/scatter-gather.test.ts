@@ -34,7 +34,7 @@ t.test('ScatterGather: queries all nodes or a named node and returns null for a 
   const scatterGather = new ScatterGather<number, number>(fake, 'double', (request, respond) => respond(request * 2));
   const results: unknown[] = [];
   scatterGather.ask(4, (answers) => results.push([...answers]));
-  t.strictSame(fake.asked.splice(0), ['n1', 'n2', 'n3']);
+  t.strictSame(fake.requested.splice(0), ['n1', 'n2', 'n3']);
   t.strictSame(results, []);
   fake.finish();
   t.strictSame(results.splice(0), [
@@ -45,7 +45,7 @@ t.test('ScatterGather: queries all nodes or a named node and returns null for a 
     ],
   ]);
   scatterGather.ask(5, (answers) => results.push([...answers]), 'n2');
-  t.strictSame(fake.asked, ['n2']);
+  t.strictSame(fake.requested, ['n2']);
   fake.finish();
   t.strictSame(results, [[['n2', 10]]]);
 });

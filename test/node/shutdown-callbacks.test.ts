@@ -23,7 +23,7 @@ async function backEnd(t: Test) {
 }
 
 t.test('Shutdown: waits for an on_close that calls a backend, and delivers its publish', async (t) => {
-  const { asked, servers } = await backEnd(t);
+  const { pendingResponses, servers } = await backEnd(t);
   const [one, two] = await startMesh(2, { servers });
   t.teardown(() => one.close());
   const stays = await Client.open(one.addresses.clients[0]);
@@ -33,24 +33,24 @@ t.test('Shutdown: waits for an on_close that calls a backend, and delivers its p
   goes.send('room');
   await goes.text();
   const closed = two.close();
-  const response = await asked.next();
+  const response = await pendingResponses.next();
   t.match(await goes.closed, { code: 1012 });
   response.end('yes');
   t.match(await stays.text(), / has left$/);
   await closed;
   // The other client's on_close also calls the backend. Respond, or its node would keep waiting.
   const left = one.close();
-  (await asked.next()).end();
+  (await pendingResponses.next()).end();
   await left;
 });
 
 t.test('Shutdown: abandons an on_close after the grace period and logs a warning', async (t) => {
-  const { asked, servers } = await backEnd(t);
+  const { pendingResponses, servers } = await backEnd(t);
   const lines: { level: string; message: string; fields?: unknown }[] = [];
   const one = await startNode('node-1', { servers, lua: { farewellSeconds: 0.05 } }, quietLog(lines));
   await Client.open(one.addresses.clients[0]);
   const closed = one.close();
-  const response = await asked.next();
+  const response = await pendingResponses.next();
   await closed;
   response.end();
   t.match(

@@ -23,7 +23,7 @@ import { Client, post, quietLog, startMesh } from './cluster.js';
 /** A script that calls the function named in each client message with the given arguments. */
 const LUA = `
 function on_message(msg)
-  local conn, asked = mix.websocket(), mix.json_decode(msg.data)
+  local conn, request = mix.websocket(), mix.json_decode(msg.data)
   local can = {
     publish = function(c, d, key) return mix.mesh.publish(c, d, "text", { key = key }) end,
     push = mix.queue.push,
@@ -34,7 +34,7 @@ function on_message(msg)
     end,
     presence = function(c) return mix.mesh.presence(c).members end,
   }
-  conn:send(mix.json_encode({ can[asked[1]](table.unpack(asked, 2, 4)) }))
+  conn:send(mix.json_encode({ can[request[1]](table.unpack(request, 2, 4)) }))
 end`;
 const CENTRIFUGE = `
 function on_connect()
@@ -167,7 +167,8 @@ t.test(
   async (t) => {
     const api = await Client.open(two.addresses.api, '/ws/v1');
     t.teardown(() => api.close());
-    const callApi = async (m: string, p: object) => (await api.request({ m, p })) as { E: unknown; r: Record<string, never[]> };
+    const callApi = async (m: string, p: object) =>
+      (await api.request({ m, p })) as { E: unknown; r: Record<string, never[]> };
     const value = fc.oneof(
       odd,
       fc.dictionary(odd, fc.oneof(odd, fc.constantFrom(0.1, 1e21, true)), { noNullPrototype: true }),
@@ -184,10 +185,9 @@ t.test(
         const [id, as] = (await client.request(['be', c, user, info])) as unknown as string[];
         if (/at most/.test(id)) return client.close();
         deepStrictEqual(as, user);
-        let readPresence: Awaited<ReturnType<typeof callApi>>;
-        do readPresence = await callApi('presence', { c });
-        while (readPresence.r.members.length === 0);
-        deepStrictEqual(readPresence.r.members, [{ client: id, user, info: whole(info) }]);
+        const members = async () => (await callApi('presence', { c })).r.members;
+        await until(async () => (await members()).length > 0);
+        deepStrictEqual(await members(), [{ client: id, user, info: whole(info) }]);
         const found = await callApi('connections', { user, channel: c });
         deepStrictEqual(
           found.r.connections.map((one: { id: string; user: string }) => [one.id, one.user]),
@@ -240,7 +240,7 @@ t.test('Unusual strings: integers above 2^53 retain their precision', async (t) 
   t.match(await client.text(), '"data":{"id":9007199254740993}');
   const member = /"user":"9007199254740993","info":\{"conn_info":\{"id":9007199254740993\}\}/;
   const readPresence = async () => (await fetch(`http://${two.addresses.api}/v1/channels/long/presence`)).text();
-  while (!member.test(await readPresence()));
+  await until(async () => member.test(await readPresence()));
   await until(() => member.test(hookBodies));
   const lua = await Client.open(two.addresses.clients[0]);
   t.teardown(() => lua.close());

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net';
 import t, { type Test } from 'tap';
 import { claimPort } from '../ports.js';
+import { until } from '../until.js';
 import { FaultProxy } from './fault-proxy.js';
 
 /** Starts an echo server behind a proxy. */
@@ -99,7 +100,7 @@ t.test('Fault proxy: an outbound block passes inbound bytes and releases held by
   // Once a second connection's bytes have arrived, the first connection's response would have arrived too.
   const other = await dial();
   other.write('three');
-  while (!received().includes('two') || !received().includes('three')) await new Promise((r) => setImmediate(r));
+  await until(() => received().includes('two') && received().includes('three'));
   t.notOk(answered);
   const late = once(socket, 'data');
   proxy.heal();

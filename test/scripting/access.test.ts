@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { SignJWT } from 'jose';
 import t from 'tap';
+import { until } from '../until.js';
 import type { FakeConnection } from './fake-host.js';
 import { type Harness, loadScript, REQUEST } from './harness.js';
 
@@ -49,7 +50,7 @@ async function sendRequest(
 ): Promise<string> {
   const before = connection.sent.length;
   say(connection, JSON.stringify(request));
-  while (connection.isOpen && connection.sent.length === before) await new Promise(setImmediate);
+  await until(() => !connection.isOpen || connection.sent.length !== before);
   if (connection.sent.length === before) return 'closed';
   return JSON.parse(connection.texts.at(-1) ?? '').error ?? 'ok';
 }
@@ -149,7 +150,7 @@ t.test('access.lua: requires a token in the URL or a header, and closes the conn
     await sendRequest(harness, { op: 'login', token: await token({ sub: 'eve' }) }, renewed.connection),
     /belongs to a different user/,
   );
-  while (short.connection.isOpen) await new Promise(setImmediate);
+  await until(() => !short.connection.isOpen);
   t.strictSame(short.connection.closes, [{ code: 4401, reason: 'the token has expired' }]);
   t.ok(renewed.connection.isOpen);
   t.strictSame(harness.host.errors, []);
@@ -196,7 +197,9 @@ t.test('access.lua: limits the publish rate of each client', async (t) => {
   const connection = harness.connect();
   const responses = new Set<string>();
   const tooFast = 'publish: more than 2 publishes per second';
-  while (!responses.has(tooFast)) responses.add(await sendRequest(harness, publish('a'), connection));
+  for (let i = 0; i < 1000 && !responses.has(tooFast); i++)
+    responses.add(await sendRequest(harness, publish('a'), connection));
+  t.ok(responses.has(tooFast));
   t.ok(responses.has('ok'));
   t.equal(await sendRequest(harness, publish('a')), 'ok', 'other clients are not limited');
 });

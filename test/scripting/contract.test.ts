@@ -10,6 +10,7 @@ import type { AddressInfo } from 'node:net';
 import t from 'tap';
 import { schema } from '../../src/config/schema.js';
 import { claimPort } from '../ports.js';
+import { until } from '../until.js';
 import { FakeHost } from './fake-host.js';
 import { loadScript } from './harness.js';
 import { hasRedis, RedisServer } from './lua-api/redis-server.js';
@@ -241,7 +242,7 @@ for (const protocol of ['websocket', 'socket'] as const) {
       connection.sent.length = 0;
       if (protocol === 'websocket') say(connection, code);
       else script.received(connection, Buffer.from(code));
-      while (script.stats().waiting > 0) await new Promise(setImmediate);
+      await until(() => script.stats().waiting === 0);
       const result = connection.sent.at(-1)?.bytes.toString('latin1') ?? 'nothing';
       if (typeof returns === 'string') t.equal(result, Buffer.from(returns, 'latin1').toString('latin1'), code);
       else t.match(result, returns, code);

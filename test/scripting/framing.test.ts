@@ -179,15 +179,15 @@ t.test('Framing: closes the connection when a partial packet reaches the size li
 t.test('Framing: does not call protocol_input again until the announced size has arrived', async (t) => {
   const harness = await loadTcpScript(
     t,
-    `asked = 0
+    `calls = 0
      function protocol_input(buf)
-       asked = asked + 1
+       calls = calls + 1
        local head, err = buf:read(1)
        assert(buf:position() == 1 and buf:length() >= 1)
        assert(select(2, buf:read(1000)):match("cannot read 1000 bytes: only %d+ remain"))
        return 1 + head:byte()
      end
-     function on_message(packet) mix.socket.tcp():send(asked .. ":" .. packet:sub(2)) end`,
+     function on_message(packet) mix.socket.tcp():send(calls .. ":" .. packet:sub(2)) end`,
   );
   const { receive, text } = open(harness);
   receive([50, ...Buffer.from('a'.repeat(10))] as unknown as Uint8Array);

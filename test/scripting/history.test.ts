@@ -77,7 +77,7 @@ t.test('on_publish: formats messages for subscribers that requested positions', 
   const { script, host } = await loadScript(
     t,
     `function on_publish(channel, message)
-       if message.data == "fail" then error("no") end
+       if message.data == "fail" then error("cannot format") end
        if message.data == "bytes" then return "\\255", "binary" end
        if message.data == "broken" then return "\\255" end
        if message.data == "again" then mix.mesh.publish_nowait(channel, "again") end
@@ -94,7 +94,7 @@ t.test('on_publish: formats messages for subscribers that requested positions', 
   t.equal(present('fail'), null);
   t.equal(present('broken'), null);
   t.equal(present('nothing'), null);
-  t.match(host.errors, [/on_publish.*no|no/, /not valid UTF-8/]);
+  t.match(host.errors, [/entry\.lua:2: cannot format/, /not valid UTF-8/]);
 });
 
 t.test('on_sse: receives the request and must accept it explicitly', async (t) => {
@@ -107,7 +107,7 @@ t.test('on_sse: receives the request and must accept it explicitly', async (t) =
   t.match(await authorize(''), { accept: false, status: 404, body: /does not define on_sse/ });
   t.match(await authorize('function on_sse() end'), { accept: false, status: 403 });
   t.match(await authorize('function on_sse() return false, 401, "who?" end'), { status: 401, body: 'who?' });
-  t.match(await authorize('function on_sse() error("no") end'), { accept: false, status: 500 });
+  t.match(await authorize('function on_sse() error("cannot format") end'), { accept: false, status: 500 });
   const inspecting = `function on_sse(id, r)
     return id == "1" and #r.channels == 2 and r.channels[2] == "b" and r.headers["HOST"] == "localhost" and r.uri == "/?a=1"
   end`;

@@ -274,9 +274,9 @@ t.test('Memory limit: a full VM rejects allocations and recovers when memory is 
     t,
     `${RUN_ENTRY}
      function fill()
-       kept = {}
-       while pcall(function() kept[#kept + 1] = string.rep("x", 1000) .. #kept end) do end
-       while pcall(function() kept[#kept + 1] = { } end) do end
+       retained = {}
+       while pcall(function() retained[#retained + 1] = string.rep("x", 1000) .. #retained end) do end
+       while pcall(function() retained[#retained + 1] = { } end) do end
      end`,
     { memoryLimitMb: 8, cpuLimitMs: 10_000, contextBytes: 1_000_000 },
   );
@@ -288,8 +288,8 @@ t.test('Memory limit: a full VM rejects allocations and recovers when memory is 
     script.closed(connection, null);
   }
   t.match(host.errors.join(), /not enough memory/);
-  script.message(connect(), Buffer.from('kept = nil'), false);
-  t.equal(run('kept = nil return 1 + 1'), '2');
+  script.message(connect(), Buffer.from('retained = nil'), false);
+  t.equal(run('retained = nil return 1 + 1'), '2');
   // Memory is checked every 32 callbacks. A nearly full VM collects garbage at every second check, then backs off.
   for (let i = 0; i < 128; i++) run('return 1');
   t.equal(run('return #string.rep("x", 1000000)'), '1000000');
@@ -301,9 +301,9 @@ t.test('Allocator: reuses freed small blocks for other sizes without overlap and
   // Fill most of the memory with blocks of each size in turn.
   const result = run(`
     for size = 8, 300, 36 do
-      local kept = {}
-      for i = 1, 4e6 // (size + 64) do kept[i] = string.format("%" .. math.min(size, 99) .. "d", i) .. ("x"):rep(size - 99) end
-      for i, text in ipairs(kept) do
+      local retained = {}
+      for i = 1, 4e6 // (size + 64) do retained[i] = string.format("%" .. math.min(size, 99) .. "d", i) .. ("x"):rep(size - 99) end
+      for i, text in ipairs(retained) do
         if tonumber(text:match("%d+")) ~= i then return "block " .. i .. " of " .. size .. " was overwritten" end
       end
     end

@@ -1,9 +1,9 @@
 /** Tests which queued requests the `read_ahead` option of `conn:subscribe` prepares, and that it subscribes to nothing. */
 import { readFileSync } from 'node:fs';
-import { setImmediate as nextTick } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import type { ScriptOptions } from '../../src/scripting/script-options.js';
 import { luaFolder } from '../node/cluster.js';
+import { until } from '../until.js';
 import { loadScript } from './harness.js';
 
 const DEFAULT_SCRIPT = readFileSync(`${luaFolder}entry.websocket.lua`, 'utf8');
@@ -29,10 +29,10 @@ t.test('read_ahead: prepares each queued channel once and subscribes in request 
   const { host, connection } = await queueBehindSubscribe(t, requests);
   t.strictSame(host.prepared, ['a', 'b']);
   t.strictSame(host.subscriptions, ['1 + first', '1 + second']);
-  while (connection.sent.length < 5) {
+  await until(() => {
     host.release();
-    await nextTick();
-  }
+    return connection.sent.length >= 5;
+  });
   t.strictSame(host.prepared, ['a', 'b']);
   t.strictSame(host.subscriptions, ['1 + first', '1 + second', '1 + a', '1 - a', '1 + b']);
 });

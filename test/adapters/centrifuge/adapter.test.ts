@@ -16,6 +16,7 @@ import {
   TOO_LARGE,
 } from '../../../src/gateway/close-reasons.js';
 import fc from '../../property.js';
+import { until } from '../../until.js';
 import { FakeNode, FakeSocket } from './fake-node.js';
 import { SECRET, sign } from './servers.js';
 
@@ -49,7 +50,7 @@ t.test('Centrifuge adapter: requires a subscription token on a public listener w
     const socket = node.connected();
     t.match(node.send(socket, { id: 2, subscribe: { channel: 'b' } }), [refused]);
     node.send(socket, { id: 3, subscribe: { channel: 'a', token } });
-    while (socket.frames.length === 0) await new Promise((resolve) => setImmediate(resolve));
+    await until(() => socket.frames.length > 0);
     t.match(socket.takeFrames(), [{ id: 3, subscribe: {} }]);
   }
 });
@@ -93,7 +94,7 @@ t.test('Centrifuge adapter: runs a large frame in order over several ticks while
   const commands = Array.from({ length: 1000 }, (_, i) => ({ id: i + 2, publish: { channel: 'c', data: i } }));
   const first = node.send(socket, ...commands);
   t.ok(first.length < 1000 && socket.pauses === 1);
-  while (socket.pauses > 0) await new Promise((resolve) => setImmediate(resolve));
+  await until(() => socket.pauses === 0);
   t.strictSame(
     [...first, ...socket.takeFrames()].map((reply) => (reply as { id: number }).id),
     commands.map(({ id }) => id),
@@ -106,7 +107,7 @@ t.test('Centrifuge adapter: pauses the socket during a flood of small frames', a
   const socket = node.connected();
   for (let i = 0; i < 1000 && socket.pauses === 0; i++) node.send(socket, {});
   t.equal(socket.pauses, 1);
-  while (socket.pauses > 0) await new Promise((resolve) => setImmediate(resolve));
+  await until(() => socket.pauses === 0);
 });
 
 t.test('Centrifuge adapter: runs history commands one at a time and respects backpressure', async (t) => {
@@ -134,7 +135,7 @@ t.test('Centrifuge adapter: runs the queued publishes of a closed connection bef
   node.send(socket, ...commands, { id: 2000, subscribe: { channel: 'c' } });
   node.adapter.closed(socket, 'gone');
   t.strictSame(node.ends, []);
-  while (node.ends.length === 0) await new Promise((resolve) => setImmediate(resolve));
+  await until(() => node.ends.length > 0);
   t.equal(node.published.length, 1000);
   t.equal(node.on('c').size, 0);
   t.strictSame(node.ends, ['gone']);
@@ -286,7 +287,7 @@ t.test('Centrifuge adapter: queued publishes of a closed connection still see it
   const commands = Array.from({ length: 1000 }, (_, i) => ({ id: i + 3, publish: { channel: 'c', data: i } }));
   node.send(socket, { id: 2, subscribe: { channel: 'c' } }, ...commands);
   node.adapter.closed(socket, null);
-  while (node.ends.length === 0) await new Promise((resolve) => setImmediate(resolve));
+  await until(() => node.ends.length > 0);
   t.equal(node.published.length, 1000);
 });
 
@@ -301,13 +302,15 @@ t.test(
     const socket = node.open();
     const sendCommand = async (command: object) => {
       node.send(socket, command);
-      while (socket.frames.length === 0 && socket.end === null) await new Promise((resolve) => setImmediate(resolve));
+      await until(() => socket.frames.length > 0 || socket.end !== null);
       t.equal(socket.end, null);
       return socket.takeFrames();
     };
     await sendCommand({ id: 1, connect: { token: await sign({ sub: '42', exp }) } });
     t.equal(socket.user, 'Ann');
-    t.match(await sendCommand({ id: 2, refresh: { token: await sign({ sub: '42', exp }) } }), [{ refresh: { expires: true } }]);
+    t.match(await sendCommand({ id: 2, refresh: { token: await sign({ sub: '42', exp }) } }), [
+      { refresh: { expires: true } },
+    ]);
     const token = await sign({ sub: '42', channel: 'a', exp });
     t.match(await sendCommand({ id: 3, subscribe: { channel: 'a', token } }), [{ subscribe: { expires: true } }]);
     t.match(await sendCommand({ id: 4, sub_refresh: { channel: 'a', token } }), [{ sub_refresh: { expires: true } }]);
@@ -317,25 +320,22 @@ t.test(
 t.test('Centrifuge adapter: closes a connection when its token expires unless it is refreshed', async (t) => {
   const node = new FakeNode({}, { token_hmac_secret: SECRET });
   const token = (seconds: number, sub = 'u') => sign({ sub, exp: Math.floor(node.now) + seconds });
-  const settle = async () => {
-    for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
-  };
   const enter = async () => {
     const socket = node.open();
     node.send(socket, { id: 1, connect: { token: await token(60) } });
-    while (socket.frames.length === 0) await settle();
+    await until(() => socket.frames.length > 0);
     t.match(socket.takeFrames(), [{ id: 1, connect: { expires: true, ttl: 60 } }]);
     return socket;
   };
   const [idle, renewed, thief] = [await enter(), await enter(), await enter()];
   node.send(renewed, { id: 2, refresh: { token: await token(1000) } });
   node.send(thief, { id: 2, refresh: { token: await token(1000, 'other') } });
-  while (renewed.frames.length === 0 || thief.end === null) await settle();
+  await until(() => renewed.frames.length > 0 && thief.end !== null);
   t.match(renewed.takeFrames(), [{ id: 2, refresh: { expires: true, ttl: 1000 } }]);
   t.match(thief.end, { code: 3500, reason: /another user/ });
   const short = await sign({ sub: 'u', channel: 'a', exp: Math.floor(node.now) + 30 });
   node.send(renewed, { id: 3, subscribe: { channel: 'a' } }, { id: 4, sub_refresh: { channel: 'a', token: short } });
-  while (renewed.frames.length === 0) await settle();
+  await until(() => renewed.frames.length > 0);
   t.match(renewed.takeFrames(), [{ id: 4, sub_refresh: { expires: true, ttl: 30 } }]);
   await node.clock.advance(80_000);
   t.match(

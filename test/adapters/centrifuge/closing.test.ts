@@ -9,22 +9,22 @@ import { SECRET, scripted, sign, urlOf } from './servers.js';
 const backend = await new ProxyBackend().listen();
 const script = `
   local function wait(kind) mix.http.request("POST", "${backend.options('connect').connect_proxy}_" .. kind, { body = "{}" }) end
-  function on_connect() wait("begin") return { user = "ann", channels = { "kept.first", "first" } } end
+  function on_connect() wait("begin") return { user = "ann", channels = { "stored.first", "first" } } end
   function on_subscribe() wait("subscribe") return { info = "info" } end
-  function on_rpc() wait("rpc") mix.connection():subscribe("kept.script") end
+  function on_rpc() wait("rpc") mix.connection():subscribe("stored.script") end
   function on_disconnect() wait("end") end`;
 const servers = ['1', '4'].map((concurrency) => {
   const options = { token_hmac_secret: SECRET, allow_anonymous_connect_without_token: true, concurrency };
   return scripted(t, script, { options: Object.entries(options).map(([name, value]) => ({ name, value })) });
 });
-const nodes = await startMesh(2, { servers, history: [{ channels: ['kept.*'], size: 10, presence: true }] });
+const nodes = await startMesh(2, { servers, history: [{ channels: ['stored.*'], size: 10, presence: true }] });
 t.teardown(async () => {
   await Promise.all(nodes.map((node) => node.close()));
   backend.close();
 });
 const [node] = nodes;
 
-const CHANNELS = ['a', 'b', 'kept.a', 'kept.b', 'kept.c'];
+const CHANNELS = ['a', 'b', 'stored.a', 'stored.b', 'stored.c'];
 const tokens = await Promise.all(CHANNELS.map((channel) => sign({ sub: 'ann', channel })));
 
 // A subscribe is suspended by its token, the script, the presence query, the history read and the other node's acknowledgment.
@@ -69,14 +69,14 @@ t.test('Closing: a WebSocket that closes at any suspension point leaves no subsc
       setImmediate(step);
       return '{"result":{}}';
     };
-    const all = [{ connect: { subs: { 'kept.wanted': { recover: true } } } }, ...commands];
+    const all = [{ connect: { subs: { 'stored.wanted': { recover: true } } } }, ...commands];
     const lines = all.map((one, i) => JSON.stringify({ id: i + 1, ...one }));
     for (const frame of isOneFrame ? [lines.join('\n')] : lines) client.socket.send(frame);
     await client.line(`{"id":${all.length},`);
     if (steps < closeAtStep) close();
     t.strictSame(await leftBehind(), []);
   });
-  const commands = ['kept.a', 'kept.b', 'kept.c'].map((channel) => ({
+  const commands = ['stored.a', 'stored.b', 'stored.c'].map((channel) => ({
     subscribe: { channel, token: '', join_leave: false, recover: false },
   }));
   const threeSubscribes = { server: 0, commands, isOneFrame: false, closeAtStep: 6, how: 'close' as const };
@@ -91,13 +91,13 @@ t.test('Closing: an event stream that closes during any callback leaves no subsc
       if (backend.requests.length === closeAtRequest) controller.abort();
       return '{"result":{}}';
     };
-    await t.rejects(fetch(`http://${node.addresses.clients[0]}/sse?channel=a&channel=kept.a`, controller));
+    await t.rejects(fetch(`http://${node.addresses.clients[0]}/sse?channel=a&channel=stored.a`, controller));
     t.strictSame(await leftBehind(), []);
   }
 });
 
 t.test('Closing: presence lists none of the closed clients', async (t) => {
-  for (const channel of ['kept.a', 'kept.b', 'kept.c', 'kept.first', 'kept.wanted', 'kept.script'])
+  for (const channel of ['stored.a', 'stored.b', 'stored.c', 'stored.first', 'stored.wanted', 'stored.script'])
     t.match(
       await new Promise((resolve) => node.mesh.presence(channel, {}, resolve)),
       { ok: true, clients: 0 },
@@ -106,7 +106,7 @@ t.test('Closing: presence lists none of the closed clients', async (t) => {
 });
 
 t.test('Mesh: a closed subscriber of any protocol is refused', async (t) => {
-  for (const channel of ['a', 'kept.a']) {
+  for (const channel of ['a', 'stored.a']) {
     const subscriber = { id: node.mesh.newClientId(), isOpen: false, onMessage: () => false };
     const outcome = await new Promise((resolve) => node.mesh.subscribe(subscriber, channel, resolve));
     t.strictSame([outcome, node.mesh.channelsOf(subscriber)], [{ ok: false, reason: 'closed' }, []]);

@@ -7,15 +7,15 @@ import { startMesh } from '../../node/cluster.js';
 import { connect, connectBinary, next, SECRET, shipped, sign, urlOf } from './servers.js';
 
 const options = {
-  delta: 'kept.* live.*',
-  cache_recovery: 'kept.cache.*',
-  auto_cache_recover: 'kept.auto.*',
+  delta: 'stored.* live.*',
+  cache_recovery: 'stored.cache.*',
+  auto_cache_recover: 'stored.auto.*',
   token_hmac_secret: SECRET,
   allow_anonymous_connect_without_token: true,
 };
 const history = [
-  { channels: ['kept.cache.large.*'], size: 100 },
-  { channels: ['kept.*'], size: 10 },
+  { channels: ['stored.cache.large.*'], size: 100 },
+  { channels: ['stored.*'], size: 10 },
   { channels: ['room.*'], size: 0, presence: true },
 ];
 const [node] = await startMesh(1, { servers: [shipped(options)], history });
@@ -74,7 +74,7 @@ const clients: Record<string, (test: Test) => Centrifuge> = {
 
 for (const [name, open] of Object.entries(clients)) {
   t.test(`Tags filter: applies to recovered and live publications (${name})`, async (t) => {
-    const channel = `kept.filter.${name}`;
+    const channel = `stored.filter.${name}`;
     const since = await publish(channel, 0);
     await publish(channel, 1, { color: 'blue' });
     await publish(channel, 2, { color: 'red' });
@@ -94,7 +94,7 @@ for (const [name, open] of Object.entries(clients)) {
   });
 
   t.test(`Delta: the client reconstructs recovered and live publications (${name})`, async (t) => {
-    const channel = `kept.delta.${name}`;
+    const channel = `stored.delta.${name}`;
     const text = 'a long text that does not change, '.repeat(10);
     const documents = [
       { text, n: 1 },
@@ -126,7 +126,7 @@ t.test('Delivery: filtered, delta and plain subscribers share a channel with man
 });
 
 t.test('Cache recovery: returns only the newest publication', async (t) => {
-  const channel = 'kept.cache.a';
+  const channel = 'stored.cache.a';
   const since = { epoch: '', offset: 0 };
   t.equal(
     (await listen(connect(t, url), channel, { since })).context.recovered,
@@ -146,7 +146,7 @@ t.test('Cache recovery: returns only the newest publication', async (t) => {
 });
 
 t.test('Cache recovery: returns one filtered publication when the history spans several pages', async (t) => {
-  const channel = 'kept.cache.large.a';
+  const channel = 'stored.cache.large.a';
   const padding = 'x'.repeat(100_000);
   for (let n = 1; n <= 30; n++) await publish(channel, { n, padding }, { color: n % 4 === 0 ? 'red' : 'blue' });
   const since = { epoch: '', offset: 0 };
@@ -157,13 +157,13 @@ t.test('Cache recovery: returns one filtered publication when the history spans 
 });
 
 t.test('Cache recovery: auto_cache_recover needs no request from the client', async (t) => {
-  await publish('kept.auto.a', 1);
-  await publish('kept.auto.a', 2);
-  t.strictSame(await (await listen(connect(t, url), 'kept.auto.a')).received(1), [2]);
+  await publish('stored.auto.a', 1);
+  await publish('stored.auto.a', 2);
+  t.strictSame(await (await listen(connect(t, url), 'stored.auto.a')).received(1), [2]);
   const client = connect(t, url, { token: await sign({ sub: 'auto' }) });
   await client.ready();
   const pushed = next<PublicationContext>(client, 'publication');
-  await call('subscribe', { user: 'auto', channel: 'kept.auto.a' });
+  await call('subscribe', { user: 'auto', channel: 'stored.auto.a' });
   t.equal((await pushed).data, 2);
 });
 
@@ -188,7 +188,7 @@ t.test('Override: server-side subscriptions receive join and leave events', asyn
 
 t.test('Override: force_positioning can be disabled only together with force_recovery', async (t) => {
   const off = { value: false };
-  const channel = 'kept.positioning';
+  const channel = 'stored.positioning';
   await publish(channel, 0);
   const subscribe = async (override: object, fields = {}) => {
     const token = await sign({ channel, override });
@@ -235,7 +235,7 @@ t.test('Server API: unsupported fields get error 108', async (t) => {
 });
 
 t.test('Server API: an empty or undecodable body gets status 400 and runs no command', async (t) => {
-  const first = '{"publish":{"channel":"kept.batch","data":1}}';
+  const first = '{"publish":{"channel":"stored.batch","data":1}}';
   for (const [path, body] of [
     ['/api/publish', '{"channel":'],
     ['/api/publish', '{"channel":1}'],

@@ -31,9 +31,9 @@ async def main():
     await subscription.subscribe()
     await subscription.publish(pack({"from": "python"}))
     publication = await got.get()
-    kept = await subscription.history(limit=10)
+    stored = await subscription.history(limit=10)
     present = await subscription.presence()
-    print(json.dumps([unpack(publication.data), publication.offset, len(kept.publications), len(present.clients)]))
+    print(json.dumps([unpack(publication.data), publication.offset, len(stored.publications), len(present.clients)]))
     await client.disconnect()
 asyncio.run(main())
 `;
@@ -87,7 +87,9 @@ t.test(
     ]) {
       const endpoint = `${scheme}://${here}/connection/${transport}`;
       const emulationEndpoint = `http://${there}/emulation`;
-      const browserEvents = await page.evaluate(`(${FOLLOW})(${JSON.stringify({ transport, endpoint, emulationEndpoint })})`);
+      const browserEvents = await page.evaluate(
+        `(${FOLLOW})(${JSON.stringify({ transport, endpoint, emulationEndpoint })})`,
+      );
       t.strictSame(browserEvents, [transport, { from: 'a page' }, 1], transport);
     }
   },

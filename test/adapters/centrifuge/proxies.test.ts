@@ -30,7 +30,7 @@ const servers = [
   shipped({ ...all, proxy_allow_empty_response: true, proxy_refresh_grace: '60' }),
 ];
 const logged: { level: string; message: string; fields?: unknown }[] = [];
-const history = [{ channels: ['kept.*'], size: 10, presence: true }];
+const history = [{ channels: ['stored.*'], size: 10, presence: true }];
 const node = await startNode('node-1', { servers, history }, quietLog(logged));
 t.teardown(async () => {
   await node.close();
@@ -160,15 +160,15 @@ t.test('Proxies: payloads arrive byte for byte', async (t) => {
 t.test('Proxies: a publish honors tags, skip_history and idempotency_key', async (t) => {
   respond({});
   const client = await connected(PROXIES);
-  const [subscription] = await subscribe(connectBinary(t, urlOf(node, PROXIES)), 'kept.options');
+  const [subscription] = await subscribe(connectBinary(t, urlOf(node, PROXIES)), 'stored.options');
   const published = next(subscription, 'publication');
-  await client.call('subscribe', { channel: 'kept.options' });
+  await client.call('subscribe', { channel: 'stored.options' });
   const results = ['"tags":{"a":"b"}', '"skip_history":true', '"idempotency_key":"k"', '"idempotency_key":"k"'];
   for (const [data, result] of results.entries()) {
     respond({ publish: `{"result":{${result}}}` });
-    t.equal(await client.outcome('publish', { channel: 'kept.options', data }), 'ok');
+    t.equal(await client.outcome('publish', { channel: 'stored.options', data }), 'ok');
   }
-  const { publications } = JSON.parse(await client.call('history', { channel: 'kept.options', limit: -1 })).history;
+  const { publications } = JSON.parse(await client.call('history', { channel: 'stored.options', limit: -1 })).history;
   t.strictSame(
     publications.map(({ data, tags }: { data: number; tags?: object }) => [data, tags]),
     [
@@ -218,8 +218,8 @@ t.test('Proxies: a connection expires unless the refresh proxy extends it or a g
   const refused = await Promise.all(refusals.map((_, i) => connected(PROXIES, { name: String(i) })));
   for (const [i, client] of refused.entries()) t.equal(await client.closed(), 'close 3005', `${refusals[i]}`);
   t.equal(await duringOutage.outcome('rpc'), 'ok');
-  await extended.call('subscribe', { channel: 'kept.refreshed' });
-  t.match(await extended.call('presence', { channel: 'kept.refreshed' }), '"conn_info":"new"');
+  await extended.call('subscribe', { channel: 'stored.refreshed' });
+  t.match(await extended.call('presence', { channel: 'stored.refreshed' }), '"conn_info":"new"');
 });
 
 t.test('Proxies: the refresh proxies decide for clients and subscriptions with a token', async (t) => {
@@ -252,16 +252,16 @@ t.test('Refresh: a token with different channels makes the client reconnect', as
 });
 
 t.test('Refresh: presence shows the info of the new token', async (t) => {
-  const token = (info: string): Promise<string> => sign({ sub: 'ann', info, subs: { 'kept.info': { info } } });
+  const token = (info: string): Promise<string> => sign({ sub: 'ann', info, subs: { 'stored.info': { info } } });
   const client = await connected(TOKENS, { token: await token('old') });
   await client.call('refresh', { token: await token('new') });
-  t.match(await client.call('presence', { channel: 'kept.info' }), '"conn_info":"new","chan_info":"new"');
+  t.match(await client.call('presence', { channel: 'stored.info' }), '"conn_info":"new","chan_info":"new"');
 });
 
 t.test('Presence: info over the default limit is refused and logged', async (t) => {
   const client = await connected(TOKENS, { token: await sign({ sub: 'ann', info: 'x'.repeat(17_000) }) });
-  t.equal(await client.outcome('subscribe', { channel: 'kept.large' }), 'error 106');
-  t.match(JSON.stringify(logged), /kept\.large.*at most 16384 bytes/);
+  t.equal(await client.outcome('subscribe', { channel: 'stored.large' }), 'error 106');
+  t.match(JSON.stringify(logged), /stored\.large.*at most 16384 bytes/);
 });
 
 t.test('Scripts: a failure without a code, a past expiry and invalid tags are refusals', async (t) => {
@@ -299,9 +299,11 @@ t.test('Concurrency: commands overlap up to the limit, but not on the same chann
   for (const name of ['a', 'b', 'd']) finish(name);
   await Promise.all(calls);
 
-  const commands = ['subscribe', 'unsubscribe', 'presence'].map((name) => client.outcome(name, { channel: 'kept.c' }));
-  await until(() => waiting.has('kept.c'));
-  finish('kept.c');
+  const commands = ['subscribe', 'unsubscribe', 'presence'].map((name) =>
+    client.outcome(name, { channel: 'stored.c' }),
+  );
+  await until(() => waiting.has('stored.c'));
+  finish('stored.c');
   t.strictSame(await Promise.all(commands), ['ok', 'ok', 'error 103']);
 });
 

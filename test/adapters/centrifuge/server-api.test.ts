@@ -23,7 +23,7 @@ const users = [
   { username: 'shop', password: KEY, roles: ['read' as const, 'write' as const] },
   { username: 'monitor', password: 'read-only key', roles: ['read' as const] },
 ];
-const history = [{ channels: ['kept.*'], size: 10 }];
+const history = [{ channels: ['stored.*'], size: 10 }];
 const [one, two] = await startMesh(2, { servers: [scripted(t, LUA)], access: { users }, history });
 t.teardown(() => Promise.all([one.close(), two.close()]));
 
@@ -42,7 +42,10 @@ const nothing = { result: {} };
 t.test('Server API: publish and broadcast preserve payloads', async (t) => {
   const [, got] = await subscribe(connect(t, urlOf(two), { data: 'ann' }), 'news');
   t.strictSame(await call('publish', { channel: 'news', data: { a: 1 } }), nothing);
-  t.strictSame((await callHttp('/publish', '{"data":{"n":12345678901234567890},"channel":"news"}')).text, '{"result":{}}');
+  t.strictSame(
+    (await callHttp('/publish', '{"data":{"n":12345678901234567890},"channel":"news"}')).text,
+    '{"result":{}}',
+  );
   t.strictSame(await call('publish', { channel: 'news', b64data: 'AAEC' }), nothing);
   t.strictSame(await call('publish', { channel: 'news', b64data: btoa('{"b":2}') }), nothing);
   t.match(
@@ -52,7 +55,7 @@ t.test('Server API: publish and broadcast preserve payloads', async (t) => {
   );
   const many = Array.from({ length: 1200 }, (_, i) => `nobody:${i}`);
   t.equal((await call('broadcast', { channels: many, data: 1 })).result.responses.length, many.length);
-  t.match(await call('broadcast', { channels: ['news', 'a b', 'kept.1'], data: 'all', idempotency_key: 'k' }), {
+  t.match(await call('broadcast', { channels: ['news', 'a b', 'stored.1'], data: 'all', idempotency_key: 'k' }), {
     result: {
       responses: [
         { result: {} },
@@ -66,34 +69,34 @@ t.test('Server API: publish and broadcast preserve payloads', async (t) => {
 });
 
 t.test('Server API: history returns pages in both directions', async (t) => {
-  for (const data of [1, 2, 3]) await call('publish', { channel: 'kept.2', data });
-  const all = await call('history', { channel: 'kept.2', limit: -1 });
+  for (const data of [1, 2, 3]) await call('publish', { channel: 'stored.2', data });
+  const all = await call('history', { channel: 'stored.2', limit: -1 });
   t.match(all.result, { offset: 3, publications: [{ data: 1, offset: 1 }, { data: 2 }, { data: 3 }] });
   const { epoch } = all.result;
-  const rest = await call('history', { channel: 'kept.2', limit: 1, since: { offset: 1, epoch } });
+  const rest = await call('history', { channel: 'stored.2', limit: 1, since: { offset: 1, epoch } });
   t.match(rest.result.publications, [{ data: 2, offset: 2 }]);
-  t.strictSame((await call('history', { channel: 'kept.2' })).result, { publications: [], offset: 3, epoch });
-  t.match(await call('history', { channel: 'kept.2', limit: 1, since: { offset: 9, epoch } }), {
+  t.strictSame((await call('history', { channel: 'stored.2' })).result, { publications: [], offset: 3, epoch });
+  t.match(await call('history', { channel: 'stored.2', limit: 1, since: { offset: 9, epoch } }), {
     error: { code: 112 },
   });
   t.match(await call('history', { channel: 'news', limit: 1 }), { error: { code: 108 } });
   const page = async (question: object) => {
-    const { result } = await call('history', { channel: 'kept.2', limit: 2, ...question });
+    const { result } = await call('history', { channel: 'stored.2', limit: 2, ...question });
     return result.publications.map(({ data }: { data: number }) => data);
   };
   t.strictSame(await page({ reverse: true, since: { offset: 2, epoch } }), [1], 'the page ends at the oldest message');
   t.strictSame(await page({ reverse: true, since: { offset: 1, epoch } }), []);
   // The history holds 10 messages, and up to 100 briefly, so this evicts the oldest ones.
-  for (let data = 4; data <= 112; data++) await call('publish', { channel: 'kept.2', data });
+  for (let data = 4; data <= 112; data++) await call('publish', { channel: 'stored.2', data });
   t.strictSame(await page({}), [103, 104], 'the first page starts at the oldest retained message');
   t.strictSame(await page({ since: { offset: 104, epoch } }), [105, 106]);
   t.strictSame(await page({ since: { offset: 1, epoch } }), [103, 104], 'evicted messages are skipped');
   t.strictSame(await page({ since: { offset: 106, epoch: '' } }), [107, 108]);
   t.strictSame(await page({ reverse: true }), [112, 111]);
   t.strictSame(await page({ reverse: true, since: { offset: 111, epoch } }), [110, 109]);
-  const [, got] = await subscribe(connect(t, urlOf(two), { data: 'ann' }), 'kept.2');
-  t.strictSame(await call('publish', { channel: 'kept.2', data: 'typing', skip_history: true }), nothing);
-  t.match(await call('publish', { channel: 'kept.2', data: 113 }), { result: { offset: 113 } });
+  const [, got] = await subscribe(connect(t, urlOf(two), { data: 'ann' }), 'stored.2');
+  t.strictSame(await call('publish', { channel: 'stored.2', data: 'typing', skip_history: true }), nothing);
+  t.match(await call('publish', { channel: 'stored.2', data: 113 }), { result: { offset: 113 } });
   await until(() => got.length === 2);
   t.strictSame(
     [got, await page({ reverse: true })],
@@ -102,23 +105,23 @@ t.test('Server API: history returns pages in both directions', async (t) => {
       [113, 112],
     ],
   );
-  const twice = { channel: 'kept.2', data: 4, idempotency_key: 'once' };
+  const twice = { channel: 'stored.2', data: 4, idempotency_key: 'once' };
   t.strictSame(await call('publish', twice), await call('publish', twice));
 });
 
 t.test('Server API: history_remove deletes messages on all nodes and preserves offsets', async (t) => {
-  const [, got] = await subscribe(connect(t, urlOf(two), { data: 'ann' }), 'kept.3');
-  for (const data of [1, 2]) await call('publish', { channel: 'kept.3', data });
-  const { epoch } = (await call('history', { channel: 'kept.3' })).result;
-  t.strictSame(await call('history_remove', { channel: 'kept.3' }), nothing);
-  t.strictSame((await call('history', { channel: 'kept.3', limit: -1 })).result, {
+  const [, got] = await subscribe(connect(t, urlOf(two), { data: 'ann' }), 'stored.3');
+  for (const data of [1, 2]) await call('publish', { channel: 'stored.3', data });
+  const { epoch } = (await call('history', { channel: 'stored.3' })).result;
+  t.strictSame(await call('history_remove', { channel: 'stored.3' }), nothing);
+  t.strictSame((await call('history', { channel: 'stored.3', limit: -1 })).result, {
     publications: [],
     offset: 2,
     epoch,
   });
   const comesBack = async (offset: number) => {
     const client = connect(t, urlOf(two), { data: 'ann' });
-    const subscription = client.newSubscription('kept.3', { since: { offset, epoch } });
+    const subscription = client.newSubscription('stored.3', { since: { offset, epoch } });
     const subscribed = next<{ wasRecovering: boolean; recovered: boolean }>(subscription, 'subscribed');
     subscription.subscribe();
     const { wasRecovering, recovered } = await subscribed;
@@ -131,7 +134,7 @@ t.test('Server API: history_remove deletes messages on all nodes and preserves o
       [true, true],
     ],
   );
-  t.strictSame(await call('publish', { channel: 'kept.3', data: 3 }), { result: { offset: 3, epoch } });
+  t.strictSame(await call('publish', { channel: 'stored.3', data: 3 }), { result: { offset: 3, epoch } });
   await until(() => got.length === 3);
   t.strictSame(got, [1, 2, 3]);
   t.match(await call('history_remove', { channel: 'news' }), { error: { code: 108 } });
@@ -261,23 +264,25 @@ t.test('Server API: methods, batches and authorization work over gRPC', async (t
   await next(dan, 'connected');
   const [publication, end] = [next(dan, 'publication'), next(dan, 'disconnected')];
   const json = (value: unknown) => Buffer.from(JSON.stringify(value));
-  t.strictSame(await callGrpc('Subscribe', { user: 'dan', channel: 'kept.grpc' }), { result: {} });
+  t.strictSame(await callGrpc('Subscribe', { user: 'dan', channel: 'stored.grpc' }), { result: {} });
   const tags = { a: 'b' };
-  t.match(await callGrpc('Publish', { channel: 'kept.grpc', data: json({ a: 1 }), tags }), { result: { offset: 1 } });
-  t.match(await publication, { channel: 'kept.grpc', data: { a: 1 }, tags });
-  t.match(await callGrpc('History', { channel: 'kept.grpc', limit: 9 }), {
+  t.match(await callGrpc('Publish', { channel: 'stored.grpc', data: json({ a: 1 }), tags }), { result: { offset: 1 } });
+  t.match(await publication, { channel: 'stored.grpc', data: { a: 1 }, tags });
+  t.match(await callGrpc('History', { channel: 'stored.grpc', limit: 9 }), {
     result: { offset: 1, publications: [{ data: json({ a: 1 }), offset: 1, tags }] },
   });
-  t.strictSame(await callGrpc('HistoryRemove', { channel: 'kept.grpc' }), { result: {} });
-  const commands = [{ publish: { channel: 'a b', data: json(1) } }, { channels: { pattern: 'kept.g*' } }, {}];
+  t.strictSame(await callGrpc('HistoryRemove', { channel: 'stored.grpc' }), { result: {} });
+  const commands = [{ publish: { channel: 'a b', data: json(1) } }, { channels: { pattern: 'stored.g*' } }, {}];
   t.match(await callGrpc('Batch', { commands }), {
     replies: [
       { error: { code: 107, message: /white space/ } },
-      { channels: { channels: { 'kept.grpc': { num_clients: 1 } } } },
+      { channels: { channels: { 'stored.grpc': { num_clients: 1 } } } },
       { error: { code: 104 } },
     ],
   });
-  t.strictSame(await callGrpc('Disconnect', { user: 'dan', disconnect: { code: 4500, reason: 'sold' } }), { result: {} });
+  t.strictSame(await callGrpc('Disconnect', { user: 'dan', disconnect: { code: 4500, reason: 'sold' } }), {
+    result: {},
+  });
   t.strictSame(await end, { code: 4500, reason: 'sold' });
   t.match(await callGrpc('Publish', { channel: 'a', data: json(1) }, 'read-only key'), { error: { code: 103 } });
   await t.rejects(callGrpc('Info', {}, 'guessed'), { code: grpc.status.UNAUTHENTICATED });
@@ -290,11 +295,11 @@ from cent import *
 client = Client(sys.argv[1], sys.argv[2])
 client.subscribe(SubscribeRequest(user="ann", channel="py"))
 client.publish(PublishRequest(channel="py", data={"from": "pycent"}))
-replies = client.batch(BatchRequest(requests=[PublishRequest(channel="kept.py", data=1), PublishRequest(channel="kept.py", data=2)])).replies
+replies = client.batch(BatchRequest(requests=[PublishRequest(channel="stored.py", data=1), PublishRequest(channel="stored.py", data=2)])).replies
 assert [reply.offset for reply in replies] == [1, 2]
-assert [one.data for one in client.history(HistoryRequest(channel="kept.py", limit=9)).publications] == [1, 2]
-client.history_remove(HistoryRemoveRequest(channel="kept.py"))
-assert client.history(HistoryRequest(channel="kept.py", limit=9)).publications == []
+assert [one.data for one in client.history(HistoryRequest(channel="stored.py", limit=9)).publications] == [1, 2]
+client.history_remove(HistoryRemoveRequest(channel="stored.py"))
+assert client.history(HistoryRequest(channel="stored.py", limit=9)).publications == []
 assert client.channels(ChannelsRequest()).channels["py"].num_clients == 1
 assert len(client.info(InfoRequest()).nodes) == 2
 try: client.publish(PublishRequest(channel="a b", data=1))

@@ -123,12 +123,16 @@ t.test('Centrifugo tokens: a bad token fails only its own command, and a later v
 
   const sendCommand = async (command: object) => request(node, socket, { id: 2, ...command });
   const forged = `${(await sign({ sub: 'ann', channel: 'a' })).slice(0, -4)}AAAA`;
-  t.match(await sendCommand({ subscribe: { channel: 'a', token: forged } }), { error: { code: 103, message: /signature/ } });
+  t.match(await sendCommand({ subscribe: { channel: 'a', token: forged } }), {
+    error: { code: 103, message: /signature/ },
+  });
   const expired = await over({ channel: 'a' });
   t.match(await sendCommand({ subscribe: { channel: 'a', token: expired } }), { error: { code: 109 } });
   const token = await sign({ sub: 'ann', channel: 'a', exp: Math.floor(node.now) + 60 });
   t.match(await sendCommand({ subscribe: { channel: 'a', token } }), { subscribe: { expires: true } });
-  t.match(await sendCommand({ sub_refresh: { channel: 'a', token: expired } }), { error: { code: 109, temporary: true } });
+  t.match(await sendCommand({ sub_refresh: { channel: 'a', token: expired } }), {
+    error: { code: 109, temporary: true },
+  });
   t.match(await sendCommand({ sub_refresh: { channel: 'a', token } }), { sub_refresh: { expires: true } });
   t.equal(socket.end, null);
 });

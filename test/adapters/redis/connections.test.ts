@@ -54,7 +54,10 @@ t.test(
     await (await idle).expectReply('AUTH p\r\n', '+OK\r\n');
     const wrong = '-WRONGPASS invalid username-password pair or user is disabled.\r\n';
     // The login throttle delays the seventh attempt by one second and the eighth by two more.
-    const login = (await late).expectReply(`${'AUTH late guess\r\n'.repeat(7)}AUTH late p\r\n`, `${wrong.repeat(7)}+OK\r\n`);
+    const login = (await late).expectReply(
+      `${'AUTH late guess\r\n'.repeat(7)}AUTH late p\r\n`,
+      `${wrong.repeat(7)}+OK\r\n`,
+    );
     await Promise.all([(await half).closed, (await silent).closed]);
     await (await idle).expectReply('PING\r\n', '+PONG\r\n');
     await login;

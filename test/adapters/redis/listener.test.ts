@@ -201,7 +201,10 @@ t.test('Redis listener: exchanges messages with WebSocket and HTTP clients', asy
   t.match(await post(two, '/v1/mesh/publish', { c: 'mixed', d: 'from http' }), /"s":2/);
   await subscriber.expect(words('message', 'mixed', 'from http'));
   t.equal(await web.text(), 'from http');
-  await publisher.expectReply('PUBLISH mixed text\r\n*3\r\n$7\r\nPUBLISH\r\n$5\r\nmixed\r\n$2\r\n\xff\xfe\r\n', ':2\r\n:2\r\n');
+  await publisher.expectReply(
+    'PUBLISH mixed text\r\n*3\r\n$7\r\nPUBLISH\r\n$5\r\nmixed\r\n$2\r\n\xff\xfe\r\n',
+    ':2\r\n:2\r\n',
+  );
   t.match(await web.next(), { data: Buffer.from('text'), binary: false });
   t.match(await web.next(), { data: Buffer.from([0xff, 0xfe]), binary: true });
 });
@@ -256,7 +259,10 @@ t.test("Redis listener: supports ActionCable's single connection with changing s
   t.match(await listener.exchange(login.join(''), '+OK\r\n+OK\r\n'), /^%7\r\n/);
   const push = (kind: string, channel: string, count: number) =>
     `>3\r\n$${kind.length}\r\n${kind}\r\n$${channel.length}\r\n${channel}\r\n:${count}\r\n`;
-  await listener.expectReply(words('subscribe', '_action_cable_internal'), push('subscribe', '_action_cable_internal', 1));
+  await listener.expectReply(
+    words('subscribe', '_action_cable_internal'),
+    push('subscribe', '_action_cable_internal', 1),
+  );
   await listener.expectReply(words('subscribe', 'app:chat_1'), push('subscribe', 'app:chat_1', 2));
   await publisher.expectReply(words('publish', 'app:chat_1', '{"a":1}'), ':1\r\n');
   await listener.expect('>3\r\n$7\r\nmessage\r\n$10\r\napp:chat_1\r\n$7\r\n{"a":1}\r\n');
@@ -294,7 +300,10 @@ t.test('SENTINEL: a node reports itself as the master and lists no other sentine
   const port = String(client.socket.remotePort);
   await client.expectReply(words('sentinel', 'get-master-addr-by-name', 'any'), words('127.0.0.1', port));
   // Lettuce, ioredis and redis-client check both.
-  await client.expectReply(words('SENTINEL', 'sentinels', 'any') + words('ROLE'), '*0\r\n*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n');
+  await client.expectReply(
+    words('SENTINEL', 'sentinels', 'any') + words('ROLE'),
+    '*0\r\n*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n',
+  );
   // redis-py searches all masters for its name, and node-redis asks for one master.
   const [all, one] = [words('SENTINEL', 'MASTERS'), words('SENTINEL', 'MASTER', 'mymaster')];
   const state = await client.exchange(one, '$6\r\nquorum\r\n$1\r\n1\r\n');
@@ -362,7 +371,8 @@ t.test('CLIENT: rejects invalid arguments and kills no client for a filter that 
   await client.expectReply('CLIENT SETNAME me\r\n', '+OK\r\n');
   await client.expectReply('CLIENT SETNAME\r\n', "-ERR wrong number of arguments for 'client|setname' command\r\n");
   await client.expectReply('CLIENT GETNAME\r\n', '$2\r\nme\r\n');
-  for (const type of ['replica', 'master']) await client.expectReply(`CLIENT KILL TYPE ${type} SKIPME no\r\n`, ':0\r\n');
+  for (const type of ['replica', 'master'])
+    await client.expectReply(`CLIENT KILL TYPE ${type} SKIPME no\r\n`, ':0\r\n');
   await client.expectReply('CLIENT KILL TYPE normla\r\n', "-ERR Unknown client type 'normla'\r\n");
   await client.expectReply('CLIENT KILL USER default SKIPME maybe\r\n', '-ERR syntax error\r\n');
   await client.expectReply('CLIENT KILL LADDR 127.0.0.1:1\r\n', ':0\r\n');
@@ -390,7 +400,10 @@ t.test('Redis listener: a clock change affects TIME but not the age of clients',
 
 t.test('CLIENT REPLY OFF: suppresses replies but not pushes', async (t) => {
   const [silent, publisher] = [await open(t), await open(t, two)];
-  await silent.expectReply('CLIENT REPLY OFF\r\nPING\r\nSUBSCRIBE still\r\n', '*3\r\n$9\r\nsubscribe\r\n$5\r\nstill\r\n:1\r\n');
+  await silent.expectReply(
+    'CLIENT REPLY OFF\r\nPING\r\nSUBSCRIBE still\r\n',
+    '*3\r\n$9\r\nsubscribe\r\n$5\r\nstill\r\n:1\r\n',
+  );
   await publisher.expectReply('PUBLISH still x\r\n', ':1\r\n');
   await silent.expect(words('message', 'still', 'x'));
   await silent.expectReply('UNSUBSCRIBE\r\n', '*3\r\n$11\r\nunsubscribe\r\n$5\r\nstill\r\n:0\r\n');

@@ -35,7 +35,10 @@ export class Raw {
 
   /** Subscribes to a channel. The connection must have no other subscriptions. */
   subscribe(channel: string): Promise<void> {
-    return this.expectReply(words('SUBSCRIBE', channel), `*3\r\n$9\r\nsubscribe\r\n$${channel.length}\r\n${channel}\r\n:1\r\n`);
+    return this.expectReply(
+      words('SUBSCRIBE', channel),
+      `*3\r\n$9\r\nsubscribe\r\n$${channel.length}\r\n${channel}\r\n:1\r\n`,
+    );
   }
 
   async expect(answer: string): Promise<void> {

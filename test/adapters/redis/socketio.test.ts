@@ -61,7 +61,7 @@ async function startServer(t: Test, adapter: Adapter): Promise<{ server: Server;
 
 /** Waits for both servers to subscribe, because the adapters do not await their subscriptions. */
 async function subscribed(command: 'NUMSUB' | 'SHARDNUMSUB', channel: string): Promise<void> {
-  while (Number(((await observer.call('PUBSUB', command, channel)) as string[])[1]) < 2);
+  await until(async () => Number(((await observer.call('PUBSUB', command, channel)) as string[])[1]) >= 2);
 }
 
 /** Unrefs the timer that the adapter keeps for an acknowledged broadcast, so that the test does not wait for it. */

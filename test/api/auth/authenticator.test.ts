@@ -154,7 +154,7 @@ t.test('Authenticator: a reload applies immediately to open connections', async 
     { username: long, password: 'w' },
   ];
   const { api, answer, socket } = await live(t, { users });
-  const [client, kept, consumer] = [
+  const [client, connected, consumer] = [
     await socket(basic('a:b')),
     await socket(basic(`${long}:w`)),
     await socket(basic(`${long}:w`)),
@@ -164,10 +164,10 @@ t.test('Authenticator: a reload applies immediately to open connections', async 
   t.equal((await answer('/v1/mesh/publish', MESSAGE, basic('a:b')))[0], 401);
   t.equal(await client.closed, 1008, 'disconnects a removed user');
   t.equal(await consumer.closed, 1008, 'disconnects a consumer that lost the read role');
-  t.match(JSON.parse(await kept.request({ m: 'version' })), { E: { c: 102, m: /no role "read"/ } });
-  t.match(JSON.parse(await kept.request({ m: 'mesh.publish', p: MESSAGE })), { E: null });
+  t.match(JSON.parse(await connected.request({ m: 'version' })), { E: { c: 102, m: /no role "read"/ } });
+  t.match(JSON.parse(await connected.request({ m: 'mesh.publish', p: MESSAGE })), { E: null });
   api.reloadAccess(accessOf({ users: [{ username: long, password: 'new' }] }));
-  t.equal(await kept.closed, 1008, 'disconnects a user whose password changed');
+  t.equal(await connected.closed, 1008, 'disconnects a user whose password changed');
 });
 
 /** Makes login attempts from one address, with a clock that the test controls. */

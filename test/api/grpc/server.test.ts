@@ -6,6 +6,7 @@ import { loadSync } from '@grpc/proto-loader';
 import { protoPath as healthProto } from 'grpc-health-check';
 import t, { type Test } from 'tap';
 import { InboundBudget } from '../../../src/flow-control/inbound-budget.js';
+import { until } from '../../until.js';
 import { accessOf, type LiveOptions, live } from '../live.js';
 import { lumeshClient, type Reply, publishStream as stream, subscribe } from './lumesh-client.js';
 
@@ -119,7 +120,7 @@ t.test('gRPC PublishStream: replies once per request, in order, with its 64-bit 
   for (const id of ids) call.write({ channel: 'c', data: Buffer.from('x'), id });
   call.write({ channel: 'bad channel', id: '5' });
   call.end();
-  while (mesh.held.length < ids.length) await new Promise(setImmediate);
+  await until(() => mesh.held!.length >= ids.length);
   for (const answer of mesh.held.reverse()) answer();
   const replies: Reply[] = [];
   for await (const reply of call) replies.push(reply);
@@ -171,7 +172,7 @@ t.test('gRPC PublishStream: replies with an error to a malformed request and con
   call.write(Buffer.from([0, 0, 0, 0, 3, 0x12, 0x7f, 0x61, 0, 0, 0, 0, 3, 0x0a, 1, 0x63]));
   const [answer] = await once(call, 'data');
   t.match(String(answer), /the message is not a valid PublishRequest/);
-  while (mesh.published.length === 0) await new Promise(setImmediate);
+  await until(() => mesh.published.length > 0);
   t.match(mesh.published, [{ channel: 'c' }]);
 });
 
@@ -214,15 +215,15 @@ t.test('gRPC PublishStream: stops reading while too many requests are in flight'
     if (sent < 13_000) call.once('drain', pump);
   };
   pump();
-  while (mesh.held.length < 8192) await new Promise(setImmediate);
+  await until(() => mesh.held!.length >= 8192);
   for (let turn = 0; turn < 50; turn++) await new Promise(setImmediate);
   t.ok(mesh.held.length < 12_000, `${mesh.held.length} requests are in flight`);
   let answered = 0;
   call.on('data', () => answered++);
-  while (answered < 13_000) {
-    for (const answer of mesh.held.splice(0)) answer();
-    await new Promise(setImmediate);
-  }
+  await until(() => {
+    for (const answer of mesh.held!.splice(0)) answer();
+    return answered >= 13_000;
+  });
   t.equal(answered, 13_000);
   call.cancel();
   call.on('error', () => {});
@@ -239,7 +240,7 @@ t.test('gRPC Subscribe: delivers messages after the initial metadata and unsubsc
   t.match(message, { channel: 'b', binary: false });
   t.equal(message.data.toString(), 'hé');
   call.cancel();
-  while (mesh.subscribers.get('a')?.size) await new Promise(setImmediate);
+  await until(() => !mesh.subscribers.get('a')?.size);
   t.equal(mesh.subscribers.get('b')?.size, 0);
 });
 
@@ -255,7 +256,7 @@ t.test('gRPC Subscribe: accepts channels and patterns together and reports the m
   call.once('metadata', () => {
     notified = true;
   });
-  while (known.length < 3) await new Promise(setImmediate);
+  await until(() => known.length >= 3);
   known.pop()!();
   known.pop()!();
   await unary(client, 'publish', { channel: 'elsewhere', data: Buffer.from('x') });
@@ -277,7 +278,7 @@ t.test('gRPC Subscribe: accepts channels and patterns together and reports the m
   ]);
   call.cancel();
   const subscribed = () => [...mesh.subscribers.values()].reduce((sum, { size }) => sum + size, 0);
-  while (subscribed() > 0) await new Promise(setImmediate);
+  await until(() => subscribed() === 0);
 });
 
 t.test('gRPC Subscribe: a complete request no longer counts as a partial request', async (t) => {
@@ -306,7 +307,7 @@ t.test('gRPC Subscribe: ends and counts a slow consumer', async (t) => {
   }
   t.equal(failed, '1');
   t.equal(mesh.counted.get('drops_total/slow_back_end'), 1);
-  while (mesh.subscribers.get('a')?.size) await new Promise(setImmediate);
+  await until(() => !mesh.subscribers.get('a')?.size);
   slow.resume();
   const [trailers] = await once(slow, 'trailers');
   t.equal(Number(trailers['grpc-status']), grpc.status.RESOURCE_EXHAUSTED);
@@ -350,7 +351,7 @@ t.test('gRPC Subscribe: counts a drop if messages are still unsent at shutdown',
   await once(stuck, 'response');
   mesh.publish('a', Buffer.alloc(1_000_000), true, null);
   await api.close();
-  while (!mesh.counted.has('drops_total/slow_back_end')) await new Promise(setImmediate);
+  await until(() => mesh.counted.has('drops_total/slow_back_end'));
   t.equal(mesh.counted.get('drops_total/slow_back_end'), 1);
 });
 
@@ -368,7 +369,7 @@ t.test('gRPC Subscribe: returns an error status for an invalid or unconfirmed su
   mesh.subscribeOutcome = { ok: false, reason: 'timeout' };
   t.equal((await ended(['a'])).code, grpc.status.UNAVAILABLE);
   t.equal((await ended([], ['a*'])).code, grpc.status.UNAVAILABLE);
-  while ([...mesh.subscribers.values()].some(({ size }) => size > 0)) await new Promise(setImmediate);
+  await until(() => ![...mesh.subscribers.values()].some(({ size }) => size > 0));
 });
 
 t.test('gRPC: a deadline ends a unary call that does not complete in time', async (t) => {
@@ -400,7 +401,7 @@ t.test('gRPC Subscribe: the server enforces short deadlines and ignores very lon
   const call = subscribed('100m', 'a');
   const [trailers] = await once(call, 'trailers');
   t.equal(Number(trailers['grpc-status']), grpc.status.DEADLINE_EXCEEDED);
-  while (mesh.subscribers.get('a')?.size) await new Promise(setImmediate);
+  await until(() => !mesh.subscribers.get('a')?.size);
   t.match(await unary(client, 'publish', { channel: 'b' }), { success: '3' });
   for (const one of longDeadlines) one.close();
 });
@@ -520,7 +521,7 @@ t.test('gRPC Subscribe: ends the stream when its user is removed', async (t) => 
   );
   api.reloadAccess(accessOf({ users: [{ username: 'other', password: 'r' }] }));
   t.equal((await ended).code, grpc.status.UNAUTHENTICATED);
-  while (mesh.subscribers.get('a')?.size) await new Promise(setImmediate);
+  await until(() => !mesh.subscribers.get('a')?.size);
 });
 
 t.test('gRPC Subscribe: removes a subscriber that does not answer keepalive pings', async (t) => {
@@ -547,6 +548,6 @@ t.test('gRPC Subscribe: removes a subscriber that does not answer keepalive ping
   silent = true;
   await gone;
   // The stream closes shortly after its connection.
-  while (mesh.subscribers.get('c')?.size !== 0) await new Promise(setImmediate);
+  await until(() => mesh.subscribers.get('c')?.size === 0);
   t.equal(api.connections().get('grpc'), 0);
 });

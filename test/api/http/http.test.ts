@@ -1,5 +1,6 @@
 import { connect } from 'node:net';
 import t from 'tap';
+import { until } from '../../until.js';
 import { live, raw } from '../live.js';
 
 const CLIENT = '6442450944000000001';
@@ -192,10 +193,10 @@ t.test('HTTP API: answers pipelined requests and tolerates an aborted request', 
   mesh.held = [];
   const abortedClient = connect(api.httpPort, '127.0.0.1');
   abortedClient.write(one('3'));
-  while (mesh.published.length < 3) await new Promise(setImmediate);
+  await until(() => mesh.published.length >= 3);
   abortedClient.destroy();
   const waitingClient = raw(api.httpPort, one('4'), /"f":0/);
-  while (mesh.published.length < 4) await new Promise(setImmediate);
+  await until(() => mesh.published.length >= 4);
   for (const answer of mesh.held) answer();
   t.match(await waitingClient, /"s":0/);
 });

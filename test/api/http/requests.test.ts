@@ -146,7 +146,11 @@ t.test('HTTP server: keeps an HTTP/1.0 connection open only on request', async (
   t.teardown(() => persistent.close());
   const healthRequest = 'GET /healthz HTTP/1.0\r\nConnection: keep-alive\r\n\r\n';
   for (let i = 0; i < 2; i++)
-    t.match(await persistent.request(healthRequest), { status: 200, headers: { connection: 'keep-alive' }, body: '{"alive":true}' });
+    t.match(await persistent.request(healthRequest), {
+      status: 200,
+      headers: { connection: 'keep-alive' },
+      body: '{"alive":true}',
+    });
 });
 
 t.test('HTTP server: accepts absolute URLs, OPTIONS *, leading blank lines, padded values and a BOM', async (t) => {

@@ -99,15 +99,15 @@ t.test('OpenAPI: the document is version 3.1 and describes every path once, with
 });
 
 t.test('OpenAPI: every example request succeeds with the documented response', async (t) => {
-  const { operations, ask } = await documented(t);
+  const { operations, callOperation } = await documented(t);
   for (const entry of operations) {
     const example = entry.operation.requestBody?.content?.['application/json'].example;
-    t.equal(await ask(entry, example, entry.operation.operationId), 200);
+    t.equal(await callOperation(entry, example, entry.operation.operationId), 200);
   }
 });
 
 t.test('OpenAPI: missing or mistyped fields produce a documented error', async (t) => {
-  const { operations, ask, mesh } = await documented(t);
+  const { operations, callOperation, mesh } = await documented(t);
   let tried = 0;
   for (const entry of operations) {
     const media = entry.operation.requestBody?.content?.['application/json'];
@@ -115,13 +115,13 @@ t.test('OpenAPI: missing or mistyped fields produce a documented error', async (
     const example = media.example as Record<string, unknown>;
     for (const field of media.schema.required ?? []) {
       const { [field]: _, ...rest } = example;
-      t.equal(await ask(entry, rest, `${entry.path} without ${field}`), 400);
+      t.equal(await callOperation(entry, rest, `${entry.path} without ${field}`), 400);
     }
     for (const [field, schema] of Object.entries(media.schema.properties ?? {})) {
       for (const value of wrongValues(schema)) {
         tried++;
         t.equal(
-          await ask(entry, { ...example, [field]: value }, `${entry.path} ${field}=${JSON.stringify(value)}`),
+          await callOperation(entry, { ...example, [field]: value }, `${entry.path} ${field}=${JSON.stringify(value)}`),
           400,
         );
       }
@@ -132,11 +132,14 @@ t.test('OpenAPI: missing or mistyped fields produce a documented error', async (
 });
 
 t.test('OpenAPI: a node that is not ready responds as documented', async (t) => {
-  const { operations, ask, mesh } = await documented(t);
+  const { operations, callOperation, mesh } = await documented(t);
   mesh.reasons = ['joining'];
   mesh.refusal = 'joining';
   for (const entry of operations.filter(({ path }) => path === '/readyz' || path === '/v1/mesh/publish')) {
-    t.equal(await ask(entry, entry.operation.requestBody?.content?.['application/json'].example, entry.path), 503);
+    t.equal(
+      await callOperation(entry, entry.operation.requestBody?.content?.['application/json'].example, entry.path),
+      503,
+    );
   }
 });
 

@@ -19,34 +19,34 @@ function calls(...names: string[]) {
 t.test('CallOrder: calls of the same kind run concurrently', async (t) => {
   for (const names of ['p1 p2 p3', 's1 s2 s3', 'c1 c2 c3']) {
     const kind = names.split(' ');
-    t.strictSame(calls(...kind).begun, kind);
+    t.strictSame(calls(...kind).started, kind);
   }
 });
 
 t.test('CallOrder: publishes and changes wait for each other', async (t) => {
-  const { begun, done, order } = calls('c1', 'c2', 'p1', 'p2', 'c3', 'p3');
-  t.strictSame(begun, ['c1', 'c2']);
+  const { started, done, order } = calls('c1', 'c2', 'p1', 'p2', 'c3', 'p3');
+  t.strictSame(started, ['c1', 'c2']);
   done('c1');
-  t.strictSame(begun, ['c1', 'c2']);
+  t.strictSame(started, ['c1', 'c2']);
   done('c2');
-  t.strictSame(begun, ['c1', 'c2', 'p1', 'p2']);
+  t.strictSame(started, ['c1', 'c2', 'p1', 'p2']);
   done('p1');
   done('p2');
-  t.strictSame(begun, ['c1', 'c2', 'p1', 'p2', 'c3']);
+  t.strictSame(started, ['c1', 'c2', 'p1', 'p2', 'c3']);
   done('c3');
-  t.strictSame(begun, ['c1', 'c2', 'p1', 'p2', 'c3', 'p3']);
+  t.strictSame(started, ['c1', 'c2', 'p1', 'p2', 'c3', 'p3']);
   t.equal(order.length, 0);
 });
 
 t.test('CallOrder: a send waits for changes and publishes, but a change does not wait for sends', async (t) => {
-  const { begun, done } = calls('c1', 's1', 'p1', 's2', 'c2');
-  t.strictSame(begun, ['c1']);
+  const { started, done } = calls('c1', 's1', 'p1', 's2', 'c2');
+  t.strictSame(started, ['c1']);
   done('c1');
-  t.strictSame(begun, ['c1', 's1']);
+  t.strictSame(started, ['c1', 's1']);
   done('s1');
-  t.strictSame(begun, ['c1', 's1', 'p1']);
+  t.strictSame(started, ['c1', 's1', 'p1']);
   done('p1');
-  t.strictSame(begun, ['c1', 's1', 'p1', 's2', 'c2']);
+  t.strictSame(started, ['c1', 's1', 'p1', 's2', 'c2']);
 });
 
 t.test('CallOrder: synchronous completions do not recurse', async (t) => {

@@ -3,6 +3,7 @@ import { connect } from 'node:net';
 import t from 'tap';
 import { WebSocket } from 'ws';
 import { frame, upgrade } from '../../raw-web-socket.js';
+import { until } from '../../until.js';
 import { type Client, live } from '../live.js';
 import { RawHttp, request } from '../live-raw.js';
 
@@ -53,7 +54,7 @@ t.test('WebSocket API: sends responses in completion order with their IDs', asyn
   mesh.held = [];
   const client = await socket();
   for (const i of [1, 2, 3]) client.send({ m: 'mesh.publish', p: { c: 'c', d: 'x' }, i });
-  while (mesh.held.length < 3) await new Promise(setImmediate);
+  await until(() => mesh.held!.length >= 3);
   for (const answer of mesh.held.reverse()) answer();
   const ids = [];
   for (let n = 0; n < 3; n++) ids.push(JSON.parse(await client.next()).i);
@@ -65,7 +66,7 @@ t.test('WebSocket API: keeps serving after a client disconnects with calls in fl
   mesh.held = [];
   const client = await socket();
   client.send({ m: 'mesh.publish', p: { c: 'c', d: 'x' }, i: 1 });
-  while (mesh.held.length < 1) await new Promise(setImmediate);
+  await until(() => mesh.held!.length >= 1);
   client.ws.terminate();
   await client.closed;
   mesh.held[0]();
@@ -102,7 +103,7 @@ t.test('WebSocket API: a queued subscribe is skipped after the client disconnect
   client.send({ m: 'mesh.publish', p: { c: 'c', d: 'x' }, i: 1 });
   client.send({ m: 'mesh.subscribe', p: { c: ['ghost'] }, i: 2 });
   client.send({ m: 'mesh.publish', p: { c: 'c', d: 'last' }, i: 3 });
-  while (mesh.held.length < 1) await new Promise(setImmediate);
+  await until(() => mesh.held!.length >= 1);
   client.ws.terminate();
   await client.closed;
   t.match(await (await socket()).request({ m: 'version' }), /version/);
@@ -192,7 +193,9 @@ t.test('WebSocket API: pattern events name the matching pattern', async (t) => {
     '{"E":null,"r":{"s":true},"i":1}',
   );
   await client.request({ m: 'mesh.subscribe', p: { c: ['room."1'] } });
-  t.match(JSON.parse(await publisher.request({ m: 'mesh.publish', p: { c: 'room."1', d: 'hi' } })), { r: { s: 3, f: 0 } });
+  t.match(JSON.parse(await publisher.request({ m: 'mesh.publish', p: { c: 'room."1', d: 'hi' } })), {
+    r: { s: 3, f: 0 },
+  });
   const message = { c: 'room."1', t: 'text', d: 'hi' };
   t.strictSame(await nextMessage(), { e: 'mesh.psubscribe', p: { p: 'room.*', ...message } });
   t.strictSame(await nextMessage(), { e: 'mesh.psubscribe', p: { p: '*"1', ...message } });
@@ -249,7 +252,7 @@ t.test('WebSocket API: removes channel and pattern subscriptions on disconnect',
   const subscribed = () => [...mesh.subscribers.values()].reduce((sum, { size }) => sum + size, 0);
   t.equal(subscribed(), 2);
   client.ws.terminate();
-  while (subscribed() > 0) await new Promise(setImmediate);
+  await until(() => subscribed() === 0);
   t.pass('unsubscribed');
 });
 
@@ -314,7 +317,7 @@ t.test('WebSocket API: draining finishes in-flight calls and rejects new ones', 
   const held: (() => void)[] = [];
   mesh.heldChanges = held;
   busy.send({ m: 'mesh.send', p: { c: '6442450944000000001', d: 'x' }, i: 1 });
-  while (held.length === 0) await new Promise(setImmediate);
+  await until(() => held.length > 0);
   api.drain();
   t.equal(await idle.closed, 1012);
   t.match(JSON.parse(await busy.request({ m: 'version', i: 2 })), { E: { c: 104, m: 'this node is draining' }, i: 2 });
@@ -348,7 +351,8 @@ t.test('WebSocket API: a slow reader receives all events and the close code whil
   slow.ws.pause();
   // More data than the kernel's socket buffers hold.
   const events = 15;
-  for (let i = 0; i < events; i++) await publisher.request({ m: 'mesh.publish', p: { c: 'a', d: 'x'.repeat(1_000_000) } });
+  for (let i = 0; i < events; i++)
+    await publisher.request({ m: 'mesh.publish', p: { c: 'a', d: 'x'.repeat(1_000_000) } });
   late.write('GET / HT');
   t.match(await (await RawHttp.open(api.httpPort)).request(request('GET /healthz')), { status: 200 });
   api.drain();

@@ -41,7 +41,7 @@ function createProber(...names: string[]) {
 }
 
 t.test('Prober: probes each member once per round', async (t) => {
-  const { prober, run, ack, takeResults: takeResults } = createProber('a', 'b', 'c');
+  const { prober, run, ack, takeResults } = createProber('a', 'b', 'c');
   prober.start();
   t.strictSame(run(499), []);
   const order: string[] = [];
@@ -80,7 +80,7 @@ t.test('Prober: probes an urgent member next, and adds a new member to the curre
 });
 
 t.test('Prober: probes indirectly after a timeout, and reports a failure if that also fails', async (t) => {
-  const { prober, health, run, ack, takeResults: takeResults } = createProber('a', 'b');
+  const { prober, health, run, ack, takeResults } = createProber('a', 'b');
   prober.start();
   const [first] = run(500);
   const target = first[0];
@@ -105,7 +105,7 @@ t.test('Prober: probes indirectly after a timeout, and reports a failure if that
 t.test(
   'Prober: ignores a probe that spans a local stall, and probes a member without a session indirectly',
   async (t) => {
-    const { prober, health, host, time, linked, run, takeResults: takeResults } = createProber('a', 'b');
+    const { prober, health, host, time, linked, run, takeResults } = createProber('a', 'b');
     prober.start();
     run(500);
     host.stalledUntil = time.now + 1500;
@@ -146,7 +146,7 @@ t.test("Prober: a failed dial ends a new member's grace period", async (t) => {
 });
 
 t.test('Prober: repeats an unanswered ping when the link is restored', async (t) => {
-  const { prober, linked, run, ack, takeResults: takeResults } = createProber('a');
+  const { prober, linked, run, ack, takeResults } = createProber('a');
   linked.delete('a');
   prober.start();
   t.strictSame(run(500), []);
@@ -159,10 +159,11 @@ t.test('Prober: repeats an unanswered ping when the link is restored', async (t)
 });
 
 t.test('Prober: answers pings, performs indirect probes and sends a nack if the target does not respond', async (t) => {
-  const { prober, linked, run, ack, takeResults: takeResults } = createProber('a', 'b', 'c');
+  const { prober, linked, run, ack, takeResults } = createProber('a', 'b', 'c');
   prober.received('a', { kind: 'ping', seq: 7, updates: [] });
   t.strictSame(run(0), ['a pingAck']);
-  const requestPing = (target: string): void => prober.received('a', { kind: 'pingRequest', seq: 7, target, updates: [] });
+  const requestPing = (target: string): void =>
+    prober.received('a', { kind: 'pingRequest', seq: 7, target, updates: [] });
   requestPing('b');
   t.strictSame(run(399), ['b ping']);
   t.strictSame(run(1), ['a pingNack']);

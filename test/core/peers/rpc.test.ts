@@ -35,7 +35,7 @@ function createRpc(limits = { maxPendingRequests: 2, queueBytes: 100 }) {
 }
 
 t.test('PeerRpc: limits the pending requests per peer and accepts another after a response', async (t) => {
-  const { rpc: rpc, peer, request: request, sent, run } = createRpc();
+  const { rpc, peer, request, sent, run } = createRpc();
   const [one, other] = [peer('one'), peer('other')];
   for (const name of ['a', 'b', 'c']) request(one, name);
   request(other, 'd');
@@ -47,7 +47,7 @@ t.test('PeerRpc: limits the pending requests per peer and accepts another after 
 });
 
 t.test('PeerRpc: accepts a request of any size while the pending bytes are below queueBytes', async (t) => {
-  const { rpc: rpc, peer, request: request, sent, run } = createRpc({ maxPendingRequests: 100, queueBytes: 100 });
+  const { rpc, peer, request, sent, run } = createRpc({ maxPendingRequests: 100, queueBytes: 100 });
   const one = peer('one');
   request(one, 'a', 99);
   request(one, 'b', 1000);
@@ -61,7 +61,7 @@ t.test('PeerRpc: accepts a request of any size while the pending bytes are below
 });
 
 t.test('PeerRpc: times out each request at its own deadline, including after an idle period', async (t) => {
-  const { peer, request: request, run } = createRpc();
+  const { peer, request, run } = createRpc();
   const one = peer('one');
   request(one, 'a');
   t.strictSame(run(500), []);
@@ -73,7 +73,7 @@ t.test('PeerRpc: times out each request at its own deadline, including after an 
 });
 
 t.test('PeerRpc: uses one timer when timeout callbacks send new requests', async (t) => {
-  const { rpc: rpc, peer, time, run } = createRpc();
+  const { rpc, peer, time, run } = createRpc();
   let requests = 0;
   const request = (to: Peer): void => {
     requests++;
@@ -88,7 +88,7 @@ t.test('PeerRpc: uses one timer when timeout callbacks send new requests', async
 });
 
 t.test('PeerRpc: sends a response once, and only in the session of the request', async (t) => {
-  const { rpc: rpc, peer, sent } = createRpc();
+  const { rpc, peer, sent } = createRpc();
   const one = peer('one');
   const replies: ((ok: boolean, body: Uint8Array) => void)[] = [];
   rpc.handle('op', (_, reply) => void replies.push(reply));
@@ -101,7 +101,7 @@ t.test('PeerRpc: sends a response once, and only in the session of the request',
 });
 
 t.test('PeerRpc: a lost session fails only the requests to that peer', async (t) => {
-  const { rpc: rpc, peer, request: request, run } = createRpc();
+  const { rpc, peer, request, run } = createRpc();
   const [one, other] = [peer('one'), peer('other')];
   request(one, 'a');
   request(other, 'b');

@@ -221,7 +221,7 @@ t.test(
   'SessionManager: sends the last received sequence number in HELLO and buffers data frames until ACCEPT',
   async (t) => {
     const z = record('z', 3);
-    const { sessions, peers, sent, merged: merged, run, ready } = createManager(z);
+    const { sessions, peers, sent, merged, run, ready } = createManager(z);
     const { inbox, outbox } = peers.find('z')!;
     inbox.numbering(5, 3);
     inbox.accepts(3);
@@ -313,7 +313,7 @@ t.test(
 t.test(
   "SessionManager: includes the conflicting record in REJECT, and merges the record of a ready process with this node's ID",
   async (t) => {
-    const { sessions, sent, merged: merged, hears: receive } = createManager(record('dead', 4));
+    const { sessions, sent, merged, hears: receive } = createManager(record('dead', 4));
     sessions.opened(1, null, 'dead');
     sessions.received(1, 'control', [{ ...helloFrame(), self: record('dead', 3) }]);
     t.match(sent, [{ kind: 'reject', members: [{ nodeId: 'here' }, { nodeId: 'dead', boot: 4 }] }]);

@@ -60,8 +60,8 @@ function channel(answers = true) {
 }
 
 t.test('PresenceWatcher: reports the list, then each change, and the differences after a gap', async (t) => {
-  const { later, played, received, began, watcher, emit } = channel();
-  t.match(began, [{ ok: true, members: [{ client: '1' }, { client: '2' }] }]);
+  const { later, played, received, outcomes, watcher, emit } = channel();
+  t.match(outcomes, [{ ok: true, members: [{ client: '1' }, { client: '2' }] }]);
   emit('leave', member('1'));
   emit('join', member('3'));
   t.strictSame(received.splice(0), ['leave 1', 'join 3']);
@@ -75,7 +75,7 @@ t.test('PresenceWatcher: reports the list, then each change, and the differences
   watcher.resync();
   later();
   t.strictSame(received, [], 'a truncated list produces no leaves');
-  t.equal(began.length, 1);
+  t.equal(outcomes.length, 1);
 });
 
 t.test('PresenceWatcher: fetches the list again if recovery fails and reports nothing after close', async (t) => {
@@ -98,11 +98,11 @@ t.test('PresenceWatcher: fetches the list again if recovery fails and reports no
 
 t.test('PresenceWatcher: fails if the first list is unavailable but retries later lists', async (t) => {
   const none = channel(false);
-  t.strictSame(none.began, [{ ok: false, reason: 'unavailable' }]);
+  t.strictSame(none.outcomes, [{ ok: false, reason: 'unavailable' }]);
   none.watcher.resync();
   none.later();
-  t.strictSame([none.played.lists, none.began.length], [1, 1]);
-  const { later, played, received, began, watcher, emit } = channel();
+  t.strictSame([none.played.lists, none.outcomes.length], [1, 1]);
+  const { later, played, received, outcomes, watcher, emit } = channel();
   played.answers = false;
   watcher.resync();
   watcher.resync();
@@ -112,7 +112,7 @@ t.test('PresenceWatcher: fails if the first list is unavailable but retries late
   played.answers = true;
   played.members = [member('2')];
   later();
-  t.strictSame([received, began.length], [['leave 1'], 1]);
+  t.strictSame([received, outcomes.length], [['leave 1'], 1]);
   emit('join', member('3'));
   t.equal(received.length, 2);
   watcher.resync();

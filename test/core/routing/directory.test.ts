@@ -114,16 +114,16 @@ t.test('Directory: acknowledges after leases are updated, and only in the same s
 });
 
 t.test("Directory: a lookup returns registered peers, unsynced peers and the owner's own interest", async (t) => {
-  const { channels, nodes, b, copied, register, ask } = setup();
-  t.strictSame(ask('c'), { kind: 'lookupAnswer', id: 7, digest: 'd', valid: true, nodes: [], leaseMs: 0 });
+  const { channels, nodes, b, copied, register, lookUp } = setup();
+  t.strictSame(lookUp('c'), { kind: 'lookupAnswer', id: 7, digest: 'd', valid: true, nodes: [], leaseMs: 0 });
   t.equal(channels.size, 0);
   register(b, 1, 'c');
-  t.match(ask('c', true), { nodes: ['b'], leaseMs: 500 });
+  t.match(lookUp('c', true), { nodes: ['b'], leaseMs: 500 });
   channels.get('c').interest = { registrations: [], own: null, dirty: false, lingerUntil: null };
   nodes[0].synced = '';
-  t.strictSame(ask('c').nodes, ['b', 'me', 'a']);
-  t.match(ask('c', true, 'other'), { valid: false, nodes: [], leaseMs: 0 });
-  t.match(ask('theirs', true), { valid: false, nodes: [], leaseMs: 0 });
+  t.strictSame(lookUp('c').nodes, ['b', 'me', 'a']);
+  t.match(lookUp('c', true, 'other'), { valid: false, nodes: [], leaseMs: 0 });
+  t.match(lookUp('theirs', true), { valid: false, nodes: [], leaseMs: 0 });
   nodes[1].synced = '';
   copied.length = 0;
   register(b, 2, '-c');

@@ -44,41 +44,41 @@ function setup() {
 }
 
 t.test('LeaseGrants: confirms new interest once every lease is updated or expired', async (t) => {
-  const { leases, nodes, sent, grant, add, run, told } = setup();
+  const { leases, nodes, sent, grant, add, run, takeSent } = setup();
   add('x');
   t.strictSame(run(0), ['x'], 'confirmed immediately without leases');
   t.strictSame([grant('a'), grant('b')], [1000, 1000]);
   add('x');
-  t.strictSame(told(), ['a: c +x', 'b: c +x']);
+  t.strictSame(takeSent(), ['a: c +x', 'b: c +x']);
   leases.onAck(sent[0].id);
   leases.onAck(sent[0].id);
   t.strictSame(run(0), []);
   leases.onAck(sent[1].id);
   t.strictSame(run(0), ['x']);
   add('a');
-  t.strictSame(told(), ['b: c +a'], 'the interested node itself gets no update');
+  t.strictSame(takeSent(), ['b: c +a'], 'the interested node itself gets no update');
   leases.onAck(sent[2].id);
   t.strictSame(run(500), ['a']);
   nodes.get('b')!.session = null;
   add('y');
-  t.strictSame(told(), ['a: c +y']);
+  t.strictSame(takeSent(), ['a: c +y']);
   leases.onAck(sent[3].id);
   t.strictSame(run(799), []);
   t.strictSame(run(1), ['y'], "confirmed when the unreachable holder's lease expires");
   add('z');
-  t.strictSame([told(), run(0)], [[], ['z']]);
+  t.strictSame([takeSent(), run(0)], [[], ['z']]);
 });
 
 t.test('LeaseGrants: removes a node from unexpired leases without waiting', async (t) => {
-  const { leases, channels, grant, run, told } = setup();
+  const { leases, channels, grant, run, takeSent } = setup();
   leases.removed(channels.get('c'), 'x');
   grant('a');
   grant('b');
   leases.removed(channels.get('c'), 'a');
-  t.strictSame(told(), ['b: c -a']);
+  t.strictSame(takeSent(), ['b: c -a']);
   run(1300);
   leases.removed(channels.get('c'), 'x');
-  t.strictSame(told(), []);
+  t.strictSame(takeSent(), []);
 });
 
 t.test('LeaseGrants: enforces maxLeases, and grants expire or are superseded', async (t) => {
@@ -100,20 +100,20 @@ t.test('LeaseGrants: enforces maxLeases, and grants expire or are superseded', a
 });
 
 t.test('LeaseGrants: an acknowledged revocation ends only the grants made before it', async (t) => {
-  const { leases, nodes, sent, grant, add, told } = setup();
+  const { leases, nodes, sent, grant, add, takeSent } = setup();
   grant('a');
   grant('a', 'd');
   grant('b');
   const b = nodes.get('b')!;
   b.session = null;
   leases.revokeAll();
-  t.strictSame(told(), ['a: leaseRevoke']);
+  t.strictSame(takeSent(), ['a: leaseRevoke']);
   t.equal(leases.size, 3, 'grants remain until the holder acknowledges');
   leases.onAck(sent[0].id);
   t.equal(leases.size, 1);
   b.session = {};
   add('x');
-  t.strictSame(told(), ['b: c +x']);
+  t.strictSame(takeSent(), ['b: c +x']);
   grant('a', 'e');
   leases.onAck(sent[0].id);
   t.equal(leases.size, 2);

@@ -102,13 +102,13 @@ t.test('Lookups: asks the second owner after the hedge delay and uses the first 
 });
 
 t.test('Lookups: a response applies only to publishes that began before the request', async (t) => {
-  const { sent, publish, answer, run, asked } = setup();
+  const { sent, publish, answer, run, takeRequests } = setup();
   publish(1);
   publish(2);
   t.equal(sent.length, 1);
   answer({ nodes: ['z', 'unknown', 'y'] });
   t.strictSame(run(0), ['1 to z y']);
-  t.strictSame(asked(), ['x', 'x for a lease']);
+  t.strictSame(takeRequests(), ['x', 'x for a lease']);
   publish(3);
   run(50);
   t.strictSame(
@@ -133,14 +133,14 @@ t.test('Lookups: ignores a response that is invalid or from another view', async
 });
 
 t.test('Lookups: retries without flood budget until the publish times out', async (t) => {
-  const { budget, publish, run, asked } = setup();
+  const { budget, publish, run, takeRequests } = setup();
   budget.floods = 1;
   publish(1);
   publish(2);
   t.strictSame(run(150), ['1 to all']);
-  t.strictSame(asked(), ['x', 'y for a lease', 'x for a lease']);
+  t.strictSame(takeRequests(), ['x', 'y for a lease', 'x for a lease']);
   run(50);
-  t.strictSame(asked(), ['x for a lease'], 'the owners are asked again');
+  t.strictSame(takeRequests(), ['x for a lease'], 'the owners are asked again');
   budget.floods = 1;
   t.strictSame(run(50), ['2 to all']);
   budget.floods = 0;
@@ -150,17 +150,17 @@ t.test('Lookups: retries without flood budget until the publish times out', asyn
 });
 
 t.test('Lookups: a lease is timed from its request and avoids further lookups', async (t) => {
-  const { lookups, sent, publish, answer, run, asked } = setup();
+  const { lookups, sent, publish, answer, run, takeRequests } = setup();
   publish(1);
   answer();
   publish(2);
-  t.strictSame(asked(), ['x', 'x for a lease']);
+  t.strictSame(takeRequests(), ['x', 'x for a lease']);
   publish(3);
   run(20);
   publish(4);
   t.equal(lookups.queued, 3);
   run(30);
-  asked();
+  takeRequests();
   run(100);
   t.strictSame(lookups.queued, 0);
   run(1000);
@@ -178,9 +178,9 @@ t.test('Lookups: a lease is timed from its request and avoids further lookups', 
   t.strictSame(run(0), ['8 to z']);
   run(1);
   t.equal(lookups.leases, 0);
-  asked();
+  takeRequests();
   publish(9);
-  t.strictSame([run(0), asked()], [[], ['x for a lease']]);
+  t.strictSame([run(0), takeRequests()], [[], ['x for a lease']]);
 });
 
 /** Creates a publisher that holds a lease from `x` for channel `c`. */
@@ -189,16 +189,16 @@ function setupWithLease() {
   all.publish(1);
   all.answer({ leaseMs: 500, nodes: ['z'] });
   all.run(0);
-  all.asked();
+  all.takeRequests();
   return all;
 }
 
 t.test('Lookups: applies and acknowledges lease updates', async (t) => {
-  const { lookups, peer, publish, run, asked } = setupWithLease();
+  const { lookups, peer, publish, run, takeRequests } = setupWithLease();
   const update = (owner: string, nodeId: string, on: boolean): string[] => {
     lookups.onLeaseUpdate(peer(owner), { kind: 'leaseUpdate', id: 1, channel: 'c', nodeId, on });
     publish(2);
-    return [...asked(), ...run(0)];
+    return [...takeRequests(), ...run(0)];
   };
   t.strictSame(update('x', 'z', true), ['x leaseAck', '2 to z']);
   t.strictSame(update('x', 'y', true), ['x leaseAck', '2 to z y']);
@@ -222,11 +222,11 @@ t.test("Lookups: queued publishes prefer an updated lease to another owner's res
 
 t.test('Lookups: a lease ends on revocation, session loss or view change', async (t) => {
   const revoked = (owner: string): number => {
-    const { lookups, peer, publish, asked } = setupWithLease();
+    const { lookups, peer, publish, takeRequests } = setupWithLease();
     lookups.onLeaseRevoke(peer(owner), { kind: 'leaseRevoke', id: 1 });
-    t.strictSame(asked(), [`${owner} leaseAck`]);
+    t.strictSame(takeRequests(), [`${owner} leaseAck`]);
     publish(2);
-    t.equal(asked().length, 1 - lookups.leases, 'a publish without a lease sends a lookup');
+    t.equal(takeRequests().length, 1 - lookups.leases, 'a publish without a lease sends a lookup');
     return lookups.leases;
   };
   t.strictSame([revoked('x'), revoked('y')], [0, 1]);
@@ -243,19 +243,19 @@ t.test('Lookups: a lease ends on revocation, session loss or view change', async
 });
 
 t.test('Lookups: retries after a lost session or view change, and fails queued publishes on stop', async (t) => {
-  const { lookups, peer, peers, nodes, budget, ended, publish, answer, run, asked } = setup();
+  const { lookups, peer, peers, nodes, budget, ended, publish, answer, run, takeRequests } = setup();
   publish(1);
   lookups.sessionLost(peer('y'));
-  t.strictSame(asked(), ['x']);
+  t.strictSame(takeRequests(), ['x']);
   nodes.get('x')!.session = null;
   lookups.sessionLost(peer('x'));
   lookups.sessionLost(peer('x'));
-  t.strictSame(asked(), ['y']);
+  t.strictSame(takeRequests(), ['y']);
   nodes.get('x')!.session = {};
   peers.digest = 'next';
   lookups.viewChanged();
   answer({ digest: 'next' });
-  t.strictSame([asked(), run(0)], [['x'], ['1 to z']]);
+  t.strictSame([takeRequests(), run(0)], [['x'], ['1 to z']]);
   publish(2);
   budget.owns = true;
   lookups.viewChanged();
@@ -297,7 +297,7 @@ t.test('Lookups: releases an idle channel while another is still in use', async 
 });
 
 t.test('Lookups: a late response applies neither to the next lookup nor to later publishes', async (t) => {
-  const { budget, sent, publish, answer, run, asked } = setup();
+  const { budget, sent, publish, answer, run, takeRequests } = setup();
   publish(1);
   run(50);
   answer();
@@ -307,7 +307,7 @@ t.test('Lookups: a late response applies neither to the next lookup nor to later
   t.strictSame([run(0), sent.length], [[], 3]);
   answer({}, 2);
   t.strictSame(run(2000), ['2 to z']);
-  asked();
+  takeRequests();
   budget.floods = 1;
   publish(3);
   publish(4);
@@ -318,11 +318,11 @@ t.test('Lookups: a late response applies neither to the next lookup nor to later
 });
 
 t.test('Lookups: holds at most maxLeases, and expired leases free their slots', async (t) => {
-  const { lookups, publish, answer, run, asked } = setup();
+  const { lookups, publish, answer, run, takeRequests } = setup();
   const lease = (name: string): void => {
     publish(1, name);
     answer({ leaseMs: 500 });
-    asked();
+    takeRequests();
   };
   for (let i = 0; i < 12; i++) lease(`c${i}`);
   t.equal(lookups.leases, 10);

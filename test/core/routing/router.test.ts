@@ -113,7 +113,7 @@ t.test(
 );
 
 t.test('Router: a send to most of a large view uses the flood budget and is queued when that is spent', async (t) => {
-  const { inView, counted, asked, publish, run } = routing(6);
+  const { inView, counted, lookupCalls, publish, run } = routing(6);
   for (const node of inView.slice(0, 3)) node.synced = '';
   for (let i = 0; i < 5; i++) t.equal(publish().length, 3, 'half of the view is not a flood');
   t.equal(counted.get('floods_total'), undefined);
@@ -122,7 +122,7 @@ t.test('Router: a send to most of a large view uses the flood budget and is queu
     [1, 2, 3].map(() => publish().length),
     [4, 4, 0],
   );
-  t.strictSame([asked, counted.get('floods_total')], [['c'], 2]);
+  t.strictSame([lookupCalls, counted.get('floods_total')], [['c'], 2]);
   run(1000);
   t.equal(publish().length, 4);
   const small = routing(2);
@@ -131,11 +131,11 @@ t.test('Router: a send to most of a large view uses the flood budget and is queu
 });
 
 t.test('Router: a non-owner uses lookups and reports overload, and a single node delivers locally', async (t) => {
-  const { channels, state, inView, asked, results, publish } = routing();
+  const { channels, state, inView, lookupCalls, results, publish } = routing();
   state.owns = false;
   for (let i = 0; i < 3; i++) t.strictSame(publish(), []);
   t.strictSame(publish(), ['overloaded']);
-  t.strictSame(asked, ['c', 'c', 'c', 'c']);
+  t.strictSame(lookupCalls, ['c', 'c', 'c', 'c']);
   t.equal(results.length, 3);
   state.owns = true;
   const side = {

@@ -96,7 +96,8 @@ t.test(
   (t) => {
     const { all, known, counted, subscribe } = subscribers();
     const outcomes: SubscribeOutcome[] = [];
-    const holdInterest = (channel: string) => all.holdInterest(one(), channel, false, (outcome) => outcomes.push(outcome));
+    const holdInterest = (channel: string) =>
+      all.holdInterest(one(), channel, false, (outcome) => outcomes.push(outcome));
     const subscriber = one(2);
     subscribe(subscriber, 'a');
     known.recovering = 1;
@@ -240,21 +241,29 @@ t.test('SubscriptionRegistry: a subscriber can retry from its timeout callback',
 });
 
 t.test("SubscriptionRegistry: reports each join and leave, and each channel's first and last subscriber", (t) => {
-  const { all, subscribe, heard } = subscribers();
+  const { all, subscribe, takeEvents } = subscribers();
   const [a, b] = ['a', 'b'].map((id) => ({ ...one(), id }));
   subscribe(a);
   subscribe(a);
   subscribe(b);
-  t.strictSame(heard(), ['c wanted', 'socket a on c', 'c has a', 'socket b on c', 'c has b']);
+  t.strictSame(takeEvents(), ['c wanted', 'socket a on c', 'c has a', 'socket b on c', 'c has b']);
   const first = all.holdInterest(one(), 'c', false, () => {});
   for (let i = 0; i < 2; i++) first();
   const leave = all.holdInterest(one(), 'c', false, () => {});
   all.unsubscribe(a, 'c');
   all.unsubscribe(b, 'c');
-  t.strictSame(heard(), ['c has 1', 'c lost 1', 'c has 1', 'socket a off c', 'c lost a', 'socket b off c', 'c lost b']);
+  t.strictSame(takeEvents(), [
+    'c has 1',
+    'c lost 1',
+    'c has 1',
+    'socket a off c',
+    'c lost a',
+    'socket b off c',
+    'c lost b',
+  ]);
   leave();
   leave();
-  t.strictSame([heard(), all.channelCount, all.subscriptionCount], [['c lost 1', 'c unwanted'], 0, 0]);
+  t.strictSame([takeEvents(), all.channelCount, all.subscriptionCount], [['c lost 1', 'c unwanted'], 0, 0]);
   t.end();
 });
 

@@ -4,6 +4,7 @@ import t from 'tap';
 import type { ServerConfig } from '../../../src/config/schema.js';
 import type { Connection } from '../../../src/core/connection.js';
 import type { Message, RecoveryResult, SubscribeOutcome } from '../../../src/core/message.js';
+import { until } from '../../until.js';
 import { serving, TestAudience, turn } from '../harness.js';
 
 /** An SSE client that accumulates the raw response text. */
@@ -27,7 +28,7 @@ class Reader {
   }
   /** Consumes and returns the response up to and including `text`. */
   async until(text: string): Promise<string> {
-    while (!this.text.includes(text)) await turn();
+    await until(() => this.text.includes(text));
     const end = this.text.indexOf(text) + text.length;
     const before = this.text.slice(0, end);
     this.text = this.text.slice(end);
@@ -220,7 +221,7 @@ t.test('SSE: keeps serving other clients when one disconnects with a write pendi
   // The server sees the reset in this tick, before the queued message is flushed.
   connection.onMessage(message('a', 'late'));
   reader.response.socket.resetAndDestroy();
-  while (gateway.count() === 2) await turn();
+  await until(() => gateway.count() !== 2);
   stays.onMessage(message('a', 'next'));
   t.match(await other.until('next\n\n'), /data: next/);
 });

@@ -1,5 +1,6 @@
 /** Data that a TCP client sent before a close or half-close is handled in order, and on_close runs last. */
 import t from 'tap';
+import { until } from '../../until.js';
 import { dial } from '../harness.js';
 import { exchange, served } from '../served.js';
 
@@ -21,11 +22,11 @@ t.test('TCP close: handles all earlier data before on_close while a callback is 
   const socket = await dial(port);
   socket.end(TEN);
   socket.resume();
-  while (host.published.length < 10) {
+  await until(() => {
+    const isLast = host.published.length >= 10;
     host.release();
-    await new Promise((resolve) => setImmediate(resolve));
-  }
-  host.release();
+    return isLast;
+  });
   await line('closed');
   t.strictSame(
     host.published.map(({ text }) => text),
@@ -39,14 +40,14 @@ t.test('TCP close: handles all earlier data before on_close after a connection r
   host.immediate = false;
   const socket = await dial(port);
   socket.write(TEN);
-  while (host.published.length < 1) await new Promise((resolve) => setImmediate(resolve));
+  await until(() => host.published.length >= 1);
   socket.resetAndDestroy();
   await new Promise((resolve) => socket.once('close', resolve));
-  while (host.published.length < 10) {
+  await until(() => {
+    const isLast = host.published.length >= 10;
     host.release();
-    await new Promise((resolve) => setImmediate(resolve));
-  }
-  host.release();
+    return isLast;
+  });
   await line('closed');
   t.equal(logged().at(-1), 'closed ECONNRESET');
 });
@@ -55,11 +56,11 @@ t.test('TCP close: answers a half-closed client before closing the connection', 
   const { host, port } = await served(t, LINES, SOCKET);
   host.immediate = false;
   const answers = exchange(port, TEN, { finish: true });
-  while (host.published.length < 10) {
+  await until(() => {
+    const isLast = host.published.length >= 10;
     host.release();
-    await new Promise((resolve) => setImmediate(resolve));
-  }
-  host.release();
+    return isLast;
+  });
   t.equal(await answers, [...'0123456789'].map((n) => `ok ${n}\n`).join(''));
 });
 

@@ -5,6 +5,7 @@ import { WebSocketConnection } from '../../../src/gateway/websocket/connection.j
 import { isCollected } from '../../collected.js';
 import { claimPort } from '../../ports.js';
 import { upgrade } from '../../raw-web-socket.js';
+import { until } from '../../until.js';
 import { Client, CONFIG, dial, serving, setup, turn } from '../harness.js';
 
 t.test('WebSocketListener: passes text and binary messages unchanged in both directions', async (t) => {
@@ -101,8 +102,12 @@ t.test('WebSocketListener: releases a client that disconnects during its handsha
   await script.handshakes.first(1);
   socket.destroy();
   script.authorize = (_request, done) => done({ accept: true });
-  let client: Client | null = null;
-  while (!client) client = await Client.open(port).catch(() => null);
+  await until(() =>
+    Client.open(port).then(
+      () => true,
+      () => false,
+    ),
+  );
   late();
   await turn();
   t.equal(gateway.count(), 1, 'the late decision opens no connection');

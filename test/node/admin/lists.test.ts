@@ -5,6 +5,7 @@ import type { ConnectionList, ConnectionReport } from '../../../src/api/admin/co
 import { ADMIN_METHODS } from '../../../src/api/admin/methods.js';
 import type { ScriptReport } from '../../../src/api/admin/scripts.js';
 import { listLocalChannels } from '../../../src/node/admin/channel-list.js';
+import { until } from '../../until.js';
 import { Client, post, startMesh } from '../cluster.js';
 
 const entry = t.testdir({
@@ -115,7 +116,10 @@ t.test('Connection list: closes all connections of a user on all nodes, and no o
 t.test("Script and queue lists: report each node's script version, recent errors and queue depth", async (t) => {
   for (const fail of ['first', 'second', 'second']) other.send({ push: { a: 1 }, fail });
   let scripts: readonly ScriptReport[] = [];
-  while (!scripts.some(({ errors }) => errors === 3)) scripts = await get('/v1/scripts');
+  await until(async () => {
+    scripts = await get('/v1/scripts');
+    return scripts.some(({ errors }) => errors === 3);
+  });
   t.strictSame(scripts.map(({ node }) => node).sort(), ['node-1', 'node-2', 'node-3']);
   t.equal(new Set(scripts.map(({ version }) => version)).size, 1, 'all nodes run the same script version');
   const at = scripts.find(({ node }) => node === 'node-2')!;

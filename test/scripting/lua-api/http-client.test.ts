@@ -216,7 +216,12 @@ t.test('mix.http: stops sending a cookie that a redirect deleted', async (t) => 
     'c=x; Expires=Thu, 01 Jan 1970 00:00:00 GMT',
     'd=; Max-Age=-1; Expires=Tue, 01 Jan 2999 00:00:00 GMT',
   ];
-  const validCookies = ['e=1; Max-Age=60; Expires=Thu, 01 Jan 1970 00:00:00 GMT', 'f=', '=nameless', 'g=1; Path=/; HttpOnly'];
+  const validCookies = [
+    'e=1; Max-Age=60; Expires=Thu, 01 Jan 1970 00:00:00 GMT',
+    'f=',
+    '=nameless',
+    'g=1; Path=/; HttpOnly',
+  ];
   paths.set('/logout', (_, response) => {
     response.setHeader('set-cookie', [...gone, ...validCookies]);
     response.writeHead(302, { location: '/echo' }).end();

@@ -5,6 +5,7 @@ import { createServer } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { claimPort } from '../../ports.js';
+import { until } from '../../until.js';
 import { hasRedis, poolOf, RedisServer, runCommand } from './redis-server.js';
 
 t.test('mix.redis: the error for an unreachable server includes its address and the cause', async (t) => {
@@ -124,9 +125,7 @@ else {
     t.match(await waiting, /^refused: the connection to Redis .* was lost; the command may or may not have run$/);
     t.match(await runCommand(pool, 'ping'), /^refused: Redis .* is not reachable: connect ECONNREFUSED/);
     await server.start();
-    let reply: unknown;
-    do reply = await runCommand(pool, 'ping');
-    while (reply !== 'PONG');
+    await until(async () => (await runCommand(pool, 'ping')) === 'PONG');
     t.strictSame(
       pool.lines.slice(-2),
       ['Redis is not reachable', 'Redis is reachable again'],
