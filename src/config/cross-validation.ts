@@ -31,7 +31,7 @@ export function crossValidate(config: Config): ConfigViolation[] {
 }
 
 /** Rejects a pattern that can never apply because an earlier pattern matches all its channels. */
-function histories({ history, servers }: Config, report: Reporter): void {
+function histories({ history = [], servers }: Config, report: Reporter): void {
   const before = pusherHistory(servers).flatMap(({ channels }) => channels);
   history.forEach(({ channels }, i) => {
     channels.forEach((pattern, j) => {
@@ -46,7 +46,7 @@ function histories({ history, servers }: Config, report: Reporter): void {
   });
 }
 
-function durability({ history, storage }: Config, report: Reporter): void {
+function durability({ history = [], storage }: Config, report: Reporter): void {
   history.forEach(({ durable, size }, i) => {
     if (durable && size === 0) report(`history.${i}.size`, 'must be at least 1 in a durable policy');
     if (durable && storage.directory === '')

@@ -33,8 +33,8 @@ const rule = z.strictObject({
   }),
 });
 
-export const history = z.array(rule).default([]).meta({
-  doc: 'History policies. Matching channels store their recent messages, so that reconnecting clients can recover what they missed. The first matching policy applies. Must be the same on all nodes.',
+export const history = z.array(rule).optional().meta({
+  doc: 'History policies. Matching channels store their recent messages, so that reconnecting clients can recover what they missed. The first matching policy applies. Use the same policies on all nodes. A node without this setting uses the policies of the other nodes, and an empty list means that there are none.',
 });
 
 export const historyBytes = integer(

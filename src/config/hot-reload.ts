@@ -99,5 +99,5 @@ function isLive(type: z.ZodType): boolean {
 }
 
 function sameLength(before: unknown, after: unknown): boolean {
-  return (before as unknown[]).length === (after as unknown[]).length;
+  return Array.isArray(before) && Array.isArray(after) && before.length === after.length;
 }

@@ -19,7 +19,7 @@ export const EVENTS = {
   stalled: 'The process stalled for more than a second; the logged CPU time shows whether it was busy or paused.',
   script_failed: 'A Lua callback raised an error.',
   webhook_failed: 'A webhook request failed.',
-  rules_differ: 'Members have different history settings, which disables recovery until they match.',
+  rules_differ: 'Members have different history settings. Each channel keeps the most messages that any member allows.',
   storage_damaged: 'The store was damaged and has been moved aside.',
   storage_failed: 'A write to the data directory failed or stalled, and the node is stopping.',
   storage_full: 'The disk is nearly full, and durable publishes are refused.',

@@ -13,6 +13,7 @@ export const OCCUPANCY = 'occupancy';
 export const PAGED_REPORTS = 'paged-reports';
 export const PRESENCE_SYNC = 'presence-sync';
 export const PUSHER = 'pusher';
+export const SHARED_RULES = 'shared-rules';
 export const STORAGE_REPORT = 'storage-report';
 export const ZONES = 'zones';
 
@@ -27,6 +28,7 @@ export const FEATURES: readonly string[] = [
   PAGED_REPORTS, // Replica reports can follow the sync barrier (ReportProgress and ReportRequest).
   PRESENCE_SYNC, // The requests that confirm presence members and correct reported events, and correction entries in presence streams.
   PUSHER, // The request that counts the subscribers of Pusher channels.
+  SHARED_RULES, // `HistoryRules` carries the rules themselves, and every member applies the rules of all members.
   STORAGE_REPORT, // The request that returns a node's storage status for the admin API.
   ZONES, // Member records carry a zone, and replicas are placed by zone. Older nodes ignore the field.
 ];

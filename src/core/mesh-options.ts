@@ -276,11 +276,16 @@ export interface StorageOptions {
 
 export const STORAGE_DEFAULTS: StorageOptions = { bootstrap: 3, coldStartMs: 30_000 };
 
-export interface MeshOptions {
+export interface HistorySettings {
+  /** The `history` setting. If it is omitted, the node uses the rules of the other members. */
+  readonly history?: readonly HistoryRule[];
+  /** The rules that other settings imply, such as Pusher apps. They precede `history`. */
+  readonly appRules?: readonly HistoryRule[];
+}
+
+export interface MeshOptions extends HistorySettings {
   readonly node: NodeIdentity;
   readonly tuning?: Partial<Tuning>;
-  /** The history policies. Without any, no channel has history. */
-  readonly history?: readonly HistoryRule[];
   readonly occupancy?: OccupancyOptions;
   /** Applies if the node has a store. */
   readonly storage?: Partial<StorageOptions>;

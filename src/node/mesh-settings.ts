@@ -6,7 +6,7 @@ import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 import { pusherHistory, pusherOccupancy } from '../config/pusher-schema.js';
 import type { Config } from '../config/schema.js';
-import type { MeshOptions } from '../core/mesh-options.js';
+import type { HistoryRule, HistorySettings, MeshOptions } from '../core/mesh-options.js';
 
 export function meshSettings(
   config: Config,
@@ -14,10 +14,7 @@ export function meshSettings(
 ): Omit<MeshOptions, 'node'> {
   const { profile, ring, queueBytes, queueFrames, maxPatterns, beginAlone } = config.cluster;
   return {
-    history: [...pusherHistory(config.servers), ...config.history].map(({ ttlSeconds, ...rule }) => ({
-      ...rule,
-      ttlMs: ttlSeconds * 1000,
-    })),
+    ...historySettings(config),
     occupancy: {
       channels: [...config.occupancy.channels, ...pusherOccupancy(config.servers)],
       graceMs: config.occupancy.graceSeconds * 1000,
@@ -41,6 +38,14 @@ export function meshSettings(
       idempotencyBytes: config.idempotency.maxBytes,
     },
   };
+}
+
+function historySettings({ history, servers }: Config): HistorySettings {
+  return { history: history?.map(toRule), appRules: pusherHistory(servers).map(toRule) };
+}
+
+function toRule({ ttlSeconds, ...rule }: Omit<HistoryRule, 'ttlMs'> & { readonly ttlSeconds: number }): HistoryRule {
+  return { ...rule, ttlMs: ttlSeconds * 1000 };
 }
 
 const MAX_DEFAULT_HISTORY_BYTES = 268_435_456;

@@ -108,7 +108,7 @@ function isolate(config: Config, id: string, seeds: string[], secret: string): C
     api: { ...config.api, tls },
     // Tests never restart a node, so durable channels keep their history in memory.
     storage: { ...config.storage, directory: '' },
-    history: config.history.map((policy) => ({ ...policy, durable: false })),
+    history: config.history?.map((policy) => ({ ...policy, durable: false })),
     servers: config.servers.map((server) => ({ ...server, port: 0, tls })),
     lua: { ...config.lua, reloadSeconds: 0, farewellSeconds: 0 },
     drainSeconds: 0,

@@ -161,7 +161,7 @@ t.equal(rows.length, stories.length, 'the table has one row for each scenario');
 for (const [i, [, event, recovered]] of rows.entries()) {
   t.test(`History recovery: ${event} (recovered: ${recovered})`, async (t) => {
     const results = stories[i]();
-    t.match(results, [recovered === 'true' ? /^two(,two)*$/ : /^(unknown_epoch|too_old|rules_differ)$/]);
+    t.match(results, [recovered === 'true' ? /^two(,two)*$/ : /^(unknown_epoch|too_old)$/]);
     t.equal(results.length, 1, 'every node gives the same result');
   });
 }

@@ -18,11 +18,14 @@ export interface Epoch {
   readonly unverified: boolean;
 }
 /**
- * The hash of the sender's history policies. This is the first frame of a session. A node without policies omits it.
+ * The sender's history rules. This is the first frame of a session, and it is repeated when the rules change. A node
+ * that has never used history omits it.
  */
 export interface HistoryRulesFrame {
   readonly kind: 'historyRules';
   readonly hash: string;
+  /** The rules as JSON (history/log/cluster-rules.ts). Releases before 0.5.0 omit and ignore them. */
+  readonly settings: string;
 }
 export interface ReplicaStateEntry {
   readonly channel: string;

@@ -24,15 +24,16 @@ import { DurableGroup } from './durable/durable-group.js';
 import type { GroupOwner, ReplicationGroup } from './leader/group.js';
 import { APPEND_REFUSED } from './leader/leader.js';
 import { READ_REFUSED, type ReadReply, type ReadRequest } from './leader/read-handler.js';
+import { ClusterRules } from './log/cluster-rules.js';
 import type { AppendCallback } from './log/leader-state.js';
-import { HistoryPolicies } from './log/policy.js';
+import type { HistoryPolicies } from './log/policy.js';
 import type { Stream } from './log/stream.js';
 import { MemoryGroup } from './memory/memory-group.js';
 import type { HistoryHost } from './ports.js';
 import { type HistoryCounts, reportStream, type StreamReport, sumCounts } from './status.js';
 
 export class History implements GroupOwner, ClientParts {
-  readonly policies: HistoryPolicies;
+  readonly policies: ClusterRules;
   readonly memory: MemoryGroup;
   /** Null if the node has no store. */
   readonly durable: DurableGroup | null;
@@ -47,7 +48,8 @@ export class History implements GroupOwner, ClientParts {
     readonly host: HistoryHost,
   ) {
     const { store } = host.ports;
-    this.policies = new HistoryPolicies(host.options.history ?? []);
+    const { history, appRules } = host.options;
+    this.policies = new ClusterRules(context, host.peers, { history, appRules }, (before) => this.rulesChanged(before));
     this.memory = new MemoryGroup(context, this);
     this.durable = store === undefined ? null : new DurableGroup(context, this, store);
     this.groups = this.durable === null ? [this.memory] : [this.memory, this.durable];
@@ -59,7 +61,7 @@ export class History implements GroupOwner, ClientParts {
 
   // ── rules and groups ──
 
-  /** Returns the history rule of a channel or internal stream, or null. The state of the cluster does not affect it. */
+  /** Returns the history rule of a channel or internal stream, or null. */
   ruleFor(channel: string): HistoryRule | null {
     return this.policies.of(channel) ?? this.host.logConsumer.ruleFor(channel, this.policies);
   }
@@ -73,6 +75,12 @@ export class History implements GroupOwner, ClientParts {
     if (durable === null) return memory;
     const isDurable = (rule === undefined ? this.policies.of(channel) : rule)?.durable;
     return isDurable || durable.isDurableElsewhere(channel) ? durable : memory;
+  }
+
+  private rulesChanged(before: HistoryPolicies): void {
+    for (const name of this.host.channels.subscribed()) if (this.has(name)) this.receivers.add(name);
+    this.memory.leadership.rulesChanged();
+    this.host.rulesChanged(before);
   }
 
   /** True if the ring has a node or will have one soon. False if all members are leaving and none is joining. */
@@ -153,14 +161,21 @@ export class History implements GroupOwner, ClientParts {
 
   /** Called when a session starts, before the view is announced in it. */
   sessionBegan(peer: Peer): void {
-    for (const group of this.groups) group.sessionBegan(peer);
+    this.policies.sessionBegan(peer);
+    this.durable?.sessionBegan(peer);
     this.producer.retry();
     this.reader.retry(peer);
     if (peer.inView) this.receivers.check(peer, null);
   }
 
+  sessionLost(peer: Peer): void {
+    this.memory.sessionLost(peer);
+    this.policies.update();
+  }
+
   viewChanged(): void {
     this.producer.viewProgressed();
+    this.policies.update();
     this.memory.viewChanged();
     this.receivers.viewChanged();
     this.durable?.viewChanged();
@@ -170,6 +185,7 @@ export class History implements GroupOwner, ClientParts {
   /** Called for the peer's sync barrier. */
   synced(peer: Peer): void {
     this.producer.viewProgressed();
+    this.policies.update();
     this.memory.synced(peer);
     this.check();
   }

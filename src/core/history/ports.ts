@@ -35,6 +35,8 @@ export interface HistoryHost {
   };
   /** The owner of the internal streams. It is not available while `History` is being constructed. */
   readonly logConsumer: LogConsumer;
+  /** Called when the history rules have changed. `before` has the previous ones. */
+  rulesChanged(before: HistoryPolicies): void;
   /** Tells the channel's local subscribers that they have permanently missed messages. */
   raiseGap(channel: string, why: string): void;
 }
@@ -67,7 +69,7 @@ export interface LogConsumer {
   /** Returns true if `name` is one of this consumer's streams. Such a name must not be a valid channel name. */
   owns(name: string): boolean;
   /** Returns the retention of the stream until its first entry, or null if the stream is not enabled or not owned. */
-  ruleFor(name: string, policies: HistoryPolicies): HistoryRule | null;
+  ruleFor(name: string, policies: Pick<HistoryPolicies, 'match'>): HistoryRule | null;
 
   /** Called on the leader once all replicas have the log that it inherited. */
   leadershipBegan(name: string): void;

@@ -6,6 +6,7 @@ import type { CoreContext } from '../context.js';
 import { DURABLE, FEATURES, ZONES } from '../features.js';
 import type { MembershipFrame } from '../frames/index.js';
 import { History } from '../history/history.js';
+import type { HistoryPolicies } from '../history/log/policy.js';
 import type { HistoryHost, LogConsumer } from '../history/ports.js';
 import { Deduplicator } from '../idempotency/deduplicator.js';
 import { KeyReplicas } from '../idempotency/key-replicas.js';
@@ -27,6 +28,7 @@ import { SessionManager } from '../peers/session-manager.js';
 import { ViewTracker } from '../peers/view.js';
 import { ViewAnnouncer } from '../peers/view-announcer.js';
 import type { Delivered, Ports } from '../ports.js';
+import type { PresenceSink } from '../presence/notifier.js';
 import { Presence } from '../presence/presence.js';
 import { presenceStreamOf } from '../presence-stream-name.js';
 import type { ChannelState } from '../routing/channel-state.js';
@@ -73,12 +75,14 @@ export class MeshComponents implements HistoryHost {
   readonly canaries: Canaries;
   readonly peerLifecycle: PeerLifecycle;
   readonly dispatcher: FrameDispatcher;
-  /** True if this node's history policies enable presence on any channel. */
-  readonly presenceEnabled: boolean;
+  /** True once a history rule of any member has enabled presence. */
+  presenceEnabled: boolean;
   /** True if any channel has occupied and vacated events. */
   private readonly occupancyEnabled: boolean;
   /** Exists whenever `history` does, because presence changes are stored as history streams. */
   presence: Presence | null = null;
+  /** Kept for a `presence` that is created later, when another member sends its rules. */
+  presenceSink: PresenceSink | null = null;
   /** Null until this node or a peer has history policies, so that unused history costs only a null check. */
   history: History | null = null;
 
@@ -135,9 +139,10 @@ export class MeshComponents implements HistoryHost {
       leave: () => mesh.leaving,
       gap: (channel, peer, why) => mesh.raiseGap(channel, peer, why),
     });
-    this.presenceEnabled = options.history?.some(({ presence }) => presence) ?? false;
+    const { history, appRules = [] } = options;
+    this.presenceEnabled = [...appRules, ...(history ?? [])].some(({ presence }) => presence);
     this.occupancyEnabled = (options.occupancy?.channels.length ?? 0) > 0;
-    if (options.history?.length || this.occupancyEnabled || ports.store !== undefined) this.needHistory();
+    if (history || appRules.length > 0 || this.occupancyEnabled || ports.store !== undefined) this.needHistory();
   }
 
   private createMembership(): Membership {
@@ -331,7 +336,18 @@ export class MeshComponents implements HistoryHost {
       },
       context,
     );
+    if (this.presenceSink !== null) this.presence.notifier.sink = this.presenceSink;
     return history;
+  }
+
+  /** Lists the current subscribers of the channels on which a changed rule has enabled presence. */
+  rulesChanged(before: HistoryPolicies): void {
+    this.presenceEnabled ||= this.history!.policies.sets.some((rules) => rules.some(({ presence }) => presence));
+    for (const name of this.presenceEnabled ? this.channels.subscribed() : []) {
+      if (before.match(name)?.presence || !this.hasPresence(name)) continue;
+      for (const subscriber of this.channels.find(name)!.localSubscribers!.subscribers)
+        this.presence!.joined(name, subscriber);
+    }
   }
 
   hasPresence(channel: string): boolean {

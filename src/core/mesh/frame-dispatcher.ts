@@ -128,6 +128,7 @@ export class FrameDispatcher {
         if (!isValidHistoryFrame(frame)) return this.resetOnUnexpected(peer, frame);
         return to.needHistory().memory.control(peer, frame);
       case 'historyRules':
+        return to.needHistory().policies.onHistoryRules(peer, frame);
       case 'reportProgress':
       case 'reportRequest':
         return to.needHistory().memory.control(peer, frame);

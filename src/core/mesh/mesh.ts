@@ -10,7 +10,7 @@ import type { Frame, MemberRecord } from '../frames/index.js';
 import type { HistoryQuery } from '../history/client/query.js';
 import type { StorageStatus } from '../history/durable/status.js';
 import type { HistoryCounts, StreamReport } from '../history/status.js';
-import type { MeshOptions } from '../mesh-options.js';
+import type { HistorySettings, MeshOptions } from '../mesh-options.js';
 import type { ChannelExplanation, DepartedMember, MeshCounts, PeerReport, Phase } from '../mesh-status.js';
 import type {
   HistoryOutcome,
@@ -357,6 +357,10 @@ export class Mesh implements LinkEvents {
   positionOf(channel: string): Position | null {
     return this.parts.history?.receivers.find(channel)?.position ?? null;
   }
+  /** Replaces this node's history rules, and sends them to the other members. */
+  setHistoryRules(settings: HistorySettings): void {
+    this.parts.needHistory().policies.setSettings(settings);
+  }
   /** Returns true if the channel has a history policy. */
   hasHistory(channel: string): boolean {
     return this.parts.history?.has(channel) ?? false;
@@ -428,6 +432,7 @@ export class Mesh implements LinkEvents {
    * reported once in the cluster, but is repeated with the same ID if the leader fails before `done`.
    */
   onPresence(outside: PresenceSink): void {
+    this.parts.presenceSink = outside;
     if (this.parts.presence !== null) this.parts.presence.notifier.sink = outside;
   }
   /** Adds a consumer of the occupied and vacated events of the channels that this node leads. Call it before `start`. */

@@ -196,7 +196,7 @@ export class PeerLifecycle {
     directory.sessionLost(peer);
     lookups.sessionLost(peer);
     rpc.sessionLost(peer);
-    this.parts.history?.memory.sessionLost(peer);
+    this.parts.history?.sessionLost(peer);
     this.parts.presence?.sessionLost(peer);
     canaries.sessionLost(peer);
     turn.checkSoon();

@@ -24,7 +24,7 @@ export class PresenceConsumer implements LogConsumer {
     return channelOfPresenceStream(name) !== null;
   }
 
-  ruleFor(name: string, policies: HistoryPolicies): HistoryRule | null {
+  ruleFor(name: string, policies: Pick<HistoryPolicies, 'match'>): HistoryRule | null {
     const channel = channelOfPresenceStream(name);
     return channel !== null && policies.match(channel)?.presence ? INITIAL_POLICY : null;
   }

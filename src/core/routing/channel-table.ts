@@ -37,6 +37,13 @@ export class ChannelTable {
     return this.subscriberCount(name) > 0 || (this.find(name)?.rows?.length ?? 0) > 0;
   }
 
+  /** Returns the names of the channels and patterns that have local subscribers. */
+  subscribed(): string[] {
+    return [...this.byName.values()]
+      .filter(({ localSubscribers }) => localSubscribers !== null)
+      .map(({ name }) => name);
+  }
+
   /** Yields each channel and pattern that has local subscribers, with its subscriber count. */
   *subscriberCounts(): Iterable<readonly [name: string, subscribers: number]> {
     for (const { name, localSubscribers } of this.byName.values())

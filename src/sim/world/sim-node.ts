@@ -33,6 +33,8 @@ export interface Site {
   /** The data directory, if the host has one, and the storage settings of the next process. */
   readonly disk?: SimDisk;
   storage?: MeshOptions['storage'];
+  /** If this property exists, it replaces the world's `history` setting in the next process. */
+  history?: MeshOptions['history'];
 }
 
 /** The events that a node reports to the simulation. */
@@ -152,7 +154,7 @@ export class SimNode implements Host {
     return {
       node: { nodeId, address, api: '', version: 'simulated', zone, features },
       tuning,
-      history,
+      history: 'history' in this.site ? this.site.history : history?.length ? history : undefined,
       storage,
       occupancy: isOldest ? undefined : occupancy,
     };

@@ -265,6 +265,7 @@ t.test('Mesh history: delivers messages but refuses recovery while history setti
   const { history } = world;
   world.history = [{ channels: ['h*'], size: 5, ttlMs: 1000 }];
   const other = cluster.addSite();
+  Object.assign(world, { olderNodes: [other.nodeId] });
   cluster.start(other, [stage.site(0)]);
   world.history = history;
   stage.until('three are ready', () => cluster.nodes.every(({ mesh }) => mesh.phase === 'ready' && mesh.isViewAcked()));

@@ -330,7 +330,7 @@ export class StreamReceivers {
 
   /** Called when the channel gets its first local subscriber. `remove` is called when the last one leaves. */
   add(name: string): void {
-    this.byName.set(name, new StreamReceiver(name, this.context, this.history));
+    if (!this.byName.has(name)) this.byName.set(name, new StreamReceiver(name, this.context, this.history));
   }
   remove(name: string): void {
     const receiver = this.byName.get(name);

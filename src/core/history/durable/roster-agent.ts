@@ -101,7 +101,7 @@ export class RosterAgent implements RosterParticipant {
       rosters,
       replacesDamaged,
       hasStreams: rosters?.settled === null && streams.stored().length > 0,
-      rules: options.history ?? [],
+      rules: this.owner.policies.own,
       forgetting: [...this.forgetting],
       uptimeMs: clock.now() - this.startedAt,
       wasActive: this.wasActive,

@@ -6,8 +6,8 @@
 import type { HistoryRule } from '../../mesh-options.js';
 import type { Peer } from '../../peers/peer.js';
 import type { PublishRefusal } from '../../publish-refusal.js';
+import type { ClusterRules } from '../log/cluster-rules.js';
 import type { AppendCallback } from '../log/leader-state.js';
-import type { HistoryPolicies } from '../log/policy.js';
 import type { Stream } from '../log/stream.js';
 import type { HistoryHost } from '../ports.js';
 import type { AppendRequest } from './leader.js';
@@ -34,8 +34,6 @@ export interface ReplicationGroup {
   inspect(channel: string): { readonly stream: Stream | undefined; readonly leads: boolean };
   counts(): GroupCounts;
 
-  /** Called when a session starts, before the view is announced in it. */
-  sessionBegan(peer: Peer): void;
   viewChanged(): void;
   /** Called at the end of a tick in which views or acknowledgements were received. */
   check(): void;
@@ -49,7 +47,7 @@ export interface ReplicationGroup {
 /** The `History` that a group belongs to. */
 export interface GroupOwner {
   readonly host: HistoryHost;
-  readonly policies: HistoryPolicies;
+  readonly policies: ClusterRules;
   /** Returns the history rule of a channel or internal stream, or null if it has none. */
   ruleFor(channel: string): HistoryRule | null;
   /** Called once all replicas have the log that this node inherited as the stream's leader. */

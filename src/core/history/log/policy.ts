@@ -1,24 +1,30 @@
-/** Maps channels to history policies. The first configured rule that matches a channel applies. */
+/** Maps channels to history policies. */
 import { validateChannelName } from '../../channel-name.js';
 import type { HistoryRule } from '../../mesh-options.js';
 import { Pattern } from '../../pattern.js';
-import { hash128 } from '../../peers/hash128.js';
 
+/** The rules of one node, in the order in which they apply. */
+export type RuleSet = readonly HistoryRule[];
+
+type Patterns = readonly { readonly pattern: Pattern; readonly rule: HistoryRule }[];
+
+export function distinctSets(sets: readonly RuleSet[]): RuleSet[] {
+  return [...new Map(sets.map((rules) => [JSON.stringify(rules), rules])).values()];
+}
+
+export const hasDurableRule = (rules: RuleSet): boolean => rules.some(({ durable }) => durable);
+
+/**
+ * Within a rule set, the first rule that matches a channel applies. If several sets match, the channel gets the highest
+ * limits and all features of their rules, so that one outdated node cannot make the others discard messages.
+ */
 export class HistoryPolicies {
-  /** A hash of the rules, which nodes compare to detect differences. Empty if there are no rules. */
-  readonly hash: string;
-  private readonly patterns: readonly { readonly pattern: Pattern; readonly rule: HistoryRule }[];
+  private readonly sets: readonly Patterns[];
 
-  constructor(rules: readonly HistoryRule[]) {
-    this.patterns = rules.flatMap((rule) => rule.channels.map((text) => ({ pattern: new Pattern(text), rule })));
-    const canonical = rules.map(({ channels, size, ttlMs, presence }) => [
-      channels,
-      size,
-      ttlMs,
-      ...(presence ? [1] : []),
-    ]);
-    const { a, b } = hash128(JSON.stringify(canonical));
-    this.hash = rules.length === 0 ? '' : `${a.toString(36)}${b.toString(36)}`;
+  constructor(...sets: readonly RuleSet[]) {
+    this.sets = distinctSets(sets).map((rules) =>
+      rules.flatMap((rule) => rule.channels.map((text) => ({ pattern: new Pattern(text), rule }))),
+    );
   }
 
   /** Returns the channel's policy, or null if it has no history. */
@@ -27,12 +33,36 @@ export class HistoryPolicies {
     return rule?.size === 0 ? null : rule;
   }
 
-  /** Returns the first rule that matches the channel, even if that rule retains no messages. */
+  /** Returns the channel's policy, even if it retains no messages. */
   match(channel: string): HistoryRule | null {
     // Invalid channel names, such as the internal names of patterns, have no history. A peer closes the link if a
     // request contains such a name.
-    if (validateChannelName(channel) !== null) return null;
-    for (const { pattern, rule } of this.patterns) if (pattern.matches(channel)) return rule;
-    return null;
+    if (this.sets.length === 0 || validateChannelName(channel) !== null) return null;
+    let merged: HistoryRule | null = null;
+    for (const patterns of this.sets) {
+      const rule = firstMatch(patterns, channel);
+      if (rule !== null) merged = merged === null ? rule : mostGenerous(merged, rule);
+    }
+    return merged;
   }
+
+  /** Returns true if the channel is durable in every set. */
+  isDurableInAll(channel: string): boolean {
+    return this.sets.length > 0 && this.sets.every((patterns) => firstMatch(patterns, channel)?.durable);
+  }
+}
+
+function firstMatch(patterns: Patterns, channel: string): HistoryRule | null {
+  for (const { pattern, rule } of patterns) if (pattern.matches(channel)) return rule;
+  return null;
+}
+
+function mostGenerous(a: HistoryRule, b: HistoryRule): HistoryRule {
+  return {
+    channels: a.channels,
+    size: Math.max(a.size, b.size),
+    ttlMs: Math.max(a.ttlMs, b.ttlMs),
+    presence: a.presence || b.presence,
+    durable: a.durable || b.durable,
+  };
 }

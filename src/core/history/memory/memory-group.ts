@@ -20,7 +20,6 @@ import type { Stream } from '../log/stream.js';
 import type { HistoryHost } from '../ports.js';
 import { InternalStreams } from './internal-streams.js';
 import { Leadership } from './leadership.js';
-import { PolicyMismatchDetector } from './policy-check.js';
 import { Replica } from './replica.js';
 import { Replicator } from './replicator.js';
 import { ReportSender } from './report-sender.js';
@@ -43,13 +42,12 @@ export class MemoryGroup implements ReplicationGroup, ReplicationProtocol {
   readonly leader: Leader;
   readonly readHandler: ReadHandler;
   readonly internalStreams: InternalStreams;
-  readonly policyCheck: PolicyMismatchDetector;
 
   constructor(
     private readonly context: CoreContext,
     private readonly owner: GroupOwner,
   ) {
-    const { host, policies } = owner;
+    const { host } = owner;
     this.host = host;
     this.peers = host.peers;
     this.streams = new StreamStore(context.clock, context.meter, context.tuning, (channel) => owner.ruleFor(channel), {
@@ -69,7 +67,6 @@ export class MemoryGroup implements ReplicationGroup, ReplicationProtocol {
     this.leader = new Leader(context, owner, this);
     this.readHandler = new ReadHandler(context, host, this);
     this.internalStreams = new InternalStreams(this);
-    this.policyCheck = new PolicyMismatchDetector(context, this.peers, policies, () => this.leadership.rulesChanged());
   }
 
   // ── requests ──
@@ -89,28 +86,24 @@ export class MemoryGroup implements ReplicationGroup, ReplicationProtocol {
   }
 
   /** Only its leader writes to an internal stream, so differing settings do not affect it. */
-  rulesDiffer({ isInternal }: Stream): boolean {
-    return !isInternal && this.policyCheck.differs;
+  rulesDiffer({ name, isInternal }: Stream): boolean {
+    if (isInternal) return false;
+    const { policies } = this.owner;
+    const rule = policies.of(name);
+    return policies.mayBeBypassed || rule === null || rule.durable === true;
   }
 
   // ── cluster events ──
-
-  sessionBegan(peer: Peer): void {
-    const { hash } = this.owner.policies;
-    if (hash !== '') peer.outbox.sendControl({ kind: 'historyRules', hash });
-  }
 
   sessionLost(peer: Peer): void {
     this.reportSender.sessionLost(peer);
     this.reports.clear(peer);
     this.leadership.sessionLost(peer);
-    this.policyCheck.sessionLost(peer);
   }
 
   viewChanged(): void {
     this.pacer.viewChanged(this.streams.size);
     this.reportSender.viewChanged();
-    this.policyCheck.compare();
     this.leadership.viewChanged();
   }
 
@@ -122,7 +115,6 @@ export class MemoryGroup implements ReplicationGroup, ReplicationProtocol {
 
   /** Called for the peer's sync barrier. */
   synced(peer: Peer): void {
-    this.policyCheck.compare();
     this.replicator.synced(peer.nodeId);
   }
 
@@ -152,10 +144,8 @@ export class MemoryGroup implements ReplicationGroup, ReplicationProtocol {
 
   // ── frames ──
 
-  control(peer: Peer, frame: HistoryControlFrame): void {
+  control(peer: Peer, frame: Exclude<HistoryControlFrame, { kind: 'historyRules' }>): void {
     switch (frame.kind) {
-      case 'historyRules':
-        return this.policyCheck.onHistoryRules(peer, frame.hash);
       case 'replicaState':
         return this.leadership.onReplicaState(peer, frame);
       case 'reportRequest':

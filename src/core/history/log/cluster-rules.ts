@@ -1,0 +1,189 @@
+/**
+ * The history rules of the whole cluster. Members send each other their rules at the start of a session, before either
+ * can become ready, and every member applies all of them. No member therefore bypasses a log that another one writes.
+ * Releases before 0.5.0 send only a hash and apply only their own rules. See docs/internals/history.md.
+ */
+
+import type { CoreContext } from '../../context.js';
+import { SHARED_RULES } from '../../features.js';
+import type { HistoryRulesFrame } from '../../frames/history.js';
+import type { HistoryRule, HistorySettings } from '../../mesh-options.js';
+import { hash128 } from '../../peers/hash128.js';
+import type { Peer } from '../../peers/peer.js';
+import type { PeerTable } from '../../peers/peer-table.js';
+import { distinctSets, HistoryPolicies, hasDurableRule, type RuleSet } from './policy.js';
+
+/** What a member tells the others. It travels as JSON in `HistoryRulesFrame.settings`. */
+interface Announcement extends HistorySettings {
+  /** The `history` settings that a member without its own has taken from the cluster. */
+  readonly inherited: readonly RuleSet[];
+  /** True if the member knows a roster, so that durable channels can exist. */
+  readonly hasRoster: boolean;
+}
+
+/** Limits the rule sets that members without a `history` setting pass on to each other. */
+const MAX_INHERITED = 8;
+
+export class ClusterRules {
+  /** The rule sets of all members. */
+  sets: readonly RuleSet[] = [];
+  /** The members whose `history` setting differs from this node's, or from each other's if this node has none. */
+  differing: readonly string[] = [];
+  /** True if a member of an older release has other rules. Its publishes may bypass the leader. */
+  mayBeBypassed = false;
+  /** Identifies the `history` settings that have durable rules. Other changes do not concern the roster. */
+  durableKey = '';
+  private policies = new HistoryPolicies();
+  /** The settings that must all make a channel durable while no roster exists, or null if a roster exists. */
+  private beforeRoster: HistoryPolicies | null = null;
+  private inherited: readonly RuleSet[] = [];
+  /** The rule sets of the newest roster, or null if this node knows none. */
+  private rosterSets: readonly RuleSet[] | null = null;
+  private readonly announcements = new WeakMap<Peer, Announcement>();
+  private readonly hashes = new WeakMap<Peer, string>();
+  private frame: HistoryRulesFrame = { kind: 'historyRules', hash: '', settings: '' };
+  private key = '';
+
+  constructor(
+    private readonly context: CoreContext,
+    private readonly peers: PeerTable,
+    private settings: HistorySettings,
+    /** Called when the policy of a channel, or `mayBeBypassed`, may have changed. */
+    private readonly changed: (before: HistoryPolicies) => void,
+  ) {
+    this.compute();
+  }
+
+  /** Returns the channel's policy, or null if it has no history. */
+  of(channel: string): HistoryRule | null {
+    const rule = this.match(channel);
+    return rule?.size === 0 ? null : rule;
+  }
+
+  /** Returns the channel's policy, even if it retains no messages. */
+  match(channel: string): HistoryRule | null {
+    const rule = this.policies.match(channel);
+    // Without a roster, a durable channel refuses publishes. One node's rule must not cause that on all nodes.
+    if (!rule?.durable || this.beforeRoster === null || this.beforeRoster.isDurableInAll(channel)) return rule;
+    return { ...rule, durable: false };
+  }
+
+  /** This node's rules as a release before 0.5.0 would list them. */
+  get own(): RuleSet {
+    const { appRules = [], history = this.inherited[0] ?? [] } = this.settings;
+    return [...appRules, ...history];
+  }
+
+  setSettings(settings: HistorySettings): void {
+    this.settings = settings;
+    this.update();
+  }
+
+  /**
+   * Applies the rules of a roster until the next one. A node that is cut off from the members with the durable rules
+   * therefore waits for them, instead of accepting publishes that the durable log would lack.
+   */
+  setRosterSets(sets: readonly RuleSet[]): void {
+    if (this.rosterSets === null && this.inherited.length === 0) this.inherited = sets;
+    this.rosterSets = sets;
+    this.update();
+  }
+
+  sessionBegan(peer: Peer): void {
+    this.hashes.delete(peer);
+    peer.outbox.sendControl(this.frame);
+  }
+
+  onHistoryRules(peer: Peer, { hash, settings }: HistoryRulesFrame): void {
+    this.hashes.set(peer, hash);
+    if (settings !== '' && peer.supports(SHARED_RULES)) this.announcements.set(peer, JSON.parse(settings));
+    this.update();
+  }
+
+  /** Called when the view or a session has changed. */
+  update(): void {
+    const { policies, key, frame, differing } = this;
+    this.compute();
+    if (this.frame.settings !== frame.settings)
+      for (const peer of this.peers.all()) if (peer.session !== null) peer.outbox.sendControl(this.frame);
+    if (this.differing.join() !== differing.join()) this.logDifference();
+    if (this.key !== key) this.changed(policies);
+  }
+
+  private compute(): void {
+    const { settings, rosterSets } = this;
+    // A member's rules apply from its first frame, which can precede the view that includes it.
+    const others = [...this.peers.all()].flatMap((peer) =>
+      peer.inView || peer.session !== null ? (this.announcements.get(peer) ?? []) : [],
+    );
+    const members = [settings, ...others];
+    const configured = sorted(members.flatMap(({ history }) => (history === undefined ? [] : [history])));
+    const passedOn = sorted([...this.inherited, ...others.flatMap(({ inherited }) => inherited)]);
+    const histories = configured.length > 0 ? configured : passedOn.slice(0, MAX_INHERITED);
+    this.inherited = settings.history === undefined ? histories : [];
+    this.sets = sorted([
+      ...(configured.length > 0 ? [] : histories),
+      ...members.map(({ appRules = [], history = [] }) => [...appRules, ...history]),
+    ]).filter((rules) => rules.length > 0);
+    this.durableKey = JSON.stringify(histories.filter(hasDurableRule));
+    const hasRoster = rosterSets !== null || others.some((other) => other.hasRoster);
+    const deciding = settings.history === undefined ? histories : [settings.history];
+    const announcement: Announcement = { ...settings, inherited: this.inherited, hasRoster: rosterSets !== null };
+    this.frame = { kind: 'historyRules', hash: hashOf(this.own), settings: JSON.stringify(announcement) };
+    this.compare(settings.history ?? configured[0]);
+    const key = JSON.stringify([this.sets, rosterSets, hasRoster || deciding, this.mayBeBypassed]);
+    if (key === this.key) return;
+    this.key = key;
+    this.policies = new HistoryPolicies(...this.sets, ...(rosterSets ?? []));
+    this.beforeRoster = hasRoster ? null : new HistoryPolicies(...deciding);
+  }
+
+  private compare(reference: RuleSet | undefined): void {
+    // An older member that announces a view without having sent a hash has no rules.
+    const isBypassing = (peer: Peer): boolean =>
+      peer.session !== null &&
+      peer.announced !== '' &&
+      !peer.supports(SHARED_RULES) &&
+      (this.hashes.get(peer) ?? '') !== this.frame.hash;
+    const differs = (peer: Peer): boolean => {
+      const history = this.announcements.get(peer)?.history;
+      return history !== undefined && JSON.stringify(history) !== JSON.stringify(reference);
+    };
+    const { inView } = this.peers;
+    this.mayBeBypassed = inView.some(isBypassing);
+    this.differing = inView.filter((peer) => isBypassing(peer) || differs(peer)).map(({ nodeId }) => nodeId);
+  }
+
+  private logDifference(): void {
+    const { log } = this.context;
+    const fields = { event: 'rules_differ', members: this.differing } as const;
+    if (this.differing.length === 0) log.info('all members have the same history settings');
+    else if (this.mayBeBypassed)
+      log.error(
+        'a member that runs a release before 0.5.0 has other history settings; recovery is disabled until all nodes have the same history setting',
+        fields,
+      );
+    else
+      log.warn(
+        'history settings differ between members; each channel keeps the most messages that any member allows until all nodes have the same history setting',
+        fields,
+      );
+  }
+}
+
+/** Returns the distinct sets in an order that is the same on all nodes. */
+function sorted(sets: readonly RuleSet[]): RuleSet[] {
+  return distinctSets(sets).sort((a, b) => (JSON.stringify(a) < JSON.stringify(b) ? -1 : 1));
+}
+
+/** Returns the hash that releases before 0.5.0 compare. It is empty if there are no rules. */
+function hashOf(rules: RuleSet): string {
+  const canonical = rules.map(({ channels, size, ttlMs, presence }) => [
+    channels,
+    size,
+    ttlMs,
+    ...(presence ? [1] : []),
+  ]);
+  const { a, b } = hash128(JSON.stringify(canonical));
+  return rules.length === 0 ? '' : `${a.toString(36)}${b.toString(36)}`;
+}
