@@ -21,10 +21,17 @@ export const storage = z.strictObject({
     unit: 's',
   }),
   minFreeBytes: integer(
-    'Durable publishes are refused while the disk has less free space than this, until 25% more is free. The reserve is needed for compaction and for replicas that move to this node.',
+    'Durable publishes are refused while the disk has less free space than this, until 25% more is free. The reserve is needed for compaction and for replicas that move to this node. The node reserves more if a compaction could need more.',
     268_435_456,
     16_777_216,
     1_099_511_627_776,
     'bytes',
+  ),
+  eraseSeconds: integer(
+    'Maximum time until the node starts to erase a removed or expired message from its files. Erasing can rewrite the whole store, so a lower value causes more disk writes.',
+    600,
+    1,
+    31_536_000,
+    's',
   ),
 });

@@ -17,11 +17,10 @@ export async function openDataDirectory(
   const { openStore } = await import('../storage/open-store.js').catch(({ message }: Error) => {
     throw new StartError(`cannot load classic-level, which storage.directory requires: ${message.split('\n', 1)[0]}`);
   });
-  const store = await openStore({ directory, minFreeBytes: config.storage.minFreeBytes, log, meter }).catch(
-    (error: Error) => {
-      throw new StartError(error.message, { cause: error });
-    },
-  );
+  const { minFreeBytes, eraseSeconds } = config.storage;
+  const store = await openStore({ directory, minFreeBytes, eraseSeconds, log, meter }).catch((error: Error) => {
+    throw new StartError(error.message, { cause: error });
+  });
   cleanup.add(() => store.close());
   return store;
 }

@@ -15,6 +15,8 @@ export const TOTALS_KEY = 'totals';
 
 const KEY_DIGITS = 14;
 const CRC_BYTES = 4;
+/** The approximate size of a key and LevelDB's framing. */
+export const KEY_BYTES = 32;
 
 /** Returns the key of a record. Keys have a fixed length, so that they sort in the order of IDs. */
 export const keyOf = (id: number): string => id.toString(16).padStart(KEY_DIGITS, '0');

@@ -10,11 +10,15 @@ export class StoreDamage extends Error {
   override readonly name = 'StoreDamage';
 }
 
+const OUT_OF_SPACE = /ENOSPC|EDQUOT|No space left|quota exceeded/;
+
+export const isOutOfSpace = (error: unknown): boolean => OUT_OF_SPACE.test(rootCause(error).message);
+
 /** Patterns of system errors, as Node.js and LevelDB report them, each with its remedy. */
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
   [/EACCES|EPERM|Permission denied/, 'give this user read and write access to the directory and its files'],
   [/EROFS|Read-only file system/, 'mount the file system as writable'],
-  [/ENOSPC|EDQUOT|No space left|quota exceeded/, 'free some space or enlarge the disk'],
+  [OUT_OF_SPACE, 'free some space or enlarge the disk'],
   [/EFBIG|File too large/, 'raise the file size limit with ulimit -f'],
   [/E[MN]FILE|Too many open files/, 'raise the open-file limit with ulimit -n'],
 ];

@@ -2,8 +2,10 @@
 import { statfs } from 'node:fs/promises';
 import type { Log } from '../core/ports.js';
 
-/** The disk is no longer nearly full once it has this multiple of `minFreeBytes` free. */
+/** The disk is no longer nearly full once it has this multiple of its reserve free. */
 const RESUME_FACTOR = 1.25;
+/** The part of the reserve for the writes that are on their way when the disk becomes nearly full. */
+const IN_FLIGHT_BYTES = 8_388_608;
 /** Each byte is written to LevelDB's log, and later to a table while the log still exists. */
 const WRITE_FACTOR = 2;
 
@@ -20,7 +22,19 @@ export class FreeSpace {
     private readonly directory: string,
     private readonly minFreeBytes: number,
     private readonly log: Log,
+    /** Returns the space that a compaction may need. */
+    private readonly workingBytes: () => number = () => 0,
   ) {}
+
+  /** True if the disk is nearly full, or soon will be. */
+  get isLow(): boolean {
+    return this.bytes < 2 * this.reservedBytes;
+  }
+
+  /** The space that must stay free. It exceeds `minFreeBytes` if that setting leaves too little room for a compaction. */
+  private get reservedBytes(): number {
+    return Math.max(this.minFreeBytes, this.workingBytes() + IN_FLIGHT_BYTES);
+  }
 
   /** Accounts for a write that is about to begin. Fast writes could fill the disk between two periodic measurements. */
   reserve(bytes: number): void {
@@ -46,15 +60,15 @@ export class FreeSpace {
   }
 
   private update(bytes: number): void {
-    const { directory, minFreeBytes } = this;
+    const { directory, minFreeBytes, reservedBytes } = this;
     this.bytes = Math.max(0, bytes);
-    const isNearlyFull = bytes < minFreeBytes * (this.isNearlyFull ? RESUME_FACTOR : 1);
+    const isNearlyFull = bytes < reservedBytes * (this.isNearlyFull ? RESUME_FACTOR : 1);
     if (isNearlyFull === this.isNearlyFull) return;
     this.isNearlyFull = isNearlyFull;
-    const fields = { directory, freeBytes: this.bytes, minFreeBytes };
+    const fields = { directory, freeBytes: this.bytes, minFreeBytes, reservedBytes };
     if (isNearlyFull)
       this.log.error(
-        'the disk has less free space than storage.minFreeBytes, so durable publishes are refused; free some space or enlarge the disk',
+        'the disk has less free space than storage.minFreeBytes or than compaction needs, so durable publishes are refused; free some space or enlarge the disk',
         { event: 'storage_full', ...fields },
       );
     else this.log.info('the disk has enough free space again', { event: 'storage_freed', ...fields });

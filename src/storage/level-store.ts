@@ -4,13 +4,14 @@ import type { Store, StoreBatch, StoreContents } from '../core/history/durable/s
 import type { Log, Meter } from '../core/ports.js';
 import { invariant } from '../errors.js';
 import { setSharedInterval } from '../runtime/timers.js';
-import { encodeRecord, encodeTotals, keyOf, TOTALS_KEY } from './codec.js';
+import { encodeRecord, encodeTotals, KEY_BYTES, keyOf, TOTALS_KEY } from './codec.js';
 import { Compactor } from './compactor.js';
 import type { Database } from './database.js';
 import { type StorageError, storageError } from './errors.js';
 import { FreeSpace } from './free-space.js';
 import { writeMarker } from './layout.js';
 import type { Unlock } from './lock.js';
+import type { RecordSizes } from './record-sizes.js';
 import { SetAsideFile } from './set-aside.js';
 import { countRecord, type Totals } from './totals.js';
 
@@ -18,6 +19,7 @@ export interface StoreOptions {
   /** An absolute path. */
   readonly directory: string;
   readonly minFreeBytes: number;
+  readonly eraseSeconds: number;
   readonly log: Log;
   readonly meter: Meter;
 }
@@ -26,15 +28,23 @@ export interface StoreOptions {
 export interface OpenedDatabase extends StoreContents {
   readonly database: Database;
   readonly totals: Totals;
+  readonly sizes: RecordSizes;
 }
 
 /** A chained batch, which costs a fraction of the CPU time of a batch that is passed as an array. */
 type Operations = ChainedBatch<Database, string, Buffer>;
 
+interface EncodedBatch {
+  readonly operations: Operations;
+  /** The size of the operations, and of the records that they remove. */
+  readonly bytes: number;
+  readonly removedBytes: number;
+}
+
 /** A write fails once it has been pending for this long. */
 const STALL_SECONDS = 30;
-/** The approximate size of a key and LevelDB's framing. */
-const OPERATION_BYTES = 32;
+/** The space that a start needs for LevelDB's manifests and other small files. */
+const START_BYTES = 1_048_576;
 
 /** A write in progress. Its age is counted in ticks, so that time during which the process was paused is excluded. */
 interface PendingWrite {
@@ -66,13 +76,20 @@ export class LevelStore implements Store {
     private readonly unlock: Unlock,
     private readonly options: StoreOptions,
   ) {
-    const { directory, minFreeBytes, log } = options;
+    const { directory, minFreeBytes, eraseSeconds, log } = options;
     this.directory = directory;
     this.failed = new Promise((resolve) => {
       this.resolveFailed = resolve;
     });
-    this.space = new FreeSpace(directory, minFreeBytes, log);
-    this.compactor = new Compactor(opened.database);
+    this.space = new FreeSpace(directory, minFreeBytes, log, () => this.compactor.workingBytes);
+    this.compactor = new Compactor(opened.database, {
+      space: this.space,
+      anchorKey: TOTALS_KEY,
+      eraseSeconds,
+      isReopened: opened.totals.batch > 0,
+      liveBytes: () => opened.sizes.bytes,
+      log,
+    });
     this.setAside = new SetAsideFile(directory);
     this.syncedBatch = opened.totals.batch;
     this.markedBatch = opened.totals.batch;
@@ -105,11 +122,12 @@ export class LevelStore implements Store {
     if (this.failure !== null || this.closing !== null) return;
     invariant(this.batchWrite === null, 'a store writes one batch at a time');
     const startedAt = performance.now();
-    const done = this.commit(batch, this.toOperations(batch)).then(
+    const encoded = this.encode(batch);
+    const done = this.commit(batch, encoded).then(
       () => {
         this.batchWrite = null;
         this.syncedBatch++;
-        this.compactor.noteBatch(batch.removed.length);
+        this.compactor.noteBatch(encoded.bytes, encoded.removedBytes);
         this.options.meter.observe('storage_sync_seconds', (performance.now() - startedAt) / 1000);
         if (this.failure === null && this.closing === null) synced();
       },
@@ -128,8 +146,20 @@ export class LevelStore implements Store {
     if ([this.batchWrite, this.markerWrite].some((write) => write && this.ticks - write.startTick > STALL_SECONDS))
       return this.fail(new Error(`the disk has not completed a write in ${STALL_SECONDS} seconds`));
     if (this.closing !== null) return;
-    const maintained = this.compactor.maintain(this.opened.totals.count, this.isNearlyFull);
-    await Promise.all([this.advanceMarker(), this.space.measure(), maintained]);
+    await Promise.all([this.advanceMarker(), this.reclaimSpace()]);
+  }
+
+  /** Measures the database and the disk. */
+  async measure(): Promise<void> {
+    await this.compactor.measure();
+    await this.space.measure();
+  }
+
+  private async reclaimSpace(): Promise<void> {
+    await this.space.measure();
+    if (this.closing !== null) return;
+    await this.compactor.maintain();
+    if (this.isNearlyFull) await this.space.measure();
   }
 
   /**
@@ -153,29 +183,48 @@ export class LevelStore implements Store {
     this.stopTimer();
   }
 
-  /** Encodes a batch and applies it to the totals. */
-  private toOperations({ added, removed }: StoreBatch): Operations {
-    const { totals } = this.opened;
+  /** Encodes a batch and applies it to the totals and the sizes. */
+  private encode({ added, removed }: StoreBatch): EncodedBatch {
+    const { totals, sizes } = this.opened;
     const operations = this.opened.database.batch();
     let bytes = 0;
+    let removedBytes = 0;
     for (const { id, record } of added) {
       const key = keyOf(id);
       const value = encodeRecord(key, record);
       operations.put(key, value);
       countRecord(totals, id, 1);
+      sizes.add(id, value.length + KEY_BYTES);
       bytes += value.length;
     }
     for (const id of removed) {
       operations.del(keyOf(id));
       countRecord(totals, id, -1);
+      removedBytes += sizes.remove(id);
     }
     totals.batch++;
     operations.put(TOTALS_KEY, encodeTotals(totals));
-    this.space.reserve(bytes + operations.length * OPERATION_BYTES);
-    return operations;
+    return { operations, bytes: bytes + operations.length * KEY_BYTES, removedBytes };
   }
 
-  private async commit({ setAside }: StoreBatch, operations: Operations): Promise<void> {
+  /** Returns true if the node could still start after a write of this size. A start copies LevelDB's logs to tables. */
+  private hasRoomFor(bytes: number): boolean {
+    return this.space.bytes - bytes >= this.compactor.logBytes + bytes + START_BYTES;
+  }
+
+  /** Reclaims what space it can. Throws if the disk still has no room for the write. */
+  private async makeRoomFor(bytes: number): Promise<void> {
+    // A compaction that is already running may not include the latest removals.
+    await this.compactor.maintain();
+    await this.reclaimSpace();
+    await this.measure();
+    if (!this.hasRoomFor(bytes))
+      throw new Error(`No space left for a write of ${bytes} bytes, because a restart needs the remaining space`);
+  }
+
+  private async commit({ setAside }: StoreBatch, { operations, bytes }: EncodedBatch): Promise<void> {
+    if (!this.hasRoomFor(bytes)) await this.makeRoomFor(bytes);
+    this.space.reserve(bytes);
     if (setAside.length > 0) {
       const file = await this.setAside.append(setAside);
       this.options.log.warn('saved discarded messages to a file', { file, messages: setAside.length });

@@ -1,19 +1,20 @@
 /** Opens a data directory: locks it, then creates a store, recovers the existing one, or replaces a damaged one. */
 import { access, constants, copyFile, link, rename } from 'node:fs/promises';
 import { join } from 'node:path';
-import { encodeTotals, TOTALS_KEY } from './codec.js';
+import { encodeTotals, KEY_BYTES, TOTALS_KEY } from './codec.js';
 import { moveDamagedStore } from './damaged.js';
 import { openDatabase, openWithoutDiagnostics } from './database.js';
-import { StoreDamage, storageError } from './errors.js';
+import { isOutOfSpace, StoreDamage, storageError } from './errors.js';
 import { createDirectory, namesIn, removeTree, renameSynced, sync } from './files.js';
 import { currentDatabase, holdsStore, NAMES, writeMarker, writePendingFormat } from './layout.js';
 import { LevelStore, type OpenedDatabase, type StoreOptions } from './level-store.js';
 import { LoadedRecords } from './loaded-records.js';
 import { lockDirectory } from './lock.js';
-import { recover } from './recovery.js';
+import { RecordSizes } from './record-sizes.js';
+import { deleteUnfinishedTables, recover } from './recovery.js';
 import { emptyTotals } from './totals.js';
 
-type Contents = Pick<OpenedDatabase, 'totals' | 'records'>;
+type Contents = Pick<OpenedDatabase, 'totals' | 'records' | 'sizes'>;
 
 /** Resolves with a store whose contents are verified and on disk. Rejects with a StorageError. */
 export async function openStore(options: StoreOptions): Promise<LevelStore> {
@@ -24,16 +25,29 @@ export async function openStore(options: StoreOptions): Promise<LevelStore> {
     await createDirectory(directory);
     await access(directory, constants.W_OK);
     const unlock = await lockDirectory(directory);
-    const opened = await prepare(options).catch(async (error) => {
+    const opened = await prepareWithRoom(options).catch(async (error) => {
       await removeTree(join(directory, NAMES.pendingDatabase)).catch(() => undefined);
       await unlock();
       throw error;
     });
     const store = new LevelStore(opened, unlock, options);
-    await store.tick();
+    // If the disk has failed, the first write reports it.
+    await store.measure().catch(() => undefined);
     return store;
   } catch (error) {
     throw storageError(`cannot open ${directory} (storage.directory)`, error);
+  }
+}
+
+/** A compaction that ran out of space leaves the disk full of its unfinished output, which prevents a start. */
+async function prepareWithRoom(options: StoreOptions): Promise<OpenedDatabase> {
+  try {
+    return await prepare(options);
+  } catch (error) {
+    if (!isOutOfSpace(error)) throw error;
+    await removeTree(join(options.directory, NAMES.pendingDatabase));
+    if (!(await deleteUnfinishedTables(options.directory))) throw error;
+    return prepare(options);
   }
 }
 
@@ -60,8 +74,13 @@ async function recoverOrReplace({ directory, log }: StoreOptions): Promise<Conte
   await removeTree(join(directory, NAMES.pendingFormat));
   const workingCopy = join(directory, NAMES.pendingDatabase);
   const records = new LoadedRecords();
+  const sizes = new RecordSizes();
+  const onRecords = (ids: number[], messages: Buffer[]): void => {
+    records.add(ids, messages);
+    for (const [i, id] of ids.entries()) sizes.add(id, messages[i].length + KEY_BYTES);
+  };
   try {
-    const totals = await recover(directory, { workingCopy, link: linkOrCopy, onRecords: records.add.bind(records) });
+    const totals = await recover(directory, { workingCopy, link: linkOrCopy, onRecords });
     // The files may exist only in the page cache, for example after a restore from a backup.
     for (const name of await namesIn(workingCopy)) await sync(join(workingCopy, name));
     await sync(workingCopy);
@@ -69,7 +88,7 @@ async function recoverOrReplace({ directory, log }: StoreOptions): Promise<Conte
     await rename(database, previous);
     await renameSynced(workingCopy, database);
     await removeTree(previous);
-    return { totals, records };
+    return { totals, records, sizes };
   } catch (error) {
     if (!(error instanceof StoreDamage)) throw error;
     await moveDamagedStore(directory, error.message, log);
@@ -95,5 +114,5 @@ async function create(directory: string): Promise<Contents> {
   await writeMarker(directory, totals.batch);
   await renameSynced(pending, path);
   await renameSynced(join(directory, NAMES.pendingFormat), join(directory, NAMES.format));
-  return { totals, records: [] };
+  return { totals, records: [], sizes: new RecordSizes() };
 }

@@ -2,8 +2,9 @@
  * Reads and verifies a store without changing it. Opening a LevelDB database rewrites it and deletes whatever it cannot
  * read, so LevelDB only opens a working copy, which consists mostly of links to the original files.
  */
-import { copyFile, mkdir, readFile, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { copyFile, mkdir, mkdtemp, readFile, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
 import { decodeTotals, idOf, TOTALS_KEY, verifiedMessage } from './codec.js';
 import { type Database, openDatabase } from './database.js';
 import { rootCause, StoreDamage } from './errors.js';
@@ -46,6 +47,30 @@ export async function recover(directory: string, options: RecoveryOptions): Prom
     if (code !== 'LEVEL_CORRUPTION') throw error;
     throw new StoreDamage(`LevelDB reports: ${message.replace(options.workingCopy, original)}`);
   }
+}
+
+/**
+ * Deletes the tables that the database does not use, and returns true if there were any. It needs no space in the data
+ * directory. It deletes nothing unless the store passes all checks without those tables.
+ */
+export async function deleteUnfinishedTables(directory: string): Promise<boolean> {
+  const used = new Set<string>();
+  const link = (from: string, to: string): Promise<void> => {
+    used.add(basename(from));
+    return symlink(from, to);
+  };
+  try {
+    // A container with a read-only root file system can still write to /dev/shm.
+    const scratch = await mkdtemp(join(tmpdir(), 'lumesh-')).catch(() => mkdtemp('/dev/shm/lumesh-'));
+    const workingCopy = join(scratch, NAMES.database);
+    await recover(directory, { workingCopy, link, onRecords: () => undefined }).finally(() => removeTree(scratch));
+  } catch {
+    return false;
+  }
+  const database = (await currentDatabase(directory))!;
+  const unused = (await namesIn(database)).filter((name) => TABLE_NAME.test(name) && !used.has(name));
+  for (const name of unused) await removeTree(join(database, name));
+  return unused.length > 0;
 }
 
 async function createWorkingCopy(original: string, { workingCopy, link }: RecoveryOptions): Promise<void> {

@@ -1,6 +1,6 @@
 /** Follows the steps under "Back up and restore" in docs/durability.md on a cluster of real processes. */
 import { execFile } from 'node:child_process';
-import { rmSync } from 'node:fs';
+import { readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
@@ -8,6 +8,14 @@ import { MAIN, NODE } from '../program.js';
 import { DurableCluster } from './durable-cluster.js';
 
 const run = promisify(execFile);
+
+/** Runs the guide's code block that begins with `start`, with the given paths in place of its own. */
+function follow(start: string, directory: string, backup: string): Promise<unknown> {
+  const guide = readFileSync(new URL('../../docs/durability.md', import.meta.url), 'utf8');
+  const block = guide.split(/```(?:sh\n)?/).find((text) => text.startsWith(start))!;
+  const script = block.replaceAll('/var/lib/lumesh', '"$1"').replaceAll('/backup/node-1', '"$2"');
+  return run('sh', ['-ec', script.replace(/^lumesh .*/m, ''), 'sh', directory, backup]);
+}
 
 t.test('Backup: a restore brings back the backed-up messages and rejects later positions', async (t) => {
   const backups = t.testdir();
@@ -19,7 +27,11 @@ t.test('Backup: a restore brings back the backed-up messages and rejects later p
   const backedUp = cluster.ledger.length;
 
   t.strictSame(await stopAll(), [0, 0, 0]);
-  for (const node of original) await run('cp', ['-a', cluster.directoryOf(node), join(backups, node.id)]);
+  // systemd makes the state directory of a dynamic user a symbolic link.
+  const linked = cluster.directoryOf(original[0]);
+  renameSync(linked, `${linked}-private`);
+  symlinkSync(`${linked}-private`, linked);
+  for (const node of original) await follow('cp -a', cluster.directoryOf(node), join(backups, node.id));
   await cluster.start();
   for (const { id } of original)
     await t.resolves(run(NODE, [MAIN, 'storage', 'verify', join(backups, id)]), `the copy of ${id} is valid`);
@@ -31,8 +43,8 @@ t.test('Backup: a restore brings back the backed-up messages and rejects later p
   const lost = cluster.ledger.splice(backedUp);
 
   t.strictSame(await stopAll(), [0, 0, 0, 0]);
-  for (const node of cluster.nodes) rmSync(cluster.directoryOf(node), { recursive: true });
-  for (const node of original) await run('cp', ['-a', join(backups, node.id), cluster.directoryOf(node)]);
+  rmSync(cluster.directoryOf(added), { recursive: true });
+  for (const node of original) await follow('find ', cluster.directoryOf(node), join(backups, node.id));
   await cluster.start();
   await cluster.settled();
 

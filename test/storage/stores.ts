@@ -12,7 +12,7 @@ import type {
   StoreRecord,
 } from '../../src/core/history/durable/store.js';
 import type { Log, LogFields } from '../../src/core/ports.js';
-import type { LevelStore } from '../../src/storage/level-store.js';
+import type { LevelStore, StoreOptions } from '../../src/storage/level-store.js';
 import { openStore } from '../../src/storage/open-store.js';
 
 export function temporaryDirectory(t: Test): string {
@@ -50,9 +50,13 @@ export function logTo(lines: LogLine[]): Log {
 }
 
 /** Opens a real store. Its log lines are appended to `lines`. */
-export function open(directory: string, lines: LogLine[] = [], minFreeBytes = 1): Promise<LevelStore> {
+export function open(
+  directory: string,
+  lines: LogLine[] = [],
+  settings: Partial<Pick<StoreOptions, 'minFreeBytes' | 'eraseSeconds'>> = {},
+): Promise<LevelStore> {
   const meter = { count: () => undefined, observe: () => undefined };
-  return openStore({ directory, minFreeBytes, log: logTo(lines), meter });
+  return openStore({ directory, minFreeBytes: 1, eraseSeconds: 600, ...settings, log: logTo(lines), meter });
 }
 
 /** Opens a store, reads it and closes it. */

@@ -1,0 +1,85 @@
+/** A child process for compaction.test.ts, which mounts a 48 MiB disk for it. It prints its results as JSON. */
+import { appendFileSync, readdirSync, rmSync, statfsSync } from 'node:fs';
+import { join } from 'node:path';
+import type { LevelStore } from '../../src/storage/level-store.js';
+import { entry, type LogLine, Model, open, reopen, write } from './stores.js';
+
+const MIB = 1_048_576;
+const [disk] = process.argv.slice(2);
+const lines: LogLine[] = [];
+const model = new Model();
+const large = entry(1, new Uint8Array(800_000));
+const openStore = (): Promise<LevelStore> => open(disk, lines, { minFreeBytes: 16 * MIB });
+const isComplete = async (): Promise<boolean> => (await reopen(disk)).records.length === model.records.size;
+
+/** Writes a batch that adds large messages and removes the oldest `expired` of them. */
+async function change(store: LevelStore, added: number, expired: number): Promise<void> {
+  const removed = [...model.records].flatMap(([id, record]) => (record === large ? [id] : [])).slice(0, expired);
+  for (const id of removed) model.records.delete(id);
+  await Promise.race([write(store, { ...model.batch(Array(added).fill(large)), removed }), store.failed]);
+}
+
+/** Publishes as fast as the store allows, and lets messages expire only after it has refused some. */
+async function fillAndExpire(): Promise<object> {
+  const store = await openStore();
+  await write(store, model.batch(Array.from({ length: 1000 }, (_, i) => entry(i))));
+  let resumed = 0;
+  for (let round = 0; round < 6; round++) {
+    while (!store.isNearlyFull && store.failure === null) await change(store, 1, 0);
+    await change(store, 0, round < 5 ? 15 : model.records.size);
+    // The first tick may only join a compaction that began before the removal.
+    await store.tick();
+    await store.tick();
+    if (!store.isNearlyFull) resumed++;
+  }
+  const isEmptied = store.bytesOnDisk < MIB;
+  await store.close();
+  return { resumed, isEmptied, failure: store.failure?.message ?? null, isComplete: await isComplete() };
+}
+
+async function writeTooMuch(): Promise<object> {
+  const store = await openStore();
+  await change(store, 70, 0);
+  for (const [id, record] of model.records) if (record === large) model.records.delete(id);
+  await store.close();
+  return { failure: store.failure?.message, isComplete: await isComplete() };
+}
+
+/** Appends to a file until only `freeBytes` are free. */
+function fill(path: string, freeBytes: number): void {
+  const { bavail, bsize } = statfsSync(disk);
+  appendFileSync(path, new Uint8Array(bavail * bsize - freeBytes));
+}
+
+async function startAfterFailedCompaction(): Promise<object> {
+  fill(join(disk, 'db', '999999.ldb'), 0);
+  return { isComplete: await isComplete(), isDeleted: !readdirSync(join(disk, 'db')).includes('999999.ldb') };
+}
+
+/** Another program leaves less space than the live records take. */
+async function postponeCompaction(): Promise<object> {
+  const first = await openStore();
+  await change(first, 4, 0);
+  await first.close();
+  const store = await openStore();
+  fill(join(disk, '.filler'), 2 * MIB);
+  lines.length = 0;
+  await store.tick();
+  await store.tick();
+  await change(store, 0, 1);
+  await store.tick();
+  const warnings = lines.filter(({ message }) => message.startsWith('the disk has no room to erase')).length;
+  rmSync(join(disk, '.filler'));
+  await store.tick();
+  const isErased = store.bytesOnDisk < 4 * large.data.length;
+  await store.close();
+  return { warnings, isErased, failure: store.failure?.message ?? null };
+}
+
+const results = {
+  expiry: await fillAndExpire(),
+  largeWrite: await writeTooMuch(),
+  failedCompaction: await startAfterFailedCompaction(),
+  noRoom: await postponeCompaction(),
+};
+process.stdout.write(JSON.stringify(results));
