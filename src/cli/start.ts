@@ -31,11 +31,13 @@ export async function start(options: StartOptions): Promise<void> {
   const { createNodeFrom } = await import('../node/index.js');
   try {
     const siblings = sharing === undefined ? undefined : new SupervisedNode();
+    siblings?.reportLoading(loaded.config.storage.directory !== '');
     const node = await createNodeFrom(loaded, {
       share: siblings !== undefined,
       siblings,
       processes: Number(sharing ?? 1),
     });
+    siblings?.reportLoading(false);
     if (loaded.file === undefined)
       node.log.info(
         'no configuration file is in use; settings have their defaults unless a variable or flag sets them',

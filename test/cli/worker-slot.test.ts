@@ -23,3 +23,20 @@ t.test('WorkerSlot: is not ready after 10 missed heartbeats and is stuck after 6
   slot.started({} as ChildProcess);
   t.notOk(slot.isSilent);
 });
+
+t.test('WorkerSlot: is never stuck while it loads its store, but does not delay a shutdown', async (t) => {
+  const slot = new WorkerSlot(1, 'w');
+  const check = (times: number, isLeaving = false) => {
+    for (let i = 0; i < times; i++) slot.countCheck(isLeaving);
+  };
+  slot.started({} as ChildProcess);
+  slot.isLoading = true;
+  check(3600);
+  t.notOk(slot.isSilent);
+  t.strictSame(slot.problems(), ['w is loading its store']);
+  check(11, true);
+  t.ok(slot.isSilent);
+  slot.started({} as ChildProcess);
+  check(61);
+  t.ok(slot.isStuck, 'the next process is not exempt until it loads a store');
+});

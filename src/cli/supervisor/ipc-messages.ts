@@ -20,6 +20,8 @@ export type WorkerMessage =
    * The worker's state. Sent once the worker accepts connections, then on every change and periodically as a heartbeat.
    */
   | ({ readonly kind: 'state' } & SiblingState)
+  /** Sent before and after the worker loads its store, during which it sends no heartbeats. */
+  | { readonly kind: 'loading'; readonly isLoading: boolean }
   /** A message for another worker. The supervisor forwards it in order, or drops it if that worker has exited. */
   | { readonly kind: 'to'; readonly to: string; readonly op: string; readonly body: unknown };
 

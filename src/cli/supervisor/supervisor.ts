@@ -112,7 +112,7 @@ class Supervisor {
   /** Kills hung workers, which serve no clients, keep the machine from being ready and ignore shutdown requests. */
   private checkWorkers(): void {
     for (const slot of this.slots) {
-      slot.countCheck();
+      slot.countCheck(this.leaving);
       if (slot.child === null || !(this.leaving ? slot.isSilent : slot.isStuck)) continue;
       this.log.error('killing a worker that stopped sending heartbeats', { node: slot.nodeId });
       slot.child.kill('SIGKILL');
@@ -179,6 +179,7 @@ class Supervisor {
       return;
     }
     if (said.kind === 'ready') this.ready(slot, said);
+    else if (said.kind === 'loading') slot.isLoading = said.isLoading;
     else slot.onState(said);
     this.broadcastState();
   }

@@ -86,6 +86,11 @@ export class SupervisedNode implements WorkerGroup {
     });
   }
 
+  /** Tells the supervisor whether this worker is loading its store, which can take longer than the heartbeat timeout. */
+  reportLoading(isLoading: boolean): void {
+    this.post({ kind: 'loading', isLoading });
+  }
+
   report(state: () => SiblingState): void {
     let lastSent = '';
     let checks = 0;

@@ -30,6 +30,8 @@ export class WorkerSlot {
    * worker look hung.
    */
   private missedChecks = 0;
+  /** True while the process loads its store. That has no time limit, because a restart would only repeat the work. */
+  isLoading = false;
   private exitStatus = '';
   private lastSent = '';
 
@@ -49,6 +51,7 @@ export class WorkerSlot {
     this.key = `${this.index}.${++this.starts}`;
     this.state = 'starting';
     this.reportedState = null;
+    this.isLoading = false;
     this.lastSent = '';
   }
 
@@ -57,9 +60,9 @@ export class WorkerSlot {
     this.reportedState = state;
   }
 
-  /** Counts a heartbeat check. Called once a second. */
-  countCheck(): void {
-    this.missedChecks++;
+  /** Counts a heartbeat check. Called once a second. A shutdown does not wait for a store to load. */
+  countCheck(isLeaving = false): void {
+    if (isLeaving || !this.isLoading) this.missedChecks++;
   }
 
   get isSilent(): boolean {
@@ -81,6 +84,7 @@ export class WorkerSlot {
   problems(): string[] {
     const { nodeId } = this;
     if (this.state === 'resting') return [`${nodeId} exited with ${this.exitStatus} and will be restarted`];
+    if (this.state === 'starting' && this.isLoading) return [`${nodeId} is loading its store`];
     if (this.state === 'ready' && this.isSilent) return [`${nodeId} is not responding`];
     const reasons = this.reportedState?.reasons ?? [];
     if (this.state !== 'ready' && reasons.length === 0) return [`${nodeId} is starting`];
