@@ -3,6 +3,8 @@
  * setting that is not converted is reported.
  */
 
+import { MAX_META_TTL_SECONDS } from '../config/history-schema.js';
+
 export interface Conversion {
   readonly settings: Record<string, unknown>;
   /** Settings that were not converted, by path, with the reason. Values are left out because they may be secrets. */
@@ -50,7 +52,10 @@ const ALWAYS_ON =
   /^(sse|http_stream|uni_sse|uni_http_stream|uni_websocket|prometheus|health)\.enabled$|\.(allow_tags_filter|delta_publish|(force|allow)_(recovery|positioning)|allow_(history|presence)_for_subscriber)$/;
 
 const REASONS: readonly (readonly [RegExp, string])[] = [
-  [/^(engine|broker|presence_manager)\./, 'lumesh nodes connect to each other; set cluster.seeds and cluster.secret'],
+  [
+    /^(engine|broker|presence_manager|controller)\./,
+    'lumesh nodes connect to each other; set cluster.seeds and cluster.secret',
+  ],
   [/^admin\./, 'the console is on the API port and uses access.users'],
   [/^consumers\./, 'there are no asynchronous consumers; publish through the API'],
   [/^websocket\.compression_level$/, 'the compression level is fixed'],
@@ -58,7 +63,9 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   [/^uni_websocket\.compression/, 'servers.0.compression applies to both WebSocket transports'],
   [/tls/, 'set servers.0.tls and api.tls'],
   [/^proxies\.|_proxy_name$/, 'named proxies are not supported'],
-  [/_regex$|allow_publish_for_subscriber$/, 'check this in a Lua callback'],
+  [/^client\.(ping_interval|pong_timeout)$/, 'both are derived from servers.0.idleTimeoutSeconds'],
+  [/^client\.subscribe_to_user_personal_channel\./, 'return the channel from on_connect in a Lua script'],
+  [/_regex$|allow_publish_for_subscriber$|publication_data_format$/, 'check this in a Lua callback'],
   [/allow_(history|presence)_for_/, 'only subscribers can read history and presence'],
 ];
 
@@ -96,7 +103,7 @@ class Converter {
     const clients = { token, ...this.permissions() };
     const history = this.history();
     const hasKey = ['hmacSecret', 'rsaPublicKey', 'ecdsaPublicKey', 'jwksUrl'].some((name) => name in token);
-    const settings = { ...this.api(), clients, servers: [this.listener(hasKey)], history };
+    const settings = { ...this.api(), clients, servers: [this.listener(hasKey)], ...history };
     const dropped = new Map<string, string>();
     for (const path of this.values.keys()) {
       const known = this.reasons.get(path);
@@ -223,7 +230,7 @@ class Converter {
     return { subscribe: [...subscribe, ...limited.map((pattern) => `${pattern}#{user}`)], publish };
   }
 
-  private history(): Record<string, unknown>[] {
+  private history(): Record<string, unknown> {
     const isCache = (path: string): boolean => this.take(`${path}force_recovery_mode`) === 'cache';
     const hasDelta = (path: string): boolean => this.list(`${path}allowed_delta_types`).includes('fossil');
     const isAutomatic = (path: string): unknown => this.take(`${path}auto_cache_recover`) && isCache(path);
@@ -231,17 +238,44 @@ class Converter {
     this.option('cache_recovery', this.patterns('force_recovery_mode', isCache).join(' '));
     this.option('auto_cache_recover', this.patterns('auto_cache_recover', isAutomatic).join(' '));
     this.option('force_push_join_leave', this.flagPatterns('force_push_join_leave').join(' '));
+    const isDurable = this.storesHistory();
     const rules = this.namespaces.flatMap(({ path, name }) => {
       const size = this.take(`${path}history_size`) ?? 0;
       const ttlSeconds = this.seconds(`${path}history_ttl`);
       const presence = [this.take(`${path}presence`), this.take(`${path}join_leave`)].includes(true);
       const channels = name === null ? ['*'] : [`${name}*`, `$${name}*`];
-      return size || presence ? [{ channels, size, ...(ttlSeconds ? { ttlSeconds } : {}), presence }] : [];
+      const optional = { ...(ttlSeconds ? { ttlSeconds } : {}), ...(size && isDurable ? { durable: true } : {}) };
+      return size || presence ? [{ channels, size, ...optional, presence }] : [];
     });
     if (rules.at(-1)?.channels[0] === '*' && rules.length < this.namespaces.length)
       this.warnings.push('The history rule for "*" also applies to namespaces that had neither history nor presence.');
     if (rules.length > 0) this.warnings.push('Every subscriber of a channel can read its history and presence.');
-    return rules;
+    return { history: rules, ...this.metaTtl(), ...(rules.some(({ durable }) => durable) ? this.storage() : {}) };
+  }
+
+  /** Returns true if Centrifugo kept history in a database, so that it survived a restart of all nodes. */
+  private storesHistory(): boolean {
+    const type = this.peek(this.peek('broker.enabled') ? 'broker.type' : 'engine.type');
+    return /^(redis|postgres)/.test(String(type));
+  }
+
+  private storage(): Record<string, unknown> {
+    this.warnings.push(
+      'Centrifugo kept history in a database, so the history rules are durable and use storage.directory. Existing messages are not copied. To keep history only in memory, remove `durable` and `storage`.',
+      'storage.bootstrap is 1, which suits a single node. Before you start a cluster, set it to the number of nodes.',
+    );
+    return { storage: { directory: 'data', bootstrap: 1 } };
+  }
+
+  /** Converts the longest `history_meta_ttl`, because lumesh has one value for all channels. */
+  private metaTtl(): Record<string, unknown> {
+    const paths = ['channel.', ...this.namespaces.map(({ path }) => path)];
+    const given = new Set(paths.flatMap((path) => this.seconds(`${path}history_meta_ttl`) ?? []));
+    if (given.size === 0) return {};
+    const historyMetaTtlSeconds = Math.min(Math.ceil(Math.max(...given)), MAX_META_TTL_SECONDS);
+    if (given.size > 1 || !given.has(historyMetaTtlSeconds))
+      this.warnings.push(`history_meta_ttl becomes ${historyMetaTtlSeconds} seconds for all channels.`);
+    return { historyMetaTtlSeconds };
   }
 
   private flagPatterns(setting: string): string[] {

@@ -45,10 +45,12 @@ export const historyBytes = integer(
   'bytes',
 );
 
+export const MAX_META_TTL_SECONDS = 31_536_000;
+
 export const historyMetaTtlSeconds = integer(
   'How long a channel without messages or subscribers keeps its position. Clients that reconnect later cannot recover.',
   3600,
   1,
-  31_536_000,
+  MAX_META_TTL_SECONDS,
   's',
 );

@@ -56,7 +56,7 @@ t.test('Migrate: converts Centrifugo tokens, namespaces and proxies, and lists t
   });
   t.strictSame(settings.history, [
     { channels: ['chat:*', '$chat:*'], size: 0, presence: true },
-    { channels: ['doc:*', '$doc:*'], size: 1, ttlSeconds: 5400, presence: false },
+    { channels: ['doc:*', '$doc:*'], size: 1, ttlSeconds: 5400, durable: true, presence: false },
   ]);
   t.strictSame(options, {
     connect_proxy: 'http://backend/connect',
@@ -97,6 +97,35 @@ t.test('Migrate: does not grant a permission that it cannot express', async (t) 
   };
   for (const [name, config] of Object.entries(cases))
     await t.test(name, async (t) => t.strictSame((await convert(t, config)).settings.clients.subscribe, []));
+});
+
+t.test('Migrate: history is durable if Centrifugo kept it in a database', async (t) => {
+  const channel = { without_namespace: { history_size: 10, history_ttl: '1h' } };
+  const cases = [
+    [{ engine: { type: 'redis' } }, true],
+    [{ broker: { enabled: true, type: 'redis' } }, true],
+    [{ engine: { type: 'redis' }, broker: { enabled: true, type: 'memory' } }, false],
+    [{ broker: { type: 'redis' } }, false],
+    [{}, false],
+  ] as const;
+  for (const [config, isDurable] of cases) {
+    const { settings, report } = await convert(t, { ...config, channel });
+    t.strictSame(
+      [settings.history[0].durable, settings.storage, report.includes('history rules are durable')],
+      isDurable ? [true, { directory: 'data', bootstrap: 1 }, true] : [undefined, undefined, false],
+      JSON.stringify(config),
+    );
+  }
+});
+
+t.test('Migrate: converts the longest history_meta_ttl, and names the replacements of other settings', async (t) => {
+  const { settings, report } = await convert(t, {
+    client: { ping_interval: '10s', subscribe_to_user_personal_channel: { enabled: true } },
+    channel: { history_meta_ttl: '24h', namespaces: [{ name: 'a', history_meta_ttl: '720h' }] },
+  });
+  t.equal(settings.historyMetaTtlSeconds, 2_592_000);
+  t.match(report, 'history_meta_ttl becomes 2592000 seconds for all channels');
+  t.notMatch(report, 'no equivalent');
 });
 
 t.test('Migrate: binds to loopback if the file has no authentication', async (t) => {
