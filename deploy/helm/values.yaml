@@ -58,7 +58,7 @@ config:
   drainSeconds: 20
 
 # A persistent volume for each node, which history rules with `durable: true` need (docs/durability.md). The chart then
-# sets storage.directory, and sets storage.bootstrap to `replicas` or 3, whichever is lower. Kubernetes rejects changes
+# sets storage.directory, and sets storage.bootstrap to `replicas`. Kubernetes rejects changes
 # to these values on an installed release; docs/deployment.md describes how to apply them.
 # An empty `storageClass` selects the cluster's default class.
 persistence:
@@ -68,6 +68,21 @@ persistence:
   # Labels and annotations of the volume claims, for example to select them for backups.
   labels: {}
   annotations: {}
+
+# Stateless gateways in addition to the nodes above, as a Deployment. A gateway has the same settings but no volume, and
+# forwards durable publishes and reads to the nodes, so you can add and remove gateways at any time.
+gateways:
+  enabled: false
+  replicas: 2
+  # Set this to true if an autoscaler sets the number of gateways. The chart then does not apply `replicas`.
+  autoscaled: false
+  # If true, the Services for clients and backends route to the gateways instead of the nodes. To add gateways to a
+  # running release, set it to false until they are ready.
+  receiveTraffic: true
+  # If not empty, this replaces the top-level `resources` for gateways.
+  resources: {}
+  # Pod spec fields that override those of the top-level `pod` for gateways.
+  pod: {}
 
 # Custom Lua scripts. Each key is mounted as a file in /scripts for use as an `entry` above. Nodes reload changed
 # scripts without a restart.

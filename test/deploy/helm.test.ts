@@ -208,6 +208,45 @@ function rendered(): void {
     t.match(set('persistence.enabled=true,config.storage.directory=/tmp'), { ok: false, out: /cannot be changed/ });
   });
 
+  const DURABLE = 'persistence.enabled=true,config.history[0].channels={orders.*},config.history[0].durable=true';
+  /** Renders the chart, and returns a function that finds an object by its kind and name. */
+  function objectsOf(...values: string[]) {
+    const { ok, out } = helm('template', 'x', chart, ...SECRETS, '--set', values.join());
+    if (!ok) throw new Error(out);
+    const objects = parseAllDocuments(out).map((document) => document.toJS());
+    return (name: string) => objects.find((object) => nameOf(object) === name);
+  }
+
+  t.test('Helm chart: added pods cannot start a second cluster, and scaling restarts no pod', async (t) => {
+    const [three, seven] = [3, 7].map((replicas) => objectsOf(DURABLE, `replicas=${replicas}`));
+    t.equal(parse(seven('ConfigMap x').data['lumesh.yaml']).storage.bootstrap, 7);
+    const { template } = three('StatefulSet x').spec;
+    t.strictSame(seven('StatefulSet x').spec.template, template);
+    const changed = objectsOf(DURABLE, 'config.storage.coldStartSeconds=5')('StatefulSet x');
+    t.notSame(changed.spec.template.metadata, template.metadata, 'another storage setting restarts the pods');
+  });
+
+  t.test('Helm chart: gateways have the settings of the nodes but no storage, and receive the traffic', async (t) => {
+    const values = [DURABLE, 'gateways.enabled=true,gateways.replicas=9,serviceMonitor.enabled=true'];
+    const find = objectsOf(...values, 'gateways.resources.limits.memory=4Gi,gateways.pod.priorityClassName=low');
+    const { storage, ...shared } = parse(find('ConfigMap x').data['lumesh.yaml']);
+    t.match(storage, { bootstrap: 3 });
+    t.strictSame(parse(find('ConfigMap x-gateway').data['lumesh.yaml']), shared);
+    const { replicas, template } = find('Deployment x-gateway').spec;
+    t.equal(replicas, 9);
+    t.match(template.spec, { priorityClassName: 'low', volumes: [{ configMap: { name: 'x-gateway' } }] });
+    t.strictSame(template.spec.containers[0].resources, { limits: { memory: '4Gi' } });
+    t.notMatch(JSON.stringify(template), '/var/lib/lumesh');
+    const selectors = (found: typeof find) =>
+      ['x', 'x-api', 'x-nodes'].map((name) => found(`Service ${name}`).spec.selector.app);
+    t.strictSame(selectors(find), ['x-gateway', 'x-gateway', 'x']);
+    t.match(find('Service x-gateway').metadata.labels, find('ServiceMonitor x').spec.selector.matchLabels);
+    t.strictSame(find('StatefulSet x'), objectsOf(DURABLE)('StatefulSet x'), 'adding gateways restarts no node');
+    const staged = objectsOf(...values, 'gateways.receiveTraffic=false,gateways.autoscaled=true');
+    t.strictSame(selectors(staged), ['x', 'x', 'x']);
+    t.equal(staged('Deployment x-gateway').spec.replicas, undefined);
+  });
+
   t.test('Helm chart: merges user values with its defaults and rejects changes to fixed settings', async (t) => {
     const set = (...values: string[]) => helm('template', 'x', chart, ...SECRETS, '--set', values.join());
     const { ok, out } = set(

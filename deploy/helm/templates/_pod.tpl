@@ -1,7 +1,17 @@
-{{/* The pod spec of a node. The comments in ../../kubernetes/lumesh.yaml explain these fields. */}}
+{{/* The annotations of every pod. */}}
+{{- define "lumesh.podAnnotations" -}}
+{{- $annotations := dict "prometheus.io/scrape" "true" "prometheus.io/port" "6789" "prometheus.io/path" "/metrics" }}
+{{- if dig "api" "tls" "cert" "" .Values.config }}
+{{- $_ := set $annotations "prometheus.io/scheme" "https" }}
+{{- end }}
+{{- mustMergeOverwrite $annotations .Values.podAnnotations | toYaml }}
+{{- end }}
+
+{{/* The pod spec of a node, or of a gateway if the context has `isGateway`. The comments in ../../kubernetes/lumesh.yaml explain these fields. */}}
 {{- define "lumesh.pod" -}}
 {{- $secure := dig "api" "tls" "cert" "" .Values.config }}
-{{- $persistent := include "lumesh.persistent" . }}
+{{- $persistent := and (not .isGateway) (include "lumesh.persistent" .) }}
+{{- $name := printf "%s%s" .Release.Name (empty .isGateway | ternary "" "-gateway") }}
 {{- /* A node with a volume transfers its durable channels before it exits, and verifies its store before it listens. */}}
 terminationGracePeriodSeconds: {{ add .Values.config.acceptWhileDrainingSeconds .Values.config.drainSeconds (dig "lua" "shutdownGraceSeconds" (dig "lua" "farewellSeconds" 5 .Values.config) .Values.config | include "lumesh.seconds") (empty $persistent | ternary 30 90) }}
 enableServiceLinks: false
@@ -20,7 +30,7 @@ topologySpreadConstraints:
     topologyKey: kubernetes.io/hostname
     whenUnsatisfiable: ScheduleAnyway
     labelSelector:
-      matchLabels: { app: {{ .Release.Name }} }
+      matchLabels: { app: {{ $name }} }
 containers:
   - name: lumesh
     image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) }}
@@ -64,9 +74,9 @@ containers:
     startupProbe:
       httpGet: { path: /healthz, port: api{{ if $secure }}, scheme: HTTPS{{ end }} }
       periodSeconds: 1
-      failureThreshold: {{ empty $persistent | ternary 60 300 }}
+      failureThreshold: {{ empty $persistent | ternary 60 3600 }}
     resources:
-      {{- toYaml .Values.resources | nindent 6 }}
+      {{- toYaml (and .isGateway .Values.gateways.resources | default .Values.resources) | nindent 6 }}
     securityContext:
       allowPrivilegeEscalation: false
       readOnlyRootFilesystem: true
@@ -85,7 +95,7 @@ containers:
       {{- end }}
 volumes:
   - name: config
-    configMap: { name: {{ .Release.Name }} }
+    configMap: { name: {{ $name }} }
   - name: secret
     secret: { secretName: {{ include "lumesh.secret" . }}, defaultMode: 0440 }
   {{- if .Values.scripts }}

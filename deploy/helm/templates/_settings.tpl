@@ -18,7 +18,8 @@
 {{- if ne (dig "storage" "directory" "/var/lib/lumesh" .Values.config | toString | clean) "/var/lib/lumesh" }}
 {{- fail "config.storage.directory cannot be changed while persistence.enabled is true, because the volume is mounted at /var/lib/lumesh" }}
 {{- end }}
-{{- $_ := set $defaults "storage" (dict "directory" "/var/lib/lumesh" "bootstrap" (min .Values.replicas 3)) }}
+{{- /* A new cluster needs every pod, so the pods that a scale-up adds can never start a second one. */}}
+{{- $_ := set $defaults "storage" (dict "directory" "/var/lib/lumesh" "bootstrap" (int .Values.replicas)) }}
 {{- else if not (dig "storage" "directory" "" .Values.config) }}
 {{- range include "lumesh.items" (dig "history" list .Values.config) | fromJsonArray }}
 {{- if eq (include "lumesh.boolean" .durable) "true" }}
@@ -29,6 +30,18 @@
 {{- $settings := mustMergeOverwrite $defaults (deepCopy .Values.config) (dict "access" (dict "users" $users)) }}
 {{- if not .Values.allowAnonymousClients }}{{ include "lumesh.requireAuthentication" (dict "settings" $settings "env" .Values.env) }}{{ end }}
 {{- toYaml $settings }}
+{{- end }}
+
+{{/* The settings of a gateway, which are those of a node without `storage`. */}}
+{{- define "lumesh.gatewaySettings" -}}
+{{- omit (include "lumesh.settings" . | fromYaml) "storage" | toYaml }}
+{{- end }}
+
+{{/* The checksum that restarts the nodes. It leaves out storage.bootstrap, so that scaling does not restart them. */}}
+{{- define "lumesh.checksum" -}}
+{{- $settings := include "lumesh.settings" . | fromYaml }}
+{{- $_ := unset (dig "storage" dict $settings) "bootstrap" }}
+{{- toYaml $settings | sha256sum }}
 {{- end }}
 
 {{/* Fails if a listener runs a bundled script without a token key or a connect proxy. Pusher listeners use their apps' secrets instead. */}}
@@ -66,4 +79,14 @@
 {{/* Non-empty if the nodes have volumes. `persistence` is absent after an upgrade from an older chart with --reuse-values. */}}
 {{- define "lumesh.persistent" -}}
 {{- if and .Values.persistence .Values.persistence.enabled }}true{{ end }}
+{{- end }}
+
+{{/* Non-empty if the release has gateways. `gateways` is absent after an upgrade from an older chart with --reuse-values. */}}
+{{- define "lumesh.hasGateways" -}}
+{{- if and .Values.gateways .Values.gateways.enabled }}true{{ end }}
+{{- end }}
+
+{{/* The `app` label of the pods that receive clients and backends. */}}
+{{- define "lumesh.serving" -}}
+{{- .Release.Name }}{{ if and (include "lumesh.hasGateways" .) (dig "receiveTraffic" true .Values.gateways) }}-gateway{{ end }}
 {{- end }}

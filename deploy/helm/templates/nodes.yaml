@@ -15,12 +15,8 @@ spec:
     metadata:
       labels: { app: {{ .Release.Name }} }
       annotations:
-        {{- $annotations := dict "prometheus.io/scrape" "true" "prometheus.io/port" "6789" "prometheus.io/path" "/metrics" }}
-        {{- if dig "api" "tls" "cert" "" .Values.config }}
-        {{- $_ := set $annotations "prometheus.io/scheme" "https" }}
-        {{- end }}
-        {{- mustMergeOverwrite $annotations .Values.podAnnotations | toYaml | nindent 8 }}
-        checksum/settings: {{ include "lumesh.settings" . | sha256sum }}
+        {{- include "lumesh.podAnnotations" . | nindent 8 }}
+        checksum/settings: {{ include "lumesh.checksum" . }}
     spec:
       {{- mustMergeOverwrite (include "lumesh.pod" . | fromYaml) (deepCopy .Values.pod) | toYaml | nindent 6 }}
   {{- if include "lumesh.persistent" . }}

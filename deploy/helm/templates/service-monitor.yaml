@@ -6,7 +6,7 @@ metadata:
   labels:
     {{- mustMergeOverwrite (dict "app" .Release.Name) .Values.serviceMonitor.labels | toYaml | nindent 4 }}
 spec:
-  # Selects only the headless Service, so that each node is scraped once, whether or not it is ready.
+  # Selects only the headless Services, so that each node is scraped once, whether or not it is ready.
   selector:
     matchLabels: { app: {{ .Release.Name }}, lumesh/service: nodes }
   # The bundled alerts expect the job name `lumesh`.

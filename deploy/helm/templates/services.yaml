@@ -25,7 +25,7 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
-  selector: { app: {{ .Release.Name }} }
+  selector: { app: {{ include "lumesh.serving" . }} }
   ports:
     {{- range .Values.config.servers }}
     - { name: clients-{{ .port }}, port: {{ .port }} }
@@ -38,7 +38,7 @@ metadata:
   name: {{ .Release.Name }}-api
   labels: { app: {{ .Release.Name }} }
 spec:
-  selector: { app: {{ .Release.Name }} }
+  selector: { app: {{ include "lumesh.serving" . }} }
   ports:
     - { name: api, port: 6789 }
     - { name: grpc, port: 6787, appProtocol: kubernetes.io/h2c }

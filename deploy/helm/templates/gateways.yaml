@@ -1,0 +1,59 @@
+{{- if include "lumesh.hasGateways" . }}
+{{- $name := printf "%s-gateway" .Release.Name }}
+{{- $pod := include "lumesh.pod" (dict "Values" .Values "Release" .Release "Chart" .Chart "isGateway" true) | fromYaml }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+data:
+  lumesh.yaml: |
+    {{- include "lumesh.gatewaySettings" . | nindent 4 }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}
+  labels: { app: {{ $name }} }
+spec:
+  {{- if not .Values.gateways.autoscaled }}
+  replicas: {{ .Values.gateways.replicas | default 2 }}
+  {{- end }}
+  selector:
+    matchLabels: { app: {{ $name }} }
+  # A new gateway is ready before an old one drains, so its clients have somewhere to reconnect.
+  strategy:
+    type: RollingUpdate
+    rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
+  template:
+    metadata:
+      labels: { app: {{ $name }} }
+      annotations:
+        {{- include "lumesh.podAnnotations" . | nindent 8 }}
+        checksum/settings: {{ include "lumesh.gatewaySettings" . | sha256sum }}
+    spec:
+      {{- mustMergeOverwrite $pod (deepCopy .Values.pod) (deepCopy (.Values.gateways.pod | default dict)) | toYaml | nindent 6 }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: {{ $name }} }
+{{- if .Values.serviceMonitor.enabled }}
+---
+# Headless Service through which the ServiceMonitor finds the gateways.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+  labels: { app: {{ .Release.Name }}, lumesh/service: nodes, lumesh/job: lumesh }
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: { app: {{ $name }} }
+  ports:
+    - { name: api, port: 6789 }
+{{- end }}
+{{- end }}
