@@ -92,8 +92,8 @@ const CLOSE_MS = 2500;
 export async function createApi(options: ApiOptions): Promise<Api> {
   const { api, access, backplane, queue } = options;
   const now = options.now ?? (() => performance.now());
-  const clients = new ClientAddressResolver(options.trustedProxies ?? [], ({ ip }, header) =>
-    recordDrop(backplane, 'proxy_header', { address: ip, header }),
+  const clients = new ClientAddressResolver(options.trustedProxies ?? [], (reason, fields) =>
+    recordDrop(backplane, reason, fields),
   );
   const guard = new RequestGuard(api, access, backplane, now, clients);
   const operations = new Operations(backplane);

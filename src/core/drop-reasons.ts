@@ -149,7 +149,7 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     cure: 'Raise `api.maxConnections`, or look for leaked connections.',
   },
   no_descriptors: {
-    what: 'The process ran out of file descriptors and paused its client listeners (counted once per burst).',
+    what: 'A connection was rejected because the process is close to its open-file limit.',
     cure: 'Raise `ulimit -n` (LimitNOFILE), or lower `maxConnections`.',
   },
   pending_messages: {

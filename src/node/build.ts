@@ -21,9 +21,11 @@ import { InboundBudget } from '../flow-control/inbound-budget.js';
 import { Gateway } from '../gateway/gateway.js';
 import { createLog, type NodeLog } from '../observability/log.js';
 import { createMetrics, type Metrics } from '../observability/prometheus.js';
+import { DEFAULT_LIMITS } from '../peer-transport/options.js';
 import { createResolver } from '../peer-transport/resolver.js';
 import { createLinks, type GrpcTransport } from '../peer-transport/transport.js';
 import { createClock, createRandom } from '../runtime/clock.js';
+import { descriptorShares } from '../runtime/file-descriptors.js';
 import { setSharedInterval } from '../runtime/timers.js';
 import { version } from '../runtime/version.js';
 import type { Script } from '../scripting/script.js';
@@ -180,7 +182,7 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
     ...cluster,
     clusterName: cluster.name,
     nodeId,
-    limits: { maxFrameBytes: cluster.maxFrameBytes },
+    limits: { maxFrameBytes: cluster.maxFrameBytes, maxOpening: maxPeerHandshakes() },
     outflow: gateway.outflow,
     readClientsFirst: config.api.redisPublishToAllNodes,
   };
@@ -207,6 +209,11 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   links.attach(mesh);
   cleanup.add(() => mesh.stop());
   return { config, log, events, metrics, clock, unfinished, limits, links, gateway, mesh, store };
+}
+
+/** Connections to the peer port that have not authenticated may use only half of the reserved file descriptors. */
+function maxPeerHandshakes(): number {
+  return Math.min(DEFAULT_LIMITS.maxOpening, Math.ceil(descriptorShares().reserved / 2));
 }
 
 /** Logs one warning each time the machine loses the advertised address. Returns a function that stops the check. */

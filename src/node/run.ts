@@ -7,7 +7,7 @@ import { clientProtocol } from '../adapters/index.js';
 import { scriptSlots } from '../config/script-slots.js';
 import { channelOfPresenceStream } from '../core/presence-stream-name.js';
 import { MeshError } from '../errors.js';
-import { DescriptorWatch, descriptorLimit } from '../runtime/file-descriptors.js';
+import { DescriptorWatch, descriptorLimit, descriptorShares } from '../runtime/file-descriptors.js';
 import { reachable } from './advertise.js';
 import type { NodeComponents } from './build.js';
 import type { CleanupStack } from './cleanup-stack.js';
@@ -140,7 +140,7 @@ async function openClients(components: NodeComponents, clients: string[]) {
 function guardDescriptors({ config, log, metrics, gateway }: NodeComponents): () => void {
   const limit = descriptorLimit();
   const maxConnections = config.servers.reduce((sum, server) => sum + server.maxConnections, 0);
-  if (limit !== null && maxConnections >= limit) {
+  if (maxConnections >= descriptorShares().clients) {
     log.warn('the open-file limit is too low for maxConnections; raise it with ulimit -n or lower maxConnections', {
       openFiles: limit,
       maxConnections,

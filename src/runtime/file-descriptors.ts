@@ -1,7 +1,6 @@
 /**
- * Detects file descriptor exhaustion by periodically opening a file. Without free descriptors, health checks would fail
- * and an orchestrator would kill a node that still serves its clients. A small reserve is therefore held open and
- * released on exhaustion, so that health checks work while the client listeners are closed.
+ * Keeps file descriptors free for storage and peers by refusing other connections near the process's limit, and detects
+ * when the descriptors run out anyway.
  */
 import { closeSync, openSync, readFileSync } from 'node:fs';
 import { setSharedInterval } from './timers.js';
@@ -20,6 +19,47 @@ export function descriptorLimit(): number | null {
   }
 }
 
+/** The descriptors that connections may use. */
+export interface DescriptorShares {
+  /** The number of descriptors that only storage, peers and outgoing requests can use. */
+  readonly reserved: number;
+  /** Connections of each kind are refused once this many descriptors are open. */
+  readonly api: number;
+  readonly clients: number;
+}
+
+/** Divides an open-file limit. The API gets more than the clients, so that health checks work on a full node. */
+export function sharesOf(limit: number): DescriptorShares {
+  const reserved = Math.floor(Math.min(limit / 4, 128 + limit / 64, 1024));
+  return { reserved, api: limit - reserved, clients: limit - reserved - Math.floor(reserved / 2) };
+}
+
+let shares: DescriptorShares | undefined;
+
+export function descriptorShares(): DescriptorShares {
+  shares ??= sharesOf(descriptorLimit() ?? Number.POSITIVE_INFINITY);
+  return shares;
+}
+
+/**
+ * Returns true if a connection that was just accepted must be closed to protect the reserve. The system always assigns
+ * the lowest free descriptor, so opening a file shows that all lower ones are in use. That includes connections that have
+ * sent nothing, and the files of a program that embeds the node.
+ */
+export function isOutOfDescriptors(kind: 'api' | 'clients'): boolean {
+  const share = descriptorShares()[kind];
+  if (share === Number.POSITIVE_INFINITY) return false;
+  try {
+    const lowestFree = NULL_DEVICE.open();
+    NULL_DEVICE.close(lowestFree);
+    return lowestFree > share;
+  } catch (error) {
+    return isExhaustion(error);
+  }
+}
+
+const isExhaustion = (error: unknown): boolean => /^E[MN]FILE$/.test((error as NodeJS.ErrnoException).code ?? '');
+
 export interface DescriptorEvents {
   /** Called once when descriptors run out, after the reserve has been released. */
   ranOut(): void;
@@ -34,6 +74,10 @@ export interface Files {
 }
 const NULL_DEVICE: Files = { open: () => openSync('/dev/null', 'r'), close: closeSync };
 
+/**
+ * Detects exhaustion by periodically opening a file. Without free descriptors, an orchestrator would kill a node that
+ * still serves its clients, so a few are held open and released on exhaustion.
+ */
 export class DescriptorWatch {
   private reserve: number[] = [];
   private exhausted = false;
@@ -72,7 +116,7 @@ export class DescriptorWatch {
     try {
       while (taken.length < count) taken.push(this.files.open());
     } catch (error) {
-      if (!/^E[MN]FILE$/.test((error as NodeJS.ErrnoException).code ?? '')) throw error;
+      if (!isExhaustion(error)) throw error;
     }
     return taken;
   }

@@ -1,7 +1,7 @@
 /** Tests file descriptor exhaustion with fake files and with a real process that has a low limit. */
 import { connect, type Socket } from 'node:net';
-import t from 'tap';
-import { DescriptorWatch } from '../../src/runtime/file-descriptors.js';
+import t, { type Test } from 'tap';
+import { DescriptorWatch, sharesOf } from '../../src/runtime/file-descriptors.js';
 import { ALONE, run, status } from '../cli/running.js';
 import { Client } from '../node/cluster.js';
 import { until } from '../until.js';
@@ -41,44 +41,78 @@ t.test(
   },
 );
 
-t.test(
-  'Node: without free descriptors, logs once, serves health checks and existing clients, and then recovers',
-  async (t) => {
-    const under = ['sh', '-c', 'ulimit -n 128; exec "$@"', 'sh'];
-    const running = run(t, ALONE, { under });
-    const warned = await running.line(({ msg }) => msg.startsWith('the open-file limit is too low'));
-    t.match(warned, { level: 40, openFiles: 128, maxConnections: 100000 });
-    const ready = await running.line(({ msg }) => msg === 'ready');
-    const address = (ready.clients as string[])[0];
-    const api = `127.0.0.1:${ready.api}`;
-    const client = await Client.open(address);
-    const port = Number(address.split(':')[1]);
-    const crowd = new Set<Socket>();
-    t.teardown(() => {
-      for (const socket of crowd) socket.destroy();
-    });
-    const OUT = 'out of file descriptors; client listeners are paused until descriptors are available';
-    const warningCount = () => running.lines().filter(({ msg }) => msg === OUT).length;
-    await until(() => {
-      for (let i = 0; i < 20; i++) {
-        const socket = connect(port, '127.0.0.1');
-        crowd.add(socket);
-        socket.on('error', () => crowd.delete(socket));
-        socket.on('close', () => crowd.delete(socket));
-      }
-      return warningCount() > 0;
-    });
-    t.equal(await status(api, '/healthz'), 200);
-    t.equal(await status(api, '/readyz'), 200);
-    t.strictSame(await client.request({ op: 'ping' }), { op: 'pong' });
-    t.equal(warningCount(), 1);
-    t.match(await (await fetch(`http://${api}/metrics`)).text(), /^lumesh_drops_total\{reason="no_descriptors"\} 1$/m);
+t.test('sharesOf: returns the numbers in docs/sizing.md', async (t) => {
+  t.match([512, 4096, 65_536].map(sharesOf), [
+    { clients: 320, api: 384 },
+    { clients: 3808, api: 3904 },
+    { clients: 65_536 - 1536, api: 65_536 - 1024 },
+  ]);
+});
 
-    for (const socket of crowd) socket.destroy();
-    await running.line(({ msg }) => msg.startsWith('file descriptors are available again'));
-    const late = await Client.open(address);
-    t.strictSame(await late.request({ op: 'ping' }), { op: 'pong' });
-    running.signal('SIGTERM');
-    t.equal(await running.ended, 0);
-  },
-);
+/** Opens connections that send nothing, and returns those that are still open. */
+async function silent(t: Test, address: string, count: number): Promise<Set<Socket>> {
+  const open = new Set<Socket>();
+  t.teardown(() => closeAll(open));
+  const connecting = Array.from({ length: count }, () => {
+    const socket = connect(Number(address.split(':')[1]), '127.0.0.1').resume();
+    open.add(socket);
+    socket.on('error', () => undefined).on('close', () => open.delete(socket));
+    return new Promise((resolve) => socket.once('connect', resolve).once('close', resolve));
+  });
+  await Promise.all(connecting);
+  return open;
+}
+
+function closeAll(sockets: Iterable<Socket>): void {
+  for (const socket of sockets) socket.destroy();
+}
+
+t.test('Node: silent connections on every port leave descriptors for storage', async (t) => {
+  const settings = [
+    ...ALONE,
+    `storage={directory: ${t.testdir()}, bootstrap: 1}`,
+    'history=[{channels: [orders], durable: true}]',
+  ];
+  const running = run(t, settings, { under: ['sh', '-c', 'ulimit -n 512; exec "$@"', 'sh'] });
+  const warned = await running.line(({ msg }) => msg.startsWith('the open-file limit is too low'));
+  t.match(warned, { level: 40, openFiles: 512, maxConnections: 100000 });
+  const ready = await running.line(({ msg }) => msg === 'ready');
+  const address = (ready.clients as string[])[0];
+  const api = `127.0.0.1:${ready.api}`;
+  const client = await Client.open(address);
+  const publish = async (data: string) => (await client.request({ op: 'publish', channel: 'orders', data })).error;
+  await until(async () => (await publish('first')) === undefined);
+
+  const clients = await silent(t, address, 500);
+  await running.line(({ reason }) => reason === 'no_descriptors');
+  await until(() => clients.size < 320);
+  const backends = await silent(t, api, 20);
+  t.equal(await status(api, '/readyz'), 200, 'the API accepts connections while clients are refused');
+  const crowds = [clients, backends, await silent(t, api, 200), await silent(t, ready.peers as string, 200)];
+
+  // These messages exceed LevelDB's write buffer, so it opens new files.
+  const errors = new Set<unknown>();
+  for (let i = 0; i < 120; i++) errors.add(await publish('x'.repeat(50_000)));
+  t.strictSame([...errors], [undefined]);
+
+  for (const crowd of crowds) closeAll(crowd);
+  await until(() => Client.open(address).then(Boolean, () => false));
+  t.notMatch(running.output, 'out of file descriptors');
+  running.signal('SIGTERM');
+  t.equal(await running.ended, 0);
+});
+
+t.test('Node: silent connections count toward maxConnections, and closed connections do not', async (t) => {
+  const running = run(t, [...ALONE, 'servers=[{port: 0, bind: 127.0.0.1, maxConnections: 20}]']);
+  const address = ((await running.line(({ msg }) => msg === 'ready')).clients as string[])[0];
+  for (let i = 0; i < 10; i++) {
+    const client = await Client.open(address);
+    client.close();
+    await client.closed;
+  }
+  await Client.open(address);
+  const open = await silent(t, address, 200);
+  await running.line(({ reason }) => reason === 'connection_limit');
+  await until(() => open.size <= 149);
+  t.equal(open.size, 149, 'the listener holds 20 sockets, 10% and 128 more, and one of them is the client');
+});

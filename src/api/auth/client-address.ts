@@ -3,29 +3,35 @@
  * headers; otherwise it is the socket's remote address.
  */
 import type { Socket } from 'node:net';
+import type { LogFields } from '../../core/ports.js';
 import { type Endpoint, endpointText, remoteEndpoint } from '../../net/address.js';
 import { awaitProxyHeader } from '../../net/proxy-protocol.js';
 import { type ForwardingHeaders, TrustedProxies } from '../../net/trusted-proxies.js';
+import { isOutOfDescriptors } from '../../runtime/file-descriptors.js';
 
 export class ClientAddressResolver {
   private readonly proxies: TrustedProxies;
   /** Client addresses from PROXY headers, keyed by the proxy's endpoint. */
   private readonly announced = new Map<string, Endpoint>();
 
-  /** `broken` is called when a trusted proxy sends an invalid PROXY header. */
+  /** `refused` is called with a drop reason for each connection that is closed instead of accepted. */
   constructor(
     trusted: readonly string[],
-    private readonly broken: (proxy: Endpoint, header: string) => void,
+    private readonly refused: (reason: 'proxy_header' | 'no_descriptors', fields: LogFields) => void,
   ) {
     this.proxies = new TrustedProxies(trusted);
   }
 
   /**
    * Calls `taken` with the client's address. For a trusted proxy it first waits for a PROXY header, and then leaves the
-   * socket paused with any following bytes buffered.
+   * socket paused with any following bytes buffered. Closes the socket instead if file descriptors are running out.
    */
   accept(socket: Socket, taken: (client: Endpoint) => void): void {
     const proxy = remoteEndpoint(socket);
+    if (isOutOfDescriptors('api')) {
+      socket.destroy();
+      return this.refused('no_descriptors', { address: proxy.ip });
+    }
     if (!this.proxies.trusts(proxy.ip)) return taken(proxy);
     socket.on('error', ignore);
     awaitProxyHeader(
@@ -34,7 +40,7 @@ export class ClientAddressResolver {
         if (client !== null) this.announce(proxy, client, socket);
         taken(client ?? proxy);
       },
-      (reason) => this.broken(proxy, reason),
+      (header) => this.refused('proxy_header', { address: proxy.ip, header }),
     );
   }
 

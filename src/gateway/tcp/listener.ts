@@ -8,6 +8,7 @@ import { type Endpoint, endpointText, remoteEndpoint } from '../../net/address.j
 import { KEEP_ALIVE_MS, openServer } from '../../net/listen.js';
 import { awaitProxyHeader } from '../../net/proxy-protocol.js';
 import { type PortCertificate, readCertificate, wrapTls } from '../../net/tls.js';
+import { isOutOfDescriptors } from '../../runtime/file-descriptors.js';
 import type { TcpHandler } from '../handlers.js';
 import { sweepIdle } from '../idle-timeout.js';
 import { ListenerContext, type ServerOptions } from '../listener-context.js';
@@ -45,8 +46,9 @@ export class TcpListener {
     const { proxies } = options;
     this.certificate = readCertificate(config.tls);
     this.server = createServer(SETTINGS, (socket) => {
-      const full = this.connections.size + this.pending.size >= config.maxConnections;
-      if (this.paused || full) return this.refuse(socket);
+      if (this.paused || isOutOfDescriptors('clients')) return this.refuse(socket, 'no_descriptors');
+      if (this.connections.size + this.pending.size >= config.maxConnections)
+        return this.refuse(socket, 'connection_limit');
       const peer = remoteEndpoint(socket);
       if (proxies.trusts(peer.ip)) this.readProxyHeader(socket, peer);
       else this.begin(socket, peer);
@@ -112,10 +114,8 @@ export class TcpListener {
     };
   }
 
-  private refuse(socket: Socket): void {
-    if (this.paused) this.shared.drop('no_descriptors');
-    else
-      recordDrop(this.options, 'connection_limit', { address: endpointText(remoteEndpoint(socket)), port: this.port });
+  private refuse(socket: Socket, reason: 'no_descriptors' | 'connection_limit'): void {
+    recordDrop(this.options, reason, { address: endpointText(remoteEndpoint(socket)), port: this.port });
     socket.destroy();
   }
 

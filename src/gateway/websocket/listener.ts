@@ -30,6 +30,7 @@ import { EVENTS_PATH } from '../sse/request.js';
 import { uws } from '../uws.js';
 import { type SocketData, WebSocketConnection } from './connection.js';
 import { Handshake, type HttpRejection, hasUnclearLength, refusalOf, remoteOf, requestOf } from './handshake.js';
+import { SocketGate } from './socket-gate.js';
 
 /**
  * The number of bytes by which a message may exceed maxPayloadBytes and still be rejected with code 1009.
@@ -70,6 +71,7 @@ export class WebSocketListener {
   private readonly handshakes = new Set<Handshake>();
   /** The socket that is currently being upgraded. */
   private readonly upgrading: WebSocket<SocketData>[] = [];
+  private readonly gate: SocketGate;
   private readonly stopSweep: Cancel;
   private app: TemplatedApp;
   /** The current app's certificate, used to detect changes. */
@@ -95,6 +97,7 @@ export class WebSocketListener {
     const http = options.script.http?.(path);
     this.adapterHttp = http ? new HttpStreamHandler(http, options, this.shared, isUnavailable) : null;
     this.others = this.adapterHttp === null ? [this.streams] : [this.streams, this.adapterHttp];
+    this.gate = new SocketGate(config.maxConnections, () => this.port, options);
     this.app = this.createApp();
     this.stopSweep = sweepIdle(
       options.clock,
@@ -124,6 +127,7 @@ export class WebSocketListener {
     const app = tls.cert
       ? uws().SSLApp({ cert_file_name: tls.cert, key_file_name: tls.key, ssl_prefer_low_memory_usage: true })
       : uws().App();
+    app.filter(this.clearable((res, change) => this.gate.filter(res, Number(change))));
     app.ws('/*', this.behavior(app));
     const on = (method: 'get' | 'options' | 'any', path: string, serve: Serve): void => {
       const handle = this.clearable((res: HttpResponse, req: HttpRequest) => {
@@ -171,6 +175,7 @@ export class WebSocketListener {
       ...FRAME_HANDLERS,
       close: this.clearable((ws, code, message) => {
         if (this.upgrading[0] === ws) this.opened();
+        this.gate.webSocketClosed();
         const connection = connectionOf(ws);
         this.connections.delete(connection.id);
         connection.closed(code, Buffer.from(message).toString());
