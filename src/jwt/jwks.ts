@@ -1,6 +1,8 @@
 /** Fetches and caches a JSON Web Key Set (RFC 7517), and keeps using the cached keys while the endpoint is down. */
-import { createLocalJWKSet, errors, type JWTVerifyGetKey } from 'jose';
+import type { KeyObject } from 'node:crypto';
+import { errors, type FlattenedJWSInput, flattenedVerify, type JWTVerifyGetKey } from 'jose';
 import type { Log, Meter } from '../core/ports.js';
+import { candidateKeys, type PublishedKey, parseKeySet } from './key-set.js';
 import type { FoundKeys } from './verification-key.js';
 
 /** Only public-key algorithms: anyone could sign with a published HMAC secret. */
@@ -22,7 +24,7 @@ export class KeysUnavailable extends Error {
 
 export class RemoteKeySet implements FoundKeys {
   readonly algorithms = ALGORITHMS;
-  private keys: JWTVerifyGetKey | null = null;
+  private keys: readonly PublishedKey[] | null = null;
   private fetchedAt = Number.NEGATIVE_INFINITY;
   private attemptedAt = Number.NEGATIVE_INFINITY;
   private loggedAt = Number.NEGATIVE_INFINITY;
@@ -43,20 +45,19 @@ export class RemoteKeySet implements FoundKeys {
       // During a known outage, clients with a cached key do not wait for the next timeout.
       if (!this.failing || this.cachedKeys() === null) fetched = await refresh;
     }
-    for (;;) {
-      const keys = this.cachedKeys();
-      try {
-        if (keys !== null) return await keys(header, token);
-      } catch (error) {
-        if (fetched || !(error instanceof errors.JWKSNoMatchingKey)) throw error;
-      }
+    for (; ; fetched = true) {
+      const { keys, isNamed } = candidateKeys(this.cachedKeys() ?? [], header);
+      const key = isNamed && keys.length === 1 ? keys[0] : await signerOf(token, keys);
+      if (key !== null) return key;
       // The token may be signed with a key that was published after the last fetch.
-      if (fetched || !(await this.refresh())) throw new KeysUnavailable('the signing key is not available; retry');
-      fetched = true;
+      const isSettled = fetched || isNamed || (keys.length > 0 && this.failing);
+      if (!isSettled && (await this.refresh())) continue;
+      if (keys.length > 0) throw new errors.JWSSignatureVerificationFailed();
+      throw fetched ? new errors.JWKSNoMatchingKey() : new KeysUnavailable('the signing key is not available; retry');
     }
   };
 
-  private cachedKeys(): JWTVerifyGetKey | null {
+  private cachedKeys(): readonly PublishedKey[] | null {
     return this.now() - this.fetchedAt < REFRESH_AFTER_MS + MAX_STALE_MS ? this.keys : null;
   }
 
@@ -74,7 +75,7 @@ export class RemoteKeySet implements FoundKeys {
     // Log the URL without its user information and query, which may contain credentials.
     const url = `${this.url.origin}${this.url.pathname}`;
     try {
-      this.keys = createLocalJWKSet(JSON.parse(await download(this.url)));
+      this.keys = parseKeySet(await download(this.url));
       this.fetchedAt = this.now();
       if (this.failing) this.log.info('JWKS endpoint is available again', { url });
       this.failing = false;
@@ -92,8 +93,13 @@ export class RemoteKeySet implements FoundKeys {
   }
 }
 
+async function signerOf(token: FlattenedJWSInput, keys: readonly KeyObject[]): Promise<KeyObject | null> {
+  for (const key of keys) if (await flattenedVerify(token, key).catch(() => null)) return key;
+  return null;
+}
+
 /** Follows redirects itself, because `fetch` would also follow one from HTTPS to HTTP. */
-async function download(start: URL): Promise<string> {
+async function download(start: URL): Promise<Buffer> {
   const signal = AbortSignal.timeout(FETCH_TIMEOUT_MS);
   const login = start.username === '' ? '' : decodeURIComponent(`${start.username}:${start.password}`);
   let url = new URL(start);
@@ -117,7 +123,7 @@ async function download(start: URL): Promise<string> {
   throw new Error(`more than ${MAX_REDIRECTS} redirects`);
 }
 
-async function readBody(response: Response): Promise<string> {
+async function readBody(response: Response): Promise<Buffer> {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
   for await (const chunk of response.body ?? []) {
@@ -125,5 +131,5 @@ async function readBody(response: Response): Promise<string> {
     if (bytes > MAX_RESPONSE_BYTES) throw new Error(`the response is larger than ${MAX_RESPONSE_BYTES} bytes`);
     chunks.push(chunk);
   }
-  return Buffer.concat(chunks).toString();
+  return Buffer.concat(chunks);
 }

@@ -64,6 +64,47 @@ t.test('RemoteKeySet: follows redirects and keeps known keys for an hour of outa
   t.notMatch(JSON.stringify(lines), /hidden/);
 });
 
+t.test('RemoteKeySet: tries each key for a token without a key ID, in the forms that servers publish', async (t) => {
+  const [first, second, stranger] = [0, 1, 2].map(() => generateKeyPairSync('ec', { namedCurve: 'P-256' }));
+  const [other, jwk] = [first, second].map(({ publicKey }) => publicKey.export({ format: 'jwk' }));
+  let body = '';
+  const server = createServer((_request, response) => response.end(body)).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  t.teardown(() => server.close());
+  const url = new URL(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`);
+  const { log, meter } = recorder();
+  let now = 0;
+  const fresh = () => new RemoteKeySet(url, log, meter, () => now);
+  const verify = async (document: unknown, kid?: string, signer = second, keys = fresh()): Promise<string> => {
+    body = `\ufeff${JSON.stringify(document)}`;
+    const token = await new SignJWT({}).setProtectedHeader({ alg: 'ES256', kid }).sign(signer.privateKey);
+    const result = await verifyWith(token, keys, {});
+    return result instanceof Rejected ? result.reason : 'valid';
+  };
+  const padded = { ...jwk, x: Buffer.from(jwk.x!, 'base64url').toString('base64') };
+  for (const document of [
+    { keys: [other, jwk] },
+    { keys: [null, 'text', { kty: 'AKP', x: 'a' }, { kty: 'EC' }, padded] },
+    { keys: [other, jwk].map((key) => ({ ...key, kid: 7, use: '', alg: null, key_ops: ['sign', 'verify'] })) },
+    [other, jwk],
+    jwk,
+    { 7: second.publicKey.export({ format: 'pem', type: 'spki' }) },
+  ])
+    for (const kid of [undefined, '7']) {
+      t.equal(await verify(document, kid), 'valid', JSON.stringify(document).slice(0, 60));
+      t.equal(await verify(document, kid, stranger), 'invalid');
+    }
+  const secret = second.privateKey.export({ format: 'jwk' });
+  for (const key of [{ ...jwk, use: 'enc' }, { ...jwk, alg: 'ECDH-ES' }, { ...jwk, kid: 'other' }, secret])
+    t.equal(await verify({ keys: [key] }, '7'), 'invalid');
+  t.equal(await verify({ error: 'not found' }), 'keys_unavailable');
+
+  const cached = fresh();
+  t.equal(await verify({ keys: [other] }, undefined, first, cached), 'valid');
+  now += 1000;
+  t.equal(await verify({ keys: [jwk] }, undefined, second, cached), 'valid', 'a rotated key is fetched');
+});
+
 t.test('RejectionLog: counts every token and logs each reason once per interval', async (t) => {
   const { lines, counted, log, meter } = recorder();
   const rejections = new RejectionLog(log, meter);
