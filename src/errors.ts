@@ -109,6 +109,9 @@ export function messageOf(error: Error): string {
   return library === 'SSL routines' && reason ? `SSL ${reason}` : error.message;
 }
 
+/** A port, address or directory is unavailable now, but may become available without a change to the configuration. */
+export class BusyError extends MeshError {}
+
 /** Throws an InvariantError if the condition is false. Use it for internal bugs, never for invalid input. */
 export function invariant(condition: unknown, message: string): asserts condition {
   if (!condition) throw new InvariantError(message);

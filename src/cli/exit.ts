@@ -1,4 +1,5 @@
 /** The CLI's exit codes (docs/reference/cli.md) and the error that carries them. */
+import { BusyError } from '../errors.js';
 
 export const EXIT = {
   done: 0,
@@ -12,6 +13,8 @@ export const EXIT = {
   replaced: 4,
   /** A write to the data directory failed or stalled. */
   storage: 5,
+  /** A port or address is unavailable, so a later start may succeed. Nothing was started. */
+  busy: 6,
   /** An internal error (EX_SOFTWARE in BSD's sysexits.h). */
   bug: 70,
 } as const;
@@ -25,4 +28,10 @@ export class CommandError extends Error {
     super(message);
     this.name = 'CommandError';
   }
+}
+
+/** Returns the error for a node that could not start. A service manager must retry a busy port, but not a wrong setting. */
+export function startFailure(error: Error): CommandError {
+  const isBusy = error instanceof BusyError || error.cause instanceof BusyError;
+  return new CommandError(isBusy ? EXIT.busy : EXIT.usage, error.message);
 }

@@ -2,7 +2,7 @@
 import { type Loaded, loadConfig, type Origins } from '../config/load.js';
 import { watchConfig } from '../config/watch.js';
 import { type RunningNode, StartError } from '../node/running-node.js';
-import { CommandError, EXIT } from './exit.js';
+import { CommandError, EXIT, startFailure } from './exit.js';
 import { onHangup, onSignals, requestShutdown } from './signals.js';
 import { checkDataDirectory, storageFlags } from './supervisor/data-directories.js';
 import { type Report, SHARING, WORKER_INDEX } from './supervisor/ipc-messages.js';
@@ -47,7 +47,7 @@ export async function start(options: StartOptions): Promise<void> {
     exitOnUncaughtException(node);
     await lifecycle.run(node);
   } catch (error) {
-    if (error instanceof StartError) throw new CommandError(EXIT.usage, error.message);
+    if (error instanceof StartError) throw startFailure(error);
     throw error;
   } finally {
     // An open IPC channel would keep the process alive. Remove the listener first, so that closing it does not request

@@ -7,7 +7,7 @@ import type { TemplatedApp, us_listen_socket } from 'uWebSockets.js';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type ListenOptions, type Server } from 'node:net';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
-import { MeshError } from '../errors.js';
+import { BusyError, MeshError } from '../errors.js';
 import { endpointText } from './address.js';
 
 /** The overload of `listen` with both a host and options, which the library's types omit. */
@@ -90,17 +90,17 @@ export async function portError(bind: string, port: number, code?: string): Prom
       `${prefix}: permission denied; use a port above 1023 or grant CAP_NET_BIND_SERVICE`,
     );
   if (reason === 'EADDRNOTAVAIL' || reason === 'ENOTFOUND' || reason === 'EAI_AGAIN') {
-    return new MeshError('invalid_argument', `${prefix}: this machine has no address ${bind}`);
+    return new BusyError('invalid_argument', `${prefix}: this machine has no address ${bind}`);
   }
   return new MeshError('invalid_argument', `${prefix}${typeof reason === 'string' ? `: ${reason}` : ''}`);
 }
 
 /** The error for a port that another socket already uses. */
-export class PortInUseError extends MeshError {}
+export class PortInUseError extends BusyError {}
 
-/** Prefixes a listener's error with the name of its port setting. A `PortInUseError` keeps its type. */
+/** Prefixes a listener's error with the name of its port setting. A `BusyError` keeps its type. */
 export function settingError(setting: string, error: Error): MeshError {
-  const Type = error instanceof PortInUseError ? PortInUseError : MeshError;
+  const Type = error instanceof BusyError ? (error.constructor as typeof BusyError) : MeshError;
   return new Type('invalid_argument', `${setting}: ${error.message}`);
 }
 

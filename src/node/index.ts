@@ -20,7 +20,8 @@ export async function createNodeFrom(loaded: Loaded, options: NodeOptions = {}):
     return run(await build(loaded, options, cleanup), cleanup, options);
   } catch (error) {
     await cleanup.run();
-    if (error instanceof MeshError || isSystemError(error)) throw new StartError((error as Error).message);
+    if (error instanceof MeshError || isSystemError(error))
+      throw new StartError((error as Error).message, { cause: error });
     throw error;
   }
 }

@@ -117,7 +117,7 @@ async function openClients(components: NodeComponents, clients: string[]) {
         listeners.push(...own.map((slot) => ({ ...slot, port })));
       });
     } catch (error) {
-      throw new StartError(`servers.${i}: ${(error as Error).message}`);
+      throw new StartError(`servers.${i}: ${(error as Error).message}`, { cause: error });
     }
   }
   state.open = true;

@@ -7,7 +7,7 @@ import { createServer, isIPv6, type Server as NetServer, type Socket } from 'nod
 import { createServer as createTlsServer, type TLSSocket, type Server as TlsServer } from 'node:tls';
 import { type ConnectionInjector, Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
 import type { Log, Meter } from '../core/ports.js';
-import { MeshError, messageOf } from '../errors.js';
+import { BusyError, MeshError, messageOf } from '../errors.js';
 import type { Certificates } from './certificates.js';
 import { PATHS } from './dial.js';
 import { HandshakeLimiter } from './handshake-limiter.js';
@@ -82,7 +82,8 @@ export class PeerListener {
         const where = isIPv6(bind) ? `[${bind}]:${port}` : `${bind}:${port}`;
         const inUse = 'address already in use';
         const why = error.code === 'EADDRINUSE' ? inUse : error.message;
-        reject(new MeshError('invalid_argument', `cannot listen on ${where} (cluster.bind, cluster.port): ${why}`));
+        const Type = error.code === 'EACCES' ? MeshError : BusyError;
+        reject(new Type('invalid_argument', `cannot listen on ${where} (cluster.bind, cluster.port): ${why}`));
       });
       this.accept.listen({ host: bind, port, backlog: 511 }, () => {
         resolve((this.accept.address() as { port: number }).port);

@@ -25,7 +25,7 @@ t.test('demo: exits with 2 and names the setting if a port is in use', async (t)
   };
   const demo = new Running(spawn(NODE, [MAIN, 'demo'], { env }), false);
   t.teardown(() => demo.child.kill('SIGKILL'));
-  t.equal(await demo.ended, 2);
+  t.equal(await demo.ended, 6);
   t.match(demo.output, `servers.0: cannot listen on 127.0.0.1:${clients + 10}: address already in use`);
   t.match(demo.output, 'node-2 failed to start');
 });

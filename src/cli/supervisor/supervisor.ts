@@ -12,7 +12,7 @@ import { MeshError } from '../../errors.js';
 import { openSharedPort, type SharedPort } from '../../node/workers/shared-port.js';
 import { createLog, type NodeLog } from '../../observability/log.js';
 import { packagePath } from '../../runtime/package-path.js';
-import { CommandError, EXIT } from '../exit.js';
+import { CommandError, EXIT, startFailure } from '../exit.js';
 import { onHangup, onSignals, requestShutdown } from '../signals.js';
 import { MAX_CRASHES } from './backoff.js';
 import { flagsOf } from './flags.js';
@@ -125,7 +125,7 @@ class Supervisor {
     try {
       return await openSharedPort(bind, port, () => this.nextForApi());
     } catch (error) {
-      if (error instanceof MeshError) throw new CommandError(EXIT.usage, error.message);
+      if (error instanceof MeshError) throw startFailure(error);
       throw error;
     }
   }
@@ -212,7 +212,8 @@ class Supervisor {
       this.finishIfDone();
       return;
     }
-    if (code === EXIT.usage && slot.addresses === null) {
+    const didNotStart = code === EXIT.usage || code === EXIT.busy;
+    if (didNotStart && slot.addresses === null) {
       this.fail(slot, new CommandError(code, `${nodeId} failed to start; see its log for the cause`));
       return;
     }
@@ -226,7 +227,7 @@ class Supervisor {
     }
     // An invalid configuration or script does not count as a crash. The other workers keep running until the files are
     // fixed.
-    const delayMs = code === EXIT.usage ? CONFIG_RETRY_MS : slot.backoff.died(performance.now());
+    const delayMs = didNotStart ? CONFIG_RETRY_MS : slot.backoff.died(performance.now());
     if (delayMs === null) {
       const text = `${nodeId} exited ${MAX_CRASHES} times in a row, most recently with ${status}; see its log for the cause`;
       this.fail(slot, new CommandError(EXIT.refused, text));
