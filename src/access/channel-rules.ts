@@ -1,14 +1,25 @@
 /** Matches channel names against patterns in which `*` is any text and `{user}` is the client's user ID. */
 
-const USER = '{user}';
+export const USER = '{user}';
+
+/**
+ * Splits a rule into its patterns. Channel names may contain commas, as in `dialog#{user},*`, so a comma separates patterns only
+ * next to white space, or if each part is a pattern with a fixed beginning, as in `news.*,chat.*`.
+ */
+export function patternsOf(text: string): string[] {
+  return (text.match(/\S+/g) ?? []).flatMap((word) => {
+    const pattern = word.replace(/^,+|,+$/g, '');
+    const parts = pattern.split(',');
+    return pattern === '' ? [] : parts.every((part) => /^[^*{].*(\*|\{user\})/.test(part)) ? parts : pattern;
+  });
+}
 
 export class ChannelRules {
   /** Each pattern is split at its wildcards before the user ID is inserted, so the ID is always literal text. */
   private readonly patterns: readonly { readonly parts: readonly string[]; readonly needsUser: boolean }[];
 
-  /** `text` contains the patterns, separated by whitespace. */
   constructor(text: string) {
-    this.patterns = (text.match(/\S+/g) ?? []).map((pattern) => ({
+    this.patterns = patternsOf(text).map((pattern) => ({
       parts: pattern.split('*'),
       needsUser: pattern.includes(USER),
     }));

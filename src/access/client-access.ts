@@ -2,6 +2,7 @@
  * The access policy of one client listener: token keys, channel rules and the publish rate limit. The Centrifugo listener calls it
  * directly, and the other listeners call it through lua/access.lua.
  */
+import { AMBIGUOUS_NUMBER, isAmbiguousNumber } from '../config/scalars.js';
 import type { Log, Meter } from '../core/ports.js';
 import { MeshError } from '../errors.js';
 import { RemoteKeySet } from '../jwt/jwks.js';
@@ -88,6 +89,7 @@ export class ClientAccess {
     const rate = options.get('publishes_per_second');
     if (rate !== undefined && !(Number.parseFloat(String(rate.value)) >= 0 && Number(rate.value) >= 0))
       throw invalidOption(rate, `expected a number that is not negative, got "${rate.value}"`);
+    if (typeof rate?.value === 'string' && isAmbiguousNumber(rate.value)) throw invalidOption(rate, AMBIGUOUS_NUMBER);
     return {
       tokens: new TokenVerifier(options, (url) => this.keySetAt(url)),
       subscribe: rules('subscribe'),

@@ -4,6 +4,7 @@
  */
 import { nearest } from '../config/errors.js';
 import type { ServerConfig } from '../config/schema.js';
+import { patternsOf } from './channel-rules.js';
 import {
   ACCESS_OPTIONS,
   CLAIM_OPTIONS,
@@ -81,7 +82,21 @@ export function checkEnforcement(
       `option ${name} is not used by this listener; did you mean ${suggestion}?`,
     );
   }
-  return { errors, warnings };
+  return { errors, warnings: [...warnings, ...commaWarnings(options)] };
+}
+
+/** `news,chat` is one pattern. Centrifugo's user channels, such as `dialog#1,2`, need their comma. */
+function commaWarnings(options: ListenerOptions): string[] {
+  return ['subscribe', 'publish'].flatMap((name) => {
+    const option = options.get(name);
+    if (option === undefined || option.inherited) return [];
+    return patternsOf(String(option.value))
+      .filter((pattern) => /^[^#]*,[^*{]/.test(pattern))
+      .map(
+        (pattern) =>
+          `${option.label}: "${pattern}" is one pattern that contains a comma; to list several, separate them with spaces`,
+      );
+  });
 }
 
 const withoutSeparators = (name: string): string => name.toLowerCase().replace(/[-_.]/g, '');

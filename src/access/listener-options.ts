@@ -30,8 +30,15 @@ export const KEY_OPTIONS = Object.keys(KEY_SETTINGS);
 export const CLAIM_OPTIONS = Object.keys(CLAIM_SETTINGS);
 export const RULE_OPTIONS = ['subscribe', 'publish', 'publishes_per_second'];
 export const SUBSCRIPTION_SECRET = 'subscription_token_hmac_secret';
+export const SUBSCRIPTION_CLAIMS = ['subscription_token_issuer', 'subscription_token_audience'];
 /** The options that ClientAccess implements. They can change without a restart. */
-export const ACCESS_OPTIONS = [...KEY_OPTIONS, ...CLAIM_OPTIONS, ...RULE_OPTIONS, SUBSCRIPTION_SECRET];
+export const ACCESS_OPTIONS = [
+  ...KEY_OPTIONS,
+  ...CLAIM_OPTIONS,
+  ...RULE_OPTIONS,
+  SUBSCRIPTION_SECRET,
+  ...SUBSCRIPTION_CLAIMS,
+];
 
 export function mergeOptions(
   { options, protocol }: Pick<ServerConfig, 'options' | 'protocol'>,

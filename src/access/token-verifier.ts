@@ -11,6 +11,7 @@ import {
   KEY_OPTIONS,
   type ListenerOption,
   type ListenerOptions,
+  SUBSCRIPTION_CLAIMS,
   SUBSCRIPTION_SECRET,
 } from './listener-options.js';
 
@@ -22,7 +23,15 @@ export interface VerifiedToken {
 
 type Key = VerificationKey | FoundKeys;
 
-const TOKEN_OPTIONS = [...KEY_OPTIONS, ...CLAIM_OPTIONS, SUBSCRIPTION_SECRET];
+/** How one kind of token is verified. */
+interface TokenKind {
+  readonly keys: readonly Key[];
+  readonly checks: TokenOptions;
+  /** The first of these claims that a token has is the user ID. */
+  readonly userClaims: readonly string[];
+}
+
+const TOKEN_OPTIONS = [...KEY_OPTIONS, ...CLAIM_OPTIONS, SUBSCRIPTION_SECRET, ...SUBSCRIPTION_CLAIMS];
 
 /** Centrifugo's names for the keys, with or without the `token_` prefix. */
 const CENTRIFUGO_NAMES: ReadonlyMap<string, string> = new Map([
@@ -36,8 +45,8 @@ const CENTRIFUGO_NAMES: ReadonlyMap<string, string> = new Map([
 
 export class TokenVerifier {
   private readonly connectionKeys: Key[] = [];
-  private readonly subscriptionKeys: readonly Key[];
-  private readonly checks: TokenOptions;
+  private readonly connection: TokenKind;
+  private readonly subscription: TokenKind;
   readonly userClaim: string;
 
   /** Throws a MeshError that names the first unusable option. */
@@ -60,11 +69,25 @@ export class TokenVerifier {
       if (option !== undefined && option.value !== '' && !hasKey)
         throw invalidOption(option, 'has no effect without a token key; set clients.token.hmacSecret or another key');
     }
-    const separate = options.get(SUBSCRIPTION_SECRET);
-    this.subscriptionKeys = separate === undefined ? this.connectionKeys : [parseKey(SUBSCRIPTION_SECRET, separate)];
     const list = (name: string): string[] | undefined => (text(name) === '' ? undefined : [text(name)]);
-    this.checks = { issuer: list('token_issuer'), audience: list('token_audience') };
+    const checks = { issuer: list('token_issuer'), audience: list('token_audience') };
     this.userClaim = text('token_user_id_claim') || 'sub';
+    this.connection = { keys: this.connectionKeys, checks, userClaims: [this.userClaim] };
+    const separate = options.get(SUBSCRIPTION_SECRET);
+    // As in Centrifugo, tokens with their own secret do not need the connection token's claims. Without connection tokens, the
+    // claim options can only be meant for subscription tokens.
+    const shared: TokenOptions = separate === undefined || !this.enabled ? checks : {};
+    this.subscription = {
+      keys: separate === undefined ? this.connectionKeys : [parseKey(SUBSCRIPTION_SECRET, separate)],
+      checks: {
+        issuer: list('subscription_token_issuer') ?? shared.issuer,
+        audience: list('subscription_token_audience') ?? shared.audience,
+      },
+      userClaims: separate === undefined ? [this.userClaim] : [this.userClaim, 'sub'],
+    };
+    for (const name of SUBSCRIPTION_CLAIMS)
+      if (text(name) !== '' && !this.verifiesSubscriptions)
+        throw invalidOption(options.get(name)!, `has no effect without a token key; set ${SUBSCRIPTION_SECRET}`);
   }
 
   /** Whether clients need a token to connect. */
@@ -73,40 +96,41 @@ export class TokenVerifier {
   }
 
   get verifiesSubscriptions(): boolean {
-    return this.subscriptionKeys.length > 0;
+    return this.subscription.keys.length > 0;
   }
 
   async verifyConnection(token: string): Promise<VerifiedToken | Rejected> {
-    const verified = await this.verify(token, this.connectionKeys);
+    const verified = await this.verify(token, this.connection);
     if (verified instanceof Rejected || (verified.claims.channel ?? '') === '') return verified;
     return new Rejected('the token is for a subscription');
   }
 
   verifySubscription(token: string): Promise<VerifiedToken | Rejected> {
-    return this.verify(token, this.subscriptionKeys);
+    return this.verify(token, this.subscription);
   }
 
-  private async verify(token: string, keys: readonly Key[]): Promise<VerifiedToken | Rejected> {
-    const payload = await this.verifySignature(token, keys);
-    if (!(payload instanceof Rejected)) return this.readClaims(payload);
+  private async verify(token: string, kind: TokenKind): Promise<VerifiedToken | Rejected> {
+    const payload = await this.verifySignature(token, kind);
+    if (!(payload instanceof Rejected)) return this.readClaims(payload, kind);
     if (payload.reason !== 'expired') return payload;
     // An expired token has a valid signature, so the rejection can name its user.
-    const expired = this.readClaims(Buffer.from(token.split('.')[1], 'base64url'));
+    const expired = this.readClaims(Buffer.from(token.split('.')[1], 'base64url'), kind);
     return new Rejected(payload.error, payload.reason, expired.user);
   }
 
-  private readClaims(payload: Buffer): VerifiedToken | Rejected {
+  private readClaims(payload: Buffer, kind: TokenKind): VerifiedToken | Rejected {
     try {
       const claims = parseBigIntJson(payload.toString()) as VerifiedToken['claims'];
-      const user = userId(Object.hasOwn(claims, this.userClaim) ? claims[this.userClaim] : null);
-      return user === null ? new Rejected(`the token's ${this.userClaim} is not a valid user ID`) : { user, claims };
+      const claim = kind.userClaims.find((name) => Object.hasOwn(claims, name));
+      const user = userId(claim === undefined ? null : claims[claim]);
+      return user === null ? new Rejected(`the token's ${claim} is not a valid user ID`) : { user, claims };
     } catch (error) {
       return new Rejected(`cannot parse the token's claims: ${(error as Error).message}`);
     }
   }
 
   /** Tries each key that fits the token's algorithm. A token with a key ID is checked against the JWKS only. */
-  private async verifySignature(token: string, keys: readonly Key[]): Promise<Buffer | Rejected> {
+  private async verifySignature(token: string, { keys, checks }: TokenKind): Promise<Buffer | Rejected> {
     let header: { alg?: unknown; kid?: unknown };
     try {
       header = decodeProtectedHeader(token);
@@ -118,7 +142,7 @@ export class TokenVerifier {
     const published = header.kid === undefined ? undefined : fitting.find((key) => 'find' in key);
     let rejected: Rejected | undefined;
     for (const key of published === undefined ? fitting : [published]) {
-      const result = await verifyWith(token, key, this.checks);
+      const result = await verifyWith(token, key, checks);
       if (!(result instanceof Rejected) || result.reason !== 'invalid') return result;
       rejected ??= result;
     }

@@ -96,8 +96,11 @@ class Converter {
 
   convert(): Conversion {
     const token = this.mapped(TOKEN_SETTINGS, 'client.token.');
-    if (this.take('client.subscription_token.enabled'))
+    if (this.take('client.subscription_token.enabled')) {
       this.option('subscription_token_hmac_secret', this.take('client.subscription_token.hmac_secret_key'));
+      for (const claim of ['issuer', 'audience'])
+        this.option(`subscription_token_${claim}`, this.take(`client.subscription_token.${claim}`));
+    }
     this.option('concurrency', this.take('client.concurrency'));
     this.convertProxies();
     const clients = { token, ...this.permissions() };

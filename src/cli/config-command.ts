@@ -77,7 +77,11 @@ function* shown({ config, sources, secretPaths }: Loaded): Generator<SettingRow>
       const value = valueAt(full, config);
       const dotted = full.join('.');
       const hasLogin = [value].flat().some((item) => typeof item === 'string' && redactUrls(item) !== item);
-      const isSecret = secret || hasLogin || isSecretOption(full, config, secretPaths);
+      const isExpanded =
+        (typeof value === 'string' || path.endsWith('.value')) &&
+        [...secretPaths].some((one) => `${dotted}.`.startsWith(`${one}.`));
+      // The name of a secret's file is not a secret.
+      const isSecret = secret || hasLogin || (isExpanded && !path.endsWith('File')) || isSecretOption(full, config);
       yield {
         path: dotted,
         here: value === 0 ? limits[dotted] : undefined,
@@ -92,11 +96,11 @@ function* shown({ config, sources, secretPaths }: Loaded): Generator<SettingRow>
   }
 }
 
-/** A script option is secret if it is read from a file, or if its name or its variable's name suggests a secret. */
-function isSecretOption(path: readonly string[], config: unknown, secretPaths: ReadonlySet<string>): boolean {
+/** A script option is secret if it is read from a file, or if its name suggests a secret. */
+function isSecretOption(path: readonly string[], config: unknown): boolean {
   if (path.at(-1) !== 'value') return false;
   const { name, valueFile } = valueAt(path.slice(0, -1), config) as Config['servers'][number]['options'][number];
-  return Boolean(valueFile) || isSecretName(name) || secretPaths.has(path.join('.'));
+  return Boolean(valueFile) || isSecretName(name);
 }
 
 function valueAt(path: readonly string[], config: unknown): unknown {

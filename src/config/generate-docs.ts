@@ -19,9 +19,11 @@ servers:
 
 - The file is the one named by \`FILE\`, \`--config FILE\` or \`LUMESH_CONFIG\`, or else \`./lumesh.yaml\`. It may be UTF-8 or UTF-16.
 - Values in the file may contain \`\${NAME}\` and \`\${NAME:-default}\`; write \`$\${\` for a literal \`\${\`. An unset variable is an error.
+- A secret that looks like a variable in another syntax, such as \`$JWT_SECRET\` or \`%JWT_SECRET%\`, is an error. To use such text as a secret, put it in a file.
+- A number such as \`10.000\` is an error, because the dot could be a thousands separator.
 - Durations may have a unit (\`10s\`, \`5m\`, \`1h\`), and so may sizes (\`64MB\`, \`2MiB\`; both are powers of 1024).
 - A variable's name is the setting's path in upper case, such as \`LUMESH_CLUSTER_SEEDS=a:6788,b:6788\` or \`LUMESH_DRAIN_SECONDS=5\`. An empty
-  variable counts as unset. An index selects a list item, or an item of the default list: \`LUMESH_SERVERS_0_PORT=7000\`.
+  variable counts as unset, unless that would leave \`clients.token\` without a key. An index selects a list item, or an item of the default list: \`LUMESH_SERVERS_0_PORT=7000\`.
 - If \`servers\` is not set, the node opens two listeners: WebSocket on port 6790 and Centrifugo on port 6791 ([Centrifugo compatibility](../compatibility/centrifugo.md)).
 - A flag sets one setting by its path: \`--set cluster.seeds=a:6788,b:6788 --set servers.0.port=7000\`.
 - \`lumesh config print\` shows every setting with its value and source, as YAML that you can use as a starting point. \`lumesh config check FILE\` checks the settings and loads the scripts.

@@ -70,11 +70,6 @@ export function schemaPath(given: readonly string[]): string[] {
   return path;
 }
 
-/** Returns true for a secret that must not be empty if it is given at all, such as the key that turns authentication on. */
-export function isRequiredSecret(type: z.ZodType): boolean {
-  return metaOf(type).secret === true && !type.safeParse('').success;
-}
-
 /** Returns true if the setting is a secret or a script option, or is a group or list that contains one. */
 export function mayHoldSecret(type: z.ZodType): boolean {
   const node = unwrap(type);

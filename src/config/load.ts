@@ -9,7 +9,7 @@ import { crossValidate } from './cross-validation.js';
 import { PREFIX, pathOfVariable, unknownVariable } from './environment.js';
 import { ConfigError, fromZod, type Problem, safeKey, unknownKey } from './errors.js';
 import { type Stamps, stampOf } from './file-poller.js';
-import { defaultItems, isArray, isRequiredSecret, schemaAt, schemaPath } from './introspection.js';
+import { defaultItems, isArray, metaOf, schemaAt, schemaPath } from './introspection.js';
 import { fromText, isTree, type NormalizeContext, normalize, type Tree } from './normalize.js';
 import { isSecretName } from './redact.js';
 import type { Settings } from './renamed.js';
@@ -18,7 +18,8 @@ import { type Config, schema } from './schema.js';
 import { readSecretFiles } from './secret-files.js';
 import { isLinkVariable } from './service-env-vars.js';
 import { decodeText } from './text-file.js';
-import { type Environment, expandVariables, readVariable, WHOLE_REFERENCE } from './variables.js';
+import { checkTokenKeys, hasTokenKey, isTokenKey } from './token-keys.js';
+import { type Environment, expandVariables, looksUnexpanded, readVariable, WHOLE_REFERENCE } from './variables.js';
 import { parseYaml, YamlError } from './yaml.js';
 
 export type { DeepPartial } from './renamed.js';
@@ -33,7 +34,7 @@ export interface Loaded {
   readonly files: Stamps;
   /** The absolute path of the configuration file, if there is one. */
   readonly file?: string;
-  /** Paths of the settings that were expanded from a variable whose name suggests a secret. */
+  /** Paths of the settings that a variable may have put a secret into: its name suggests one, or the setting is a URL. */
   readonly secretPaths: ReadonlySet<string>;
 }
 
@@ -87,6 +88,8 @@ export function loadConfig(origins: Origins): Loaded {
   const report = (parts: readonly string[], text: string) =>
     void problems.push({ path: parts.join('.'), source: sourceOf(parts.join('.')), text });
   const folder = file === undefined ? resolve('.') : dirname(file);
+  layers.checkUnexpanded(report);
+  if (isTree(tree.clients) && isTree(tree.clients.token)) checkTokenKeys(tree.clients.token, sourceOf, report);
   readSecretFiles(tree, [], { folder, watch, report });
   completeSeeds(tree);
   convertBooleanOptions(tree, report);
@@ -112,6 +115,8 @@ class Layers {
   private readonly referenced = new Set<string>();
   /** How each path was spelled in the flags, to detect a setting that is given under both of its names. */
   private readonly flagSpellings = new Map<string, string>();
+  /** Values that look like a variable reference but were not expanded. */
+  private readonly unexpanded: { readonly path: readonly string[]; readonly text: string }[] = [];
 
   constructor(private readonly env: Environment) {}
 
@@ -135,6 +140,23 @@ class Layers {
   /** The values of a program are never expanded, and its object is not modified. */
   addSettings(settings: object): void {
     this.addTree(structuredClone(settings), 'createNode', () => false);
+    this.unexpanded.length = 0;
+  }
+
+  /** Refuses a secret such as `$JWT_SECRET`, which anyone could guess. */
+  checkUnexpanded(report: NormalizeContext['report']): void {
+    for (const { path, text } of this.unexpanded) {
+      const isOption = path.at(-1) === 'value' && isSecretName(String(this.valueAt([...path.slice(0, -1), 'name'])));
+      if (this.valueAt(path) !== text || !(isOption || metaOf(schemaAt(path).type).secret)) continue;
+      report(
+        path,
+        `looks like a variable that was not expanded; write \${NAME} to use a variable, or set ${path.at(-1)}File if this text is the secret`,
+      );
+    }
+  }
+
+  private valueAt(path: readonly string[]): unknown {
+    return path.reduce<unknown>((group, key) => (group as Tree | null | undefined)?.[key], this.tree);
   }
 
   addEnvironment(): void {
@@ -184,14 +206,12 @@ class Layers {
    * value of the option that it replaces, and a token key that no other source provides would turn authentication off.
    */
   private keepsEmpty(path: readonly string[]): boolean {
-    const { type, node } = schemaAt(path);
-    if (node.def.type === 'union')
+    if (schemaAt(path).node.def.type === 'union')
       return sourceKind(this.sources.get([...path.slice(0, -1), 'name'].join('.'))) === PREFIX;
-    const dotted = path.join('.');
-    const hasFile = Object.keys(this.env).some(
-      (name) => readVariable(this.env, name) !== '' && pathOfVariable(name)?.join('.') === `${dotted}File`,
+    const isInEnvironment = Object.keys(this.env).some(
+      (name) => name.startsWith(PREFIX) && readVariable(this.env, name) && isTokenKey(pathOfVariable(name) ?? []),
     );
-    return isRequiredSecret(type) && !hasFile && !this.sources.has(dotted) && !this.sources.has(`${dotted}File`);
+    return isTokenKey(path) && !isInEnvironment && !hasTokenKey(this.valueAt(['clients', 'token']));
   }
 
   private addTree(given: object, source: string, expands: (text: string) => boolean): void {
@@ -226,16 +246,23 @@ class Layers {
     const report = (path: readonly string[], text: string) =>
       void this.problems.push({ path: path.join('.'), source, text });
     const expand = (value: string, path: readonly string[]) => {
+      if (looksUnexpanded(value, this.env)) this.unexpanded.push({ path, text: value });
+      if (sourceKind(source) === PREFIX && isPrivateUrl(value, path)) this.secretPaths.add(path.join('.'));
       if (!expands(value)) return value;
       const { text, names, errors } = expandVariables(value, this.env);
       for (const name of names) this.referenced.add(name);
-      if (names.some(isSecretName)) this.secretPaths.add(path.join('.'));
+      if (names.some(isSecretName) || (names.length > 0 && isPrivateUrl(text, path)))
+        this.secretPaths.add(path.join('.'));
       for (const error of errors) report(path, error);
       return errors.length === 0 ? text : undefined;
     };
     return { expand, report };
   }
 }
+
+/** The URL of a webhook or proxy can have a secret in any of its parts. A variable may also hold a whole list of webhooks. */
+const isPrivateUrl = (text: string, path: readonly string[]): boolean =>
+  text.includes('://') && ['url', 'value', 'webhooks'].includes(path[path.length - 1]);
 
 /** Records the source of a value and of each of its parts. */
 function recordSources(value: unknown, path: readonly string[], source: string, sources: Map<string, string>): void {

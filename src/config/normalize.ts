@@ -3,8 +3,9 @@
  * metadata, so a new setting needs no code here. A value that cannot be converted is left for the schema to refuse.
  */
 import type { z } from 'zod';
-import { isArray, isEnum, isObject, isRequiredSecret, metaOf, schemaKey, unwrap } from './introspection.js';
-import { parseBoolean, parseNumber } from './scalars.js';
+import { isArray, isEnum, isObject, metaOf, schemaKey, unwrap } from './introspection.js';
+import { AMBIGUOUS_NUMBER, isAmbiguousNumber, parseBoolean, parseNumber } from './scalars.js';
+import { isTokenKey } from './token-keys.js';
 import { NumberLiteral, parseYaml } from './yaml.js';
 
 export type Tree = Record<string, unknown>;
@@ -41,7 +42,8 @@ export function normalize(
 
 /** Reads untyped text from a variable or flag: structures as YAML, and script options by their appearance. */
 export function fromText(node: z.ZodType, text: string): unknown {
-  if (node.def.type === 'number') return text.trim() !== '' && Number.isFinite(Number(text)) ? Number(text) : text;
+  if (node.def.type === 'number')
+    return text.trim() !== '' && Number.isFinite(Number(text)) ? new NumberLiteral(Number(text), text) : text;
   if (node.def.type === 'union') {
     if (text === 'true' || text === 'false') return text === 'true';
     // A script option may be a secret, so `0123` and `1e5` stay text.
@@ -66,7 +68,7 @@ function convert(type: z.ZodType, value: unknown, path: readonly string[], conte
     return undefined;
   }
   // `password:` or `users:` with nothing after the colon is the same as leaving the line out.
-  const mayBeBlank = (kind === 'string' && !isRequiredSecret(type)) || isArray(node) || isObject(node);
+  const mayBeBlank = (kind === 'string' && !isTokenKey(path)) || isArray(node) || isObject(node);
   if (value === undefined || (value === null && mayBeBlank)) return undefined;
   if (isObject(node) && isTree(value)) return convertGroup(node, value, path, context);
   if (isArray(node)) {
@@ -75,6 +77,10 @@ function convert(type: z.ZodType, value: unknown, path: readonly string[], conte
     return items?.map((item, i) => normalize(element, item, [...path, String(i)], context) ?? null) ?? value;
   }
   if (kind === 'string' && value instanceof NumberLiteral) return value.source;
+  if (kind === 'number' && isAmbiguous(node, value instanceof NumberLiteral ? value.source : value)) {
+    context.report(path, AMBIGUOUS_NUMBER);
+    return undefined;
+  }
   const plain = value instanceof NumberLiteral ? value.value : value;
   if (kind === 'string') return typeof plain === 'number' && Number.isFinite(plain) ? String(plain) : plain;
   if (kind === 'boolean') return parseBoolean(plain) ?? plain;
@@ -84,6 +90,13 @@ function convert(type: z.ZodType, value: unknown, path: readonly string[], conte
   const word = plain.trim().toLowerCase();
   const stored = Object.entries(metaOf(type).shownAs ?? {}).find(([, shown]) => shown === word)?.[0];
   return stored ?? node.options.find((option) => String(option).toLowerCase() === word) ?? plain;
+}
+
+/** `3.000` is not ambiguous for a setting that cannot be 3000. */
+function isAmbiguous(node: z.ZodType, text: unknown): boolean {
+  if (typeof text !== 'string' || !isAmbiguousNumber(text)) return false;
+  const thousands = Number(text.replace('.', ''));
+  return Number.isNaN(thousands) || node.safeParse(thousands).success;
 }
 
 function convertGroup(node: z.ZodObject, given: Tree, path: readonly string[], context: NormalizeContext): Tree {
@@ -106,7 +119,7 @@ function itemsOf(element: z.ZodType, value: unknown): unknown[] | undefined {
   const item = unwrap(element);
   if (isObject(item)) {
     const items = Array.isArray(value) ? value : isTree(value) ? [value] : value === '' ? [] : undefined;
-    return 'name' in item.shape && 'value' in item.shape ? items?.flatMap(optionsOf).map(joinPatterns) : items;
+    return 'name' in item.shape && 'value' in item.shape ? items?.flatMap(optionsOf).map(keepText) : items;
   }
   if (Array.isArray(value)) return value;
   if (typeof value === 'number' || value instanceof NumberLiteral) return [value];
@@ -128,10 +141,25 @@ function optionsOf(item: unknown): unknown[] {
   );
 }
 
-/** A listener's channel rules are space-separated text, but may be written as a list like those in the `clients` section. */
-function joinPatterns(option: unknown): unknown {
-  if (!isTree(option) || (option.name !== 'subscribe' && option.name !== 'publish')) return option;
-  const { value } = option;
-  const isList = Array.isArray(value) && value.every((pattern) => typeof pattern === 'string');
-  return isList ? { ...option, value: value.join(' ') } : option;
+/** The built-in listener options whose values are text, even if they look like numbers. */
+const TEXT_OPTION =
+  /^(subscribe|publish|(subscription_)?token_(hmac_(previous_)?secret|issuer|audience|user_id_claim))$/;
+
+const spellingOf = (value: unknown): unknown => (value instanceof NumberLiteral ? value.source : value);
+
+/**
+ * Keeps the spelling of a text option such as `token_audience: 1.10`, and of a rate that the listener refuses as ambiguous. Channel
+ * rules are space-separated text, but may be written as a list like those in the `clients` section.
+ */
+function keepText(option: unknown): unknown {
+  if (!isTree(option)) return option;
+  const { name } = option;
+  const value = spellingOf(option.value);
+  if (Array.isArray(value) && (name === 'subscribe' || name === 'publish')) {
+    const patterns = value.map(spellingOf);
+    const isList = patterns.every((pattern) => typeof pattern === 'string' || typeof pattern === 'number');
+    return isList ? { ...option, value: patterns.join(' ') } : option;
+  }
+  const isText = TEXT_OPTION.test(String(name)) || (name === 'publishes_per_second' && isAmbiguousNumber(`${value}`));
+  return isText && value !== option.value ? { ...option, value } : option;
 }

@@ -35,6 +35,14 @@ export function parseNumber(text: string, unit = ''): number | undefined {
   return amount === undefined || divisor === undefined ? undefined : amount / divisor;
 }
 
+export const AMBIGUOUS_NUMBER =
+  'the dot could be a decimal point or a thousands separator; write 1500 or 1.5, but not 1.500';
+
+/** Returns true for `10.000` or `1.500 MB`. A fraction has no need for the final zero, so the dot may group thousands. */
+export function isAmbiguousNumber(text: string): boolean {
+  return /^\s*[1-9]\d{0,2}\.\d\d0(?![\d.]|e[-+\d])/i.test(text);
+}
+
 /** Describes the spellings that a setting with this unit accepts, for error messages. */
 export function unitHint(unit = ''): string {
   if (unit in DURATION_UNITS)

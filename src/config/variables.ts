@@ -37,3 +37,15 @@ export function expandVariables(value: string, env: Environment): Expansion {
   });
   return { text, names, errors };
 }
+
+/** References in the syntax of other tools: `${ NAME }`, `$(NAME)`, `{$NAME}`, `$env:NAME`, `%NAME%` and `{{ name }}`. */
+const FOREIGN_REFERENCE =
+  /(?<!\$)\$\{\s+\w+\s*\}|^(\$\(\w+\)|\{\$\w+\}|\$env:\w+|%[A-Z_][A-Z\d_]+%|\$?\{\{[\w\s.|-]+\}\})$/;
+
+/** Returns true if the text was probably meant as a variable reference, but in a syntax that is not expanded. */
+export function looksUnexpanded(text: string, env: Environment): boolean {
+  const name = /^\$([A-Za-z_]\w*)$/.exec(text.trim())?.[1];
+  if (name === undefined) return FOREIGN_REFERENCE.test(text.trim());
+  // A password may begin with a dollar sign, as in $uperSecret.
+  return name === name.toUpperCase() || /^(secret|[a-z]+(_[a-z]+)+)$/.test(name) || Object.hasOwn(env, name);
+}

@@ -11,8 +11,10 @@ import { packagePath } from '../runtime/package-path.js';
 import { usedNames } from '../scripting/api-usage-scanner.js';
 import { callbacksOf } from '../scripting/callback-names.js';
 import type { ScriptHost } from '../scripting/host.js';
-import { createScript } from '../scripting/script.js';
+import { createScript, type Script } from '../scripting/script.js';
 import { ScriptFiles } from '../scripting/script-files.js';
+import { describeAccess, findExposures } from './exposure.js';
+import { guardImplicitListener } from './implicit-listener.js';
 import { entryFile } from './scripts.js';
 
 export interface ScriptCheck {
@@ -27,34 +29,44 @@ const DYNAMIC_NAMES = /^package\.(loaded|preload)\./;
 
 /** Checks the script at the path `entry`. Its top-level code runs against a no-op host. */
 export async function checkScript(lua: LuaConfig, server: ServerConfig, entry: string): Promise<ScriptCheck> {
-  return { problem: await loadError(lua, server, entry), missing: await findMissingNames(lua, server, entry) };
+  const script = await tryLoad(lua, server, entry);
+  return { problem: typeof script === 'string' ? script : null, missing: await findMissingNames(lua, server, entry) };
 }
 
 /** Loads every listener's script. `warnings` holds what a node would log while it loads them, such as mistyped callbacks. */
-export async function checkScripts({ config, folder, file, sources }: Loaded): Promise<{
+export async function checkScripts(loaded: Loaded): Promise<{
   readonly problems: readonly Problem[];
   readonly warnings: readonly string[];
 }> {
+  const { config, folder, file, sources } = loaded;
+  const scripts: Script[] = [];
   const problems: Problem[] = [];
   const warnings: string[] = [];
   for (const { setting: path, server } of scriptSlots(config)) {
     const entry = entryFile(server, folder);
     const warn = (message: string) => void warnings.push(`${entry}: ${message}`);
-    const text = await loadError(config.lua, { ...server, clients: config.clients }, entry, {
+    const script = await tryLoad(config.lua, { ...server, clients: config.clients }, entry, {
       ...NULL_HOST,
       log: { ...NULL_HOST.log, warn },
     });
-    if (text !== null) problems.push({ path, source: sources.get(path) ?? file ?? 'default', text });
+    if (typeof script !== 'string') scripts.push(script);
+    else problems.push({ path, source: sources.get(path) ?? file ?? 'default', text: script });
   }
-  return { problems, warnings };
+  if (problems.length > 0) return { problems, warnings };
+  const bypass = guardImplicitListener(loaded, scripts);
+  const open = scriptSlots(config).flatMap(({ listener, server }, i) =>
+    bypass(listener) === null ? describeAccess(server, scripts[i]) : [],
+  );
+  return { problems, warnings: [...warnings, ...findExposures(open).map(({ message }) => message)] };
 }
 
-async function loadError(
+/** Returns the script, which is closed again, or the reason why it cannot be used. */
+async function tryLoad(
   lua: LuaConfig,
   server: ServerConfig & { readonly clients?: ClientsConfig },
   entry: string,
   host = NULL_HOST,
-): Promise<string | null> {
+): Promise<Script | string> {
   try {
     const script = await createScript({ ...lua, ...server, reloadSeconds: 0, entry }, host);
     const callbacks = callbacksOf(server.protocol);
@@ -62,7 +74,7 @@ async function loadError(
       host.log.warn(`the script defines no callback; expected a global function named one of ${callbacks.join(', ')}`);
     script.close();
     clientProtocol(server).validate?.(server, script);
-    return null;
+    return script;
   } catch (error) {
     if (error instanceof MeshError) return error.message;
     throw error;

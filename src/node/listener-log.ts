@@ -1,15 +1,8 @@
-/**
- * Logs the address and access mode of each client listener, and warns if an anonymous listener exposes channels that
- * another listener protects.
- */
-import { isIPv6 } from 'node:net';
-import { KEY_OPTIONS } from '../access/listener-options.js';
-import type { AccessMode } from '../adapters/adapter.js';
-import { clientProtocol } from '../adapters/index.js';
-import { isLoopback } from '../config/cross-validation.js';
+/** Logs the address and access mode of each client listener, and warns about channels that one listener exposes for another. */
 import type { ServerConfig } from '../config/schema.js';
 import type { Log } from '../core/ports.js';
 import type { Script } from '../scripting/script.js';
+import { describeAccess, findExposures } from './exposure.js';
 
 export interface OpenListener {
   readonly server: ServerConfig;
@@ -19,29 +12,12 @@ export interface OpenListener {
 
 /** Logs the listeners and returns the addresses that they are bound to. */
 export function logListeners(listeners: readonly OpenListener[], log: Log): string[] {
-  const described = listeners.map(({ server, port, script }) => ({
-    isLocal: isLoopback(server.bind),
-    address: `${isIPv6(server.bind) ? `[${server.bind}]` : server.bind}:${port}`,
-    protocol: server.protocol,
-    access: (clientProtocol(server).accessMode ?? scriptAccessMode)(script),
-    subscribe: script.access.listener.options.get('subscribe')?.value,
-    publish: script.access.listener.options.get('publish')?.value,
-  }));
-  for (const { isLocal, ...fields } of described) log.info('listening for clients', fields);
-  const secured = described.find(
-    ({ access, subscribe }) => !['script', 'anonymous'].includes(access) || subscribe !== undefined,
-  );
-  for (const { isLocal, address, access, subscribe } of described) {
-    if (secured === undefined || isLocal || access !== 'anonymous' || subscribe !== undefined) continue;
-    log.warn(
-      `anyone can subscribe to any channel on ${address}, including channels that ${secured.address} protects; set clients.token or clients.subscribe to protect every listener`,
-      { address },
-    );
+  const described = listeners.map(({ server, port, script }) => describeAccess(server, script, port));
+  for (const [i, { address, server, access }] of described.entries()) {
+    const { options } = listeners[i].script.access.listener;
+    const rules = { subscribe: options.get('subscribe')?.value, publish: options.get('publish')?.value };
+    log.info('listening for clients', { address, protocol: server.protocol, access, ...rules });
   }
+  for (const { address, message } of findExposures(described)) log.warn(message, { address });
   return [...new Set(described.map(({ address }) => address))];
-}
-
-function scriptAccessMode({ access: { listener, usage } }: Script): AccessMode {
-  if (KEY_OPTIONS.some((name) => listener.options.get(name)?.value)) return 'token';
-  return usage.usesAccessModule || usage.sources.has('access.lua') ? 'anonymous' : 'script';
 }

@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { patternsOf } from '../../src/access/channel-rules.js';
 import { checkConfig, hashPassword } from '../../src/cli/config-command.js';
 import { type Loaded, loadConfig } from '../../src/config/load.js';
 import { checkScripts } from '../../src/node/check-script.js';
@@ -48,6 +49,52 @@ t.test('Listener options: channel rules can be lists', async (t) => {
     { name: 'subscribe', value: 'a.* user:{user}' },
     { name: 'publish', value: '' },
   ]);
+});
+
+t.test('Listener options: commas separate patterns, unless they can be part of a channel name', async (t) => {
+  for (const text of ['news.*, chat.*', 'news.*,chat.*', 'news.* , chat.*,'])
+    t.strictSame(patternsOf(text), ['news.*', 'chat.*'], text);
+  const dialogs = ['dialog#{user},*', 'dialog#*,{user}', 'pair.*,{user}'];
+  t.strictSame(patternsOf(dialogs.join(', ')), dialogs);
+  t.equal((await check(`servers: [{ options: { subscribe: "${dialogs.join(' ')}" } }]`)).warnings, '');
+  t.match((await check('servers: [{ options: { subscribe: "news,chat" } }]')).warnings, /"news,chat" is one pattern/);
+});
+
+t.test('Listener options: text keeps its spelling, and an ambiguous rate is an error', async (t) => {
+  const { config } = load('servers: [{ options: { token_audience: 1.10, subscribe: [1.10, 2], ratio: 1.10 } }]');
+  t.strictSame(
+    config.servers[0].options.map(({ value }) => value),
+    ['1.10', '1.10 2', 1.1],
+  );
+  t.match((await check('servers: [{ options: { publishes_per_second: 1.000 } }]')).errors, /thousands separator/);
+});
+
+t.test('config check: warns if one listener exposes channels that another protects', async (t) => {
+  const token = (rule: string) => `{ port: 1, options: { token_hmac_secret: a, subscribe: "${rule}" } }`;
+  const app = (prefix: string) =>
+    `{ port: 2, protocol: pusher, apps: [{ id: 1, key: k, secret: s, channelPrefix: "${prefix}" }] }`;
+  const anonymous = (rule: string) => `{ port: 3, protocol: centrifuge, options: { subscribe: "${rule}" } }`;
+  const cases: readonly (readonly [string, string, RegExp])[] = [
+    [
+      token('inbox.{user}'),
+      app(''),
+      /^anyone with the key of Pusher app 1 .*:2 to inbox\.\{user\} channels .*:1 protects[^\n]*$/,
+    ],
+    [token('inbox.{user}'), app('inbox.'), /^anyone with the key/],
+    [token('inbox.{user} {user}.*'), app('app1:'), /^$/],
+    [
+      '{ port: 1, options: { token_hmac_secret: a } }',
+      app('app1:'),
+      /^clients of .*:1 .* app1:private-\* channels[^\n]*$/,
+    ],
+    [anonymous('app1:p*'), app('app1:'), /^clients of .*:3 .* app1:private-\*/],
+    [anonymous('app1:news.*'), app('app1:'), /^$/],
+    [token('inbox.{user}'), anonymous('in*'), /^clients of .*:3 .* inbox\.\{user\} channels/],
+    [token('news.*'), anonymous('*'), /^anyone can subscribe to any channel on .*:3/],
+    [token('inbox.{user} news.*'), anonymous('news.*'), /^$/],
+  ];
+  for (const [first, second, expected] of cases)
+    t.match((await check(`servers: [${first}, ${second}]`)).warnings, expected, `${first} and ${second}`);
 });
 
 t.test('clients.subscribe: a blank value is an error instead of allowing all channels', async (t) => {

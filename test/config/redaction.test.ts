@@ -53,11 +53,15 @@ t.test('ConfigError: does not show any secret setting that is given as a list or
 t.test('config print: hides secret options and URLs that contain credentials', async (t) => {
   const yaml = `
 presence: { webhooks: [{ url: "http://hook:hunter2@host/" }, { url: "http://host/?token=hunter2" }] }
+occupancy:
+  channels: [a]
+  webhooks: [{ url: "http://host/\${HOOK_PATH}" }, { url: "\${HOOK}" }, { url: "http://host/?x=\${APP_SECRET}" }]
 servers:
   - options: { api_key: hunter2, backend: "http://a:hunter2@host/", other: "\${APP_SECRET}", greeting: hello }`;
+  const env = { APP_SECRET: 'hunter2', HOOK_PATH: 'hunter2', HOOK: 'http://hunter2.test/' };
   for (const json of [false, true]) {
     const lines: string[] = [];
-    printConfig(originsOf({ yaml, env: { APP_SECRET: 'hunter2' } }), json, (text) => lines.push(text));
+    printConfig(originsOf({ yaml, env }), json, (text) => lines.push(text));
     t.notMatch(lines.join(), /hunter2/);
     t.match(lines.join(), /hello/);
   }

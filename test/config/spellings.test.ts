@@ -26,7 +26,8 @@ const EQUIVALENT: readonly (readonly [string, ...Input[]])[] = [
   ['node: { id: "1.10" }', 'node: { id: 1.10 }'],
   ['cluster: { secret: "12345678901234567890" }', 'cluster: { secret: 12345678901234567890 }'],
   ['drainSeconds: 90', 'drainSeconds: 90s', 'drainSeconds: 1.5m', 'drainSeconds: 1m30s', 'drainSeconds: 90 seconds'],
-  ['drainSeconds: 0.5', 'drainSeconds: 500ms', { env: { LUMESH_DRAIN_SECONDS: '500ms' } }],
+  ['cluster: { ring: { replicas: 2 } }', 'cluster: { ring: { replicas: 2.000 } }'],
+  ['drainSeconds: 0.5', 'drainSeconds: 0.500', 'drainSeconds: 500ms', { env: { LUMESH_DRAIN_SECONDS: '500ms' } }],
   ['historyMetaTtlSeconds: 3960', 'historyMetaTtlSeconds: 1.1h'],
   ['lua: { cpuLimitMs: 2000, memoryLimitMb: 1024 }', 'lua: { cpuLimitMs: 2s, memoryLimitMb: 1GB }'],
   ['historyBytes: 67108864', 'historyBytes: 64MB', 'historyBytes: 64 MiB', { env: { LUMESH_HISTORY_BYTES: '64m' } }],
@@ -113,6 +114,9 @@ t.test('loadConfig: an ambiguous or invalid value is refused with its cause', as
     ['drainSeconds: 5M', /"5M" is not allowed, .* a duration such as/],
     ['drainSeconds: 5MB', /"5MB" is not allowed/],
     ['historyBytes: 1,000', /"1,000" is not allowed, .* a size such as/],
+    ['servers: [{ maxConnections: 10.000 }]', /^[^\n]*maxConnections: .* thousands separator[^\n]*$/],
+    [{ env: { LUMESH_DRAIN_SECONDS: '1.500' } }, /thousands separator/],
+    ['historyBytes: 1.000 MB', /thousands separator/],
     ['historyMetaTtlSeconds: 1500ms', /1\.5 is not allowed, expected integer .*in seconds/],
     ['cluster: { secret: false }', /cluster\.secret: the value is not allowed, expected text/],
     ['cluster: { seeds: "fd00::1:6788" }', /cluster\.seeds\.0: .*expected host:port/],
@@ -148,6 +152,38 @@ t.test('loadConfig: an empty value does not turn authentication off', async (t) 
     t.match(errorOf(input).message, /clients\.token\.hmacSecret: .* is not allowed/);
   t.equal(load({ yaml: 'clients: { token: { hmacSecret: abc } }', env }).clients.token.hmacSecret, 'abc');
   t.strictSame(load(`clients: { subscribe: "${ref('UNSET:-')}" }`).clients.subscribe, []);
+});
+
+t.test('loadConfig: a blank key or key file is refused if no other key is set', async (t) => {
+  const token = (settings: string) => `clients: { token: { ${settings} } }`;
+  const printed = 'hmacSecretFile: "", rsaPublicKeyFile: "", ecdsaPublicKeyFile: "", jwksUrlFile: ""';
+  for (const key of ['hmacSecret', 'rsaPublicKey', 'ecdsaPublicKey', 'jwksUrl'])
+    for (const name of [key, `${key}File`]) {
+      const env = { [`LUMESH_CLIENTS_TOKEN_${name.toUpperCase()}`]: '' };
+      const files = ['', '""', `"${ref('UNSET:-')}"`].map((value) => token(`${name}: ${value}`));
+      for (const input of [...files, { env }, { env, yaml: token(printed) }, { flags: [`clients.token.${name}=`] }])
+        t.match(errorOf(input).message, `clients.token.${name}: an empty value is not allowed`, JSON.stringify(input));
+    }
+  t.strictSame(load(token(printed)), load({}), 'the output of config print stays valid');
+  const env = { LUMESH_CLIENTS_TOKEN_HMAC_SECRET_FILE: '', LUMESH_CLIENTS_TOKEN_RSA_PUBLIC_KEY: '' };
+  t.strictSame(load({ yaml: token('hmacSecret: a, jwksUrlFile: '), env }), load(token('hmacSecret: a')));
+});
+
+t.test('loadConfig: a secret that looks like an unexpanded variable is refused, unless a file holds it', async (t) => {
+  for (const text of ['$JWT_SECRET', '$jwt_secret', ref(' JWT_SECRET '), '$(JWT)', '%JWT%', '{{ .Values.jwt }}']) {
+    for (const input of [
+      `clients: { token: { hmacSecret: "${text}" } }`,
+      option('token_hmac_secret', `"${text}"`),
+      `servers: [{ protocol: pusher, apps: [{ id: 1, key: k, secret: "${text}" }] }]`,
+      { env: { LUMESH_CLUSTER_SECRET: text } },
+    ])
+      t.match(errorOf(input).message, /looks like a variable that was not expanded.* set \w+File/, text);
+    writeFileSync(join(folder, 'secret'), text);
+    t.equal(load('cluster: { secretFile: secret }').cluster.secret, text);
+    t.equal(load(option('greeting', `"${text}"`)).servers[0].options[0].value, text);
+  }
+  t.equal(load('cluster: { secret: $uperSecret }').cluster.secret, '$uperSecret');
+  t.equal(load({ yaml: 'cluster: { secret: $A }', flags: ['cluster.secret=b'] }).cluster.secret, 'b');
 });
 
 t.test('pathOfVariable: every setting is found with and without underscores between its words', async (t) => {

@@ -4,6 +4,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { CompactSign, SignJWT } from 'jose';
 import t from 'tap';
+import { mergeOptions } from '../../../src/access/listener-options.js';
+import { TokenVerifier } from '../../../src/access/token-verifier.js';
 import { until } from '../../until.js';
 import { FakeNode, type FakeSocket } from './fake-node.js';
 import { SECRET, sign } from './servers.js';
@@ -168,6 +170,31 @@ t.test('Centrifugo tokens: a subscription token is bound to its connection, expi
   const subscribe = { channel: 'a', token: await sign({ channel: 'a' }) };
   t.match(await request(node, node.connected(), { id: 2, subscribe }), { subscribe: {} });
 });
+
+t.test(
+  'Centrifugo tokens: subscription tokens with their own secret have their own issuer and user claim',
+  async (t) => {
+    const user = async (extra: Record<string, string>, claims: Record<string, string>) => {
+      const given = {
+        token_issuer: 'login',
+        token_user_id_claim: 'uid',
+        subscription_token_hmac_secret: SECRET,
+        ...extra,
+      };
+      const options = Object.entries(given).map(([name, value]) => ({ name, value }));
+      const verifier = new TokenVerifier(mergeOptions({ protocol: 'centrifuge', options }), null as never);
+      const result = await verifier.verifySubscription(await sign(claims));
+      return 'error' in result ? result.error : result.user;
+    };
+    const connection = { token_hmac_secret: 'another secret' };
+    t.equal(await user(connection, { sub: 'ann' }), 'ann');
+    t.equal(await user(connection, { sub: 'ann', uid: 'bob' }), 'bob');
+    const own = { ...connection, subscription_token_issuer: 'rooms' };
+    t.equal(await user(own, { sub: 'ann', iss: 'rooms' }), 'ann');
+    t.match(await user(own, { sub: 'ann', iss: 'login' }), /iss does not have the expected value/);
+    t.match(await user({}, { sub: 'ann' }), /has no iss/, 'without connection tokens, token_issuer applies');
+  },
+);
 
 t.test('Centrifugo tokens: an anonymous user subscribes only if an option or a token allows it', async (t) => {
   t.match(await subscribeWith({}, ''), { error: { code: 103 } });

@@ -1,0 +1,101 @@
+/**
+ * Finds channels that one listener protects and another exposes. All listeners share the cluster's channels, so the most permissive
+ * one decides who can read a channel.
+ */
+import { isIPv6 } from 'node:net';
+import { ChannelRules, patternsOf, USER } from '../access/channel-rules.js';
+import { KEY_OPTIONS } from '../access/listener-options.js';
+import type { AccessMode } from '../adapters/adapter.js';
+import { clientProtocol } from '../adapters/index.js';
+import { isLoopback } from '../config/cross-validation.js';
+import type { ServerConfig } from '../config/schema.js';
+import type { Script } from '../scripting/script.js';
+
+export interface ListenerAccess {
+  readonly server: ServerConfig;
+  readonly address: string;
+  readonly access: AccessMode;
+  /** The patterns of the `subscribe` rule, or null without a rule. */
+  readonly rule: readonly string[] | null;
+  /** The patterns that clients can subscribe to, as far as the settings decide that. */
+  readonly readable: readonly string[];
+}
+
+export interface Exposure {
+  /** The listener that exposes the channels. */
+  readonly address: string;
+  readonly message: string;
+}
+
+/** The beginnings of the Pusher channels that need a signature. */
+const SIGNED_CHANNELS = ['private-', 'presence-', '#server-to-user-'];
+
+export function describeAccess(server: ServerConfig, script: Script, port = server.port): ListenerAccess {
+  const { options } = script.access.listener;
+  const access = (clientProtocol(server).accessMode ?? scriptAccessMode)(script);
+  const subscribe = server.protocol === 'pusher' ? undefined : options.get('subscribe');
+  const rule = subscribe === undefined ? null : patternsOf(String(subscribe.value));
+  const isDecidedElsewhere = ['script', 'app signature'].includes(access) || options.get('subscribe_proxy')?.value;
+  const address = `${isIPv6(server.bind) ? `[${server.bind}]` : server.bind}:${port}`;
+  return { server, address, access, rule, readable: isDecidedElsewhere ? [] : (rule ?? ['*']) };
+}
+
+function scriptAccessMode({ access: { listener, usage } }: Script): AccessMode {
+  if (KEY_OPTIONS.some((name) => listener.options.get(name)?.value)) return 'token';
+  return usage.usesAccessModule || usage.sources.has('access.lua') ? 'anonymous' : 'script';
+}
+
+/** Returns at most one finding for each listener. */
+export function findExposures(listeners: readonly ListenerAccess[]): Exposure[] {
+  return listeners.flatMap((open) => {
+    const [message] = listeners.flatMap((other) => (other === open ? [] : (exposure(open, other) ?? [])));
+    return message === undefined ? [] : { address: open.address, message };
+  });
+}
+
+function exposure(open: ListenerAccess, other: ListenerAccess): string | null {
+  if (open.access === 'app signature') return other.access === 'app signature' ? null : throughApp(open, other);
+  const isAnonymous = ({ access }: ListenerAccess): boolean => access.endsWith('anonymous');
+  const isProtected = (!isAnonymous(other) && other.access !== 'script') || other.rule?.includes('*') === false;
+  if (isAnonymous(open) && open.readable.includes('*') && !isLoopback(open.server.bind) && isProtected)
+    return `anyone can subscribe to any channel on ${open.address}, including channels that ${other.address} protects; set clients.token or clients.subscribe to protect every listener`;
+  const signed = other.server.apps.flatMap((app) => SIGNED_CHANNELS.map((kind) => app.channelPrefix + kind));
+  const prefix = signed.find((one) => open.readable.some((pattern) => reaches(pattern, one)));
+  const exposed = prefix === undefined ? perUserPatterns(other).find((one) => sharesWithAll(open, one)) : `${prefix}*`;
+  if (exposed === undefined) return null;
+  return `clients of ${open.address} can subscribe to ${exposed} channels, which ${other.address} protects; exclude them with the subscribe rule of ${open.address}`;
+}
+
+/** Anyone who has an app's public key can subscribe to the channels under its prefix, except those that need a signature. */
+function throughApp(open: ListenerAccess, other: ListenerAccess): string | null {
+  const needsLogin = ['token', 'connect proxy'].includes(other.access);
+  for (const { id, channelPrefix } of open.server.apps) {
+    const isPublic = (pattern: string): boolean =>
+      !SIGNED_CHANNELS.some((kind) => pattern.startsWith(channelPrefix + kind)) &&
+      (channelPrefix === '' || (headOf(pattern) !== '' && reaches(pattern.replaceAll(USER, '*'), channelPrefix)));
+    const pattern = (needsLogin ? (other.rule ?? []) : perUserPatterns(other)).find(isPublic);
+    const exposesAll = channelPrefix === '' && (needsLogin || other.rule?.includes('*') === false);
+    if (pattern !== undefined || exposesAll)
+      return `anyone with the key of Pusher app ${id} can subscribe on ${open.address} to ${pattern ?? 'the'} channels that ${other.address} protects; give the app a channelPrefix that other listeners do not use`;
+  }
+  return null;
+}
+
+/** Returns the patterns whose channels the listener reserves for one user each. */
+function perUserPatterns(listener: ListenerAccess): string[] {
+  return (listener.rule ?? []).filter((pattern) => pattern.includes(USER) && !sharesWithAll(listener, pattern));
+}
+
+/** Returns true if the listener lets a client subscribe to another user's channel of the pattern. */
+function sharesWithAll({ readable }: ListenerAccess, pattern: string): boolean {
+  return new ChannelRules(readable.join(' ')).allows(pattern.replaceAll(USER, '\0'), '');
+}
+
+/** Returns the text before the first wildcard or user ID. */
+const headOf = (pattern: string): string => pattern.split(/\*|\{user\}/, 1)[0];
+
+/** Returns true if the pattern matches a channel that begins with `prefix`. A client cannot choose its user ID. */
+function reaches(pattern: string, prefix: string): boolean {
+  const head = headOf(pattern);
+  return head.startsWith(prefix) || (prefix.startsWith(head) && pattern[head.length] === '*');
+}
