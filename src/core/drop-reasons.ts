@@ -42,7 +42,7 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     cure: 'Raise `maxBackpressureBytes` if bursts are large.',
   },
   subscribe_backlog: {
-    what: 'Messages were dropped because more than 1 MB (Centrifugo) or 1,000 messages (Redis) arrived before a subscription was confirmed.',
+    what: 'Messages were dropped because more than 1 MB (Centrifugo, Pusher) or 1,000 messages (Redis) arrived before a subscription was confirmed.',
     cure: 'Check the round-trip times with `lumesh members`.',
   },
   history_bytes: {

@@ -30,6 +30,6 @@ export function decodeExclusion(message: Message): Message {
   return { ...message, exclude: headers.slice(PREFIX.length, end), headers: rest && `{${rest}` };
 }
 
-export function isExcluded({ id, standsFor }: Subscriber, { exclude }: Message): boolean {
-  return exclude !== undefined && exclude === (standsFor ?? id);
+export function isExcluded({ id }: Subscriber, { exclude }: Message): boolean {
+  return exclude !== undefined && exclude === id;
 }

@@ -68,6 +68,29 @@ export interface SubscribeOptions {
   readonly allowDegraded?: boolean;
   /** On a channel with history, first replay the messages after this position (`SubscribeOutcome.history`). */
   readonly since?: Since;
+  /**
+   * Holds the subscription's messages until `Mesh.release`, for protocols that must reply before they send messages. A
+   * large replay then ends after its first page (`RecoveryResult.partial`). An existing subscription keeps its mode.
+   */
+  readonly hold?: HoldOptions;
+  /** The presence identity of a new subscription, if it differs from the subscriber's identity on other channels. */
+  readonly presence?: PresenceIdentity;
+}
+
+/** How a client appears in presence lists. */
+export interface PresenceIdentity {
+  /** The user ID, at most 255 bytes. Empty for an anonymous client. */
+  readonly user: string;
+  /** Additional data, at most `presence.maxInfoBytes`. By convention it is JSON. */
+  readonly info: string;
+}
+
+/** Limits the held messages of all subscriptions of one subscriber. At least one limit must be set. */
+export interface HoldOptions {
+  readonly maxBytes?: number;
+  readonly maxMessages?: number;
+  /** Called for each message that exceeds a limit. The message counts as a failed delivery. */
+  dropped(): void;
 }
 
 /** Options for subscribing a client connection. */
@@ -162,7 +185,7 @@ export interface RecoveryResult {
   readonly streamed?: number;
   /**
    * True if `replay` is only the first page and the subscriber is not subscribed. The caller must subscribe again from
-   * `position`. Set only for a subscriber with `acceptsPartialReplay`.
+   * `position`. Set only for a subscribe with `hold`.
    */
   readonly partial?: boolean;
 }

@@ -5,7 +5,7 @@
 import type { EventName } from './events.js';
 import type { Frame } from './frames/index.js';
 import type { Store } from './history/durable/store.js';
-import type { Message } from './message.js';
+import type { Message, PresenceIdentity } from './message.js';
 import type { CounterName, HistogramName } from './metrics.js';
 
 /** The core's only source of time and timers. */
@@ -71,20 +71,12 @@ export interface LinkEvents {
   closed(link: LinkId, end: LinkEnd, text: string): void;
 }
 
-/** How a client appears in presence lists. */
-export interface PresenceIdentity {
-  /** The user ID, at most 255 bytes. Empty for an anonymous client. */
-  readonly user: string;
-  /** Additional data, at most `presence.maxInfoBytes`. By convention it is JSON. */
-  readonly info: string;
-}
+export type { PresenceIdentity };
 
 /** A recipient of messages: a client connection, a backend's stream, or a callback in the embedding process. */
 export interface Subscriber {
   /** The client ID, unique in the cluster. */
   readonly id: string;
-  /** The ID of the client that this subscriber represents, if the subscriber itself has no ID. */
-  readonly standsFor?: string;
   /** False once the connection is closing or closed. The mesh refuses to subscribe it, because nothing would unsubscribe it again. */
   readonly isOpen?: boolean;
   /** The presence identity, unless `Mesh.setPresence` overrides it. If absent, the subscriber is not listed. */
@@ -118,14 +110,9 @@ export interface ReplaySubscriber extends Subscriber {
    * method the whole replay is buffered, up to `historyHeld` messages and `historyHeldBytes`.
    */
   replay?(messages: readonly Message[]): void;
-  /**
-   * Set by protocols that must reply before they send messages. A large replay then ends after its first page
-   * (`RecoveryResult.partial`).
-   */
-  readonly acceptsPartialReplay?: boolean;
 }
 
-/** The local subscribers of one channel. routing/subscription-registry.ts maintains them. */
+/** The local subscribers of one channel, except those whose messages are held. routing/subscription-registry.ts maintains them. */
 export interface ChannelSubscribers {
   readonly channel: string;
   readonly subscribers: Iterable<Subscriber> & { readonly size: number };

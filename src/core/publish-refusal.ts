@@ -1,8 +1,8 @@
 /** The result of a publish that the local node rejects before it sends anything. */
 
 export interface PublishRefusal {
-  /** The API error that the refusal maps to. The publisher can retry both with backoff. */
-  readonly reason: 'not_ready' | 'overloaded';
+  /** The API error that the refusal maps to. The publisher can retry all but `invalid_argument` with backoff. */
+  readonly reason: 'not_ready' | 'overloaded' | 'invalid_argument';
   /** The message for the publisher. Lua, Redis and Centrifugo publishers receive only this, so its prefix is documented. */
   readonly text: string;
 }

@@ -5,7 +5,6 @@
 import { clientFields, recordDrop } from '../../core/drop-reasons.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import type { Clock, Log, Meter } from '../../core/ports.js';
-import type { SubscribeBuffer } from '../subscribe-buffer.js';
 import { DISCONNECTS, type DisconnectCode, disconnectOf, disconnectOfError, type ErrorCode, errorOf } from './codes.js';
 import type { Headers, Script, Socket } from './deps.js';
 import { type Grant, PLAIN } from './grant.js';
@@ -61,8 +60,6 @@ export class Client implements Expirable, TimerEntry {
   /** Centrifugo's name for the transport, such as `websocket` or `uni_sse`. */
   transport = '';
   readonly subscriptions = new Map<string, Subscription>();
-  /** Buffers messages until the subscribe or connect reply is sent. */
-  subscribeBuffer: SubscribeBuffer | null = null;
   /** True once any subscription has had an expiry time. */
   hasExpiring = false;
   /** Server-side subscriptions made during the connect. They are committed with the connect reply. */
@@ -264,7 +261,6 @@ export class Client implements Expirable, TimerEntry {
     const runsBacklog = this.phase === 'in' && this.ended === null;
     const rest = runsBacklog ? this.backlog.slice(this.next).filter(({ method }) => RUN_AFTER_CLOSE.has(method)) : [];
     this.phase = 'gone';
-    for (const channel of this.subscriptions.keys()) this.subscribeBuffer?.leave(channel);
     this.initialSubscriptions.clear();
     this.backlog = rest;
     this.next = 0;

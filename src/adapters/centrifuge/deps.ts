@@ -24,6 +24,7 @@ type ConnectionMembers =
 export type Mesh = Pick<
   FullMesh,
   | 'subscribe'
+  | 'release'
   | 'unsubscribe'
   | 'publish'
   | 'hasPresence'

@@ -3,10 +3,10 @@
  * Scripts and the API also subscribe Centrifugo clients through this class.
  */
 import { validateChannelName } from '../../core/channel-name.js';
-import type { Position, Since, SubscribeOutcome } from '../../core/message.js';
+import type { Message, Since, SubscribeOptions, SubscribeOutcome } from '../../core/message.js';
 import type { PresenceIdentity } from '../../core/ports.js';
 import { presenceStreamOf } from '../../core/presence-stream-name.js';
-import { SubscribeBuffer } from '../subscribe-buffer.js';
+import { holdFor } from '../connection-hold.js';
 import type { ChannelOptions } from './channel-options.js';
 import type { Client } from './client.js';
 import { DISCONNECTS, type DisconnectCode, ERRORS, type ErrorCode, UNSUBSCRIBES } from './codes.js';
@@ -70,10 +70,19 @@ export class Subscriptions {
     if (grant.expireAt > 0) client.hasExpiring = true;
     const { mesh } = this.context;
     const begin = (startJoinLeave: () => void): void => {
-      client.subscribeBuffer ??= new SubscribeBuffer(client.socket, mesh, this.context, channelPresenceOf(client));
-      client.subscribeBuffer.subscribe(channel, delivery.since, (outcome) =>
-        confirmed(() => this.enter(client, subscription, grant, delivery, outcome, startJoinLeave), outcome),
-      );
+      const onOutcome = (outcome: SubscribeOutcome): void => {
+        const report = (): void =>
+          confirmed(() => this.enter(client, subscription, grant, delivery, outcome, startJoinLeave), outcome);
+        // The gateway ends a socket's subscriptions before it reports the close, which discards the queued commands.
+        if (outcome.ok || client.socket.isOpen) report();
+        else this.context.clock.defer(report);
+      };
+      const hold = holdFor(client.socket, this.context);
+      mesh.subscribe(client.socket, channel, onOutcome, {
+        since: delivery.since,
+        hold,
+        presence: identityOf(client, grant),
+      });
     };
     if (!delivery.joinLeave || !mesh.hasPresence(channel)) return begin(NOTHING);
     mesh.presence(channel, { limit: 0 }, (outcome) => {
@@ -93,30 +102,21 @@ export class Subscriptions {
   ): ReturnType<CommitSubscribe> {
     const { mesh } = this.context;
     const { channel } = subscription;
-    // The client unsubscribed while the subscribe was pending. The buffer may now belong to a newer subscription.
+    // The client unsubscribed while the subscribe was pending. The channel may now belong to a newer subscription.
     if (client.subscriptions.get(channel) !== subscription) return LEFT;
-    const { info } = grant;
     client.socket.setView(channel, delivery.view);
-    const showInfo = (): void => {
-      if (info !== null && mesh.hasPresence(channel))
-        mesh.setPresence(client.socket, { user: client.user, info: infoText(client.info, info) }, channel);
-    };
     if (confirmed.ok && confirmed.history?.partial) {
       const since = confirmed.history.position!;
       const after = (): void => {
         if (subscription.expireAt > 0) this.context.schedule(client);
-        this.replayRest(client, subscription, since, () => {
-          showInfo();
-          startJoinLeave();
-        });
+        this.replayRest(client, subscription, { since, presence: identityOf(client, grant) }, startJoinLeave);
       };
       return { joined: this.joined(client, subscription, grant, delivery, confirmed), after };
     }
-    const [outcome, buffered] =
-      confirmed.ok && client.subscribeBuffer ? client.subscribeBuffer.handOver(channel, confirmed) : [confirmed, []];
-    if (outcome.ok) showInfo();
+    const held = confirmed.ok ? mesh.release(client.socket, channel) : [];
+    const outcome = held === null ? CLOSED : rewindPosition(confirmed, held);
     const after = (): void => {
-      if (buffered.length > 0) client.socket.replay(buffered);
+      if (held?.length) client.socket.replay(held);
       if (!outcome.ok) return;
       startJoinLeave();
       if (subscription.expireAt > 0) this.context.schedule(client);
@@ -128,7 +128,7 @@ export class Subscriptions {
    * The subscribe reply carries only the first page of a large replay. This sends the rest as publication pushes, as fast as the client
    * reads them. If the rest is no longer available, the client must subscribe or connect again.
    */
-  private replayRest(client: Client, subscription: Subscription, since: Position, done: () => void): void {
+  private replayRest(client: Client, subscription: Subscription, options: SubscribeOptions, done: () => void): void {
     const { channel } = subscription;
     const isCurrent = (): boolean => client.socket.isOpen && client.subscriptions.get(channel) === subscription;
     const finished = (outcome: SubscribeOutcome): void => {
@@ -139,7 +139,7 @@ export class Subscriptions {
       } else if (subscription.isClientSide) this.take(client, channel, UNSUBSCRIBES.insufficientState);
       else client.end(DISCONNECTS.insufficientState);
     };
-    if (isCurrent()) this.context.mesh.subscribe(client.socket, channel, finished, { since });
+    if (isCurrent()) this.context.mesh.subscribe(client.socket, channel, finished, options);
   }
 
   private joined(
@@ -188,7 +188,6 @@ export class Subscriptions {
     if (client.subscriptions.get(channel)?.receivesJoinLeave)
       mesh.unsubscribe(client.socket, presenceStreamOf(channel));
     client.subscriptions.delete(channel);
-    client.subscribeBuffer?.leave(channel);
     mesh.unsubscribe(client.socket, channel);
     client.socket.setView(channel, null);
   }
@@ -236,14 +235,20 @@ export class Subscriptions {
   }
 }
 
-/** Returns how the client is shown on channels whose subscription has its own info. */
-function channelPresenceOf(client: Client): (channel: string) => PresenceIdentity | undefined {
-  return (channel) => {
-    const info = client.subscriptions.get(channel)?.info;
-    return info ? { user: client.user, info: infoText(client.info, info) } : undefined;
-  };
+/** Returns how the client is shown on a channel whose subscription has its own info. */
+function identityOf(client: Client, { info }: Grant): PresenceIdentity | undefined {
+  return info === null ? undefined : { user: client.user, info: infoText(client.info, info) };
 }
 
+/** Rewinds the reported position to just before the first held message that has an offset. */
+function rewindPosition(outcome: SubscribeOutcome, held: readonly Message[]): SubscribeOutcome {
+  const position = held.find((message) => message.position !== undefined)?.position;
+  if (!outcome.ok || !outcome.history?.position || position === undefined) return outcome;
+  const { epoch } = outcome.history.position;
+  return { ...outcome, history: { ...outcome.history, position: { epoch, offset: position.offset - 1 } } };
+}
+
+const CLOSED: SubscribeOutcome = { ok: false, reason: 'closed' };
 const JOINED: SubscribeOutcome = { ok: true, degraded: false };
 const NOTHING = (): void => {};
 /** The result for a subscription that ended before it was committed. */

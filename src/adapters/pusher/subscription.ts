@@ -2,7 +2,7 @@
 import type { FramedConnection } from '../../core/connection.js';
 import type { Since, SubscribeOutcome } from '../../core/message.js';
 import type { PresenceIdentity } from '../../core/ports.js';
-import { SubscribeBuffer } from '../subscribe-buffer.js';
+import { holdFor } from '../connection-hold.js';
 import type { AppService } from './app-service.js';
 import { isCache } from './channels.js';
 import { frame, limitReached, type SubscriptionError, unavailable } from './frames.js';
@@ -17,8 +17,6 @@ export class Subscription implements Participant {
   private hasEnded = false;
   private readonly channel: string;
   private presence: PresenceChannel | null = null;
-  /** Holds the channel's messages until the client has its reply. */
-  private buffer: SubscribeBuffer | null = null;
   /** The mesh's confirmation, while the reply waits for the presence view. */
   private confirmed: Confirmed | null = null;
 
@@ -41,13 +39,15 @@ export class Subscription implements Participant {
 
   admitted(): void {
     const { node } = this.service;
-    this.buffer = new SubscribeBuffer(this.connection, node.mesh, node, () => this.member ?? undefined);
-    this.buffer.subscribe(this.channel, isCache(this.name) ? LAST_MESSAGE : undefined, (outcome) => {
+    const since = isCache(this.name) ? LAST_MESSAGE : undefined;
+    const options = { since, hold: holdFor(this.connection, node), presence: this.member ?? undefined };
+    const onOutcome = (outcome: SubscribeOutcome): void => {
       if (this.hasEnded) return;
       if (!outcome.ok) return this.fail(errorOf(outcome.reason));
       this.confirmed = outcome;
       if (this.presence?.includes(this) ?? true) this.activate(outcome);
-    });
+    };
+    node.mesh.subscribe(this.connection, this.channel, onOutcome, options);
   }
 
   listed(): void {
@@ -55,14 +55,10 @@ export class Subscription implements Participant {
   }
 
   private activate(confirmed: Confirmed): void {
-    const { connection, channel, name, buffer } = this;
-    if (buffer === null) return;
-    const [outcome, buffered] = buffer.handOver(channel, confirmed);
-    this.buffer = null;
+    const { connection, channel, name } = this;
     this.confirmed = null;
-    if (!outcome.ok) return this.fail(errorOf(outcome.reason));
-    // The handover gave the member the connection's own identity. The mesh reports only the result at the end of the tick.
-    if (this.member !== null) this.service.node.mesh.setPresence(connection, this.member, channel);
+    const held = this.service.node.mesh.release(connection, channel);
+    if (held === null) return this.fail(errorOf('closed'));
     this.isActive = true;
     this.sendSuccess();
     const cached = confirmed.history?.replay ?? [];
@@ -70,7 +66,7 @@ export class Subscription implements Participant {
       connection.write(frame('pusher:cache_miss', '{}', name), false);
       this.service.webhooks.sendLocal({ name: 'cache_miss', channel: name });
     }
-    connection.replay([...cached, ...buffered]);
+    connection.replay([...cached, ...held]);
     this.done(null);
   }
 
@@ -87,8 +83,7 @@ export class Subscription implements Participant {
   end(): void {
     this.hasEnded = true;
     this.isActive = false;
-    this.buffer?.leave(this.channel);
-    this.buffer = null;
+    this.confirmed = null;
     this.service.node.mesh.unsubscribe(this.connection, this.channel);
     this.presence?.remove(this);
   }

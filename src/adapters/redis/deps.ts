@@ -8,6 +8,7 @@ type MeshMembers =
   | 'nodeId'
   | 'publish'
   | 'subscribe'
+  | 'release'
   | 'unsubscribe'
   | 'newClientId'
   | 'subscriberCounts'

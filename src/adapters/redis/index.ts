@@ -32,6 +32,7 @@ function createListener({ config: { api }, mesh, log, meter }: NodeContext, host
         isJoining: () => mesh.phase === 'joining',
         publish: (channel, payload, binary, done) => mesh.publish(channel, payload, binary, done, publishOptions),
         subscribe: mesh.subscribe.bind(mesh),
+        release: mesh.release.bind(mesh),
         unsubscribe: mesh.unsubscribe.bind(mesh),
         newClientId: mesh.newClientId.bind(mesh),
         subscriberCounts: mesh.subscriberCounts.bind(mesh),

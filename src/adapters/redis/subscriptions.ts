@@ -1,7 +1,7 @@
 /**
  * The channel, pattern and shard channel subscriptions of one client. A shard channel is the same mesh channel as the
  * ordinary one of that name; only its pushes differ. A subscription is confirmed once it is active on all nodes, and
- * earlier messages are buffered so that the confirmation comes first.
+ * the mesh holds earlier messages so that the confirmation comes first.
  */
 import { validateChannelName } from '../../core/channel-name.js';
 import type { Message, SubscribeOutcome } from '../../core/message.js';
@@ -9,7 +9,6 @@ import { patternName } from '../../core/pattern.js';
 import type { Subscriber } from '../../core/ports.js';
 import { SUBSCRIBE_ERRORS } from '../../core/subscription-kind.js';
 import { forEachBatched } from '../../runtime/for-each-batched.js';
-import { PendingMessages } from '../subscribe-buffer.js';
 import { bytesOf, nameOf } from './channel-escaping.js';
 import type { Mesh } from './deps.js';
 import { Glob } from './glob.js';
@@ -24,19 +23,15 @@ interface Listener {
   reportDrop(reason: string): void;
 }
 
-/** Maximum number of messages buffered before the confirmation. Further ones count as failed deliveries. */
+/** Maximum number of messages held before the confirmation. Further ones count as failed deliveries. */
 const MAX_HELD = 1000;
 const NOTHING = (): boolean => false;
 
-/**
- * One subscription of a Redis client, registered as a subscriber in the mesh. It buffers messages until it is confirmed
- * to the client.
- */
+/** One subscription of a Redis client, registered as a subscriber in the mesh. */
 class Subscription implements Subscriber {
   isConfirmed = false;
   /** Applies the exact Redis glob, because the mesh pattern may match more channels. */
   wants?: (message: Message) => boolean;
-  private held: PendingMessages | null = null;
   private readonly output: OutputBuffer;
   private readonly pushes: PushCache;
 
@@ -48,7 +43,7 @@ class Subscription implements Subscriber {
     /** The name in the mesh. */
     readonly name: string,
     glob: Glob | null,
-    private readonly listener: Listener,
+    listener: Listener,
   ) {
     this.output = listener.output;
     this.pushes = listener.pushes;
@@ -61,22 +56,7 @@ class Subscription implements Subscriber {
   }
 
   onMessage(message: Message): boolean {
-    if (this.isConfirmed)
-      return this.output.write(this.pushes.encode(this.kind, this.bytes, message, this.output.protocol));
-    this.held ??= new PendingMessages(
-      MAX_HELD,
-      () => 1,
-      (reason) => this.listener.reportDrop(reason),
-    );
-    return this.held.hold(this.name, message);
-  }
-
-  /** Marks the subscription as confirmed and delivers the buffered messages. */
-  release(): void {
-    this.isConfirmed = true;
-    const { held } = this;
-    this.held = null;
-    for (const message of held?.release(this.name) ?? []) this.onMessage(message);
+    return this.output.write(this.pushes.encode(this.kind, this.bytes, message, this.output.protocol));
   }
 }
 
@@ -195,10 +175,12 @@ export class Subscriptions {
     if (problem !== null) return problem;
     const subscription = new Subscription(this.mesh.newClientId(), kind, Buffer.from(bytes), name, glob, this.listener);
     const registration: Registration = { subscription, outcome: null, onOutcome: null };
-    this.mesh.subscribe(subscription, name, (outcome) => {
+    const onOutcome = (outcome: SubscribeOutcome): void => {
       registration.outcome = outcome;
       registration.onOutcome?.(outcome);
-    });
+    };
+    const hold = { maxMessages: MAX_HELD, dropped: () => this.listener.reportDrop('subscribe_backlog') };
+    this.mesh.subscribe(subscription, name, onOutcome, { hold });
     return registration;
   }
 
@@ -215,14 +197,15 @@ export class Subscriptions {
     };
   }
 
-  /** Writes the confirmation through the callback, then delivers the buffered messages. */
+  /** Writes the confirmation through the callback, then delivers the held messages. */
   confirm(kind: Kind, bytes: Buffer, writeConfirmation: () => void): void {
     const subscription = this.all[kind].get(keyOf(kind, bytes));
     if (subscription === undefined || subscription.isConfirmed) return writeConfirmation();
     this.confirmed[kind]++;
     this.registry.added(subscription);
     writeConfirmation();
-    subscription.release();
+    subscription.isConfirmed = true;
+    for (const message of this.mesh.release(subscription, subscription.name) ?? []) subscription.onMessage(message);
   }
 
   unsubscribe(kind: Kind, bytes: Buffer): void {

@@ -10,7 +10,7 @@
 import type { CoreContext } from '../context.js';
 import type { Append, HistoryDataFrame, Read, StreamPosition } from '../frames/history.js';
 import type { HistoryRule } from '../mesh-options.js';
-import type { HistoryOutcome, Message, PublishResult, Since, SubscribeOutcome } from '../message.js';
+import type { HistoryOutcome, Message, PublishResult, SubscribeOptions, SubscribeOutcome } from '../message.js';
 import type { Peer } from '../peers/peer.js';
 import type { Subscriber } from '../ports.js';
 import { notReady, type PublishRefusal } from '../publish-refusal.js';
@@ -108,14 +108,13 @@ export class History implements GroupOwner, ClientParts {
   subscribe(
     subscriber: Subscriber,
     channel: string,
-    since: Since | null,
-    allowDegraded: boolean,
+    options: SubscribeOptions,
     done: (outcome: SubscribeOutcome) => void,
   ): void {
     if (!this.hasReplicas) return done({ ok: false, reason: 'leaving' });
     const { logConsumer } = this.host;
-    if (!logConsumer.owns(channel)) return this.recoveries.subscribe(subscriber, channel, since, allowDegraded, done);
-    this.recoveries.subscribe(subscriber, channel, since, allowDegraded, (outcome) => {
+    if (!logConsumer.owns(channel)) return this.recoveries.subscribe(subscriber, channel, options, done);
+    this.recoveries.subscribe(subscriber, channel, options, (outcome) => {
       logConsumer.subscribed(channel, subscriber, outcome);
       done(outcome);
     });

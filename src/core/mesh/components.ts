@@ -250,8 +250,8 @@ export class MeshComponents implements HistoryHost {
         },
         acknowledged: (channel) => this.isAcknowledged(channel),
         recovering: (subscriber) => this.history?.recoveries.channelsOf(subscriber).size ?? 0,
-        joined: ({ name }, subscriber) => {
-          if (this.presenceEnabled) this.presence!.joined(name, subscriber);
+        joined: ({ name }, subscriber, identity) => {
+          if (this.presenceEnabled) this.presence!.joined(name, subscriber, identity);
           if (this.occupancyEnabled) this.presence!.occupancy.joined(name);
         },
         left: ({ name }, subscriber) => {
@@ -319,7 +319,7 @@ export class MeshComponents implements HistoryHost {
         subscriptions: {
           channelsOf: (subscriber) => subscribers.channelsOf(subscriber),
           isSubscribed: (subscriber, name) => subscribers.isSubscribed(subscriber, name),
-          subscribe: (subscriber, name, since, done) => history.subscribe(subscriber, name, since, false, done),
+          subscribe: (subscriber, name, since, done) => history.subscribe(subscriber, name, { since }, done),
           unsubscribe: (subscriber, name) => {
             if (!history.recoveries.cancel(subscriber, name)) subscribers.unsubscribe(subscriber, name);
           },

@@ -1,13 +1,19 @@
 /** Decides whether the cluster can exclude a connection from a publish (exclusion.ts). */
+
 import { bootOfClientId } from '../client-id.js';
+import { validateExclude } from '../exclusion.js';
 import { EXCLUDE } from '../features.js';
 import type { PeerTable } from '../peers/peer-table.js';
+import type { PublishRefusal } from '../publish-refusal.js';
 
-/** Returns an error message if a member could deliver the message to the excluded connection. */
-export function exclusionRefusal(clientId: string, peers: PeerTable): string | null {
+/** Refuses an invalid client ID, and a publish if a member could deliver the message to the excluded connection. */
+export function exclusionRefusal(clientId: string, peers: PeerTable): PublishRefusal | null {
+  const invalid = validateExclude(clientId);
+  if (invalid !== null) return { reason: 'invalid_argument', text: invalid };
   const boot = bootOfClientId(clientId);
   const peer = peers.lacking(EXCLUDE)[0] ?? peers.inView.find((one) => one.record.boot === boot && !one.features);
   if (peer === undefined) return null;
   const why = peer.features === null ? 'has not connected yet' : 'does not support it; upgrade all nodes first';
-  return `cannot exclude a connection: node ${peer.nodeId} ${why}`;
+  // The publisher can retry once the node has connected or has been upgraded.
+  return { reason: 'overloaded', text: `cannot exclude a connection: node ${peer.nodeId} ${why}` };
 }

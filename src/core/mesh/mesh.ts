@@ -4,7 +4,7 @@
  */
 
 import { ClientIds } from '../client-id.js';
-import { encodeExclusion, validateExclude } from '../exclusion.js';
+import { encodeExclusion } from '../exclusion.js';
 import { IDEMPOTENCY } from '../features.js';
 import type { Frame, MemberRecord } from '../frames/index.js';
 import type { HistoryQuery } from '../history/client/query.js';
@@ -202,18 +202,25 @@ export class Mesh implements LinkEvents {
     subscriber: Subscriber,
     channel: string,
     done: (outcome: SubscribeOutcome) => void,
-    { allowDegraded = false, since }: SubscribeOptions = {},
+    options: SubscribeOptions = {},
   ): void {
     if (subscriber.isOpen === false) return done({ ok: false, reason: 'closed' });
     if (!this.isServing() || this.leaving?.draining) {
       return done({ ok: false, reason: this.phase === 'joining' ? 'not_ready' : 'leaving' });
     }
     const { history, subscribers } = this.parts;
-    if (history?.has(channel)) return history.subscribe(subscriber, channel, since ?? null, allowDegraded, done);
-    if (since === undefined) return subscribers.subscribe(subscriber, channel, allowDegraded, done);
-    subscribers.subscribe(subscriber, channel, allowDegraded, (outcome) =>
+    if (history?.has(channel)) return history.subscribe(subscriber, channel, options, done);
+    if (options.since === undefined) return subscribers.subscribe(subscriber, channel, options, done);
+    subscribers.subscribe(subscriber, channel, options, (outcome) =>
       done(outcome.ok ? { ...outcome, history: NO_HISTORY } : outcome),
     );
+  }
+  /**
+   * Starts live delivery for a subscription that was made with `hold`. Returns the held messages, which the caller must
+   * send after its reply and before it returns. Returns null if the subscription has ended or the subscriber is closing.
+   */
+  release(subscriber: Subscriber, channel: string): readonly Message[] | null {
+    return this.parts.subscribers.release(subscriber, channel);
   }
   /**
    * Registers this node's interest in a channel that is about to get a subscriber, so that the subscribe needs no round
@@ -254,7 +261,7 @@ export class Mesh implements LinkEvents {
     const localSubscribers = this.parts.channels.find(name)?.localSubscribers;
     if (!localSubscribers) return 0;
     const waits = [...(localSubscribers.waits?.values() ?? [])].flat();
-    return localSubscribers.subscribers.size - waits.filter(({ fresh }) => fresh).length;
+    return localSubscribers.size - waits.filter(({ fresh }) => fresh).length;
   }
 
   /** Returns the local subscribers that would receive a message on the channel, directly or through a pattern. */
@@ -286,8 +293,8 @@ export class Mesh implements LinkEvents {
     if (!this.isServing()) return notReady(this.notReadyReasons().join('; '));
     let { headers } = options;
     if (options.exclude !== undefined) {
-      const text = validateExclude(options.exclude) ?? exclusionRefusal(options.exclude, this.parts.peers);
-      if (text !== null) return { reason: 'overloaded', text };
+      const refusal = exclusionRefusal(options.exclude, this.parts.peers);
+      if (refusal !== null) return refusal;
       headers = encodeExclusion(options.exclude, headers);
     }
     this.parts.traffic.published(channel);

@@ -9,7 +9,6 @@ import { recordDrop } from '../drop-reasons.js';
 import type { PresenceDigest, PresenceDigestEntry, PresenceFrame, PresenceUpdate } from '../frames/presence.js';
 import type { Clock, Log, Meter, PresenceIdentity, Subscriber } from '../ports.js';
 import { isOccupancyKey } from '../presence-stream-name.js';
-import type { Placeholder } from '../routing/subscription-registry.js';
 import { depthProblem } from '../util/bigint-json.js';
 import type { Confirmations } from './confirmations.js';
 import type { PresenceMember } from './entry-codec.js';
@@ -80,24 +79,22 @@ export class LocalPresence {
   private readonly identities = new WeakMap<Subscriber, PresenceIdentity | null>();
 
   /**
-   * The number of subscriptions, by channel and client ID. It can exceed 1 because a placeholder or a recovery briefly
+   * The number of subscriptions, by channel and client ID. It can exceed 1 because a recovery briefly
    * overlaps with the client's own subscription.
    */
   private readonly holders = new Map<string, Map<string, number>>();
 
   constructor(private readonly deps: LocalPresenceDeps) {}
 
-  /** Called when the subscriber joins the channel. */
-  joined(channel: string, subscriber: Placeholder): void {
-    const client = subscriber.principal ?? subscriber;
+  /** Called when the subscriber joins the channel. `channelIdentity` applies to this channel only. */
+  joined(channel: string, client: Subscriber, channelIdentity?: PresenceIdentity): void {
     const holders = this.holders.get(channel) ?? new Map<string, number>();
     this.holders.set(channel, holders.set(client.id, (holders.get(client.id) ?? 0) + 1));
     const override = this.identities.get(client);
     const identity = override === undefined ? (client.presence ?? null) : override;
-    this.setIdentityOn(client, subscriber.presenceOn?.(channel) ?? identity, [channel]);
+    this.setIdentityOn(client, channelIdentity ?? identity, [channel]);
   }
-  left(channel: string, subscriber: Placeholder): void {
-    const { id } = subscriber.principal ?? subscriber;
+  left(channel: string, { id }: Subscriber): void {
     const holders = this.holders.get(channel);
     const count = holders?.get(id);
     if (holders === undefined || count === undefined) return;

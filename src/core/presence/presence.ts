@@ -19,7 +19,6 @@ import type { PeerTable } from '../peers/peer-table.js';
 import type { PeerRpc } from '../peers/rpc.js';
 import type { Cancel, Ports, PresenceIdentity, Subscriber } from '../ports.js';
 import { channelOfPresenceStream, presenceStreamOf } from '../presence-stream-name.js';
-import type { Placeholder } from '../routing/subscription-registry.js';
 import { Confirmations } from './confirmations.js';
 import { type CorrectionRequest, type CorrectionResponse, Corrections } from './corrections.js';
 import { type PresenceChangeEntry, readEntry } from './entry-codec.js';
@@ -207,8 +206,8 @@ export class Presence {
   // ── operations ──
 
   /** Called when a subscriber joins a channel or a presence stream, or starts recovering it. */
-  joined(name: string, subscriber: Subscriber): void {
-    if (this.deps.has(name)) this.localPresence.joined(name, subscriber);
+  joined(name: string, subscriber: Subscriber, identity?: PresenceIdentity): void {
+    if (this.deps.has(name)) this.localPresence.joined(name, subscriber, identity);
     else if (channelOfPresenceStream(name) !== null && !(subscriber instanceof PresenceWatcher))
       this.views.joined(name, subscriber);
   }
@@ -218,8 +217,8 @@ export class Presence {
   }
 
   /** Returns false while the leader may not have recorded the subscriber, so that a presence query could miss it. */
-  isListed(channel: string, { id, principal }: Placeholder): boolean {
-    return !this.confirmations.isPending(channel, principal?.id ?? id);
+  isListed(channel: string, { id }: Subscriber): boolean {
+    return !this.confirmations.isPending(channel, id);
   }
 
   /**

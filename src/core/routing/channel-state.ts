@@ -7,6 +7,7 @@ import type { Peer, Session } from '../peers/peer.js';
 import type { PublishTracker } from '../peers/publish-tracker.js';
 import type { ChannelSubscribers, Subscriber } from '../ports.js';
 import { SmallSet } from '../util/small-set.js';
+import type { HeldSubscriptions } from './held-subscriptions.js';
 
 const NO_OWNERS: readonly string[] = [];
 
@@ -51,17 +52,31 @@ export const NO_ROWS: readonly RouteEntry[] = [];
 export class LocalSubscribers implements ChannelSubscribers {
   readonly subscribers = new SmallSet<Subscriber>();
   fanoutState: unknown = null;
+  /** The subscribers whose messages are held, or null if there are none. They are not in `subscribers`. */
+  held: HeldSubscriptions | null = null;
   /**
    * The pending subscribes, or null if there are none. They are keyed by subscriber because a reconnect storm can
    * create tens of thousands.
    */
   waits: Map<Subscriber, PendingSubscribe[]> | null = null;
   /**
-   * The number of placeholders, which hold the interest but do not receive messages yet (history/client/recovery.ts).
+   * The number of recoveries, which hold the interest but do not receive messages yet (history/client/recovery.ts).
    */
   guests = 0;
 
   constructor(readonly channel: string) {}
+
+  /** The number of subscribers, including those whose messages are held. */
+  get size(): number {
+    return this.subscribers.size + (this.held?.size ?? 0);
+  }
+  has(subscriber: Subscriber): boolean {
+    return this.subscribers.has(subscriber) || this.held?.has(subscriber) === true;
+  }
+  *all(): Iterable<Subscriber> {
+    yield* this.subscribers;
+    yield* this.held?.subscribers() ?? [];
+  }
 }
 
 /** A subscribe that the cluster has not confirmed yet. */

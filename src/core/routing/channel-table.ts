@@ -29,7 +29,7 @@ export class ChannelTable {
 
   /** Returns the number of local subscribers of the channel, not counting pattern subscribers. */
   subscriberCount(name: string): number {
-    return this.find(name)?.localSubscribers?.subscribers.size ?? 0;
+    return this.find(name)?.localSubscribers?.size ?? 0;
   }
 
   /** Returns true if the channel has a subscriber on any node. Only the channel's owners know this. */
@@ -47,8 +47,7 @@ export class ChannelTable {
   /** Yields each channel and pattern that has local subscribers, with its subscriber count. */
   *subscriberCounts(): Iterable<readonly [name: string, subscribers: number]> {
     for (const { name, localSubscribers } of this.byName.values())
-      if (localSubscribers !== null && channelOfPresenceStream(name) === null)
-        yield [name, localSubscribers.subscribers.size];
+      if (localSubscribers !== null && channelOfPresenceStream(name) === null) yield [name, localSubscribers.size];
   }
   /** Returns the patterns that match the channel, whichever node subscribed to them. */
   matching(name: string): readonly ChannelState[] {

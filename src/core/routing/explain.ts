@@ -17,10 +17,7 @@ export function explain(
   leased: readonly RouteEntry[] | null,
 ): ChannelExplanation {
   const route = new Map<string, RouteReason>();
-  const subscribers = [channel, ...patterns].reduce(
-    (sum, one) => sum + (one?.localSubscribers?.subscribers.size ?? 0),
-    0,
-  );
+  const subscribers = [channel, ...patterns].reduce((sum, one) => sum + (one?.localSubscribers?.size ?? 0), 0);
   const owners = peers.view.ring.owners(name);
   const owned = owners.includes(peers.selfId);
   if (subscribers > 0) route.set(peers.selfId, 'subscribers here');

@@ -3,21 +3,14 @@
 import { recordDrop } from '../drop-reasons.js';
 import { decodeExclusion } from '../exclusion.js';
 import type { Tuning } from '../mesh-options.js';
-import type { Message, SubscribeOutcome } from '../message.js';
+import type { Message, SubscribeOptions, SubscribeOutcome } from '../message.js';
 import { isPatternName } from '../pattern.js';
 import type { Cancel, Clock, Delivered, LocalDelivery, Log, Meter, PresenceIdentity, Subscriber } from '../ports.js';
 import { SmallSet } from '../util/small-set.js';
 import { timeoutAfterIo } from '../util/timeout.js';
 import { type ChannelState, LocalSubscribers, type PendingSubscribe } from './channel-state.js';
 import type { ChannelTable } from './channel-table.js';
-
-/** A subscriber that holds a client's place on a channel until its subscribe is confirmed. */
-export interface Placeholder extends Subscriber {
-  /** The client that the placeholder represents. It becomes a presence member as soon as the placeholder joins. */
-  readonly principal?: Subscriber;
-  /** Returns the client's presence identity on this channel, if it differs from the identity on its other channels. */
-  presenceOn?(channel: string): PresenceIdentity | undefined;
-}
+import { HeldSubscriptions, type HeldUsage } from './held-subscriptions.js';
 
 /** Connects the registry to interest registration (interest.ts), history and presence. */
 export interface Registrar {
@@ -28,7 +21,7 @@ export interface Registrar {
   /** Returns the number of channels that the subscriber is recovering, which count toward its limit. */
   recovering(subscriber: Subscriber): number;
   /** Called when the subscriber joins or leaves the channel. */
-  joined(channel: ChannelState, subscriber: Subscriber): void;
+  joined(channel: ChannelState, subscriber: Subscriber, identity?: PresenceIdentity): void;
   left(channel: ChannelState, subscriber: Subscriber): void;
   /** Returns false while a presence query could miss the subscriber. `reevaluate` is called when that changes. */
   isListed(channel: ChannelState, subscriber: Subscriber): boolean;
@@ -54,6 +47,7 @@ export class SubscriptionRegistry {
   private readonly gapListeners = new Set<Subscriber>();
   /** The pending subscribes in insertion order, which is also deadline order. */
   private readonly waits = new Set<PendingSubscribe>();
+  private readonly heldUsage: HeldUsage = new Map();
   /** True while the timeout timer is running. */
   private watching = false;
 
@@ -73,11 +67,11 @@ export class SubscriptionRegistry {
   subscribe(
     subscriber: Subscriber,
     name: string,
-    allowDegraded: boolean,
+    options: SubscribeOptions,
     done: (outcome: SubscribeOutcome) => void,
   ): void {
     const known = this.channels.find(name);
-    const fresh = !known?.localSubscribers?.subscribers.has(subscriber);
+    const fresh = !known?.localSubscribers?.has(subscriber);
     if (fresh && !this.mayHaveMore(subscriber, done)) return;
     if (
       fresh &&
@@ -90,7 +84,32 @@ export class SubscriptionRegistry {
       return this.refuse(subscriber, 'too_many_patterns', 'node_limit', done);
     if (fresh && this.isFull) return this.refuse(subscriber, 'too_many_channels', 'node_limit', done);
     const channel = known ?? this.channels.get(name);
-    this.wait(subscriber, channel, this.add(subscriber, channel), fresh, allowDegraded, done);
+    this.wait(subscriber, channel, this.add(subscriber, channel, options), fresh, options, done);
+  }
+
+  /**
+   * Starts live delivery for a subscription that was made with `hold`, and returns the held messages. Returns null if
+   * the subscription has ended or the subscriber is closing.
+   */
+  release(subscriber: Subscriber, name: string): readonly Message[] | null {
+    const localSubscribers = this.channels.find(name)?.localSubscribers;
+    if (!localSubscribers?.has(subscriber) || subscriber.isOpen === false) return null;
+    if (!localSubscribers.held?.has(subscriber)) return [];
+    const messages = this.takeHeld(subscriber, localSubscribers);
+    this.goLive(subscriber, localSubscribers);
+    return messages;
+  }
+
+  private takeHeld(subscriber: Subscriber, localSubscribers: LocalSubscribers): readonly Message[] {
+    const held = localSubscribers.held!;
+    const messages = held.take(subscriber);
+    if (held.size === 0) localSubscribers.held = null;
+    return messages;
+  }
+
+  private goLive(subscriber: Subscriber, localSubscribers: LocalSubscribers): void {
+    localSubscribers.subscribers.add(subscriber);
+    this.sockets.joined(localSubscribers, subscriber);
   }
 
   /** Calls `done` now if the subscription is already confirmed, and otherwise queues it. */
@@ -99,7 +118,7 @@ export class SubscriptionRegistry {
     channel: ChannelState,
     localSubscribers: LocalSubscribers,
     fresh: boolean,
-    allowDegraded: boolean,
+    { allowDegraded = false }: SubscribeOptions,
     done: (outcome: SubscribeOutcome) => void,
   ): void {
     if (this.registrar.acknowledged(channel) && this.registrar.isListed(channel, subscriber)) return done(KNOWN);
@@ -114,13 +133,13 @@ export class SubscriptionRegistry {
   }
 
   private refuse(
-    { id, standsFor, presence }: Subscriber,
+    { id, presence }: Subscriber,
     drop: string,
     reason: 'limit' | 'pattern_limit' | 'node_limit',
     done: (outcome: SubscribeOutcome) => void,
   ): void {
     const limit = drop === 'too_many_patterns' && reason === 'node_limit' ? 'cluster.maxPatterns' : undefined;
-    recordDrop(this.ports, drop, { client: standsFor ?? id, user: presence?.user, limit });
+    recordDrop(this.ports, drop, { client: id, user: presence?.user, limit });
     done({ ok: false, reason });
   }
 
@@ -144,33 +163,34 @@ export class SubscriptionRegistry {
    * called. `done` behaves as in `subscribe`.
    */
   holdInterest(
-    subscriber: Placeholder,
+    subscriber: Subscriber,
     name: string,
-    allowDegraded: boolean,
+    options: SubscribeOptions,
     done: (outcome: SubscribeOutcome) => void,
   ): Cancel {
     if (!this.channels.find(name)?.localSubscribers && this.isFull) {
       this.refuse(subscriber, 'too_many_channels', 'node_limit', done);
       return () => {};
     }
-    const placeholder: Placeholder = { id: '', principal: subscriber.principal ?? subscriber, onMessage: () => false };
+    // This wait needs its own key, because the subscriber itself subscribes before the interest is released.
+    const guest: Subscriber = { id: subscriber.id, onMessage: () => false };
     const channel = this.channels.get(name);
     const localSubscribers = this.localSubscribersOf(channel);
     localSubscribers.guests++;
-    this.registrar.joined(channel, subscriber);
-    this.wait(placeholder, channel, localSubscribers, false, allowDegraded, done);
+    this.registrar.joined(channel, subscriber, options.presence);
+    this.wait(guest, channel, localSubscribers, false, options, done);
     let here = true;
     return () => {
       if (!here) return;
       here = false;
       this.registrar.left(channel, subscriber);
-      this.leave(placeholder, channel, localSubscribers);
+      this.leave(guest, channel, localSubscribers);
     };
   }
 
-  private leave(placeholder: Subscriber, channel: ChannelState, localSubscribers: LocalSubscribers): void {
+  private leave(guest: Subscriber, channel: ChannelState, localSubscribers: LocalSubscribers): void {
     localSubscribers.guests--;
-    this.endWaitsOf(placeholder, localSubscribers, CLOSED);
+    this.endWaitsOf(guest, localSubscribers, CLOSED);
     this.endIfEmpty(channel, localSubscribers);
   }
 
@@ -179,9 +199,9 @@ export class SubscriptionRegistry {
    * subscribers.
    */
   matching(name: string, byPattern = false): ReadonlySet<Subscriber> {
-    const all = new Set(byPattern ? null : this.channels.find(name)?.localSubscribers?.subscribers);
+    const all = new Set(byPattern ? null : this.channels.find(name)?.localSubscribers?.all());
     for (const { localSubscribers } of this.channels.matching(name))
-      for (const one of localSubscribers?.subscribers ?? []) all.add(one);
+      for (const one of localSubscribers?.all() ?? []) all.add(one);
     return all;
   }
 
@@ -196,7 +216,7 @@ export class SubscriptionRegistry {
   }
 
   isSubscribed(subscriber: Subscriber, name: string): boolean {
-    return this.channels.find(name)?.localSubscribers?.subscribers.has(subscriber) ?? false;
+    return this.channels.find(name)?.localSubscribers?.has(subscriber) ?? false;
   }
 
   private get isFull(): boolean {
@@ -209,10 +229,9 @@ export class SubscriptionRegistry {
     else this.patternCount += by;
   }
 
-  private add(subscriber: Subscriber, channel: ChannelState): LocalSubscribers {
+  private add(subscriber: Subscriber, channel: ChannelState, { hold, presence }: SubscribeOptions): LocalSubscribers {
     const localSubscribers = this.localSubscribersOf(channel);
-    if (localSubscribers.subscribers.has(subscriber)) return localSubscribers;
-    localSubscribers.subscribers.add(subscriber);
+    if (localSubscribers.has(subscriber)) return localSubscribers;
     this.subscriptionCount++;
     let channels = this.joined.get(subscriber);
     if (channels === undefined) {
@@ -221,8 +240,12 @@ export class SubscriptionRegistry {
     }
     channels.add(channel);
     if (subscriber.gap !== undefined) this.gapListeners.add(subscriber);
-    this.sockets.joined(localSubscribers, subscriber);
-    this.registrar.joined(channel, subscriber);
+    if (hold === undefined) this.goLive(subscriber, localSubscribers);
+    else {
+      localSubscribers.held ??= new HeldSubscriptions(this.heldUsage);
+      localSubscribers.held.add(subscriber, hold);
+    }
+    this.registrar.joined(channel, subscriber, presence);
     return localSubscribers;
   }
 
@@ -263,20 +286,16 @@ export class SubscriptionRegistry {
 
   private remove(subscriber: Subscriber, channel: ChannelState, why: SubscribeOutcome): void {
     const localSubscribers = channel.localSubscribers!;
-    localSubscribers.subscribers.delete(subscriber);
     this.subscriptionCount--;
-    this.sockets.left(localSubscribers, subscriber);
+    if (localSubscribers.subscribers.delete(subscriber)) this.sockets.left(localSubscribers, subscriber);
+    else this.takeHeld(subscriber, localSubscribers);
     this.registrar.left(channel, subscriber);
     this.endIfEmpty(channel, localSubscribers);
     this.endWaitsOf(subscriber, localSubscribers, why);
   }
 
   private endIfEmpty(channel: ChannelState, localSubscribers: LocalSubscribers): void {
-    if (
-      localSubscribers.subscribers.size > 0 ||
-      localSubscribers.guests > 0 ||
-      channel.localSubscribers !== localSubscribers
-    )
+    if (localSubscribers.size > 0 || localSubscribers.guests > 0 || channel.localSubscribers !== localSubscribers)
       return;
     channel.localSubscribers = null;
     this.countAudience(channel, -1);
@@ -296,9 +315,18 @@ export class SubscriptionRegistry {
 
   deliverToChannel(channel: ChannelState | undefined, message: Message): Delivered {
     const localSubscribers = channel?.localSubscribers ?? null;
-    return localSubscribers === null || localSubscribers.subscribers.size === 0
+    return localSubscribers === null || localSubscribers.size === 0
       ? NOBODY
-      : this.sockets.deliver(localSubscribers, decodeExclusion(message));
+      : this.deliverTo(localSubscribers, decodeExclusion(message));
+  }
+
+  private deliverTo(localSubscribers: LocalSubscribers, message: Message): Delivered {
+    if (localSubscribers.held === null) return this.sockets.deliver(localSubscribers, message);
+    // Hold the message first, because a subscriber's callback may publish the next one.
+    const held = localSubscribers.held.deliver(message);
+    if (held.success > 0) this.ports.meter.count('deliveries_total', held.success);
+    const live = this.sockets.deliver(localSubscribers, message);
+    return { success: held.success + live.success, fail: held.fail + live.fail };
   }
 
   /** Delivers to pattern subscribers and adds their counts to `before`. */
@@ -308,7 +336,7 @@ export class SubscriptionRegistry {
     let { success, fail } = before;
     for (const { localSubscribers } of patterns) {
       if (localSubscribers === null) continue;
-      const delivered = this.sockets.deliver(localSubscribers, decodeExclusion(message));
+      const delivered = this.deliverTo(localSubscribers, decodeExclusion(message));
       success += delivered.success;
       fail += delivered.fail;
     }

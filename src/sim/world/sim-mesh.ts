@@ -137,9 +137,9 @@ const OVERRIDES: Readonly<Record<Exclude<SafetyRule, DurableRule>, (node: MeshCo
     if (history === null) return;
     const { recoveries, receivers } = history;
     const startReading = recoveries.startReading.bind(recoveries);
-    override(recoveries, 'registerInterest', (registerInterest) => (recovery, allowDegraded) => {
+    override(recoveries, 'registerInterest', (registerInterest) => (recovery) => {
       startReading(recovery);
-      registerInterest(recovery, allowDegraded);
+      registerInterest(recovery);
     });
     recoveries.startReading = (recovery) => {
       if (recovery.lastOffset !== null)
@@ -149,7 +149,7 @@ const OVERRIDES: Readonly<Record<Exclude<SafetyRule, DurableRule>, (node: MeshCo
   },
   'hold-while-reading': ({ history, subscribers }) => {
     override(history?.recoveries, 'startReading', (startReading) => (recovery) => {
-      subscribers.subscribe(recovery.subscriber, recovery.name, true, () => {});
+      subscribers.subscribe(recovery.subscriber, recovery.name, { allowDegraded: true }, () => {});
       startReading(recovery);
     });
     override(

@@ -133,7 +133,7 @@ t.test('Centrifuge adapter: runs the queued publishes of a closed connection bef
   const socket = node.connected();
   const commands = Array.from({ length: 1000 }, (_, i) => ({ id: i + 2, publish: { channel: 'c', data: i } }));
   node.send(socket, ...commands, { id: 2000, subscribe: { channel: 'c' } });
-  node.adapter.closed(socket, 'gone');
+  node.disconnect(socket, 'gone');
   t.strictSame(node.ends, []);
   await until(() => node.ends.length > 0);
   t.equal(node.published.length, 1000);
@@ -181,9 +181,10 @@ t.test('Centrifuge adapter: delivers messages on server-side channels after the 
   t.strictSame(frames.slice(1), [{ push: { channel: 'quick', pub: { data: 'one' } } }]);
 
   const early = node.open();
-  node.on('slow').clear();
+  node.send(socket, { id: 2, unsubscribe: { channel: 'slow' } });
   node.send(early, { id: 1, connect: {} });
-  node.adapter.closed(early, null);
+  t.equal(node.on('slow').size, 1);
+  node.disconnect(early, null);
   t.strictSame(
     [...node.on('quick'), ...node.on('slow')],
     [socket],

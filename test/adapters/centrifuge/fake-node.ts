@@ -1,4 +1,5 @@
 /** Test doubles for byte-level adapter tests: sockets, a single-node mesh, and script callbacks in JavaScript. */
+
 import { ClientAccess } from '../../../src/access/client-access.js';
 import { mergeOptions } from '../../../src/access/listener-options.js';
 import { CentrifugeAdapter, type CentrifugeSettings } from '../../../src/adapters/centrifuge/adapter.js';
@@ -6,8 +7,7 @@ import type { HookValue, Mesh, Script, Socket } from '../../../src/adapters/cent
 import type { Message, Position, SubscribeOutcome } from '../../../src/core/message.js';
 import type { Subscriber } from '../../../src/core/ports.js';
 import { Counts, Lines, TestClock } from '../../gateway/harness.js';
-
-const JOINED: SubscribeOutcome = { ok: true, degraded: false };
+import { LocalMesh } from '../local-mesh.js';
 
 type HookCall = Parameters<Script['ask']>[1];
 /** Each function receives the callback's last argument and returns the callback's results. */
@@ -70,9 +70,8 @@ export class FakeNode {
   readonly counts = new Counts();
   readonly published: string[] = [];
   readonly ends: (string | null)[] = [];
-  /** Subscribers by channel. The first subscribe to `slow` stays pending until `confirmSubscribes` is called. */
-  private readonly subscriberCounts = new Map<string, Set<Subscriber>>();
-  private readonly waiting = new Map<Subscriber, (outcome: SubscribeOutcome) => void>();
+  /** Subscribes to `slow` stay pending until `confirmSubscribes` is called. */
+  private readonly local = new LocalMesh((channel) => channel === 'slow');
   readonly adapter: CentrifugeAdapter;
   /** One function per pending history query on `slow`. Calling it completes the query. */
   readonly reads: (() => void)[] = [];
@@ -131,43 +130,33 @@ export class FakeNode {
     return socket;
   }
 
-  on(channel: string): Set<Subscriber> {
-    const subscribers = this.subscriberCounts.get(channel) ?? new Set();
-    this.subscriberCounts.set(channel, subscribers);
-    return subscribers;
+  /** Closes the socket from the client's side. Like the gateway, ends its subscriptions first. */
+  disconnect(socket: FakeSocket, error: string | null): void {
+    socket.isOpen = false;
+    this.local.unsubscribeAll(socket);
+    this.adapter.closed(socket, error);
+  }
+
+  on(channel: string): ReadonlySet<Subscriber> {
+    return this.local.subscribersTo(channel);
   }
 
   /** Returns the number of subscribers that received the message. */
   publish(text: string, channel = 'slow', position?: Position): number {
-    const message: Message = { channel, data: Buffer.from(text), binary: false, position };
-    const wanting = [...this.on(channel)].filter((subscriber) => subscriber.wants?.(message) !== false);
-    return wanting.filter((subscriber) => subscriber.onMessage(message)).length;
+    return this.local.deliver({ channel, data: Buffer.from(text), binary: false, position });
   }
 
-  confirmSubscribes(outcome = JOINED): void {
-    const waiting = [...this.waiting.values()];
-    this.waiting.clear();
-    for (const done of waiting) done(outcome);
+  confirmSubscribes(outcome?: SubscribeOutcome): void {
+    this.local.confirm('slow', outcome);
   }
 
   private mesh(): Mesh {
+    const { subscribe, release, unsubscribe } = this.local;
     return {
-      subscribe: (subscriber: Subscriber, channel: string, done: (outcome: SubscribeOutcome) => void) => {
-        if (channel === 'full') return done({ ok: false, reason: 'limit' });
-        const subscribers = this.on(channel);
-        const isKnown = channel !== 'slow' || subscribers.size > 0;
-        subscribers.add(subscriber);
-        if (isKnown) done(JOINED);
-        else this.waiting.set(subscriber, done);
-      },
-      unsubscribe: (subscriber, channel) => {
-        const wasThere = this.on(channel).delete(subscriber);
-        if (!wasThere || channel !== 'slow') return wasThere;
-        const done = this.waiting.get(subscriber);
-        this.waiting.delete(subscriber);
-        done?.({ ok: false, reason: 'closed' });
-        return true;
-      },
+      subscribe: (subscriber, channel, done, options) =>
+        channel === 'full' ? done({ ok: false, reason: 'limit' }) : subscribe(subscriber, channel, done, options),
+      release,
+      unsubscribe,
       hasPresence: () => false,
       validatePresence: () => null,
       setPresence: () => undefined,

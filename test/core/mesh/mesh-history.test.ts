@@ -450,3 +450,8 @@ for (const place of [0, 1]) {
     }
   });
 }
+
+t.test('Mesh publish: refuses an invalid exclude as an invalid argument', async (t) => {
+  const { mesh } = new HistoryStage({ nodes: 1 }).ready().node(0);
+  t.match(mesh.publish('c', new Uint8Array(1), false, null, { exclude: 'me' }), { reason: 'invalid_argument' });
+});

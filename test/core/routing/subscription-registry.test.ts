@@ -1,5 +1,6 @@
 import t from 'tap';
-import type { SubscribeOutcome } from '../../../src/core/message.js';
+import { encodeExclusion } from '../../../src/core/exclusion.js';
+import type { Message, SubscribeOutcome } from '../../../src/core/message.js';
 import { patternName } from '../../../src/core/pattern.js';
 import type { ChannelSubscribers, Log, Subscriber } from '../../../src/core/ports.js';
 import type { ChannelState } from '../../../src/core/routing/channel-state.js';
@@ -47,7 +48,7 @@ function subscribers() {
   );
   const subscribe = (subscriber: Subscriber, channel = 'c', allowDegraded = false) => {
     const outcomes: SubscribeOutcome[] = [];
-    all.subscribe(subscriber, channel, allowDegraded, (outcome) => outcomes.push(outcome));
+    all.subscribe(subscriber, channel, { allowDegraded }, (outcome) => outcomes.push(outcome));
     return outcomes;
   };
   const takeEvents = (): string[] => events.splice(0);
@@ -96,8 +97,7 @@ t.test(
   (t) => {
     const { all, known, counted, subscribe } = subscribers();
     const outcomes: SubscribeOutcome[] = [];
-    const holdInterest = (channel: string) =>
-      all.holdInterest(one(), channel, false, (outcome) => outcomes.push(outcome));
+    const holdInterest = (channel: string) => all.holdInterest(one(), channel, {}, (outcome) => outcomes.push(outcome));
     const subscriber = one(2);
     subscribe(subscriber, 'a');
     known.recovering = 1;
@@ -162,7 +162,7 @@ t.test('SubscriptionRegistry: a pending subscribe fails with closed on unsubscri
   t.notOk(all.unsubscribe(a, 'c'));
   t.strictSame(outcomes, [[{ ok: false, reason: 'closed' }], [], []]);
   const guests: SubscribeOutcome[] = [];
-  const leave = all.holdInterest(one(), 'c', false, (outcome) => guests.push(outcome));
+  const leave = all.holdInterest(one(), 'c', {}, (outcome) => guests.push(outcome));
   t.equal(all.waiting, 3);
   leave();
   t.strictSame([guests, all.waiting], [[{ ok: false, reason: 'closed' }], 2]);
@@ -206,7 +206,7 @@ t.test(
     const { all, run, known } = subscribers();
     const [subscriber, outcomes] = [one(), [] as string[]];
     const subscribe = (name: string, then = () => {}): void =>
-      all.subscribe(subscriber, 'c', false, (outcome) => {
+      all.subscribe(subscriber, 'c', {}, (outcome) => {
         outcomes.push(`${name}: ${outcome.ok || outcome.reason}`);
         then();
       });
@@ -227,9 +227,9 @@ t.test('SubscriptionRegistry: a subscriber can retry from its timeout callback',
   const { all, run, known } = subscribers();
   const [subscriber, outcomes] = [one(), [] as SubscribeOutcome[]];
   known.is = false;
-  all.subscribe(subscriber, 'c', false, (outcome) => {
+  all.subscribe(subscriber, 'c', {}, (outcome) => {
     outcomes.push(outcome);
-    all.subscribe(subscriber, 'c', false, (next) => outcomes.push(next));
+    all.subscribe(subscriber, 'c', {}, (next) => outcomes.push(next));
   });
   run(5000);
   t.strictSame(outcomes, [{ ok: false, reason: 'timeout' }]);
@@ -247,9 +247,9 @@ t.test("SubscriptionRegistry: reports each join and leave, and each channel's fi
   subscribe(a);
   subscribe(b);
   t.strictSame(takeEvents(), ['c wanted', 'socket a on c', 'c has a', 'socket b on c', 'c has b']);
-  const first = all.holdInterest(one(), 'c', false, () => {});
+  const first = all.holdInterest(one(), 'c', {}, () => {});
   for (let i = 0; i < 2; i++) first();
-  const leave = all.holdInterest(one(), 'c', false, () => {});
+  const leave = all.holdInterest(one(), 'c', {}, () => {});
   all.unsubscribe(a, 'c');
   all.unsubscribe(b, 'c');
   t.strictSame(takeEvents(), [
@@ -324,3 +324,54 @@ t.test('SmallSet: behaves like a Set, including iteration order', async () => {
     }),
   );
 });
+
+const text = (data: string, channel = 'c', headers?: string) => ({
+  channel,
+  data: Buffer.from(data),
+  binary: false,
+  headers,
+});
+const texts = (messages: readonly Message[] | null) => messages?.map(({ data }) => String(data)) ?? null;
+
+t.test(
+  'SubscriptionRegistry: a held subscription collects its messages and joins the fan-out when released',
+  async (t) => {
+    const { all, channels, takeEvents } = subscribers();
+    const subscriber = { ...one(), wants: ({ data }: Message) => String(data) !== 'unwanted' };
+    all.subscribe(subscriber, 'c', { hold: { maxMessages: 9, dropped: () => t.fail('nothing is dropped') } }, () => {});
+    t.strictSame(takeEvents(), ['c wanted', 'c has 1']);
+    t.strictSame(
+      [all.isSubscribed(subscriber, 'c'), [...all.matching('c')], channels.subscriberCount('c')],
+      [true, [subscriber], 1],
+    );
+    const messages = [text('one'), text('unwanted'), text('own', 'c', encodeExclusion('1')), text('two')];
+    t.strictSame(
+      messages.map((message) => all.deliver(channels.find('c'), message).success),
+      [1, 0, 0, 1],
+    );
+    t.strictSame([texts(all.release(subscriber, 'c')), takeEvents()], [['one', 'two'], ['socket 1 on c']]);
+    t.equal(all.deliver(channels.find('c'), text('live')).success, 1);
+    t.strictSame([all.release(subscriber, 'c'), takeEvents()], [[], []], 'a second release changes nothing');
+  },
+);
+
+t.test(
+  'SubscriptionRegistry: the held subscriptions of a subscriber share its limit, and ending one frees its part',
+  async (t) => {
+    for (const limit of [{ maxMessages: 2 }, { maxBytes: 500 }]) {
+      const { all, channels, takeEvents } = subscribers();
+      const subscriber = one();
+      let drops = 0;
+      const hold = { ...limit, dropped: () => void drops++ };
+      for (const name of ['c', patternName('d*')]) all.subscribe(subscriber, name, { hold }, () => {});
+      const deliver = (data: string, channel: string) =>
+        all.deliver(channels.find(channel), text(data, channel)).success;
+      t.strictSame([deliver('1', 'c'), deliver('2', 'd'), deliver('3', 'd'), drops], [1, 1, 0, 1]);
+      takeEvents();
+      all.unsubscribe(subscriber, 'c');
+      t.strictSame([takeEvents(), all.release(subscriber, 'c')], [['c lost 1', 'c unwanted'], null]);
+      t.equal(deliver('4', 'd'), 1);
+      t.strictSame(texts(all.release(subscriber, patternName('d*'))), ['2', '4']);
+    }
+  },
+);

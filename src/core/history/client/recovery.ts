@@ -12,6 +12,7 @@ import {
   type Position,
   type RecoveryFailure,
   type Since,
+  type SubscribeOptions,
   type SubscribeOutcome,
 } from '../../message.js';
 import type { Cancel, ReplaySubscriber, Subscriber } from '../../ports.js';
@@ -30,6 +31,7 @@ interface Recovery {
   readonly subscriber: ReplaySubscriber;
   readonly name: string;
   readonly since: Since;
+  readonly options: SubscribeOptions;
   readonly done: Done;
   degraded: boolean;
   /** Missed messages that have been read but not yet given to the subscriber. `bytes` is their total size. */
@@ -75,22 +77,23 @@ export class RecoveryCoordinator {
    * Subscribes to a history channel. `done` receives the channel's position and, if `since` is given, the result of the
    * recovery.
    */
-  subscribe(subscriber: Subscriber, name: string, since: Since | null, allowDegraded: boolean, done: Done): void {
+  subscribe(subscriber: Subscriber, name: string, options: SubscribeOptions, done: Done): void {
+    const { since } = options;
     this.cancel(subscriber, name);
-    if (since === null) return this.subscribeLive(subscriber, name, allowDegraded, done);
-    if (this.subscribers.isSubscribed(subscriber, name)) return this.resubscribe(subscriber, name, allowDegraded, done);
+    if (since === undefined) return this.subscribeLive(subscriber, name, options, done);
+    if (this.subscribers.isSubscribed(subscriber, name)) return this.resubscribe(subscriber, name, options, done);
     if (!this.subscribers.mayHaveMore(subscriber, done)) return;
     const names = this.names.get(subscriber);
     if (names) names.add(name);
     else this.names.set(subscriber, new Set([name]));
-    if (subscriber.hasRoom === undefined) return this.begin(subscriber, name, since, allowDegraded, done);
+    if (subscriber.hasRoom === undefined) return this.begin(subscriber, name, since, options, done);
     const ended: Done = (outcome) => {
       done(outcome);
       this.queue.release(subscriber);
     };
     this.queue.enqueue(subscriber, {
       name,
-      begin: () => this.begin(subscriber, name, since, allowDegraded, ended),
+      begin: () => this.begin(subscriber, name, since, options, ended),
       cancel: () => {
         this.untrack(subscriber, name);
         done({ ok: false, reason: 'closed' });
@@ -98,11 +101,12 @@ export class RecoveryCoordinator {
     });
   }
 
-  private begin(subscriber: Subscriber, name: string, since: Since, allowDegraded: boolean, done: Done): void {
+  private begin(subscriber: Subscriber, name: string, since: Since, options: SubscribeOptions, done: Done): void {
     const recovery: Recovery = {
       subscriber,
       name,
       since,
+      options,
       done,
       degraded: false,
       replay: [],
@@ -118,17 +122,17 @@ export class RecoveryCoordinator {
     const existing = this.active.get(name);
     if (existing) existing.add(recovery);
     else this.active.set(name, new Set([recovery]));
-    this.registerInterest(recovery, allowDegraded);
+    this.registerInterest(recovery);
   }
 
   /**
    * Registers interest in the channel. Reading starts only after the registration is acknowledged, so that no message
    * is missed between the replay and live delivery.
    */
-  registerInterest(recovery: Recovery, allowDegraded: boolean): void {
-    const { subscriber, name } = recovery;
+  registerInterest(recovery: Recovery): void {
+    const { subscriber, name, options } = recovery;
     const acknowledged: Done = (outcome) => this.acknowledged(recovery, outcome);
-    const releaseInterest = this.subscribers.holdInterest(subscriber, name, allowDegraded, acknowledged);
+    const releaseInterest = this.subscribers.holdInterest(subscriber, name, options, acknowledged);
     if (recovery.finished) return releaseInterest();
     recovery.releaseInterest = releaseInterest;
     this.startTimeout(recovery);
@@ -144,13 +148,13 @@ export class RecoveryCoordinator {
   }
 
   /** Subscribes without recovery and reports the channel's current position. */
-  private subscribeLive(subscriber: Subscriber, name: string, allowDegraded: boolean, done: Done): void {
+  private subscribeLive(subscriber: Subscriber, name: string, options: SubscribeOptions, done: Done): void {
     const fresh = !this.subscribers.isSubscribed(subscriber, name);
-    this.subscribers.subscribe(subscriber, name, allowDegraded, (outcome) => {
+    this.subscribers.subscribe(subscriber, name, options, (outcome) => {
       if (!outcome.ok) return done(outcome);
       this.currentPosition(name, (position) => {
         if (!this.subscribers.isSubscribed(subscriber, name)) return done({ ok: false, reason: 'closed' });
-        if (position === null && !allowDegraded) {
+        if (position === null && !options.allowDegraded) {
           if (fresh) this.subscribers.unsubscribe(subscriber, name);
           return done({ ok: false, reason: 'timeout' });
         }
@@ -160,8 +164,8 @@ export class RecoveryCoordinator {
     });
   }
 
-  private resubscribe(subscriber: Subscriber, name: string, allowDegraded: boolean, done: Done): void {
-    this.subscribers.subscribe(subscriber, name, allowDegraded, (outcome) => {
+  private resubscribe(subscriber: Subscriber, name: string, options: SubscribeOptions, done: Done): void {
+    this.subscribers.subscribe(subscriber, name, options, (outcome) => {
       if (!outcome.ok) return done(outcome);
       const position = this.history.receivers.find(name)?.position ?? null;
       done({ ...outcome, history: { position, recovered: false, reason: 'subscribed', replay: [] } });
@@ -225,9 +229,10 @@ export class RecoveryCoordinator {
         recovery.bytes > this.context.tuning.historyHeldBytes;
       if (!isInternal && recovery.replay.length > 0 && (reached < response.lastOffset || isTooLarge)) {
         this.history.receivers.find(name)?.begin(response.epochHistory, response.lastOffset);
-        if (subscriber.replay !== undefined) return this.streamPage(recovery);
+        const isHeld = recovery.options.hold !== undefined;
+        if (!isHeld && subscriber.replay !== undefined) return this.streamPage(recovery);
         // A caller that asked for the newest messages may select among them, so it cannot use a partial replay.
-        if (subscriber.acceptsPartialReplay && since.offset >= 0) return this.endPartial(recovery);
+        if (isHeld && since.offset >= 0) return this.endPartial(recovery);
       }
       if (isTooLarge) return this.fail(recovery, 'held_too_much', response);
       // The leader answers a `newest` read without verifying the stream, so follow it with an `after` read from the
@@ -336,7 +341,7 @@ export class RecoveryCoordinator {
    */
   private goLive(recovery: Recovery, subscriber: Subscriber, name: string): void {
     this.remove(recovery);
-    this.subscribers.subscribe(subscriber, name, true, () => {});
+    this.subscribers.subscribe(subscriber, name, { ...recovery.options, allowDegraded: true }, () => {});
     recovery.releaseInterest();
   }
 

@@ -53,14 +53,14 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
       host: {
         logConsumer: { owns: () => false },
         subscribers: {
-          subscribe: (subscriber, _name, _degraded, done) => {
+          subscribe: (subscriber, _name, _options, done) => {
             subscribed.add(subscriber);
             done({ ok: true, degraded: false });
           },
           unsubscribe: (subscriber) => subscribed.delete(subscriber),
           isSubscribed: (subscriber) => subscribed.has(subscriber),
           mayHaveMore: () => true,
-          holdInterest: (_subscriber, _name, _degraded, done) => {
+          holdInterest: (_subscriber, _name, _options, done) => {
             pendingAcks.push(done);
             return () => void released++;
           },
@@ -78,7 +78,9 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
   const outcomes: SubscribeOutcome[] = [];
   const subscriber = { id: '1', onMessage: () => true };
   const subscribe = (since: Since | null, degraded = false): void =>
-    recoveries.subscribe(subscriber, 'c', since, degraded, (outcome) => outcomes.push(outcome));
+    recoveries.subscribe(subscriber, 'c', { since: since ?? undefined, allowDegraded: degraded }, (outcome) =>
+      outcomes.push(outcome),
+    );
   const acknowledge = (outcome: SubscribeOutcome = { ok: true, degraded: false }): void =>
     pendingAcks.shift()!(outcome);
   const respond = (first: number, count: number, lastOffset: number, outcome: ReadReply['outcome'] = 'ok'): void =>
@@ -311,7 +313,7 @@ t.test('RecoveryCoordinator: starts no recovery for a subscriber whose send buff
   const begun = (more: Partial<Subscriber>): number => {
     const { recoveries, pendingAcks } = setup();
     const subscriber = { id: '1', onMessage: () => true, ...more };
-    for (const name of ['c', 'd', 'e']) recoveries.subscribe(subscriber, name, at(3), false, () => {});
+    for (const name of ['c', 'd', 'e']) recoveries.subscribe(subscriber, name, { since: at(3) }, () => {});
     return pendingAcks.length;
   };
   t.strictSame([begun({}), begun({ hasRoom: () => true }), begun({ hasRoom: () => false })], [3, 3, 0]);
