@@ -58,7 +58,7 @@ export class GrpcFrameDecoder {
    */
   next(): ByteReader | null {
     if (!this.isReady) return null;
-    this.gather();
+    this.concatenateChunks();
     const { bytes, at } = this;
     const size = bytes.readUInt32BE(at + 1);
     if (size > this.maxBytes) throw this.tooLarge();
@@ -75,7 +75,7 @@ export class GrpcFrameDecoder {
     return this.reader;
   }
 
-  private gather(): void {
+  private concatenateChunks(): void {
     if (this.chunkBytes === 0) return;
     const rest = this.bytes.subarray(this.at);
     this.bytes = rest.length === 0 && this.chunks.length === 1 ? this.chunks[0] : Buffer.concat([rest, ...this.chunks]);

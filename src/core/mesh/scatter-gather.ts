@@ -36,7 +36,7 @@ export function requestAll(
 }
 
 /** Registers a handler that returns this node's rows, and returns a function that gathers the rows of all nodes. */
-export function gatherRows<Row>(
+export function queryRows<Row>(
   mesh: Surveyed,
   op: string,
   own: () => readonly Row[],

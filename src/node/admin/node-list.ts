@@ -2,7 +2,7 @@
 import type { Admin } from '../../api/admin/methods.js';
 import type { LinkReport, NodeReport } from '../../api/admin/nodes.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { type Answers, gatherRows, ScatterGather } from '../../core/mesh/scatter-gather.js';
+import { type Answers, queryRows, ScatterGather } from '../../core/mesh/scatter-gather.js';
 import type { DepartedMember, PeerReport } from '../../core/mesh-status.js';
 
 /** The status that a node reports about itself. */
@@ -27,7 +27,7 @@ export function listNodes(mesh: Mesh, self: () => SelfReport): Admin['nodes'] {
 }
 
 export function listLinks(mesh: Mesh): Admin['links'] {
-  return gatherRows(mesh, 'links', () => linkReports(mesh));
+  return queryRows(mesh, 'links', () => linkReports(mesh));
 }
 
 /** Combines the member list with each member's own status. */

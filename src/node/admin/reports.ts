@@ -7,7 +7,7 @@ import type { Queue } from '../../api/queue/queue.js';
 import type { Config } from '../../config/schema.js';
 import { scriptSlots } from '../../config/script-slots.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { gatherRows } from '../../core/mesh/scatter-gather.js';
+import { queryRows } from '../../core/mesh/scatter-gather.js';
 import { busier, type ChannelTraffic } from '../../core/routing/channel-stats.js';
 import { version } from '../../runtime/version.js';
 import type { Script } from '../../scripting/script.js';
@@ -52,7 +52,7 @@ export function createAdmin(deps: ReportDeps, queue: Queue, self: () => SelfRepo
 }
 
 function listTraffic(mesh: Mesh): Admin['traffic'] {
-  const queryNodes = gatherRows(mesh, 'traffic', () => mesh.traffic());
+  const queryNodes = queryRows(mesh, 'traffic', () => mesh.traffic());
   return ({ limit }, done) => queryNodes(null, (rows) => done(busiest(rows, limit)));
 }
 
@@ -86,7 +86,7 @@ function listQueues(mesh: Mesh, queue: Queue): Admin['queues'] {
       consumers: consumers.get(topic) ?? 0,
     }));
   };
-  return gatherRows(mesh, 'queues', localRows);
+  return queryRows(mesh, 'queues', localRows);
 }
 
 /**
@@ -122,5 +122,5 @@ function listScripts(
         latest: latest.map((error) => ({ ...error, at: new Date(error.at).toISOString() })),
       };
     });
-  return gatherRows(mesh, 'scripts', localRows);
+  return queryRows(mesh, 'scripts', localRows);
 }

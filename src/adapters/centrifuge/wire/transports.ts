@@ -42,21 +42,24 @@ const ONE_WAY_EVENTS = new UnidirectionalCodec('one-way-events', ...EVENT);
 
 const SOCKETS: Readonly<Record<string, (request: Request) => Transport>> = {
   '/connection/websocket': ofWebSocket,
-  '/connection/uni_websocket': (request) => ({ format: ONE_WAY, first: firstOf(request) }),
+  '/connection/uni_websocket': (request) => ({ format: ONE_WAY, first: connectParameterOf(request) }),
 };
 const STREAMS: Readonly<Record<string, (request: Request) => Transport>> = {
   '/connection/http_stream': (request) => ({ format: isBinary(request) ? MESSAGES : LINES, emulated: true }),
   '/connection/sse': (request) => ({ format: EVENTS, first: connectOf(request), emulated: true }),
   '/connection/uni_http_stream': () => ({ format: ONE_WAY_LINES }),
-  '/connection/uni_sse': (request) => ({ format: ONE_WAY_EVENTS, first: firstOf(request) ?? Buffer.alloc(0) }),
+  '/connection/uni_sse': (request) => ({
+    format: ONE_WAY_EVENTS,
+    first: connectParameterOf(request) ?? Buffer.alloc(0),
+  }),
 };
 const TRANSPORTS = { ...SOCKETS, ...STREAMS };
 
-const under = (prefix: string, path: string): string => prefix.replace(/\/$/, '') + path;
+const withPrefix = (prefix: string, path: string): string => prefix.replace(/\/$/, '') + path;
 
-export const socketPaths = (prefix: string): string[] => Object.keys(SOCKETS).map((path) => under(prefix, path));
-export const streamPaths = (prefix: string): string[] => Object.keys(STREAMS).map((path) => under(prefix, path));
-export const emulationPath = (prefix: string): string => under(prefix, '/emulation');
+export const socketPaths = (prefix: string): string[] => Object.keys(SOCKETS).map((path) => withPrefix(prefix, path));
+export const streamPaths = (prefix: string): string[] => Object.keys(STREAMS).map((path) => withPrefix(prefix, path));
+export const emulationPath = (prefix: string): string => withPrefix(prefix, '/emulation');
 
 export function transportOf(request: Request): Transport {
   const [path] = request.requestUri.split('?', 1);
@@ -71,7 +74,7 @@ function ofWebSocket({ requestUri, headers }: Request): Transport {
 }
 
 /** Returns the `cf_connect` query parameter. EventSource can send data only in the URL. */
-function firstOf({ requestUri }: Request): Buffer | undefined {
+function connectParameterOf({ requestUri }: Request): Buffer | undefined {
   const text = new URLSearchParams(requestUri.split('?')[1] ?? '').get('cf_connect');
   return text === null ? undefined : Buffer.from(text);
 }
@@ -81,7 +84,7 @@ function firstOf({ requestUri }: Request): Buffer | undefined {
  * make a browser request a URL with the user's cookies and without an Origin header.
  */
 function connectOf(request: Request): Buffer | undefined {
-  const first = firstOf(request);
+  const first = connectParameterOf(request);
   const end = first?.indexOf('\n') ?? -1;
   return end < 0 ? first : first?.subarray(0, end);
 }

@@ -30,7 +30,7 @@ function time(_client: CommandClient, _request: Buffer[], respond: Respond): voi
   respond([String(Math.floor(now / 1000)), String((now % 1000) * 1000)]);
 }
 
-function information(client: CommandClient, [, ...requested]: Buffer[], respond: Respond): void {
+function info(client: CommandClient, [, ...requested]: Buffer[], respond: Respond): void {
   const { mesh, clients, registry, totals } = client.context;
   const sections: Readonly<Record<string, Readonly<Record<string, string | number>>>> = {
     Server: {
@@ -157,7 +157,7 @@ export const SERVER: readonly Command[] = [
   { name: 'echo', arity: 2, role: null, run: (_, [, text], respond) => respond(text) },
   { name: 'select', arity: 2, role: null, run: select },
   { name: 'time', arity: 1, role: null, run: time },
-  { name: 'info', arity: -1, role: null, run: information },
+  { name: 'info', arity: -1, role: null, run: info },
   { name: 'config', arity: -2, role: 'read', run: configuration },
   { name: 'slowlog', arity: -2, role: null, run: slowLog },
   { name: 'command', arity: -1, role: null, run: commands },

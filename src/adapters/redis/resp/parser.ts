@@ -82,7 +82,7 @@ export class RespParser {
    */
   next(limits: RequestLimits): Buffer[] | null {
     for (;;) {
-      if (!this.gather()) return null;
+      if (!this.concatenateChunks()) return null;
       const request = this.left > 0 ? this.readArguments(limits) : this.readStart(limits);
       if (request === null) return null;
       if (request.length > 0) return request;
@@ -90,7 +90,7 @@ export class RespParser {
   }
 
   /** Concatenates the pending chunks. Returns false if more bytes are needed. */
-  private gather(): boolean {
+  private concatenateChunks(): boolean {
     const have = this.bytes.length - this.at + this.waiting;
     if (have < this.needed) return false;
     this.needed = 1;
