@@ -95,6 +95,8 @@ const REGRESSIONS: readonly (readonly [title: string, seed: number, choice?: Swa
     904315,
     ALL_FEATURES,
   ],
+  ['History: a backfilled message is counted after its subscriber has left', 931885, ALL_FEATURES],
+  ['History: a backfilled message is counted after its subscriber has reconnected', 5550107, ALL_FEATURES],
 ];
 
 for (const [title, seed, choice = {}] of REGRESSIONS) {

@@ -245,7 +245,8 @@ export class MeshComponents implements HistoryHost {
           if (this.history?.has(channel.name)) this.history.receivers.add(channel.name);
         },
         unwant: (channel) => {
-          this.interests.unwant(channel);
+          // A backfilled message must still be routed here, so that its deliveries are counted.
+          this.interests.unwant(channel, this.history?.receivers.counts.neededMs(channel.name));
           this.history?.receivers.remove(channel.name);
         },
         acknowledged: (channel) => this.isAcknowledged(channel),

@@ -71,7 +71,7 @@ export class Interests {
   }
 
   /** Lets the interest linger after the last subscriber leaves, so that a quick resubscribe needs no round trip. */
-  unwant(channel: ChannelState): void {
+  unwant(channel: ChannelState, atLeastMs = 0): void {
     // A leaving node withdraws its interest before its backends unsubscribe (rule 18).
     if (channel.interest === null) return;
     if (channel.pattern !== null) {
@@ -79,10 +79,11 @@ export class Interests {
       this.withdraw(channel);
       return this.flush();
     }
-    const until = this.clock.now() + this.limits.lingerMs;
+    const lingerMs = Math.max(this.limits.lingerMs, atLeastMs);
+    const until = this.clock.now() + lingerMs;
     channel.interest.lingerUntil = until;
     this.lingering.push({ channel, until });
-    if (this.lingering.length === 1) this.clock.after(this.limits.lingerMs, () => this.endLingering());
+    if (this.lingering.length === 1) this.clock.after(lingerMs, () => this.endLingering());
     if (this.lingering.length > MAX_LINGERING) this.endFirstLingering();
   }
 

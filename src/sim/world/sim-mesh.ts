@@ -24,6 +24,38 @@ export class SimMesh extends Mesh {
         received(link, lane, frames.map(withoutZones));
       });
   }
+
+  get components(): MeshComponents {
+    return this.parts;
+  }
+
+  /** Returns the node IDs of a stream's replicas in this node's view. Unlike `explainHistory`, it changes no state. */
+  replicasOf(stream: string): readonly string[] {
+    return this.parts.history?.memory.replicasOf(stream) ?? [];
+  }
+
+  /** Reports each stream that this node empties while its history exceeds `historyBytes`. */
+  onEviction(evicted: (stream: string) => void): void {
+    const { history, tuning } = this.parts;
+    const streams = history?.memory.streams as unknown as EvictingStore | undefined;
+    let isOverLimit = false;
+    override(streams, 'evict', (evict) => () => {
+      isOverLimit = streams!.bytes > tuning.historyBytes;
+      evict();
+      isOverLimit = false;
+    });
+    override(streams, 'empty', (empty) => (stream) => {
+      if (isOverLimit) evicted(stream.name);
+      empty(stream);
+    });
+  }
+}
+
+/** The members of the in-memory store that take part in eviction. */
+interface EvictingStore {
+  readonly bytes: number;
+  evict(): void;
+  empty(stream: { readonly name: string }): void;
 }
 
 /** Removes the zones from all member records in a frame, including those in relayed frames. */

@@ -2,7 +2,6 @@
 
 import { FEATURES, ZONES } from '../../core/features.js';
 import type { Frame } from '../../core/frames/index.js';
-import type { Mesh } from '../../core/mesh/mesh.js';
 import type { HistoryRule, MeshOptions, Tuning } from '../../core/mesh-options.js';
 import type { Message } from '../../core/message.js';
 import type { ChannelSubscribers, Delivered, Log, Meter, Ports } from '../../core/ports.js';
@@ -83,7 +82,7 @@ export class SimNode implements Host {
   /** The time at which the current stall began. */
   stalledFrom = 0;
   roundMs = 0;
-  readonly mesh: Mesh;
+  readonly mesh: SimMesh;
   readonly endpoint: Endpoint;
   /** The counters of the Meter port, keyed by name, or by name and label. */
   readonly counters = new Map<string, number>();

@@ -11,14 +11,8 @@ import type { Delivered } from '../../ports.js';
 import type { ChannelState } from '../../routing/channel-state.js';
 import type { ReadReply } from '../leader/read-handler.js';
 import { messagesOf } from '../leader/read-handler.js';
-import {
-  containsPosition,
-  type EpochHistory,
-  epochIndex,
-  epochIndexAt,
-  formatPosition,
-  positionAt,
-} from '../log/position.js';
+import { containsPosition, type EpochHistory, epochIndex, epochIndexAt, positionAt } from '../log/position.js';
+import { BackfillCounts } from './backfill-counts.js';
 import type { ClientParts } from './parts.js';
 
 const NOT_DELIVERED: Delivered = { success: 0, fail: 0 };
@@ -29,8 +23,6 @@ const RETRY_MS = 50;
  * leader's stream.
  */
 const MAX_READS = 4;
-/** The maximum number of backfilled messages whose delivery counts are remembered. */
-const MAX_BACKFILLED = 10_000;
 /** How long to wait for an expected message before backfilling it. */
 const EXPECT_MS = 200;
 
@@ -43,11 +35,6 @@ export class StreamReceiver {
   readonly isInternal: boolean;
   /** The leader's instance ID at the last view change. */
   leaderInstanceId = 0;
-  /**
-   * The delivery counts of backfilled messages, by position. They are reported to the publisher when the same message
-   * arrives live. A former leader's message can arrive even after later ones from the new leader.
-   */
-  private backfilled: Map<string, Delivered> | null = null;
   private epochHistory: EpochHistory = [];
   private buffered: Message[] = [];
   private bufferedBytes = 0;
@@ -59,6 +46,7 @@ export class StreamReceiver {
     readonly name: string,
     private readonly context: CoreContext,
     private readonly history: ClientParts,
+    private readonly counts: BackfillCounts,
   ) {
     this.isInternal = history.host.logConsumer.owns(name);
   }
@@ -76,7 +64,7 @@ export class StreamReceiver {
     }
     if (order === 'old') {
       this.context.meter.count('history_received_total', 1, 'doubles');
-      return this.backfilled?.get(formatPosition(message.position!)) ?? NOT_DELIVERED;
+      return NOT_DELIVERED;
     }
     this.buffer(message);
     return { success: this.history.host.channels.subscriberCount(this.name), fail: 0 };
@@ -204,33 +192,16 @@ export class StreamReceiver {
   private apply(response: ReadReply): void {
     this.epochHistory = response.epochHistory;
     if (response.outcome !== 'ok') return this.reset(response);
-    let backfilled = 0;
-    const remembered: string[] = [];
-    for (const message of messagesOf(this.name, response)) {
-      if (this.classify(message.position!) !== 'next') continue;
-      const delivered = this.accept(message);
-      this.backfilled ??= new Map();
-      backfilled++;
-      if (this.backfilled.size >= MAX_BACKFILLED) continue;
-      const position = formatPosition(message.position!);
-      this.backfilled.set(position, delivered);
-      remembered.push(position);
-    }
-    if (remembered.length > 0) this.forgetLater(remembered);
-    if (backfilled > 0) this.context.meter.count('history_received_total', backfilled, 'healed');
+    const backfilled: (readonly [Message, Delivered])[] = [];
+    for (const message of messagesOf(this.name, response))
+      if (this.classify(message.position!) === 'next') backfilled.push([message, this.accept(message)]);
+    this.counts.add(this.name, backfilled);
+    if (backfilled.length > 0) this.context.meter.count('history_received_total', backfilled.length, 'healed');
     this.drain();
     if (this.position !== null && this.position.offset < response.lastOffset) return this.backfill();
     if (this.buffered.length === 0) return;
     if (this.reads >= MAX_READS) return this.discardBuffered();
     this.context.clock.after(RETRY_MS, () => this.backfill());
-  }
-
-  /** Removes the delivery counts when the leader has certainly stopped waiting for them. */
-  private forgetLater(positions: readonly string[]): void {
-    this.context.clock.after(2 * this.context.tuning.publishTimeoutMs, () => {
-      for (const position of positions) this.backfilled?.delete(position);
-      if (this.backfilled?.size === 0) this.backfilled = null;
-    });
   }
 
   /**
@@ -306,12 +277,15 @@ const PAUSE_MS = 10;
  * for missed messages.
  */
 export class StreamReceivers {
+  readonly counts: BackfillCounts;
   private readonly byName = new Map<string, StreamReceiver>();
 
   constructor(
     private readonly context: CoreContext,
     private readonly history: ClientParts,
-  ) {}
+  ) {
+    this.counts = new BackfillCounts(context);
+  }
 
   find(name: string): StreamReceiver | undefined {
     return this.byName.get(name);
@@ -324,13 +298,14 @@ export class StreamReceivers {
   deliver(channel: ChannelState | undefined, message: Message): Delivered {
     const { subscribers } = this.history.host;
     const receiver = this.byName.get(message.channel);
-    if (receiver === undefined) return subscribers.deliver(channel, message);
-    return subscribers.deliverToPatterns(message, receiver.receive(message));
+    if (receiver === undefined) return this.counts.addTo(subscribers.deliver(channel, message), message);
+    return this.counts.addTo(subscribers.deliverToPatterns(message, receiver.receive(message)), message);
   }
 
   /** Called when the channel gets its first local subscriber. `remove` is called when the last one leaves. */
   add(name: string): void {
-    if (!this.byName.has(name)) this.byName.set(name, new StreamReceiver(name, this.context, this.history));
+    if (!this.byName.has(name))
+      this.byName.set(name, new StreamReceiver(name, this.context, this.history, this.counts));
   }
   remove(name: string): void {
     const receiver = this.byName.get(name);

@@ -1,4 +1,5 @@
 import t from 'tap';
+import { BackfillCounts } from '../../../../src/core/history/client/backfill-counts.js';
 import { StreamReceiver, StreamReceivers } from '../../../../src/core/history/client/receiver.js';
 import type { ReadReply } from '../../../../src/core/history/leader/read-handler.js';
 import type { Message, Position } from '../../../../src/core/message.js';
@@ -30,13 +31,15 @@ function setup(later: (ms: number, fn: () => void) => void = () => {}) {
   const requested: { after: Position; done: (respond: ReadReply | null) => void }[] = [];
   const counted: string[] = [];
   const gaps: string[] = [];
+  const context = testContext({
+    clock: recordingClock(later),
+    meter: { count: (_name, by, what) => void counted.push(`${by} ${what}`), observe: () => {} },
+    tuning: LIMITS,
+  });
+  const counts = new BackfillCounts(context);
   const receiver = new StreamReceiver(
     'c',
-    testContext({
-      clock: recordingClock(later),
-      meter: { count: (_name, by, what) => void counted.push(`${by} ${what}`), observe: () => {} },
-      tuning: LIMITS,
-    }),
+    context,
     stub({
       ...SIBLINGS,
       host: {
@@ -54,6 +57,7 @@ function setup(later: (ms: number, fn: () => void) => void = () => {}) {
         read: ({ epoch, offset }, done) => void requested.push({ after: { epoch, offset }, done }),
       },
     }),
+    counts,
   );
   receiver.receive(message(1));
   const respond = (...found: number[]): void => respondPartially(found.at(-1) ?? 1, ...found);
@@ -67,7 +71,7 @@ function setup(later: (ms: number, fn: () => void) => void = () => {}) {
       entries: found.map(() => entry()),
     });
   };
-  return { receiver, delivered, requested, counted, gaps, respond, respondPartially };
+  return { receiver, counts, delivered, requested, counted, gaps, respond, respondPartially };
 }
 
 t.test(
@@ -89,19 +93,18 @@ t.test(
   },
 );
 
-t.test("StreamReceiver: returns the backfill's delivery counts when the same message later arrives live", async (t) => {
+t.test("StreamReceiver: records the backfill's delivery counts for the same message arriving live", async (t) => {
   const timers: (() => void)[] = [];
-  const { receiver, delivered, respond } = setup((_ms, fn) => timers.push(fn));
+  const { receiver, counts, delivered, respond } = setup((_ms, fn) => timers.push(fn));
+  const receive = (offset: number) => counts.addTo(receiver.receive(message(offset)), message(offset));
   receiver.backfill();
   respond(2, 3);
-  t.strictSame(
-    [2, 3].map((offset) => receiver.receive(message(offset))),
-    Array(2).fill({ success: 1, fail: 0 }),
-  );
-  receiver.receive(message(4));
-  t.strictSame(receiver.receive(message(3)), { success: 1, fail: 0 }, 'a former leader may be slower than the new one');
+  t.strictSame([2, 3].map(receive), Array(2).fill({ success: 1, fail: 0 }));
+  receive(4);
+  t.strictSame(receive(3), { success: 1, fail: 0 }, 'a former leader may be slower than the new one');
   for (const fn of timers) fn();
-  t.strictSame(receiver.receive(message(3)), { success: 0, fail: 0 }, 'the counts expire');
+  t.strictSame(receive(3), { success: 0, fail: 0 }, 'the counts expire');
+  t.equal(counts.neededMs('c'), 0);
   t.strictSame(offsets(delivered), [1, 2, 3, 4]);
 });
 

@@ -1,0 +1,50 @@
+/**
+ * Remembers the delivery counts of backfilled messages, so that the publisher gets them when the same message arrives live.
+ * That can happen after the subscribers have left, because a message may wait for a lookup or come from a former leader.
+ */
+import type { CoreContext } from '../../context.js';
+import type { Message } from '../../message.js';
+import type { Delivered } from '../../ports.js';
+import { formatPosition } from '../log/position.js';
+
+/** The maximum number of messages, on all channels together. */
+const MAX_MESSAGES = 100_000;
+
+export class BackfillCounts {
+  /** By channel and position. */
+  private readonly counts = new Map<string, Map<string, Delivered>>();
+  private size = 0;
+
+  constructor(private readonly context: CoreContext) {}
+
+  /** Returns how long the channel's counts may still be needed. The leader has certainly stopped waiting after that. */
+  neededMs(channel: string): number {
+    return this.counts.has(channel) ? 2 * this.context.tuning.publishTimeoutMs : 0;
+  }
+
+  /** Records the messages of one backfill. */
+  add(channel: string, backfilled: readonly (readonly [Message, Delivered])[]): void {
+    const room = backfilled.slice(0, MAX_MESSAGES - this.size);
+    if (room.length === 0) return;
+    const counts = this.counts.get(channel) ?? new Map<string, Delivered>();
+    this.counts.set(channel, counts);
+    const positions = room.map(([message, delivered]) => {
+      const position = formatPosition(message.position!);
+      counts.set(position, this.addTo(delivered, message));
+      return position;
+    });
+    this.size += positions.length;
+    this.context.clock.after(this.neededMs(channel), () => {
+      for (const position of positions) counts.delete(position);
+      this.size -= positions.length;
+      if (counts.size === 0 && this.counts.get(channel) === counts) this.counts.delete(channel);
+    });
+  }
+
+  /** Returns `delivered` plus the deliveries of the same message by a backfill. */
+  addTo(delivered: Delivered, { channel, position }: Message): Delivered {
+    const earlier = this.size === 0 ? undefined : this.counts.get(channel)?.get(formatPosition(position!));
+    if (earlier === undefined) return delivered;
+    return { success: delivered.success + earlier.success, fail: delivered.fail + earlier.fail };
+  }
+}
