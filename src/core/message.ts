@@ -69,6 +69,11 @@ export interface SubscribeOptions {
   /** On a channel with history, first replay the messages after this position (`SubscribeOutcome.history`). */
   readonly since?: Since;
   /**
+   * If the channel cannot report its position or replay its messages, subscribe to its later messages instead of failing.
+   * This is for clients that do not track positions, most of which never retry a subscribe.
+   */
+  readonly isPositionOptional?: boolean;
+  /**
    * Holds the subscription's messages until `Mesh.release`, for protocols that must reply before they send messages. A
    * large replay then ends after its first page (`RecoveryResult.partial`). An existing subscription keeps its mode.
    */

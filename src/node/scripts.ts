@@ -53,7 +53,7 @@ export function createScriptHost(
   return {
     ...passThrough,
     subscribe: (connection, channel, done, options) =>
-      subscribeClient(subscriptions, connection, channel, done, options),
+      subscribeClient(subscriptions, connection, channel, done, options, !options?.positions && !options?.since),
     prepareSubscribe: mesh.prepareSubscribe.bind(mesh),
     isDurable: mesh.isDurable.bind(mesh),
     positionOf: mesh.positionOf.bind(mesh),
@@ -75,6 +75,7 @@ export function subscribeClient(
   channel: string,
   done: (outcome: SubscribeOutcome) => void,
   { since, positions = false }: ClientSubscribeOptions = {},
+  isPositionOptional = false,
 ): void {
   if (!connection.isOpen) return done({ ok: false, reason: 'closed' });
   // An adapter's protocol defines the format of its messages, so `on_publish` does not apply.
@@ -90,5 +91,5 @@ export function subscribeClient(
     else if (hookChanged) connection.setPublishHook(channel, false);
     done(outcome);
   };
-  mesh.subscribe(connection, channel, onSubscribed, { since });
+  mesh.subscribe(connection, channel, onSubscribed, { since, isPositionOptional });
 }

@@ -1,9 +1,10 @@
 /** Tests what publishers and returning subscribers see while durable channels wait, on real nodes. */
+import { once } from 'node:events';
 import { status } from '@grpc/grpc-js';
 import { Redis } from 'ioredis';
 import t from 'tap';
 import { connect, next, scripted, shipped, urlOf } from '../adapters/centrifuge/servers.js';
-import { APP, backend, listener, statusOf } from '../adapters/pusher/harness.js';
+import { APP, backend, join, listener, pusherJs, statusOf } from '../adapters/pusher/harness.js';
 import { lumeshClient, publishStream } from '../api/grpc/lumesh-client.js';
 import { embeddedNode, failure } from '../library/embedded.js';
 import { until } from '../until.js';
@@ -56,6 +57,41 @@ t.test('Durable history: every kind of publisher gets a retryable error while ch
   t.equal(await failure(node.publish('news', 'x')), null, 'other channels keep working');
   // The node must stop writing before tap removes the directory.
   await node.close();
+});
+
+t.test('Durable history: clients that never retry can subscribe while channels wait', async (t) => {
+  const root = t.testdir();
+  const start = async (id: string, seeds: string[]) => {
+    const node = await startNode(id, {
+      history: [{ channels: ['*orders.*'], size: 100, durable: true }],
+      storage: { directory: `${root}/${id}`, bootstrap: 2 },
+      cluster: { seeds },
+      servers: [listener(APP), { port: 0, bind: '127.0.0.1' }],
+    });
+    t.teardown(() => node.close());
+    return node;
+  };
+  const first = await start('node-1', []);
+  const redis = new Redis(`redis://${first.addresses.redis}`);
+  t.equal(await redis.subscribe(CHANNEL), 1);
+  const pusher = pusherJs(t, first);
+  const [plain, cache] = await Promise.all([join(pusher, CHANNEL), join(pusher, `cache-${CHANNEL}`)]);
+  t.match(await cache.events.next(), ['pusher:cache_miss']);
+  const socket = await Client.open(first.addresses.clients[1]);
+  const subscribe = { op: 'subscribe', channel: CHANNEL };
+  t.match(await socket.request({ ...subscribe, positions: true }), { error: /timeout/ }, 'unless it needs a position');
+  t.match(await socket.request(subscribe), { success: true });
+
+  const second = await start('node-2', [first.addresses.peers]);
+  const heard = once(redis, 'message');
+  const trigger = () => statusOf(backend(second).trigger([CHANNEL, `cache-${CHANNEL}`], 'shipped', { id: 1 }));
+  await until(async () => (await trigger()) === 200, 'the channels are served');
+  for (const { events } of [plain, cache]) t.strictSame(await events.next(), ['shipped', { id: 1 }]);
+  t.strictSame(await heard, [CHANNEL, '{"id":1}']);
+  t.equal(await socket.text(), '{"id":1}');
+  for (const client of [redis, pusher]) client.disconnect();
+  socket.close();
+  await Promise.all([first.close(), second.close()]);
 });
 
 t.test('Durable history: a client that returns while its channel waits keeps its position', async (t) => {

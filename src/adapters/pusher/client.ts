@@ -63,6 +63,8 @@ export class Client implements AdapterSession {
   private subscribeRequest(name: string, request: JsonObject): void {
     const report = (error: SubscriptionError | null): void => {
       if (error !== null) this.write(frame('pusher:subscription_error', JSON.stringify(error), name));
+      // Pusher's clients subscribe again only after they reconnect.
+      if (error?.type === 'Unavailable') this.connection.close(CODES.overCapacity, 'subscription not confirmed');
     };
     const result = authorizeSubscription(this.service.app, this.service.node.mesh, this, name, request);
     if ('error' in result) return report(result);

@@ -47,7 +47,7 @@ export class Subscription implements Participant {
       this.confirmed = outcome;
       if (this.presence?.includes(this) ?? true) this.activate(outcome);
     };
-    node.mesh.subscribe(this.connection, this.channel, onOutcome, options);
+    node.mesh.subscribe(this.connection, this.channel, onOutcome, { ...options, isPositionOptional: true });
   }
 
   listed(): void {

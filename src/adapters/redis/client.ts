@@ -100,7 +100,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     this.caller = context.host.open ? ANONYMOUS : null;
     this.output = new OutputBuffer(context.outputs, socket, context.sendLimit, this);
     const reportDrop = (reason: string): void => this.reportDrop(reason);
-    const listener = { output: this.output, pushes: context.pushes, reportDrop };
+    const listener = { output: this.output, pushes: context.pushes, reportDrop, close: () => this.close() };
     this.subscriptions = new Subscriptions(context.mesh, context.registry, context, listener);
   }
 

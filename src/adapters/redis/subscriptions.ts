@@ -21,6 +21,7 @@ interface Listener {
   readonly pushes: PushCache;
   /** Records that the client exceeded a limit, under the drop reason `reason`. */
   reportDrop(reason: string): void;
+  close(): void;
 }
 
 /** Maximum number of messages held before the confirmation. Further ones count as failed deliveries. */
@@ -139,6 +140,8 @@ export class Subscriptions {
       if (this.all[kind].get(key) !== subscription) return done('closed');
       if (outcome.ok) return done(null);
       this.forget(subscription);
+      // Redis clients never retry after an error reply, but they resend an unanswered command when they reconnect.
+      if (outcome.reason === 'timeout') this.listener.close();
       done(SUBSCRIBE_ERRORS[outcome.reason]);
     };
     if (registration.outcome !== null) registration.onOutcome(registration.outcome);
@@ -180,7 +183,7 @@ export class Subscriptions {
       registration.onOutcome?.(outcome);
     };
     const hold = { maxMessages: MAX_HELD, dropped: () => this.listener.reportDrop('subscribe_backlog') };
-    this.mesh.subscribe(subscription, name, onOutcome, { hold });
+    this.mesh.subscribe(subscription, name, onOutcome, { hold, isPositionOptional: true });
     return registration;
   }
 

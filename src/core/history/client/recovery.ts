@@ -154,7 +154,7 @@ export class RecoveryCoordinator {
       if (!outcome.ok) return done(outcome);
       this.currentPosition(name, (position) => {
         if (!this.subscribers.isSubscribed(subscriber, name)) return done({ ok: false, reason: 'closed' });
-        if (position === null && !options.allowDegraded) {
+        if (position === null && !options.allowDegraded && !options.isPositionOptional) {
           if (fresh) this.subscribers.unsubscribe(subscriber, name);
           return done({ ok: false, reason: 'timeout' });
         }
@@ -319,8 +319,9 @@ export class RecoveryCoordinator {
   /** Reports a failed recovery and subscribes from the channel's current position. */
   private fail(recovery: Recovery, reason: RecoveryFailure, response?: ReadReply): void {
     const { name, subscriber, done, degraded } = recovery;
+    const mayContinue = reason === 'unavailable' && recovery.options.isPositionOptional;
     // A durable channel that cannot be read still has its messages, so the subscriber must keep its position and retry.
-    if (reason === 'unavailable' && this.history.groupFor(name).isDurable)
+    if (!mayContinue && reason === 'unavailable' && this.history.groupFor(name).isDurable)
       return this.end(recovery, { ok: false, reason: 'timeout' });
     const receiver = this.history.receivers.find(name);
     if (response) receiver?.begin(response.epochHistory, response.lastOffset);
@@ -328,7 +329,7 @@ export class RecoveryCoordinator {
     // Reject the subscribe if the position is unknown, because continuity cannot be guaranteed. Also reject it if this
     // node is behind the subscriber, which would receive duplicates.
     const received = recovery.streamedTo ?? (reason === 'unavailable' ? recovery.since : null);
-    if (position === null || (received !== null && isBefore(position, received)))
+    if (!mayContinue && (position === null || (received !== null && isBefore(position, received))))
       return this.end(recovery, { ok: false, reason: 'timeout' });
     this.goLive(recovery, subscriber, name);
     this.context.meter.count('history_recoveries_total', 1, reason);
