@@ -4,6 +4,21 @@
  */
 import { rmSync } from 'node:fs';
 import { build } from 'esbuild';
+import { loadWithRequire, REQUIRE_BANNER } from './require-plugin.mjs';
+
+const COMMONJS_PACKAGES = [
+  '@grpc',
+  'classic-level',
+  'commander',
+  'grpc-health-check',
+  'hashring',
+  'pino',
+  'prom-client',
+  'protobufjs',
+  'undici',
+  'ws',
+  'yaml',
+];
 
 rmSync('dist/parts', { recursive: true, force: true });
 await build({
@@ -14,6 +29,8 @@ await build({
   platform: 'node',
   target: 'node20',
   format: 'esm',
+  banner: { js: REQUIRE_BANNER },
+  plugins: [loadWithRequire(COMMONJS_PACKAGES)],
   // Code splitting lets each command load only the code that it needs.
   splitting: true,
   chunkNames: 'parts/[name]-[hash]',

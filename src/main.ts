@@ -3,7 +3,7 @@
  * code.
  */
 import { constants } from 'node:os';
-import { limitIdleGc } from './cli/gc-tuning.js';
+import { limitIdleGc, stopYoungGenerationGrowth } from './cli/gc-tuning.js';
 import { listenForSignals } from './cli/signals.js';
 
 // Debian 12 ships Node.js 18, which would fail later with a confusing error about a missing function.
@@ -26,6 +26,7 @@ if (process.argv[2] === 'start') process.on('SIGHUP', () => undefined);
 
 // Set the flag early, because V8 11 (Node.js 20) crashes if it changes between two idle collections.
 if (isLongRunning) limitIdleGc();
+if (process.argv[2] === 'start') stopYoungGenerationGrowth();
 
 const { run } = await import('./cli/program.js');
 process.exitCode = await run(process.argv.slice(2));

@@ -1,4 +1,4 @@
-/** Tunes V8's garbage collector for low latency. */
+/** Tunes V8's garbage collector for low latency and a small idle process. */
 import { setFlagsFromString } from 'node:v8';
 
 /**
@@ -9,4 +9,17 @@ export function limitIdleGc(): void {
   // The flag was renamed in V8 12 (Node.js 22).
   const old = Number.parseInt(process.versions.v8, 10) < 12;
   setFlagsFromString(old ? '--memory-reducer-single-gc' : '--memory-reducer-gc-count=1');
+}
+
+/**
+ * Most objects that a node creates while it starts are permanent, so V8 would grow its young generation to the maximum
+ * size, which an idle node does not need. Call `allowYoungGenerationGrowth` before the node serves traffic.
+ */
+export function stopYoungGenerationGrowth(): void {
+  setFlagsFromString('--semi-space-growth-factor=1');
+}
+
+/** Restores V8's default, so that the young generation grows with the load. */
+export function allowYoungGenerationGrowth(): void {
+  setFlagsFromString('--semi-space-growth-factor=2');
 }

@@ -1,8 +1,8 @@
 /** Implements the core's Log port with pino. Writes JSON lines or pretty-printed text to standard output. */
 import { pino } from 'pino';
-import { prettyFactory } from 'pino-pretty';
 import type { Config } from '../config/schema.js';
 import type { Log, Meter } from '../core/ports.js';
+import { lazy, lazyPackage } from '../runtime/lazy.js';
 import { escapeControlChars } from './escape-control-chars.js';
 import { LogDestination } from './log-destination.js';
 
@@ -12,6 +12,8 @@ export interface NodeLog extends Log {
 }
 export type Logging = Config['logging'];
 
+const pinoPretty = lazyPackage<typeof import('pino-pretty')>('pino-pretty');
+
 /** The start of a Lua traceback or a JavaScript stack trace within a string. */
 const STACK_TRACE = /\n(?=stack traceback:\n| {4}at )/;
 
@@ -20,7 +22,10 @@ const STACK_TRACE = /\n(?=stack traceback:\n| {4}at )/;
  * receives only escaped text. Stack traces follow on indented lines, which cannot be mistaken for log records.
  */
 function prettyFormatter(): (line: string) => string {
-  const prettify = prettyFactory({ translateTime: 'SYS:HH:MM:ss.l', colorize: process.stdout.isTTY === true });
+  const prettify = pinoPretty().prettyFactory({
+    translateTime: 'SYS:HH:MM:ss.l',
+    colorize: process.stdout.isTTY === true,
+  });
   return (line) => {
     const record: Record<string, unknown> = JSON.parse(line);
     let traces = '';
@@ -57,11 +62,11 @@ export function createLog(
     dropped: (lines) => meter?.count('log_lines_dropped_total', lines),
     recovered: (lines, why) => logger.warn({ lines, why }, 'log lines could not be written'),
   });
-  const formatPretty = prettyFormatter();
+  const formatPretty = lazy(prettyFormatter);
   const isPretty = ({ format }: Logging): boolean =>
     format === 'pretty' || (format === 'auto' && process.stdout.isTTY === true);
   let pretty = isPretty(logging);
-  const target = { write: (line: string) => output.write(pretty ? formatPretty(line) : line) };
+  const target = { write: (line: string) => output.write(pretty ? formatPretty()(line) : line) };
   const options = { level: logging.level, base: fields, timestamp: pino.stdTimeFunctions.isoTime };
   const logger = pino(options, target);
   return {

@@ -1,10 +1,11 @@
 /** gRPC server reflection, which lets generic clients such as grpcurl and Postman discover the services. */
 import type { Server } from '@grpc/grpc-js';
 import type { MessageTypeDefinition, PackageDefinition } from '@grpc/proto-loader';
-import { ReflectionService } from '@grpc/reflection';
 import descriptor, { type IDescriptorProto } from 'protobufjs/ext/descriptor/index.js';
+import { lazyPackage } from '../../runtime/lazy.js';
 
 const { FileDescriptorProto } = descriptor;
+const grpcReflection = lazyPackage<typeof import('@grpc/reflection')>('@grpc/reflection');
 
 /**
  * Returns a hook to call with each request path before grpc-js handles it. The hook adds the reflection service on
@@ -27,6 +28,7 @@ function addReflection(server: Server, definition: PackageDefinition, services: 
   // Every message type carries the descriptors of all files in the definition.
   const type = Object.values(definition).find((one): one is MessageTypeDefinition<object, object> => 'type' in one)!;
   const fileDescriptorProtos = type.fileDescriptorProtos.map(withMapEntries);
+  const { ReflectionService } = grpcReflection();
   new ReflectionService({ type: { ...type, fileDescriptorProtos } }, { services }).addToServer(server);
 }
 

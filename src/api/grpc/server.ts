@@ -20,6 +20,7 @@ import type { SharedBudget } from '../../flow-control/outbound-budget.js';
 import type { Session } from '../../flow-control/session.js';
 import { remoteEndpoint } from '../../net/address.js';
 import { settingError } from '../../net/listen.js';
+import { lazy } from '../../runtime/lazy.js';
 import { packagePath } from '../../runtime/package-path.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import { withTimeout } from '../../runtime/with-timeout.js';
@@ -87,11 +88,13 @@ interface PresenceRequest {
 }
 
 /** `keepCase` makes reflection report the field names exactly as in the .proto file. */
-const DEFINITION = loadSync([packagePath('proto/lumesh.proto'), healthProto], {
-  longs: Number,
-  defaults: true,
-  keepCase: true,
-});
+const definition = lazy(() =>
+  loadSync([packagePath('proto/lumesh.proto'), healthProto], {
+    longs: Number,
+    defaults: true,
+    keepCase: true,
+  }),
+);
 const SERVICE = 'lumesh.v1.Lumesh';
 const STREAMING_PATHS: readonly string[] = [`/${SERVICE}/Subscribe`, `/${SERVICE}/FollowPresence`];
 const HEALTH_INTERVAL_MS = 500;
@@ -125,10 +128,11 @@ export class GrpcApi {
       interceptors: [loginInterceptor(guard, this.callers, () => this.updateHealth())],
     });
     this.buffers = new StreamBuffers(deps.outbound);
-    const notePath = this.addServices();
+    // The first call adds the services, because loading their definitions is slow and many nodes never need them.
+    const services = lazy(() => this.addServices());
     const beforeCall: StreamHandler = (stream, headers) => {
       const path = headers[':path'] ?? '';
-      notePath(path);
+      services().notePath(path);
       if (STREAMING_PATHS.includes(path)) this.buffers.opened(stream, headers);
     };
     // The listener terminates TLS, so grpc-js needs no credentials.
@@ -218,8 +222,8 @@ export class GrpcApi {
   }
 
   /** Registers the services. Returns the reflection hook, which must see each request path first. */
-  private addServices(): (path: string) => void {
-    const methods = { ...(DEFINITION[SERVICE] as grpc.ServiceDefinition) };
+  private addServices(): { notePath(path: string): void } {
+    const methods = { ...(definition()[SERVICE] as grpc.ServiceDefinition) };
     for (const [name, method] of Object.entries(methods)) methods[name] = this.withCheckedRequest(method);
     this.encodePresence = methods.FollowPresence.responseSerialize;
     for (const name of ['Subscribe', 'FollowPresence'])
@@ -235,7 +239,7 @@ export class GrpcApi {
     });
     for (const adapter of this.deps.adapters) this.addAdapter(adapter);
     this.health.addToServer(this.server);
-    return reflectionOf(this.server, DEFINITION, [SERVICE, HEALTH_PATH.split('/')[1]]);
+    return { notePath: reflectionOf(this.server, definition(), [SERVICE, HEALTH_PATH.split('/')[1]]) };
   }
 
   private addAdapter(adapter: GrpcAdapter): void {

@@ -1,16 +1,19 @@
 /** Centrifugo's server API over gRPC (proto/centrifugo-api.proto). */
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
+import { lazy } from '../../../runtime/lazy.js';
 import { packagePath } from '../../../runtime/package-path.js';
 import { plain, readMessage } from '../wire/protobuf.js';
 import type { Authorize, Call, CallResult, MethodDispatcher } from './dispatcher.js';
 import { errorFields, SERVER_METHODS } from './methods.js';
 
-const definitions = loadSync(packagePath('proto/centrifugo-api.proto'), {
-  keepCase: true,
-  longs: Number,
-  defaults: true,
-});
+const definitions = lazy(() =>
+  loadSync(packagePath('proto/centrifugo-api.proto'), {
+    keepCase: true,
+    longs: Number,
+    defaults: true,
+  }),
+);
 
 type Raw = Readonly<Record<string, unknown>>;
 
@@ -20,9 +23,11 @@ interface Batch {
 }
 
 export class ServerGrpc {
-  readonly service = definitions['centrifugal.centrifugo.api.CentrifugoApi'] as ServiceDefinition;
-
   constructor(private readonly calls: MethodDispatcher) {}
+
+  get service(): ServiceDefinition {
+    return definitions()['centrifugal.centrifugo.api.CentrifugoApi'] as ServiceDefinition;
+  }
 
   call(name: string, request: object, authorize: Authorize, respond: (response: object) => void): void {
     if (name === 'Batch') return this.batch(request as Batch, authorize, respond);

@@ -1,6 +1,7 @@
 /** The protobuf format: any number of length-prefixed commands or replies per frame. See proto/centrifuge.proto. */
 import { isUtf8 } from 'node:buffer';
 import { loadSync, type MessageTypeDefinition } from '@grpc/proto-loader';
+import { lazy } from '../../../runtime/lazy.js';
 import { packagePath } from '../../../runtime/package-path.js';
 import { ByteReader, varintLength, writeVarint } from '../../../wire/protobuf.js';
 import { readStrictly } from '../../../wire/text-encoding.js';
@@ -20,11 +21,14 @@ import {
 } from './frames.js';
 import { Payload } from './payload.js';
 
-const definitions = loadSync(packagePath('proto/centrifuge.proto'), { keepCase: true, longs: Number, defaults: true });
-const codecOf = (name: string) => definitions[`lumesh.centrifuge.${name}`] as MessageTypeDefinition<object, object>;
-const COMMAND = codecOf('Command');
-const REPLY = codecOf('Reply');
-const EMULATION_REQUEST = codecOf('EmulationRequest');
+const definitions = lazy(() =>
+  loadSync(packagePath('proto/centrifuge.proto'), { keepCase: true, longs: Number, defaults: true }),
+);
+const codecOf = (name: string) =>
+  lazy(() => definitions()[`lumesh.centrifuge.${name}`] as MessageTypeDefinition<object, object>);
+const commandCodec = codecOf('Command');
+const replyCodec = codecOf('Reply');
+const emulationCodec = codecOf('EmulationRequest');
 
 type Raw = Readonly<Record<string, unknown>>;
 
@@ -35,7 +39,7 @@ export function readProtobuf(frame: Uint8Array): Command[] {
   try {
     while (reader.at < reader.end) {
       const { buffer, byteOffset, length } = reader.view();
-      const raw = readStrictly(COMMAND.deserialize, Buffer.from(buffer, byteOffset, length));
+      const raw = readStrictly(commandCodec().deserialize, Buffer.from(buffer, byteOffset, length));
       commands.push(commandOf(raw as Raw));
     }
   } catch (error) {
@@ -82,7 +86,7 @@ function payloadOf(data: Buffer | object | null): Payload | null {
 /** Decodes an emulation request. Returns null if it is invalid. */
 export function readEmulationRequest(body: Uint8Array): EmulationRequest | null {
   try {
-    return EMULATION_REQUEST.deserialize(Buffer.from(body)) as EmulationRequest;
+    return emulationCodec().deserialize(Buffer.from(body)) as EmulationRequest;
   } catch {
     return null;
   }
@@ -90,7 +94,7 @@ export function readEmulationRequest(body: Uint8Array): EmulationRequest | null 
 
 /** Encodes a length-prefixed reply. */
 export function writeProtobuf(fields: Fields): Uint8Array {
-  return withLength(REPLY.serialize(plain(fields) as object));
+  return withLength(replyCodec().serialize(plain(fields) as object));
 }
 
 function withLength(message: Buffer): Uint8Array {
