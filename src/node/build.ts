@@ -19,6 +19,7 @@ import { Mesh } from '../core/mesh/mesh.js';
 import type { Clock } from '../core/ports.js';
 import { InboundBudget } from '../flow-control/inbound-budget.js';
 import { Gateway } from '../gateway/gateway.js';
+import { uws } from '../gateway/uws.js';
 import { createLog, type NodeLog } from '../observability/log.js';
 import { createMetrics, type Metrics } from '../observability/prometheus.js';
 import { DEFAULT_LIMITS } from '../peer-transport/options.js';
@@ -178,6 +179,8 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
     waitingBytes: limits.waitingBytes,
     unfinished,
   });
+  // The listeners open only after the node has joined, so fail now if their library cannot load.
+  if (config.servers.some(({ protocol }) => protocol !== 'socket')) uws();
   const linksOptions = {
     ...cluster,
     clusterName: cluster.name,
