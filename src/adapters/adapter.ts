@@ -1,4 +1,5 @@
 /** The contract between a node and its protocol adapters. Each adapter is a folder here and an entry in index.ts. */
+
 import type { AdapterHost, AdapterListener } from '../api/adapter-host.js';
 import type { Backplane } from '../api/backplane.js';
 import type { HttpAdapter } from '../api/http/adapter.js';
@@ -6,6 +7,7 @@ import type { Config, ServerConfig } from '../config/schema.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { Clock, Log, Meter } from '../core/ports.js';
 import type { PresenceSink } from '../core/presence/notifier.js';
+import type { HeapBudgets } from '../flow-control/heap-budget.js';
 import type { Gateway, Listening } from '../gateway/gateway.js';
 import type { Script } from '../scripting/script.js';
 
@@ -18,6 +20,7 @@ export interface NodeContext {
   readonly backplane: Backplane;
   /** Changes the subscriptions of any connection, and lets the connection's adapter notify its client. */
   readonly subscribing: Pick<Mesh, 'subscribe' | 'unsubscribe' | 'unsubscribeAll'>;
+  readonly budgets: HeapBudgets;
   readonly clock: Clock;
   readonly log: Log;
   readonly meter: Meter;

@@ -2,10 +2,12 @@
  * Assembles a node's API. HTTP, WebSocket and gRPC share one set of operations and one guard for authentication, roles
  * and limits.
  */
+
 import type { AccessConfig, ApiConfig } from '../config/schema.js';
 import { recordDrop } from '../core/drop-reasons.js';
 import type { OutputThrottle } from '../core/ports.js';
 import { FairScheduler } from '../flow-control/fair-scheduler.js';
+import { createHeapBudgets, type HeapBudgets } from '../flow-control/heap-budget.js';
 import type { InboundBudget } from '../flow-control/inbound-budget.js';
 import type { SharedBudget } from '../flow-control/outbound-budget.js';
 import { type AdapterHost, type AdapterListener, createAdapterHost } from './adapter-host.js';
@@ -37,6 +39,8 @@ export interface ApiOptions {
   readonly outbound?: SharedBudget;
   /** Limits the memory of partial requests. Unlimited by default. */
   readonly unfinished?: InboundBudget;
+  /** Limits the memory of queued calls. Unlimited by default. */
+  readonly budgets?: HeapBudgets;
   /** The console's static files. */
   readonly asset?: Asset;
   /** Pages that HTTP/1.1 clients can read on the gRPC port. */
@@ -100,9 +104,13 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const scheduler = new FairScheduler(now, options.outflow, options.unfinished);
   const outbound = options.outbound ?? UNLIMITED;
   const deps = { outbound, guard, operations, backplane, limits: api, scheduler, now };
-  const sockets = new WebSocketApi({ ...deps, queue });
+  const sockets = new WebSocketApi({
+    ...deps,
+    queue,
+    requestBudget: (options.budgets ?? createHeapBudgets()).requests,
+  });
   const certificate = new TlsContext(api.tls);
-  const listener = createListener(options, { guard, certificate, operations, sockets, scheduler, now });
+  const listener = createListener(options, { guard, certificate, operations, sockets, scheduler, outbound, now });
   const discover = serveDiscovery(guard, options.discovery ?? new Map());
   const http1: ConnectionHandler = (socket, client) => listener.adopt(socket, client, discover);
   const grpcAdapters = (options.httpAdapters ?? []).flatMap((adapter) => adapter.grpc ?? []);
@@ -169,6 +177,7 @@ interface ListenerDeps {
   readonly operations: Operations;
   readonly sockets: WebSocketApi;
   readonly scheduler: FairScheduler;
+  readonly outbound: SharedBudget;
   readonly now: () => number;
 }
 
@@ -177,7 +186,7 @@ function createListener(
   { api, backplane, asset, sharePort, httpAdapters }: ApiOptions,
   deps: ListenerDeps,
 ): HttpListener {
-  const { guard, certificate, operations, sockets, scheduler, now } = deps;
+  const { guard, certificate, operations, sockets, scheduler, outbound, now } = deps;
   const routes = createRoutes();
   sockets.route(routes);
   routeCalls(routes, { guard, operations, maxBodyBytes: api.maxBodyBytes });
@@ -193,6 +202,8 @@ function createListener(
     maxHeaderBytes: api.http.maxHeadBytes,
     limits: connectionLimits(api),
     scheduler,
+    outbound,
+    evicted: (address) => recordDrop(backplane, 'waiting_bytes', { client: address, transport: 'http' }),
     now,
     serve: serveBy(routes, guard, serveOther(asset ?? (() => null))),
     errorReply: (error) => protocolErrorReply(guard, error),

@@ -1,7 +1,8 @@
 /** The interface through which the API uses the node. node/build.ts implements it. */
 import type { Mesh } from '../core/mesh/mesh.js';
-import type { CallOutcome } from '../core/message.js';
-import type { Log, Meter } from '../core/ports.js';
+import type { CallOutcome, PresenceOutcome } from '../core/message.js';
+import type { Cancel, Log, Meter } from '../core/ports.js';
+import type { PresenceChangeEntry } from '../core/presence/entry-codec.js';
 import type { Admin } from './admin/methods.js';
 
 /** The connection methods that `conn.call` can invoke. */
@@ -26,8 +27,10 @@ type MeshMethods =
   | 'positionOf'
   | 'history'
   | 'presence'
-  | 'followPresence'
   | 'newClientId';
+
+/** The first member list of a presence watch. The watch fails if the node has no memory to keep that list. */
+export type FollowOutcome = PresenceOutcome | { readonly ok: false; readonly reason: 'memory_limit' };
 
 export interface Backplane extends Pick<Mesh, MeshMethods> {
   readonly admin: Admin;
@@ -43,6 +46,11 @@ export interface Backplane extends Pick<Mesh, MeshMethods> {
    * if tracing is off.
    */
   traced?(traceparent: string): Backplane | null;
+  followPresence(
+    channel: string,
+    changed: (change: PresenceChangeEntry) => void,
+    began: (outcome: FollowOutcome) => void,
+  ): Cancel;
   send(clientId: string, data: Uint8Array, binary: boolean, done: (outcome: CallOutcome) => void): void;
   call(clientId: string, call: ConnectionCall, args: readonly unknown[], done: (outcome: CallOutcome) => void): void;
   /** Returns the metrics in Prometheus text format. */

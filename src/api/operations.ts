@@ -19,8 +19,9 @@ import { validateLimit } from '../core/presence/local-presence.js';
 import type { PublishRefusal } from '../core/publish-refusal.js';
 import { CHANNELS, PATTERNS, type SubscriptionKind } from '../core/subscription-kind.js';
 import { MeshError } from '../errors.js';
+import { FILTERS_FULL } from '../flow-control/heap-budget.js';
 import type { Admin } from './admin/methods.js';
-import { type Backplane, CONNECTION_CALLS, type ConnectionCall } from './backplane.js';
+import { type Backplane, CONNECTION_CALLS, type ConnectionCall, type FollowOutcome } from './backplane.js';
 import { validateCloseCode, validateCloseReason } from './close-arguments.js';
 import { excerpt, type Params } from './envelope.js';
 
@@ -191,9 +192,10 @@ function storageError({ problem }: PublishResult): MeshError | null {
 }
 
 /** Converts a failed presence query to an API error. */
-export function presenceError(channel: string, reason: Extract<PresenceOutcome, { ok: false }>['reason']): MeshError {
+export function presenceError(channel: string, reason: Extract<FollowOutcome, { ok: false }>['reason']): MeshError {
   if (reason === 'no_presence')
     return invalid('the channel has no presence; set presence: true in its history settings');
+  if (reason === 'memory_limit') return new MeshError('overloaded', `cannot follow ${channel}: ${FILTERS_FULL}`, 1);
   return new MeshError('not_ready', `cannot read the presence of ${channel}: ${reason}`, 1);
 }
 

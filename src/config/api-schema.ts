@@ -68,6 +68,12 @@ export const api = z.strictObject({
     'Send every Redis PUBLISH to all nodes, as Redis Cluster does, instead of only to nodes with a confirmed subscriber. Enable it for clients that do not wait for the reply to SUBSCRIBE, such as Django Channels. Traffic between nodes then grows with the number of nodes.',
     false,
   ),
+  centrifugoBroadcastChannels: integer(
+    'Maximum number of channels in one `broadcast` call of the Centrifugo server API.',
+    1000,
+    1,
+    1000000,
+  ),
   insecure: flag(
     'Allow a non-loopback `bind` address without `access.users`. Anyone who can reach the port can then publish.',
     false,

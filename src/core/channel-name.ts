@@ -44,3 +44,6 @@ export function utf8Length(text: string): number {
   }
   return bytes;
 }
+
+/** Returns the memory of one copy of a name, apart from the first 32 characters, which fixed estimates include. */
+export const nameBytes = (name: string): number => 2 * Math.max(0, name.length - 32);

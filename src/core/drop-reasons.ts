@@ -57,6 +57,14 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     what: 'Partial requests and unprocessed messages together exceeded `maxBufferedBytes`, so the oldest were rejected.',
     cure: 'Find stalled senders or slow Lua callbacks, or add memory.',
   },
+  filter_memory: {
+    what: 'A subscription was rejected because tags filters, Redis patterns and presence watches already fill 1/16 of the V8 heap.',
+    cure: 'Use smaller filters, or add memory or nodes.',
+  },
+  request_memory: {
+    what: 'A large request was rejected because waiting requests and batch results already fill 1/8 of the V8 heap.',
+    cure: 'Find slow Lua callbacks or slow nodes, or add memory.',
+  },
   too_many_calls: {
     what: 'API calls were rejected because they exceeded `api.requestsPerSecond` or `api.connectionRequestsPerSecond`.',
     cure: 'Raise the limit, or reduce the backend’s request rate.',
@@ -109,7 +117,7 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     cure: 'Raise `maxPayloadBytes`, or send smaller messages.',
   },
   inflated_burst: {
-    what: 'A client was disconnected because the compressed messages that it sent at once inflated to more than 16 MiB.',
+    what: 'A client was disconnected because the compressed messages that it sent at once inflated to more than 16 MiB, or those of all clients to more than 32 MiB.',
     cure: 'Make the client wait for responses before it sends more.',
   },
   packet_too_large: {

@@ -189,6 +189,11 @@ export const METRICS = {
     help: 'Time until a certificate in use expires, in seconds; negative after expiry.',
     label: 'cert',
   },
+  budget_bytes: {
+    type: 'gauge',
+    help: 'Estimated heap memory of subscription filters and of waiting requests, in bytes.',
+    label: 'budget',
+  },
   queue_age_seconds: {
     type: 'gauge',
     help: 'Age of the oldest waiting value in mix.queue, in seconds.',

@@ -17,6 +17,7 @@ import type { Config } from '../config/schema.js';
 import { consoleAsset } from '../console/static-files.js';
 import { Mesh } from '../core/mesh/mesh.js';
 import type { Clock } from '../core/ports.js';
+import { createHeapBudgets, type HeapBudgets } from '../flow-control/heap-budget.js';
 import { InboundBudget } from '../flow-control/inbound-budget.js';
 import { Gateway } from '../gateway/gateway.js';
 import { uws } from '../gateway/uws.js';
@@ -40,8 +41,16 @@ import type { CleanupStack } from './cleanup-stack.js';
 import { ClientRouter } from './client-router.js';
 import { guardImplicitListener } from './implicit-listener.js';
 import { createLocalConnections } from './local-connections.js';
-import { type MemoryLimits, memoryFor, memoryLimits, meshSettings } from './mesh-settings.js';
+import {
+  heapBytes,
+  type MemoryLimits,
+  memoryFor,
+  memoryLimits,
+  meshSettings,
+  unfinishedBytes,
+} from './mesh-settings.js';
 import { createPortOpener, type PortOpener } from './optional-ports.js';
+import { budgetedPresenceWatch } from './presence-watch-budget.js';
 import type { NodeOptions } from './running-node.js';
 import { createScriptHost, loadScripts, subscribeClient } from './scripts.js';
 import { collectStats, logStall, type StatsCollector } from './stats.js';
@@ -59,6 +68,7 @@ interface MeshComponents {
   readonly metrics: Metrics;
   readonly clock: Clock;
   readonly unfinished: InboundBudget;
+  readonly budgets: HeapBudgets;
   readonly limits: MemoryLimits;
   readonly links: GrpcTransport;
   readonly gateway: Gateway;
@@ -96,7 +106,7 @@ export interface NodeState {
 
 export async function build(loaded: Loaded, options: NodeOptions, cleanup: CleanupStack): Promise<NodeComponents> {
   const meshComponents = await buildMesh(loaded, options, cleanup);
-  const { config, mesh, gateway, clock, metrics, events, log, unfinished, limits } = meshComponents;
+  const { config, mesh, gateway, clock, metrics, events, log, unfinished, budgets, limits } = meshComponents;
   const connection = gateway.connection.bind(gateway);
   const subscribing = createSubscriptionDispatch(mesh);
   const router = new ClientRouter(mesh, createLocalConnections({ mesh: subscribing, connection }));
@@ -133,7 +143,18 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
   };
   const backplane = buildBackplane(components, queue, options);
   const onClose = (step: () => void): void => cleanup.add(step);
-  const adapterContext = { config, mesh, gateway, backplane, subscribing, clock, log, meter: metrics, onClose };
+  const adapterContext = {
+    config,
+    mesh,
+    gateway,
+    backplane,
+    subscribing,
+    budgets,
+    clock,
+    log,
+    meter: metrics,
+    onClose,
+  };
   const api = await buildApi(adapterContext, unfinished, queue, options);
   cleanup.add(() => logDiscardedValues(queue, log));
   cleanup.add(() => api.close());
@@ -164,7 +185,7 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   const clock = createClock();
   const random = createRandom();
   const limits = memoryLimits(config, memoryFor(options.processes ?? 1));
-  const unfinished = new InboundBudget(limits.waitingBytes, { log, meter: metrics });
+  const unfinished = new InboundBudget(unfinishedBytes(config, limits), { log, meter: metrics });
   const gateway = new Gateway({
     clock,
     random,
@@ -211,7 +232,8 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   );
   links.attach(mesh);
   cleanup.add(() => mesh.stop());
-  return { config, log, events, metrics, clock, unfinished, limits, links, gateway, mesh, store };
+  const budgets = createHeapBudgets(heapBytes(), { log, meter: metrics });
+  return { config, log, events, metrics, clock, unfinished, budgets, limits, links, gateway, mesh, store };
 }
 
 /** Connections to the peer port that have not authenticated may use only half of the reserved file descriptors. */
@@ -263,7 +285,8 @@ function buildBackplane(
     shareQueue(queue, siblings, (fn) => components.clock.defer(fn));
     siblings.report(() => ({ reasons: reasons(), leaving: state.leaving }));
   }
-  const passThrough = { log, meter, version, notReadyReasons: reasons, metrics: () => meter.text() };
+  const followPresence = budgetedPresenceWatch(mesh, components.budgets.filters);
+  const passThrough = { followPresence, log, meter, version, notReadyReasons: reasons, metrics: () => meter.text() };
   return createBackplane(mesh, router, { admin: createAdmin(components, queue, self), ...passThrough });
 }
 
@@ -283,6 +306,7 @@ function buildApi(
     outflow: gateway.outflow,
     outbound: gateway.outbound,
     unfinished,
+    budgets: node.budgets,
     asset: consoleAsset,
     httpAdapters: ADAPTERS.flatMap((adapter) => adapter.httpApi?.(node) ?? []),
     adapters: (host) => ADAPTERS.flatMap((adapter) => adapter.apiListener?.(node, host) ?? []),
@@ -314,7 +338,10 @@ export function notReadyReasons({
 }
 
 /** Members of the backplane that are passed through unchanged. */
-type PassThrough = Pick<Backplane, 'admin' | 'log' | 'meter' | 'version' | 'notReadyReasons' | 'metrics'>;
+type PassThrough = Pick<
+  Backplane,
+  'admin' | 'followPresence' | 'log' | 'meter' | 'version' | 'notReadyReasons' | 'metrics'
+>;
 
 function createBackplane(mesh: Mesh, router: ClientRouter, passThrough: PassThrough): Backplane {
   return {
@@ -327,7 +354,6 @@ function createBackplane(mesh: Mesh, router: ClientRouter, passThrough: PassThro
     positionOf: mesh.positionOf.bind(mesh),
     history: mesh.history.bind(mesh),
     presence: mesh.presence.bind(mesh),
-    followPresence: mesh.followPresence.bind(mesh),
     newClientId: mesh.newClientId.bind(mesh),
     send: router.send.bind(router),
     call: router.call.bind(router),

@@ -2,7 +2,7 @@
 import type { NodeComponents } from './build.js';
 
 export function registerGauges(components: NodeComponents): void {
-  const { metrics, mesh, gateway, scripts, api } = components;
+  const { metrics, mesh, gateway, scripts, api, budgets } = components;
   if (components.store !== undefined) registerStorageGauges(components, components.store);
   metrics.gauge('connections', () => gateway.counts());
   metrics.gauge('subscriptions', () => mesh.counts().subscriptions);
@@ -40,6 +40,10 @@ export function registerGauges(components: NodeComponents): void {
   metrics.gauge('presence_clients', () => mesh.presenceCounts()?.clients ?? 0);
   metrics.gauge('presence_channels', () => mesh.presenceCounts()?.recorded ?? 0);
   metrics.gauge('subscribes_waiting', () => mesh.counts().subscribesWaiting);
+  metrics.gauge(
+    'budget_bytes',
+    () => new Map(Object.entries(budgets).map(([name, { usedBytes }]) => [name, usedBytes])),
+  );
   // The label is the listener's index in `servers`.
   metrics.gauge('lua_waiting', () => new Map(scripts.map((script, i) => [String(i), script.stats().waiting])));
   metrics.gauge('lua_memory_bytes', () => new Map(scripts.map((script, i) => [String(i), script.stats().memoryBytes])));

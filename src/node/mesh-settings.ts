@@ -28,7 +28,7 @@ export function meshSettings(
       maxPatterns,
       beginAlone,
       historyBytes,
-      subscriptionBytes: subscriptionBytes(),
+      subscriptionBytes: Math.floor(heapBytes() / 4),
       historyMetaTtlMs: config.historyMetaTtlSeconds * 1000,
       presenceGraceMs: config.presence.graceSeconds * 1000,
       presenceChangesUpTo: config.presence.changesUpTo,
@@ -67,11 +67,13 @@ export function memoryLimits(config: Config, memory: number): MemoryLimits {
   };
 }
 
-/**
- * Returns the memory limit for channels and subscriptions. They live in the V8 heap, and the process crashes if that is
- * full.
- */
-const subscriptionBytes = (): number => Math.floor(getHeapStatistics().heap_size_limit / 4);
+/** Returns the limit for unprocessed input. By default it is at most the size of the heap, where a part of that input lives. */
+export function unfinishedBytes(config: Config, { waitingBytes }: MemoryLimits): number {
+  return config.waitingBytes || Math.min(waitingBytes, heapBytes());
+}
+
+/** Returns the size of the V8 heap. The process aborts if it is full. */
+export const heapBytes = (): number => getHeapStatistics().heap_size_limit;
 
 /** Returns one process's share of the container's memory, or of the machine's memory outside a container. */
 export function memoryFor(processes: number): number {

@@ -14,6 +14,8 @@ import type { ScriptOptions } from './script-options.js';
 /** The limit on queued bytes is LARGEST_MESSAGES times the maximum message size, but at least MIN_PENDING_BYTES. */
 const MIN_PENDING_BYTES = 1024 * 1024;
 const LARGEST_MESSAGES = 4;
+/** The memory of a queued event apart from its payload, with a margin because it lives in the V8 heap. */
+const EVENT_BYTES = 512;
 
 export class CallbackQueue {
   private readonly throttle: CallbackThrottle;
@@ -110,7 +112,9 @@ export class CallbackQueue {
    */
   updateBudget(state: ConnectionState): number {
     const bytes = state.queuedBytes + (state.framing?.length ?? 0);
-    this.host.unfinished?.update(state, state.closed ? 0 : bytes);
+    // The messages of a closed connection are still handled, but its partial packet is not.
+    const payloadBytes = state.closed && state.queue === null ? 0 : bytes;
+    this.host.unfinished?.update(state, payloadBytes + (state.queue?.length ?? 0) * EVENT_BYTES);
     return bytes;
   }
 

@@ -234,8 +234,8 @@ export class Callbacks {
     const state = connection.scriptState as ConnectionState | null;
     if (state === null || state.closed) return;
     state.end();
-    this.deps.host.unfinished?.forget(state);
     this.queue.add(state, { kind: 'closed', error: error ?? state.refusal });
+    this.queue.updateBudget(state);
   }
 
   /**

@@ -199,7 +199,6 @@ t.test('Dependencies: every production dependency has a permissive license', asy
     // These packages have no SPDX identifier in package.json, so the identifier comes from their license text.
     const fromText: Record<string, string> = {
       'node_modules/simple-lru-cache': 'MIT',
-      'node_modules/fossil-delta': 'BSD-2-Clause',
     };
     const identifier = fromText[path] ?? license;
     t.match(identifier, /^(MIT|ISC|Apache-2\.0|BSD-[23]-Clause|0BSD)$/, path || 'lumesh');

@@ -31,6 +31,7 @@ const FAILURE_METRICS = [
   'presence_withheld_total',
   'presence_recalls_total',
   'presence_untold_total',
+  'budget_bytes',
 ];
 
 /** Channels with and without history, with owners on both nodes, and one invalid name. */

@@ -2,10 +2,12 @@
  * The `centrifuge` protocol: connects Centrifugo clients to the mesh. The gateway owns the sockets and passes their
  * frames here, and the listener's script authorizes commands. See docs/compatibility/centrifugo.md.
  */
+
 import type { ClientAccess } from '../../access/client-access.js';
 import type { ServerConfig } from '../../config/schema.js';
 import type { Message } from '../../core/message.js';
 import { MeshError } from '../../errors.js';
+import { heapBytesOf, REQUESTS_FULL, SMALL_REQUEST_BYTES } from '../../flow-control/heap-budget.js';
 import { readChannelOptions } from './channel-options.js';
 import { Client, type ClientDeps } from './client.js';
 import { DISCONNECTS, ERRORS, UNSUBSCRIBES } from './codes.js';
@@ -27,12 +29,14 @@ import { ONE_WAY, type Request, transportOf } from './wire/transports.js';
 const PING_SECONDS = 25;
 const MAX_CONCURRENCY = 1024;
 
-type HandshakeResult = {
-  readonly accept: true;
-  readonly protocol?: string;
-  readonly codec: ProtocolCodec;
-  readonly first?: Uint8Array;
-};
+type HandshakeResult =
+  | { readonly accept: false; readonly status: number; readonly body: string }
+  | {
+      readonly accept: true;
+      readonly protocol?: string;
+      readonly codec: ProtocolCodec;
+      readonly first?: Uint8Array;
+    };
 
 export interface CentrifugeSettings extends Pick<ServerConfig, 'options' | 'idleTimeoutSeconds'> {
   readonly access: ClientAccess;
@@ -86,8 +90,12 @@ export class CentrifugeAdapter {
 
   handshake(socket: Socket, request: Request, done: (decision: HandshakeResult) => void): void {
     const { format, protocol, first, emulated = false } = transportOf(request);
+    const headerBytes = heapBytesOf(request.headers);
+    const reservation = this.context.budgets.requests.reserve(headerBytes < SMALL_REQUEST_BYTES ? 0 : headerBytes);
+    if (reservation === null) return done({ accept: false, status: 503, body: `${REQUESTS_FULL}\n` });
     this.context.script.begin(socket);
     const client = new Client(socket, format, request.headers, this.clientDeps);
+    client.headersReservation = reservation;
     client.transport = transportName(request);
     if (emulated) client.session = `${socket.id}.${this.secret()}`;
     socket.adapter = client;

@@ -2,14 +2,22 @@
  * One Centrifugo client. Decodes its commands and runs them in order. While a script callback is pending, later
  * commands wait and the socket is paused. A command that waits only for the mesh does not block later ones.
  */
+
 import { clientFields, recordDrop } from '../../core/drop-reasons.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import type { Clock, Log, Meter } from '../../core/ports.js';
+import {
+  type HeapBudgets,
+  heapBytesOf,
+  REQUESTS_FULL,
+  type Reservation,
+  SMALL_REQUEST_BYTES,
+} from '../../flow-control/heap-budget.js';
 import { DISCONNECTS, type DisconnectCode, disconnectOf, disconnectOfError, type ErrorCode, errorOf } from './codes.js';
 import type { Headers, Script, Socket } from './deps.js';
 import { type Grant, PLAIN } from './grant.js';
 import { callHook, type Deny, disconnects, type HookCall, type HookResult } from './hook-result.js';
-import type { CommitSubscribe, Expirable, SubscribeParams, Subscription } from './subscription.js';
+import { type CommitSubscribe, type Expirable, type SubscribeParams, SubscriptionTable } from './subscription.js';
 import type { TimerEntry } from './timer-wheel.js';
 import type { ProtocolCodec } from './wire/codec.js';
 import { type Command, type Fields, Malformed, type Method } from './wire/frames.js';
@@ -24,6 +32,7 @@ const RUN_AFTER_CLOSE: ReadonlySet<Method | null> = new Set<Method>(['publish', 
 /** The callbacks of the commands that may overlap if the `concurrency` option is above 1. */
 const CONCURRENT_CALLBACKS: ReadonlySet<string> = new Set(['on_subscribe', 'on_publish', 'on_rpc']);
 const NO_CHANNELS: readonly string[] = [];
+const NO_COMMANDS: readonly Command[] = [];
 
 /** `new`: the client has not sent connect. `refused`: its connect failed, and its other commands are ignored. */
 export type Phase = 'new' | 'connecting' | 'in' | 'refused' | 'gone';
@@ -33,6 +42,7 @@ export interface ClientDeps {
   readonly log: Log;
   readonly meter: Meter;
   readonly script: Script;
+  readonly budgets: HeapBudgets;
   /** Maximum number of commands of one client that wait for the script at the same time. */
   readonly concurrency: number;
   execute(client: Client, command: Command<Method> & { readonly method: Method }): void;
@@ -59,7 +69,7 @@ export class Client implements Expirable, TimerEntry {
   tokenChannels = NO_CHANNELS;
   /** Centrifugo's name for the transport, such as `websocket` or `uni_sse`. */
   transport = '';
-  readonly subscriptions = new Map<string, Subscription>();
+  readonly subscriptions = new SubscriptionTable();
   /** True once any subscription has had an expiry time. */
   hasExpiring = false;
   /** Server-side subscriptions made during the connect. They are committed with the connect reply. */
@@ -73,7 +83,11 @@ export class Client implements Expirable, TimerEntry {
   hasResponded = true;
   /** Bytes of queued emulation frames, to which the gateway cannot apply backpressure. */
   private queuedBytes = 0;
-  private backlog: readonly Command[] = [];
+  private backlog = NO_COMMANDS;
+  /** The memory of the backlog, if it is large. Commands that wait for the script also retain it. */
+  private reservation: Reservation | null = null;
+  /** The memory of `headers`, if they are large. */
+  headersReservation: Reservation | null = null;
   private next = 0;
   private held = false;
   /** The channel of each concurrent command in progress. An RPC has the empty string. */
@@ -127,6 +141,7 @@ export class Client implements Expirable, TimerEntry {
     try {
       const commands = this.format.read(frame);
       if (commands.length === 0) return this.refuse('empty frame');
+      if (!this.reserve(commands)) return this.end({ ...DISCONNECTS.tooManyRequests, reason: REQUESTS_FULL });
       this.backlog = this.next < this.backlog.length ? [...this.backlog.slice(this.next), ...commands] : commands;
       this.next = 0;
     } catch (error) {
@@ -134,6 +149,30 @@ export class Client implements Expirable, TimerEntry {
       return this.refuse(error.text);
     }
     this.run();
+  }
+
+  /** Charges new commands to the node-wide budget. Returns false if they do not fit. */
+  private reserve(commands: readonly Command[]): boolean {
+    const isAppended = this.next < this.backlog.length;
+    if (!isAppended) this.dropBacklog();
+    const bytes = heapBytesOf(commands);
+    if (!isAppended && bytes < SMALL_REQUEST_BYTES) return true;
+    if (this.reservation !== null) return this.reservation.grow(bytes);
+    this.reservation = this.deps.budgets.requests.reserve(bytes);
+    return this.reservation !== null;
+  }
+
+  private dropBacklog(): void {
+    this.backlog = NO_COMMANDS;
+    this.next = 0;
+    this.reservation?.release();
+    this.reservation = null;
+  }
+
+  dropHeaders(): void {
+    this.headers = [];
+    this.headersReservation?.release();
+    this.headersReservation = null;
   }
 
   /** Accepts a frame from an emulation request. The queue is limited here because there is no socket to pause. */
@@ -155,6 +194,7 @@ export class Client implements Expirable, TimerEntry {
     }
     this.running = false;
     if (this.held) return;
+    this.dropBacklog();
     if (this.inFlight.length === 0) {
       this.notifyClosed?.();
       this.notifyClosed = null;
@@ -198,7 +238,9 @@ export class Client implements Expirable, TimerEntry {
   occupy(channel = ''): () => void {
     if (this.deps.concurrency === 1) return this.hold();
     this.inFlight = [...this.inFlight, channel];
+    const reservation = this.reservation?.retain();
     return () => {
+      reservation?.release();
       this.inFlight = this.inFlight.toSpliced(this.inFlight.indexOf(channel), 1);
       const unblock = this.unblock;
       this.unblock = null;
@@ -210,7 +252,11 @@ export class Client implements Expirable, TimerEntry {
   /** Runs a script callback. Calls `done` once, possibly synchronously, with null if the script does not define it. */
   callHook(callback: string, call: HookCall, done: (decision: HookResult | null) => void): void {
     const concurrent = this.inFlight.length > 0 && CONCURRENT_CALLBACKS.has(callback);
-    callHook(this.deps.script, this.socket, callback, concurrent ? { ...call, concurrent } : call, done);
+    const reservation = this.reservation?.retain();
+    callHook(this.deps.script, this.socket, callback, concurrent ? { ...call, concurrent } : call, (decision) => {
+      reservation?.release();
+      done(decision);
+    });
   }
 
   // Replies
@@ -256,6 +302,8 @@ export class Client implements Expirable, TimerEntry {
     const own = this.ended === null ? null : `${this.ended.code} ${this.ended.reason}`;
     const notifyClosed = (): void => {
       this.subscriptions.clear();
+      this.dropBacklog();
+      this.dropHeaders();
       this.deps.script.closed(this.socket, error ?? own);
     };
     const runsBacklog = this.phase === 'in' && this.ended === null;

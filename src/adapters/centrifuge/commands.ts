@@ -41,7 +41,7 @@ export class Commands {
   }
 
   private join(client: Client, id: number, request: SubscribeRequest, grant: Grant): void {
-    const { channel, token, recover, join_leave: presence } = request;
+    const { channel, token, recover, flag, join_leave: presence } = request;
     const subscription = new Subscription(channel, true);
     subscription.refreshes =
       token !== '' && this.context.tokens.verifiesSubscriptions && !this.context.hasSubRefreshProxy();
@@ -49,7 +49,7 @@ export class Commands {
     this.subscriptions.join(client, subscription, { grant, since, presence, request }, (enter) => {
       const { joined, after } = enter();
       if ('error' in joined) return client.fail(id, joined.error);
-      if (joined.result.recovered === false && request.flag & REJECT_UNRECOVERED) {
+      if (joined.result.recovered === false && flag & REJECT_UNRECOVERED) {
         this.subscriptions.leave(client, channel);
         return client.fail(id, ERRORS.unrecoverablePosition);
       }

@@ -139,7 +139,7 @@ export class ConnectHandler {
   private enter({ client, id, release: go }: PendingConnect, approval: Allow | null): void {
     const { timers, random, pingSeconds, version } = this.context;
     client.phase = 'in';
-    client.headers = [];
+    client.dropHeaders();
     const first = [...client.initialSubscriptions].map(([channel, enter]) => ({ channel, ...enter() }));
     const subs = first.flatMap(({ channel, joined }) =>
       'result' in joined ? [[channel, joined.result] as const] : [],

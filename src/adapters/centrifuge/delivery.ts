@@ -1,6 +1,8 @@
 /** Decides what one subscription receives: its tags filter, delta encoding, recovery mode, and join and leave events. */
+
 import type { ChannelView } from '../../core/connection.js';
 import type { Message, RecoveryResult, Since } from '../../core/message.js';
+import { heapBytesOf } from '../../flow-control/heap-budget.js';
 import type { ChannelOptions } from './channel-options.js';
 import { badRequest, ERRORS, type ErrorCode, notAvailable } from './codes.js';
 import type { Mesh } from './deps.js';
@@ -14,6 +16,8 @@ import { recoveryFields } from './wire/publication.js';
 
 /** Cache recovery searches this many publications for the newest one that passes the tags filter, as Centrifugo does by default. */
 const CACHE_SEARCH_LIMIT = 300;
+/** A compiled filter takes up to this many times the memory of its decoded expression. */
+const FILTER_OVERHEAD = 2;
 
 export interface Delivery {
   /** The position from which to replay history. */
@@ -23,6 +27,8 @@ export interface Delivery {
   readonly isPositioned: boolean;
   /** Null if the subscription receives the same frames as all others in its format. */
   readonly view: ChannelView | null;
+  /** The approximate memory of the tags filter. */
+  readonly filterBytes: number;
   /** Returns the fields of the subscribe result that describe the position and the recovered publications. */
   result(history: RecoveryResult | undefined): Fields;
 }
@@ -56,6 +62,7 @@ export function planDelivery(
     since,
     isPositioned,
     joinLeave: presence === true || (override?.force_push_join_leave ?? options.force_push_join_leave(channel)),
+    filterBytes: filter === null ? 0 : FILTER_OVERHEAD * heapBytesOf(request?.tf),
     view: delta ?? (filter === null ? null : filteredView(filter, format)),
     result(history) {
       let selected = history && filter !== null ? { ...history, replay: history.replay.filter(filter) } : history;
@@ -63,7 +70,7 @@ export function planDelivery(
       const fields = recoveryFields(
         isPositioned ? selected : undefined,
         since !== undefined,
-        delta ? (message) => delta.encode(message) : undefined,
+        delta ? (messages) => delta.encodeAll(messages) : undefined,
       );
       return { ...fields, ...(recovers ? {} : { recoverable: undefined }), ...(delta ? { delta: true } : {}) };
     },

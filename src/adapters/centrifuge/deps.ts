@@ -1,7 +1,9 @@
 /** The subset of a node that the adapter uses. */
+
 import type { FramedConnection } from '../../core/connection.js';
 import type { Mesh as FullMesh } from '../../core/mesh/mesh.js';
 import type { Clock, Log, Meter, Random, Subscriber } from '../../core/ports.js';
+import type { HeapBudgets } from '../../flow-control/heap-budget.js';
 
 export interface Socket extends Omit<Subscriber, 'isOpen'>, Pick<FramedConnection, ConnectionMembers> {
   /** The adapter's state for this socket, which is its Client. */
@@ -68,6 +70,7 @@ export interface Script<Client = Socket> {
 export interface AdapterDeps {
   readonly mesh: Mesh;
   readonly script: Script;
+  readonly budgets: HeapBudgets;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;

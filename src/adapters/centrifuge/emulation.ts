@@ -28,12 +28,13 @@ export class Emulation {
     mesh.handle(PEER_REQUEST, (body, reply) => reply(this.deliver(body), new Uint8Array()));
   }
 
-  /** Calls `done` once with an HTTP status. */
-  serve({ headers }: HandshakeRequest, body: Uint8Array, done: (status: number) => void): void {
+  /** Calls `done` once with an HTTP status, and with a JSON body that describes a malformed request. */
+  serve({ headers }: HandshakeRequest, body: Uint8Array, done: (status: number, json?: string) => void): void {
     const contentType = headers.find(([name]) => name === 'content-type')?.[1];
     const request =
       contentType === 'application/octet-stream' ? readEmulationRequest(body) : readJsonEmulationRequest(body);
-    if (request === null) return done(BAD_REQUEST);
+    if (request === null || typeof request === 'string')
+      return done(BAD_REQUEST, JSON.stringify({ error: request ?? 'the body must have the strings session and data' }));
     const boot = bootOfClientId(idOf(request.session));
     if (boot === null) return done(NOT_FOUND);
     this.mesh.request(
@@ -60,10 +61,12 @@ export class Emulation {
 
 const idOf = (session: string): string => session.split('.', 1)[0];
 
-function readJsonEmulationRequest(body: Uint8Array): EmulationRequest | null {
+/** Returns the request, a specific error message, or null. */
+function readJsonEmulationRequest(body: Uint8Array): EmulationRequest | string | null {
   if (!isUtf8(body)) return null;
   const text = Buffer.from(body).toString();
-  if (depthProblem(text) !== null) return null;
+  const tooDeep = depthProblem(text);
+  if (tooDeep !== null) return tooDeep;
   try {
     const { session, data } = JSON.parse(text);
     return typeof session === 'string' && typeof data === 'string' ? { session, data: Buffer.from(data) } : null;

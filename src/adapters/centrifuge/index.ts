@@ -27,12 +27,12 @@ export const centrifuge: Adapter = {
 };
 
 export function centrifugeHandler(node: NodeContext, server: ServerConfig, script: Script): WebSocketHandler {
-  const { gateway, mesh, clock, log, meter } = node;
+  const { gateway, mesh, budgets, clock, log, meter } = node;
   // The adapter passes the script only connections that it received from the gateway.
   const hooks: ScriptHooks<FramedConnection> = script;
   const adapter = new CentrifugeAdapter(
     { ...server, access: script.access.listener, version: `lumesh ${version}`, isLoopback: isLoopback(server.bind) },
-    { mesh, clock, random: createRandom(), log, meter, script: hooks, unixTime: () => Date.now() / 1000 },
+    { mesh, budgets, clock, random: createRandom(), log, meter, script: hooks, unixTime: () => Date.now() / 1000 },
   );
   node.onClose(() => adapter.stop());
   const emulation = new Emulation(mesh, (id) => gateway.connection(id)?.adapter);

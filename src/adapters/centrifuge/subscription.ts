@@ -1,5 +1,7 @@
 /** A client's subscription to one channel, and the expiry state that it has in common with a connection. */
+
 import type { Since, SubscribeOutcome } from '../../core/message.js';
+import type { Reservation } from '../../flow-control/heap-budget.js';
 import type { ErrorCode } from './codes.js';
 import type { Grant } from './grant.js';
 import type { Fields, SubscribeRequest } from './wire/frames.js';
@@ -43,6 +45,8 @@ export class Subscription implements Expirable {
   receivesJoinLeave = false;
   /** False if the subscription continues after an unrecoverable gap. */
   isPositioned = true;
+  /** The memory of the tags filter. */
+  reservation: Reservation | null = null;
 
   constructor(
     readonly channel: string,
@@ -52,4 +56,16 @@ export class Subscription implements Expirable {
      */
     readonly isClientSide: boolean,
   ) {}
+}
+
+/** A client's subscriptions by channel. Removing a subscription releases its memory. */
+export class SubscriptionTable extends Map<string, Subscription> {
+  override delete(channel: string): boolean {
+    this.get(channel)?.reservation?.release();
+    return super.delete(channel);
+  }
+
+  override clear(): void {
+    for (const channel of this.keys()) this.delete(channel);
+  }
 }

@@ -2,14 +2,17 @@
  * Subscribes and unsubscribes clients in the mesh, and sends a push for each change that the client did not request.
  * Scripts and the API also subscribe Centrifugo clients through this class.
  */
+
 import { validateChannelName } from '../../core/channel-name.js';
 import type { Message, Since, SubscribeOptions, SubscribeOutcome } from '../../core/message.js';
 import type { PresenceIdentity } from '../../core/ports.js';
 import { presenceStreamOf } from '../../core/presence-stream-name.js';
+import { SUBSCRIBE_ERRORS as REASONS } from '../../core/subscription-kind.js';
+import { FILTERS_FULL } from '../../flow-control/heap-budget.js';
 import { holdFor } from '../connection-hold.js';
 import type { ChannelOptions } from './channel-options.js';
 import type { Client } from './client.js';
-import { DISCONNECTS, type DisconnectCode, ERRORS, type ErrorCode, UNSUBSCRIBES } from './codes.js';
+import { DISCONNECTS, type DisconnectCode, ERRORS, type ErrorCode, limitExceeded, UNSUBSCRIBES } from './codes.js';
 import type { AdapterContext } from './context.js';
 import { type Delivery, planDelivery } from './delivery.js';
 import type { Grant } from './grant.js';
@@ -29,9 +32,9 @@ const SUBSCRIBE_ERRORS: Readonly<Record<Refused, ErrorCode>> = {
   timeout: ERRORS.internal,
   not_ready: ERRORS.internal,
   leaving: ERRORS.internal,
-  limit: ERRORS.limitExceeded,
+  limit: limitExceeded(REASONS.limit),
   pattern_limit: ERRORS.limitExceeded,
-  node_limit: ERRORS.limitExceeded,
+  node_limit: limitExceeded(REASONS.node_limit),
   presence_too_large: ERRORS.limitExceeded,
   closed: ERRORS.internal,
 };
@@ -63,6 +66,10 @@ export class Subscriptions {
     if ('code' in delivery) return refuse(delivery, 'closed');
     const unlisted = presenceError(this.context, channel, client.socket, client.info, grant.info);
     if (unlisted !== null) return refuse(unlisted, 'presence_too_large');
+    if (delivery.filterBytes > 0) {
+      subscription.reservation = this.context.budgets.filters.reserve(delivery.filterBytes);
+      if (subscription.reservation === null) return refuse(limitExceeded(FILTERS_FULL), 'node_limit');
+    }
     client.subscriptions.set(channel, subscription);
     subscription.isPositioned = delivery.isPositioned;
     subscription.info = grant.info;

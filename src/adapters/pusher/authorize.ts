@@ -1,6 +1,7 @@
 /** Verifies the signatures that an app's backend issues for subscriptions and sign-ins. */
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { PresenceIdentity } from '../../core/ports.js';
+import { depthProblem } from '../../core/util/bigint-json.js';
 import { memberText } from '../../wire/raw-json.js';
 import type { App } from './app.js';
 import { isPresence, isUserChannel, needsSignature, USER_CHANNEL } from './channels.js';
@@ -67,6 +68,8 @@ export function authorizeSignIn(
 
 /** Returns the ID and `user_info` in `json`, or an error message. Numbers keep their digits, because IDs can exceed 2^53. */
 function readIdentity(app: App, json: string, field: string, idField: string): PresenceIdentity | string {
+  const tooDeep = depthProblem(json);
+  if (tooDeep !== null) return `${field}: ${tooDeep}`;
   const fields = objectOf(json);
   const id = typeof fields?.[idField] === 'number' ? memberText(json, [idField]) : fields?.[idField];
   if (fields === null || typeof id !== 'string')

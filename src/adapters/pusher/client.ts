@@ -2,6 +2,7 @@
 import type { AdapterSession, FramedConnection } from '../../core/connection.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import type { PresenceIdentity } from '../../core/ports.js';
+import { depthProblem } from '../../core/util/bigint-json.js';
 import { memberText } from '../../wire/raw-json.js';
 import type { AppService } from './app-service.js';
 import { authorizeSignIn, authorizeSubscription } from './authorize.js';
@@ -41,8 +42,12 @@ export class Client implements AdapterSession {
     const message = objectOf(text);
     const event = message?.event;
     if (message === null || typeof event !== 'string')
-      return this.error('invalid frame: expected JSON text with an object whose event is a string');
+      return this.error(
+        `invalid frame: ${depthProblem(text) ?? 'expected JSON text with an object whose event is a string'}`,
+      );
     if (event.startsWith('client-')) return this.clientEvent(event, message, text);
+    const tooDeep = typeof message.data === 'string' ? depthProblem(message.data) : null;
+    if (tooDeep !== null) return this.error(`invalid frame: data: ${tooDeep}`);
     const data = objectOf(message.data) ?? {};
     switch (event) {
       case 'pusher:ping':

@@ -1,4 +1,5 @@
 /** Encodes the protocol's own frames and parses clients' JSON. */
+import { depthProblem } from '../../core/util/bigint-json.js';
 
 export const CODES = {
   unknownApp: 4001,
@@ -40,8 +41,9 @@ export function errorFrame(message: string, code: number | null = null): Buffer 
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 
-/** Accepts an object or its JSON text. Returns null for anything else. */
+/** Accepts an object or its JSON text. Returns null for anything else, and for text that is nested too deeply. */
 export function objectOf(value: unknown): JsonObject | null {
+  if (typeof value === 'string' && depthProblem(value) !== null) return null;
   try {
     const parsed: unknown = typeof value === 'string' ? JSON.parse(value) : value;
     return typeof parsed === 'object' && !Array.isArray(parsed) ? (parsed as JsonObject | null) : null;

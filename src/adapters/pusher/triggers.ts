@@ -1,6 +1,7 @@
 /** The HTTP API's requests that publish events. A request is validated completely before anything is sent. */
 import { isUtf8 } from 'node:buffer';
 import * as z from 'zod';
+import { depthProblem } from '../../core/util/bigint-json.js';
 import type { App } from './app.js';
 import type { AppService } from './app-service.js';
 import { isCache } from './channels.js';
@@ -59,7 +60,7 @@ export function maxBodyBytes({ limits }: App): number {
 
 function parse<Body>(schema: z.ZodType<Body>, body: Uint8Array): Body {
   const fields = isUtf8(body) ? objectOf(textOf(body)) : null;
-  if (fields === null) throw new HttpError(400, 'the body must be a JSON object');
+  if (fields === null) throw new HttpError(400, depthProblem(textOf(body)) ?? 'the body must be a JSON object');
   const result = schema.safeParse(fields);
   if (result.success) return result.data;
   const [{ path, message }] = result.error.issues;

@@ -200,6 +200,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
 
   private release(): void {
     this.isClosed = true;
+    this.transaction?.abort();
     this.context.host.scheduler.forget(this);
     this.output.close();
     this.subscriptions.close();

@@ -1,7 +1,9 @@
 /** The subset of a node that the adapter uses. */
+
 import type { AdapterHost } from '../../api/adapter-host.js';
 import type { Mesh as FullMesh } from '../../core/mesh/mesh.js';
 import type { Log, Meter } from '../../core/ports.js';
+import type { HeapBudgets } from '../../flow-control/heap-budget.js';
 
 /** The Mesh members that the adapter uses unchanged. */
 type MeshMembers =
@@ -29,6 +31,7 @@ export interface Mesh extends Pick<FullMesh, MeshMembers> {
 export interface RedisDeps {
   readonly mesh: Mesh;
   readonly host: AdapterHost;
+  readonly budgets: HeapBudgets;
   readonly log: Log;
   readonly meter: Meter;
 }

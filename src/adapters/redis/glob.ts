@@ -11,6 +11,8 @@ type Step = number | Uint8Array | 'one' | 'run';
 const MAX_COARSE = 200;
 /** Enough for the longest channel name with a `*` before each byte, so further steps cannot change the result. */
 const MAX_STEPS = 2050;
+const STEP_BYTES = 16;
+const SET_BYTES = 256;
 const BACKSLASH = 92;
 const STAR = 42;
 
@@ -22,6 +24,11 @@ export class Glob {
   constructor(pattern: Uint8Array) {
     this.steps = stepsOf(pattern);
     this.coarse = coarseOf(this.steps);
+  }
+
+  /** The approximate memory of the pattern. */
+  get bytes(): number {
+    return this.steps.reduce<number>((sum, step) => sum + (typeof step === 'object' ? SET_BYTES : STEP_BYTES), 0);
   }
 
   /** Backtracks only to the last `*`, so the time is at most the pattern length times the channel length. */

@@ -12,7 +12,7 @@ const PEER_REQUEST = 'redis';
 
 export const redis: Adapter = { apiListener: (node, host) => createListener(node, host('redis')) };
 
-function createListener({ config: { api }, mesh, log, meter }: NodeContext, host: AdapterHost): RedisListener {
+function createListener({ config: { api }, mesh, budgets, log, meter }: NodeContext, host: AdapterHost): RedisListener {
   const publishOptions = { allNodes: api.redisPublishToAllNodes };
   return new RedisListener(
     {
@@ -24,6 +24,7 @@ function createListener({ config: { api }, mesh, log, meter }: NodeContext, host
     },
     {
       host,
+      budgets,
       log,
       meter,
       mesh: {

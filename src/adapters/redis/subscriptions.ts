@@ -3,11 +3,13 @@
  * ordinary one of that name; only its pushes differ. A subscription is confirmed once it is active on all nodes, and
  * the mesh holds earlier messages so that the confirmation comes first.
  */
+
 import { validateChannelName } from '../../core/channel-name.js';
 import type { Message, SubscribeOutcome } from '../../core/message.js';
 import { patternName } from '../../core/pattern.js';
 import type { Subscriber } from '../../core/ports.js';
 import { SUBSCRIBE_ERRORS } from '../../core/subscription-kind.js';
+import { FILTERS_FULL, type HeapBudgets, type Reservation } from '../../flow-control/heap-budget.js';
 import { forEachBatched } from '../../runtime/for-each-batched.js';
 import { bytesOf, nameOf } from './channel-escaping.js';
 import type { Mesh } from './deps.js';
@@ -33,6 +35,8 @@ class Subscription implements Subscriber {
   isConfirmed = false;
   /** Applies the exact Redis glob, because the mesh pattern may match more channels. */
   wants?: (message: Message) => boolean;
+  /** The memory of the glob. */
+  reservation: Reservation | null = null;
   private readonly output: OutputBuffer;
   private readonly pushes: PushCache;
 
@@ -49,6 +53,11 @@ class Subscription implements Subscriber {
     this.output = listener.output;
     this.pushes = listener.pushes;
     this.wants = glob === null ? undefined : ({ channel }) => glob.matches(bytesOf(channel));
+  }
+
+  releaseMemory(): void {
+    this.reservation?.release();
+    this.reservation = null;
   }
 
   /** Stops matching messages immediately, because the mesh removes the subscriptions of a closed client gradually. */
@@ -96,7 +105,11 @@ export class Subscriptions {
   constructor(
     private readonly mesh: Mesh,
     private readonly registry: SubscriptionCounts,
-    private readonly limits: { readonly maxSubscriptions: number; readonly maxPatterns: number },
+    private readonly limits: {
+      readonly maxSubscriptions: number;
+      readonly maxPatterns: number;
+      readonly budgets: HeapBudgets;
+    },
     private readonly listener: Listener,
   ) {}
 
@@ -163,7 +176,10 @@ export class Subscriptions {
   /** Ends the prepared subscriptions that no command took over. */
   dropPrepared(): void {
     if (this.prepared.size === 0 && this.repeated.size === 0) return;
-    for (const { subscription } of this.prepared.values()) this.mesh.unsubscribe(subscription, subscription.name);
+    for (const { subscription } of this.prepared.values()) {
+      subscription.releaseMemory();
+      this.mesh.unsubscribe(subscription, subscription.name);
+    }
     this.prepared.clear();
     this.repeated.clear();
   }
@@ -177,6 +193,10 @@ export class Subscriptions {
     const problem = glob === null ? validateChannelName(name) : null;
     if (problem !== null) return problem;
     const subscription = new Subscription(this.mesh.newClientId(), kind, Buffer.from(bytes), name, glob, this.listener);
+    if (glob !== null) {
+      subscription.reservation = this.limits.budgets.filters.reserve(glob.bytes);
+      if (subscription.reservation === null) return FILTERS_FULL;
+    }
     const registration: Registration = { subscription, outcome: null, onOutcome: null };
     const onOutcome = (outcome: SubscribeOutcome): void => {
       registration.outcome = outcome;
@@ -238,6 +258,7 @@ export class Subscriptions {
   }
 
   private forget(subscription: Subscription): void {
+    subscription.releaseMemory();
     this.all[subscription.kind].delete(keyOf(subscription.kind, subscription.bytes));
     if (!subscription.isConfirmed) return;
     this.confirmed[subscription.kind]--;

@@ -1,10 +1,10 @@
 /** A FollowPresence stream: sends a channel's member list and then every change. A slow consumer is disconnected. */
 import { validateChannelName } from '../../core/channel-name.js';
 import { formatPosition } from '../../core/history/log/position.js';
-import type { PresenceOutcome } from '../../core/message.js';
 import type { Cancel } from '../../core/ports.js';
 import type { PresenceChangeEntry } from '../../core/presence/entry-codec.js';
 import type { MeshError } from '../../errors.js';
+import type { FollowOutcome } from '../backplane.js';
 import { invalid, presenceError } from '../operations.js';
 import { type StreamContext, StreamSession } from './stream-session.js';
 
@@ -37,7 +37,7 @@ export class GrpcPresence extends StreamSession<GrpcPresenceDeps> {
     else this.cancel = cancel;
   }
 
-  private began(channel: string, outcome: PresenceOutcome): void {
+  private began(channel: string, outcome: FollowOutcome): void {
     if (!outcome.ok) return this.close(presenceError(channel, outcome.reason));
     this.send({ list: { ...outcome, position: formatPosition(outcome.position) } });
   }

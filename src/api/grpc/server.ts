@@ -96,7 +96,8 @@ const definition = lazy(() =>
   }),
 );
 const SERVICE = 'lumesh.v1.Lumesh';
-const STREAMING_PATHS: readonly string[] = [`/${SERVICE}/Subscribe`, `/${SERVICE}/FollowPresence`];
+/** Frequent calls whose responses are too small to count toward the limit for send buffers. */
+const UNCOUNTED_PATHS: readonly string[] = [`/${SERVICE}/Publish`, `/${SERVICE}/Send`];
 const HEALTH_INTERVAL_MS = 500;
 const MAX_STREAMS_PER_CONNECTION = 1000;
 
@@ -127,13 +128,15 @@ export class GrpcApi {
       'grpc.keepalive_timeout_ms': limits.grpcKeepAliveTimeoutSeconds * 1000,
       interceptors: [loginInterceptor(guard, this.callers, () => this.updateHealth())],
     });
-    this.buffers = new StreamBuffers(deps.outbound);
+    this.buffers = new StreamBuffers(deps.outbound, () =>
+      recordDrop(deps.backplane, 'waiting_bytes', { transport: 'grpc' }),
+    );
     // The first call adds the services, because loading their definitions is slow and many nodes never need them.
     const services = lazy(() => this.addServices());
     const beforeCall: StreamHandler = (stream, headers) => {
       const path = headers[':path'] ?? '';
       services().notePath(path);
-      if (STREAMING_PATHS.includes(path)) this.buffers.opened(stream, headers);
+      if (!UNCOUNTED_PATHS.includes(path)) this.buffers.opened(stream, headers);
     };
     // The listener terminates TLS, so grpc-js needs no credentials.
     const connections = this.server.createConnectionInjector(grpc.ServerCredentials.createInsecure());
@@ -261,7 +264,10 @@ export class GrpcApi {
     this.server.addService(Object.fromEntries(service), Object.fromEntries(methods));
   }
 
-  /** Makes the deserializer return an error for a bad message. If it threw, grpc-js would respond with INTERNAL. */
+  /**
+   * Makes the deserializer return an error for a bad message. If it threw, grpc-js would respond with INTERNAL. Also charges
+   * unary responses to the limit for send buffers.
+   */
   private withCheckedRequest(method: grpc.MethodDefinition<unknown, unknown>): grpc.MethodDefinition<unknown, unknown> {
     const { maxBodyBytes } = this.deps.limits;
     const requestDeserialize = (bytes: Buffer): Decoded<unknown> => {
@@ -272,7 +278,14 @@ export class GrpcApi {
         return invalid(`the message is not a valid ${method.path.split('/')[2]}Request`);
       }
     };
-    return { ...method, requestDeserialize };
+    if (method.responseStream || UNCOUNTED_PATHS.includes(method.path)) return { ...method, requestDeserialize };
+    const responseSerialize = (response: unknown): Buffer => {
+      const bytes = method.responseSerialize(response);
+      // grpc-js writes the response in a later microtask.
+      setImmediate(() => this.deps.outbound.recordWrite(bytes.length));
+      return bytes;
+    };
+    return { ...method, requestDeserialize, responseSerialize };
   }
 
   /** Wraps a unary handler with the role, rate limit and request checks. */

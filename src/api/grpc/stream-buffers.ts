@@ -1,4 +1,4 @@
-/** Counts the send buffers of server-streaming gRPC calls toward the node-wide limit (`waitingBytes`). */
+/** Counts the send buffers of gRPC calls toward the node-wide limit (`waitingBytes`). */
 import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { Metadata } from '@grpc/grpc-js';
 import type { BufferedConnection, SharedBudget } from '../../flow-control/outbound-budget.js';
@@ -8,12 +8,16 @@ import type { Session } from '../../flow-control/session.js';
 const STREAM_ID = 'lumesh-internal-stream-id';
 
 class StreamBuffer implements BufferedConnection {
+  /** Null for a unary call. */
   call: Session | null = null;
 
-  constructor(private readonly stream: ServerHttp2Stream) {}
+  constructor(
+    private readonly stream: ServerHttp2Stream,
+    private readonly recordDrop: () => void,
+  ) {}
 
   get socketBufferedBytes(): number {
-    return this.call === null || this.stream.destroyed ? 0 : this.call.bufferedBytes + this.stream.writableLength;
+    return this.stream.destroyed ? 0 : (this.call?.bufferedBytes ?? 0) + this.stream.writableLength;
   }
 
   /**
@@ -21,7 +25,8 @@ class StreamBuffer implements BufferedConnection {
    * Clients report the reset as RESOURCE_EXHAUSTED.
    */
   evict(): void {
-    this.call?.evict();
+    if (this.call === null) this.recordDrop();
+    else this.call.evict();
     this.call = null;
     this.stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
     this.stream.destroy();
@@ -32,7 +37,10 @@ export class StreamBuffers {
   private readonly streams = new Map<string, StreamBuffer>();
   private lastId = 0;
 
-  constructor(budget: SharedBudget) {
+  constructor(
+    budget: SharedBudget /** Called when the response of a unary call is discarded. */,
+    private readonly onUnaryEvicted: () => void,
+  ) {
     budget.track(() => this.streams.values());
   }
 
@@ -40,7 +48,7 @@ export class StreamBuffers {
   opened(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
     const id = String(++this.lastId);
     headers[STREAM_ID] = id;
-    this.streams.set(id, new StreamBuffer(stream));
+    this.streams.set(id, new StreamBuffer(stream, this.onUnaryEvicted));
     stream.once('close', () => this.streams.delete(id));
   }
 

@@ -13,6 +13,7 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import type { FairScheduler, Schedulable } from '../../flow-control/fair-scheduler.js';
 import { CHUNK_OVERHEAD_BYTES, type InboundSource } from '../../flow-control/inbound-budget.js';
+import type { BufferedConnection, SharedBudget } from '../../flow-control/outbound-budget.js';
 import { type Endpoint, endpointText } from '../../net/address.js';
 import { type Reply, Request } from './request.js';
 
@@ -44,6 +45,9 @@ export interface HttpConnectionDeps {
   readonly server: Server;
   readonly limits: ConnectionLimits;
   readonly scheduler: FairScheduler;
+  readonly outbound: SharedBudget;
+  /** Called when a connection is closed at the node-wide limit for send buffers. */
+  evicted(address: string): void;
   now(): number;
   /** Handles a request. Its body may not have arrived yet. */
   serve(request: Request): void;
@@ -121,7 +125,7 @@ export function createHttpServer(maxHeaderBytes: number): Server {
   return server;
 }
 
-export class HttpConnection extends Duplex implements Schedulable, InboundSource {
+export class HttpConnection extends Duplex implements Schedulable, InboundSource, BufferedConnection {
   private state: 'open' | 'closing' | 'closed' = 'open';
   private unread: Buffer = EMPTY;
   private socketPaused = false;
@@ -166,6 +170,15 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
 
   get remoteAddress(): string {
     return endpointText(this.peer);
+  }
+
+  get socketBufferedBytes(): number {
+    return this.socket.destroyed ? 0 : this.socket.writableLength;
+  }
+
+  evict(): void {
+    this.deps.evicted(this.remoteAddress);
+    this.socket.destroy();
   }
 
   /** Enforces the idle, request and linger timeouts. */
@@ -386,6 +399,7 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
       if (this.deps.scheduler.isServing(this)) corkUntilImmediate(socket);
       socket.write(chunk, encoding as BufferEncoding);
       if (socket.writableLength > MAX_BATCHED_BYTES) socket.uncork();
+      if (socket.writableLength > 0) this.deps.outbound.recordWrite(chunk.length);
     }
     if (typeof callback === 'function') process.nextTick(callback);
     return true;

@@ -58,6 +58,7 @@ export class HttpListener {
         this.finished(connection);
       },
     };
+    options.outbound.track(() => this.connections);
     this.server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.accept(socket));
   }
 

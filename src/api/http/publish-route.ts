@@ -4,6 +4,7 @@ import { validateChannelName } from '../../core/channel-name.js';
 import { validateKey } from '../../core/history/client/query.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { PublishResult } from '../../core/message.js';
+import { depthProblem } from '../../core/util/bigint-json.js';
 import { memberText } from '../../wire/raw-json.js';
 import { excerpt, type Params } from '../envelope.js';
 import { clientId, type JsonCallback, requestOfText } from '../methods.js';
@@ -15,7 +16,7 @@ const FIELDS: readonly string[] = ['channel', 'data', 'idempotencyKey', 'exclude
 /** Validates the request body and publishes it. `answer` receives the complete response body. */
 export function publishBody(operations: Operations, body: string, answer: JsonCallback): void {
   const request = requestOfText(body);
-  if (request === null) return answer(invalid('the body must be a JSON object'), '');
+  if (request === null) return answer(invalid(depthProblem(body) ?? 'the body must be a JSON object'), '');
   const { params } = request;
   const problem = requestProblem(params);
   if (problem !== null) return answer(invalid(problem), '');

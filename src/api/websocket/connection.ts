@@ -12,6 +12,7 @@ import { depthProblem } from '../../core/util/bigint-json.js';
 import type { TokenBucket } from '../../core/util/token-bucket.js';
 import { MeshError } from '../../errors.js';
 import type { FairScheduler } from '../../flow-control/fair-scheduler.js';
+import { type HeapBudget, heapBytesOf, REQUESTS_FULL, SMALL_REQUEST_BYTES } from '../../flow-control/heap-budget.js';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
 import { apiSendLimit, Session } from '../../flow-control/session.js';
 import type { Principal, Role } from '../auth/authenticator.js';
@@ -40,13 +41,15 @@ export interface WebSocketDeps {
   readonly limits: ApiConfig;
   readonly scheduler: FairScheduler;
   readonly outbound: SharedBudget;
+  readonly requestBudget: HeapBudget;
   now(): number;
 }
 
 /** Maximum number of in-flight requests per connection. */
 const MAX_IN_FLIGHT = 65_536;
-/** Reading pauses when this many calls are queued behind earlier ones, and resumes at half that number. */
+/** Reading pauses when this many calls or bytes are queued behind earlier calls, and resumes at half of both. */
 const MAX_QUEUED_CALLS = 1024;
+const MAX_QUEUED_BYTES = 4 * 1024 * 1024;
 const DRAINING = 1012;
 const SLOW = 1013;
 const NOT_ALLOWED = 1008;
@@ -96,6 +99,8 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
   /** True while a message is being handled. The socket is corked then, so immediate writes are batched. */
   private corked = false;
   private readonly order = new CallOrder();
+  /** The approximate memory of the queued calls. */
+  private queuedBytes = 0;
   private held = false;
   private leaving = false;
   private inFlight = 0;
@@ -142,7 +147,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     if (refused !== null) return this.refuse(refused, jsonOf(id));
     this.inFlight++;
     if (this.order.begin('publish')) this.publish(channel, data, id);
-    else this.enqueue('publish', () => this.publish(channel, data, id));
+    else this.enqueue('publish', heapBytesOf(publish), jsonOf(id), () => this.publish(channel, data, id));
   }
 
   private publish(channel: string, data: Uint8Array, id: number | null): void {
@@ -158,16 +163,26 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
   }
 
   /** Queues a call behind earlier ones, and pauses reading if too many are queued. */
-  private enqueue(effect: Effect, run: () => void): void {
-    this.order.enqueue(effect, run);
-    if (this.order.length < MAX_QUEUED_CALLS || this.held) return;
+  private enqueue(effect: Effect, bytes: number, id: string | null, run: () => void): void {
+    const reservation = this.deps.requestBudget.reserve(this.queuedBytes + bytes < SMALL_REQUEST_BYTES ? 0 : bytes);
+    if (reservation === null) {
+      this.inFlight--;
+      return this.refuse(new MeshError('overloaded', REQUESTS_FULL, 1), id);
+    }
+    this.queuedBytes += bytes;
+    this.order.enqueue(effect, () => {
+      this.queuedBytes -= bytes;
+      reservation.release();
+      run();
+    });
+    if ((this.order.length < MAX_QUEUED_CALLS && this.queuedBytes < MAX_QUEUED_BYTES) || this.held) return;
     this.held = true;
     this.socket?.hold(true);
   }
 
   /** Runs after each call completes, to resume reading or finish draining. */
   private afterCall(): void {
-    if (this.held && this.order.length < MAX_QUEUED_CALLS / 2) {
+    if (this.held && this.order.length < MAX_QUEUED_CALLS / 2 && this.queuedBytes < MAX_QUEUED_BYTES / 2) {
       this.held = false;
       this.socket?.hold(false);
     }
@@ -195,7 +210,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     const traceparent = () => envelope.traceparent;
     const run = () => this.run(method, { params: params as Params, exact: () => exactParams(text), traceparent }, id);
     if (method.effect === undefined || this.order.begin(method.effect)) run();
-    else this.enqueue(method.effect, run);
+    else this.enqueue(method.effect, heapBytesOf([text, envelope]), id, run);
   }
 
   private run({ effect, role, run }: Method, request: Request, id: string | null): void {

@@ -259,6 +259,7 @@ export class MeshComponents implements HistoryHost {
           if (this.presenceEnabled) this.presence!.left(name, subscriber);
           if (this.occupancyEnabled) this.presence!.occupancy.left(name);
         },
+        otherBytes: () => this.presence?.localPresence.bytes ?? 0,
         isListed: ({ name }, subscriber) => !this.presenceEnabled || this.presence!.isListed(name, subscriber),
       },
       ports.sockets,

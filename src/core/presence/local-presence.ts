@@ -4,7 +4,7 @@
  * detect lost updates.
  */
 
-import { utf8Length } from '../channel-name.js';
+import { nameBytes, utf8Length } from '../channel-name.js';
 import { recordDrop } from '../drop-reasons.js';
 import type { PresenceDigest, PresenceDigestEntry, PresenceFrame, PresenceUpdate } from '../frames/presence.js';
 import type { Clock, Log, Meter, PresenceIdentity, Subscriber } from '../ports.js';
@@ -50,6 +50,11 @@ const MAX_BATCH_DELAY_MS = 500;
 /** The size limit of a user ID, in bytes. */
 const MAX_USER = 255;
 
+/** The approximate memory of a member, and of a channel with members, including its presence stream. */
+const MEMBER_BYTES = 500;
+const channelBytes = (channel: string): number => 2000 + nameBytes(channel);
+const memberBytes = ({ user, info }: PresenceMember): number => MEMBER_BYTES + user.length + info.length;
+
 /** Returns an error message if the presence identity is invalid, otherwise null. */
 export function validateIdentity({ user, info }: PresenceIdentity, maxInfoBytes: number): string | null {
   // A lone surrogate does not survive UTF-8 encoding, so the checksums of two nodes would never match.
@@ -71,6 +76,8 @@ export function validateLimit(limit: unknown): string | null {
 export class LocalPresence {
   /** The number of local members. A client counts once per channel. */
   size = 0;
+  /** The approximate memory of the local members, including the copies that the channels' leaders keep. */
+  bytes = 0;
   private readonly channels = new Map<string, LocalChannel>();
   private readonly dirty = new Set<string>();
   /** The earliest time at which the next changes may be sent, in milliseconds. */
@@ -128,17 +135,20 @@ export class LocalPresence {
     if (local === undefined) {
       local = { members: new Map(), sum: EMPTY_CHECKSUM, changed: new Map() };
       this.channels.set(channel, local);
+      this.bytes += channelBytes(channel);
     }
     const before = local.members.get(client);
     if (before !== undefined) {
       if (before.user === user && before.info === info) return;
       local.sum = removeFromChecksum(local.sum, before);
       this.size--;
+      this.bytes -= memberBytes(before);
     } else if (!isOccupancyKey(channel)) this.deps.confirmations.added(channel, client);
     const member = { client, user, info };
     local.members.set(client, member);
     local.sum = addToChecksum(local.sum, member);
     this.size++;
+    this.bytes += memberBytes(member);
     this.recordChange(channel, local, client, member);
   }
 
@@ -150,6 +160,7 @@ export class LocalPresence {
     this.deps.confirmations.removed(channel, client);
     local.sum = removeFromChecksum(local.sum, member);
     this.size--;
+    this.bytes -= memberBytes(member);
     this.recordChange(channel, local, client, null);
   }
 
@@ -181,7 +192,10 @@ export class LocalPresence {
       else rows.push(member);
     }
     local.changed.clear();
-    if (local.members.size === 0) this.channels.delete(channel);
+    if (local.members.size === 0) {
+      this.channels.delete(channel);
+      this.bytes -= channelBytes(channel);
+    }
     const leaderId = this.deps.leaderOf(channel);
     if (leaderId !== undefined) this.sendUpdate(leaderId, channel, local, rows, gone, false);
     this.deps.confirmations.sent(channel);

@@ -9,6 +9,9 @@ import type { ChannelSubscribers, Subscriber } from '../ports.js';
 import { SmallSet } from '../util/small-set.js';
 import type { HeldSubscriptions } from './held-subscriptions.js';
 
+/** The approximate memory use of a channel's routing state. */
+export const CHANNEL_BYTES = 750;
+
 const NO_OWNERS: readonly string[] = [];
 
 export class ChannelState {

@@ -4,12 +4,13 @@
  * acknowledgement of the latest one counts.
  */
 
+import { nameBytes } from '../channel-name.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import type { Clock } from '../ports.js';
 import { Fifo } from '../util/fifo.js';
-import type { ChannelState, Registration } from './channel-state.js';
+import { CHANNEL_BYTES, type ChannelState, type Registration } from './channel-state.js';
 import type { ChannelTable } from './channel-table.js';
 import type { LeaseGrants } from './lease-grants.js';
 import type { Owners } from './owners.js';
@@ -20,6 +21,8 @@ import { Registrations } from './registrations.js';
  * exhaust memory.
  */
 const MAX_LINGERING = 100_000;
+/** Lingering channels may also use at most this fraction of the memory for subscriptions. */
+const LINGERING_FRACTION = 1 / 4;
 const NO_REGISTRATIONS: readonly Registration[] = [];
 
 const isFromOldSession = ({ peer, session }: Registration): boolean => session !== peer.session;
@@ -31,6 +34,7 @@ export class Interests {
   private readonly patterns = new Set<ChannelState>();
   private readonly dirty: ChannelState[] = [];
   private readonly lingering = new Fifo<{ readonly channel: ChannelState; readonly until: number }>();
+  private lingeringBytes = 0;
   /** The registrations sent to each peer in its current session. */
   private readonly registrationsByPeer = new Map<Peer, Registrations>();
   /**
@@ -45,7 +49,7 @@ export class Interests {
     private readonly owners: Owners,
     private readonly leases: Pick<LeaseGrants, 'added' | 'removed'>,
     private readonly clock: Clock,
-    private readonly limits: Pick<Tuning, 'registerBatchMs' | 'lingerMs' | 'walkChannels'>,
+    private readonly limits: Pick<Tuning, 'registerBatchMs' | 'lingerMs' | 'walkChannels' | 'subscriptionBytes'>,
     /** Called when an owner acknowledges a registration of the channel. */
     private readonly progressed: (channel: ChannelState) => void,
     /** Returns the steps of any other work that must precede SYNC, for one peer or for all (null). */
@@ -84,7 +88,9 @@ export class Interests {
     channel.interest.lingerUntil = until;
     this.lingering.push({ channel, until });
     if (this.lingering.length === 1) this.clock.after(lingerMs, () => this.endLingering());
-    if (this.lingering.length > MAX_LINGERING) this.endFirstLingering();
+    this.lingeringBytes += CHANNEL_BYTES + nameBytes(channel.name);
+    const maxBytes = this.limits.subscriptionBytes * LINGERING_FRACTION;
+    while (this.lingering.length > MAX_LINGERING || this.lingeringBytes > maxBytes) this.endFirstLingering();
   }
 
   /** Returns true if the latest registration is acknowledged by all nodes that need it (rule 5). */
@@ -312,6 +318,7 @@ export class Interests {
 
   private endFirstLingering(): void {
     const { channel, until } = this.lingering.shift()!;
+    this.lingeringBytes -= CHANNEL_BYTES + nameBytes(channel.name);
     if (channel.interest?.lingerUntil === until) this.withdraw(channel);
   }
 

@@ -1,5 +1,6 @@
 /** Tracks the local subscribers of each channel and pattern, and the subscribes that wait for confirmation (rule 5). */
 
+import { nameBytes } from '../channel-name.js';
 import { recordDrop } from '../drop-reasons.js';
 import { decodeExclusion } from '../exclusion.js';
 import type { Tuning } from '../mesh-options.js';
@@ -8,7 +9,7 @@ import { isPatternName } from '../pattern.js';
 import type { Cancel, Clock, Delivered, LocalDelivery, Log, Meter, PresenceIdentity, Subscriber } from '../ports.js';
 import { SmallSet } from '../util/small-set.js';
 import { timeoutAfterIo } from '../util/timeout.js';
-import { type ChannelState, LocalSubscribers, type PendingSubscribe } from './channel-state.js';
+import { CHANNEL_BYTES, type ChannelState, LocalSubscribers, type PendingSubscribe } from './channel-state.js';
 import type { ChannelTable } from './channel-table.js';
 import { HeldSubscriptions, type HeldUsage } from './held-subscriptions.js';
 
@@ -25,10 +26,11 @@ export interface Registrar {
   left(channel: ChannelState, subscriber: Subscriber): void;
   /** Returns false while a presence query could miss the subscriber. `reevaluate` is called when that changes. */
   isListed(channel: ChannelState, subscriber: Subscriber): boolean;
+  /** Returns the memory that history and presence use for this node's subscriptions. */
+  otherBytes?(): number;
 }
 
-/** The approximate memory use of a channel and of a subscription. */
-const CHANNEL_BYTES = 750;
+/** The approximate memory use of a subscription, and of a subscribe that waits for confirmation. */
 const SUBSCRIPTION_BYTES = 250;
 
 const NOBODY: Delivered = { success: 0, fail: 0 };
@@ -41,6 +43,8 @@ export class SubscriptionRegistry {
   channelCount = 0;
   patternCount = 0;
   subscriptionCount = 0;
+  /** The memory of long names. The channel keeps one copy, and each subscriber usually keeps another. */
+  private namesBytes = 0;
   /** The channels and patterns of each subscriber. */
   private readonly joined = new Map<Subscriber, SmallSet<ChannelState>>();
   /** The few subscribers that have a `gap` callback. */
@@ -82,7 +86,9 @@ export class SubscriptionRegistry {
     }
     if (!known?.localSubscribers && isPatternName(name) && this.patternCount >= this.limits.maxPatterns)
       return this.refuse(subscriber, 'too_many_patterns', 'node_limit', done);
-    if (fresh && this.isFull) return this.refuse(subscriber, 'too_many_channels', 'node_limit', done);
+    const isRepeatedWait = known?.localSubscribers?.waits?.has(subscriber) ?? false;
+    if ((fresh || isRepeatedWait) && this.isFull)
+      return this.refuse(subscriber, 'too_many_channels', 'node_limit', done);
     const channel = known ?? this.channels.get(name);
     this.wait(subscriber, channel, this.add(subscriber, channel, options), fresh, options, done);
   }
@@ -220,11 +226,12 @@ export class SubscriptionRegistry {
   }
 
   private get isFull(): boolean {
-    const bytes = this.channelCount * CHANNEL_BYTES + this.subscriptionCount * SUBSCRIPTION_BYTES;
-    return bytes >= this.limits.subscriptionBytes;
+    const bytes = this.channelCount * CHANNEL_BYTES + (this.subscriptionCount + this.waits.size) * SUBSCRIPTION_BYTES;
+    return bytes + this.namesBytes + (this.registrar.otherBytes?.() ?? 0) >= this.limits.subscriptionBytes;
   }
 
   private countAudience(channel: ChannelState, by: 1 | -1): void {
+    this.namesBytes += by * nameBytes(channel.name);
     if (channel.pattern === null) this.channelCount += by;
     else this.patternCount += by;
   }
@@ -233,6 +240,7 @@ export class SubscriptionRegistry {
     const localSubscribers = this.localSubscribersOf(channel);
     if (localSubscribers.has(subscriber)) return localSubscribers;
     this.subscriptionCount++;
+    this.namesBytes += nameBytes(channel.name);
     let channels = this.joined.get(subscriber);
     if (channels === undefined) {
       channels = new SmallSet();
@@ -287,6 +295,7 @@ export class SubscriptionRegistry {
   private remove(subscriber: Subscriber, channel: ChannelState, why: SubscribeOutcome): void {
     const localSubscribers = channel.localSubscribers!;
     this.subscriptionCount--;
+    this.namesBytes -= nameBytes(channel.name);
     if (localSubscribers.subscribers.delete(subscriber)) this.sockets.left(localSubscribers, subscriber);
     else this.takeHeld(subscriber, localSubscribers);
     this.registrar.left(channel, subscriber);

@@ -6,6 +6,7 @@ import { CentrifugeAdapter, type CentrifugeSettings } from '../../../src/adapter
 import type { HookValue, Mesh, Script, Socket } from '../../../src/adapters/centrifuge/deps.js';
 import type { Message, Position, SubscribeOutcome } from '../../../src/core/message.js';
 import type { Subscriber } from '../../../src/core/ports.js';
+import { createHeapBudgets } from '../../../src/flow-control/heap-budget.js';
 import { Counts, Lines, TestClock } from '../../gateway/harness.js';
 import { LocalMesh } from '../local-mesh.js';
 
@@ -68,6 +69,7 @@ export class FakeSocket implements Socket {
 export class FakeNode {
   readonly clock = new TestClock();
   readonly counts = new Counts();
+  readonly budgets = createHeapBudgets(64 << 20);
   readonly published: string[] = [];
   readonly ends: (string | null)[] = [];
   /** Subscribes to `slow` stay pending until `confirmSubscribes` is called. */
@@ -96,6 +98,7 @@ export class FakeNode {
       ...more,
     };
     this.adapter = new CentrifugeAdapter(settings, {
+      budgets: this.budgets,
       clock: this.clock,
       log: new Lines(),
       meter: this.counts,

@@ -8,6 +8,7 @@ import { loadSync } from '@grpc/proto-loader';
 import t from 'tap';
 import type { ServerDeps } from '../../../src/adapters/centrifuge/server-api/deps.js';
 import { MethodDispatcher } from '../../../src/adapters/centrifuge/server-api/dispatcher.js';
+import { createHeapBudgets } from '../../../src/flow-control/heap-budget.js';
 import { goBuild } from '../../go.js';
 import { missing } from '../../missing.js';
 import { startMesh } from '../../node/cluster.js';
@@ -53,7 +54,7 @@ t.test('Server API: publish and broadcast preserve payloads', async (t) => {
     { error: { code: 107 } },
     'truncated base64 is rejected',
   );
-  const many = Array.from({ length: 1200 }, (_, i) => `nobody:${i}`);
+  const many = Array.from({ length: 1000 }, (_, i) => `nobody:${i}`);
   t.equal((await call('broadcast', { channels: many, data: 1 })).result.responses.length, many.length);
   t.match(await call('broadcast', { channels: ['news', 'a b', 'stored.1'], data: 'all', idempotency_key: 'k' }), {
     result: {
@@ -194,7 +195,10 @@ t.test('Server API: accepts batches and the legacy line format', async (t) => {
 });
 
 t.test('MethodDispatcher: yields to the event loop during a large batch', async (t) => {
-  const mesh = { nodes: (done) => done([]) } as Pick<ServerDeps, 'nodes'> as ServerDeps;
+  const mesh = { requestBudget: createHeapBudgets().requests, nodes: (done) => done([]) } as Pick<
+    ServerDeps,
+    'nodes' | 'requestBudget'
+  > as ServerDeps;
   const calls = Array.from({ length: 5000 }, () => ({ method: 'info', read: () => ({}) }));
   for (const parallel of [false, true]) {
     let turns = 0;

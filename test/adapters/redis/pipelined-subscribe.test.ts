@@ -6,6 +6,7 @@ import { RedisListener } from '../../../src/adapters/redis/listener.js';
 import type { AdapterHost } from '../../../src/api/adapter-host.js';
 import { MeshError } from '../../../src/errors.js';
 import { FairScheduler } from '../../../src/flow-control/fair-scheduler.js';
+import { createHeapBudgets } from '../../../src/flow-control/heap-budget.js';
 import { quietLog } from '../../node/cluster.js';
 import { until } from '../../until.js';
 import { LocalMesh } from '../local-mesh.js';
@@ -38,7 +39,7 @@ async function start(t: Test, overrides: Partial<AdapterHost> = {}) {
   };
   const adapter = new RedisListener(
     { bind: '127.0.0.1', port: 0, isEnabled: true, isCluster: false, requestTimeoutMs: 60_000, ...limits },
-    { mesh, host: host, log: quietLog(), meter: { count() {}, observe() {} } },
+    { mesh, host, budgets: createHeapBudgets(), log: quietLog(), meter: { count() {}, observe() {} } },
   );
   await adapter.listen();
   t.teardown(() => adapter.close(0));

@@ -102,7 +102,7 @@ function setup(besides = 0) {
       removed: ({ name }) => void copies.push(`-${name}`),
     },
     clock,
-    { registerBatchMs: 10, lingerMs: 100, walkChannels: 2 },
+    { registerBatchMs: 10, lingerMs: 100, walkChannels: 2, subscriptionBytes: 400_000_000 },
     ({ name }) => void progressed.push(name),
     () => (besides === 0 ? null : Array(besides).fill(null).values()),
   );
@@ -223,6 +223,15 @@ t.test('Interests: lingering interest expires in order, and withdrawAll ends it 
   t.strictSame([run(0), interests.size, channels.size], [['y 4: -y-4'], 0, 0]);
   unwant('y-4');
   t.strictSame([run(200), copies], [[], ['-x-1', '-x-2', '-y-3', '-y-4']]);
+});
+
+t.test('Interests: fewer channels linger if their names are long', async (t) => {
+  const { interests, want, unwant } = setup();
+  for (let i = 0; i < 40_000; i++) {
+    want(String(i).padEnd(1024));
+    unwant(String(i).padEnd(1024));
+  }
+  t.equal(interests.size, Math.floor(100_000_000 / (750 + 2 * 992)));
 });
 
 t.test('Interests: at most 100,000 channels linger', async (t) => {

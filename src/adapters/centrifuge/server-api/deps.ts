@@ -3,6 +3,7 @@
 import type { Mesh } from '../../../core/mesh/mesh.js';
 import type { PublishResult } from '../../../core/message.js';
 import type { PublishRefusal } from '../../../core/publish-refusal.js';
+import type { HeapBudget } from '../../../flow-control/heap-budget.js';
 import type { ControlCommand } from './control-commands.js';
 
 interface Node {
@@ -23,6 +24,9 @@ interface ChannelPage {
 
 export interface ServerDeps
   extends Pick<Mesh, 'hasPresence' | 'hasHistory' | 'membersLacking' | 'presence' | 'history' | 'removeHistory'> {
+  readonly requestBudget: HeapBudget;
+  /** The value of `api.centrifugoBroadcastChannels`. */
+  readonly maxBroadcastChannels: number;
   /**
    * Takes ownership of `data`. Returns the reason if the message is rejected. Otherwise returns null and calls `done`
    * once.

@@ -1,7 +1,9 @@
 /** Authorizes, validates and runs server API calls and batches, independently of their wire format. */
+
 import type { MeshError } from '../../../errors.js';
+import { heapBytesOf, REQUESTS_FULL, SMALL_REQUEST_BYTES } from '../../../flow-control/heap-budget.js';
 import { forEachBatched } from '../../../runtime/for-each-batched.js';
-import { badRequest, ERRORS, type ErrorCode, notAvailable } from '../codes.js';
+import { badRequest, ERRORS, type ErrorCode, limitExceeded, notAvailable } from '../codes.js';
 import { type Fields, Malformed, type Shape } from '../wire/frames.js';
 import type { ServerDeps } from './deps.js';
 import { BATCH_SIZE, type Done, type Request, SERVER_METHODS, unsupportedField } from './methods.js';
@@ -19,6 +21,13 @@ export interface Call {
 }
 
 export type CallResult = readonly [error: ErrorCode | null, result: Fields];
+
+/** Maximum number of calls in one batch. */
+export const MAX_BATCH = 10_000;
+/** Maximum memory of the results of a batch's read calls. A single result is always returned. */
+const MAX_RESULT_BYTES = 32 * 1024 * 1024;
+/** The approximate memory of one call of a batch, with its decoded request and a small result. */
+const CALL_BYTES = 1024;
 
 export class MethodDispatcher {
   constructor(private readonly mesh: ServerDeps) {}
@@ -47,18 +56,41 @@ export class MethodDispatcher {
     authorize: Authorize,
     done: (outcomes: readonly CallResult[]) => void,
   ): void {
+    if (calls.length === 0) return done([]);
+    const refuseAll = (cause: string): void => done(Array<CallResult>(calls.length).fill([limitExceeded(cause), {}]));
+    if (calls.length > MAX_BATCH) return refuseAll(`a batch may have at most ${MAX_BATCH} calls`);
+    const callBytes = calls.length * CALL_BYTES;
+    const reservation = this.mesh.requestBudget.reserve(callBytes < SMALL_REQUEST_BYTES ? 0 : callBytes);
+    if (reservation === null) return refuseAll(REQUESTS_FULL);
     const outcomes: CallResult[] = [];
     let remaining = calls.length;
-    if (remaining === 0) return done([]);
-    const run = (at: number): void =>
-      this.run(calls[at], authorize, (error, result) => {
-        outcomes[at] = [error, result];
-        if (--remaining === 0) return done(outcomes);
+    let resultBytes = 0;
+    /** Once set, the remaining read calls fail. */
+    let overflow: ErrorCode | null = null;
+    const admit = (result: Fields): CallResult => {
+      const bytes = heapBytesOf(result);
+      if (resultBytes > 0 && resultBytes + bytes > MAX_RESULT_BYTES)
+        overflow ??= limitExceeded(`the results of the batch exceed ${MAX_RESULT_BYTES} bytes; send smaller batches`);
+      if (overflow === null && bytes > CALL_BYTES && !reservation.grow(bytes)) overflow = limitExceeded(REQUESTS_FULL);
+      resultBytes += bytes;
+      return overflow === null ? [null, result] : [overflow, {}];
+    };
+    const run = (at: number): void => {
+      const isRead = SERVER_METHODS[calls[at].method]?.role === 'read';
+      const finish: Done = (error, result) => {
+        outcomes[at] = isRead && error === null ? admit(result) : [error, result];
+        if (--remaining === 0) {
+          reservation.release();
+          return done(outcomes);
+        }
         if (parallel) return;
         // Defer the next call, because a long batch of synchronous calls would overflow the stack.
         const soon = (at + 1) % BATCH_SIZE === 0 ? setImmediate : queueMicrotask;
         soon(() => run(at + 1));
-      });
+      };
+      if (isRead && overflow !== null) finish(overflow, {});
+      else this.run(calls[at], authorize, finish);
+    };
     if (parallel) forEachBatched(calls.keys(), run, undefined, BATCH_SIZE);
     else run(0);
   }

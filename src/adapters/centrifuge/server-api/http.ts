@@ -8,12 +8,10 @@ import { itemTexts, memberText } from '../../../wire/raw-json.js';
 import { badRequest, type ErrorCode } from '../codes.js';
 import { type Fields, Malformed } from '../wire/frames.js';
 import { readFields, writeJson } from '../wire/json.js';
-import type { Authorize, Call, MethodDispatcher } from './dispatcher.js';
+import { type Authorize, type Call, MAX_BATCH, type MethodDispatcher } from './dispatcher.js';
 import type { ServerGrpc } from './grpc.js';
 import { errorFields, SERVER_METHODS } from './methods.js';
 
-/** Maximum number of calls in one batch. */
-const MAX_BATCH = 10_000;
 /** Centrifugo methods that are not implemented. They get error 104 instead of HTTP status 404. */
 const UNSUPPORTED_METHODS = ['rpc'];
 

@@ -13,7 +13,7 @@ interface ControlResult {
   readonly problem: string | null;
 }
 
-export function createServerApi({ mesh, backplane, gateway, subscribing }: NodeContext): ServerApi {
+export function createServerApi({ config, budgets, mesh, backplane, gateway, subscribing }: NodeContext): ServerApi {
   const commands = new ScatterGather<ControlCommand, ControlResult>(mesh, 'centrifuge', (order, respond) => {
     let problem: string | null = null;
     let remaining = 1;
@@ -31,6 +31,8 @@ export function createServerApi({ mesh, backplane, gateway, subscribing }: NodeC
     forEachBatched(candidates, apply, () => done(null));
   });
   const calls = new MethodDispatcher({
+    requestBudget: budgets.requests,
+    maxBroadcastChannels: config.api.centrifugoBroadcastChannels,
     publish: (channel, data, binary, done, options) => backplane.publish(channel, data, binary, done, options),
     hasPresence: (channel) => mesh.hasPresence(channel),
     hasHistory: (channel) => mesh.hasHistory(channel),

@@ -172,6 +172,12 @@ function broadcast(mesh: ServerDeps, request: Request, done: Done): void {
   if (!(payload instanceof Payload)) return done(payload, {});
   const { channels } = request;
   if (channels.length === 0) return done(badRequest('channels must not be empty'), {});
+  const max = mesh.maxBroadcastChannels;
+  if (channels.length > max)
+    return done(
+      badRequest(`at most ${max} channels at once (api.centrifugoBroadcastChannels), not ${channels.length}`),
+      {},
+    );
   const responses: Fields[] = [];
   let remaining = channels.length;
   const publishOne = ([i, channel]: readonly [number, string]): void =>

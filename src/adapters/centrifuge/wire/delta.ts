@@ -1,22 +1,29 @@
 /** Encodes the publications of one subscription as Fossil deltas, each against the publication that the client received before it. */
 import { isUtf8 } from 'node:buffer';
-import { createDelta } from 'fossil-delta';
 import type { ChannelView } from '../../../core/connection.js';
 import type { Message } from '../../../core/message.js';
 import type { ProtocolCodec } from './codec.js';
+import { DeltaBases, MAX_DELTA_BYTES } from './delta-bases.js';
+import { createDelta } from './fossil.js';
 import type { Fields } from './frames.js';
 import { jsonOf, Payload } from './payload.js';
 import { publicationOf } from './publication.js';
 
-/** Larger payloads are sent in full, because computing a delta blocks the event loop. */
-const MAX_DELTA_BYTES = 262_144;
+const bases = new DeltaBases(64 * 1024 * 1024);
 
-/** The frames of the publication that is being delivered, by format and base. Subscribers with the same base share one delta. */
-let current: Message | null = null;
-const frames = new Map<ProtocolCodec, Map<Message | null, Message>>();
+/** The publication that is being delivered, in one format. Subscribers with the same base share one frame. */
+interface Current {
+  readonly payload: Uint8Array;
+  readonly key: string;
+  /** By the key of the base. */
+  readonly frames: Map<string, Message>;
+}
+let currentMessage: Message | null = null;
+const currentByFormat = new Map<ProtocolCodec, Current>();
 
 export class DeltaEncoder implements ChannelView {
-  private base: Message | null = null;
+  /** The key of the payload that the client received last, or an empty string. */
+  private base = '';
 
   constructor(private readonly format: ProtocolCodec) {}
 
@@ -25,31 +32,57 @@ export class DeltaEncoder implements ChannelView {
   }
 
   published(message: Message): Message {
-    const { format, base } = this;
-    if (message !== current) frames.clear();
-    current = message;
-    const byBase = frames.get(format) ?? new Map<Message | null, Message>();
-    frames.set(format, byBase);
-    let frame = byBase.get(base);
+    const { format } = this;
+    const { payload, key, frames } = this.current(message);
+    const known = frames.get(this.base);
+    const base = known === undefined ? bases.get(this.base) : undefined;
+    const frameKey = known === undefined && base === undefined ? '' : this.base;
+    let frame = known ?? frames.get(frameKey);
     if (frame === undefined) {
-      const data = format.write({ push: { channel: message.channel, pub: this.encode(message) } });
+      const data = format.write({ push: { channel: message.channel, pub: this.fieldsOf(message, base, payload) } });
       frame = { ...message, data, binary: format.binary };
-      byBase.set(base, frame);
+      frames.set(frameKey, frame);
+      if (frameKey !== key) bases.delete(frameKey);
     }
-    this.base = message;
+    this.base = key;
     return frame;
   }
 
-  dropped(): void {
-    this.base = null;
+  private current(message: Message): Current {
+    if (message !== currentMessage) currentByFormat.clear();
+    currentMessage = message;
+    let current = currentByFormat.get(this.format);
+    if (current === undefined) {
+      const payload = this.payloadOf(message);
+      current = { payload, key: this.store(message, payload), frames: new Map() };
+      currentByFormat.set(this.format, current);
+    }
+    return current;
   }
 
-  /** Returns the next publication for the client. It is sent in full if it is the first one or a delta would not be smaller. */
-  encode(message: Message): Fields {
-    const target = this.bytesOf(message);
-    const delta = this.base === null ? null : this.deltaOf(this.bytesOf(this.base), target);
-    this.base = message;
-    const bytes = delta ?? target;
+  dropped(): void {
+    this.base = '';
+  }
+
+  /** Returns the recovered publications of a subscribe result. The first one is sent in full. */
+  encodeAll(messages: readonly Message[]): Fields[] {
+    let base: Uint8Array | undefined;
+    const publications = messages.map((message) => {
+      const before = base;
+      base = this.payloadOf(message);
+      return this.fieldsOf(message, before, base);
+    });
+    if (base !== undefined) this.base = this.store(messages[0], base);
+    return publications;
+  }
+
+  private store({ channel }: Message, payload: Uint8Array): string {
+    return bases.add(`${this.format.name} ${channel}`, payload);
+  }
+
+  private fieldsOf(message: Message, base: Uint8Array | undefined, payload: Uint8Array): Fields {
+    const delta = base === undefined ? null : this.deltaOf(base, payload);
+    const bytes = delta ?? payload;
     // In the JSON format, both deltas and full payloads travel as strings.
     const data = this.format.binary ? new Payload(bytes, true) : Buffer.from(bytes).toString();
     return { ...publicationOf(message), data, delta: delta === null ? undefined : true };
@@ -63,10 +96,7 @@ export class DeltaEncoder implements ChannelView {
   }
 
   /** Returns the payload as the client stores it. */
-  private bytesOf({ data, binary }: Message): Uint8Array {
-    if (this.format.binary) return new Uint8Array(data.buffer, data.byteOffset, data.length);
-    return utf8.encode(jsonOf(data, binary));
+  private payloadOf({ data, binary }: Message): Uint8Array {
+    return this.format.binary ? data : Buffer.from(jsonOf(data, binary));
   }
 }
-
-const utf8 = new TextEncoder();

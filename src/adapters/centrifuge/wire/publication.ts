@@ -23,7 +23,7 @@ export function sinceOf({ epoch, offset }: { readonly epoch: string; readonly of
 export function recoveryFields(
   history: RecoveryResult | undefined,
   recovering: boolean,
-  encode: (message: Message) => Fields = publicationOf,
+  encode = (messages: readonly Message[]): Fields[] => messages.map(publicationOf),
 ): Fields {
   const position = history?.position ?? null;
   if (position === null) return recovering ? { was_recovering: true } : {};
@@ -35,7 +35,7 @@ export function recoveryFields(
     epoch: position.epoch,
     offset: missed === undefined ? position.offset : missed.offset - 1,
     ...(recovering ? { was_recovering: true, recovered: history?.recovered === true } : {}),
-    publications: history?.replay.length ? history.replay.map(encode) : undefined,
+    publications: history?.replay.length ? encode(history.replay) : undefined,
   };
 }
 

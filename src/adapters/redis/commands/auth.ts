@@ -97,6 +97,7 @@ function reset(client: CommandClient, _request: Buffer[], respond: Respond): voi
     client.protocol = 2;
     client.name = '';
     client.replies = 'on';
+    client.transaction?.abort();
     client.transaction = null;
     client.caller = client.context.host.open ? client.caller : null;
     respond(new Line('+', 'RESET'));

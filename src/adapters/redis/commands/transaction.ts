@@ -2,6 +2,12 @@
  * MULTI, EXEC, DISCARD and WATCH. Many libraries (redis-py) wrap pipelines in a transaction. Requests are queued until
  * EXEC, which runs them in order and returns all replies. WATCH has no effect, because there are no keys.
  */
+import {
+  heapBytesOf,
+  REQUESTS_FULL,
+  type Reservation,
+  SMALL_REQUEST_BYTES,
+} from '../../../flow-control/heap-budget.js';
 import { forEachBatched } from '../../../runtime/for-each-batched.js';
 import { failure, Line, OK, type Reply } from '../resp/encoder.js';
 import { BATCH_SIZE } from '../subscriptions.js';
@@ -10,6 +16,8 @@ import { type Command, type CommandClient, REPLIED, type Respond, type Transacti
 const QUEUED = new Line('+', 'QUEUED');
 /** Approximate memory overhead of one argument, in bytes. */
 const ARGUMENT_OVERHEAD = 100;
+/** Maximum memory of the replies that EXEC collects. A single reply is always returned. */
+const MAX_REPLY_BYTES = 32 * 1024 * 1024;
 
 class Queue implements Transaction {
   private readonly requests: (readonly [Command, Buffer[]])[] = [];
@@ -17,13 +25,18 @@ class Queue implements Transaction {
   private isAborted = false;
 
   /** `maxBytes` limits the total size of the queued requests. */
-  constructor(private readonly maxBytes: number) {}
+  constructor(
+    private readonly maxBytes: number,
+    private reservation: Reservation | null,
+  ) {}
 
   add(command: Command, request: Buffer[]): Line {
-    for (const word of request) this.bytes += word.length + ARGUMENT_OVERHEAD;
-    const problem = this.problemOf(command);
+    const bytes = request.reduce((sum, word) => sum + word.length + ARGUMENT_OVERHEAD, 0);
+    this.bytes += bytes;
+    const problem = this.problemOf(command) ?? (this.charge(bytes) ? null : REQUESTS_FULL);
     if (problem === null) {
-      this.requests.push([command, request]);
+      // The words are copied, because each of them would otherwise retain the whole chunk that it was read from.
+      if (!this.isAborted) this.requests.push([command, request.map((word) => Buffer.from(word))]);
       return QUEUED;
     }
     this.abort();
@@ -36,9 +49,16 @@ class Queue implements Transaction {
     return this.bytes > this.maxBytes ? `the transaction exceeds ${this.maxBytes} bytes (api.maxBodyBytes)` : null;
   }
 
+  /** Returns false if the node-wide budget has no room. */
+  private charge(bytes: number): boolean {
+    return this.bytes < SMALL_REQUEST_BYTES || (this.reservation?.grow(bytes) ?? true);
+  }
+
   abort(): void {
     this.isAborted = true;
     this.requests.length = 0;
+    this.reservation?.release();
+    this.reservation = null;
   }
 
   run(client: CommandClient, respond: Respond): void {
@@ -46,11 +66,28 @@ class Queue implements Transaction {
     const replies: Reply[] = [];
     let left = this.requests.length;
     if (left === 0) return respond(replies);
-    const runOne = ([i, [command, request]]: readonly [number, readonly [Command, Buffer[]]]): void =>
-      command.run(client, request, (reply) => {
-        replies[i] = reply === REPLIED ? null : reply;
-        if (--left === 0) respond(replies);
-      });
+    /** Once set, the remaining commands other than publishes fail. */
+    let overflow: Line | null = null;
+    let replyBytes = 0;
+    const admit = (reply: Reply): Reply => {
+      const bytes = heapBytesOf(reply);
+      this.bytes += bytes;
+      if (replyBytes > 0 && replyBytes + bytes > MAX_REPLY_BYTES)
+        overflow ??= failure(`ERR the replies of the transaction exceed ${MAX_REPLY_BYTES} bytes`);
+      if (overflow === null && !this.charge(bytes)) overflow = failure(`ERR ${REQUESTS_FULL}`);
+      replyBytes += bytes;
+      return overflow ?? reply;
+    };
+    const runOne = ([i, [command, request]]: readonly [number, readonly [Command, Buffer[]]]): void => {
+      const finish: Respond = (reply) => {
+        replies[i] = reply === REPLIED ? null : command.isConcurrent ? reply : admit(reply);
+        if (--left > 0) return;
+        this.abort();
+        respond(replies);
+      };
+      if (overflow !== null && !command.isConcurrent) finish(overflow);
+      else command.run(client, request, finish);
+    };
     forEachBatched(this.requests.entries(), runOne, undefined, BATCH_SIZE);
   }
 }
@@ -71,7 +108,7 @@ function ended(
 
 function begin(client: CommandClient, _request: Buffer[], respond: Respond): void {
   if (client.transaction !== null) return respond(failure('ERR MULTI calls can not be nested'));
-  client.transaction = new Queue(client.context.limits.maxRequest);
+  client.transaction = new Queue(client.context.limits.maxRequest, client.context.budgets.requests.reserve(0));
   respond(OK);
 }
 
@@ -82,7 +119,10 @@ function watch(client: CommandClient, _request: Buffer[], respond: Respond): voi
 export const TRANSACTION: readonly Command[] = [
   { name: 'multi', arity: 1, role: null, runsInsideMulti: true, run: begin },
   ended('exec', (transaction, client, respond) => transaction.run(client, respond)),
-  ended('discard', (_transaction, _client, respond) => respond(OK)),
+  ended('discard', (transaction, _client, respond) => {
+    transaction.abort();
+    respond(OK);
+  }),
   { name: 'watch', arity: -2, role: null, runsInsideMulti: true, run: watch },
   { name: 'unwatch', arity: 1, role: null, run: (_client, _request, respond) => respond(OK) },
 ];

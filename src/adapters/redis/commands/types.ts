@@ -40,7 +40,7 @@ export interface Command {
 export interface Transaction {
   /** Queues a request and returns the reply for it. */
   add(command: Command, request: Buffer[]): Line;
-  /** Makes EXEC fail because a request was rejected. */
+  /** Discards the queued requests and makes EXEC fail. */
   abort(): void;
   run(client: CommandClient, respond: Respond): void;
 }

@@ -4,6 +4,7 @@
  * may change a stream.
  */
 
+import { nameBytes } from '../../channel-name.js';
 import type { Epoch, StoredEntry } from '../../frames/history.js';
 import type { Tuning } from '../../mesh-options.js';
 import type { Clock, Meter } from '../../ports.js';
@@ -17,6 +18,8 @@ import { IdleStreamPacker, type PackerDeps } from './idle-streams.js';
 
 /** The approximate memory overhead of a stream's name. */
 const STREAM_BYTES = 100;
+/** Unused streams are kept while all names together need less memory than this. */
+const MIN_NAMES_BYTES = 4 * 1024 * 1024;
 /** A written stream moves to the end of the eviction order at most once in this interval. */
 const ORDER_MS = 1000;
 const SWEEP_MS = 1000;
@@ -36,7 +39,13 @@ export const FOREVER = Number.MAX_SAFE_INTEGER;
 
 export type StreamLimits = Pick<
   Tuning,
-  'historyBytes' | 'historyMetaTtlMs' | 'historyAwakeMs' | 'historyCompressMs' | 'historyRecent' | 'publishTimeoutMs'
+  | 'subscriptionBytes'
+  | 'historyBytes'
+  | 'historyMetaTtlMs'
+  | 'historyAwakeMs'
+  | 'historyCompressMs'
+  | 'historyRecent'
+  | 'publishTimeoutMs'
 >;
 
 export interface StreamDeps extends PackerDeps {
@@ -65,6 +74,10 @@ export class StreamStore {
   /** The cursor and allocator that all logs share. */
   private readonly cursor = new BlockCursor(new BlockAllocator());
   readonly packer: IdleStreamPacker;
+  /** The memory of `byName`, which lives in the JavaScript heap. */
+  private namesBytes = 0;
+  /** The value of `namesBytes` at which `evictNames` runs again. */
+  private nextEvictionBytes = 0;
   private sweeping = false;
   private evicting = false;
   private sweep: Iterator<[string, Stream | number]> | null = null;
@@ -86,7 +99,7 @@ export class StreamStore {
   }
   /** The approximate memory used by all streams. */
   get bytes(): number {
-    return this.cursor.blocks.size + this.byName.size * STREAM_BYTES;
+    return this.cursor.blocks.size + this.namesBytes;
   }
   names(): string[] {
     return [...this.byName.keys()];
@@ -132,6 +145,11 @@ export class StreamStore {
       this.unpacked.add(stream);
       this.schedulePack(stream);
       this.sweepLater();
+      this.namesBytes += STREAM_BYTES + nameBytes(name);
+      if (this.namesBytes > Math.max(this.unusedLimit, this.nextEvictionBytes)) {
+        this.nextEvictionBytes = Number.POSITIVE_INFINITY;
+        this.clock.defer(() => this.evictNames());
+      }
     }
     return stream;
   }
@@ -279,6 +297,7 @@ export class StreamStore {
   stop(): void {
     this.byName.clear();
     this.unpacked.clear();
+    this.namesBytes = 0;
   }
 
   /**
@@ -291,16 +310,47 @@ export class StreamStore {
       for (const [name, slot] of this.byName) {
         if (this.bytes + this.reservedBytes <= this.limits.historyBytes) return;
         if (!shouldDrop && typeof slot === 'number' && this.packer.peek(slot).entries === 0) continue;
-        const stream = this.find(name)!;
-        if (stream.leaderState?.uncommitted.length || stream.ttlMs === FOREVER) continue;
-        if (stream.log.length > 0) {
-          this.meter.count('history_evictions_total');
-          this.meter.count('drops_total', 1, 'history_bytes');
-        }
-        if (shouldDrop) this.drop(stream);
-        else this.empty(stream);
+        this.evictStream(this.find(name)!, shouldDrop);
       }
     }
+  }
+
+  /** The part of the heap that the names of streams may use. */
+  private get namesLimit(): number {
+    return this.limits.subscriptionBytes / 2;
+  }
+
+  /** Above this size of the names, unused streams are dropped, so that they do not displace messages. */
+  private get unusedLimit(): number {
+    return Math.min(this.namesLimit, Math.max(MIN_NAMES_BYTES, this.limits.historyBytes / 2));
+  }
+
+  /**
+   * Limits the number of streams, because any subscribe or read creates one. First drops the oldest streams that have neither
+   * messages nor subscribers, and then, if the heap requires it, the oldest of any kind. Each pass leaves 10% of headroom.
+   */
+  private evictNames(): void {
+    for (const unusedOnly of [true, false]) {
+      const limit = unusedOnly ? this.unusedLimit : this.namesLimit;
+      if (this.namesBytes <= limit) break;
+      for (const [name, slot] of this.byName) {
+        if (this.namesBytes <= 0.9 * limit) break;
+        const entries = typeof slot === 'number' ? this.packer.peek(slot).entries : slot.log.length;
+        if (unusedOnly && (entries > 0 || this.deps.hasSubscribers(name))) continue;
+        this.evictStream(this.find(name)!, true);
+      }
+    }
+    this.nextEvictionBytes = 1.05 * this.namesBytes;
+  }
+
+  private evictStream(stream: Stream, shouldDrop: boolean): void {
+    if (stream.leaderState?.uncommitted.length || stream.ttlMs === FOREVER) return;
+    if (stream.log.length > 0) {
+      this.meter.count('history_evictions_total');
+      this.meter.count('drops_total', 1, 'history_bytes');
+    }
+    if (shouldDrop) this.drop(stream);
+    else this.empty(stream);
   }
 
   /** Deletes the stream's log and makes its leader step down. Reports from other nodes are kept. */
@@ -314,7 +364,9 @@ export class StreamStore {
     this.dropped(stream);
     // A parked request may have restarted the stream.
     if (stream.leaderState !== null || stream.replicaReports !== null || stream.waitingForLeader !== null) return;
-    if (this.unpacked.delete(stream)) this.byName.delete(stream.name);
+    if (!this.unpacked.delete(stream)) return;
+    this.byName.delete(stream.name);
+    this.namesBytes -= STREAM_BYTES + nameBytes(stream.name);
   }
 
   /** Drops the stream if it has no log, reports or waiting requests. */

@@ -197,3 +197,15 @@ t.test(
     t.equal(counted.length, 600);
   },
 );
+
+t.test('StreamStore: limits the memory of names, and drops unused streams before those with messages', async (t) => {
+  const { streams, add, stored } = setup({ subscriptionBytes: 40_000 });
+  add('written', 1);
+  add('heard', 0);
+  for (let i = 0; i < 100; i++) add(`unused-${i}`.padEnd(1000, 'x'), 0);
+  t.ok(streams.size <= 12, 'the names fit in half of subscriptionBytes');
+  t.strictSame([stored('written'), stored('heard')], ['1 to 1', '1 to 0']);
+  for (let i = 0; i < 100; i++) add(`written-${i}`.padEnd(1000, 'x'), 1);
+  t.ok(streams.size <= 12);
+  t.equal(stored('written'), 'nothing');
+});
