@@ -99,7 +99,7 @@ t.test('memoryBounds: derives limits from available memory unless they are confi
 t.test('schema: has the same defaults as the core', async (t) => {
   const config = schema.parse({});
   const { history, tuning } = meshSettings(config, memoryLimits(config, 2 ** 30));
-  t.strictSame(history, []);
+  t.equal(history, undefined);
   // This limit is derived from available memory.
   const { subscriptionBytes, ...said } = tuning ?? {};
   t.ok(subscriptionBytes);
