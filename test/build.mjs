@@ -8,17 +8,19 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build, transform } from 'esbuild';
 import yaml from 'yaml';
+import { loadWithRequire, REQUIRE_BANNER } from '../scripts/require-plugin.mjs';
 
 const OUTPUT = 'build';
 
 /**
- * The suite starts about a thousand processes that run for a few seconds each. These V8 flags save about 25% of their CPU
+ * The suite starts hundreds of processes that run for a few seconds each. These V8 flags save about 25% of their CPU
  * time: the young generation starts at its usual full size, and only code that stays hot is optimized.
  */
 const V8_FLAGS = [
   '--min-semi-space-size=16',
   '--single-threaded-gc',
   '--interrupt-budget=2000000',
+  '--invocation-count-for-turbofan=30000',
   '--wasm-tiering-budget=20000000',
 ];
 
@@ -27,8 +29,14 @@ const V8_FLAGS = [
  * loading one file is several times faster.
  */
 const BUNDLED = {
-  // tap omits its own frames from stack traces by package name.
-  tap: "export { default } from 'tap'; import { addIgnoredPackage } from '@tapjs/stack'; addIgnoredPackage('tap');",
+  // tap omits its own frames from stack traces by package name. shared-process.ts calls setDefaultExport.
+  tap: `
+    import { addIgnoredPackage } from '@tapjs/stack';
+    import root from 'tap';
+    addIgnoredPackage('tap');
+    let current = root;
+    export { current as default };
+    export function setDefaultExport(test) { current = test; }`,
   zod: "export * from 'zod';",
   jose: "export * from 'jose';",
   // yaml is a CommonJS package, so its exports must be named.
@@ -64,8 +72,8 @@ const BUNDLE_OPTIONS = {
   platform: 'node',
   target: 'node20',
   format: 'esm',
-  banner: { js: "const require = process.getBuiltinModule('node:module').createRequire(import.meta.url);" },
-  plugins: [keepModulePaths],
+  banner: { js: REQUIRE_BANNER },
+  plugins: [keepModulePaths, loadWithRequire()],
   logLevel: 'error',
 };
 
