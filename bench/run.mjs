@@ -8,7 +8,7 @@ import { watchBackgroundLoad } from './lib/background-load.mjs';
 import { describeEnvironment, isSameProduct, uncommittedFiles } from './lib/environment.mjs';
 import { format, median } from './lib/measure.mjs';
 import { renderReport } from './lib/report.mjs';
-import { checkAim, compare, describeAdvantage } from './lib/results.mjs';
+import { checkAim, compare, describeComparison } from './lib/results.mjs';
 import { SCENARIOS } from './scenarios/index.mjs';
 
 const RESULTS = 'bench/results.json';
@@ -88,8 +88,8 @@ function printSummary(scenario, { values }, recorded) {
     console.log(`  ${metric.label}: ${medians.join(', ')}`);
     const [now, before] = [compare(metric, samples), compare(metric, recorded?.values[key] ?? {})];
     const isRegression = before && before.system === now?.system && now.advantage < before.advantage * REGRESSION;
-    const regression = isRegression ? `; REGRESSION from ${describeAdvantage(before.advantage)}` : '';
-    if (now) console.log(`    against ${now.system}: ${describeAdvantage(now.advantage)}${regression}`);
+    const regression = isRegression ? `; REGRESSION from ${describeComparison(before)}` : '';
+    if (now) console.log(`    against ${now.system}: ${describeComparison(now)}${regression}`);
     const aim = checkAim(metric, samples);
     if (aim) console.log(`    aim ${aim.met ? 'met' : 'not met'}: ${aim.aim}, measured ${aim.measured}`);
   }

@@ -39,15 +39,19 @@ t.test('bench: rejects invalid arguments', async (t) => {
   await rejects(['--record', '--rounds=2'], /--record needs a full run of at least 3 rounds/);
 });
 
-t.test('bench report: shows medians, ranges, aims and every loss, also in the README', async (t) => {
+t.test('bench report: shows medians, ranges, ties and aims, and the largest loss in the README', async (t) => {
   const metrics = {
-    cost: lower('Cost', { aim: { limit: 0.5, of: 'NATS' }, headline: 'Headline cost' }),
+    cost: lower('Cost', { aim: { limit: 0.5, of: 'NATS' }, headline: 'Headline cost', inReadme: true }),
     rate: higher('Rate', { aim: { limit: 2, of: 'NATS' } }),
+    delay: lower('Delay', { inReadme: true }),
+    size: lower('Size'),
     failures: lower('Failures', { aim: { limit: 0 } }),
   };
   const values = {
     cost: { lumesh: [3, 1, 2], NATS: [4, 5, 6], Centrifugo: [9, 9, 9] },
-    rate: { lumesh: [10, 20, 30], NATS: [40, 40, 25] },
+    rate: { lumesh: [10, 20, 30], NATS: [40, 40, 31] },
+    delay: { lumesh: [1, 2, 5], NATS: [5, 6, 7] },
+    size: { lumesh: [10, 11, 12], NATS: [1, 2, 10], Centrifugo: [9, 9, 9] },
     failures: { lumesh: [0, 0, 0] },
   };
   const files = renderReport(
@@ -56,14 +60,19 @@ t.test('bench report: shows medians, ranges, aims and every loss, also in the RE
   );
   const page = files['docs/performance.md'];
   t.match(page, '| Cost | **2** (1–3) | 5 (4–6) | 9 |');
-  t.match(page, '| [Sample](#sample) | Rate | NATS | 2.00× worse | 2 of 3 |');
+  t.match(page, '| [Sample](#sample) | Rate | NATS | 2.00× worse |');
+  t.match(page, '| Delay | 2 (1–5) | 6 (5–7) |', 'a tie has no bold value');
+  t.match(page, '| Size | Centrifugo | 1.22× worse |', 'a tie with one system does not hide a loss to another');
+  t.match(page, 'meets 2 of its 3 performance aims');
   t.match(page, '| Cost | at most 0.5× NATS | 0.40× NATS | Met |');
   t.match(page, '| Rate | at least 2× NATS | 0.50× NATS | **Not met** |');
   t.match(page, '| Failures | at most 0 | 0 | Met |');
   t.match(page, 'other programs used 40% of the CPU');
-  t.match(files['README.md'], 'in 1 of 2 comparisons, and meets 2 of its 3 performance aims');
+  t.match(files['README.md'], 'is ahead in 1, tied in 1 and behind in 2.');
   t.match(files['README.md'], '| Headline cost | **2** | 5 | 9 | 2.50× better |');
-  t.match(files['README.md'], '- Sample, Rate: 2.00× worse than NATS');
+  t.match(files['README.md'], '| Sample: Rate | 20 | **40** |  | 2.00× worse |');
+  t.match(files['README.md'], '| Sample: Delay | 2 | 6 |  | tie |');
+  t.notMatch(files['README.md'], /performance aims|Sample: Size/);
 });
 
 t.test('bench report: the page, the charts and the README are up to date (npm run bench -- --report)', async (t) => {

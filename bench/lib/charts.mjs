@@ -1,6 +1,6 @@
 /** Draws the SVG charts of the performance page. */
 import { format, median } from './measure.mjs';
-import { describeAdvantage, worstFirst } from './results.mjs';
+import { describeComparison, worstFirst } from './results.mjs';
 
 const WIDTH = 900;
 const ROW = 20;
@@ -37,13 +37,14 @@ export function ratioChart(rows) {
     `<path class="grid" d="M${x(ratio)} ${top - 4}V${height - 5}"/>`,
     text(x(ratio), 8, ratio === 1 ? 'equal' : `${Math.max(ratio, 1 / ratio)}×`, ' text-anchor="middle"'),
   ]);
-  const bars = compared.flatMap(({ title, metric, comparison: { system, advantage, rounds } }, i) => {
+  const bars = compared.flatMap(({ title, metric, comparison }, i) => {
+    const { system, advantage, outcome, rounds } = comparison;
     const y = top + i * ROW;
     return [
       text(10, y, `${title}: ${metric.label}`),
-      bar(advantage < 1 ? 'loss' : 'own', axis, x(advantage), y),
+      bar({ loss: 'loss', tie: 'other', win: 'own' }[outcome], axis, x(advantage), y),
       whisker(x(Math.min(...rounds)), x(Math.max(...rounds)), y),
-      text(x(16) + 10, y, `${describeAdvantage(advantage)}, ${system}`),
+      text(x(16) + 10, y, `${describeComparison(comparison)}, ${system}`),
     ];
   });
   return svg('lumesh relative to the best other system', height, [...grid, ...bars]);
@@ -53,7 +54,7 @@ function panel({ metric, samples, comparison }, left, top) {
   const [start, length] = [left + 130, 240];
   const largest = Math.max(...Object.values(samples).flat()) || 1;
   const x = (value) => start + Math.round((Math.max(0, value) / largest) * length);
-  const own = comparison?.advantage < 1 ? 'loss' : 'own';
+  const own = comparison?.outcome === 'loss' ? 'loss' : 'own';
   const bars = Object.entries(samples).flatMap(([system, values], i) => {
     const y = top + (i + 1) * ROW;
     const end = x(Math.max(...values));

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { headlineChart, ratioChart } from './charts.mjs';
 import { format, median } from './measure.mjs';
-import { describeAdvantage, isRanked, range, recordedMetrics, worstFirst } from './results.mjs';
+import { describeComparison, isRanked, overlaps, range, recordedMetrics, worstFirst } from './results.mjs';
 
 /** Background load above this percentage is noted next to the result. */
 const QUIET_PERCENT = 5;
@@ -16,22 +16,21 @@ const table = (header, rows) =>
   rows.length === 0
     ? 'None.'
     : [tableRow(header), `${'|---'.repeat(header.length)}|`, ...rows.map(tableRow)].join('\n');
-const isLoss = ({ comparison }) => comparison?.advantage < 1;
+const isLoss = ({ comparison }) => comparison?.outcome === 'loss';
 
 function link({ title }) {
   const anchor = title.toLowerCase().replace(/[^\p{L}\p{N}\s_-]/gu, '');
   return `[${title}](#${anchor.replaceAll(' ', '-')})`;
 }
 
-/** Formats one system's median, in bold if it is the best of several. */
+/** Formats one system's median, in bold if it is the best of several and its range overlaps no other. */
 function medianCell({ metric, samples }, system) {
-  if (!samples[system]) return '';
-  const medians = Object.entries(samples)
-    .filter(isRanked)
-    .map(([, values]) => median(values));
-  const value = median(samples[system]);
-  const isBest = medians.length > 1 && value === (metric.lowerIsBetter ? Math.min : Math.max)(...medians);
-  return isBest ? `**${format(value)}**` : format(value);
+  const own = samples[system];
+  if (!own) return '';
+  const beats = ([, values]) => !overlaps(own, values) && median(own) < median(values) === metric.lowerIsBetter;
+  const others = Object.entries(samples).filter((entry) => isRanked(entry) && entry[0] !== system);
+  const isBest = isRanked([system]) && others.length > 0 && others.every(beats);
+  return isBest ? `**${format(median(own))}**` : format(median(own));
 }
 
 function section(name, { title, description, caveat }, result, rows) {
@@ -50,9 +49,13 @@ function section(name, { title, description, caveat }, result, rows) {
 }
 
 function summary(rows) {
+  const count = (outcome) => rows.filter(({ comparison }) => comparison?.outcome === outcome).length;
+  return `In ${worstFirst(rows).length} comparisons with the best other system, lumesh is ahead in ${count('win')}, tied in ${count('tie')} and behind in ${count('loss')}.`;
+}
+
+function aimsSummary(rows) {
   const aims = rows.filter(({ aim }) => aim);
-  const losses = `lumesh is behind the best other system in ${rows.filter(isLoss).length} of ${worstFirst(rows).length} comparisons`;
-  return `${losses}, and meets ${aims.filter(({ aim }) => aim.met).length} of its ${aims.length} performance aims.`;
+  return `lumesh meets ${aims.filter(({ aim }) => aim.met).length} of its ${aims.length} performance aims.`;
 }
 
 function renderPage(scenarios, results, rows) {
@@ -60,14 +63,16 @@ function renderPage(scenarios, results, rows) {
   const fields = {
     ...results.environment,
     summary: summary(rows),
+    aimsSummary: aimsSummary(rows),
     versions: [...new Set(versions)].join(', ') || 'None',
     losses: table(
-      ['Scenario', 'Metric', 'Best system', 'lumesh is', 'Rounds lost'],
-      worstFirst(rows.filter(isLoss)).map((row) => {
-        const { system, advantage, rounds } = row.comparison;
-        const lost = `${rounds.filter((ratio) => ratio < 1).length} of ${rounds.length}`;
-        return [link(row), row.metric.label, system, describeAdvantage(advantage), lost];
-      }),
+      ['Scenario', 'Metric', 'Best system', 'lumesh is'],
+      worstFirst(rows.filter(isLoss)).map((row) => [
+        link(row),
+        row.metric.label,
+        row.comparison.system,
+        describeComparison(row.comparison),
+      ]),
     ),
     aims: table(
       ['Scenario', 'Metric', 'Aim', 'lumesh', 'Result', 'Bare program'],
@@ -93,24 +98,22 @@ function renderPage(scenarios, results, rows) {
   return read('../performance.template.md').replace(/\{\{(\w+)\}\}/g, (_, field) => fields[field]);
 }
 
-/** Returns the README's table, followed by every loss that the table does not show. */
-function renderHeadlines({ environment }, rows) {
-  const headlines = rows.filter(({ metric }) => metric.headline);
-  const cells = headlines.map((row) => {
-    const verdict = row.comparison ? describeAdvantage(row.comparison.advantage) : '';
-    const other = row.comparison?.system;
-    const rival = other && !README_SYSTEMS.includes(other) ? ` (${other})` : '';
-    const medians = README_SYSTEMS.map((system) => medianCell(row, system));
-    return [row.metric.headline, ...medians, isLoss(row) ? `**${verdict}**${rival}` : `${verdict}${rival}`];
-  });
-  const otherLosses = worstFirst(rows.filter((row) => isLoss(row) && !row.metric.headline)).map(
-    ({ title, metric, comparison }) =>
-      `- ${title}, ${metric.label}: ${describeAdvantage(comparison.advantage)} than ${comparison.system}`,
-  );
+/** Returns the README's table: the metrics that are marked for it, and the largest loss whichever metric has it. */
+function renderReadme({ environment }, rows) {
+  const [largestLoss] = worstFirst(rows.filter(isLoss));
+  const cells = rows
+    .filter((row) => row.metric.inReadme || row === largestLoss)
+    .map((row) => {
+      const { title, metric, comparison } = row;
+      const rival = comparison && !README_SYSTEMS.includes(comparison.system) ? ` (${comparison.system})` : '';
+      const verdict = comparison ? `${describeComparison(comparison)}${rival}` : '';
+      const medians = README_SYSTEMS.map((system) => medianCell(row, system));
+      return [metric.headline ?? `${title}: ${metric.label}`, ...medians, verdict];
+    });
+  const source = `These are medians from one machine with ${environment.cores} cores. A result is a tie if the ranges of the rounds overlap.`;
   return [
-    `These are medians from one machine with ${environment.cores} cores. The best value is bold. ${summary(rows)}`,
+    `${source} ${summary(rows)}${largestLoss ? ' The table includes the largest loss.' : ''}`,
     table(['Scenario', ...README_SYSTEMS, 'Against the best other'], cells),
-    ...(otherLosses.length > 0 ? ['The other losses are:', otherLosses.join('\n')] : []),
   ].join('\n\n');
 }
 
@@ -123,7 +126,7 @@ export function renderReport(scenarios, results) {
   if (rows.length === 0)
     return { 'README.md': withFigures(NOT_RECORDED), 'docs/performance.md': `# Performance\n\n${NOT_RECORDED}\n` };
   return {
-    'README.md': withFigures(renderHeadlines(results, rows)),
+    'README.md': withFigures(renderReadme(results, rows)),
     'docs/performance.md': renderPage(scenarios, results, rows),
     'docs/figures/performance.svg': ratioChart(rows),
     'docs/figures/performance-headlines.svg': headlineChart(rows),

@@ -6,25 +6,37 @@ const quotient = (a, b) => (a === b ? 1 : a / b);
 /** Bare programs show the limit that a library or the disk sets. They lack most features, so they are not ranked. */
 export const isRanked = ([system]) => !system.startsWith('Bare ');
 
+export const overlaps = (a, b) => Math.min(...a) <= Math.max(...b) && Math.min(...b) <= Math.max(...a);
+
+const OUTCOMES = ['loss', 'tie', 'win'];
+/** Orders comparisons from the largest loss to the largest win. A clear loss comes before a tie with a worse median. */
+const byOutcome = (a, b) => OUTCOMES.indexOf(a.outcome) - OUTCOMES.indexOf(b.outcome) || a.advantage - b.advantage;
+
 /**
  * Compares lumesh with the best other system, or returns null if there is none. `advantage` is the ratio of the medians,
- * and is above 1 if lumesh is better. `rounds` has the same ratio for each round.
+ * and is above 1 if lumesh is better. `rounds` has the same ratio for each round. `outcome` is `tie` if the ranges of the two
+ * systems overlap, and otherwise `win` or `loss`.
  */
 export function compare({ lowerIsBetter }, { lumesh, ...others }) {
   if (!lumesh) return null;
   const advantage = (own, other) => (lowerIsBetter ? quotient(other, own) : quotient(own, other));
   const all = Object.entries(others)
     .filter(isRanked)
-    .map(([system, values]) => ({
-      system,
-      advantage: advantage(median(lumesh), median(values)),
-      rounds: values.map((value, round) => advantage(lumesh[round], value)),
-    }));
-  return all.sort((a, b) => a.advantage - b.advantage)[0] ?? null;
+    .map(([system, values]) => {
+      const ratio = advantage(median(lumesh), median(values));
+      const outcome = overlaps(lumesh, values) ? 'tie' : ratio > 1 ? 'win' : 'loss';
+      return {
+        system,
+        advantage: ratio,
+        outcome,
+        rounds: values.map((value, round) => advantage(lumesh[round], value)),
+      };
+    });
+  return all.sort(byOutcome)[0] ?? null;
 }
 
-export function describeAdvantage(advantage) {
-  if (advantage === 1) return 'equal';
+export function describeComparison({ outcome, advantage }) {
+  if (outcome === 'tie') return 'tie';
   const factor = Math.max(advantage, 1 / advantage);
   const word = advantage > 1 ? 'better' : 'worse';
   return Number.isFinite(factor) ? `${factor.toFixed(factor < 10 ? 2 : 0)}× ${word}` : word;
@@ -65,4 +77,4 @@ export function recordedMetrics(scenarios, results) {
 
 /** Returns the metrics that have a comparison, from the largest loss to the largest win. */
 export const worstFirst = (rows) =>
-  rows.filter(({ comparison }) => comparison).sort((a, b) => a.comparison.advantage - b.comparison.advantage);
+  rows.filter(({ comparison }) => comparison).sort((a, b) => byOutcome(a.comparison, b.comparison));

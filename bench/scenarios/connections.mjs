@@ -37,8 +37,11 @@ export const CONNECTIONS = {
         headline: '10,000 connections arriving: CPU µs each',
       }),
       'arrival p99 ms': lower('Connect and subscribe, p99 ms'),
-      'MB before': lower('Memory without connections, MB'),
-      'MB after': lower('Memory with connections, MB', { headline: '10,000 connections: memory of all servers, MB' }),
+      'MB before': lower('Memory without connections, MB', { headline: 'No connections: memory of all servers, MB' }),
+      'MB after': lower('Memory with connections, MB', {
+        headline: '10,000 connections: memory of all servers, MB',
+        inReadme: true,
+      }),
     },
     rounds: CPU_AIM_ROUNDS,
     run: onNodes(NODES, connections),

@@ -42,6 +42,7 @@ export const DELIVERY = {
       batched: lower('CPU µs per delivery, batched', {
         aim: { limit: 0.4, of: NATS.name },
         headline: 'Fan-out to 500, batched: CPU µs per delivery',
+        inReadme: true,
       }),
       single: lower('CPU µs per delivery, one at a time', {
         aim: { limit: 0.75, of: NATS.name },
@@ -89,7 +90,11 @@ export const DELIVERY = {
     systems: [...SYSTEMS, BARE_CLUSTER],
     metrics: {
       'p50 ms': lower('p50 ms'),
-      'p99 ms': lower('p99 ms', { aim: { limit: 1, of: NATS.name }, headline: 'Latency across nodes: p99 ms' }),
+      'p99 ms': lower('p99 ms', {
+        aim: { limit: 1, of: NATS.name },
+        headline: 'Latency across nodes: p99 ms',
+        inReadme: true,
+      }),
       'p99.9 ms': lower('p99.9 ms', { aim: { limit: 1, of: NATS.name }, headline: 'Latency across nodes: p99.9 ms' }),
     },
     run: onNodes(2, (system) =>

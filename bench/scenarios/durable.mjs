@@ -179,6 +179,7 @@ export const DURABLE = {
       manyRate: higher('Publishes per second, 256 in flight', {
         aim: TWICE_NATS,
         headline: 'Durable publishes per second, 256 in flight',
+        inReadme: true,
       }),
       manyP99: lower('p99 ms, 256 in flight', { aim: NO_WORSE }),
     },
