@@ -3,8 +3,10 @@
 import type { AdapterHost, AdapterListener } from '../api/adapter-host.js';
 import type { Backplane } from '../api/backplane.js';
 import type { HttpAdapter } from '../api/http/adapter.js';
+import type { WebhookBudget } from '../api/webhook-budget.js';
 import type { Config, ServerConfig } from '../config/schema.js';
 import type { Mesh } from '../core/mesh/mesh.js';
+import type { GaugeName } from '../core/metrics.js';
 import type { Clock, Log, Meter } from '../core/ports.js';
 import type { PresenceSink } from '../core/presence/notifier.js';
 import type { HeapBudgets } from '../flow-control/heap-budget.js';
@@ -24,6 +26,9 @@ export interface NodeContext {
   readonly clock: Clock;
   readonly log: Log;
   readonly meter: Meter;
+  /** Registers a gauge whose values, by label, are read on each scrape. */
+  gauge(name: GaugeName, read: () => ReadonlyMap<string, number>): void;
+  readonly webhookBudget: WebhookBudget;
   /** Registers a cleanup function that runs when the node closes. */
   onClose(cleanup: () => void): void;
 }
@@ -42,6 +47,8 @@ export interface ClientProtocol {
   accessMode?(script: Script): AccessMode;
   /** Throws a MeshError if `listen` would reject the settings. This checks a configuration without starting a node. */
   validate?(server: ServerConfig, script: Script): void;
+  /** Describes settings that are valid but will not work as intended, for the startup log and `lumesh config check`. */
+  warnings?(server: ServerConfig): readonly string[];
 }
 
 export interface Adapter {
@@ -56,4 +63,6 @@ export interface Adapter {
    * The returned sink receives the presence events of the channels that the node leads.
    */
   start?(node: NodeContext): { readonly presence?: PresenceSink };
+  /** Runs after a reload has changed the `apps` of a listener in `node.config`. */
+  reload?(node: NodeContext): void;
 }

@@ -3,22 +3,32 @@
  * backoff. Events that are undelivered at shutdown are sent again, with the same IDs, by the channel's next leader
  * (core/presence/notifier.ts).
  */
-import { createHmac, randomUUID } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import type { WebhookConfig } from '../config/presence-schema.js';
+import { recordDrop } from '../core/drop-reasons.js';
+import { Pattern } from '../core/pattern.js';
 import type { Log, Meter } from '../core/ports.js';
 import { stringifyBigIntJson } from '../core/util/bigint-json.js';
+import { Fifo } from '../core/util/fifo.js';
 import { connectionErrorText, HttpConnections, takeBasicCredentials } from '../net/http-connections.js';
+import type { WebhookBacklog, WebhookBudget } from './webhook-budget.js';
+import { standardFormat, type WebhookFormat } from './webhook-format.js';
 
-interface PendingEvents {
-  readonly events: readonly object[];
-  readonly done: () => void;
+export type WebhookSettings = Omit<WebhookConfig, 'secretFile'>;
+
+export interface WebhookDeps {
+  readonly mesh: { readonly nodeId: string };
+  readonly log: Log;
+  readonly meter: Meter;
+  readonly webhookBudget: WebhookBudget;
 }
 
-/** The body and the signature of a webhook's requests. */
-export interface WebhookFormat {
-  body(events: readonly object[]): string;
-  /** Returns the headers of one attempt. `id` is the same in all attempts to send a body. */
-  headers(secret: string, id: string, body: string): Record<string, string>;
+interface PendingEvent {
+  readonly json: string;
+  /** The estimated memory that the event retains. */
+  readonly bytes: number;
+  /** Set on the last event of each call to `send`. */
+  readonly done: (() => void) | null;
 }
 
 interface DeliveryFailure {
@@ -32,9 +42,17 @@ const INITIAL_BACKOFF_MS = 250;
 const MAX_BACKOFF_MS = 30_000;
 const MAX_RETRY_AFTER_MS = 3_600_000;
 const GONE = 410;
+const TOO_LARGE = 413;
+/** The memory that the sender retains until `done` is called, such as the notifier's record of a channel. */
+const CALLBACK_BYTES = 2048;
 
-export class Webhook {
-  private readonly pending: PendingEvents[] = [];
+export class Webhook implements WebhookBacklog {
+  queuedBytes = 0;
+  private readonly pending = new Fifo<PendingEvent>();
+  private patterns: readonly Pattern[] = [];
+  /** Lowers `maxBodyBytes` after a 413 response, until the backlog has been sent. */
+  private acceptedBytes = Number.POSITIVE_INFINITY;
+  private isRemoved = false;
   private posting = false;
   private readonly stopped = new AbortController();
   /**
@@ -49,86 +67,150 @@ export class Webhook {
   private disabled = false;
 
   constructor(
-    private readonly config: Omit<WebhookConfig, 'secretFile'>,
-    nodeId: string,
-    private readonly log: Log,
-    private readonly meter: Meter,
-    private readonly format: WebhookFormat = {
-      body: (events) => stringifyBigIntJson({ node: nodeId, events }),
-      headers: signatureHeaders,
-    },
-  ) {}
-
-  /**
-   * Queues events and calls `done` when they are delivered or dropped. The presence notifier limits the queue to one
-   * batch per channel.
-   */
-  send(events: readonly object[], done: () => void): void {
-    this.pending.push({ events, done });
-    if (!this.posting) void this.post();
+    private config: WebhookSettings,
+    private readonly deps: WebhookDeps,
+    private readonly format: WebhookFormat = standardFormat(deps.mesh.nodeId),
+  ) {
+    this.configure(config);
+    deps.webhookBudget.backlogs.add(this);
   }
 
+  /** Applies changed settings to later requests. */
+  configure(config: WebhookSettings): void {
+    this.config = config;
+    this.patterns = config.channels.map((text) => new Pattern(text));
+  }
+
+  covers(channel: string): boolean {
+    return this.patterns.some((pattern) => pattern.matches(channel));
+  }
+
+  /** Queues the events of the webhook's channels, and calls `done` when they are delivered or dropped. */
+  send(events: readonly { readonly channel: string }[], done: () => void): void {
+    if (this.stopped.signal.aborted && !this.isRemoved) return;
+    const wanted = events.filter(({ channel }) => this.covers(channel));
+    if (wanted.length === 0 || this.isRemoved) return done();
+    for (const [i, event] of wanted.entries()) {
+      const json = stringifyBigIntJson(event);
+      const isLast = i === wanted.length - 1;
+      // The sender keeps its own copy of the event, and a character can take two bytes.
+      const bytes = 4 * json.length + (isLast ? CALLBACK_BYTES : 0);
+      this.pending.push({ json, bytes, done: isLast ? done : null });
+      this.charge(bytes);
+    }
+    if (!this.posting) void this.post();
+    this.deps.webhookBudget.enforce();
+  }
+
+  dropOldest(): void {
+    recordDrop(this.deps, 'webhook_memory_full', { address: this.origin });
+    this.take().done?.();
+  }
+
+  /** Stops at shutdown. Undelivered events are not reported as done, so the next leader sends them. */
   stop(): void {
     this.stopped.abort();
     this.inFlight.abort();
     this.connections.close();
   }
 
+  /** Stops a webhook that is no longer configured, and discards its events. */
+  remove(): void {
+    this.isRemoved = true;
+    this.stop();
+    while (this.pending.length > 0) this.take().done?.();
+    this.deps.webhookBudget.backlogs.delete(this);
+  }
+
+  /** Only the origin is logged, because the credentials, path and query may be secret. */
+  private get origin(): string {
+    return new URL(this.config.url).origin;
+  }
+
+  private charge(bytes: number): void {
+    this.queuedBytes += bytes;
+    this.deps.webhookBudget.bytes += bytes;
+  }
+
+  private take(): PendingEvent {
+    const event = this.pending.shift()!;
+    this.charge(-event.bytes);
+    return event;
+  }
+
+  private takeBatch(): PendingEvent[] {
+    const batch: PendingEvent[] = [];
+    let room = Math.min(this.config.maxBodyBytes, this.acceptedBytes) - Buffer.byteLength(this.format.body('[]'));
+    while (this.pending.length > 0 && batch.length < MAX_BATCH_EVENTS) {
+      room -= Buffer.byteLength(this.pending.first()!.json) + ','.length;
+      if (room < 0 && batch.length > 0) break;
+      batch.push(this.take());
+    }
+    return batch;
+  }
+
   private async post(): Promise<void> {
     this.posting = true;
     while (this.pending.length > 0 && !this.stopped.signal.aborted) {
-      const batch: PendingEvents[] = [];
-      let count = 0;
-      while (this.pending.length > 0 && (count === 0 || count + this.pending[0].events.length <= MAX_BATCH_EVENTS)) {
-        const next = this.pending.shift()!;
-        batch.push(next);
-        count += next.events.length;
+      const batch = this.takeBatch();
+      const body = this.format.body(`[${batch.map(({ json }) => json).join()}]`);
+      const outcome = await this.deliver(body, batch.length > 1);
+      if (outcome === 'finished' || this.isRemoved) for (const { done } of batch) done?.();
+      else if (outcome === 'split') {
+        this.acceptedBytes = Buffer.byteLength(body) / 2;
+        for (const event of batch.reverse()) {
+          this.pending.unshift(event);
+          this.charge(event.bytes);
+        }
       }
-      const body = this.format.body(batch.flatMap(({ events }) => events));
-      if (await this.deliver(body)) for (const { done } of batch) done();
     }
+    this.acceptedBytes = Number.POSITIVE_INFINITY;
     this.posting = false;
   }
 
-  /**
-   * Posts a body with retries. Returns false if this node is shutting down, in which case the next leader sends the
-   * events.
-   */
-  private async deliver(body: string): Promise<boolean> {
+  /** Posts a body with retries. `finished` means that it was delivered or dropped, and `split` that it is too large. */
+  private async deliver(body: string, canSplit: boolean): Promise<'finished' | 'split' | 'stopped'> {
+    const { meter } = this.deps;
     const deadline = performance.now() + this.config.giveUpSeconds * 1000;
     if (this.disabled || this.notBefore > deadline) {
-      this.meter.count('webhook_requests_total', 1, 'given_up');
-      return true;
+      meter.count('webhook_requests_total', 1, 'given_up');
+      return 'finished';
     }
     const id = `msg_${randomUUID()}`;
     let nextAt = this.notBefore;
     for (let backoffMs = INITIAL_BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS)) {
       if (nextAt > performance.now()) await this.pause(nextAt - performance.now());
-      if (this.stopped.signal.aborted) return false;
+      if (this.stopped.signal.aborted) return 'stopped';
       const failure = await this.request(id, body);
-      if (this.stopped.signal.aborted) return false;
+      if (this.stopped.signal.aborted) return 'stopped';
       if (failure === null) {
-        this.meter.count('webhook_requests_total', 1, 'delivered');
-        return true;
+        meter.count('webhook_requests_total', 1, 'delivered');
+        return 'finished';
+      }
+      if (failure.status === TOO_LARGE && canSplit) {
+        this.report(failure, 'failed', 'sending its events in smaller requests (maxBodyBytes)');
+        return 'split';
       }
       this.disabled = failure.status === GONE;
       nextAt = Math.max(performance.now() + backoffMs * (0.5 + Math.random() / 2), this.notBefore);
-      const isFinal = this.disabled || nextAt > deadline;
-      this.report(failure, isFinal);
-      if (isFinal) return true;
+      const final = this.finalAction(failure, nextAt > deadline);
+      this.report(failure, final === null ? 'failed' : 'given_up', final ?? 'retrying');
+      if (final !== null) return 'finished';
     }
   }
 
-  private report({ problem }: DeliveryFailure, isFinal: boolean): void {
-    this.meter.count('webhook_requests_total', 1, isFinal ? 'given_up' : 'failed');
-    const outcome = this.disabled
-      ? 'the endpoint is gone and receives no more events until this node restarts'
-      : isFinal
-        ? 'dropping its events (maxRetrySeconds)'
-        : 'retrying';
-    // Only the origin is logged, because the credentials, path and query may be secret.
-    const url = new URL(this.config.url).origin;
-    this.log.warn(`webhook request failed; ${outcome}`, { event: 'webhook_failed', url, problem });
+  /** Returns what happens to a request that is not retried, or null if it is. */
+  private finalAction({ status }: DeliveryFailure, isOverdue: boolean): string | null {
+    if (status === GONE) return 'the endpoint is gone and receives no more events until this node restarts';
+    // Retry-After marks a 413 as temporary (RFC 9110, section 15.5.14).
+    if (status === TOO_LARGE && this.notBefore <= performance.now())
+      return 'dropping an event that is too large for the endpoint';
+    return isOverdue ? 'dropping its events (maxRetrySeconds)' : null;
+  }
+
+  private report({ problem }: DeliveryFailure, outcome: 'failed' | 'given_up', action: string): void {
+    this.deps.meter.count('webhook_requests_total', 1, outcome);
+    this.deps.log.warn(`webhook request failed; ${action}`, { event: 'webhook_failed', url: this.origin, problem });
   }
 
   /** Sends one request. Returns the failure, or null for a 2xx response. */
@@ -140,6 +222,7 @@ export class Webhook {
       'content-type': 'application/json',
       'user-agent': 'lumesh',
       ...(authorization === null ? {} : { authorization }),
+      ...Object.fromEntries(this.config.headers.map(({ name, value }) => [name, value])),
       ...this.format.headers(secret, id, body),
     };
     this.inFlight = new AbortController();
@@ -181,23 +264,4 @@ function retryAfterMs(header: string | undefined, now: number): number {
   if (header === undefined) return 0;
   const ms = /^\d+$/.test(header) ? Number(header) * 1000 : Date.parse(header) - now;
   return ms > 0 ? Math.min(ms, MAX_RETRY_AFTER_MS) : 0;
-}
-
-/**
- * Returns the Standard Webhooks headers and lumesh's own signature headers. Both signatures cover the timestamp, so a
- * receiver can reject replayed requests.
- */
-function signatureHeaders(secret: string, id: string, body: string): Record<string, string> {
-  const time = String(Math.floor(Date.now() / 1000));
-  const unsigned = { 'webhook-id': id, 'webhook-timestamp': time };
-  if (secret === '') return unsigned;
-  // Standard Webhooks writes a key as "whsec_" followed by base64. Any other secret is the key itself.
-  const encoded = /^whsec_([A-Za-z0-9+/]{2,}={0,2})$/.exec(secret)?.[1];
-  const key = encoded === undefined ? secret : Buffer.from(encoded, 'base64');
-  return {
-    ...unsigned,
-    'webhook-signature': `v1,${createHmac('sha256', key).update(`${id}.${time}.${body}`).digest('base64')}`,
-    'x-lumesh-time': time,
-    'x-lumesh-signature': createHmac('sha256', secret).update(`${time}.${body}`).digest('hex'),
-  };
 }

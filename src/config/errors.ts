@@ -85,7 +85,9 @@ export function fromZod(
     const hint = isText || isFraction ? unitHint(metaOf(type).unit) : '';
     const expected = isEmpty ? 'a non-empty string' : `${expectedOf(type)}${hint}`;
     const wanted =
-      issue.code === 'invalid_format' && issue.message && !issue.message.startsWith('Invalid') ? issue.message : null;
+      ['invalid_format', 'custom'].includes(issue.code) && issue.message && !issue.message.startsWith('Invalid')
+        ? issue.message
+        : null;
     problems.push({
       path: dotted,
       source: sourceOf(dotted),

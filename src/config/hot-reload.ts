@@ -25,8 +25,8 @@ export function applyReloadable(running: Config, after: Config): ConfigViolation
   return refused;
 }
 
-/** Keys that identify list items, such as Redis servers and webhooks, regardless of their order. */
-const IDENTITY_KEYS = ['name', 'url'];
+/** Keys that identify list items, such as Redis servers, webhooks and listeners, regardless of their order. */
+const IDENTITY_KEYS = ['name', 'url', 'port', 'protocol'];
 
 function applyLive(type: z.ZodType, key: string, into: Tree, from: Tree): void {
   if (isLive(type)) {
@@ -38,10 +38,12 @@ function applyLive(type: z.ZodType, key: string, into: Tree, from: Tree): void {
   else if (isArray(node)) {
     const item = unwrap(node.element as z.ZodType);
     if (!isObject(item)) return;
-    const id = IDENTITY_KEYS.find((one) => one in item.shape);
-    if (id === undefined) return;
-    for (const own of into[key] as Tree[]) {
-      const same = (from[key] as Tree[]).find((other) => other[id] === own[id]);
+    const ids = IDENTITY_KEYS.filter((one) => one in item.shape);
+    if (ids.length === 0) return;
+    const others = from[key] as Tree[];
+    for (const [i, own] of (into[key] as Tree[]).entries()) {
+      // Several listeners can have port 0, so the item at the same index is preferred.
+      const same = [others[i], ...others].find((other) => ids.every((id) => other?.[id] === own[id]));
       if (same !== undefined) applyGroup(item, own, same);
     }
   }

@@ -1,6 +1,7 @@
 /** The presence settings, which apply to channels whose history policy has `presence: true` (docs/presence.md). */
 import * as z from 'zod';
 import { integer, liveFile, SECRET_FILE, secret } from './fields.js';
+import { webhookFields } from './webhook-schema.js';
 
 export const webhook = z.strictObject({
   url: z
@@ -8,6 +9,7 @@ export const webhook = z.strictObject({
     .meta({ doc: 'URL that receives the events in POST requests.' }),
   secret: secret('Secret for signing the requests. If empty, requests are not signed.', true),
   secretFile: liveFile(SECRET_FILE),
+  ...webhookFields,
   timeoutSeconds: z.number().min(0.1).max(300).default(10).meta({ doc: 'Timeout for each request.', unit: 's' }),
   giveUpSeconds: z.number().min(0).max(86_400).default(300).meta({
     doc: 'How long to retry a failed request with exponential backoff. After that, the request is dropped and counted in the metrics.',

@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import * as z from 'zod';
 import { file, flag, integer, SECRET_FILE, secret } from './fields.js';
+import { webhookFields } from './webhook-schema.js';
 
 const WEBHOOK_EVENTS = [
   'channel_occupied',
@@ -21,6 +22,7 @@ const webhook = z.strictObject({
     .min(1)
     .default([...WEBHOOK_EVENTS])
     .meta({ doc: 'Events to send to this URL.' }),
+  ...webhookFields,
   timeoutSeconds: z.number().min(0.1).max(300).default(10).meta({ doc: 'Timeout for each request.', unit: 's' }),
   maxRetrySeconds: z.number().min(0).max(86_400).default(300).meta({
     doc: 'How long to retry a failed request with exponential backoff before its events are dropped.',
@@ -36,6 +38,10 @@ const webhook = z.strictObject({
 });
 
 const limits = z.strictObject({
+  maxConnections: z.number().int().min(1).max(1_000_000_000).optional().meta({
+    doc: 'Maximum number of the app’s connections in the whole cluster. Further clients are closed with code 4004. Unset: no limit.',
+    unit: 'connections',
+  }),
   maxChannelNameLength: integer('Maximum length of a channel name.', 164, 1, 900, 'characters'),
   maxEventNameLength: integer('Maximum length of an event name.', 200, 1, 500, 'characters'),
   maxDataBytes: integer('Maximum size of an event’s data.', 10_240, 1, 10_485_760, 'bytes'),
@@ -91,12 +97,17 @@ const app = z.strictObject({
   clientEvents: flag('Allow clients to send `client-*` events on private and presence channels.', false),
   activityTimeoutSeconds: integer('Period of inactivity after which a client sends a ping.', 30, 1, 3600, 's'),
   cacheTtlSeconds: integer('How long a cache channel keeps its last event.', 1800, 1, 604_800, 's'),
+  graceSeconds: z.number().min(0).max(3600).optional().meta({
+    doc: 'How long a user stays a member, and a channel stays occupied, after the last connection has left. Unset: 3 seconds, unless `presence.graceSeconds` or `occupancy.graceSeconds` has been changed.',
+    unit: 's',
+  }),
   limits: limits.prefault({}),
   webhooks: z.array(webhook).max(16).default([]).meta({ doc: 'Endpoints that receive the app’s webhooks.' }),
 });
 
 export const apps = z.array(app).default([]).meta({
   doc: 'The apps of a `pusher` listener. Must be the same on all nodes.',
+  live: true,
 });
 
 export type PusherAppConfig = z.infer<typeof app>;
@@ -129,9 +140,11 @@ export function pusherHistory(
 
 /** Returns the channel patterns of the apps that have webhooks for occupied or vacated channels. */
 export function pusherOccupancy(servers: Servers): string[] {
-  return pusherApps(servers)
-    .filter(({ webhooks }) => webhooks.some(({ events }) => events.some((name) => name.startsWith('channel_'))))
-    .map(({ channelPrefix }) => `${channelPrefix}*`);
+  return pusherApps(servers).flatMap(({ channelPrefix, webhooks }) =>
+    webhooks
+      .filter(({ events }) => events.some((name) => name.startsWith('channel_')))
+      .flatMap(({ channels }) => channels.map((pattern) => channelPrefix + pattern)),
+  );
 }
 
 export function validatePusherApps(servers: Servers, report: (path: string, text: string) => void): void {

@@ -44,7 +44,7 @@ type AsWritten<T> = T extends readonly (infer Item)[]
         [K in keyof T]:
           | AsWritten<T[K]>
           | (K extends QuantityName ? `${number}${string}` : never)
-          | (K extends 'options' ? OptionsByName : never);
+          | (K extends 'options' | 'headers' ? OptionsByName : never);
       }
     : T;
 

@@ -27,6 +27,7 @@ import { occupancy } from './occupancy-schema.js';
 import { presence } from './presence-schema.js';
 import { apps } from './pusher-schema.js';
 import { storage } from './storage-schema.js';
+import { webhookBytes } from './webhook-schema.js';
 
 const cluster = z.strictObject({
   name: text('Cluster name. Nodes with a different cluster name are rejected.', 'lumesh'),
@@ -378,6 +379,7 @@ export const schema = z.strictObject({
     1_099_511_627_776,
     'bytes',
   ),
+  webhookBytes,
   lua: lua.prefault({}),
   drainSeconds: z
     .number()

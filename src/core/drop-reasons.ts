@@ -132,6 +132,10 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     what: '`on_publish` failed, so subscribers that requested positions missed a message.',
     cure: 'Fix the script error shown in the log.',
   },
+  pusher_refused: {
+    what: 'A Pusher connection, subscription, sign-in or HTTP request was refused.',
+    cure: 'Compare the app’s key and secret with those of the backend, or raise the limit that `problem` names.',
+  },
   binary_event: {
     what: 'A binary message was not delivered to a server-sent events subscriber, which can receive only text.',
     cure: 'Publish text or base64 to this channel.',
@@ -206,6 +210,10 @@ export const DROPS: Readonly<Record<string, Drop>> = {
   },
   webhook_queue_full: {
     what: 'A Pusher webhook event was dropped because undelivered events reached the webhook’s `maxPendingEvents`.',
+    cure: 'Check the endpoint’s availability and latency.',
+  },
+  webhook_memory_full: {
+    what: 'A webhook event was dropped because the undelivered events of all webhooks reached `webhookBytes`.',
     cure: 'Check the endpoint’s availability and latency.',
   },
   peer_queue_full: {

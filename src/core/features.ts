@@ -14,6 +14,7 @@ export const PAGED_REPORTS = 'paged-reports';
 export const PRESENCE_SYNC = 'presence-sync';
 export const PUSHER = 'pusher';
 export const SHARED_RULES = 'shared-rules';
+export const PUSHER_CONNECTIONS = 'pusher-connections';
 export const STORAGE_REPORT = 'storage-report';
 export const ZONES = 'zones';
 
@@ -29,6 +30,7 @@ export const FEATURES: readonly string[] = [
   PRESENCE_SYNC, // The requests that confirm presence members and correct reported events, and correction entries in presence streams.
   PUSHER, // The request that counts the subscribers of Pusher channels.
   SHARED_RULES, // `HistoryRules` carries the rules themselves, and every member applies the rules of all members.
+  PUSHER_CONNECTIONS, // The request that counts the connections of a Pusher app.
   STORAGE_REPORT, // The request that returns a node's storage status for the admin API.
   ZONES, // Member records carry a zone, and replicas are placed by zone. Older nodes ignore the field.
 ];

@@ -150,8 +150,23 @@ export const METRICS = {
   },
   webhook_requests_total: {
     type: 'counter',
-    help: 'Presence webhook requests, by outcome: delivered, failed (will be retried) or given_up (abandoned).',
+    help: 'Webhook requests, by outcome: delivered, failed (will be retried) or given_up (abandoned).',
     label: 'outcome',
+  },
+  webhook_bytes: { type: 'gauge', help: 'Estimated memory of the webhook events that wait for a request, in bytes.' },
+  pusher_connections: { type: 'gauge', help: 'Open connections of a Pusher app.', label: 'app' },
+  pusher_subscriptions: { type: 'gauge', help: 'Subscriptions of a Pusher app’s connections.', label: 'app' },
+  pusher_events_total: {
+    type: 'counter',
+    help: 'Events that a Pusher app’s backend triggered, counted once for each channel.',
+    label: 'app',
+  },
+  pusher_client_events_total: { type: 'counter', help: 'Client events that a Pusher app relayed.', label: 'app' },
+  pusher_requests_total: { type: 'counter', help: 'Authenticated HTTP requests of a Pusher app.', label: 'app' },
+  pusher_refusals_total: {
+    type: 'counter',
+    help: 'Refused connections, subscriptions, sign-ins and HTTP signatures of a Pusher app.',
+    label: 'app',
   },
   lua_callbacks_total: { type: 'counter', help: 'Lua callbacks started, by name.', label: 'callback' },
   lua_pauses_total: {

@@ -12,6 +12,7 @@ import { type Api, createApi } from '../api/api.js';
 import type { Backplane } from '../api/backplane.js';
 import { Queue } from '../api/queue/queue.js';
 import { shareQueue } from '../api/queue/worker-sharing.js';
+import { WebhookBudget } from '../api/webhook-budget.js';
 import type { Loaded } from '../config/load.js';
 import type { Config } from '../config/schema.js';
 import { consoleAsset } from '../console/static-files.js';
@@ -106,7 +107,7 @@ export interface NodeState {
 
 export async function build(loaded: Loaded, options: NodeOptions, cleanup: CleanupStack): Promise<NodeComponents> {
   const meshComponents = await buildMesh(loaded, options, cleanup);
-  const { config, mesh, gateway, clock, metrics, events, log, unfinished, budgets, limits } = meshComponents;
+  const { config, mesh, gateway, clock, metrics, events, log, unfinished, limits } = meshComponents;
   const connection = gateway.connection.bind(gateway);
   const subscribing = createSubscriptionDispatch(mesh);
   const router = new ClientRouter(mesh, createLocalConnections({ mesh: subscribing, connection }));
@@ -142,19 +143,7 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
     state: { open: false, leaving: false },
   };
   const backplane = buildBackplane(components, queue, options);
-  const onClose = (step: () => void): void => cleanup.add(step);
-  const adapterContext = {
-    config,
-    mesh,
-    gateway,
-    backplane,
-    subscribing,
-    budgets,
-    clock,
-    log,
-    meter: metrics,
-    onClose,
-  };
+  const adapterContext = createAdapterContext(meshComponents, backplane, subscribing, cleanup);
   const api = await buildApi(adapterContext, unfinished, queue, options);
   cleanup.add(() => logDiscardedValues(queue, log));
   cleanup.add(() => api.close());
@@ -164,6 +153,30 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
     mesh.setApiAddress(`${reachable(config.api.bind)}:${api.httpPort}`);
   }
   return { ...components, api, adapterContext, openPort };
+}
+
+function createAdapterContext(
+  { config, mesh, gateway, clock, log, metrics, limits, budgets }: MeshComponents,
+  backplane: Backplane,
+  subscribing: NodeContext['subscribing'],
+  cleanup: CleanupStack,
+): NodeContext {
+  const webhookBudget = new WebhookBudget(limits.webhookBytes);
+  const onClose = (step: () => void): void => cleanup.add(step);
+  return {
+    config,
+    mesh,
+    gateway,
+    backplane,
+    subscribing,
+    budgets,
+    clock,
+    log,
+    meter: metrics,
+    gauge: metrics.gauge,
+    webhookBudget,
+    onClose,
+  };
 }
 
 /** Logs the unacknowledged queue values that are lost when the process exits. */

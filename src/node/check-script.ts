@@ -13,8 +13,8 @@ import { callbacksOf } from '../scripting/callback-names.js';
 import type { ScriptHost } from '../scripting/host.js';
 import { createScript, type Script } from '../scripting/script.js';
 import { ScriptFiles } from '../scripting/script-files.js';
-import { describeAccess, findExposures } from './exposure.js';
 import { guardImplicitListener } from './implicit-listener.js';
+import { listenerWarnings } from './listener-log.js';
 import { entryFile } from './scripts.js';
 
 export interface ScriptCheck {
@@ -52,12 +52,9 @@ export async function checkScripts(loaded: Loaded): Promise<{
     if (typeof script !== 'string') scripts.push(script);
     else problems.push({ path, source: sources.get(path) ?? file ?? 'default', text: script });
   }
-  if (problems.length > 0) return { problems, warnings };
-  const bypass = guardImplicitListener(loaded, scripts);
-  const open = scriptSlots(config).flatMap(({ listener, server }, i) =>
-    bypass(listener) === null ? describeAccess(server, scripts[i]) : [],
-  );
-  return { problems, warnings: [...warnings, ...findExposures(open).map(({ message }) => message)] };
+  if (problems.length === 0)
+    warnings.push(...listenerWarnings(config, scripts, guardImplicitListener(loaded, scripts)));
+  return { problems, warnings };
 }
 
 /** Returns the script, which is closed again, or the reason why it cannot be used. */

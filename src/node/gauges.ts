@@ -39,6 +39,7 @@ export function registerGauges(components: NodeComponents): void {
   metrics.gauge('history_leading', () => mesh.historyCounts()?.leading ?? 0);
   metrics.gauge('presence_clients', () => mesh.presenceCounts()?.clients ?? 0);
   metrics.gauge('presence_channels', () => mesh.presenceCounts()?.recorded ?? 0);
+  metrics.gauge('webhook_bytes', () => components.adapterContext.webhookBudget.bytes);
   metrics.gauge('subscribes_waiting', () => mesh.counts().subscribesWaiting);
   metrics.gauge(
     'budget_bytes',

@@ -1,5 +1,7 @@
 /** Logs the address and access mode of each client listener, and warns about channels that one listener exposes for another. */
-import type { ServerConfig } from '../config/schema.js';
+import { clientProtocol } from '../adapters/index.js';
+import type { Config, ServerConfig } from '../config/schema.js';
+import { scriptSlots } from '../config/script-slots.js';
 import type { Log } from '../core/ports.js';
 import type { Script } from '../scripting/script.js';
 import { describeAccess, findExposures } from './exposure.js';
@@ -17,7 +19,23 @@ export function logListeners(listeners: readonly OpenListener[], log: Log): stri
     const { options } = listeners[i].script.access.listener;
     const rules = { subscribe: options.get('subscribe')?.value, publish: options.get('publish')?.value };
     log.info('listening for clients', { address, protocol: server.protocol, access, ...rules });
+    for (const warning of clientProtocol(server).warnings?.(server) ?? []) log.warn(warning, { address });
   }
   for (const { address, message } of findExposures(described)) log.warn(message, { address });
   return [...new Set(described.map(({ address }) => address))];
+}
+
+/** Returns the warnings of `logListeners` for listeners that need not be open. `bypass` tells which of them stay closed. */
+export function listenerWarnings(
+  config: Config,
+  scripts: readonly Script[],
+  bypass: (listener: number) => string | null,
+): string[] {
+  const open = scriptSlots(config).flatMap(({ listener, server }, i) =>
+    bypass(listener) === null ? describeAccess(server, scripts[i]) : [],
+  );
+  return [
+    ...open.flatMap(({ server }) => clientProtocol(server).warnings?.(server) ?? []),
+    ...findExposures(open).map(({ message }) => message),
+  ];
 }

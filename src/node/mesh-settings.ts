@@ -16,7 +16,7 @@ export function meshSettings(
   return {
     ...historySettings(config),
     occupancy: {
-      channels: [...config.occupancy.channels, ...pusherOccupancy(config.servers)],
+      channels: occupancyChannels(config),
       graceMs: config.occupancy.graceSeconds * 1000,
     },
     storage: { bootstrap: config.storage.bootstrap, coldStartMs: config.storage.coldStartSeconds * 1000 },
@@ -40,7 +40,11 @@ export function meshSettings(
   };
 }
 
-function historySettings({ history, servers }: Config): HistorySettings {
+export function occupancyChannels({ occupancy, servers }: Config): string[] {
+  return [...occupancy.channels, ...pusherOccupancy(servers)];
+}
+
+export function historySettings({ history, servers }: Config): HistorySettings {
   return { history: history?.map(toRule), appRules: pusherHistory(servers).map(toRule) };
 }
 
@@ -49,10 +53,12 @@ function toRule({ ttlSeconds, ...rule }: Omit<HistoryRule, 'ttlMs'> & { readonly
 }
 
 const MAX_DEFAULT_HISTORY_BYTES = 268_435_456;
+const MAX_DEFAULT_WEBHOOK_BYTES = 268_435_456;
 
 export interface MemoryLimits {
   readonly historyBytes: number;
   readonly waitingBytes: number;
+  readonly webhookBytes: number;
 }
 
 /**
@@ -64,6 +70,8 @@ export function memoryLimits(config: Config, memory: number): MemoryLimits {
   return {
     historyBytes: config.historyBytes || Math.min(quarter, MAX_DEFAULT_HISTORY_BYTES),
     waitingBytes: config.waitingBytes || quarter,
+    webhookBytes:
+      config.webhookBytes || Math.min(Math.floor(getHeapStatistics().heap_size_limit / 10), MAX_DEFAULT_WEBHOOK_BYTES),
   };
 }
 

@@ -8,7 +8,7 @@ import type { CleanupStack } from './cleanup-stack.js';
 import type { NodeOptions } from './running-node.js';
 
 export function addOccupancySinks(
-  { config, scripts, log, metrics, mesh }: NodeComponents,
+  { config, scripts, log, mesh, adapterContext }: NodeComponents,
   cleanup: CleanupStack,
   { onOccupancy }: NodeOptions,
 ): void {
@@ -31,7 +31,7 @@ export function addOccupancySinks(
     });
 
   for (const settings of config.occupancy.webhooks) {
-    const webhook = new Webhook(settings, mesh.nodeId, log, metrics);
+    const webhook = new Webhook(settings, adapterContext);
     cleanup.add(() => webhook.stop());
     mesh.onOccupancy({ isActive, deliver: (events, done) => webhook.send(events, done) });
   }

@@ -9,10 +9,10 @@ import type { NodeComponents } from './build.js';
 import type { CleanupStack } from './cleanup-stack.js';
 
 export function createPresenceSink(
-  { config, scripts, log, metrics, mesh, adapterContext }: NodeComponents,
+  { config, scripts, adapterContext }: NodeComponents,
   cleanup: CleanupStack,
 ): PresenceSink {
-  const webhooks = config.presence.webhooks.map((item) => new Webhook(item, mesh.nodeId, log, metrics));
+  const webhooks = config.presence.webhooks.map((item) => new Webhook(item, adapterContext));
   for (const webhook of webhooks) cleanup.add(() => webhook.stop());
   const adapters = ADAPTERS.flatMap((adapter) => adapter.start?.(adapterContext).presence ?? []);
   const findHookScript = () => scripts.find((item) => item.loaded && item.defines('on_presence'));

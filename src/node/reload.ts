@@ -1,12 +1,15 @@
 /** Applies a changed configuration to a running node. */
 import { isDeepStrictEqual } from 'node:util';
 import { ACCESS_OPTIONS, mergeOptions } from '../access/listener-options.js';
+import { ADAPTERS } from '../adapters/index.js';
 import { applyReloadable, differences, settingsNeedingRestart } from '../config/hot-reload.js';
 import type { Config, ServerConfig } from '../config/schema.js';
 import { scriptSlots } from '../config/script-slots.js';
 import { MeshError } from '../errors.js';
 import type { Script } from '../scripting/script.js';
 import type { NodeComponents } from './build.js';
+import { listenerWarnings } from './listener-log.js';
+import { historySettings, occupancyChannels } from './mesh-settings.js';
 
 /**
  * Applies the reloadable settings and logs those that need a restart. Some components are updated here. Other settings,
@@ -15,9 +18,13 @@ import type { NodeComponents } from './build.js';
 export function applyConfig(components: NodeComponents, requested: Config): void {
   const { config, log, api, gateway, links, certificates } = components;
   const before = structuredClone(config);
+  const warnings = (): string[] => listenerWarnings(config, components.scripts, components.implicitBypass);
+  const warned = warnings();
   const after = reloadAccess(components, requested) ? requested : { ...requested, clients: config.clients };
   for (const { path, text } of applyReloadable(config, after))
     log.error('cannot apply a changed setting', { event: 'settings_refused', setting: path, reason: text });
+  reloadApps(components, before);
+  for (const warning of warnings()) if (!warned.includes(warning)) log.warn(warning);
   log.change(config.logging);
   api.reloadAccess(config.access);
   const reloaded = [api.reloadTls(), gateway.reloadTls()].every((ok) => ok);
@@ -35,6 +42,15 @@ export function applyConfig(components: NodeComponents, requested: Config): void
     ...(changed.length > 0 ? { changed } : {}),
     ...(needRestart.length > 0 ? { restartNeededFor: needRestart } : {}),
   });
+}
+
+/** Applies changed `apps`, and the history rules and occupancy patterns that they imply. */
+function reloadApps({ config, mesh, adapterContext }: NodeComponents, before: Config): void {
+  const hasChanged = (read: (config: Config) => unknown): boolean => !isDeepStrictEqual(read(config), read(before));
+  if (!hasChanged(({ servers }) => servers.map(({ apps }) => apps))) return;
+  for (const adapter of ADAPTERS) adapter.reload?.(adapterContext);
+  if (hasChanged(historySettings)) mesh.setHistoryRules(historySettings(config));
+  if (hasChanged(occupancyChannels)) mesh.setOccupancyChannels(occupancyChannels(config));
 }
 
 type Options = ServerConfig['options'];

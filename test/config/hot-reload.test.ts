@@ -89,9 +89,9 @@ t.test('applyReloadable: skips a section that would become invalid and applies t
 
 t.test('memoryBounds: derives limits from available memory unless they are configured', (t) => {
   const small = 256 * 2 ** 20;
-  t.strictSame(memoryLimits(schema.parse({}), small), { historyBytes: small / 4, waitingBytes: small / 4 });
+  t.has(memoryLimits(schema.parse({}), small), { historyBytes: small / 4, waitingBytes: small / 4 });
   t.equal(memoryLimits(schema.parse({}), 2 ** 36).historyBytes, 2 ** 28);
-  const given = { historyBytes: 2 ** 29, waitingBytes: 2 ** 30 };
+  const given = { historyBytes: 2 ** 29, waitingBytes: 2 ** 30, webhookBytes: 2 ** 20 };
   t.strictSame(memoryLimits(schema.parse(given), small), given);
   t.end();
 });

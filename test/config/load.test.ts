@@ -252,12 +252,17 @@ t.test('schema: every secret has a File companion and an environment variable', 
     const variable = `LUMESH_${path.replaceAll('.', '_').toUpperCase()}`;
     const section = path.includes('.apps.') ? PUSHER_APP : NEEDS[path.split('.')[0]];
     const needs = path === 'cluster.previousSecret' ? { LUMESH_CLUSTER_SECRET: 'new' } : section;
+    const header = {
+      ...(section === PUSHER_APP && { LUMESH_SERVERS_0_APPS_0_SECRET: 's' }),
+      [variable.replace(/HEADERS_0_VALUE$/, 'URL')]: 'http://127.0.0.1/',
+      [variable.replace(/VALUE$/, 'NAME')]: 'a',
+    };
     const found = (env: object) =>
       path
         .split('.')
         .reduce<unknown>(
           (at, key) => (at as Record<string, unknown>)[key],
-          loadConfig({ env: { ...needs, ...env } }).config,
+          loadConfig({ env: { ...needs, ...(path.includes('.headers.') && header), ...env } }).config,
         );
     t.equal(found({ [`${variable}FILE`]: file }), 'of the file', `${path}File`);
     t.equal(found({ [variable]: 'of the environment' }), 'of the environment', path);

@@ -1,7 +1,7 @@
 /** Helpers that start real nodes in this process on free ports and connect real clients to them. */
 import { fileURLToPath } from 'node:url';
 import { type ClientOptions, WebSocket } from 'ws';
-import { type DeepPartial, loadConfig } from '../../src/config/load.js';
+import { type DeepPartial, type Loaded, loadConfig } from '../../src/config/load.js';
 import type { Config } from '../../src/config/schema.js';
 import type { Resolver } from '../../src/core/ports.js';
 import { createNodeFrom } from '../../src/node/index.js';
@@ -41,7 +41,12 @@ export function joiningNode(
   log = quietLog(),
   names?: Resolver,
 ): Promise<RunningNode> {
-  const loaded = loadConfig({
+  return createNodeFrom(loadSettings(id, settings), { log, names });
+}
+
+/** Returns the configuration of a test node. */
+export function loadSettings(id: string, settings: DeepPartial<Config>): Loaded {
+  return loadConfig({
     settings: {
       drainSeconds: 0,
       ...settings,
@@ -51,7 +56,6 @@ export function joiningNode(
       servers: settings.servers ?? [{ port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua` }],
     },
   });
-  return createNodeFrom(loaded, { log, names });
 }
 
 /** Starts a cluster of `count` ready nodes, named node-1 to node-n. */

@@ -4,6 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t from 'tap';
 import { Webhook } from '../../src/api/webhook.js';
+import { WebhookBudget } from '../../src/api/webhook-budget.js';
 import { schema } from '../../src/config/schema.js';
 import { until } from '../until.js';
 import { Client, startNode } from './cluster.js';
@@ -42,9 +43,14 @@ t.test('Webhook: leaks no abort listeners and logs a request timeout', async (t)
   const log = { debug() {}, info() {}, warn: (_: string, more?: object) => void problems.push(more), error() {} };
   const createWebhook = (timeoutSeconds: number) => {
     const { webhooks } = schema.parse({ presence: { webhooks: [{ url, timeoutSeconds, giveUpSeconds: 0 }] } }).presence;
-    const webhook = new Webhook(webhooks[0], 'n1', log, { count() {}, observe() {} });
+    const webhook = new Webhook(webhooks[0], {
+      mesh: { nodeId: 'n1' },
+      log,
+      meter: { count() {}, observe() {} },
+      webhookBudget: new WebhookBudget(),
+    });
     t.teardown(() => webhook.stop());
-    return { webhook, send: () => new Promise<void>((done) => webhook.send([{}], done)) };
+    return { webhook, send: () => new Promise<void>((done) => webhook.send([{ channel: 'a' }], done)) };
   };
   const { webhook, send } = createWebhook(300);
   for (let i = 0; i < 20; i++) await send();

@@ -6,15 +6,16 @@ import { text } from 'node:stream/consumers';
 import { Webhook as Verifier } from 'standardwebhooks';
 import t, { type Test } from 'tap';
 import { Webhook } from '../../src/api/webhook.js';
+import { WebhookBudget } from '../../src/api/webhook-budget.js';
 import { schema } from '../../src/config/schema.js';
 
-type Respond = (response: ServerResponse, attempt: number) => void;
+type Respond = (response: ServerResponse, attempt: number, body: string) => void;
 
 async function setUp(t: Test, respond: Respond, settings: object = {}, credentials = '') {
   const requests: { headers: Record<string, string>; body: string }[] = [];
   const server = createServer(async (request, response) => {
     requests.push({ headers: request.headers as Record<string, string>, body: await text(request) });
-    respond(response, requests.length);
+    respond(response, requests.length, requests.at(-1)!.body);
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   t.teardown(() => server.close().closeAllConnections());
@@ -24,9 +25,9 @@ async function setUp(t: Test, respond: Respond, settings: object = {}, credentia
   const log = { debug: note, info: note, warn: note, error: note };
   const meter = { count: (_: string, __?: number, outcome = '') => void outcomes.push(outcome), observe() {} };
   const [config] = schema.parse({ presence: { webhooks: [{ url, ...settings }] } }).presence.webhooks;
-  const webhook = new Webhook(config, 'n1', log, meter);
+  const webhook = new Webhook(config, { mesh: { nodeId: 'n1' }, log, meter, webhookBudget: new WebhookBudget() });
   t.teardown(() => webhook.stop());
-  const send = () => new Promise<void>((done) => webhook.send([{ user: 'Zoë' }], done));
+  const send = (events = [{ channel: 'Zoë' }]) => new Promise<void>((done) => webhook.send(events, done));
   return { requests, lines, outcomes, send };
 }
 
@@ -42,7 +43,7 @@ t.test('Webhook: the Standard Webhooks library verifies requests, and a retry ke
     await send();
     await send();
     for (const { body, headers } of requests)
-      t.strictSame(verifier.verify(body, headers), { node: 'n1', events: [{ user: 'Zoë' }] });
+      t.strictSame(verifier.verify(body, headers), { node: 'n1', events: [{ channel: 'Zoë' }] });
     const [first, retry, next] = requests.map(({ headers }) => headers['webhook-id']);
     t.equal(retry, first);
     t.not(next, first);
@@ -67,6 +68,19 @@ t.test('Webhook: no request is sent before Retry-After has passed', async (t) =>
   const { outcomes, send } = await setUp(t, (r, n) => r.writeHead(n === 1 ? 503 : 200, { 'retry-after': '1' }).end());
   await send();
   t.strictSame(outcomes, ['failed', 'delivered']);
+});
+
+t.test('Webhook: status 413 splits a request, and drops only an event that is too large by itself', async (t) => {
+  const accepted: string[] = [];
+  const { send, outcomes } = await setUp(t, (response, _attempt, body) => {
+    if (body.length > 1000) return response.writeHead(413).end();
+    accepted.push(...JSON.parse(body).events.map(({ channel }: { channel: string }) => channel.trim()));
+    response.end();
+  });
+  const names = Array.from({ length: 20 }, (_, i) => String(i));
+  await send(names.map((name) => ({ channel: name.padEnd(name === '7' ? 2000 : 200) })));
+  t.strictSame(accepted, names.toSpliced(7, 1));
+  t.equal(outcomes.filter((outcome) => outcome === 'given_up').length, 1);
 });
 
 t.test('Webhook: status 410 disables the endpoint', async (t) => {

@@ -1,11 +1,26 @@
 /** The state of one app on one node, which all listeners that serve the app share. */
+import { recordDrop } from '../../core/drop-reasons.js';
+import type { LogFields } from '../../core/ports.js';
 import type { NodeContext } from '../adapter.js';
 import type { App } from './app.js';
 import { PusherCodec } from './codec.js';
+import { ConnectionCounter } from './connection-counts.js';
 import { PresenceChannel } from './presence-channel.js';
 import { AppWebhooks } from './webhooks.js';
 
+/** An open connection of an app. */
+export interface AppClient {
+  /** The app's names of the channels that the client has subscribed to. */
+  readonly channels: ReadonlyMap<string, unknown>;
+  /** Disconnects the client if a reload has withdrawn its key or one of its channels. */
+  closeIfOutdated(): void;
+}
+
+type AppCounter = `pusher_${'events' | 'client_events' | 'requests' | 'refusals'}_total`;
+
 export class AppService {
+  readonly clients = new Set<AppClient>();
+  readonly remoteConnections: ConnectionCounter;
   readonly codec: PusherCodec;
   readonly webhooks: AppWebhooks;
   /** The presence channels that have local subscribers. */
@@ -16,7 +31,18 @@ export class AppService {
     readonly app: App,
   ) {
     this.codec = new PusherCodec(app);
-    this.webhooks = new AppWebhooks(node, app.config);
+    this.webhooks = new AppWebhooks(node, app);
+    this.remoteConnections = new ConnectionCounter(node, app.config.id);
+  }
+
+  count(name: AppCounter): void {
+    this.node.meter.count(name, 1, this.app.config.id);
+  }
+
+  /** Counts and logs a refusal. `source` identifies the client or backend. */
+  refused(problem: string, source: LogFields): void {
+    this.count('pusher_refusals_total');
+    recordDrop(this.node, 'pusher_refused', { ...source, app: this.app.config.id, problem: problem.slice(0, 300) });
   }
 
   /** The caller must add a participant. The channel is discarded when its last participant is removed. */

@@ -13,18 +13,25 @@ const ESCAPED = /[%\s\p{Cc}]/gu;
 export const sign = (secret: string, text: string): string => createHmac('sha256', secret).update(text).digest('hex');
 
 export class App {
-  readonly limits: PusherAppConfig['limits'];
   /** The prefixes of other apps that begin with this app's prefix. */
-  private readonly nestedPrefixes: readonly string[];
+  private nestedPrefixes: readonly string[] = [];
 
-  constructor(
-    readonly config: PusherAppConfig,
-    all: readonly PusherAppConfig[],
-  ) {
-    this.limits = config.limits;
+  constructor(public config: PusherAppConfig) {}
+
+  get limits(): PusherAppConfig['limits'] {
+    return this.config.limits;
+  }
+
+  configure(config: PusherAppConfig, all: readonly PusherAppConfig[]): void {
+    this.config = config;
     this.nestedPrefixes = all
       .map(({ channelPrefix }) => channelPrefix)
       .filter((prefix) => prefix !== config.channelPrefix && prefix.startsWith(config.channelPrefix));
+  }
+
+  /** Returns true if the mesh channel is under this app's prefix and not under a longer one. */
+  owns(channel: string): boolean {
+    return channel.startsWith(this.config.channelPrefix) && !this.nestedPrefixes.some((one) => channel.startsWith(one));
   }
 
   /** Compares a signature in constant time. */
@@ -50,8 +57,7 @@ export class App {
       return `a channel name may have at most ${maxChannelNameLength} characters (maxChannelNameLength)`;
     else if (!CHANNEL_NAME.test(name))
       return `invalid channel name ${JSON.stringify(name)}: expected letters, digits and characters of _-=@,.;`;
-    const channel = this.toMesh(name);
-    if (this.nestedPrefixes.some((prefix) => channel.startsWith(prefix)))
+    if (!this.owns(this.toMesh(name)))
       return `the channel name ${JSON.stringify(name)} is reserved by another app's channelPrefix`;
     return null;
   }
@@ -86,7 +92,7 @@ export class App {
 
   /** Returns the app's name for any mesh channel, or null if the app cannot use that channel. */
   nameOf(channel: string): string | null {
-    if (!channel.startsWith(this.config.channelPrefix)) return null;
+    if (!this.owns(channel)) return null;
     const name = this.fromMesh(channel);
     return this.validateChannel(name) === null && this.toMesh(name) === channel ? name : null;
   }

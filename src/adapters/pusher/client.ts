@@ -1,21 +1,31 @@
 /** The protocol state of one Pusher connection. It parses the client's frames and dispatches them. */
 import type { AdapterSession, FramedConnection } from '../../core/connection.js';
+import { clientFields } from '../../core/drop-reasons.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import type { PresenceIdentity } from '../../core/ports.js';
 import { depthProblem } from '../../core/util/bigint-json.js';
 import { memberText } from '../../wire/raw-json.js';
-import type { AppService } from './app-service.js';
+import type { AppClient, AppService } from './app-service.js';
 import { authorizeSignIn, authorizeSubscription } from './authorize.js';
 import { isEncrypted, needsSignature } from './channels.js';
 import { eventHeaders, textOf } from './events.js';
-import { CODES, errorFrame, frame, type JsonObject, limitReached, objectOf, type SubscriptionError } from './frames.js';
+import {
+  CODES,
+  closeWith,
+  errorFrame,
+  frame,
+  type JsonObject,
+  limitReached,
+  objectOf,
+  type SubscriptionError,
+} from './frames.js';
 import { socketIdOf } from './socket-id.js';
 import { Subscription } from './subscription.js';
 
 const PONG = frame('pusher:pong');
 const REFUSED: SubscribeOutcome = { ok: false, reason: 'closed' };
 
-export class Client implements AdapterSession {
+export class Client implements AdapterSession, AppClient {
   readonly socketId: string;
   user: PresenceIdentity | null = null;
   /** Pending and active subscriptions, by the app's channel name. */
@@ -27,13 +37,42 @@ export class Client implements AdapterSession {
   constructor(
     private readonly service: AppService,
     private readonly connection: FramedConnection,
+    /** Returns true while the listener serves the app under the key that the client connected with. */
+    private readonly isServed: () => boolean,
   ) {
     this.socketId = socketIdOf(connection.id);
   }
 
-  greet(): void {
+  get channels(): ReadonlyMap<string, unknown> {
+    return this.subscriptions;
+  }
+
+  /** Starts the session, unless the app has reached its limit. `remoteConnections` is the count on the other nodes. */
+  open(remoteConnections: number): void {
+    const { clients, app } = this.service;
+    const { maxConnections = Number.POSITIVE_INFINITY } = app.limits;
+    if (clients.size + remoteConnections >= maxConnections) {
+      const problem = `the app has reached its limit of ${maxConnections} connections (limits.maxConnections)`;
+      this.service.refused(problem, clientFields(this.connection));
+      return closeWith(this.connection, CODES.overQuota, problem);
+    }
+    clients.add(this);
     const greeting = { socket_id: this.socketId, activity_timeout: this.service.app.config.activityTimeoutSeconds };
     this.write(frame('pusher:connection_established', JSON.stringify(greeting)));
+    // A reload may have happened during the handshake.
+    this.closeIfOutdated();
+  }
+
+  closeIfOutdated(): void {
+    const { app } = this.service;
+    // A new app can take over a part of this app's channel names, and its private channels must not reach this client.
+    if (this.isServed() && [...this.subscriptions.keys()].every((name) => app.owns(app.toMesh(name)))) return;
+    this.connection.close(CODES.reconnect, 'the configuration of the app has changed');
+  }
+
+  closed(): void {
+    this.service.clients.delete(this);
+    this.unsubscribeAll();
   }
 
   receive(bytes: Uint8Array, binary: boolean): void {
@@ -67,9 +106,12 @@ export class Client implements AdapterSession {
 
   private subscribeRequest(name: string, request: JsonObject): void {
     const report = (error: SubscriptionError | null): void => {
-      if (error !== null) this.write(frame('pusher:subscription_error', JSON.stringify(error), name));
+      if (error === null) return;
+      this.write(frame('pusher:subscription_error', JSON.stringify(error), name));
+      // The Java client ignores subscription_error.
+      this.refuse(`subscription to ${JSON.stringify(name.slice(0, 200))} failed: ${error.error}`);
       // Pusher's clients subscribe again only after they reconnect.
-      if (error?.type === 'Unavailable') this.connection.close(CODES.overCapacity, 'subscription not confirmed');
+      if (error.type === 'Unavailable') this.connection.close(CODES.overCapacity, 'subscription not confirmed');
     };
     const result = authorizeSubscription(this.service.app, this.service.node.mesh, this, name, request);
     if ('error' in result) return report(result);
@@ -100,7 +142,7 @@ export class Client implements AdapterSession {
   private signIn(request: JsonObject): void {
     const { app } = this.service;
     const user = authorizeSignIn(app, this, request);
-    if (typeof user === 'string') return this.error(`sign-in failed: ${user}`, CODES.unauthorized);
+    if (typeof user === 'string') return this.refuse(`sign-in failed: ${user}`, CODES.unauthorized);
     this.user = user;
     this.connection.user = app.connectionUser(user.user);
     this.write(frame('pusher:signin_success', JSON.stringify({ user_data: request.user_data })));
@@ -136,6 +178,7 @@ export class Client implements AdapterSession {
     const options = { headers, skipHistory: true, exclude: this.connection.id };
     const failure = node.mesh.publish(app.toMesh(name), Buffer.from(data), false, null, options);
     if (failure !== null) return refuse(failure.text);
+    this.service.count('pusher_client_events_total');
     webhooks.sendLocal({ name: 'client_event', channel: name, event, data, socket_id: this.socketId, user_id });
   }
 
@@ -161,6 +204,15 @@ export class Client implements AdapterSession {
 
   unsubscribeAll(): void {
     for (const name of [...this.subscriptions.keys()]) this.leave(name);
+  }
+
+  private refuse(problem: string, code?: number): void {
+    // The text that should have been signed contains the user's data, which does not belong in the log.
+    this.service.refused(
+      problem.replace(/(HMAC-SHA256 of) ".*/s, '$1 the subscription'),
+      clientFields(this.connection),
+    );
+    this.error(problem, code);
   }
 
   private error(message: string, code?: number): void {

@@ -18,7 +18,7 @@ export class PusherCodec implements Codec {
   private lastEncoded: Message | null = null;
 
   constructor(private readonly app: App) {
-    this.name = `pusher:${app.config.id}`;
+    this.name = `pusher:${app.config.id}:${app.config.channelPrefix}`;
   }
 
   published(message: Message): Message | null {

@@ -1,11 +1,13 @@
 /** Encodes the protocol's own frames and parses clients' JSON. */
+
+import type { FramedConnection } from '../../core/connection.js';
 import { depthProblem } from '../../core/util/bigint-json.js';
 
 export const CODES = {
   unknownApp: 4001,
+  overQuota: 4004,
   unknownPath: 4005,
   unsupportedProtocol: 4007,
-  missingProtocol: 4008,
   unauthorized: 4009,
   overCapacity: 4100,
   reconnect: 4200,
@@ -37,6 +39,12 @@ export function frame(event: string, json = '{}', channel?: string): Buffer {
 /** As on Pusher, the code is null unless the protocol defines one for the error. */
 export function errorFrame(message: string, code: number | null = null): Buffer {
   return Buffer.from(JSON.stringify({ event: 'pusher:error', data: { message, code } }));
+}
+
+/** Sends the error in a frame too, because some clients do not report the reason for a close. */
+export function closeWith(connection: FramedConnection, code: number, reason: string): void {
+  connection.write(errorFrame(reason, code), false);
+  connection.close(code, reason);
 }
 
 export type JsonObject = Readonly<Record<string, unknown>>;

@@ -6,8 +6,8 @@ import type { HttpRoute } from '../../gateway/handlers.js';
 import type { AppService } from './app-service.js';
 import { authenticate } from './http-auth.js';
 import { check, HttpError } from './http-error.js';
-import { getChannel, listChannels, listUsers, terminateUser } from './queries.js';
-import { maxBodyBytes, triggerBatch, triggerEvent } from './triggers.js';
+import { countConnections, getChannel, listChannels, listUsers, terminateUser } from './queries.js';
+import { maxBodyBytes, triggerBatch, triggerEvent, triggerOnChannel } from './triggers.js';
 
 interface Call {
   readonly service: AppService;
@@ -19,8 +19,10 @@ interface Call {
 
 /** Each pattern matches the method and the path after `/apps/{id}`. */
 const ENDPOINTS: readonly (readonly [RegExp, (call: Call) => Promise<object>])[] = [
-  [/^POST \/events$/, ({ service, body }) => triggerEvent(service, body)],
+  [/^POST \/events$/, ({ service, body, query }) => triggerEvent(service, body, query)],
+  [/^POST \/channels\/([^/]+)\/events$/, (call) => triggerOnChannel(call.service, call.subject, call.body, call.query)],
   [/^POST \/batch_events$/, ({ service, body }) => triggerBatch(service, body)],
+  [/^GET \/connections$/, ({ service }) => countConnections(service)],
   [/^GET \/channels$/, ({ service, query }) => listChannels(service, query)],
   [/^GET \/channels\/([^/]+)$/, ({ service, subject, query }) => getChannel(service, subject, query)],
   [/^GET \/channels\/([^/]+)\/users$/, ({ service, subject }) => listUsers(service, subject)],
@@ -34,18 +36,19 @@ export function splitUri(uri: string): [path: string, query: URLSearchParams] {
 }
 
 /** `basePath` is the listener's `path` option without a trailing slash. Signatures do not cover it. */
-export function apiRoute(services: readonly AppService[], basePath: string, log: Log): HttpRoute {
-  const byId = new Map(services.map((service) => [service.app.config.id, service]));
-
-  async function handle({ method, requestUri }: HandshakeRequest, body: Uint8Array): Promise<object> {
+export function apiRoute(services: () => readonly AppService[], basePath: string, log: Log): HttpRoute {
+  async function handle({ method, requestUri, remoteAddress }: HandshakeRequest, body: Uint8Array): Promise<object> {
     const [path, query] = splitUri(requestUri.slice(basePath.length));
     const [, id = '', rest = ''] = /^\/apps\/([^/]*)(.*)$/.exec(path) ?? [];
-    const service = byId.get(id);
+    const service = services().find(({ app }) => app.config.id === id);
     if (service === undefined) throw new HttpError(404, 'no app has this ID');
     for (const [pattern, serve] of ENDPOINTS) {
       const match = pattern.exec(`${method} ${rest}`);
       if (match === null) continue;
-      check(authenticate(service.app, method, path, query, body), 401);
+      const problem = authenticate(service.app, method, path, query, body);
+      if (problem !== null) service.refused(problem, { address: remoteAddress });
+      check(problem, 401);
+      service.count('pusher_requests_total');
       return await serve({ service, subject: percentDecode(match[1] ?? ''), query, body });
     }
     throw new HttpError(404, `the Pusher API has no endpoint ${method} ${path.slice(0, 200)}`);
@@ -54,7 +57,9 @@ export function apiRoute(services: readonly AppService[], basePath: string, log:
   return {
     path: `${basePath}/apps/*`,
     methods: ['get', 'post'],
-    maxBodyBytes: Math.max(...services.map(({ app }) => maxBodyBytes(app))),
+    get maxBodyBytes() {
+      return Math.max(...services().map(({ app }) => maxBodyBytes(app)));
+    },
     maxBodySource: 'the largest request that maxDataBytes and maxBatchSize allow',
     serve(request, body, respond) {
       handle(request, body).then(

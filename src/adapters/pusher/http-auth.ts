@@ -3,6 +3,8 @@ import { createHash } from 'node:crypto';
 import { unescape as percentDecode } from 'node:querystring';
 import type { App } from './app.js';
 
+const MAX_PARAMETERS = 64;
+
 /** Returns an error message if the request is not authentic. `path` begins with `/apps/`. */
 export function authenticate(
   app: App,
@@ -11,8 +13,10 @@ export function authenticate(
   query: URLSearchParams,
   body: Uint8Array,
 ): string | null {
-  const names = [...query.keys()];
-  if (new Set(names).size < names.length) return 'a query parameter is repeated';
+  if (query.size > MAX_PARAMETERS + app.limits.maxChannelsPerEvent) return 'the query has too many parameters';
+  const names = [...new Set(query.keys())];
+  if (names.some((name) => !name.endsWith('[]') && query.getAll(name).length > 1))
+    return 'a query parameter is repeated';
   if (query.get('auth_key') !== app.config.key) return 'auth_key is missing or is not the key of this app';
   if (query.get('auth_version') !== '1.0') return 'auth_version must be 1.0';
 
@@ -26,13 +30,16 @@ export function authenticate(
   if ((body.length > 0 || digest !== null) && digest !== createHash('md5').update(body).digest('hex'))
     return 'body_md5 is missing or does not match the body';
 
-  const parameters = names
-    .filter((name) => name !== 'auth_signature')
-    .sort()
-    .map((name) => `${name}=${query.get(name)}`);
-  const textFor = (signedPath: string): string => `${method}\n${signedPath}\n${parameters.join('&')}`;
+  const signed = names.filter((name) => name !== 'auth_signature');
+  const textFor = (signedPath: string, spell = (name: string) => name): string => {
+    const sorted = signed.toSorted((a, b) => (spell(a) < spell(b) ? -1 : 1));
+    const parameters = sorted.flatMap((name) => query.getAll(name).map((value) => `${spell(name)}=${value}`));
+    return `${method}\n${signedPath}\n${parameters.join('&')}`;
+  };
   const signature = query.get('auth_signature') ?? '';
-  // Some SDKs sign a path that contains a user ID before their HTTP client percent-encodes it.
-  if (app.verify(textFor(path), signature) || app.verify(textFor(percentDecode(path)), signature)) return null;
+  // Some SDKs sign a path that contains a user ID before their HTTP client percent-encodes it. The reference requires the names in
+  // lower case, but most SDKs sign them as they are.
+  const texts = [textFor(path), textFor(percentDecode(path)), textFor(path, (name) => name.toLowerCase())];
+  if (texts.some((text) => app.verify(text, signature))) return null;
   return `invalid auth_signature: expected the HMAC-SHA256 of ${JSON.stringify(textFor(path))}`;
 }

@@ -1,33 +1,56 @@
 /** Connects the Pusher Channels protocol to a node. See docs/compatibility/pusher.md. */
-import { pusherApps } from '../../config/pusher-schema.js';
+import type { ServerConfig } from '../../config/schema.js';
 import type { Adapter, NodeContext } from '../adapter.js';
-import { App } from './app.js';
-import { AppService } from './app-service.js';
+import { AppRegistry } from './app-registry.js';
+import type { AppService } from './app-service.js';
+import { serveConnectionCounts } from './connection-counts.js';
 import { createHandler } from './listener.js';
 import { memberSink } from './member-webhooks.js';
 import { occupancySink } from './occupancy-webhooks.js';
 import { serveSubscriberCounts } from './subscriber-counts.js';
 
 /** The apps of each node in this process. */
-const servicesByNode = new WeakMap<NodeContext, readonly AppService[]>();
+const registries = new WeakMap<NodeContext, AppRegistry>();
 
 export const pusher: Adapter = {
   start(node) {
-    const configs = pusherApps(node.config.servers);
-    const services = configs.map((config) => new AppService(node, new App(config, configs)));
-    servicesByNode.set(node, services);
-    serveSubscriberCounts(node.mesh);
-    for (const service of services) node.mesh.onOccupancy(occupancySink(service));
-    return { presence: memberSink(services) };
+    const { mesh } = node;
+    const apps = new AppRegistry(node);
+    registries.set(node, apps);
+    serveSubscriberCounts(mesh);
+    serveConnectionCounts(mesh, (id) => apps.services.get(id)?.clients.size ?? 0);
+    mesh.onOccupancy(occupancySink(apps));
+    mesh.setGracePolicy((channel, kind) => apps.graceOf(channel, kind));
+    const byApp = (read: (service: AppService) => number) => () =>
+      new Map([...apps.services].map(([id, service]) => [id, read(service)]));
+    node.gauge(
+      'pusher_connections',
+      byApp(({ clients }) => clients.size),
+    );
+    node.gauge(
+      'pusher_subscriptions',
+      byApp(({ clients }) => [...clients].reduce((sum, { channels }) => sum + channels.size, 0)),
+    );
+    return { presence: memberSink(apps) };
   },
+  reload: (node) => registries.get(node)?.configure(),
   protocols: {
     pusher: {
-      listen(node, server) {
-        const ids = server.apps.map(({ id }) => id);
-        const services = servicesByNode.get(node)?.filter(({ app }) => ids.includes(app.config.id)) ?? [];
-        return node.gateway.listenWebSocket(server, createHandler(server, services, node.log));
-      },
+      listen: (node, server) =>
+        node.gateway.listenWebSocket(server, createHandler(node, server, registries.get(node)!)),
       accessMode: () => 'app signature',
+      warnings,
     },
   },
 };
+
+/** The bytes of a client event's frame besides its data and names. */
+const FRAME_BYTES = 64;
+
+function warnings({ apps, maxPayloadBytes }: ServerConfig): string[] {
+  return apps.flatMap(({ id, clientEvents, limits }) => {
+    const needed = limits.maxDataBytes + limits.maxEventNameLength + limits.maxChannelNameLength + FRAME_BYTES;
+    if (!clientEvents || needed <= maxPayloadBytes) return [];
+    return `Pusher app ${id} allows client events of ${limits.maxDataBytes} bytes (maxDataBytes), but its listener closes a client that sends more than ${maxPayloadBytes} bytes; raise maxPayloadBytes to at least ${needed}`;
+  });
+}

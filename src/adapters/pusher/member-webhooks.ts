@@ -1,27 +1,27 @@
 /** Derives `member_added` and `member_removed` webhooks, which concern users, from the mesh's events, which concern connections. */
 import type { Counts, PresenceEvent } from '../../core/presence/entry-codec.js';
 import type { PresenceSink } from '../../core/presence/notifier.js';
+import type { AppRegistry } from './app-registry.js';
 import type { AppService } from './app-service.js';
 import { isPresence } from './channels.js';
 import type { WebhookEvent } from './webhooks.js';
 
-export function memberSink(services: readonly AppService[]): PresenceSink {
-  const interested = services.filter(({ webhooks }) => webhooks.wants('member_added', 'member_removed'));
+const wantsMembers = ({ webhooks }: AppService): boolean => webhooks.wants('member_added', 'member_removed');
+
+export function memberSink(apps: AppRegistry): PresenceSink {
   return {
-    isActive: () => interested.length > 0,
+    isActive: () => [...apps.services.values()].some(wantsMembers),
     deliver(events, done, before) {
       const [{ channel }] = events;
-      for (const { app, node, webhooks } of interested) {
-        const name = app.nameOf(channel);
-        if (name === null || !isPresence(name)) continue;
-        if (!events.some((event, i) => isCorrection(event, events[i - 1] ?? before)))
-          return webhooks.send(memberEvents(name, events, before), done);
-        return node.mesh.presence(channel, {}, (list) => {
-          const present = new Set(list.ok ? list.members.map(({ user }) => user) : []);
-          webhooks.send(memberEvents(name, events, before, present), done);
-        });
-      }
-      done();
+      const found = apps.find(channel);
+      if (found === null || !isPresence(found.name) || !wantsMembers(found.service)) return done();
+      const { node, webhooks } = found.service;
+      if (!events.some((event, i) => isCorrection(event, events[i - 1] ?? before)))
+        return webhooks.send(memberEvents(found.name, events, before), done);
+      node.mesh.presence(channel, {}, (list) => {
+        const present = new Set(list.ok ? list.members.map(({ user }) => user) : []);
+        webhooks.send(memberEvents(found.name, events, before, present), done);
+      });
     },
   };
 }

@@ -4,6 +4,7 @@ import type { ConnectionsClosed } from '../../api/admin/connections.js';
 import type { HistoryOutcome, PresenceOutcome } from '../../core/message.js';
 import type { AppService } from './app-service.js';
 import { isCache, isPresence, isUserChannel } from './channels.js';
+import type { RemoteCount } from './connection-counts.js';
 import { tagsOf, textOf } from './events.js';
 import { CODES } from './frames.js';
 import { check, HttpError } from './http-error.js';
@@ -17,8 +18,8 @@ const CONCURRENCY = 100;
 const ATTRIBUTES = {
   user_count: { appliesTo: isPresence, kind: 'presence channels', read: userCount },
   subscription_count: {
-    appliesTo: (name: string) => !isPresence(name),
-    kind: 'channels other than presence channels',
+    appliesTo: () => true,
+    kind: 'all channels',
     read: ({ app, node }: AppService, name: string) => countSubscribers(node.mesh, app.toMesh(name)),
   },
   cache: { appliesTo: isCache, kind: 'cache channels', read: cachedEvent },
@@ -87,7 +88,15 @@ export async function listChannels(service: AppService, query: URLSearchParams):
 async function attributesWithCount(service: AppService, name: string, wanted: readonly Attribute[], count: number) {
   const others = wanted.filter((attribute) => attribute !== 'subscription_count');
   const attributes = await readAttributes(service, name, others);
-  return others.length < wanted.length && !isPresence(name) ? { ...attributes, subscription_count: count } : attributes;
+  return others.length < wanted.length ? { ...attributes, subscription_count: count } : attributes;
+}
+
+/** Reverb's endpoint, which Laravel Pulse polls. */
+export async function countConnections({ clients, remoteConnections }: AppService): Promise<object> {
+  const { connections, missing } = await new Promise<RemoteCount>((resolve) => remoteConnections.count(resolve));
+  if (missing.length > 0)
+    throw new HttpError(503, `node ${missing.join(', ')} did not respond or is older than 0.5.0; retry the request`);
+  return { connections: clients.size + connections };
 }
 
 export async function listUsers(service: AppService, name: string): Promise<object> {

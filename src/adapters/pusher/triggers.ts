@@ -1,12 +1,13 @@
 /** The HTTP API's requests that publish events. A request is validated completely before anything is sent. */
 import { isUtf8 } from 'node:buffer';
+import { isDeepStrictEqual } from 'node:util';
 import * as z from 'zod';
 import { depthProblem } from '../../core/util/bigint-json.js';
 import type { App } from './app.js';
 import type { AppService } from './app-service.js';
 import { isCache } from './channels.js';
 import { eventHeaders, isReservedEvent, textOf } from './events.js';
-import { objectOf } from './frames.js';
+import { type JsonObject, objectOf } from './frames.js';
 import { check, HttpError } from './http-error.js';
 import { type Attribute, parseInfo, readAttributes } from './queries.js';
 import { clientIdOf, SOCKET_ID } from './socket-id.js';
@@ -29,8 +30,37 @@ interface Trigger {
   readonly info: readonly Attribute[];
 }
 
-export async function triggerEvent(service: AppService, body: Uint8Array): Promise<object> {
-  const trigger = validate(service.app, parse(singleEvent, body));
+export async function triggerEvent(service: AppService, body: Uint8Array, query: URLSearchParams): Promise<object> {
+  const fields = body.length === 0 ? {} : readBody(body);
+  return triggerOne(service, withQuery(fields, query));
+}
+
+/** The endpoint of older SDKs, where the body is the event's data. */
+export async function triggerOnChannel(
+  service: AppService,
+  channel: string,
+  body: Uint8Array,
+  query: URLSearchParams,
+): Promise<object> {
+  if (!isUtf8(body)) throw new HttpError(400, 'the body must be UTF-8 text');
+  return triggerOne(service, withQuery({ channel, data: textOf(body) }, query));
+}
+
+/** Adds the fields of an event that are given in the query, where `channels` is written as `channels[]`. */
+function withQuery(fields: JsonObject, query: URLSearchParams): JsonObject {
+  const merged = { ...fields };
+  for (const name of singleEvent.keyof().options) {
+    const value = name === 'channels' && query.has('channels[]') ? query.getAll('channels[]') : query.get(name);
+    if (value === null) continue;
+    if (!isDeepStrictEqual(merged[name] ?? value, value))
+      throw new HttpError(400, `${name}: the query and the rest of the request have different values`);
+    merged[name] = value;
+  }
+  return merged;
+}
+
+async function triggerOne(service: AppService, fields: JsonObject): Promise<object> {
+  const trigger = validate(service.app, parse(singleEvent, fields));
   await Promise.all(trigger.channels.map((name) => publish(service, trigger, name)));
   if (trigger.info.length === 0) return {};
   const entries = trigger.channels.map(async (name) => [name, await attributesAfter(service, trigger, name)]);
@@ -38,7 +68,7 @@ export async function triggerEvent(service: AppService, body: Uint8Array): Promi
 }
 
 export async function triggerBatch(service: AppService, body: Uint8Array): Promise<object> {
-  const { batch } = parse(eventBatch, body);
+  const { batch } = parse(eventBatch, readBody(body));
   const { maxBatchSize } = service.app.limits;
   if (batch.length > maxBatchSize)
     throw new HttpError(400, `a batch may have at most ${maxBatchSize} events (maxBatchSize)`);
@@ -58,9 +88,13 @@ export function maxBodyBytes({ limits }: App): number {
   return Math.max(event + limits.maxChannelsPerEvent * channel, limits.maxBatchSize * (event + channel));
 }
 
-function parse<Body>(schema: z.ZodType<Body>, body: Uint8Array): Body {
+function readBody(body: Uint8Array): JsonObject {
   const fields = isUtf8(body) ? objectOf(textOf(body)) : null;
   if (fields === null) throw new HttpError(400, depthProblem(textOf(body)) ?? 'the body must be a JSON object');
+  return fields;
+}
+
+function parse<Body>(schema: z.ZodType<Body>, fields: JsonObject): Body {
   const result = schema.safeParse(fields);
   if (result.success) return result.data;
   const [{ path, message }] = result.error.issues;
@@ -82,14 +116,16 @@ function validate(app: App, { name, data, channel, channels, socket_id, info }: 
 }
 
 /** Resolves when the event has been delivered and, on a cache channel, stored. */
-function publish({ app, node }: AppService, { name: event, data, exclude }: Trigger, name: string): Promise<void> {
+function publish(service: AppService, { name: event, data, exclude }: Trigger, name: string): Promise<void> {
+  const { app, node } = service;
   const headers = eventHeaders({ pusher_event: event, pusher_time: isCache(name) ? String(Date.now()) : undefined });
   const options = { headers, exclude };
   return new Promise((resolve, reject) => {
     const fail = (problem: string): void => reject(new HttpError(503, `cannot publish to ${name}: ${problem}`));
     const done = ({ problem }: { readonly problem?: string }): void => (problem ? fail(problem) : resolve());
     const refusal = node.mesh.publish(app.toMesh(name), data, false, done, options);
-    if (refusal !== null) fail(refusal.text);
+    if (refusal === null) service.count('pusher_events_total');
+    else fail(refusal.text);
   });
 }
 

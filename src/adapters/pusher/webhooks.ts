@@ -1,9 +1,9 @@
 /** Sends an app's events to its webhooks in Pusher's format. */
-import { Webhook, type WebhookFormat } from '../../api/webhook.js';
-import type { PusherAppConfig, PusherWebhookConfig, PusherWebhookEvent } from '../../config/pusher-schema.js';
+import { Webhook, type WebhookDeps } from '../../api/webhook.js';
+import type { WebhookFormat } from '../../api/webhook-format.js';
+import type { PusherWebhookConfig, PusherWebhookEvent } from '../../config/pusher-schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
-import type { NodeContext } from '../adapter.js';
-import { sign } from './app.js';
+import { type App, sign } from './app.js';
 
 export interface WebhookEvent {
   readonly name: PusherWebhookEvent;
@@ -12,29 +12,42 @@ export interface WebhookEvent {
 }
 
 interface Endpoint {
-  readonly config: PusherWebhookConfig;
+  config: PusherWebhookConfig;
   readonly webhook: Webhook;
   /** The number of undelivered events from `sendLocal`. */
   pending: number;
 }
 
 export class AppWebhooks {
-  private readonly endpoints: readonly Endpoint[];
+  private endpoints: readonly Endpoint[] = [];
+  private readonly format: WebhookFormat = {
+    body: (events) => `{"time_ms":${Date.now()},"events":${events}}`,
+    // The PHP SDK looks these headers up in exactly this spelling.
+    headers: (secret, _id, body) => ({ 'X-Pusher-Key': this.app.config.key, 'X-Pusher-Signature': sign(secret, body) }),
+  };
 
   constructor(
-    private readonly node: Pick<NodeContext, 'mesh' | 'log' | 'meter' | 'onClose'>,
-    private readonly app: PusherAppConfig,
-  ) {
-    const format: WebhookFormat = {
-      body: (events) => JSON.stringify({ time_ms: Date.now(), events }),
-      headers: (secret, _id, body) => ({ 'x-pusher-key': app.key, 'x-pusher-signature': sign(secret, body) }),
-    };
-    this.endpoints = app.webhooks.map((config) => {
-      const settings = { ...config, secret: app.secret, giveUpSeconds: config.maxRetrySeconds };
-      const webhook = new Webhook(settings, node.mesh.nodeId, node.log, node.meter, format);
-      node.onClose(() => webhook.stop());
-      return { config, webhook, pending: 0 };
+    private readonly node: WebhookDeps,
+    private readonly app: App,
+  ) {}
+
+  /** Replaces the endpoints. An endpoint whose URL is unchanged keeps its undelivered events. */
+  configure(webhooks: readonly PusherWebhookConfig[]): void {
+    const { secret } = this.app.config;
+    const unused = new Set(this.endpoints);
+    this.endpoints = webhooks.map((config) => {
+      const settings = { ...config, secret, giveUpSeconds: config.maxRetrySeconds };
+      const same = [...unused].find((endpoint) => endpoint.config.url === config.url);
+      if (same === undefined) return { config, webhook: new Webhook(settings, this.node, this.format), pending: 0 };
+      unused.delete(same);
+      same.webhook.configure(settings);
+      return Object.assign(same, { config });
     });
+    for (const { webhook } of unused) webhook.remove();
+  }
+
+  stop(): void {
+    for (const { webhook } of this.endpoints) webhook.stop();
   }
 
   wants(...names: PusherWebhookEvent[]): boolean {
@@ -47,20 +60,20 @@ export class AppWebhooks {
     const delivered = (): void => {
       if (--remaining === 0) done();
     };
-    for (const { config, webhook } of this.endpoints) {
-      const wanted = events.filter(({ name }) => config.events.includes(name));
-      if (wanted.length === 0) delivered();
-      else webhook.send(wanted, delivered);
-    }
+    for (const { config, webhook } of this.endpoints)
+      webhook.send(
+        events.filter(({ name }) => config.events.includes(name)),
+        delivered,
+      );
     delivered();
   }
 
   /** Sends an event that only this node knows about. It is dropped if the endpoint's queue is full. */
   sendLocal(event: WebhookEvent): void {
     for (const endpoint of this.endpoints) {
-      if (!endpoint.config.events.includes(event.name)) continue;
+      if (!endpoint.config.events.includes(event.name) || !endpoint.webhook.covers(event.channel)) continue;
       if (endpoint.pending >= endpoint.config.maxPendingEvents) {
-        recordDrop(this.node, 'webhook_queue_full', { app: this.app.id });
+        recordDrop(this.node, 'webhook_queue_full', { app: this.app.config.id });
         continue;
       }
       endpoint.pending++;

@@ -78,7 +78,7 @@ export class MeshComponents implements HistoryHost {
   /** True once a history rule of any member has enabled presence. */
   presenceEnabled: boolean;
   /** True if any channel has occupied and vacated events. */
-  private readonly occupancyEnabled: boolean;
+  private occupancyEnabled: boolean;
   /** Exists whenever `history` does, because presence changes are stored as history streams. */
   presence: Presence | null = null;
   /** Kept for a `presence` that is created later, when another member sends its rules. */
@@ -350,6 +350,15 @@ export class MeshComponents implements HistoryHost {
       for (const subscriber of this.channels.find(name)!.localSubscribers!.subscribers)
         this.presence!.joined(name, subscriber);
     }
+  }
+
+  setOccupancyChannels(patterns: readonly string[]): void {
+    this.needHistory();
+    this.occupancyEnabled = true;
+    const { occupancy } = this.presence!;
+    occupancy.setPatterns(patterns);
+    for (const name of this.channels.subscribed())
+      occupancy.adopt(name, this.channels.find(name)!.localSubscribers!.size);
   }
 
   hasPresence(channel: string): boolean {

@@ -32,7 +32,7 @@ import type { PresenceChangeEntry } from '../presence/entry-codec.js';
 import { validateIdentity } from '../presence/local-presence.js';
 import type { PresenceSink } from '../presence/notifier.js';
 import type { OccupancySink } from '../presence/occupancy.js';
-import type { PresenceCounts } from '../presence/presence.js';
+import type { GracePolicy, PresenceCounts } from '../presence/presence.js';
 import { notReady, type PublishRefusal } from '../publish-refusal.js';
 import type { ChannelTraffic } from '../routing/channel-stats.js';
 import { explain } from '../routing/explain.js';
@@ -445,6 +445,14 @@ export class Mesh implements LinkEvents {
   /** Adds a consumer of the occupied and vacated events of the channels that this node leads. Call it before `start`. */
   onOccupancy(sink: OccupancySink): void {
     this.parts.presence?.occupancy.sinks.push(sink);
+  }
+  /** Replaces the patterns of the channels that have occupied and vacated events. */
+  setOccupancyChannels(patterns: readonly string[]): void {
+    this.parts.setOccupancyChannels(patterns);
+  }
+  /** Lets an adapter give its channels their own grace periods. */
+  setGracePolicy(policy: GracePolicy): void {
+    if (this.parts.presence) this.parts.presence.gracePolicy = policy;
   }
   presenceCounts(): PresenceCounts | null {
     return this.parts.presence?.counts() ?? null;

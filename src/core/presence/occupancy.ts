@@ -41,7 +41,7 @@ const NODE_IDENTITY: PresenceIdentity = { user: 'node', info: '' };
 export class Occupancy implements PresenceSink {
   readonly sinks: OccupancySink[] = [];
   readonly graceMs: number;
-  private readonly patterns: readonly Pattern[];
+  private patterns: readonly Pattern[] = [];
   /** The number of local subscriptions of each tracked channel that has any. */
   private readonly subscriptions = new Map<string, number>();
   /** Represents this node as a member. */
@@ -55,7 +55,7 @@ export class Occupancy implements PresenceSink {
     private readonly peers: Pick<PeerTable, 'lacking'>,
     { boot, log }: CoreContext,
   ) {
-    this.patterns = channels.map((text) => new Pattern(text));
+    this.setPatterns(channels);
     this.graceMs = graceMs;
     this.member = { id: formatClientId(boot, 1), onMessage: () => false };
     this.log = log;
@@ -66,11 +66,21 @@ export class Occupancy implements PresenceSink {
     return this.subscriptions.size;
   }
 
+  /** A channel that no longer matches stays tracked while it has subscribers, so that it is not reported as vacated. */
+  setPatterns(patterns: readonly string[]): void {
+    this.patterns = patterns.map((text) => new Pattern(text));
+  }
+
+  /** Starts tracking a channel that had subscribers before a pattern matched it. */
+  adopt(name: string, subscribers: number): void {
+    if (subscribers > 0 && !this.subscriptions.has(name)) this.joined(name, subscribers);
+  }
+
   /** Called for each new subscription, including those to patterns and presence streams, which are not tracked. */
-  joined(name: string): void {
+  joined(name: string, added = 1): void {
     const count = this.subscriptions.get(name) ?? 0;
     if (count === 0 && !this.isTracked(name)) return;
-    this.subscriptions.set(name, count + 1);
+    this.subscriptions.set(name, count + added);
     if (count > 0) return;
     this.localPresence.setIdentityOn(this.member, NODE_IDENTITY, [occupancyKeyOf(name)]);
     // Called to log that events are paused, because a leader on an older release would not log it.

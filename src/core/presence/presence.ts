@@ -18,7 +18,12 @@ import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import type { PeerRpc } from '../peers/rpc.js';
 import type { Cancel, Ports, PresenceIdentity, Subscriber } from '../ports.js';
-import { channelOfPresenceStream, presenceStreamOf } from '../presence-stream-name.js';
+import {
+  channelOfOccupancyKey,
+  channelOfPresenceStream,
+  isOccupancyKey,
+  presenceStreamOf,
+} from '../presence-stream-name.js';
 import { Confirmations } from './confirmations.js';
 import { type CorrectionRequest, type CorrectionResponse, Corrections } from './corrections.js';
 import { type PresenceChangeEntry, readEntry } from './entry-codec.js';
@@ -69,7 +74,11 @@ export interface PresenceSubscriptions {
   unsubscribe(subscriber: Subscriber, name: string): void;
 }
 
+/** Returns the grace period of a channel in milliseconds, or undefined if the node's default applies. */
+export type GracePolicy = (channel: string, kind: 'presence' | 'occupancy') => number | undefined;
+
 export class Presence {
+  gracePolicy: GracePolicy | null = null;
   readonly localPresence: LocalPresence;
   readonly notifier: PresenceNotifier;
   readonly occupancy: Occupancy;
@@ -130,6 +139,8 @@ export class Presence {
         meter,
         streams,
         digest: () => peers.digest,
+        graceOf: (key) =>
+          this.gracePolicy?.(channelOfOccupancyKey(key) ?? key, isOccupancyKey(key) ? 'occupancy' : 'presence'),
         isAlive: (process) => this.isAlive(process),
         requestResync: (process, channel) => this.requestResync(process, channel),
         opened: (presenceLog) => this.notifier.opened(presenceLog),

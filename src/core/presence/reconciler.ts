@@ -22,6 +22,8 @@ export interface ReconcilerDeps {
   readonly meter: Meter;
   readonly streams: InternalStreams;
   readonly occupancy: Pick<Occupancy, 'graceMs' | 'isPaused'>;
+  /** Returns the grace period of a channel that has its own. */
+  graceOf?(channel: string): number | undefined;
   digest(): string;
   /** Returns true if the process is in this node's view. */
   isAlive(boot: number): boolean;
@@ -248,7 +250,8 @@ export class PresenceReconciler {
     const { memberSet, channel } = presenceLog;
     const member = memberSet.find(client);
     if (member === undefined || memberSet.away.has(client)) return true;
-    const graceMs = isOccupancyKey(channel) ? this.deps.occupancy.graceMs : this.limits.presenceGraceMs;
+    const defaultMs = isOccupancyKey(channel) ? this.deps.occupancy.graceMs : this.limits.presenceGraceMs;
+    const graceMs = this.deps.graceOf?.(channel) ?? defaultMs;
     if (graceMs === 0 || member.user === '') return this.write(presenceLog, 'leave', member);
     memberSet.markAway(member);
     this.deps.clock.after(graceMs, () => {

@@ -26,3 +26,17 @@ t.test('Pusher settings: a secret can come from a file, and the bundled script p
   t.match(loaded.config.servers[0].apps[0], { id: '1', secret: 'from-file' });
   t.strictSame(await checkScripts(loaded), { problems: [], warnings: [] });
 });
+
+t.test('Pusher settings: client events that exceed maxPayloadBytes cause a warning', async (t) => {
+  const app = { ...APP, clientEvents: true, limits: { maxDataBytes: 200_000 } };
+  t.match((await checkScripts(load([listener(app)]))).warnings, [/raise maxPayloadBytes to at least 200428/]);
+  t.strictSame((await checkScripts(load([{ ...listener(app), maxPayloadBytes: 200_428 }]))).warnings, []);
+});
+
+t.test('Pusher settings: a webhook header cannot replace the signature or add a line', async (t) => {
+  const withHeaders = (headers: object) => () =>
+    load([listener({ ...APP, webhooks: [{ url: 'http://127.0.0.1/', headers }] })]);
+  for (const name of ['X-Pusher-Signature', 'content-length', 'a b'])
+    t.throws(withHeaders({ [name]: '1' }), /headers.0.name: .*expected the name of an HTTP header/);
+  t.throws(withHeaders({ a: 'b\r\nc: d' }), /headers.0.value: the value is not allowed, expected one line/);
+});

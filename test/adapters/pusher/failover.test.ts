@@ -5,7 +5,7 @@ import { until } from '../../until.js';
 import { APP, backend, join, type PusherJs, pusherJs, query, webhookReceiver } from './harness.js';
 
 const hooks = await webhookReceiver(t);
-const app = JSON.stringify({ ...APP, webhooks: [{ url: hooks.url }] });
+const app = JSON.stringify({ ...APP, graceSeconds: 0.2, webhooks: [{ url: hooks.url }] });
 const cluster = await Cluster.start(3, ['servers.0.protocol=pusher', `servers.0.apps=[${app}]`]);
 t.teardown(() => cluster.stop());
 const { nodes } = cluster;

@@ -1,5 +1,5 @@
 /** Pusher's own SDKs, a raw client and a webhook receiver. Every client is pointed at loopback, because the defaults contact Pusher. */
-import { createServer } from 'node:http';
+import { createServer, type IncomingMessage } from 'node:http';
 import { createRequire } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -128,7 +128,9 @@ export class RawClient {
     this.send('pusher:subscribe', { channel, ...auth });
     const { event, data } = await this.next();
     const { type, status } = JSON.parse(data as string);
-    return event === 'pusher_internal:subscription_succeeded' ? 'ok' : `${type} ${status}`;
+    if (event === 'pusher_internal:subscription_succeeded') return 'ok';
+    const repeated = await this.next();
+    return repeated.event === 'pusher:error' ? `${type} ${status}` : `${repeated.event} instead of pusher:error`;
   }
 
   /** Returns the frames that arrive before the response to a ping. */
@@ -140,6 +142,12 @@ export class RawClient {
   }
 }
 
+/** Returns a node's metrics by their name and labels, without the `lumesh_` prefix. */
+export async function metricsOf({ addresses }: { addresses: { api: string } }): Promise<Record<string, number>> {
+  const lines = (await (await fetch(`http://${addresses.api}/metrics`)).text()).matchAll(/^lumesh_(\S+) (.*)$/gm);
+  return Object.fromEntries([...lines].map(([, name, value]) => [name, Number(value)]));
+}
+
 export type HookEvent = Readonly<Record<string, string>>;
 
 /** Starts a webhook endpoint that verifies requests with the server SDK. It responds with the queued `failures` first. */
@@ -147,9 +155,11 @@ export async function webhookReceiver(t: Test) {
   const sdk = backend({ addresses: { clients: ['127.0.0.1:1'] } });
   const events: HookEvent[] = [];
   const failures: number[] = [];
+  const requests: (Pick<IncomingMessage, 'headers' | 'rawHeaders'> & { readonly body: string })[] = [];
   const server = createServer(async (request, response) => {
     const rawBody = await text(request).catch(() => null);
     if (rawBody === null) return;
+    requests.push({ headers: request.headers, rawHeaders: request.rawHeaders, body: rawBody });
     response.statusCode = failures.shift() ?? 200;
     // `getEvents` throws if the signature or the content type is invalid.
     if (response.statusCode === 200)
@@ -162,6 +172,7 @@ export async function webhookReceiver(t: Test) {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/hook`,
     events,
     failures,
+    requests,
     /** Returns the name and user of the channel's events whose name has the prefix. */
     of: (channel: string, prefix = ''): string[] =>
       events

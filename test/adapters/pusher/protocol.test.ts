@@ -1,15 +1,18 @@
 /** Frames, errors, limits and the isolation of apps, with raw clients against two nodes. */
-import { createHmac } from 'node:crypto';
+import { createHash, createHmac } from 'node:crypto';
 import t from 'tap';
-import { Client, post, startMesh, startNode } from '../../node/cluster.js';
+import { Client, post, quietLog, startMesh, startNode } from '../../node/cluster.js';
 import { until } from '../../until.js';
 import { shipped } from '../centrifuge/servers.js';
-import { APP, backend, listener, portOf, query, RawClient, statusOf, webhookReceiver } from './harness.js';
+import { APP, backend, listener, metricsOf, portOf, query, RawClient, statusOf, webhookReceiver } from './harness.js';
 
 const OTHER = { id: '2', key: 'key-2', secret: 'secret-2' };
 const limits = { maxPresenceUsers: 3, clientEventsPerSecond: 2 };
 const nodes = await startMesh(2, {
-  servers: [listener<object>({ ...APP, clientEvents: true, limits }, { ...OTHER, channelPrefix: 'two.' }), shipped()],
+  servers: [
+    listener<object>({ ...APP, clientEvents: true, graceSeconds: 0, limits }, { ...OTHER, channelPrefix: 'two.' }),
+    shipped(),
+  ],
 });
 t.teardown(() => Promise.all(nodes.map((node) => node.close())));
 const [node] = nodes;
@@ -24,7 +27,7 @@ const trigger = (body: unknown, path = '/events'): Promise<number> =>
   statusOf(sdk.post({ path, body: body as string }));
 
 t.test('Pusher: an invalid URL gets an error frame and its close code after the upgrade', async (t) => {
-  const cases = { '/app/x?protocol=7': 4001, '/ws': 4005, '/app/key-1?protocol=4': 4007, '/app/key-1': 4008 };
+  const cases = { '/app/x?protocol=7': 4001, '/ws': 4005, '/app/key-1?protocol=4': 4007 };
   for (const [path, code] of Object.entries(cases)) {
     const client = new RawClient(t, node, path);
     t.match(await client.next(), { event: 'pusher:error', data: { code } });
@@ -228,10 +231,75 @@ t.test('Pusher API: invalid requests get 400 or 413, and a refused batch sends n
   const queries = {
     '/channels': 'user_count',
     '/channels/a': 'cache',
-    '/channels/presence-a': 'subscription_count',
+    '/channels/b': 'user_count',
     '/channels/a/users': '',
   };
   for (const [path, info] of Object.entries(queries)) t.equal(await statusOf(sdk.get({ path, params: { info } })), 400);
+});
+
+t.test('Pusher API: an event can be given in the query, or sent to the endpoint of older SDKs', async (t) => {
+  const client = await RawClient.connect(t, node);
+  await client.subscribe('query');
+  const send = (path: string, own: string, body = '', signed = own): Promise<number> => {
+    const digest = createHash('md5').update(body).digest('hex');
+    const common = `auth_key=${APP.key}&auth_timestamp=${Math.floor(Date.now() / 1000)}&auth_version=1.0&body_md5=${digest}`;
+    const signature = authFor(`POST\n/apps/1${path}\n${common}&${signed}`).split(':')[1];
+    const url = `http://127.0.0.1:${portOf(node)}/apps/1${path}?${own}&${common}&auth_signature=${signature}`;
+    return statusOf(fetch(url, { method: 'POST', body }));
+  };
+  const body = '{"name":"body","channel":"query","data":"2"}';
+  const statuses = [
+    await send('/events', 'channels[]=query&channels[]=other&data=1&name=query'),
+    await send('/events', `socket_id=${client.socketId}`, body),
+    await send('/events', 'Trace=A', body, 'trace=A'),
+    await send('/channels/query/events', 'name=old', '3'),
+    await send('/events', 'name=other', body),
+  ];
+  t.strictSame(statuses, [200, 200, 200, 200, 400]);
+  t.strictSame(
+    (await client.drain()).map(({ event, data }) => `${event} ${data}`),
+    ['query 1', 'body 2', 'old 3'],
+  );
+});
+
+t.test('Pusher: connections are counted and limited for the whole cluster, and each app has metrics', async (t) => {
+  const lines: Parameters<typeof quietLog>[0] = [];
+  const servers = [listener<object>({ ...APP, limits: { maxConnections: 2 } }, { ...OTHER, channelPrefix: 'two.' })];
+  const own = await startMesh(2, { servers }, quietLog(lines));
+  t.teardown(() => Promise.all(own.map((one) => one.close())));
+  const [first] = [await RawClient.connect(t, own[0]), await RawClient.connect(t, own[1])];
+  await RawClient.connect(t, own[0], OTHER);
+  for (const one of own) t.equal(await new RawClient(t, one, '/app/key-1').closed, 4004);
+  t.strictSame(await query(backend(own[0]), '/connections'), { connections: 2 });
+
+  t.strictSame([await first.subscribe('a'), await first.subscribe('private-a')], ['ok', 'AuthError 401']);
+  await backend(own[0]).trigger(['a', 'b'], 'e', 1);
+  t.has(await metricsOf(own[0]), {
+    'pusher_connections{app="1"}': 1,
+    'pusher_connections{app="2"}': 1,
+    'pusher_subscriptions{app="1"}': 1,
+    'pusher_events_total{app="1"}': 2,
+    'pusher_requests_total{app="1"}': 2,
+    'pusher_refusals_total{app="1"}': 2,
+  });
+  t.match(JSON.stringify(lines), /"app":"1","problem":"subscription to [^}]*private-a[^}]*invalid auth/);
+
+  first.socket.close();
+  await until(async () => JSON.stringify(await query(backend(own[1]), '/connections')) === '{"connections":1}');
+  const withoutVersion = new RawClient(t, own[1], '/app/key-1');
+  t.equal((await withoutVersion.next()).event, 'pusher:connection_established');
+});
+
+t.test('Pusher: /up stays healthy and /ready fails while the node drains', async (t) => {
+  const own = await startNode('own', { acceptWhileDrainingSeconds: 1, servers: [listener(APP)] });
+  const url = `http://127.0.0.1:${portOf(own)}`;
+  const statuses = () => Promise.all(['up', 'ready'].map((path) => statusOf(fetch(`${url}/${path}`))));
+  t.strictSame(await statuses(), [200, 200]);
+  t.strictSame(await (await fetch(`${url}/up`)).json(), { health: 'OK' });
+  t.equal(await statusOf(fetch(`${url}/up`, { method: 'HEAD' })), 200);
+  const closed = own.close();
+  t.strictSame(await statuses(), [200, 503]);
+  await closed;
 });
 
 t.test('Pusher: the listener applies its path and limits, and can opt out of the clients section', async (t) => {

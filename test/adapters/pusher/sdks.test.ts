@@ -7,8 +7,7 @@ import { APP, backend, join, listener, pusherJs, query, webhookReceiver } from '
 
 const hooks = await webhookReceiver(t);
 const nodes = await startMesh(3, {
-  occupancy: { graceSeconds: 0.1 },
-  servers: [listener({ ...APP, clientEvents: true, webhooks: [{ url: hooks.url }] })],
+  servers: [listener({ ...APP, clientEvents: true, graceSeconds: 0, webhooks: [{ url: hooks.url }] })],
 });
 t.teardown(() => Promise.all(nodes.map((node) => node.close())));
 const sdk = backend(nodes[2]);
@@ -179,7 +178,7 @@ t.test('Pusher: channel lists and counts cover all nodes', async (t) => {
   t.strictSame(await query(sdk, '/channels/list-c'), { occupied: false });
   const info = 'subscription_count,user_count';
   t.strictSame(await (await sdk.trigger(['list-a', 'presence-list'], 'e', {}, { info })).json(), {
-    channels: { 'list-a': { subscription_count: 3 }, 'presence-list': { user_count: 1 } },
+    channels: { 'list-a': { subscription_count: 3 }, 'presence-list': { subscription_count: 1, user_count: 1 } },
   });
   const batch = [
     { channel: 'list-a', name: 'e', data: 1 },

@@ -1,0 +1,63 @@
+/** Counts the connections that an app has on the other nodes. */
+import { PUSHER, PUSHER_CONNECTIONS } from '../../core/features.js';
+import type { Mesh } from '../../core/mesh/mesh.js';
+import { readAnswer } from '../../core/mesh/scatter-gather.js';
+import type { NodeContext } from '../adapter.js';
+
+const REQUEST = `${PUSHER_CONNECTIONS}.count`;
+/** How long a count waits for a node. A connecting client waits for the count. */
+const TIMEOUT_MS = 2000;
+
+export interface RemoteCount {
+  readonly connections: number;
+  /** The nodes that the count omits, because they did not respond or run a release that cannot. */
+  readonly missing: readonly string[];
+}
+
+export function serveConnectionCounts(mesh: Mesh, countOf: (appId: string) => number): void {
+  mesh.handle(REQUEST, (body, reply) => reply(true, Buffer.from(String(countOf(Buffer.from(body).toString())))));
+}
+
+export class ConnectionCounter {
+  /** Callers that arrive during a round of requests share the next round, so a burst of clients causes few requests. */
+  private waiting: ((count: RemoteCount) => void)[] = [];
+  private isCounting = false;
+
+  constructor(
+    private readonly node: Pick<NodeContext, 'mesh' | 'clock'>,
+    private readonly appId: string,
+  ) {}
+
+  count(done: (count: RemoteCount) => void): void {
+    this.waiting.push(done);
+    if (!this.isCounting) this.round();
+  }
+
+  private round(): void {
+    const { mesh, clock } = this.node;
+    const callers = this.waiting;
+    this.waiting = [];
+    this.isCounting = true;
+    const [unable, withoutPusher] = [mesh.membersLacking(PUSHER_CONNECTIONS), mesh.membersLacking(PUSHER)];
+    const missing = new Set(mesh.members().flatMap(({ nodeId }) => (withoutPusher.includes(nodeId) ? [] : nodeId)));
+    const asked = [...missing].filter((nodeId) => !unable.includes(nodeId));
+    let connections = 0;
+    let remaining = asked.length;
+    const finish = (): void => {
+      remaining = Number.POSITIVE_INFINITY;
+      cancelTimeout();
+      const count = { connections, missing: [...missing] };
+      for (const done of callers) done(count);
+      this.isCounting = false;
+      if (this.waiting.length > 0) this.round();
+    };
+    const cancelTimeout = clock.after(TIMEOUT_MS, finish);
+    if (asked.length === 0) return finish();
+    for (const nodeId of asked)
+      mesh.request(nodeId, REQUEST, Buffer.from(this.appId), (outcome) => {
+        if (outcome.ok || outcome.reason === 'no_such_node') missing.delete(nodeId);
+        connections += Number(readAnswer(outcome));
+        if (--remaining === 0) finish();
+      });
+  }
+}

@@ -1,0 +1,20 @@
+<?xml version="1.0" encoding="UTF-8"?>
+<!-- Lists the libraries of Check.java. .ci/run copies them to node_modules/.cache/pusher-java. -->
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>lumesh</groupId>
+  <artifactId>pusher-check</artifactId>
+  <version>1</version>
+  <dependencies>
+    <dependency>
+      <groupId>com.pusher</groupId>
+      <artifactId>pusher-http-java</artifactId>
+      <version>1.3.4</version>
+    </dependency>
+    <dependency>
+      <groupId>com.pusher</groupId>
+      <artifactId>pusher-java-client</artifactId>
+      <version>2.4.4</version>
+    </dependency>
+  </dependencies>
+</project>

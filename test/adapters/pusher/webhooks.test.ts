@@ -1,0 +1,129 @@
+/** The requests that an app's webhooks send, and the Java libraries, which verify one of them. */
+import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import t from 'tap';
+import { missing } from '../../missing.js';
+import { startNode } from '../../node/cluster.js';
+import { until } from '../../until.js';
+import { APP, backend, listener, metricsOf, portOf, query, RawClient, webhookReceiver } from './harness.js';
+
+const [hooks, filtered] = [await webhookReceiver(t), await webhookReceiver(t)];
+const webhooks = [
+  { url: hooks.url },
+  { url: filtered.url, channels: 'private-orders.*', headers: { 'X-Tenant': 'shop', Authorization: 'Bearer a' } },
+];
+const app = { ...APP, channelPrefix: 'a.', clientEvents: true, limits: { clientEventsPerSecond: 1000 }, webhooks };
+const node = await startNode('node', { servers: [listener<object>(app)] });
+t.teardown(() => node.close());
+const sdk = backend(node);
+
+async function subscriber(t: Parameters<typeof RawClient.connect>[0], name: string, user?: string): Promise<RawClient> {
+  const client = await RawClient.connect(t, node);
+  await client.subscribe(name, sdk.authorizeChannel(client.socketId, name, user ? { user_id: user } : undefined));
+  return client;
+}
+
+t.test(
+  'Pusher webhooks: have the configured headers and channels, and the spelling that the PHP SDK needs',
+  async (t) => {
+    for (const name of ['private-news', 'private-orders.1']) (await subscriber(t, name)).send('client-a', 1, name);
+    await until(() => hooks.of('private-news').length === 2 && filtered.of('private-orders.1').length === 2);
+    t.strictSame(filtered.of('private-news'), []);
+    const [{ rawHeaders, headers }] = filtered.requests;
+    t.match(headers, { 'x-tenant': 'shop', authorization: 'Bearer a' });
+    t.strictSame(
+      rawHeaders.filter((name) => /^x-pusher/i.test(name)),
+      ['X-Pusher-Key', 'X-Pusher-Signature'],
+    );
+  },
+);
+
+t.test('Pusher webhooks: 150 client events of 9 KB arrive in order, in requests of at most maxBodyBytes', async (t) => {
+  const client = await subscriber(t, 'private-large');
+  const sent = Array.from({ length: 150 }, (_, i) => String(i).padEnd(4500, 'é'));
+  for (const data of sent) client.send('client-a', data, 'private-large');
+  await until(() => hooks.of('private-large', 'client_event').length === sent.length);
+  const received = hooks.events.filter(({ channel, data }) => channel === 'private-large' && data !== undefined);
+  t.ok(received.every(({ data }, i) => data === sent[i]));
+  t.ok(hooks.requests.every(({ body }) => Buffer.byteLength(body) <= 65_536));
+});
+
+t.test('Pusher webhooks: a user who returns within the grace period causes no events', async (t) => {
+  const name = 'presence-reload';
+  const watcher = await subscriber(t, name, 'bob');
+  const page = await subscriber(t, name, 'ann');
+  page.socket.close();
+  await until(() => node.mesh.subscribersOf(`a.${name}`) === 1);
+  t.strictSame(await query(sdk, `/channels/${name}/users`), { users: [{ id: 'bob' }, { id: 'ann' }] });
+  await subscriber(t, name, 'ann');
+  await subscriber(t, name, 'carol');
+  await until(() => hooks.of(name).includes('member_added carol'));
+  t.strictSame(hooks.of(name, 'member'), ['member_added bob', 'member_added ann', 'member_added carol']);
+  t.strictSame(
+    (await watcher.drain()).map(({ event }) => event),
+    Array(2).fill('pusher_internal:member_added'),
+  );
+});
+
+t.test(
+  'Pusher webhooks: an endpoint that is down retains at most webhookBytes, and another is unaffected',
+  async (t) => {
+    const [down, healthy] = [await webhookReceiver(t), await webhookReceiver(t)];
+    down.failures.push(...Array(100).fill(503));
+    const servers = [
+      listener<object>({ ...APP, graceSeconds: 0, webhooks: [{ url: down.url }, { url: healthy.url }] }),
+    ];
+    const own = await startNode('own', { webhookBytes: 100_000, servers });
+    t.teardown(() => own.close());
+    const client = await RawClient.connect(t, own);
+    for (let round = 1; round <= 10; round++) {
+      for (let i = 0; i < 20; i++) client.send('pusher:subscribe', { channel: `${round}-${i}` });
+      await until(() => healthy.events.length === 20 * round);
+    }
+    const metrics = await metricsOf(own);
+    t.ok(metrics.webhook_bytes > 0 && metrics.webhook_bytes <= 100_000);
+    t.ok(metrics['drops_total{reason="webhook_memory_full"}'] > 100);
+    t.ok(own.mesh.presenceCounts()!.notifying < 100, 'the mesh has released the channels of dropped events');
+    down.failures.length = 0;
+    await until(() => down.of('10-19').length === 1, 'the newest events are delivered');
+  },
+);
+
+const pathOf = (path: string): string => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
+const JARS = pathOf('node_modules/.cache/pusher-java');
+const noJava = missing('javac', '-version') || (!existsSync(JARS) && 'the Java libraries are missing; see .ci/run');
+
+t.test(
+  'Pusher: the Java SDK and client trigger, query, subscribe and report a bad signature',
+  { skip: noJava },
+  async (t) => {
+    await subscriber(t, 'private-for-java');
+    await until(() => hooks.requests.length > 0);
+    const [{ headers, body }] = hooks.requests;
+    const webhook = [headers['x-pusher-key'], headers['x-pusher-signature'], body].map(String);
+    const java = ['-XX:TieredStopAtLevel=1', '-cp', `${JARS}/*`, pathOf('test/adapters/pusher/java/Check.java')];
+    const args = [...java, String(portOf(node)), APP.id, APP.key, APP.secret, ...webhook];
+    const { stdout } = await promisify(execFile)('java', args, { timeout: 120_000 });
+    t.strictSame(
+      stdout
+        .replace(/(invalid auth).*/, '$1')
+        .trim()
+        .split('\n'),
+      [
+        'subscribed to presence-java as 7',
+        'SUCCESS {}',
+        'SUCCESS {}',
+        'greeting {"n":1}',
+        'SUCCESS {}',
+        'greeting 2',
+        'SUCCESS {"channels":{"presence-java":{"user_count":1}}}',
+        'SUCCESS {"occupied":true,"user_count":1,"subscription_count":1}',
+        'SUCCESS {"users":[{"id":"7"}]}',
+        'error: subscription to "private-java" failed: invalid auth',
+        'VALID',
+      ],
+    );
+  },
+);
