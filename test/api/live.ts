@@ -26,6 +26,7 @@ export interface LiveOptions {
   readonly asset?: ApiOptions['asset'];
   readonly discovery?: ApiOptions['discovery'];
   readonly unfinished?: ApiOptions['unfinished'];
+  readonly budgets?: ApiOptions['budgets'];
   readonly now?: () => number;
 }
 
@@ -63,6 +64,7 @@ export async function live(t: Test, options: LiveOptions = {}): Promise<Live> {
     asset: options.asset,
     discovery: options.discovery,
     unfinished: options.unfinished,
+    budgets: options.budgets,
     trustedProxies: options.trustedProxies,
     now: options.now,
   });

@@ -1,0 +1,372 @@
+/**
+ * Tests the rows of docs/reference/limits.md on each listener that they apply to. A row is either checked here, at its limit and
+ * just above it, or is listed in ELSEWHERE with the tests that cover it.
+ */
+import { once } from 'node:events';
+import { existsSync, readFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import t from 'tap';
+import { backend } from '../adapters/pusher/harness.js';
+import { startNode } from '../node/cluster.js';
+import { upgrade } from '../raw-web-socket.js';
+import { loadScript } from '../scripting/harness.js';
+import { until } from '../until.js';
+import { EntryPoints, listeners, PATHS } from './entry-points.js';
+
+const history = [{ channels: ['kept.*'], presence: true }];
+const api = { maxBodyBytes: 65_536, maxPatterns: 2, maxSubscriptions: 3 };
+const [node, tight] = await Promise.all([
+  startNode('limits', {
+    history,
+    api,
+    servers: listeners({ maxPayloadBytes: 4096, maxHeaderBytes: 4096, maxSubscriptions: 2, maxPatterns: 1 }),
+  }),
+  startNode('tight', { servers: listeners({ maxConnections: 2 }) }),
+]);
+t.teardown(() => Promise.all([node.close(), tight.close()]));
+const on = new EntryPoints(node);
+const { lua, centrifugo, pusher } = on.addresses;
+
+const x = (length: number): string => 'x'.repeat(length);
+const names = (count: number, from = 0): string[] => Array.from({ length: count }, (_, i) => `c${from + i}`);
+/** Returns the object as JSON of exactly `bytes` bytes. */
+const sized = (object: object, bytes: number): string => JSON.stringify(object).padEnd(bytes);
+/** Returns the object as JSON, with the string "?" replaced so that the whole has `depth` levels. */
+function nested(object: object, depth: number): string {
+  const [before, after] = JSON.stringify(object).split('"?"');
+  const levels = depth - (before.match(/[[{]/g)!.length - (before.match(/[\]}]/g)?.length ?? 0));
+  return `${before}${'['.repeat(levels)}${']'.repeat(levels)}${after}`;
+}
+const pusherSubscribe = (channel: string) => ({ event: 'pusher:subscribe', data: { channel } });
+const connectUrl = (path: string): string => `/connection/${path}`;
+const pusherPost = (body: string): Promise<string> => {
+  const query = backend({ addresses: { clients: [pusher] } }).createSignedQueryString({
+    method: 'POST',
+    path: '/apps/1/events',
+    body,
+  });
+  return on.http(pusher, `/apps/1/events?${query}`, body);
+};
+
+/** Sends input of the given size and returns the response. */
+type Probe = (size: number) => Promise<string>;
+interface Check {
+  readonly limit: number;
+  /** Matches a refusal that names its cause. */
+  readonly refusal: RegExp;
+  readonly probes: Readonly<Record<string, Probe>>;
+}
+
+const CHECKS: Readonly<Record<string, Check>> = {
+  'Channel name or pattern': {
+    limit: 1024,
+    refusal: /1,?024/,
+    probes: {
+      WebSocket: (n) => on.lua({ op: 'subscribe', channel: x(n) }),
+      SSE: (n) => on.http(lua, `/sse?channel=${x(n)}`),
+      TCP: (n) => on.tcp(`subscribe ${x(n)}`),
+      Centrifugo: (n) => on.centrifugo({ id: 2, subscribe: { channel: x(n) } }),
+      'Centrifugo API': (n) => on.api('/api/publish', { channel: x(n), data: 1 }),
+      HTTP: (n) => on.api('/v1/publish', { channel: x(n), data: 1 }),
+      'WebSocket API': (n) => on.webSocketApi({ m: 'mesh.publish', p: { c: x(n), d: '' } }),
+      'WebSocket API pattern': (n) => on.webSocketApi({ m: 'mesh.psubscribe', p: { p: [x(n)] } }),
+      gRPC: (n) => on.grpc('publish', { channel: x(n) }),
+      'gRPC pattern': (n) => on.grpcSubscribe([], [x(n)]),
+      Redis: async (n) => await on.redis(['PUBLISH', x(n), 'm']),
+      'Redis pattern': (n) => on.redis(['PSUBSCRIBE', x(n)]).then((text) => text.replace('$1024', '')),
+    },
+  },
+  'Idempotency key': {
+    limit: 255,
+    refusal: /255/,
+    probes: {
+      WebSocket: (n) => on.lua({ op: 'publish', channel: 'c', data: '', key: x(n) }),
+      'Centrifugo API': (n) => on.api('/api/publish', { channel: 'c', data: 1, idempotency_key: x(n) }),
+      HTTP: (n) => on.api('/v1/publish', { channel: 'c', data: 1, idempotencyKey: x(n) }),
+      'WebSocket API': (n) => on.webSocketApi({ m: 'mesh.publish', p: { c: 'c', d: '', k: x(n) } }),
+      gRPC: (n) => on.grpc('publish', { channel: 'c', key: x(n) }),
+    },
+  },
+  'Queue topic name': {
+    limit: 255,
+    refusal: /255/,
+    probes: { 'WebSocket API': (n) => on.webSocketApi({ m: 'queue.pop', p: { t: [x(n)] } }) },
+  },
+  'JSON nesting in a request': {
+    limit: 1000,
+    refusal: /nested more than 1000 levels/,
+    probes: {
+      Centrifugo: (n) => on.centrifugo(nested({ id: 2, rpc: { data: '?' } }, n)),
+      'Centrifugo emulation': (n) => on.http(centrifugo, '/emulation', nested({ session: '', data: '', x: '?' }, n)),
+      'Centrifugo API': (n) => on.api('/api/publish', nested({ channel: 'c', data: '?' }, n)),
+      Pusher: (n) => on.pusher(nested({ event: 'pusher:ping', data: '?' }, n)),
+      'Pusher data as text': (n) => on.pusher({ event: 'pusher:ping', data: nested({ x: '?' }, n) }),
+      'Pusher API': (n) => pusherPost(nested({ name: 'e', channel: 'c', data: '?' }, n)),
+      HTTP: (n) => on.api('/v1/publish', nested({ channel: 'c', data: '?' }, n)),
+      'HTTP method': (n) => on.api('/v1/mesh/publish', nested({ c: 'c', d: '', x: '?' }, n)),
+      'WebSocket API': (n) => on.webSocketApi(nested({ m: 'mesh.publish', p: { c: 'c', d: '', x: '?' } }, n)),
+    },
+  },
+  'JSON nesting in Lua': {
+    limit: 128,
+    refusal: /128/,
+    probes: { WebSocket: (n) => on.lua(nested({ op: 'ping', x: '?' }, n)) },
+  },
+  'History read': {
+    limit: 10_000,
+    refusal: /10,?000/,
+    probes: {
+      WebSocket: (limit) => on.lua({ op: 'history', channel: 'kept.a', limit }),
+      Centrifugo: (limit) =>
+        on
+          .centrifugo({ id: 2, subscribe: { channel: 'kept.b' } }, { id: 3, history: { channel: 'kept.b', limit } })
+          .then((text) => text.replace(/.*\n/, '')),
+      'Centrifugo API': (limit) => on.api('/api/history', { channel: 'kept.a', limit }),
+      HTTP: (limit) => on.api(`/v1/channels/kept.a/history?limit=${limit}`),
+      'WebSocket API': (limit) => on.webSocketApi({ m: 'history', p: { c: 'kept.a', limit } }),
+      gRPC: (limit) => on.grpc('history', { channel: 'kept.a', limit }),
+    },
+  },
+  'History offset': {
+    limit: 15,
+    refusal: /position/,
+    probes: {
+      HTTP: (n) =>
+        on.api(`/v1/channels/kept.a/history?since=a-1:${'1'.repeat(n)}`).then((text) => text.replace(/^200.*/, '')),
+      gRPC: (n) => on.grpc('history', { channel: 'kept.a', since: `a-1:${'1'.repeat(n)}` }),
+    },
+  },
+  'Incoming message size, after decompression': {
+    limit: 4096,
+    refusal: /too large|size limit|maxPayloadBytes|closed$/,
+    probes: {
+      WebSocket: (n) => on.lua(sized({ op: 'ping' }, n)),
+      TCP: (n) => on.tcp('publish c '.padEnd(n - 1, 'x')),
+      Centrifugo: (n) => on.centrifugo(sized({ id: 2, rpc: {} }, n)),
+      'Centrifugo stream': (n) => on.http(centrifugo, connectUrl('http_stream'), sized({ id: 1, connect: {} }, n)),
+      'Centrifugo emulation': (n) => on.http(centrifugo, '/emulation', sized({ session: '', data: '' }, n)),
+    },
+  },
+  'Subscriptions per connection': {
+    limit: 2,
+    refusal: /maxSubscriptions/,
+    probes: {
+      WebSocket: (n) => on.lua({ op: 'subscribe', channel: names(n) }),
+      SSE: (n) => on.http(lua, `/sse?channel=${names(n).join('&channel=')}`),
+      TCP: (n) => on.tcp(...names(n).map((name) => `subscribe ${name}`)),
+      Centrifugo: (n) => on.centrifugo(...names(n).map((channel) => ({ id: 2, subscribe: { channel } }))),
+      Pusher: (n) => on.pusher(...names(n).map(pusherSubscribe)),
+    },
+  },
+  'Request size': {
+    limit: 65_536,
+    refusal: /api\.maxBodyBytes/,
+    probes: {
+      HTTP: (n) => on.api('/v1/publish', sized({ channel: 'c', data: 1 }, n)),
+      'Centrifugo API': (n) => on.api('/api/publish', sized({ channel: 'c', data: 1 }, n)),
+      'WebSocket API': (n) => on.webSocketApi(sized({ m: 'mesh.publish', p: { c: 'c', d: '' } }, n)),
+      // The channel and the field headers take 7 bytes.
+      gRPC: (n) => on.grpc('publish', { channel: 'c', data: Buffer.alloc(n - 7) }),
+      Redis: (n) => on.redis(['PUBLISH', 'c', x(n === 65_536 ? 65_000 : n)]),
+    },
+  },
+  'Patterns per connection or stream': {
+    limit: 2,
+    refusal: /api\.maxPatterns/,
+    probes: {
+      'WebSocket API': (n) => on.webSocketApi({ m: 'mesh.psubscribe', p: { p: names(n) } }),
+      gRPC: (n) => on.grpcSubscribe([], names(n)),
+      Redis: (n) => on.redis(['PSUBSCRIBE', ...names(n)]),
+    },
+  },
+  'Subscriptions per Redis connection': {
+    limit: 3,
+    refusal: /api\.maxSubscriptions/,
+    probes: { Redis: (n) => on.redis(['SUBSCRIBE', ...names(n)]) },
+  },
+  'Subscriptions per WebSocket connection or gRPC stream': {
+    limit: 10_000,
+    refusal: /at most 10000 channels/,
+    probes: {
+      'WebSocket API': (n) =>
+        on.webSocketApi(
+          ...names(Math.ceil(n / 1000)).map((_, i) => ({ m: 'mesh.subscribe', p: { c: names(1000, 1000 * i) } })),
+        ),
+    },
+  },
+  'Channels or patterns in one call': {
+    limit: 1000,
+    refusal: /at most 1000 channels/,
+    probes: {
+      HTTP: (n) => on.api('/v1/mesh/broadcast', { c: names(n), d: '' }),
+      'WebSocket API': (n) => on.webSocketApi({ m: 'mesh.subscribe', p: { c: names(n) } }),
+      gRPC: (n) => on.grpcSubscribe(names(n)),
+    },
+  },
+  'Channels in a Centrifugo `broadcast`': {
+    limit: 1000,
+    refusal: /api\.centrifugoBroadcastChannels/,
+    probes: {
+      HTTP: (n) => on.api('/api/broadcast', { channels: names(n), data: 1 }),
+      batch: (n) => on.api('/api/batch', { commands: [{ broadcast: { channels: names(n), data: 1 } }] }),
+    },
+  },
+  'Calls in a Centrifugo batch': {
+    limit: 10_000,
+    refusal: /at most 10000/,
+    probes: { HTTP: (n) => on.api('/api/batch', { commands: Array(n).fill({}) }) },
+  },
+  Timers: {
+    limit: 10_000,
+    refusal: /10000/,
+    probes: {
+      async Lua(n) {
+        const { connect, sendText } = await loadScript(
+          t,
+          `function on_message()
+            local id, err
+            for _ = 1, ${n} do id, err = mix.timer.after(600, print) end
+            mix.websocket():send(tostring(err))
+          end`,
+        );
+        const connection = connect();
+        sendText(connection, '');
+        return connection.texts.join();
+      },
+    },
+  },
+  'Followed presence channels per WebSocket connection': {
+    limit: 1000,
+    refusal: /at most 1000 channels/,
+    probes: {
+      'WebSocket API': (n) =>
+        on.webSocketApi(...names(n).map((name) => ({ m: 'presence.follow', p: { c: `kept.${name}` } }))),
+    },
+  },
+};
+
+for (const [row, { limit, refusal, probes }] of Object.entries(CHECKS)) {
+  t.test(`Limits: ${row}`, async (t) => {
+    // Epochs and IDs are random, so they could contain the digits of a limit.
+    const respond = async (probe: Probe, size: number) =>
+      (await probe(size)).replace(/"(epoch|position|client)":"[^"]*"/g, '');
+    for (const [name, probe] of Object.entries(probes)) {
+      t.notMatch(await respond(probe, limit), refusal, `${name} accepts ${limit}`);
+      t.match(await respond(probe, limit + 1), refusal, `${name} refuses ${limit + 1}`);
+    }
+  });
+}
+
+t.test('Limits: Pusher names the limit for a large frame or body', async (t) => {
+  t.match(await on.pusher(sized({ event: 'pusher:ping' }, 1 << 20)), /close 1009 message too large/);
+  t.match(await pusherPost(x(1 << 20)), /^413 .*exceeds \d+ bytes .*maxDataBytes/);
+});
+
+t.test('Limits: Request headers', async (t) => {
+  const refusal = /^HTTP\/1.1 431 .*maxHeaderBytes/s;
+  const cookie = (request: string): string => request.replace('\r\n', `\r\nCookie: ${x(4096)}\r\n`);
+  for (const [name, path] of Object.entries(PATHS))
+    t.match(await on.raw(on.addresses[name as keyof typeof PATHS], cookie(upgrade(path)), refusal), refusal, name);
+  for (const [address, line] of [
+    [lua, 'GET /sse?channel=c'],
+    [centrifugo, 'GET /connection/uni_sse'],
+    [centrifugo, 'POST /emulation'],
+    [pusher, 'GET /apps/1/channels'],
+  ])
+    t.match(await on.raw(address, cookie(`${line} HTTP/1.1\r\nHost: x\r\n\r\n`), refusal), refusal, line);
+});
+
+t.test('Limits: Connections', async (t) => {
+  const { addresses } = new EntryPoints(tight);
+  const command = '{"id":1,"connect":{}}';
+  const stream = `POST /connection/http_stream HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: ${command.length}\r\n\r\n`;
+  const isIdle = async (): Promise<boolean> =>
+    !/^lumesh_connections\S* [1-9]/m.test(await on.http(addresses.api, '/metrics'));
+  // The second part is sent after all clients have had a response to the first.
+  for (const [name, address, accepted, first, second] of [
+    ['WebSocket', addresses.lua, /^HTTP\/1.1 101/, '', upgrade()],
+    ['SSE', addresses.lua, /^HTTP\/1.1 200/, '', 'GET /sse?channel=c HTTP/1.1\r\nHost: x\r\n\r\n'],
+    ['TCP', addresses.tcp, /^ok/, '', 'subscribe c\n'],
+    ['Centrifugo', addresses.centrifugo, /^HTTP\/1.1 101/, '', upgrade(PATHS.centrifugo)],
+    ['Centrifugo streams with late bodies', addresses.centrifugo, /^HTTP\/1.1 200/, stream, command],
+    ['Pusher', addresses.pusher, /^HTTP\/1.1 101/, '', upgrade(PATHS.pusher)],
+  ] as const) {
+    const sockets = names(10).map(() => connect(Number(address.split(':')[1]), '127.0.0.1').on('error', () => {}));
+    const exchange = (text: string): Promise<string[]> =>
+      Promise.all(
+        sockets.map((socket) => {
+          if (socket.destroyed) return '';
+          socket.write(text);
+          return Promise.race([once(socket, 'data'), once(socket, 'close')]).then(String, String);
+        }),
+      );
+    if (first !== '') await exchange(first);
+    t.equal((await exchange(second)).filter((text) => accepted.test(text)).length, 2, name);
+    for (const socket of sockets) socket.destroy();
+    await until(isIdle);
+  }
+});
+
+/** The other rows, with the test files that cover them. */
+const ELSEWHERE: Readonly<Record<string, string>> = {
+  'User ID': 'core/presence/local-presence',
+  'Presence `info`': 'adapters/centrifuge/presence-info core/presence/local-presence',
+  'WebSocket close reason': 'node/unusual-strings',
+  'JSON nesting in `conn.call` arguments': 'api/http/http',
+  'Presence list': 'core/presence/reconciler',
+  'Client ID': 'core/client-id',
+  Connections: 'limits/documented',
+  'Request headers': 'limits/documented',
+  'Decompressed input in one event-loop iteration': 'gateway/websocket/compression',
+  'Send buffer per client': 'conformance/adapters/adapters',
+  'Patterns per connection': 'node/patterns',
+  'Time without input': 'gateway/websocket/listener gateway/tcp/listener adapters/pusher/protocol',
+  'Send buffers': 'api/outbound-budget gateway/http/responder processes/small-heap',
+  'Unprocessed input': 'node/fuzz',
+  Subscriptions: 'processes/small-heap core/routing/subscription-registry',
+  'Recently used channels': 'processes/small-heap core/routing/interest',
+  Filters: 'processes/small-heap flow-control/heap-budget',
+  'Waiting requests': 'processes/small-heap flow-control/heap-budget',
+  'Stored history': 'core/history/memory/stream-store',
+  'Names of channels with history': 'processes/small-heap core/history/memory/stream-store',
+  'Delta bases': 'adapters/centrifuge/fossil',
+  'Idempotency keys': 'core/mesh/idempotency',
+  'Undelivered webhook events': 'adapters/pusher/webhooks',
+  'Distinct patterns': 'core/routing/subscription-registry',
+  'Queue for one peer': 'core/peers/outbox',
+  'Client input': 'gateway/input-throttle',
+  Decompression: 'gateway/input-throttle',
+  'HTTP responses of a client listener': 'gateway/http/responder',
+  'Backend input': 'flow-control/fair-scheduler',
+  'Script callbacks': 'scripting/callback-throttle',
+  Delivery: 'gateway/websocket/compression',
+  'Results of a Centrifugo batch or a Redis transaction': 'processes/small-heap',
+  'Calls per second per user, or per address if there are no users': 'api/limits',
+  'Calls per second per connection or stream': 'api/limits',
+  'HTTP connections': 'api/http/requests',
+  'WebSocket, gRPC and Redis connections, each': 'api/websocket/server api/grpc/server adapters/redis/connections',
+  'Send buffer per backend': 'conformance/adapters/adapters',
+  'Calls in flight per WebSocket connection': 'flow-control/heap-budget',
+  'Requests in flight per `PublishStream`': 'api/grpc/server',
+  'Run time of a callback without yielding': 'scripting/limits',
+  'Memory per VM': 'scripting/limits',
+  'Suspended callbacks per VM': 'scripting/callbacks',
+  'Queued messages per connection': 'scripting/callbacks',
+  'Context per connection': 'scripting/context',
+  'Queued values per topic': 'api/queue/queue',
+  'Queue topics': 'api/queue/queue',
+  'Queue size': 'api/queue/queue',
+  'Pending Redis commands': 'scripting/lua-api/redis-pool',
+  'Pending HTTP requests': 'scripting/lua-api/http-client',
+  'HTTP response body': 'scripting/lua-api/http-client',
+  'Script files': 'scripting/sandbox',
+};
+
+t.test('Limits: every row of limits.md has a test', async (t) => {
+  const page = readFileSync(new URL('../../docs/reference/limits.md', import.meta.url), 'utf8');
+  const tables = page.slice(0, page.indexOf('## HTTP on the API port'));
+  const rows = [...tables.matchAll(/^\| (.+?) \|.*\n(?!\|-)/gm)].map(([, row]) => row);
+  t.strictSame(rows.toSorted(), Object.keys({ ...CHECKS, ...ELSEWHERE }).toSorted());
+  for (const file of new Set(Object.values(ELSEWHERE).flatMap((files) => files.split(' '))))
+    t.ok(existsSync(new URL(`../${file}.test.ts`, import.meta.url)), file);
+});
