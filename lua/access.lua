@@ -23,55 +23,74 @@ local function is_cross_site(origin)
   return not (is_loopback or origin:find("^%a+://%[::1%]") or origin == "file://")
 end
 
--- Authenticates a connection with its first token or a renewed one. Returns the reason if the token is rejected.
+-- Authenticates a connection with its first token or a renewed one. Returns the reason and an error code
+-- (docs/clients.md) if the token is rejected.
 function access.login(conn, token)
-  if not needs_token then return "this server does not use tokens" end
-  local user, expires_or_error = mix.access.verify(token, conn:user())
-  if not user then return expires_or_error end
+  if not needs_token then return "this server does not use tokens", "invalid_request" end
+  local user, expires_or_error, code = mix.access.verify(token, conn:user())
+  if not user then return expires_or_error, code end
   conn:set_user(user)
   conn:close_after(expires_or_error and math.max(0, expires_or_error - os.time()), 4401, "the token has expired")
   conn:set_context_value("logged_in", true)
 end
 
--- Returns the reason if the client may not connect. The token comes from the URL (?token=…) or from the `Authorization:
--- Bearer …` header.
+local function query_parameter(uri, name)
+  local url = mix.parse_url(uri)
+  return url and url.query and url.query[name]
+end
+
+-- Returns the reason and an error code if the client may not connect. The token comes from the URL (?token=…) or from the
+-- `Authorization: Bearer …` header.
 local function authenticate(conn, headers, uri)
   if not needs_token then
     if is_local and is_cross_site(headers["Origin"]) then conn:set_context_value("foreign_page", true) end
     return
   end
-  local url = mix.parse_url(uri)
-  local token = url and url.query and url.query.token or (headers["Authorization"] or ""):match("^[Bb]earer +(%S+)$")
+  local token = query_parameter(uri, "token") or (headers["Authorization"] or ""):match("^[Bb]earer +(%S+)$")
   return access.login(conn, type(token) == "string" and token or nil)
 end
 
--- Implements on_handshake.
-function access.handshake(headers, server)
-  local err = authenticate(mix.connection(), headers, server.RequestUri)
-  if err then return false, 401, err end
+-- How a client learns that it should connect again later. After any other refusal, it needs a new token.
+local CLOSE_CODES = { too_many_connections = 4429, unavailable = 1013 }
+
+local function http_status(code)
+  return code == "too_many_connections" and 429 or 401
 end
 
--- Returns the reason if the client may not "subscribe" or "publish" to the channel, and nil if it may.
+-- Implements on_handshake. Browsers hide the response to a refused upgrade, so a client that adds explain=true to the URL
+-- is upgraded instead, receives the error as a message, and is closed.
+function access.handshake(headers, server)
+  local conn = mix.connection()
+  local err, code = authenticate(conn, headers, server.RequestUri)
+  if not err then return end
+  if query_parameter(server.RequestUri, "explain") == "true" then
+    conn:send(mix.json_encode { error = err, code = code, retry = CLOSE_CODES[code] ~= nil })
+    conn:close(CLOSE_CODES[code] or 4401, err)
+  end
+  return false, http_status(code), err
+end
+
+-- Returns the reason and an error code if the client may not "subscribe" or "publish" to the channel, and nil if it may.
 function access.refusal(conn, action, channel)
-  if needs_token and not conn:context_value("logged_in") then return "log in first" end
+  if needs_token and not conn:context_value("logged_in") then return "log in first", "token_missing" end
   local user = conn:user()
   local allowed = mix.access.allows(action, channel, user)
   if allowed == false or (allowed == nil and action == "publish" and not is_local) then
-    return "clients may not " .. action .. " to " .. channel .. " (docs/authentication.md)"
+    return "clients may not " .. action .. " to " .. channel .. " (docs/authentication.md)", "forbidden"
   end
   if action ~= "publish" then return end
   if allowed == nil and conn:context_value("foreign_page") then
-    return "pages of other sites may not publish: set clients.publish to allow it (docs/authentication.md)"
+    return "pages of other sites may not publish: set clients.publish to allow it (docs/authentication.md)", "forbidden"
   end
   local limit = mix.access.exceeded_rate(user, conn:client_id())
-  if limit then return "more than " .. limit .. " publishes per second" end
+  if limit then return "more than " .. limit .. " publishes per second", "rate_limited" end
 end
 
 -- Implements on_sse. The client must be allowed to subscribe to every requested channel.
 function access.sse(client_id, request)
   local conn = mix.connection(client_id)
-  local err = authenticate(conn, request.headers, request.uri)
-  if err then return false, 401, err end
+  local err, code = authenticate(conn, request.headers, request.uri)
+  if err then return false, http_status(code), err end
   for _, channel in ipairs(request.channels) do
     local refusal = access.refusal(conn, "subscribe", channel)
     if refusal then return false, 403, refusal end

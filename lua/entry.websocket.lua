@@ -2,16 +2,16 @@
 --
 --   {"op":"subscribe","channel":"c"}           → {"op":"subscribe","channel":"c","success":true}
 --   {"op":"unsubscribe","channel":"c"}         → {"op":"unsubscribe","channel":"c","success":true}
---   {"op":"publish","channel":"c","data":"…"}  → {"op":"publish","success":2,"fail":0}
+--   {"op":"publish","channel":"c","data":…}    → {"op":"publish","success":2,"fail":0}
 --   {"op":"history","channel":"c"}             → {"op":"history","channel":"c","messages":[…],"position":"…",…}
 --   {"op":"presence","channel":"c"}            → {"op":"presence","channel":"c","members":[…],"clients":2,…}
 --   {"op":"login","token":"…"}                 → {"op":"login","success":true} (renews the token)
 --   {"op":"ping"}                              → {"op":"pong"}
---   anything else                              → {"error":"…"}
+--   anything else                              → {"error":"…","code":"invalid_request","retry":false}
 --
 -- Subscribe and unsubscribe also accept a list of channels and send one response. After an error, some of the channels
 -- may have succeeded. A response repeats the "id" of its request. Subscribers receive the exact bytes that were
--- published.
+-- published: the content of "data" if it is a string, and otherwise its JSON text.
 --
 -- On a channel with history, a client can reconnect to any node and recover missed messages with these fields:
 --
@@ -29,8 +29,13 @@ local access = require "access"
 local to_json = mix.json_encode
 local operations = {}
 
-local function error_response(reason)
-  return '{"error":' .. to_json(reason) .. "}"
+-- The error codes (docs/clients.md) after which the same request can succeed later.
+local RETRY = { unavailable = true, rate_limited = true, too_many_connections = true }
+
+-- Functions return no code for an invalid argument.
+local function error_response(reason, code)
+  code = code or "invalid_request"
+  return '{"error":' .. to_json(reason) .. ',"code":"' .. code .. '","retry":' .. tostring(RETRY[code] == true) .. "}"
 end
 
 -- Returns the named fields of a table as JSON members, each with a leading comma. Nil fields are omitted.
@@ -46,8 +51,8 @@ function operations.subscribe(conn, request)
   -- conn:subscribe returns after the subscription is active across the cluster and missed messages have been replayed.
   -- With read_ahead, the subscribe requests that are queued behind this one share its round trip to the other nodes.
   local options = { since = request.since, positions = request.positions == true or nil, read_ahead = true }
-  local err, recovery = conn:subscribe(request.channel, options)
-  if err then return error_response("subscribe: " .. err) end
+  local err, recovery, code = conn:subscribe(request.channel, options)
+  if err then return error_response("subscribe: " .. err, code) end
   local recovery_fields = recovery and json_fields(recovery, "position", "recovered", "reason") or ""
   return '{"op":"subscribe","channel":' .. to_json(request.channel) .. ',"success":true' .. recovery_fields .. "}"
 end
@@ -58,30 +63,34 @@ function operations.unsubscribe(conn, request)
   return '{"op":"unsubscribe","channel":' .. to_json(request.channel) .. ',"success":true}'
 end
 
-function operations.publish(_, request)
-  if type(request.data) ~= "string" then return error_response('publish: "data" must be a string') end
-  local success, fail, err, position = mix.mesh.publish(request.channel, request.data, "text", { key = request.key })
-  if err then return error_response("publish: " .. err) end
+function operations.publish(_, request, text)
+  -- Other values are copied from the request's text, because decoding and encoding would change large numbers and nulls.
+  local data = type(request.data) == "string" and request.data or mix.json_member(text, "data")
+  if not data then return error_response('publish: "data" is required') end
+  local success, fail, err, position, code = mix.mesh.publish(request.channel, data, "text", { key = request.key })
+  if err then return error_response("publish: " .. err, code) end
   local position_field = position and ',"position":' .. to_json(position) or ""
   return '{"op":"publish","success":' .. success .. ',"fail":' .. fail .. position_field .. "}"
 end
 
 -- Responds to a history or presence request with the fields of its result.
-local function query_response(request, result, err)
-  if not result then return error_response(request.op .. ": " .. err) end
+local function query_response(request, result, err, code)
+  if not result then return error_response(request.op .. ": " .. err, code) end
   local json, encode_err = to_json(result)
-  if not json then return error_response(request.op .. ': cannot encode the response; try a lower "limit": ' .. encode_err) end
+  if not json then
+    return error_response(request.op .. ': cannot encode the response; try a lower "limit": ' .. encode_err, "limit_exceeded")
+  end
   return '{"op":"' .. request.op .. '","channel":' .. to_json(request.channel) .. "," .. json:sub(2)
 end
 
 function operations.history(_, request)
   local options = { since = request.since, limit = request.limit, reverse = request.reverse }
-  local history, err = mix.mesh.history(request.channel, options)
+  local history, err, code = mix.mesh.history(request.channel, options)
   -- Messages have the same fields as in on_publish.
   for _, message in ipairs(history and history.messages or {}) do
     if message.type == "binary" then message.data = mix.base64_encode(message.data) else message.type = nil end
   end
-  return query_response(request, history, err)
+  return query_response(request, history, err, code)
 end
 
 function operations.presence(_, request)
@@ -90,8 +99,8 @@ end
 
 function operations.login(conn, request)
   if type(request.token) ~= "string" then return error_response('login: "token" must be a string') end
-  local err = access.login(conn, request.token)
-  return err and error_response("login: " .. err) or '{"op":"login","success":true}'
+  local err, code = access.login(conn, request.token)
+  return err and error_response("login: " .. err, code) or '{"op":"login","success":true}'
 end
 
 function operations.ping()
@@ -117,16 +126,18 @@ local function check_fields(request)
   end
 end
 
--- Returns the reason if the operation is denied on the channel, or on any channel in a list.
+-- Returns the reason and the error code if the operation is denied on the channel, or on any channel in a list.
 local function check_access(conn, op, channel)
   if type(channel) == "string" then return access.refusal(conn, op, channel) end
   for i = 1, #channel do
-    local refusal = type(channel[i]) == "string" and access.refusal(conn, op, channel[i])
-    if refusal then return refusal end
+    if type(channel[i]) == "string" then
+      local refusal, code = access.refusal(conn, op, channel[i])
+      if refusal then return refusal, code end
+    end
   end
 end
 
-local function handle_request(conn, request)
+local function handle_request(conn, request, text)
   local operation = operations[request.op]
   if not operation then
     return error_response('"op" must be one of subscribe, unsubscribe, publish, history, presence, login, ping')
@@ -135,9 +146,10 @@ local function handle_request(conn, request)
   if expected and channel_type ~= "string" and (channel_type ~= "table" or expected == ONE) then
     return error_response(request.op .. ': "channel" must be ' .. expected)
   end
-  local refusal = check_fields(request) or RULE[request.op] and check_access(conn, RULE[request.op], request.channel)
-  if refusal then return error_response(request.op .. ": " .. refusal) end
-  return operation(conn, request)
+  local refusal, code = check_fields(request), nil
+  if not refusal and RULE[request.op] then refusal, code = check_access(conn, RULE[request.op], request.channel) end
+  if refusal then return error_response(request.op .. ": " .. refusal, code) end
+  return operation(conn, request, text)
 end
 
 function on_handshake(client_id, headers, server)
@@ -154,7 +166,7 @@ function on_message(msg)
   local request, err = mix.json_decode(msg.data)
   if err then return conn:send(error_response("not JSON: " .. err)) end
   if type(request) ~= "table" then return conn:send(error_response('expected an object such as {"op":"ping"}')) end
-  local response = handle_request(conn, request)
+  local response = handle_request(conn, request, msg.data)
   if request.id ~= nil then response = response:sub(1, -2) .. ',"id":' .. to_json(request.id) .. "}" end
   conn:send(response)
 end

@@ -23,13 +23,15 @@ function access.sse(client_id, request) end
 ---@param conn lumesh.Connection
 ---@param token string?
 ---@return string? err
+---@return string? code
 function access.login(conn, token) end
 
----Returns the reason if the client may not perform the action, and nil if it may.
+---Returns the reason and an error code if the client may not perform the action, and nil if it may.
 ---@param conn lumesh.Connection
 ---@param action "subscribe"|"publish"
 ---@param channel string
 ---@return string? err
+---@return string? code
 function access.refusal(conn, action, channel) end
 
 return access

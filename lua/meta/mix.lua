@@ -133,6 +133,7 @@ function conn:remote_addr() end
 
 ---Sets the user ID of the connection, or clears it if `user` is `nil`. Backends can list and close connections by user ID.
 ---@param user string?
+---@return string? err
 function conn:set_user(user) end
 
 ---Returns the user ID that a token or `conn:set_user` has set, or `nil`.
@@ -176,6 +177,7 @@ function conn:wait_context_value(k, seconds) end
 ---@param ... string|lumesh.SubscribeOptions
 ---@return string? err
 ---@return lumesh.SubscribeResult? result
+---@return string? code
 function conn:subscribe(channel, ...) end
 
 ---Unsubscribes the client from the channels, passed as arguments or as one list. Without arguments, it removes all channel
@@ -231,6 +233,7 @@ function conn:clear_buffer() end
 ---@return integer fail
 ---@return string? err
 ---@return string? position
+---@return string? code
 function mix.mesh.publish(channel, data, type, options) end
 
 ---Publishes like `mix.mesh.publish`, but does not wait for the result.
@@ -254,6 +257,7 @@ function mix.mesh.send(client_id, data, type) end
 ---@param options? { limit?: integer, since?: string, reverse?: boolean }
 ---@return lumesh.History? history
 ---@return string? err
+---@return string? code
 function mix.mesh.history(channel, options) end
 
 ---Lists the members of a channel. The option `limit` and the result fields `members`, `clients`, `users` and `complete` work as in
@@ -262,6 +266,7 @@ function mix.mesh.history(channel, options) end
 ---@param options? { limit?: integer }
 ---@return lumesh.Presence? presence
 ---@return string? err
+---@return string? code
 function mix.mesh.presence(channel, options) end
 
 ---Appends a value to a topic of this node's in-memory queue, and returns the topic's new length. Backends receive the value as JSON.
@@ -375,6 +380,13 @@ function mix.json_encode(v) end
 ---@return any v
 ---@return string? err
 function mix.json_decode(s) end
+
+---Returns the JSON text of one member of a JSON object exactly as it is written, or `nil` if the object has no such member.
+---@param s string
+---@param name string
+---@return string? json
+---@return string? err
+function mix.json_member(s, name) end
 
 ---A constant that is encoded as JSON `null`. It is truthy, so test for it with `v == mix.null`.
 ---@type lightuserdata

@@ -111,22 +111,11 @@ export class TokenVerifier {
 
   private async verify(token: string, kind: TokenKind): Promise<VerifiedToken | Rejected> {
     const payload = await this.verifySignature(token, kind);
-    if (!(payload instanceof Rejected)) return this.readClaims(payload, kind);
+    if (!(payload instanceof Rejected)) return readClaims(payload, kind.userClaims);
     if (payload.reason !== 'expired') return payload;
     // An expired token has a valid signature, so the rejection can name its user.
-    const expired = this.readClaims(Buffer.from(token.split('.')[1], 'base64url'), kind);
+    const expired = readClaims(Buffer.from(token.split('.')[1], 'base64url'), kind.userClaims);
     return new Rejected(payload.error, payload.reason, expired.user);
-  }
-
-  private readClaims(payload: Buffer, kind: TokenKind): VerifiedToken | Rejected {
-    try {
-      const claims = parseBigIntJson(payload.toString()) as VerifiedToken['claims'];
-      const claim = kind.userClaims.find((name) => Object.hasOwn(claims, name));
-      const user = userId(claim === undefined ? null : claims[claim]);
-      return user === null ? new Rejected(`the token's ${claim} is not a valid user ID`) : { user, claims };
-    } catch (error) {
-      return new Rejected(`cannot parse the token's claims: ${(error as Error).message}`);
-    }
   }
 
   /** Tries each key that fits the token's algorithm. A token with a key ID is checked against the JWKS only. */
@@ -147,6 +136,18 @@ export class TokenVerifier {
       rejected ??= result;
     }
     return rejected ?? new Rejected(`no key is configured for ${algorithm.slice(0, 20)}`);
+  }
+}
+
+/** Parses the payload of a verified token. The first of `userClaims` that it has is the user ID. */
+export function readClaims(payload: Buffer, userClaims: readonly string[]): VerifiedToken | Rejected {
+  try {
+    const claims = parseBigIntJson(payload.toString()) as VerifiedToken['claims'];
+    const claim = userClaims.find((name) => Object.hasOwn(claims, name));
+    const user = userId(claim === undefined ? null : claims[claim]);
+    return user === null ? new Rejected(`the token's ${claim} is not a valid user ID`) : { user, claims };
+  } catch (error) {
+    return new Rejected(`cannot parse the token's claims: ${(error as Error).message}`);
   }
 }
 

@@ -79,14 +79,16 @@ export async function connections(options: ConnectionOptions, print: Print): Pro
   );
 }
 
-const listOf = (what: string, head: readonly string[], rows: readonly (readonly string[])[]): string =>
+export const listOf = (what: string, head: readonly string[], rows: readonly (readonly string[])[]): string =>
   rows.length === 0 ? `No ${what}.` : table(head, rows);
 
 /** Quotes a cursor for the shell. Users copy it into a command, and it can contain an untrusted channel name. */
 const quoted = (text: string): string => `'${escapeControlChars(text).replaceAll("'", "'\\''")}'`;
 
 /** Prints one page or all pages, and reports any nodes that did not respond. */
-async function printPages<Page extends { next: string | null; matching: Readonly<Record<string, number | null>> }>(
+export async function printPages<
+  Page extends { next: string | null; matching?: Readonly<Record<string, number | null>> },
+>(
   options: ListOptions,
   path: string,
   filter: Readonly<Record<string, string | undefined>>,
@@ -101,7 +103,7 @@ async function printPages<Page extends { next: string | null; matching: Readonly
     const text = options.json ? JSON.stringify(page) : show(page);
     if (first || options.json) print(text);
     else if (text.includes('\n')) print(text.slice(text.indexOf('\n') + 1));
-    const unresponsive = Object.keys(page.matching ?? {}).filter((node) => page.matching[node] === null);
+    const unresponsive = Object.keys(page.matching ?? {}).filter((node) => page.matching?.[node] === null);
     if (unresponsive.length > 0 && !options.json)
       print(`The list is incomplete: no response from ${unresponsive.join(', ')}.`);
     if (typeof page.next !== 'string') return;

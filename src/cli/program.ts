@@ -268,6 +268,14 @@ function monitoring(root: Command): void {
     .action(async (options) =>
       (await loadListCommands()).connections({ ...options, userId: options.userId ?? options.of }, print),
     );
+  client('revoke', "close a user's connections and refuse the tokens that the user has now")
+    .argument('<user-id>', 'user ID')
+    .option('--ttl <seconds>', 'how long the revocation lasts (default: clients.revocations.ttlSeconds)', atLeastOne)
+    .addOption(new Option('--undo', "accept the user's tokens again").conflicts('ttl'))
+    .action(async (user, options) => (await import('./revocation-commands.js')).revoke(options, user, print));
+  list('revocations', 'list the users whose tokens are revoked')
+    .argument('[user-id]', 'show only this user')
+    .action(async (user, options) => (await import('./revocation-commands.js')).revocations(options, user, print));
   client('top', 'show live node statistics, the busiest channels and the slowest links')
     .option('--interval <seconds>', 'time between updates', seconds, 2)
     .addOption(

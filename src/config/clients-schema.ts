@@ -1,6 +1,6 @@
 /** The `clients` section: authentication and channel rules for every client listener. */
 import * as z from 'zod';
-import { liveFile, SECRET_FILE, secret } from './fields.js';
+import { integer, liveFile, SECRET_FILE, secret } from './fields.js';
 
 /** An empty key is refused rather than treated as unset, because that would turn authentication off. */
 const key = (doc: string, isSecret = false) =>
@@ -28,6 +28,25 @@ const token = z.strictObject({
   userClaim: claim('Claim that contains the user ID. Empty: `sub`.'),
 });
 
+export const MAX_REVOCATION_SECONDS = 315_360_000;
+
+const revocations = z.strictObject({
+  ttlSeconds: integer(
+    'How long a token revocation lasts, unless its request sets another time. It must exceed the lifetime of your tokens, which are accepted again afterwards.',
+    86400,
+    1,
+    MAX_REVOCATION_SECONDS,
+    's',
+  ),
+  maxUsers: integer(
+    'Maximum number of users with a revocation, including undone ones that have not expired. Every node stores all of them. At the limit, revoking another user fails.',
+    100000,
+    1,
+    1000000,
+    'users',
+  ),
+});
+
 export const clients = z
   .strictObject({
     token: token.prefault({}),
@@ -41,6 +60,11 @@ export const clients = z
       doc: 'Maximum publish rate of one user, or of one anonymous connection, on one listener. Unset: no limit.',
       unit: 'publishes/s',
     }),
+    maxConnectionsPerUser: z.number().int().min(1).max(10_000_000).optional().meta({
+      doc: 'Maximum number of connections of one user on all listeners of this node. Further connections are rejected. Anonymous clients and Pusher clients are not counted. Unset: no limit.',
+      unit: 'connections',
+    }),
+    revocations: revocations.prefault({}),
   })
   .prefault({})
   .meta({ live: true });

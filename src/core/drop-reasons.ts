@@ -156,6 +156,14 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     what: 'A connection was rejected because the listener reached `maxConnections`.',
     cure: 'Raise `maxConnections`, or add nodes.',
   },
+  user_connection_limit: {
+    what: 'A connection was rejected because its user reached `clients.maxConnectionsPerUser` on this node.',
+    cure: 'Raise the limit, or look for a client that leaks connections.',
+  },
+  revocation_limit: {
+    what: 'A token revocation was rejected because the list reached `clients.revocations.maxUsers`.',
+    cure: 'Raise the limit, or shorten `clients.revocations.ttlSeconds`.',
+  },
   too_many_connections: {
     what: 'A Redis connection was rejected because the listener reached `api.maxConnections`.',
     cure: 'Raise `api.maxConnections`, or look for leaked connections.',

@@ -5,6 +5,8 @@
 
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
+import { RevocationList } from '../access/revocation-list.js';
+import { UserConnections } from '../access/user-connections.js';
 import type { NodeContext } from '../adapters/adapter.js';
 import { createDiscovery } from '../adapters/connmix/discovery.js';
 import { ADAPTERS } from '../adapters/index.js';
@@ -52,6 +54,7 @@ import {
 } from './mesh-settings.js';
 import { createPortOpener, type PortOpener } from './optional-ports.js';
 import { budgetedPresenceWatch } from './presence-watch-budget.js';
+import { type RevocationService, startRevocations } from './revocations/service.js';
 import type { NodeOptions } from './running-node.js';
 import { createScriptHost, loadScripts, subscribeClient } from './scripts.js';
 import { collectStats, logStall, type StatsCollector } from './stats.js';
@@ -87,6 +90,7 @@ export interface NodeComponents extends MeshComponents {
    * script is reloaded.
    */
   readonly implicitBypass: (index: number) => string | null;
+  readonly revocations: RevocationService;
   readonly figures: StatsCollector;
   readonly certificates: CertificateMonitor;
   readonly api: Api;
@@ -113,6 +117,7 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
   const router = new ClientRouter(mesh, createLocalConnections({ mesh: subscribing, connection }));
   const queue = new Queue(mesh.nodeId, config.lua.queue, clock, { log, meter: metrics });
   const publish = mesh.publish.bind(mesh);
+  const list = new RevocationList();
   const host = createScriptHost(mesh, subscribing, router, {
     log,
     meter: metrics,
@@ -120,8 +125,11 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
     publish: config.api.tracing ? tracedScripts(publish) : publish,
     connection,
     queuePush: queue.push.bind(queue),
+    revocations: list,
+    userConnections: new UserConnections(() => config.clients.maxConnectionsPerUser),
   });
   const scripts = await loadScripts(config, loaded.folder, host, cleanup);
+  const revocations = await startRevocations(loaded, { config, mesh, list, scripts, log, meter: metrics }, cleanup);
   const figures = collectStats(metrics, limits, (worst) => {
     mesh.loopDelay(worst.lateMs);
     logStall(worst, log);
@@ -139,6 +147,7 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
     router,
     scripts,
     implicitBypass,
+    revocations,
     figures,
     state: { open: false, leaving: false },
   };

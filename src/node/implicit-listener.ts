@@ -22,8 +22,10 @@ export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   'cb3c0ea25bfb3dfb', // rate.lua, 0.1.0
   '0f5b1c696b035607', // entry.websocket.lua, 0.2.0
   '78bd1c18e5b7258c', // entry.websocket.lua, 0.3.0
-  '42663513683b74f7', // entry.websocket.lua
-  '483ef0e8f9391523', // access.lua
+  '42663513683b74f7', // entry.websocket.lua, 0.4.0
+  '483ef0e8f9391523', // access.lua, 0.4.0
+  'f963bc2fc0990ff8', // entry.websocket.lua
+  '102df05b4ab96aaa', // access.lua
   'fbcb70cfab2083b5', // rate.lua
 ]);
 

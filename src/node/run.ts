@@ -43,12 +43,14 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
     resolveClosed = resolve;
   });
   let rejectReady: ((error: Error) => void) | undefined;
+  const closedEarly = (): Error =>
+    store?.failure ?? new MeshError('not_ready', 'the node was closed before it was ready');
   const end = async (): Promise<void> => {
     await leave(components);
     await cleanup.run();
     log.info('left the cluster');
     resolveClosed?.();
-    rejectReady?.(store?.failure ?? new MeshError('not_ready', 'the node was closed before it was ready'));
+    rejectReady?.(closedEarly());
   };
   let closing: Promise<void> | undefined;
   const close = (): Promise<void> => {
@@ -67,7 +69,8 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
     rejectReady = reject;
     mesh.start(config.cluster.seeds, resolve);
   })
-    .then(() => openClients(components, clients))
+    .then(() => Promise.race([components.revocations.catchUp(), closed]))
+    .then(() => (closing === undefined ? openClients(components, clients) : Promise.reject(closedEarly())))
     .catch(async (error) => {
       await close();
       throw error;

@@ -42,7 +42,10 @@ export function entryFile(server: ServerConfig, folder: string): string {
 }
 
 /** Members of the host that are passed through unchanged. */
-type PassThrough = Pick<ScriptHost, 'log' | 'meter' | 'unfinished' | 'publish' | 'connection' | 'queuePush'>;
+type PassThrough = Pick<
+  ScriptHost,
+  'log' | 'meter' | 'unfinished' | 'publish' | 'connection' | 'queuePush' | 'revocations' | 'userConnections'
+>;
 
 export function createScriptHost(
   mesh: Mesh,

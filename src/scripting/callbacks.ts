@@ -15,6 +15,7 @@ import { OutboundHooks } from './outbound-hooks.js';
 import type { Reloader } from './reloader.js';
 import type { Outcome, Scheduler, Thread } from './scheduler.js';
 import type { ScriptErrors } from './script-errors.js';
+import type { ScriptLogins } from './script-logins.js';
 import type { ScriptOptions } from './script-options.js';
 import { CALLBACK_NAMES, type EntryName } from './script-version.js';
 import { handleInputError } from './tcp-buffer.js';
@@ -35,6 +36,7 @@ export interface CallbackDeps {
   readonly options: ScriptOptions;
   readonly reloader: Reloader;
   readonly errors: ScriptErrors;
+  readonly logins: ScriptLogins;
 }
 
 export type ContextDone = (problem: string | null) => void;
@@ -234,6 +236,7 @@ export class Callbacks {
     const state = connection.scriptState as ConnectionState | null;
     if (state === null || state.closed) return;
     state.end();
+    this.deps.logins.release(state);
     this.queue.add(state, { kind: 'closed', error: error ?? state.refusal });
     this.queue.updateBudget(state);
   }
@@ -427,6 +430,7 @@ export class Callbacks {
     if (wasAccepted) return this.closed(state.connection, '1006 abnormal closure');
     if (state.closed) return;
     state.end();
+    this.deps.logins.release(state);
     this.deps.connections.drop(state);
   }
 

@@ -1,5 +1,7 @@
 /** The interface between a script and the rest of the node. node/scripts.ts implements it. */
 
+import type { RevocationList } from '../access/revocation-list.js';
+import type { UserConnections } from '../access/user-connections.js';
 import type { Connection } from '../core/connection.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { ClientSubscribeOptions, PublishResult, SubscribeOutcome } from '../core/message.js';
@@ -27,6 +29,10 @@ export interface ScriptHost
   isDurable?(channel: string): boolean;
   /** The node-wide limit on unprocessed client input. If absent, only per-connection limits apply. */
   readonly unfinished?: InboundBudget;
+  /** The users whose tokens are revoked. A host without a node omits it. */
+  readonly revocations?: RevocationList;
+  /** The node-wide count of each user's connections. A host without a node omits it. */
+  readonly userConnections?: UserConnections;
   /**
    * Subscribes the connection and calls `done` once, possibly synchronously. The caller must have validated the channel
    * name. A pattern is passed under its internal name (core/pattern.ts).

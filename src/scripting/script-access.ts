@@ -2,8 +2,12 @@
 import type { ClientAccess } from '../access/client-access.js';
 import { checkEnforcement, type ScriptUsage } from '../access/enforcement.js';
 import type { ListenerOptions } from '../access/listener-options.js';
+import { readClaims } from '../access/token-verifier.js';
 import type { ServerConfig } from '../config/schema.js';
 import type { Log } from '../core/ports.js';
+import { Rejected } from '../jwt/verification-key.js';
+import type { ScriptConnection } from './host.js';
+import type { ScriptLogins } from './script-logins.js';
 
 export class ScriptAccess {
   /** The sources and access settings that the running version uses. */
@@ -13,6 +17,7 @@ export class ScriptAccess {
 
   constructor(
     readonly listener: ClientAccess,
+    readonly logins: ScriptLogins,
     private readonly protocol: ServerConfig['protocol'],
     private readonly log: Log,
   ) {}
@@ -35,6 +40,13 @@ export class ScriptAccess {
     for (const warning of warnings) this.log.warn(warning);
     this.usage = usage;
     return null;
+  }
+
+  /** Applies revocations to a token that the script verified with its own key. `claims` is the token's JSON payload. */
+  checkOwnToken(claims: Buffer, connection: ScriptConnection | null): Rejected | null {
+    const token = readClaims(claims, [String(this.listener.options.get('token_user_id_claim')?.value || 'sub')]);
+    // A script may verify tokens that name no user.
+    return token instanceof Rejected ? null : this.logins.checkToken(token, connection);
   }
 
   /** Returns why the running version cannot enforce `options`, or null. */

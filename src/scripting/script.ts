@@ -3,7 +3,7 @@
  * lifetime.
  */
 import { ClientAccess } from '../access/client-access.js';
-import { mergeOptions } from '../access/listener-options.js';
+import { booleanOption, mergeOptions } from '../access/listener-options.js';
 import { MeshError } from '../errors.js';
 import { setSharedInterval } from '../runtime/timers.js';
 import { type CallbackDeps, Callbacks, type ContextDone } from './callbacks.js';
@@ -19,6 +19,7 @@ import { Reloader } from './reloader.js';
 import { Scheduler } from './scheduler.js';
 import { ScriptAccess } from './script-access.js';
 import { ScriptErrors } from './script-errors.js';
+import { ScriptLogins } from './script-logins.js';
 import type { ScriptInfo, ScriptOptions, ScriptStats } from './script-options.js';
 import { requireFunctions, type VersionDeps } from './script-version.js';
 import { bufferMethods, dispatchFunctions } from './tcp-buffer.js';
@@ -34,8 +35,7 @@ const COUNT_MS = 1000;
  * level.
  */
 export async function createScript(options: ScriptOptions, host: ScriptHost): Promise<Script> {
-  const listener = new ClientAccess(mergeOptions(options, options.clients), host.log, host.meter);
-  const access = new ScriptAccess(listener, options.protocol, host.log);
+  const access = createAccess(options, host);
   const vm = await Vm.create(options, host.log);
   const scheduler = new Scheduler<ConnectionState>(vm, options.waitingCallbacks, (ms) =>
     host.meter.observe('lua_callback_seconds', ms / 1000),
@@ -51,7 +51,7 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
     connection: () => current()?.connection ?? null,
   };
   const connections = new Connections(stack, L);
-  const methods = makeMethods(vm, connections, moduleHost, host, listener, options.contextBytes);
+  const methods = makeMethods(vm, connections, moduleHost, host, access, options.contextBytes);
   const timers = new Timers(
     stack,
     L,
@@ -74,12 +74,21 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
   const reloader: Reloader = new Reloader(options, host.log, versionDeps, timers, access);
   const errors = new ScriptErrors(host);
   const script = new Script(
-    { vm, scheduler, connections, host, options, reloader, errors },
+    { vm, scheduler, connections, host, options, reloader, errors, logins: access.logins },
     { timers, modules, methods, access },
   );
   const problem = reloader.start();
   if (problem !== null) throw new MeshError('invalid_argument', `script ${options.entry} does not load: ${problem}`);
   return script;
+}
+
+function createAccess(options: ScriptOptions, host: ScriptHost): ScriptAccess {
+  const listener = new ClientAccess(mergeOptions(options, options.clients), host.log, host.meter);
+  const logins = new ScriptLogins(host, {
+    expiredCode: options.protocol === 'centrifuge' ? 3005 : 4401,
+    isLimited: booleanOption(listener.options, 'inherit_clients') !== false,
+  });
+  return new ScriptAccess(listener, logins, options.protocol, host.log);
 }
 
 interface ScriptComponents {
@@ -178,7 +187,7 @@ function makeMethods(
   connections: Connections,
   moduleHost: ModuleHost,
   host: ScriptHost,
-  access: ClientAccess,
+  { listener, logins }: ScriptAccess,
   contextBytes: number,
 ): Methods {
   const { L, stack } = vm;
@@ -186,7 +195,7 @@ function makeMethods(
   vm.pushFunctions(L, contextFunctions(moduleHost, connections));
   stack.pushCount(L, contextBytes);
   stack.setField(L, 'max_bytes');
-  vm.pushFunctions(L, connectionMethods(moduleHost, connections, host, access));
+  vm.pushFunctions(L, connectionMethods(moduleHost, connections, host, listener, logins));
   stack.pushValue(L, -1);
   const connectionMethodsRef = stack.ref(L);
   vm.call(L, 2, 2);

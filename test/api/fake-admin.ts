@@ -52,6 +52,11 @@ export function fakeAdmin(node: string, version: string): Admin {
     traffic: (_, done) => done([{ channel: 'c', publishes: 10.5, deliveries: 31.5 }]),
     connections: (_, done) => done({ connections: [connection], ...lastPage }),
     'connections.close': (_, done) => done({ closed: 1, unconfirmed: [] }),
+    'tokens.revoke': ({ user }, done) =>
+      done({ user, revokedAt: at, expiresAt: at, closed: 1, unconfirmed: [], unsupported: [] }),
+    'tokens.restore': (_, done) => done({ restored: true, unconfirmed: [], unsupported: [] }),
+    'tokens.revocations': (_, done) =>
+      done({ revocations: [{ user: '1001', revokedAt: at, expiresAt: at }], next: null }),
     scripts: (_, done) => done([script]),
     queues: (_, done) => done([{ node, topic: 'login', waiting: 3, seconds: 1.5, unacknowledged: 0, consumers: 1 }]),
     events: (_, done) =>

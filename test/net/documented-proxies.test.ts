@@ -1,7 +1,9 @@
 /** Runs the proxy configurations in docs/proxies.md in front of two nodes, changing only their addresses. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { Centrifuge } from 'centrifuge';
 import t, { type Test } from 'tap';
+import { WebSocket } from 'ws';
 import { missing } from '../missing.js';
 import { Client, startNode } from '../node/cluster.js';
 import { claimPorts } from '../ports.js';
@@ -89,7 +91,7 @@ t.test('Documented proxies: preserve the client address and fail over when a nod
     startNode(`node-${i + 1}`, {
       cluster: { seeds },
       api: { port: api, bind: NODES[i] },
-      servers: [{ port, bind: NODES[i], entry: join(folder, 'entry.lua') }],
+      servers: [{ port, bind: NODES[i], entry: join(folder, 'entry.lua'), centrifuge: true }],
       trustedProxies: NODES,
     });
   const first = await start(0, []);
@@ -101,6 +103,10 @@ t.test('Documented proxies: preserve the client address and fail over when a nod
       await run(t, tool, fronts[i], [api, port]);
       running.push(fronts[i]);
       for (let k = 0; k < 4; k++) t2.match(await whoAmI(fronts[i]), /^127\.0\.0\.9:/);
+      const client = new Centrifuge(`ws://127.0.0.1:${fronts[i]}/connection/websocket`, { websocket: WebSocket });
+      t2.teardown(() => client.disconnect());
+      client.connect();
+      await t2.resolves(client.ready(30_000), 'centrifuge-js connects through the same port');
     });
   }
   await first.close();

@@ -55,6 +55,8 @@ const PURE: readonly Row[] = [
   ['return mix.json_decode("null")', 'nil'],
   [`return mix.json_decode('{"a":null}').a`, 'nil'],
   ['return mix.json_decode("{")', /^nil, "/],
+  [`return mix.json_member('{"a":[ null ]}', "a"), mix.json_member("{}", "a")`, '"[ null ]", nil'],
+  ['return mix.json_member("[1]", "a")', /^nil, "/],
   ['return mix.base64_encode("a\\0\\255"), mix.base64_decode("YQD/")', '"YQD/", "a\0\xff"'],
   ['return mix.base64_decode("?")', /^nil, "/],
   ['return mix.php_pack("nvC*", 0x1234, 0x5678, 65, 66)', '"\x124\x78\x56AB"'],

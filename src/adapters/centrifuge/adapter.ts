@@ -61,7 +61,7 @@ export class CentrifugeAdapter {
       option(`${kind}_proxy`) === '' ? () => false : () => deps.script.defines(`on_${kind}`);
     this.context = {
       ...deps,
-      tokens: new Tokens(access),
+      tokens: new Tokens(access, deps.logins),
       timers: new TimerWheel(deps.clock),
       pingSeconds,
       hasRefreshProxy: hasProxy('refresh'),

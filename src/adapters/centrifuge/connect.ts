@@ -88,6 +88,8 @@ export class ConnectHandler {
     client.socket.info = infoText(client.info, null);
     client.expireAt = approval?.number('expire_at') ?? client.expireAt;
     if (hasExpired(client.expireAt, this.context.unixTime())) return this.refuse(pending, deny(ERRORS.expired));
+    if (this.context.logins.admit(client.socket, client.user) !== null)
+      return this.refuse(pending, deny(DISCONNECTS.connectionLimit));
     const channels = new Map<string, Grant>([...(claims?.subs ?? []), ...grantsOf(approval?.json('channels'))]);
     this.addRequestedChannels(client, request, channels, () => this.join(pending, approval, channels));
   }

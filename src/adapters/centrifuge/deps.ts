@@ -1,9 +1,11 @@
 /** The subset of a node that the adapter uses. */
 
+import type { VerifiedToken } from '../../access/token-verifier.js';
 import type { FramedConnection } from '../../core/connection.js';
 import type { Mesh as FullMesh } from '../../core/mesh/mesh.js';
 import type { Clock, Log, Meter, Random, Subscriber } from '../../core/ports.js';
 import type { HeapBudgets } from '../../flow-control/heap-budget.js';
+import type { Rejected } from '../../jwt/verification-key.js';
 
 export interface Socket extends Omit<Subscriber, 'isOpen'>, Pick<FramedConnection, ConnectionMembers> {
   /** The adapter's state for this socket, which is its Client. */
@@ -67,7 +69,16 @@ export interface Script<Client = Socket> {
   closed(socket: Client, error: string | null): void;
 }
 
+/** Applies token revocations and the limit on each user's connections. */
+export interface Logins<Client = Socket> {
+  /** Returns the rejection if the token is revoked. `socket` is null for a subscription token. */
+  checkToken(token: VerifiedToken, socket: Client | null): Rejected | null;
+  /** Returns the reason for a refusal if the user has too many connections, or null. */
+  admit(socket: Client, user: string): string | null;
+}
+
 export interface AdapterDeps {
+  readonly logins: Logins;
   readonly mesh: Mesh;
   readonly script: Script;
   readonly budgets: HeapBudgets;

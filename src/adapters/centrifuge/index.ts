@@ -9,7 +9,7 @@ import { version } from '../../runtime/version.js';
 import type { Script } from '../../scripting/script.js';
 import type { AccessMode, Adapter, NodeContext } from '../adapter.js';
 import { CentrifugeAdapter } from './adapter.js';
-import type { Script as ScriptHooks } from './deps.js';
+import type { Logins, Script as ScriptHooks } from './deps.js';
 import { Emulation } from './emulation.js';
 import { createServerApi } from './server-api/index.js';
 import { emulationPath, socketPaths, streamPaths } from './wire/transports.js';
@@ -30,9 +30,20 @@ export function centrifugeHandler(node: NodeContext, server: ServerConfig, scrip
   const { gateway, mesh, budgets, clock, log, meter } = node;
   // The adapter passes the script only connections that it received from the gateway.
   const hooks: ScriptHooks<FramedConnection> = script;
+  const logins: Logins<FramedConnection> = script.access.logins;
   const adapter = new CentrifugeAdapter(
     { ...server, access: script.access.listener, version: `lumesh ${version}`, isLoopback: isLoopback(server.bind) },
-    { mesh, budgets, clock, random: createRandom(), log, meter, script: hooks, unixTime: () => Date.now() / 1000 },
+    {
+      mesh,
+      budgets,
+      clock,
+      random: createRandom(),
+      log,
+      meter,
+      script: hooks,
+      logins,
+      unixTime: () => Date.now() / 1000,
+    },
   );
   node.onClose(() => adapter.stop());
   const emulation = new Emulation(mesh, (id) => gateway.connection(id)?.adapter);

@@ -54,7 +54,7 @@ export class RefreshHandler {
     granted.then((grant) => {
       if (client.phase !== 'in') return release();
       if (grant instanceof Rejected) {
-        if (grant.reason !== 'expired') return denied(rejection(grant));
+        if (grant.reason !== 'expired' && grant.reason !== 'revoked') return denied(rejection(grant));
         // Clients treat a permanent error as final, although their next token may be valid. Make them reconnect or
         // retry instead.
         if (method === 'refresh') return denied(deny(DISCONNECTS.expired));
@@ -137,6 +137,8 @@ export function setInfo(mesh: Mesh, client: Client, term: Expirable, info: Paylo
 /** Converts a token rejection to the error or disconnect that the client receives. */
 export function rejection({ reason, error }: Rejected): Deny {
   if (reason === 'expired') return deny(ERRORS.tokenExpired);
+  // The client then asks its backend for a new token, which the backend refuses if the user has logged out.
+  if (reason === 'revoked') return deny(ERRORS.tokenExpired, error);
   return reason === 'keys_unavailable'
     ? deny(ERRORS.internal)
     : deny(DISCONNECTS.invalidToken, `${DISCONNECTS.invalidToken.reason}: ${error}`);

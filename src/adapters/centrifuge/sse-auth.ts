@@ -112,6 +112,8 @@ export class SseAuthorizer {
       if (decision !== null && !decision.yes) return decide(decision);
       this.context.script.markAccepted(socket);
       socket.user = decision?.text('user') ?? socket.user;
+      const tooMany = this.context.logins.admit(socket, socket.user);
+      if (tooMany !== null) return decide(deny(DISCONNECTS.connectionLimit, tooMany));
       const info = decision?.data('info') ?? claims?.info ?? null;
       socket.info = infoText(info, null);
       const granted = new Map([...(claims?.subs ?? []), ...grantsOf(decision?.json('channels'))]);
@@ -145,5 +147,6 @@ function tokenOf({ requestUri, headers }: Request): string {
 function responseOf({ code, reason, kind }: Deny): { readonly status: number; readonly body: string } {
   const { message } = code < MIN_DISCONNECT_CODE ? errorOf(code, reason) : { message: reason ?? 'refused' };
   const isTemporary = kind === 'temporary' || code === ERRORS.internal.code;
+  if (code === DISCONNECTS.connectionLimit.code) return { status: 429, body: `${message}\n` };
   return { status: UNAUTHORIZED.has(code) ? 401 : isTemporary ? 503 : 403, body: `${message}\n` };
 }

@@ -6,7 +6,7 @@ import type { ChannelAction, ClientAccess } from '../../access/client-access.js'
 import { booleanOption } from '../../access/listener-options.js';
 import type { VerifiedToken } from '../../access/token-verifier.js';
 import { Rejected } from '../../jwt/verification-key.js';
-import type { Socket } from './deps.js';
+import type { Logins, Socket } from './deps.js';
 import { type Claims, type Grant, grantOf, grantsOf } from './grant.js';
 
 const OTHER_USER = 'the token is for another user';
@@ -26,7 +26,10 @@ export class Tokens {
   private readonly allowsAnonymous: Readonly<Record<ChannelAction, boolean>>;
 
   /** Throws a MeshError that names the first unusable option. */
-  constructor(readonly access: ClientAccess) {
+  constructor(
+    readonly access: ClientAccess,
+    private readonly logins: Logins,
+  ) {
     const flag = (name: string): boolean | undefined => booleanOption(access.options, name);
     this.none = !access.policy.tokens.enabled;
     this.optional = flag('allow_anonymous_connect_without_token') ?? false;
@@ -58,7 +61,8 @@ export class Tokens {
         return new Rejected('sub must be a string');
       if (currentUser !== undefined && user !== currentUser) return new Rejected(OTHER_USER, 'mismatch', user);
       const subs = new Map([...grantsOf(claims.channels), ...grantsOf(claims.subs)]);
-      return { ...grantOf(claims), user, subs, all: claims };
+      const granted = { ...grantOf(claims), user, subs, all: claims };
+      return this.logins.checkToken({ user, claims }, socket) ?? granted;
     });
   }
 
@@ -69,7 +73,7 @@ export class Tokens {
       if (user !== currentUser) return new Rejected(OTHER_USER, 'mismatch', user);
       if ((claims.client ?? '') !== '' && claims.client !== socket.id)
         return new Rejected('the token is for another connection', 'mismatch', user);
-      return grantOf(claims);
+      return this.logins.checkToken({ user, claims }, null) ?? grantOf(claims);
     });
   }
 

@@ -74,6 +74,6 @@ export const CONNECTION_METHODS = {
         'a filter is required: c, user, channel or address',
       ),
     result: closed,
-    example: { user: '1001', code: 4001, reason: 'logged out' },
+    example: { user: '1001', code: 4001, reason: 'please reload' },
   },
 } satisfies Record<string, AdminMethod>;

@@ -10,11 +10,13 @@ import { EVENT_METHODS } from './events.js';
 import { NODE_METHODS } from './nodes.js';
 import { SCRIPT_METHODS } from './scripts.js';
 import { STORAGE_METHODS } from './storage.js';
+import { TOKEN_METHODS } from './tokens.js';
 
 const DECLARATIONS = {
   ...NODE_METHODS,
   ...CHANNEL_METHODS,
   ...CONNECTION_METHODS,
+  ...TOKEN_METHODS,
   ...SCRIPT_METHODS,
   ...EVENT_METHODS,
   ...STORAGE_METHODS,

@@ -11,6 +11,7 @@ import { queryRows } from '../../core/mesh/scatter-gather.js';
 import { busier, type ChannelTraffic } from '../../core/routing/channel-stats.js';
 import { version } from '../../runtime/version.js';
 import type { Script } from '../../scripting/script.js';
+import type { RevocationService } from '../revocations/service.js';
 import { listChannels } from './channel-list.js';
 import { reportChannel } from './channel-report.js';
 import { type Clients, closeConnections, listConnections } from './connection-list.js';
@@ -24,12 +25,14 @@ export type { ConnectionList, ConnectionsClosed } from '../../api/admin/connecti
 export type { EventReport } from '../../api/admin/events.js';
 export type { LinkReport, NodeReport } from '../../api/admin/nodes.js';
 export type { NodeStorage, StorageReport } from '../../api/admin/storage.js';
+export type { RevocationPage, TokensRestored, TokensRevoked } from '../../api/admin/tokens.js';
 
 export interface ReportDeps extends StorageDeps {
   readonly config: Config;
   readonly gateway: Clients;
   readonly events: EventLog;
   readonly scripts: readonly Script[];
+  readonly revocations: RevocationService;
 }
 
 export function createAdmin(deps: ReportDeps, queue: Queue, self: () => SelfReport): Admin {
@@ -43,6 +46,9 @@ export function createAdmin(deps: ReportDeps, queue: Queue, self: () => SelfRepo
     traffic: listTraffic(mesh),
     connections: listConnections(mesh, gateway),
     'connections.close': closeConnections(mesh, gateway),
+    'tokens.revoke': deps.revocations.revoke,
+    'tokens.restore': deps.revocations.restore,
+    'tokens.revocations': deps.revocations.list,
     scripts: listScripts(mesh, config, scripts),
     queues: listQueues(mesh, queue),
     storage: listStorage(deps),

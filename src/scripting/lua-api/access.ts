@@ -17,8 +17,11 @@ function validateUser(user: string, currentUser: string | undefined): Rejected |
   return null;
 }
 
+/** Returns the error code that a client of the default protocol receives. */
+const codeOf = ({ reason }: Rejected): string => (reason === 'keys_unavailable' ? 'unavailable' : `token_${reason}`);
+
 export function access(script: ScriptAccess): ModuleFactory {
-  const { listener } = script;
+  const { listener, logins } = script;
   return ({ stack, wait, connection }) => {
     const pushFlag = (L: number, flag: boolean | null): 1 => {
       if (flag === null) stack.pushNil(L);
@@ -27,7 +30,7 @@ export function access(script: ScriptAccess): ModuleFactory {
     };
     const reject = (L: number, rejected: Rejected, remoteAddress: string | undefined): number => {
       listener.rejections.record(rejected, remoteAddress);
-      return stack.pushFailure(L, rejected.error);
+      return stack.pushFailure(L, rejected.error) + stack.pushTextOrNil(L, codeOf(rejected));
     };
     return {
       functions: {
@@ -42,11 +45,12 @@ export function access(script: ScriptAccess): ModuleFactory {
           }
         },
         /**
-         * verify(token, current_user) returns the token's user and `exp` claim, or nil and the reason for the
-         * rejection. `current_user` may be nil.
+         * verify(token, current_user) returns the token's user and `exp` claim, or nil, the reason for the
+         * rejection and its code. `current_user` may be nil.
          */
         'mix.access.verify'(L) {
-          const remoteAddress = connection()?.remoteAddress;
+          const client = connection();
+          const remoteAddress = client?.remoteAddress;
           const token = stack.optText(L, 1);
           const currentUser = stack.optText(L, 2);
           if (token === undefined) return reject(L, Rejected.MISSING, remoteAddress);
@@ -55,8 +59,10 @@ export function access(script: ScriptAccess): ModuleFactory {
               resume((L) => {
                 if (verified instanceof Rejected) return reject(L, verified, remoteAddress);
                 const { user, claims } = verified;
-                const rejected = validateUser(user, currentUser);
+                const rejected = validateUser(user, currentUser) ?? logins.checkToken(verified, client);
                 if (rejected !== null) return reject(L, rejected, remoteAddress);
+                const refusal = client && logins.admit(client, user);
+                if (refusal) return stack.pushFailure(L, refusal) + stack.pushTextOrNil(L, 'too_many_connections');
                 stack.pushText(L, user);
                 if (typeof claims.exp === 'number') stack.pushNumber(L, claims.exp);
                 else stack.pushNil(L);

@@ -6,6 +6,7 @@ import { isUtf8 } from 'node:buffer';
 import type { ClientAccess } from '../../access/client-access.js';
 import type { ConnectionState, Connections } from '../connection-state.js';
 import type { ScriptHost } from '../host.js';
+import type { ScriptLogins } from '../script-logins.js';
 import { ScriptError, type Stack } from '../vm/stack.js';
 import type { HostFunction, ModuleFactory, ModuleHost } from './module.js';
 import { presenceMethods } from './presence.js';
@@ -66,6 +67,7 @@ export function connectionMethods(
   connections: Connections,
   host: ScriptHost,
   access: ClientAccess,
+  logins: ScriptLogins,
 ): Record<string, HostFunction> {
   const { stack } = module;
   return {
@@ -88,6 +90,8 @@ export function connectionMethods(
         throw new ScriptError(`bad argument #1 to 'set_user' (user ID exceeds ${MAX_USER_BYTES} bytes)`);
       const connection = connections.at(L)?.connection;
       if (connection === undefined) return 0;
+      const refusal = logins.admitOrClose(connection, user);
+      if (refusal !== null) return stack.pushTextOrNil(L, refusal);
       connection.user = user;
       host.shown(connection);
       return 0;
@@ -114,7 +118,7 @@ export function connectionMethods(
       return 0;
     },
     ...subscriptionMethods(module, connections, host, access),
-    ...presenceMethods(module, connections, host),
+    ...presenceMethods(module, connections, host, logins),
     clear_buffer(L) {
       connections.at(L)?.framing?.clear();
       return 0;

@@ -33,7 +33,7 @@ export function library(options: ScriptOptions, host: ScriptHost, scriptAccess: 
     log,
     json,
     pure,
-    jwt,
+    jwt((claims, connection) => scriptAccess.checkOwnToken(claims, connection)),
     http(options.http),
     redis(options.redis),
     server(options, scriptAccess),

@@ -1,8 +1,19 @@
-/** `mix.json_encode`, `mix.json_decode`, and the constants `mix.null` and `mix.empty_array`. */
+/** `mix.json_encode`, `mix.json_decode`, `mix.json_member`, and the constants `mix.null` and `mix.empty_array`. */
 
+import { isUtf8 } from 'node:buffer';
+import { memberTexts } from '../../wire/raw-json.js';
 import { JsonDecoder } from './json-decode.js';
 import { JsonEncoder } from './json-encode.js';
 import type { ModuleFactory } from './module.js';
+
+function isJsonObject(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return text.trimStart().startsWith('{');
+  } catch {
+    return false;
+  }
+}
 
 export const json: ModuleFactory = ({ stack }) => {
   const encoder = new JsonEncoder(stack);
@@ -22,6 +33,13 @@ export const json: ModuleFactory = ({ stack }) => {
         if (pointer === 0) stack.checkBytes(L, 1);
         const problem = decoder.decode(L, pointer, stack.lastLength());
         return problem === null ? 1 : stack.pushFailure(L, problem);
+      },
+      'mix.json_member'(L) {
+        const bytes = stack.checkBytes(L, 1);
+        const text = isUtf8(bytes) ? bytes.toString() : '';
+        const name = stack.checkText(L, 2);
+        if (!isJsonObject(text)) return stack.pushFailure(L, 'expected the text of a JSON object');
+        return stack.pushTextOrNil(L, memberTexts(text.trimStart()).get(name) ?? null);
       },
     },
     constants: {

@@ -9,6 +9,7 @@ import type { ConnectionState } from '../connection-state.js';
 import type { ScriptHost } from '../host.js';
 import type { Stack } from '../vm/stack.js';
 import { isBinary, isText, NOT_UTF8 } from './connection.js';
+import { pushFailureCode } from './failure-codes.js';
 import type { ModuleFactory } from './module.js';
 import { Options, pushTable, type TableValue } from './tables.js';
 
@@ -27,7 +28,13 @@ export function mesh(host: ScriptHost): ModuleFactory {
         return wait(L, (resume) => {
           const done = (result: PublishResult): void => resume((L) => pushResult(stack, L, result));
           const refused = host.publish(args.to, args.payload, args.binary, done, args);
-          if (refused !== null) resume((L) => pushPublishError(stack, L, refused.text));
+          if (refused !== null)
+            resume(
+              (L) =>
+                pushPublishError(stack, L, refused.text) +
+                stack.pushTextOrNil(L, null) +
+                pushFailureCode(stack, L, refused.reason),
+            );
         });
       },
       'mix.mesh.publish_nowait'(L) {
@@ -54,7 +61,8 @@ export function mesh(host: ScriptHost): ModuleFactory {
         return wait(L, (resume) => {
           host.history(args.channel, args.query, (outcome) =>
             resume((L) => {
-              if (!outcome.ok) return stack.pushFailure(L, HISTORY_ERRORS[outcome.reason]);
+              if (!outcome.ok)
+                return stack.pushFailure(L, HISTORY_ERRORS[outcome.reason]) + pushFailureCode(stack, L, outcome.reason);
               pushTable(stack, L, historyTable(outcome));
               return 1;
             }),
@@ -76,15 +84,15 @@ export function mesh(host: ScriptHost): ModuleFactory {
 
 /**
  * Pushes the success and fail counts. For a channel with history, also pushes the error (if replication is unconfirmed)
- * and the position.
+ * and the position, followed by the error's code.
  */
-function pushResult(stack: Stack, L: number, { success, fail, problem, position }: PublishResult): 2 | 4 {
+function pushResult(stack: Stack, L: number, { success, fail, problem, position }: PublishResult): number {
   stack.pushCount(L, success);
   stack.pushCount(L, fail);
   if (position === undefined && problem === undefined) return 2;
   stack.pushTextOrNil(L, problem ?? null);
   stack.pushTextOrNil(L, position === undefined ? null : formatPosition(position));
-  return 4;
+  return problem === undefined ? 4 : 4 + pushFailureCode(stack, L, 'unavailable');
 }
 
 /**

@@ -10,8 +10,10 @@ import { validateLimit } from '../../core/presence/local-presence.js';
 import { parseBigIntJson } from '../../core/util/bigint-json.js';
 import type { Connections } from '../connection-state.js';
 import type { ScriptHost } from '../host.js';
+import type { ScriptLogins } from '../script-logins.js';
 import { LUA_TYPE, ScriptError, type Stack } from '../vm/stack.js';
 import { pushJson } from '../vm/values.js';
+import { pushFailureCode } from './failure-codes.js';
 import { JsonEncoder } from './json-encode.js';
 import type { HostFunction, ModuleFactory, ModuleHost } from './module.js';
 import { Options } from './tables.js';
@@ -20,6 +22,7 @@ export function presenceMethods(
   { stack }: ModuleHost,
   connections: Connections,
   host: ScriptHost,
+  logins: ScriptLogins,
 ): Record<string, HostFunction> {
   let encoder: JsonEncoder | undefined;
   return {
@@ -34,6 +37,8 @@ export function presenceMethods(
       const problem = typeof info === 'string' ? host.validatePresence({ user, info }) : info.problem;
       if (problem !== null) return stack.pushTextOrNil(L, problem);
       if (connection === undefined) return stack.pushTextOrNil(L, 'connection closed');
+      const refusal = logins.admitOrClose(connection, user);
+      if (refusal !== null) return stack.pushTextOrNil(L, refusal);
       connection.user = user;
       connection.info = info as string;
       host.shown(connection);
@@ -65,7 +70,10 @@ export function presence(host: ScriptHost): ModuleFactory {
         return wait(L, (resume) => {
           host.presence(channel, { limit }, (outcome) =>
             resume((L) => {
-              if (!outcome.ok) return stack.pushFailure(L, PRESENCE_ERRORS[outcome.reason]);
+              if (!outcome.ok)
+                return (
+                  stack.pushFailure(L, PRESENCE_ERRORS[outcome.reason]) + pushFailureCode(stack, L, outcome.reason)
+                );
               pushJson(stack, L, tableOf(outcome));
               return 1;
             }),

@@ -9,6 +9,7 @@ import type { Connections } from '../connection-state.js';
 import type { ScriptHost } from '../host.js';
 import { queuedChannels } from '../subscribe-read-ahead.js';
 import { LUA_TYPE, type Stack } from '../vm/stack.js';
+import { pushFailureCode } from './failure-codes.js';
 import type { HostFunction, ModuleHost } from './module.js';
 import { Options, pushTable } from './tables.js';
 
@@ -80,18 +81,19 @@ export function subscriptionMethods(
       if (typeof names === 'string') return stack.pushTextOrNil(L, names);
       const options = hasOptions ? optionsAt(stack, L, top, names.length) : undefined;
       if (typeof options === 'string') return stack.pushTextOrNil(L, options);
-      if (!state?.connection.isOpen) return stack.pushTextOrNil(L, SUBSCRIBE_ERRORS.closed);
+      if (!state?.connection.isOpen) return pushRefusal(stack, L, 'closed');
       if (options?.delivery.since && state.connection.adapter) return stack.pushTextOrNil(L, SINCE_UNSUPPORTED);
       return wait(L, (resume) => {
         let left = names.length;
-        let failed: string | null = null;
+        let failed: keyof typeof SUBSCRIBE_ERRORS | null = null;
         let prepared: readonly string[] = [];
         const onSubscribed = (outcome: SubscribeOutcome): void => {
-          if (!outcome.ok) failed ??= SUBSCRIBE_ERRORS[outcome.reason];
+          if (!outcome.ok) failed ??= outcome.reason;
           if (--left > 0) return;
           const history = outcome.ok && names.length === 1 ? outcome.history : undefined;
           const push = (L: number): number => {
-            stack.pushTextOrNil(L, failed);
+            if (failed !== null) return pushRefusal(stack, L, failed);
+            stack.pushNil(L);
             return history === undefined ? 1 : pushRecovery(stack, L, history, host.positionOf(names[0]));
           };
           // The same frame usually acknowledges the prepared channels. If the script resumed before the rest of the frame
@@ -123,6 +125,13 @@ export function subscriptionMethods(
     psubscribe: subscribe(PATTERNS),
     punsubscribe: unsubscribe(PATTERNS),
   };
+}
+
+/** Pushes the error message, nil in place of the recovery result, and the error's code. */
+function pushRefusal(stack: Stack, L: number, reason: keyof typeof SUBSCRIBE_ERRORS): number {
+  stack.pushText(L, SUBSCRIBE_ERRORS[reason]);
+  stack.pushNil(L);
+  return 2 + pushFailureCode(stack, L, reason);
 }
 
 /**

@@ -18,7 +18,13 @@ import { hasRedis, RedisServer } from './redis-server.js';
 
 const redisServer = new RedisServer(await claimPort());
 const { lua } = schema.parse({ lua: { redis: [{ name: 'main', addr: redisServer.addr }] } });
-const vm = await BareVm.open(json, pure, jwt, redis(lua.redis), http(lua.http));
+const vm = await BareVm.open(
+  json,
+  pure,
+  jwt(() => null),
+  redis(lua.redis),
+  http(lua.http),
+);
 t.teardown(() => vm.close());
 
 /** Runs code and returns its results through JSON, so that tables can be compared. */

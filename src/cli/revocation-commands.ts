@@ -1,0 +1,39 @@
+/** `lumesh revoke` and `lumesh revocations`. */
+import type { RevocationPage, TokensRestored, TokensRevoked } from '../node/admin/reports.js';
+import { call } from './api-client.js';
+import type { ApiCommandOptions } from './api-commands.js';
+import { CommandError, EXIT } from './exit.js';
+import { type ListOptions, listOf, printPages } from './list-commands.js';
+
+type Print = (text: string) => void;
+
+export interface RevokeOptions extends ApiCommandOptions {
+  readonly ttl?: number;
+  readonly undo?: boolean;
+}
+
+/** Fails after it has printed the result if some nodes have not applied the change. */
+export async function revoke(options: RevokeOptions, user: string, print: Print): Promise<void> {
+  const result = options.undo
+    ? await call<TokensRestored>(options, '/v1/tokens/restore', { user })
+    : await call<TokensRevoked>(options, '/v1/tokens/revoke', { user, ttlSeconds: options.ttl });
+  if (options.json) print(JSON.stringify(result));
+  else if ('restored' in result) print(result.restored ? 'the revocation is undone' : 'the user has no revocation');
+  else print(`revoked until ${result.expiresAt}, closed ${result.closed}`);
+  const { unconfirmed, unsupported } = result;
+  const problems: string[] = [];
+  if (unconfirmed.length > 0) problems.push(`not confirmed by ${unconfirmed.join(', ')}`);
+  if (unsupported.length > 0 && !options.undo)
+    problems.push(`the tokens are still accepted by ${unsupported.join(', ')}; upgrade these nodes`);
+  if (problems.length > 0) throw new CommandError(EXIT.refused, problems.join('; '));
+}
+
+export function revocations(options: ListOptions, user: string | undefined, print: Print): Promise<void> {
+  return printPages<RevocationPage>(options, '/v1/tokens/revocations', { user }, print, (page) =>
+    listOf(
+      'revocations',
+      ['USER', 'REVOKED', 'EXPIRES'],
+      page.revocations.map((one) => [one.user, one.revokedAt, one.expiresAt]),
+    ),
+  );
+}

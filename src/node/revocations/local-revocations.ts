@@ -1,0 +1,98 @@
+/** This node's copy of the revocation list. It closes the connections that a change covers, and saves the list. */
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Revocation, RevocationList } from '../../access/revocation-list.js';
+import type { Log } from '../../core/ports.js';
+import type { ScriptLogins } from '../../scripting/script-logins.js';
+import type { RevocationFile } from '../../storage/revocation-file.js';
+
+/** Each batch inspects all connections and rewrites the file, so batches are followed by a pause. */
+const MIN_PAUSE_MS = 20;
+/** The pause is at least this many times the time for which the batch blocked the event loop. */
+const PAUSE_FACTOR = 10;
+const MAX_PAUSE_MS = 1000;
+
+export interface AppliedBatch {
+  /** The revoked user of each connection that was closed. */
+  readonly closed: readonly string[];
+  /** False if the node has a data directory but could not write the file. */
+  readonly isSaved: boolean;
+}
+
+export class LocalRevocations {
+  /** The users whose records changed since the last batch began. */
+  private changed = new Set<string>();
+  private isUnsaved = false;
+  private hasFailed = false;
+  /** The batch that has not begun yet. */
+  private next: Promise<AppliedBatch> | null = null;
+  /** Resolves when the latest batch has finished. */
+  private latest: Promise<unknown> = Promise.resolve();
+  private pausedUntil = 0;
+  private isClosed = false;
+
+  constructor(
+    readonly list: RevocationList,
+    private readonly logins: readonly Pick<ScriptLogins, 'closeRevoked'>[],
+    /** Undefined if the node has no data directory. */
+    private readonly file: Pick<RevocationFile, 'path' | 'write'> | undefined,
+    private readonly log: Log,
+  ) {}
+
+  /** Tokens are refused from this call on. The promise resolves when the connections are closed and the list is saved. */
+  apply(records: readonly Revocation[]): Promise<AppliedBatch> {
+    for (const record of records) {
+      if (!this.list.merge(record)) continue;
+      this.changed.add(record.user);
+      this.isUnsaved = true;
+    }
+    this.next ??= this.latest
+      .then(() => delay(Math.max(0, this.pausedUntil - performance.now())))
+      .then(() => this.runBatch());
+    this.latest = this.next;
+    return this.next;
+  }
+
+  /** Removes expired records, and retries a write that failed. */
+  maintain(): void {
+    if (this.list.removeExpired()) this.isUnsaved = true;
+    if (this.isUnsaved) void this.apply([]);
+  }
+
+  /** Waits for the pending batches. Later ones do not write, because the directory's lock is about to be released. */
+  async close(): Promise<void> {
+    await this.latest;
+    this.isClosed = true;
+  }
+
+  private async runBatch(): Promise<AppliedBatch> {
+    const { changed } = this;
+    this.changed = new Set();
+    this.next = null;
+    const start = performance.now();
+    const closed = changed.size === 0 ? [] : this.logins.flatMap((logins) => logins.closeRevoked(changed));
+    const saving = this.save();
+    const now = performance.now();
+    this.pausedUntil = now + Math.min(MAX_PAUSE_MS, Math.max(MIN_PAUSE_MS, (now - start) * PAUSE_FACTOR));
+    return { closed, isSaved: await saving };
+  }
+
+  private async save(): Promise<boolean> {
+    const { isUnsaved } = this;
+    this.isUnsaved = false;
+    if (this.file === undefined || !isUnsaved) return true;
+    if (this.isClosed) return false;
+    try {
+      await this.file.write(this.list.all());
+      this.hasFailed = false;
+    } catch (error) {
+      if (!this.hasFailed)
+        this.log.error('cannot save the token revocations; they stay in effect, and the write is retried', {
+          path: this.file.path,
+          reason: (error as Error).message,
+        });
+      this.hasFailed = true;
+      this.isUnsaved = true;
+    }
+    return !this.hasFailed;
+  }
+}

@@ -1,0 +1,168 @@
+/**
+ * Keeps the revocation lists of all nodes equal. A change is sent to every member at once. Each node also compares its
+ * list with those of its peers and fetches the differences, which repairs whatever it missed while it was down or cut off.
+ */
+import * as z from 'zod';
+import { BUCKETS, type Revocation, revocationRecord } from '../../access/revocation-list.js';
+import { REVOCATIONS } from '../../core/features.js';
+import type { Mesh } from '../../core/mesh/mesh.js';
+import { readAnswer } from '../../core/mesh/scatter-gather.js';
+import type { LocalRevocations } from './local-revocations.js';
+
+/** Half of the smallest `cluster.maxFrameBytes`. */
+const PAGE_BYTES = 32_768;
+const CATCH_UP_ATTEMPTS = 3;
+
+/** The requests between nodes, by name. */
+const REQUESTS = {
+  /** Merges a record, and responds once it is applied. */
+  store: { request: revocationRecord, response: z.object({ closed: z.int(), isSaved: z.boolean() }) },
+  get: { request: z.string(), response: z.array(revocationRecord) },
+  /** Takes the digest of a whole list. Returns the digest of each bucket, or none if the lists are equal. */
+  compare: { request: z.string(), response: z.array(z.string()).max(BUCKETS) },
+  read: {
+    request: z.object({ bucket: z.int().min(0).lt(BUCKETS), after: z.string() }),
+    response: z.object({ records: z.array(revocationRecord), hasMore: z.boolean() }),
+  },
+};
+type Name = keyof typeof REQUESTS;
+type Request<N extends Name> = z.output<(typeof REQUESTS)[N]['request']>;
+type Response<N extends Name> = z.output<(typeof REQUESTS)[N]['response']>;
+
+export interface Distribution {
+  readonly closed: number;
+  /** Members that did not respond, or could not save the record. */
+  readonly unconfirmed: string[];
+  /** Members whose release has no revocations. */
+  readonly unsupported: string[];
+}
+
+export class RevocationReplication {
+  /** The boot numbers of the peers whose lists this node has fetched since it was last disconnected from them. */
+  private fetched = new Set<number>();
+  private readonly fetching = new Map<number, Promise<void>>();
+  private round = 0;
+
+  constructor(
+    private readonly mesh: Pick<Mesh, 'nodeId' | 'members' | 'membersLacking' | 'request' | 'handle'>,
+    private readonly local: LocalRevocations,
+  ) {
+    const { list } = local;
+    this.handle('store', async (record) => {
+      const { closed, isSaved } = await local.apply([record]);
+      return { closed: closed.filter((user) => user === record.user).length, isSaved };
+    });
+    this.handle('get', (user) => [list.get(user)].filter((record) => record !== undefined));
+    this.handle('compare', (digest) =>
+      digest === list.digest() ? [] : Array.from({ length: BUCKETS }, (_, bucket) => list.digest(bucket)),
+    );
+    this.handle('read', ({ bucket, after }) => firstPage(list.inBucket(bucket, after)));
+  }
+
+  /** Applies a record on every member, including this node. */
+  async distribute(record: Revocation): Promise<Distribution> {
+    const { responses, ...missing } = await this.sendToAll('store', record);
+    const unsaved = responses.filter(([, { isSaved }]) => !isSaved).map(([nodeId]) => nodeId);
+    const closed = responses.reduce((sum, [, response]) => sum + response.closed, 0);
+    return { ...missing, closed, unconfirmed: [...missing.unconfirmed, ...unsaved].sort() };
+  }
+
+  /** Merges the user's record of every member into this node's list. */
+  async collect(user: string): Promise<Omit<Distribution, 'closed'>> {
+    const { responses, ...missing } = await this.sendToAll('get', user);
+    void this.local.apply(responses.flatMap(([, records]) => records));
+    return missing;
+  }
+
+  /** Fetches the lists of all peers. Returns the peers that did not respond. */
+  async catchUp(): Promise<string[]> {
+    const remaining = () => this.peers().filter(({ boot }) => !this.fetched.has(boot));
+    for (let i = 0; i < CATCH_UP_ATTEMPTS && remaining().length > 0; i++)
+      await Promise.all(remaining().map((peer) => this.fetchOnce(peer)));
+    return remaining().map(({ nodeId }) => nodeId);
+  }
+
+  /** Compares the list with every peer that has connected since the last call, and with one other peer in turn. */
+  repair(): void {
+    const peers = this.peers();
+    this.fetched = new Set(peers.map(({ boot }) => boot).filter((boot) => this.fetched.has(boot)));
+    const turn = this.round++ % peers.length;
+    for (const [i, peer] of peers.entries()) if (i === turn || !this.fetched.has(peer.boot)) void this.fetchOnce(peer);
+  }
+
+  private peers(): { readonly nodeId: string; readonly boot: number }[] {
+    const unsupported = this.mesh.membersLacking(REVOCATIONS);
+    return this.mesh.members().filter(({ nodeId, connected }) => connected && !unsupported.includes(nodeId));
+  }
+
+  /** Fetches a peer's list, or waits for the fetch that is in progress. */
+  private fetchOnce({ nodeId, boot }: { readonly nodeId: string; readonly boot: number }): Promise<void> {
+    const pending =
+      this.fetching.get(boot) ??
+      this.fetch(nodeId).then((isComplete) => {
+        this.fetching.delete(boot);
+        if (isComplete) this.fetched.add(boot);
+      });
+    this.fetching.set(boot, pending);
+    return pending;
+  }
+
+  /** Returns false if a request failed. */
+  private async fetch(nodeId: string): Promise<boolean> {
+    const { list } = this.local;
+    const digests = await this.send(nodeId, 'compare', list.digest());
+    if (digests === null) return false;
+    // Concurrent fetches begin at different buckets, so each skips those that the others have completed.
+    const start = Math.floor(Math.random() * BUCKETS);
+    for (let i = 0; i < digests.length; i++) {
+      const bucket = (start + i) % digests.length;
+      let hasMore = digests[bucket] !== '0' && digests[bucket] !== list.digest(bucket);
+      for (let after = ''; hasMore; ) {
+        const page = await this.send(nodeId, 'read', { bucket, after });
+        if (page === null) return false;
+        void this.local.apply(page.records);
+        hasMore = page.hasMore;
+        after = page.records.at(-1)?.user ?? '';
+      }
+    }
+    return true;
+  }
+
+  private async sendToAll<N extends Name>(name: N, request: Request<N>) {
+    const unsupported = this.mesh.membersLacking(REVOCATIONS).sort();
+    const members = [this.mesh.nodeId, ...this.mesh.members().map(({ nodeId }) => nodeId)];
+    const responses: [string, Response<N>][] = [];
+    const unconfirmed: string[] = [];
+    const sendTo = async (nodeId: string): Promise<void> => {
+      const response = await this.send(nodeId, name, request);
+      if (response === null) unconfirmed.push(nodeId);
+      else responses.push([nodeId, response]);
+    };
+    await Promise.all(members.filter((nodeId) => !unsupported.includes(nodeId)).map(sendTo));
+    return { responses, unconfirmed, unsupported };
+  }
+
+  /** Resolves with null if the request fails or the response is malformed. */
+  private send<N extends Name>(nodeId: string, name: N, request: Request<N>): Promise<Response<N> | null> {
+    return new Promise((resolve) =>
+      this.mesh.request(nodeId, `${REVOCATIONS}.${name}`, Buffer.from(JSON.stringify(request)), (outcome) =>
+        resolve((REQUESTS[name].response.safeParse(readAnswer(outcome)).data as Response<N> | undefined) ?? null),
+      ),
+    );
+  }
+
+  /** A malformed request throws, which the mesh turns into an error response. */
+  private handle<N extends Name>(name: N, handler: (request: Request<N>) => Response<N> | Promise<Response<N>>): void {
+    this.mesh.handle(`${REVOCATIONS}.${name}`, (body, reply) => {
+      const request = REQUESTS[name].request.parse(JSON.parse(Buffer.from(body).toString())) as Request<N>;
+      void Promise.resolve(handler(request)).then((response) => reply(true, Buffer.from(JSON.stringify(response))));
+    });
+  }
+}
+
+function firstPage(records: readonly Revocation[]): Response<'read'> {
+  let count = 0;
+  for (let bytes = 0; count < records.length && bytes < PAGE_BYTES; count++)
+    bytes += Buffer.byteLength(JSON.stringify(records[count]));
+  return { records: records.slice(0, count), hasMore: count < records.length };
+}

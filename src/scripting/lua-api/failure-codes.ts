@@ -1,0 +1,28 @@
+/** The codes that Lua functions return after an error message, so that a script need not parse the message. */
+import type { HistoryOutcome, PresenceOutcome, SubscribeOutcome } from '../../core/message.js';
+import type { PublishRefusal } from '../../core/publish-refusal.js';
+import type { Stack } from '../vm/stack.js';
+
+export type FailureReason =
+  | Extract<SubscribeOutcome | HistoryOutcome | PresenceOutcome, { ok: false }>['reason']
+  | PublishRefusal['reason'];
+
+/** The default protocol passes these codes on to clients, so they must not change. */
+const CODES: Readonly<Record<FailureReason, string | null>> = {
+  invalid_argument: null,
+  not_ready: 'unavailable',
+  leaving: 'unavailable',
+  timeout: 'unavailable',
+  unavailable: 'unavailable',
+  overloaded: 'unavailable',
+  closed: 'unavailable',
+  node_limit: 'unavailable',
+  limit: 'limit_exceeded',
+  pattern_limit: 'limit_exceeded',
+  presence_too_large: 'limit_exceeded',
+  no_history: 'no_history',
+  no_presence: 'no_presence',
+};
+
+export const pushFailureCode = (stack: Stack, L: number, reason: FailureReason): number =>
+  stack.pushTextOrNil(L, CODES[reason]);

@@ -1,0 +1,43 @@
+/** Helpers for the tests of client tokens and their revocation. */
+import { SignJWT } from 'jose';
+import { Client } from './cluster.js';
+
+export const TOKEN_SECRET = 'a secret for the tests of client tokens';
+
+export const unixSeconds = (): number => Math.floor(Date.now() / 1000);
+
+/** Signs a token that was issued a minute ago, unless `claims` says otherwise. */
+export const tokenOf = (sub: string, claims: Record<string, unknown> = {}): Promise<string> =>
+  new SignJWT({ sub, iat: unixSeconds() - 60, ...claims })
+    .setProtectedHeader({ alg: 'HS256' })
+    .sign(Buffer.from(TOKEN_SECRET));
+
+interface Addressed {
+  readonly addresses: { readonly api: string; readonly clients: readonly string[] };
+}
+
+export const openWith = ({ addresses }: Addressed, token: string): Promise<Client> =>
+  Client.open(addresses.clients[0], `/?token=${token}`);
+
+/** Returns whether the node's first listener accepts an old token of the user. */
+export async function accepts(node: Addressed, user: string): Promise<boolean> {
+  try {
+    (await openWith(node, await tokenOf(user))).close();
+    return true;
+  } catch (error) {
+    if (/401/.test((error as Error).message)) return false;
+    throw error;
+  }
+}
+
+/** Calls `/v1/tokens/…` and returns the result, or the error if the call failed. Without a body, it sends a GET request. */
+export async function callTokens(
+  { addresses }: Addressed,
+  path: string,
+  body?: object,
+): Promise<Record<string, unknown>> {
+  const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
+  const response = await fetch(`http://${addresses.api}/v1/tokens/${path}`, body === undefined ? {} : post);
+  const { E, r } = (await response.json()) as Record<string, Record<string, unknown>>;
+  return E ?? r;
+}
