@@ -5,6 +5,7 @@
 
 import { PROFILES } from '../core/membership/timing-profiles.js';
 import { DEFAULTS, type HistoryRule } from '../core/mesh-options.js';
+import { presenceStreamOf } from '../core/presence-stream-name.js';
 import { InvariantError } from '../errors.js';
 import { convergenceBlocker } from './oracle/convergence.js';
 import { DeliveryChecker } from './oracle/delivery-checker.js';
@@ -13,6 +14,7 @@ import { DirectoryChecker } from './oracle/directory-checker.js';
 import { HistoryChecker } from './oracle/history-checker.js';
 import { LeaseChecker } from './oracle/lease-checker.js';
 import { LimitChecker } from './oracle/limit-checker.js';
+import { Losses } from './oracle/losses.js';
 import { PresenceChecker } from './oracle/presence-checker.js';
 import { ViewHistory } from './oracle/view-history.js';
 import type { SafetyRule } from './safety-rules.js';
@@ -62,16 +64,17 @@ export class Simulation {
   readonly workload: Workload;
   readonly nemesis: Nemesis;
   readonly views: ViewHistory;
-  private readonly deliveryChecker: DeliveryChecker;
+  readonly losses: Losses;
+  readonly deliveryChecker: DeliveryChecker;
   private readonly limitChecker: LimitChecker;
   private readonly leaseChecker: LeaseChecker;
   private readonly directoryChecker: DirectoryChecker;
   /** Null if the scenario has no history workload. */
-  private readonly history: HistoryLoad | null = null;
-  private readonly historyChecker: HistoryChecker | null = null;
+  readonly history: HistoryLoad | null = null;
+  readonly historyChecker: HistoryChecker | null = null;
   /** Null if the scenario has no presence workload. */
-  private readonly presence: PresenceLoad | null = null;
-  private readonly presenceChecker: PresenceChecker | null = null;
+  readonly presence: PresenceLoad | null = null;
+  readonly presenceChecker: PresenceChecker | null = null;
   private readonly byEndpoint = new Map<unknown, SimNode>();
 
   constructor(
@@ -97,6 +100,7 @@ export class Simulation {
     );
     this.cluster = new Cluster(this.world(without), stream('cluster'), swarm.slowestClock, swarm.fastestClock);
     this.views = new ViewHistory(this.cluster, this.oracle);
+    this.losses = new Losses(this.oracle);
     this.deliveryChecker = new DeliveryChecker(this.oracle, this.views, swarm.lossless);
     this.workload = new Workload(load, this.time, this.oracle, stream, swarm.nodes);
     this.nemesis = new Nemesis(swarm, this.cluster, this.workload, this.time, stream('faults'));
@@ -106,25 +110,18 @@ export class Simulation {
     const running = (nodeId: string): SimNode | undefined => this.cluster.nodes.find((node) => node.nodeId === nodeId);
     this.directoryChecker = new DirectoryChecker(this.oracle, running, (node) => this.workload.subscribersOf(node));
     const nodes = (): readonly SimNode[] => this.cluster.nodes;
+    const { cluster, oracle, views, losses } = this;
     if (presence !== null) {
       this.presence = new PresenceLoad(presence, this.time, this.oracle, stream('presence'), nodes);
-      this.presenceChecker = new PresenceChecker(this.cluster, this.presence, this.oracle, presence.hooks, tuning);
+      this.presenceChecker = new PresenceChecker(cluster, this.presence, oracle, views, losses, tuning);
+      views.splits.streams.push(...this.presence.channels.map(presenceStreamOf));
       this.workload.others.push(this.presence);
     }
     if (history !== null) {
-      // With small limits or purges, deduplication keys are dropped early along with their entries.
-      const forgets =
-        tuning.historyBytes !== undefined ||
-        tuning.historyMetaTtlMs !== undefined ||
-        history.ttlMs < 60_000 ||
-        history.removeMs > 0;
-      const { historyRecent } = { ...DEFAULTS, ...tuning };
-      const windows = forgets
-        ? { key: 0, once: 0 }
-        : { key: history.size, once: Math.max(history.size, historyRecent) };
-      this.history = new HistoryLoad(history, windows, this.time, this.oracle, this.trace, stream('history'), nodes);
+      this.history = new HistoryLoad(history, losses, this.time, this.oracle, this.trace, stream('history'), nodes);
       this.history.model.observeView = (node) => this.views.observe(node);
-      this.historyChecker = new HistoryChecker(this.cluster, this.history, this.oracle, tuning, 20_000);
+      this.historyChecker = new HistoryChecker(cluster, this.history, oracle, views, losses, tuning);
+      views.splits.streams.push(...this.history.channels);
       this.workload.others.push(this.history);
     }
     this.connect();
@@ -177,12 +174,13 @@ export class Simulation {
     const { trace, time } = this;
     this.cluster.onStart = (node) => {
       this.byEndpoint.set(node.endpoint, node);
+      node.mesh.onEviction((stream) => this.losses.record('evicted', stream));
       this.limitChecker.begin(node);
       this.workload.begin(node);
     };
     this.cluster.onEnd = (node) => {
       this.views.end(node);
-      this.historyChecker?.ended();
+      this.losses.ended(node, this.views.splits.streams, this.cluster.nodes);
       this.workload.end(node);
     };
     time.afterTurn = (host) => {
@@ -269,6 +267,7 @@ export class Simulation {
     if (this.swarm.faults.slow > 0) this.runUntil(this.time.now + SLOWEST_MS);
     const converged = this.awaitConvergence(
       () =>
+        (this.nemesis.pendingStarts > 0 ? 'a node has yet to restart' : null) ??
         convergenceBlocker(this.cluster, this.oracle, this.workload) ??
         this.historyChecker?.convergenceBlocker() ??
         this.presenceChecker?.convergenceBlocker() ??
@@ -298,8 +297,7 @@ export class Simulation {
     if (this.presenceChecker === null) return;
     this.presenceChecker.queryAll();
     if (!this.runUntil(this.time.now + FINAL_PUBLISH_MS)) return;
-    const { views, oracle } = this;
-    this.presenceChecker.checkFinal((from) => views.wasSplit(from, oracle.moment()) || views.hadSeparateClusters(from));
+    this.presenceChecker.checkFinal();
   }
 
   /** Publishes from each node to each channel with history, then runs the final history checks. */
@@ -321,10 +319,8 @@ export class Simulation {
         `${history.model.failed - failed} publishes were not accepted`,
       );
     histories.checkFinal();
-    histories.checkRejectedPositions(this.views);
-    const wasSplit = (from: number, to: number): boolean => this.views.wasSplit(from, to);
-    history.model.checkFinal(wasSplit);
-    history.purges.checkFinal(cluster.nodes, history.channels, wasSplit);
+    histories.guarantees.check();
+    history.purges.checkFinal(cluster.nodes, history.channels, this.views);
     if (this.swarm.lossless) this.checkGraceful();
     this.runUntil(time.now + FINAL_PUBLISH_MS);
   }

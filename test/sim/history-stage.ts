@@ -7,7 +7,7 @@ import type { Swarm } from '../../src/sim/scenario/swarm.js';
 import { Stage } from './stage.js';
 
 const NEVER_MS = 1e12;
-const HISTORY = {
+export const HISTORY = {
   channels: 0,
   size: 100,
   ttlMs: 60_000,
@@ -21,7 +21,7 @@ const HISTORY = {
   maxPayload: 8,
   removeMs: 0,
 };
-const PRESENCE = { channels: 0, people: 0, watchers: 0, stayMs: NEVER_MS, awayMs: NEVER_MS, hooks: false };
+export const PRESENCE = { channels: 0, people: 0, watchers: 0, stayMs: NEVER_MS, awayMs: NEVER_MS, hooks: false };
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();

@@ -95,6 +95,7 @@ const REGRESSIONS: readonly (readonly [title: string, seed: number, choice?: Swa
     904315,
     ALL_FEATURES,
   ],
+  ['Simulation: the final checks wait for a node that has yet to restart', 8000005, { profile: 'history' }],
   ['History: a backfilled message is counted after its subscriber has left', 931885, ALL_FEATURES],
   ['History: a backfilled message is counted after its subscriber has reconnected', 5550107, ALL_FEATURES],
 ];

@@ -25,7 +25,7 @@ function realDisk(t: Test): Disk {
     async open({ isNearlyFull, isDamaged } = {}) {
       await store?.close();
       if (isDamaged) rmSync(join(directory, 'db/CURRENT'));
-      store = await open(directory, [], isNearlyFull ? Number.MAX_SAFE_INTEGER : 1);
+      store = await open(directory, [], { minFreeBytes: isNearlyFull ? Number.MAX_SAFE_INTEGER : 1 });
       return store;
     },
     setAsideOffsets: () =>

@@ -8,29 +8,37 @@ import { DEFAULTS, type Tuning } from '../../core/mesh-options.js';
 import type { HistoryLoad } from '../workloads/history-load.js';
 import type { Cluster } from '../world/cluster.js';
 import type { SimNode } from '../world/sim-node.js';
-import type { DeliveryModel, Moment } from './delivery-model.js';
-import { hasSyncBarrier, type ViewHistory } from './view-history.js';
+import type { DeliveryModel } from './delivery-model.js';
+import { FASTEST_TIMER, HistoryGuarantees } from './history-guarantees.js';
+import type { Losses } from './losses.js';
+import { hasSyncBarrier } from './splits.js';
+import type { ViewHistory } from './view-history.js';
+
+/** The amount by which a node may exceed its history limits until it next evicts. */
+const SLACK_BYTES = 20_000;
+
+/** A leader with committed messages, and the time at which the newest of them was published. */
+interface Holder {
+  readonly node: SimNode;
+  readonly publishTime: number;
+}
 
 export class HistoryChecker {
+  readonly guarantees: HistoryGuarantees;
   private readonly tuning: Tuning;
-  private readonly mayEvict: boolean;
-  /** No message of this run can expire, be removed or be evicted. */
-  private readonly retainsAll: boolean;
   /** The leaders of each channel that held committed messages at the last check. */
-  private readonly holders = new Map<string, readonly SimNode[]>();
-  /** The moments at which a process exited and left no replica of a channel. */
-  private readonly lost: { readonly channel: string; readonly at: Moment }[] = [];
+  private readonly holders = new Map<string, readonly Holder[]>();
 
   constructor(
     private readonly cluster: Cluster,
     private readonly load: HistoryLoad,
     private readonly oracle: DeliveryModel,
+    views: ViewHistory,
+    private readonly losses: Losses,
     tuning: Partial<Tuning>,
-    private readonly slackBytes: number,
   ) {
     this.tuning = { ...DEFAULTS, ...tuning };
-    this.retainsAll = tuning.historyBytes === undefined && load.shape.ttlMs >= 300_000 && load.shape.removeMs === 0;
-    this.mayEvict = tuning.historyBytes !== undefined || tuning.historyMetaTtlMs !== undefined;
+    this.guarantees = new HistoryGuarantees(load.model, oracle, views, losses, { ...this.tuning, ...load.shape });
   }
 
   check(): void {
@@ -49,7 +57,7 @@ export class HistoryChecker {
       const counts = node.mesh.historyCounts();
       if (counts === null) continue;
       const { historyBytes, historyQueueBytes } = this.tuning;
-      this.atMost(node, 'bytes of history', counts.bytes, historyBytes + historyQueueBytes + this.slackBytes);
+      this.atMost(node, 'bytes of history', counts.bytes, historyBytes + historyQueueBytes + SLACK_BYTES);
       this.atMost(node, 'publishes waiting for a leader', counts.publishesWaiting, this.tuning.historyQueue);
     }
   }
@@ -62,13 +70,15 @@ export class HistoryChecker {
     const before = this.holders.get(channel) ?? [];
     const holds = ({ mesh }: SimNode): boolean => (mesh.explainHistory(channel)?.entries ?? 0) > 0;
     // Entries that are not yet replicated may be discarded, so only committed ones count.
-    const holdsCommitted = ({ mesh }: SimNode): boolean => {
-      const { copy, position } = mesh.explainHistory(channel)!;
-      return position!.offset >= copy!.first;
+    const holderOf = (node: SimNode): Holder[] => {
+      const { copy, position } = node.mesh.explainHistory(channel)!;
+      const publishTime = this.load.model.publishTimeAt(channel, position!) ?? 0;
+      return position!.offset >= copy!.first ? [{ node, publishTime }] : [];
     };
-    this.holders.set(channel, leads.filter(holdsCommitted));
-    if (!this.retainsAll) return;
-    for (const node of before) {
+    this.holders.set(channel, leads.flatMap(holderOf));
+    if (this.losses.wasEmptied(channel)) return;
+    for (const { node, publishTime } of before) {
+      if (this.cluster.world.time.now - publishTime >= FASTEST_TIMER * this.load.shape.ttlMs) continue;
       const isLeader = node.alive && node.mesh.explainHistory(channel)?.keepers[0] === node.nodeId;
       if (isLeader && (leads.includes(node) || leads.length === 0) && !holds(node))
         this.oracle.reportViolation('history is retained', `${node.name} lost all messages of ${channel}`, channel);
@@ -80,15 +90,6 @@ export class HistoryChecker {
       this.oracle.reportViolation('resource limits', `${node.name} has ${actual} ${label}, the limit is ${limit}`);
   }
 
-  /** Records the channels that have no replica left after a process has exited. */
-  ended(): void {
-    const { nodes } = this.cluster;
-    for (const channel of this.load.channels) {
-      if (!nodes.some(({ mesh }) => mesh.explainHistory(channel)?.copy))
-        this.lost.push({ channel, at: this.oracle.moment() });
-    }
-  }
-
   /** Returns the reason why the histories have not converged, or null if they have. */
   convergenceBlocker(): string | null {
     const { nodes } = this.cluster;
@@ -98,7 +99,9 @@ export class HistoryChecker {
       if (waits > 0) return `${name} still has pending history operations: ${JSON.stringify(counts)}`;
     }
     for (const channel of this.load.channels) {
-      const reason = replicaMismatch(nodes, channel, this.mayEvict) ?? this.clients(nodes, channel);
+      const mayEvict =
+        this.losses.was('evicted', channel) || this.guarantees.mayHaveExpired(channel, this.cluster.world.time.now);
+      const reason = replicaMismatch(nodes, channel, mayEvict) ?? this.clients(nodes, channel);
       if (reason !== null) return reason;
     }
     return this.load.convergenceBlocker();
@@ -113,19 +116,6 @@ export class HistoryChecker {
         return `${client.name} is at offset ${client.position.offset} of ${channel}, but the last offset is ${position.offset}`;
     }
     return null;
-  }
-
-  /** Checks that a position was rejected as unknown only after all replicas were lost or the cluster was split. */
-  checkRejectedPositions(views: Pick<ViewHistory, 'hadUnmergedLogs' | 'hadSeparateClusters'>): void {
-    if (this.mayEvict) return;
-    for (const { client, channel, position, since, at } of this.load.model.rejectedPositions) {
-      // A position that was assigned during a partition can reach the client after the partition has healed.
-      const from = Math.min(since, this.load.model.requestedAt(channel, position) ?? since);
-      if (views.hadUnmergedLogs(from, at) || views.hadSeparateClusters(from)) continue;
-      if (this.lost.some((one) => one.channel === channel && one.at >= since && one.at <= at)) continue;
-      const text = `position ${position.epoch}:${position.offset} of ${client} was rejected as unknown, but the history was never lost`;
-      this.oracle.reportViolation('stored positions are recoverable', text, channel);
-    }
   }
 
   /** Checks that the leaders' logs match the accepted messages. */

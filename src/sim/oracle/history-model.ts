@@ -1,6 +1,6 @@
 /**
  * The oracle's record of channels with history: the message at each position, the accepted publishes, and what each
- * reconnecting client has received. Some violations are reported immediately and the rest after convergence.
+ * reconnecting client has received. Some violations are reported immediately, and history-guarantees.ts finds the rest.
  */
 import type { Message, Position, PublishResult, RecoveryResult } from '../../core/message.js';
 import type { Trace } from '../trace.js';
@@ -8,7 +8,7 @@ import type { SimNode } from '../world/sim-node.js';
 import { type DeliveryModel, type Moment, NEVER, type SimSubscriber, type Subscription } from './delivery-model.js';
 
 /** A message that was committed on all replicas. */
-interface Accepted {
+export interface Accepted {
   readonly id: number;
   readonly channel: string;
   readonly requestedAt: Moment;
@@ -20,24 +20,22 @@ interface Accepted {
   readonly success: number;
   readonly time: number;
   readonly doneAt: Moment;
-  /**
-   * The number of earlier subscribers that had received the message when the result arrived. 0 if the result was
-   * incomplete.
-   */
-  readonly awaited: number;
+  /** The nodes of the earlier subscribers that had received the message when a complete result arrived, one for each. */
+  readonly awaited: readonly SimNode[];
 }
 
-/**
- * The deduplication windows, in entries, for messages with an idempotency key and for messages that were published
- * once.
- */
-export interface DedupWindows {
-  readonly key: number;
-  readonly once: number;
+/** A message that a client received at two offsets. `ms` is the time between its publish and the second delivery. */
+interface Duplicate {
+  readonly text: string;
+  readonly channel: string;
+  readonly distance: number;
+  /** True if the workload published the message only once. */
+  readonly once: boolean;
+  readonly ms: number;
 }
 
 /** A recovery that failed because the client's epoch was unknown. */
-interface RejectedPosition {
+export interface RejectedPosition {
   readonly client: string;
   readonly channel: string;
   readonly position: Position;
@@ -47,10 +45,8 @@ interface RejectedPosition {
    */
   readonly since: Moment;
   readonly at: Moment;
+  readonly time: number;
 }
-
-/** An upper bound on how long messages are buffered behind an offset gap. */
-const MAX_BUFFERED_MS = 1000;
 
 /** A client of one channel that reconnects to any node and resumes from its position. */
 export class ReconnectingClient {
@@ -73,22 +69,17 @@ export class ReconnectingClient {
   ) {}
 }
 
-function addTo(counts: Map<string, number>, name: string, count: number): void {
-  counts.set(name, (counts.get(name) ?? 0) + count);
-}
-
 export const nameOf = (channel: string, { epoch, offset }: Position): string => `${channel} ${epoch}:${offset}`;
 
 export class HistoryModel {
-  /**
-   * For each position, the number of clients that received the message, and how many of them had subscribed before it
-   * was published.
-   */
-  private readonly deliveryCounts = new Map<string, number>();
-  private readonly awaited = new Map<string, number>();
+  /** For each position, the number of clients that received the message. */
+  readonly deliveryCounts = new Map<string, number>();
+  /** For each position, the node of each client that subscribed before the message was published and received it. */
+  private readonly awaited = new Map<string, SimNode[]>();
   /** For each channel, the times at which clients disconnected or were notified of a gap. */
-  private readonly left = new Map<string, number[]>();
+  readonly left = new Map<string, number[]>();
   readonly accepted: Accepted[] = [];
+  readonly duplicates: Duplicate[] = [];
   readonly clients: ReconnectingClient[] = [];
   recovered = 0;
   notRecovered = 0;
@@ -98,6 +89,7 @@ export class HistoryModel {
   private readonly at = new Map<string, number>();
   /** Indexed by message ID. */
   private readonly publishedAt: Moment[] = [];
+  readonly publishTimes: number[] = [];
   /** The IDs of the messages that the workload does not retry. */
   private readonly once = new Set<number>();
   /** For each message ID, the earlier pattern subscriptions that have not received the message. */
@@ -109,12 +101,12 @@ export class HistoryModel {
     private readonly oracle: DeliveryModel,
     private readonly trace: Trace,
     private readonly now: () => number,
-    private readonly windows: DedupWindows,
   ) {}
 
   newMessage(channel: string, once: boolean): number {
     if (once) this.once.add(this.publishedAt.length);
     this.missing.push(new Set(this.oracle.expectedByPattern(channel)));
+    this.publishTimes.push(this.now());
     return this.publishedAt.push(this.oracle.moment()) - 1;
   }
   isMessage(id: number): boolean {
@@ -143,7 +135,7 @@ export class HistoryModel {
     this.place(id, channel, result.position);
     if (result.known) return;
     const { position, success, unconfirmed } = result;
-    const awaited = unconfirmed.length === 0 ? (this.awaited.get(nameOf(channel, position)) ?? 0) : 0;
+    const awaited = unconfirmed.length === 0 ? [...(this.awaited.get(nameOf(channel, position)) ?? [])] : [];
     const when = { requestedAt, doneAt: this.oracle.moment(), time: this.now() };
     this.accepted.push({ id, channel, position, node, once, success, awaited, ...when });
   }
@@ -155,6 +147,11 @@ export class HistoryModel {
     if (known === undefined) this.at.set(key, id);
     else if (known !== id)
       this.oracle.reportViolation('unique positions', `${key} is both h#${known} and h#${id}`, channel);
+  }
+
+  /** Returns the time at which the message at this position was published, if the position is known. */
+  publishTimeAt(channel: string, position: Position): number | undefined {
+    return this.publishTimes[this.at.get(nameOf(channel, position)) ?? -1];
   }
 
   // ── Clients ──
@@ -220,7 +217,8 @@ export class HistoryModel {
 
   private recordRejection({ name, channel, since }: ReconnectingClient, node: SimNode, position: Position): void {
     this.observeView(node);
-    this.rejectedPositions.push({ client: name, channel, position, since: since ?? 0, at: this.oracle.moment() });
+    const when = { since: since ?? 0, at: this.oracle.moment(), time: this.now() };
+    this.rejectedPositions.push({ client: name, channel, position, ...when });
   }
 
   /** Restarts the client's sequence at `position`. */
@@ -232,7 +230,8 @@ export class HistoryModel {
   }
 
   countDeliveries({ channel, position }: Message, clients: number): void {
-    addTo(this.deliveryCounts, nameOf(channel, position!), clients);
+    const key = nameOf(channel, position!);
+    this.deliveryCounts.set(key, (this.deliveryCounts.get(key) ?? 0) + clients);
   }
 
   /**
@@ -254,8 +253,9 @@ export class HistoryModel {
     this.trace.mix(position.offset);
     this.note(node, () => `${name} receives h#${id} at ${position.epoch}:${position.offset}`, channel);
     this.place(id, channel, position);
+    const key = nameOf(channel, position);
     if ((client.subscription?.ackedAt ?? NEVER) < this.publishedAt[id])
-      addTo(this.awaited, nameOf(channel, position), 1);
+      this.awaited.set(key, [...(this.awaited.get(key) ?? []), node]);
     const before = client.position;
     if (before !== null && position.offset !== before.offset + 1)
       this.oracle.reportViolation(
@@ -264,12 +264,11 @@ export class HistoryModel {
         channel,
       );
     const earlier = client.got.get(id);
-    if (earlier !== undefined && position.offset - earlier < this.windows[this.once.has(id) ? 'once' : 'key'])
-      this.oracle.reportViolation(
-        'deduplication',
-        `${name} received h#${id} at offsets ${earlier} and ${position.offset}`,
-        channel,
-      );
+    if (earlier !== undefined) {
+      const text = `${name} received h#${id} at offsets ${earlier} and ${position.offset}`;
+      const ms = this.now() - this.publishTimes[id];
+      this.duplicates.push({ text, channel, distance: position.offset - earlier, once: this.once.has(id), ms });
+    }
     if (before === null) client.since = this.oracle.moment();
     client.position = position;
     client.got.set(id, position.offset);
@@ -288,46 +287,6 @@ export class HistoryModel {
     }
   }
 
-  // ── Checks after convergence ──
-
-  /** Checks that the messages that one node published to one channel are stored in publish order. */
-  private checkOrder(excused: (from: Moment) => boolean): void {
-    const last = new Map<string, Accepted>();
-    for (const one of this.accepted.filter(({ once }) => once).sort((a, b) => a.id - b.id)) {
-      // If all replicas are lost, the stream restarts at offset 1 in a new epoch.
-      const route = `${one.node.index} ${one.channel} ${one.position.epoch}`;
-      const before = last.get(route);
-      last.set(route, one);
-      if (before === undefined || before.position.offset < one.position.offset || excused(before.requestedAt)) continue;
-      const text = `h#${one.id} is at offset ${one.position.offset}, but the earlier h#${before.id} from ${one.node.name} is at ${before.position.offset}`;
-      this.oracle.reportViolation('order', text, one.channel);
-    }
-  }
-
-  /**
-   * Checks the reported delivery counts. A counted client must have received the message, live or replayed, unless it
-   * disconnected or saw a gap during a backfill. A client that received the message must be counted, unless its node
-   * was declared dead and read the message later.
-   */
-  private checkCounts(excused: (from: Moment, to: Moment) => boolean): void {
-    for (const { id, channel, position, success, awaited, requestedAt, doneAt, time } of this.accepted) {
-      if (success < awaited && !excused(requestedAt, doneAt))
-        this.oracle.reportViolation(
-          'complete counts are exact',
-          `h#${id} reported ${success} deliveries, but ${awaited} clients had received it`,
-          channel,
-        );
-      const got = this.deliveryCounts.get(nameOf(channel, position)) ?? 0;
-      const left = this.left.get(channel)?.filter((at) => Math.abs(at - time) < MAX_BUFFERED_MS).length ?? 0;
-      if (success > got + left)
-        this.oracle.reportViolation(
-          'success is a lower bound',
-          `h#${id} reported ${success} deliveries, actual count is ${got}`,
-          channel,
-        );
-    }
-  }
-
   /** Checks that pattern subscribers received every accepted message. Applies only to graceful runs. */
   checkPatterns(): void {
     for (const { id, channel, position } of this.accepted) {
@@ -335,28 +294,6 @@ export class HistoryModel {
       if (missed === undefined) continue;
       const text = `h#${id}, accepted at ${position.epoch}:${position.offset}, was not delivered to ${missed.subscriber.id} through pattern ${missed.channel}`;
       this.oracle.reportViolation('no loss in graceful runs', text, channel);
-    }
-  }
-
-  /**
-   * Checks order and counts, and that recovered clients have every message. `excused` returns true if the cluster was
-   * split in an interval.
-   */
-  checkFinal(excused: (from: Moment, to: Moment) => boolean): void {
-    const now = this.oracle.moment();
-    this.checkOrder((from) => excused(from, now));
-    this.checkCounts(excused);
-    for (const client of this.clients) {
-      if (client.since === null || client.subscription === null) continue;
-      for (const { id, channel, requestedAt, position } of this.accepted) {
-        if (channel !== client.channel || requestedAt < client.since || client.got.has(id)) continue;
-        if (excused(client.since, now)) continue;
-        this.oracle.reportViolation(
-          'recovered clients have every message',
-          `${client.name} was reported complete since moment ${client.since} but lacks h#${id}, accepted at ${position.epoch}:${position.offset}`,
-          channel,
-        );
-      }
     }
   }
 }

@@ -3,26 +3,26 @@ import { DEFAULTS, type Tuning } from '../../core/mesh-options.js';
 import { presenceStreamOf } from '../../core/presence-stream-name.js';
 import type { PresenceLoad } from '../workloads/presence-load.js';
 import type { Cluster } from '../world/cluster.js';
-import type { DeliveryModel, Moment } from './delivery-model.js';
+import { type DeliveryModel, type Moment, NEVER } from './delivery-model.js';
 import { replicaMismatch } from './history-checker.js';
+import type { Losses } from './losses.js';
 import { difference, type Member } from './presence-model.js';
+import type { ViewHistory } from './view-history.js';
 
 export class PresenceChecker {
   private readonly changesUpTo: number;
-  private readonly replicas: number;
-  /** The moment of the last convergence. `wrong` holds the incorrect query results since then. */
+  /** The moment of the last convergence. */
   private convergedAt: Moment = 0;
-  private readonly wrong: { readonly text: string; readonly channel: string }[] = [];
 
   constructor(
     private readonly cluster: Cluster,
     private readonly load: PresenceLoad,
     private readonly oracle: DeliveryModel,
-    private readonly hooks: boolean,
+    private readonly views: ViewHistory,
+    private readonly losses: Losses,
     tuning: Partial<Tuning>,
   ) {
     this.changesUpTo = { ...DEFAULTS, ...tuning }.presenceChangesUpTo;
-    this.replicas = { ...DEFAULTS, ...tuning }.replicas;
   }
 
   /** Returns the reason why presence has not converged, or null if it has. */
@@ -61,47 +61,40 @@ export class PresenceChecker {
             const wrong = outcome.ok
               ? difference(byClient(outcome.members), this.load.actualMembers(channel))
               : outcome.reason;
-            if (wrong !== null) this.wrong.push({ text: `${node.name} lists ${channel}: ${wrong}`, channel });
+            if (wrong === null) return;
+            const text = `${node.name} lists ${channel}: ${wrong}`;
+            const nodes = this.load.nodesOf(channel);
+            this.load.model.anomaly('presence lists are accurate', text, channel, this.convergedAt, nodes);
           });
         });
       }
     }
   }
 
-  checkFinal(excused: (from: Moment) => boolean): void {
-    if (!excused(this.convergedAt))
-      for (const { text, channel } of this.wrong)
-        this.oracle.reportViolation('presence lists are accurate', text, channel);
-    const wasSplit = excused(0);
-    if (!wasSplit) this.checkUnpartitioned();
-    // A node that ends during a partition takes along the only record of what it reported.
-    if (this.hooks && (!wasSplit || this.load.model.endedCount === 0)) this.checkHooks(wasSplit);
-  }
-
-  private checkUnpartitioned(): void {
-    // The loss of all replicas of a stream also loses its members until their nodes report them again.
-    for (const { text, channel } of this.load.model.endedCount < this.replicas ? this.load.model.unlisted : [])
-      this.oracle.reportViolation('a confirmed subscriber is listed', text, channel);
-    for (const watcher of this.load.model.unreached)
-      this.oracle.reportViolation(
-        'presence lists can be watched',
-        `${watcher} has a member list whose position the leader does not know`,
-      );
-    for (const text of this.load.model.duplicates)
-      this.oracle.reportViolation('presence hooks are notified once', text);
-  }
-
-  private checkHooks(wasSplit: boolean): void {
-    for (const channel of this.load.channels) {
-      const reports = this.cluster.nodes.map(({ mesh }) => mesh.explainHistory(presenceStreamOf(channel)));
-      // All replicas were lost at once and no client has joined since, so the cluster has no record of the channel.
-      if (!wasSplit && !reports.some((report) => report?.position?.offset)) continue;
-      const reason = difference(
-        this.load.model.hookMembers.get(channel) ?? new Map(),
-        this.load.actualMembers(channel),
-      );
-      if (reason !== null) this.oracle.reportViolation('presence hooks converge', reason, channel);
+  /**
+   * Reports the anomalies for which docs/guarantees.md has no exception. During a partition, each side knows only its
+   * own members. The loss of all replicas of a stream also loses its members until their nodes report them again.
+   */
+  checkFinal(): void {
+    for (const { invariant, text, channel, from, to, nodes } of this.load.model.anomalies) {
+      const stream = presenceStreamOf(channel);
+      if (this.views.wasPartitioned(stream, from, to) || this.views.splits.wasDeclaredDead(nodes, from, to)) continue;
+      if (!this.losses.was('lost', stream, from, to)) this.oracle.reportViolation(invariant, text, channel);
     }
+    if (this.cluster.world.hooks) for (const channel of this.load.channels) this.checkHooks(channel);
+  }
+
+  private checkHooks(channel: string): void {
+    const { hookMembers, notifiers } = this.load.model;
+    const stream = presenceStreamOf(channel);
+    // After a partition, there are no corrections for the events from a node that has since exited.
+    const hasLostNotifier = [...(notifiers.get(channel) ?? [])].some(({ alive }) => !alive);
+    if (hasLostNotifier && this.views.wasPartitioned(stream, 0, NEVER)) return;
+    // All replicas were lost at once and no client has joined since, so the cluster has no record of the channel.
+    const isEmpty = !this.cluster.nodes.some(({ mesh }) => mesh.explainHistory(stream)?.position?.offset);
+    if (isEmpty && this.losses.was('lost', stream)) return;
+    const reason = difference(hookMembers.get(channel) ?? new Map(), this.load.actualMembers(channel));
+    if (reason !== null) this.oracle.reportViolation('presence hooks converge', reason, channel);
   }
 }
 

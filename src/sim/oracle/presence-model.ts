@@ -5,7 +5,7 @@
 import type { PresenceOutcome } from '../../core/message.js';
 import type { PresenceEvent } from '../../core/presence/entry-codec.js';
 import type { SimNode } from '../world/sim-node.js';
-import type { DeliveryModel } from './delivery-model.js';
+import type { DeliveryModel, Moment } from './delivery-model.js';
 
 export interface Member {
   readonly client: string;
@@ -13,8 +13,20 @@ export interface Member {
   readonly info: string;
 }
 
+/** A wrong result that is a violation unless an exception applied to its channel between `from` and `to`. */
+export interface Anomaly {
+  readonly invariant: string;
+  readonly text: string;
+  readonly channel: string;
+  readonly from: Moment;
+  readonly to: Moment;
+  /** The nodes of the members that the result omitted. */
+  readonly nodes: readonly SimNode[];
+}
+
 interface Notification {
   readonly node: SimNode;
+  readonly at: Moment;
   /** The virtual time at which the hook finished, or null while it is running. */
   doneAt: number | null;
 }
@@ -29,21 +41,19 @@ export class PresenceModel {
   private readonly receivedUntil = new Map<SimNode, number>();
   /** The members of each channel according to the events that the hooks received. */
   readonly hookMembers = new Map<string, Map<string, Member>>();
-  /** The watchers that could not resume from a list because its position was ahead of the stream. */
-  readonly unreached: string[] = [];
-  /** Confirmed subscribers that a query omitted. */
-  readonly unlisted: { readonly text: string; readonly channel: string }[] = [];
-  /** The number of processes that crashed or were stopped. */
-  get endedCount(): number {
-    return this.receivedUntil.size;
-  }
-  /** The events that were delivered to hooks again long after another node had delivered them. */
-  readonly duplicates: string[] = [];
+  /** For each channel, the processes whose hooks received its events. */
+  readonly notifiers = new Map<string, Set<SimNode>>();
+  readonly anomalies: Anomaly[] = [];
 
   constructor(
     private readonly oracle: DeliveryModel,
     private readonly now: () => number,
   ) {}
+
+  /** Records a wrong result of an operation that began at `from`. */
+  anomaly(invariant: string, text: string, channel: string, from: Moment, nodes: readonly SimNode[] = []): void {
+    this.anomalies.push({ invariant, text, channel, from, to: this.oracle.moment(), nodes });
+  }
 
   listed(
     watcher: string,
@@ -89,12 +99,13 @@ export class PresenceModel {
 
   /** Records that the node's hooks received these events. Call the returned function when the hooks finish. */
   recordNotification(node: SimNode, events: readonly PresenceEvent[]): () => void {
-    const notification: Notification = { node, doneAt: null };
+    const notification: Notification = { node, at: this.oracle.moment(), doneAt: null };
     for (const event of events) {
       const { channel, id } = event;
       const key = `${channel} ${id}`;
       const before = this.notifications.get(key);
       this.notifications.set(key, notification);
+      this.notifiers.set(channel, (this.notifiers.get(channel) ?? new Set()).add(node));
       if (before === undefined) {
         // A new stream does not continue the previous one.
         if (id.endsWith(':1') || !this.hookMembers.has(channel)) this.hookMembers.set(channel, new Map());
@@ -109,8 +120,11 @@ export class PresenceModel {
         before.doneAt !== null &&
         before.doneAt < (this.receivedUntil.get(before.node) ?? this.now()) - REPLICATION_MS
       )
-        this.duplicates.push(
+        this.anomaly(
+          'presence hooks are notified once',
           `${node.name} delivered event ${id} of ${channel} long after ${before.node.name} had delivered it`,
+          channel,
+          before.at,
         );
     }
     return () => {

@@ -6,19 +6,7 @@ import type { Frame } from '../../core/frames/index.js';
 import type { Cluster } from '../world/cluster.js';
 import type { SimNode } from '../world/sim-node.js';
 import { type DeliveryModel, type Moment, NEVER } from './delivery-model.js';
-
-interface Absence {
-  readonly from: Moment;
-  to: Moment;
-}
-
-interface Removal {
-  readonly by: SimNode;
-  readonly lost: SimNode;
-  readonly absence: Absence;
-  /** The moment at which both nodes again had a sync barrier from each other. */
-  syncedAt: Moment;
-}
+import { type Absence, Splits } from './splits.js';
 
 /** The view history of one node. */
 interface NodeViews {
@@ -36,27 +24,21 @@ interface NodeViews {
   readonly apart: Set<SimNode>;
 }
 
-/** Returns true if `a` has a sync barrier from `b` for its current view. */
-export function hasSyncBarrier(a: SimNode, b: SimNode): boolean {
-  return a.mesh.members().some(({ boot, synced }) => boot === b.mesh.boot && synced);
-}
-
 export class ViewHistory {
+  readonly splits: Splits;
   private readonly viewsByNode = new Map<SimNode, NodeViews>();
-  /** The removals of members that were alive and not leaving. */
-  private readonly removals: Removal[] = [];
-  /** The removals between running nodes that have not synced again. */
-  private readonly unsynced = new Set<Removal>();
   private readonly ended = new Map<SimNode, Moment>();
 
   constructor(
     private readonly cluster: Cluster,
     private readonly oracle: DeliveryModel,
-  ) {}
+  ) {
+    this.splits = new Splits(oracle, (node) => this.ended.get(node) ?? NEVER);
+  }
 
   /** Records the node's view after its turn. */
   observe(node: SimNode): void {
-    this.observeSyncs(node);
+    this.splits.observeSyncs(node);
     const digest = node.mesh.digest();
     const viewsOf = this.viewsOf(node);
     if (viewsOf.digest === digest) return;
@@ -75,30 +57,18 @@ export class ViewHistory {
     for (const other of before) {
       if (viewsOf.view.has(other)) continue;
       const absence = { from: moment, to: NEVER };
-      if (other.alive && other.mesh.phase !== 'leaving' && other.mesh.phase !== 'left') {
-        const removal = { by: node, lost: other, absence, syncedAt: NEVER };
-        this.removals.push(removal);
-        this.unsynced.add(removal);
-      }
+      if (other.alive && other.mesh.phase !== 'leaving' && other.mesh.phase !== 'left')
+        this.splits.removed(node, other, absence);
       const absences = viewsOf.away.get(other);
       if (absences) absences.push(absence);
       else viewsOf.away.set(other, [absence]);
     }
+    this.splits.viewChanged(node);
     const { trace } = this.cluster.world;
     trace.mixText(digest);
     if (trace.recording) {
       const names = [...viewsOf.view].map((other) => other.name).sort();
       this.cluster.note(node.name, `has view ${digest.slice(0, 6)}: ${names.join(' ')}`);
-    }
-  }
-
-  private observeSyncs(node: SimNode): void {
-    for (const removal of this.unsynced) {
-      const { by, lost, absence } = removal;
-      if (absence.to === NEVER || (by !== node && lost !== node)) continue;
-      if (by.alive && lost.alive && !(hasSyncBarrier(by, lost) && hasSyncBarrier(lost, by))) continue;
-      removal.syncedAt = this.oracle.moment();
-      this.unsynced.delete(removal);
     }
   }
 
@@ -147,22 +117,9 @@ export class ViewHistory {
     this.ended.set(node, this.oracle.moment());
   }
 
-  /** Returns true if, during the interval, one live node had removed another live node from its view. */
-  wasSplit(from: Moment, to: Moment): boolean {
-    return this.removals.some((removal) => this.overlaps(removal, removal.absence.to, from, to));
-  }
-
-  /**
-   * Like `wasSplit`, but a split lasts until the two nodes have reconnected and reported their logs. Gossip through a
-   * third node can restore their views long before that.
-   */
-  hadUnmergedLogs(from: Moment, to: Moment): boolean {
-    return this.removals.some((removal) => this.overlaps(removal, removal.syncedAt, from, to));
-  }
-
-  private overlaps({ by, lost, absence }: Removal, healedAt: Moment, from: Moment, to: Moment): boolean {
-    const end = Math.min(healedAt, this.ended.get(by) ?? NEVER, this.ended.get(lost) ?? NEVER);
-    return absence.from <= to && end >= from;
+  /** Returns true if the stream was split during the interval, or if two separate clusters each had their own. */
+  wasPartitioned(stream: string, from: Moment, to: Moment): boolean {
+    return this.splits.wasSplit(stream, from, to) || this.hadSeparateClusters(from, to);
   }
 
   /**
@@ -176,10 +133,12 @@ export class ViewHistory {
     return [...this.ended.values()].some((at) => at >= from && at <= to && !isLeft(at));
   }
 
-  /** Returns true if two separate clusters had not yet merged at that moment. */
-  hadSeparateClusters(at: Moment): boolean {
+  /** Returns true if two clusters that started separately both ran, and had not merged, during the interval. */
+  private hadSeparateClusters(from: Moment, to: Moment): boolean {
+    const ran = (node: SimNode): boolean =>
+      this.oracle.readyAt.get(node)! <= to && (this.ended.get(node) ?? NEVER) >= from;
     return [...this.viewsByNode].some(([node, { apart }]) =>
-      [...apart].some((other) => this.hadNotMerged(node, other, at)),
+      [...apart].some((other) => ran(node) && ran(other) && this.hadNotMerged(node, other, from)),
     );
   }
 

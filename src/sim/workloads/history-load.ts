@@ -6,7 +6,8 @@ import type { Message, SubscribeOutcome } from '../../core/message.js';
 import { isPatternName } from '../../core/pattern.js';
 import type { ChannelSubscribers, Delivered } from '../../core/ports.js';
 import { type DeliveryModel, type Moment, NEVER, SimSubscriber } from '../oracle/delivery-model.js';
-import { type DedupWindows, HistoryModel, ReconnectingClient } from '../oracle/history-model.js';
+import { HistoryModel, ReconnectingClient } from '../oracle/history-model.js';
+import type { Losses } from '../oracle/losses.js';
 import type { HistoryShape } from '../scenario/workloads.js';
 import type { Trace } from '../trace.js';
 import type { SeededRandom } from '../world/random.js';
@@ -53,7 +54,7 @@ export class HistoryLoad {
 
   constructor(
     readonly shape: HistoryShape,
-    windows: DedupWindows,
+    losses: Losses,
     private readonly time: VirtualTime,
     private readonly oracle: DeliveryModel,
     trace: Trace,
@@ -62,8 +63,8 @@ export class HistoryLoad {
     private readonly nodes: () => readonly SimNode[],
   ) {
     this.channels = Array.from({ length: shape.channels }, (_, i) => `h${i}`);
-    this.model = new HistoryModel(oracle, trace, () => time.now, windows);
-    this.purges = new HistoryPurges(oracle, this.model);
+    this.model = new HistoryModel(oracle, trace, () => time.now);
+    this.purges = new HistoryPurges(oracle, this.model, losses);
     for (const channel of this.channels) oracle.channels.add(channel);
     for (let i = 0; i < shape.roamers; i++)
       this.model.clients.push(new ReconnectingClient(`client${i}`, random.pick(this.channels)));

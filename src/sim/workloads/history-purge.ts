@@ -6,6 +6,8 @@ import { positionAt } from '../../core/history/log/position.js';
 import type { Message, Position } from '../../core/message.js';
 import type { DeliveryModel, Moment } from '../oracle/delivery-model.js';
 import { type HistoryModel, nameOf } from '../oracle/history-model.js';
+import type { Losses } from '../oracle/losses.js';
+import type { ViewHistory } from '../oracle/view-history.js';
 import type { SimNode } from '../world/sim-node.js';
 
 interface Purge {
@@ -29,11 +31,13 @@ export class HistoryPurges {
   constructor(
     private readonly oracle: DeliveryModel,
     private readonly model: HistoryModel,
+    private readonly losses: Losses,
   ) {}
 
   /** Purges the channel and then reads it. Must be called in a turn of the node. */
   remove(node: SimNode, channel: string): void {
     const requestedAt = this.oracle.moment();
+    this.losses.record('purged', channel);
     const before = this.model.accepted.filter((one) => one.channel === channel);
     this.model.note(node, () => 'purges the history', channel);
     node.mesh.removeHistory(channel, (problem) => {
@@ -68,12 +72,8 @@ export class HistoryPurges {
     this.candidates.push({ ...removed, text, channel, from, to: this.oracle.moment() });
   }
 
-  /** Runs the final check after convergence. `wasSplit` returns true if the cluster was split in an interval. */
-  checkFinal(
-    nodes: readonly SimNode[],
-    channels: readonly string[],
-    wasSplit: (from: Moment, to: Moment) => boolean,
-  ): void {
+  /** Runs the final check after convergence. */
+  checkFinal(nodes: readonly SimNode[], channels: readonly string[], views: ViewHistory): void {
     for (const node of nodes) {
       for (const channel of channels) {
         const copy = node.mesh.explainHistory(channel)?.copy;
@@ -81,9 +81,9 @@ export class HistoryPurges {
           this.checkPosition(`${node.name} stores`, channel, positionAt(copy.lineage, offset), this.oracle.moment());
       }
     }
-    // A purge on one side of a partition may be lost if no node that knows of it survives (docs/internals/history.md).
+    // A purge during a partition may reach only one side (docs/guarantees.md).
     for (const { requestedAt, purgedAt, from, to, text, channel } of this.candidates)
-      if (!wasSplit(requestedAt, purgedAt) && !wasSplit(from, to))
+      if (!views.wasPartitioned(channel, requestedAt, purgedAt) && !views.wasPartitioned(channel, from, to))
         this.oracle.reportViolation('purged messages stay deleted', text, channel);
   }
 }

@@ -6,7 +6,7 @@ import type { Message, PresenceOutcome, SubscribeOutcome } from '../../core/mess
 import type { ChannelSubscribers, Delivered, PresenceIdentity } from '../../core/ports.js';
 import { type PresenceEvent, presenceEvent } from '../../core/presence/entry-codec.js';
 import { channelOfPresenceStream, presenceStreamOf } from '../../core/presence-stream-name.js';
-import { type DeliveryModel, SimSubscriber } from '../oracle/delivery-model.js';
+import { type DeliveryModel, type Moment, SimSubscriber } from '../oracle/delivery-model.js';
 import { apply, type Member, PresenceModel } from '../oracle/presence-model.js';
 import type { PresenceShape } from '../scenario/workloads.js';
 import type { SeededRandom } from '../world/random.js';
@@ -125,14 +125,14 @@ export class PresenceLoad {
     const subscription = this.oracle.subscribing(connection, channel);
     connection.node.mesh.subscribe(connection, channel, (outcome) => {
       this.oracle.answered(subscription, outcome);
-      if (outcome.ok) this.checkListed(connection, channel);
+      if (outcome.ok) this.checkListed(connection, channel, subscription.requestedAt);
       if (!outcome.ok && outcome.reason !== 'closed' && person.connection === connection) this.disconnect(person);
     });
     this.stay(person, connection);
   }
 
   /** Queries another node as soon as a subscribe is confirmed. The connection must be listed unless it leaves meanwhile. */
-  private checkListed(connection: PresenceConnection, channel: string): void {
+  private checkListed(connection: PresenceConnection, channel: string, from: Moment): void {
     const subscription = connection.subscriptions.get(channel);
     const node = this.nodes().findLast((one) => one !== connection.node && one.mesh.phase === 'ready');
     if (node === undefined) return;
@@ -140,10 +140,8 @@ export class PresenceLoad {
       node.mesh.presence(channel, {}, (outcome) => {
         if (!outcome.ok || !outcome.complete || connection.subscriptions.get(channel) !== subscription) return;
         if (outcome.members.some(({ client }) => client === connection.id)) return;
-        this.model.unlisted.push({
-          text: `${node.name} does not list ${connection.id} of ${connection.node.name}`,
-          channel,
-        });
+        const text = `${node.name} does not list ${connection.id} of ${connection.node.name}`;
+        this.model.anomaly('a confirmed subscriber is listed', text, channel, from, [connection.node]);
       }),
     );
   }
@@ -183,6 +181,11 @@ export class PresenceLoad {
     return members;
   }
 
+  /** Returns the nodes of the channel's actual members. */
+  nodesOf(channel: string): SimNode[] {
+    return this.people.flatMap(({ connection }) => (connection?.subscriptions.has(channel) ? [connection.node] : []));
+  }
+
   // ── Watchers ──
 
   private watchLater(watcher: Watcher): void {
@@ -203,14 +206,20 @@ export class PresenceLoad {
     const subscriber = watcher.passive ? new PassiveSubscriber(id, node, false) : new SimSubscriber(id, node, false);
     if (subscriber instanceof PassiveSubscriber) subscriber.listener = (message) => this.receiveEvent(watcher, message);
     watcher.subscriber = subscriber;
+    const from = this.oracle.moment();
     node.mesh.presence(watcher.channel, {}, (outcome) => {
       if (watcher.subscriber !== subscriber) return;
       if (!outcome.ok) return this.watchLater(watcher);
-      this.follow(watcher, subscriber, outcome);
+      this.follow(watcher, subscriber, outcome, from);
     });
   }
 
-  private follow(watcher: Watcher, subscriber: SimSubscriber, list: PresenceOutcome & { ok: true }): void {
+  private follow(
+    watcher: Watcher,
+    subscriber: SimSubscriber,
+    list: PresenceOutcome & { ok: true },
+    from: Moment,
+  ): void {
     const name = presenceStreamOf(watcher.channel);
     const subscription = this.oracle.subscribing(subscriber, name);
     const done = (outcome: SubscribeOutcome): void => {
@@ -218,7 +227,9 @@ export class PresenceLoad {
       if (watcher.subscriber !== subscriber) return;
       if (!outcome.ok) return this.watchLater(watcher);
       if (!outcome.history?.recovered) {
-        if (outcome.history?.reason === 'future') this.model.unreached.push(`${watcher.name} on ${watcher.channel}`);
+        const text = `${watcher.name} has a member list of ${watcher.channel} whose position the leader does not know`;
+        if (outcome.history?.reason === 'future')
+          this.model.anomaly('presence lists can be watched', text, watcher.channel, from);
         return this.rewatch(watcher);
       }
       watcher.members = new Map(list.members.map((member) => [member.client, member]));

@@ -18,6 +18,8 @@ export class Nemesis {
   private stopped = false;
   private spare: number;
   /** True while a rolling restart is in progress. */
+  /** The number of restarts that are scheduled. They also happen after the faults have stopped. */
+  pendingStarts = 0;
   private rolling = false;
   /** A false death notice to deliver to a node when it next sends HELLO. */
   private pendingNotice: { readonly at: Site; readonly victim: Site } | null = null;
@@ -66,10 +68,6 @@ export class Nemesis {
     this.cluster.world.network.releaseAll();
     for (const { site, roundMs } of this.cluster.nodes) if (roundMs > 0) this.cluster.busy(site, 0);
     this.cluster.world.names.stopFaults();
-  }
-
-  get busy(): boolean {
-    return this.rolling;
   }
 
   private repeat(meanMs: number, act: () => void): void {
@@ -171,7 +169,9 @@ export class Nemesis {
   }
 
   private startLater(site: Site, ms: number): void {
+    this.pendingStarts++;
     this.time.at(this.time.now + ms, null, () => {
+      this.pendingStarts--;
       if (!this.cluster.isUp(site)) this.cluster.start(site, this.seedsFor(site));
     });
   }

@@ -3,6 +3,7 @@
 import t from 'tap';
 import { DEFAULTS } from '../../../src/core/mesh-options.js';
 import type { OccupancyEvent } from '../../../src/core/presence/occupancy.js';
+import { occupancyKeyOf, presenceStreamOf } from '../../../src/core/presence-stream-name.js';
 import { drawSwarm, type Swarm } from '../../../src/sim/scenario/swarm.js';
 import { Simulation } from '../../../src/sim/simulation.js';
 import type { SimOccupancy } from '../../../src/sim/world/sim-node.js';
@@ -152,15 +153,16 @@ t.test('Occupancy: events alternate and end in the true state under seeded fault
     const load = { ...swarm.load, channels: 12, subscribers: 1, churnMs: 40, publishMs: 1000 };
     const tuning = { ...swarm.tuning, replicas: REPLICAS };
     const sim = new Simulation({ ...swarm, load, tuning, occupancy: consumer });
-    const start = sim.oracle.moment();
+    const streamOf = (channel: string): string => presenceStreamOf(occupancyKeyOf(channel));
+    sim.views.splits.streams.push(...sim.workload.channels.map(streamOf));
     t.strictSame(sim.run().violations, [], `seed ${seed}`);
     sim.runUntil(sim.time.now + 10_000);
     const { nodes } = sim.cluster;
     const ended = Math.max(...nodes.map(({ index }) => index)) + 1 - nodes.length;
-    const wasSplit = sim.views.wasSplit(start, sim.oracle.moment());
-    // As in presence, the record of a channel is lost with all its replicas, or with a node that ends during a partition.
-    const mayBeLost = wasSplit ? ended > 0 : !swarm.lossless && ended >= REPLICAS;
     for (const channel of sim.workload.channels) {
+      const wasSplit = sim.views.wasPartitioned(streamOf(channel), 0, sim.oracle.moment());
+      // As in presence, the record of a channel is lost with all its replicas, or with a node that ends during a partition.
+      const mayBeLost = wasSplit ? ended > 0 : !swarm.lossless && ended >= REPLICAS;
       const reported = consumer.of(channel);
       const isOccupied = nodes.some(({ mesh }) => mesh.subscribersOf(channel) > 0);
       const where = `seed ${seed}, ${swarm.profile}, ${channel}: ${reported.slice(-4)}`;

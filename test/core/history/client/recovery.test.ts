@@ -1,11 +1,12 @@
 import t from 'tap';
+import { BackfillCounts } from '../../../../src/core/history/client/backfill-counts.js';
 import { StreamReceiver } from '../../../../src/core/history/client/receiver.js';
 import { RecoveryCoordinator } from '../../../../src/core/history/client/recovery.js';
 import type { ReadReply } from '../../../../src/core/history/leader/read-handler.js';
 import type { Message, Position, Since, SubscribeOutcome } from '../../../../src/core/message.js';
 import type { Subscriber } from '../../../../src/core/ports.js';
 import { testClock } from '../../test-clock.js';
-import { entry, epoch, requestFor, stub, testContext } from '../fixtures.js';
+import { entry, epoch, recordingClock, requestFor, stub, testContext } from '../fixtures.js';
 
 const EPOCH_HISTORY = [epoch('a-1')];
 const at = (offset: number): Position => ({ epoch: 'a-1', offset });
@@ -41,6 +42,7 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
       reader: { requestFor, read: (_request, done) => void backfills.push(done) },
       recoveries: { positionChanged: (name) => recoveries.positionChanged(name) },
     }),
+    new BackfillCounts(testContext({ clock: recordingClock(() => {}) })),
   );
   const recoveries: RecoveryCoordinator = new RecoveryCoordinator(
     testContext({

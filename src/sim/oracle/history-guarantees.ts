@@ -1,0 +1,122 @@
+/**
+ * Checks what clients and publishers saw against docs/guarantees.md. Each method checks one statement of that page, and
+ * applies only the exceptions that the page lists for it, to the channel that they concern.
+ */
+import type { Tuning } from '../../core/mesh-options.js';
+import type { HistoryShape } from '../scenario/workloads.js';
+import { type DeliveryModel, type Moment, NEVER } from './delivery-model.js';
+import { type Accepted, type HistoryModel, nameOf } from './history-model.js';
+import type { Losses } from './losses.js';
+import type { ViewHistory } from './view-history.js';
+
+/** An upper bound on how long messages are buffered behind an offset gap. */
+const MAX_BUFFERED_MS = 1000;
+/** The guarantees allow the rates of clocks to differ by 10%, so a node's timer can end after this share of its time. */
+export const FASTEST_TIMER = 0.9;
+
+export class HistoryGuarantees {
+  constructor(
+    private readonly model: HistoryModel,
+    private readonly oracle: DeliveryModel,
+    private readonly views: ViewHistory,
+    private readonly losses: Losses,
+    private readonly limits: Pick<HistoryShape, 'size' | 'ttlMs'> & Pick<Tuning, 'historyRecent' | 'historyMetaTtlMs'>,
+  ) {}
+
+  check(): void {
+    this.checkOrder();
+    this.checkCounts();
+    this.checkDuplicates();
+    this.checkRecoveredClients();
+    this.checkRejectedPositions();
+  }
+
+  /** The messages that one node publishes to one channel are stored in that order, except during a partition. */
+  private checkOrder(): void {
+    const last = new Map<string, Accepted>();
+    for (const one of this.model.accepted.filter(({ once }) => once).sort((a, b) => a.id - b.id)) {
+      // If all replicas are lost, the stream restarts at offset 1 in a new epoch.
+      const route = `${one.node.index} ${one.channel} ${one.position.epoch}`;
+      const before = last.get(route);
+      last.set(route, one);
+      if (before === undefined || before.position.offset < one.position.offset) continue;
+      if (this.views.wasPartitioned(one.channel, before.requestedAt, Math.max(before.doneAt, one.doneAt))) continue;
+      const text = `h#${one.id} is at offset ${one.position.offset}, but the earlier h#${before.id} from ${one.node.name} is at ${before.position.offset}`;
+      this.oracle.reportViolation('order', text, one.channel);
+    }
+  }
+
+  /**
+   * Complete counts are exact, but omit nodes that have been declared dead. A counted client has received the message,
+   * live or replayed, unless it disconnected or saw a gap while the message was buffered for it.
+   */
+  private checkCounts(): void {
+    const { accepted, deliveryCounts, left } = this.model;
+    for (const { id, channel, position, success, awaited, requestedAt, doneAt, time } of accepted) {
+      const required = awaited.filter((node) => !this.views.splits.wasDeclaredDead([node], requestedAt, doneAt));
+      if (success < required.length) {
+        const text = `h#${id} reported ${success} deliveries, but ${required.length} clients had received it`;
+        this.oracle.reportViolation('complete counts are exact', text, channel);
+      }
+      const got = deliveryCounts.get(nameOf(channel, position)) ?? 0;
+      const interrupted = left.get(channel)?.filter((at) => Math.abs(at - time) < MAX_BUFFERED_MS).length ?? 0;
+      if (success > got + interrupted) {
+        const text = `h#${id} reported ${success} deliveries, actual count is ${got}`;
+        this.oracle.reportViolation('success is a lower bound', text, channel);
+      }
+    }
+  }
+
+  /** A retry creates a duplicate only if the original has already left the history. */
+  private checkDuplicates(): void {
+    const { size, ttlMs, historyRecent } = this.limits;
+    for (const { text, channel, distance, once, ms } of this.model.duplicates) {
+      const wasTrimmed = distance >= (once ? Math.max(size, historyRecent) : size);
+      if (wasTrimmed || ms >= FASTEST_TIMER * ttlMs || this.losses.wasEmptied(channel)) continue;
+      this.oracle.reportViolation('deduplication', text, channel);
+    }
+  }
+
+  /**
+   * A client that received `recovered: true`, and has had no gap since, has every later message. The exception is a
+   * message from one side of a partition whose nodes crashed before it healed.
+   */
+  private checkRecoveredClients(): void {
+    for (const client of this.model.clients) {
+      if (client.since === null || client.subscription === null) continue;
+      for (const { id, channel, requestedAt, doneAt, position } of this.model.accepted) {
+        if (channel !== client.channel || requestedAt < client.since || client.got.has(id)) continue;
+        if (this.views.splits.neverHealed(channel, requestedAt, doneAt)) continue;
+        const text = `${client.name} was reported complete since moment ${client.since} but lacks h#${id}, accepted at ${position.epoch}:${position.offset}`;
+        this.oracle.reportViolation('recovered clients have every message', text, channel);
+      }
+    }
+  }
+
+  /** A position becomes unknown only through a partition, the loss of all replicas, an eviction or a long idle time. */
+  private checkRejectedPositions(): void {
+    const { model, losses } = this;
+    for (const { client, channel, position, since, at, time } of model.rejectedPositions) {
+      // A position that was assigned during a partition can reach the client after the partition has healed.
+      const from = Math.min(since, model.requestedAt(channel, position) ?? since);
+      if (this.views.wasPartitioned(channel, from, at) || losses.was('lost', channel, since, at)) continue;
+      if (losses.was('evicted', channel, 0, at) || this.mayHaveExpired(channel, time, from, at)) continue;
+      const text = `position ${position.epoch}:${position.offset} of ${client} was rejected as unknown, but the history was never lost`;
+      this.oracle.reportViolation('stored positions are recoverable', text, channel);
+    }
+  }
+
+  /** Returns true if, during the interval that ends at `time`, the channel may have been empty and idle for its metadata TTL. */
+  mayHaveExpired(channel: string, time: number, from: Moment = 0, to: Moment = NEVER): boolean {
+    const { ttlMs, historyMetaTtlMs } = this.limits;
+    const idleMs = FASTEST_TIMER * Math.max(historyMetaTtlMs, this.losses.wasEmptied(channel) ? 0 : ttlMs);
+    // Before its first message, a channel needs no time to become empty.
+    let expiresAt = FASTEST_TIMER * historyMetaTtlMs;
+    for (const one of this.model.accepted) {
+      if (one.channel !== channel || one.doneAt > to) continue;
+      if (one.doneAt >= from && one.time >= expiresAt) return true;
+      expiresAt = this.model.publishTimes[one.id] + idleMs;
+    }
+    return time >= expiresAt;
+  }
+}

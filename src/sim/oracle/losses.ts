@@ -1,0 +1,40 @@
+/** Records the events after which docs/guarantees.md and docs/history.md allow a stream to lack its earlier messages. */
+import type { SimNode } from '../world/sim-node.js';
+import { type DeliveryModel, type Moment, NEVER } from './delivery-model.js';
+
+/**
+ * `lost` means that a process exited and left no replica. `evicted` means that a node emptied the stream to stay within
+ * `historyBytes`. `purged` means that a client requested the removal of its messages.
+ */
+export type LossKind = 'lost' | 'evicted' | 'purged';
+
+export class Losses {
+  private readonly events: { readonly kind: LossKind; readonly stream: string; readonly at: Moment }[] = [];
+
+  constructor(private readonly oracle: DeliveryModel) {}
+
+  record(kind: LossKind, stream: string): void {
+    this.events.push({ kind, stream, at: this.oracle.moment() });
+  }
+
+  /** Records the streams that a process may have held when it exited, and of which the remaining nodes have no copy. */
+  ended(node: SimNode, streams: readonly string[], remaining: readonly SimNode[]): void {
+    for (const stream of streams) {
+      const hasCopy = ({ mesh }: SimNode): boolean => Boolean(mesh.explainHistory(stream)?.copy);
+      if (remaining.some(hasCopy)) continue;
+      // A node that has left gracefully has already discarded its copies.
+      const mayHaveHeld = node.mesh.phase === 'left' || node.mesh.replicasOf(stream).includes(node.nodeId);
+      if (mayHaveHeld || hasCopy(node)) this.record('lost', stream);
+    }
+  }
+
+  /** Returns true if the stream had such an event in the interval, which is the whole run by default. */
+  was(kind: LossKind, stream: string, from: Moment = 0, to: Moment = NEVER): boolean {
+    return this.events.some((one) => one.kind === kind && one.stream === stream && one.at >= from && one.at <= to);
+  }
+
+  /** Returns true if the stream was ever purged or evicted. Either can take effect on another replica much later. */
+  wasEmptied(stream: string): boolean {
+    return this.was('purged', stream) || this.was('evicted', stream);
+  }
+}

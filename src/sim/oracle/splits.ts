@@ -1,0 +1,98 @@
+/**
+ * Records the partitions of a run, and the streams that each one concerns. A stream is split while a running node has
+ * removed one of its replicas, which is also running, because the two can then follow different leaders.
+ */
+import type { SimNode } from '../world/sim-node.js';
+import { type DeliveryModel, type Moment, NEVER } from './delivery-model.js';
+
+/** The interval during which one node had removed another from its view. */
+export interface Absence {
+  readonly from: Moment;
+  to: Moment;
+}
+
+/** The removal of a member that was running and not leaving. */
+interface Removal {
+  readonly by: SimNode;
+  readonly lost: SimNode;
+  readonly absence: Absence;
+  /** The moment at which both nodes again had a sync barrier from each other. */
+  syncedAt: Moment;
+  /** The streams of which `lost` was a replica, in the view of any node, before that moment. */
+  readonly streams: Set<string>;
+}
+
+/** Returns true if `a` has a sync barrier from `b` for its current view. */
+export function hasSyncBarrier(a: SimNode, b: SimNode): boolean {
+  return a.mesh.members().some(({ boot, synced }) => boot === b.mesh.boot && synced);
+}
+
+export class Splits {
+  /** The streams of the channels with history or presence. */
+  readonly streams: string[] = [];
+  private readonly removals: Removal[] = [];
+  /** The removals between running nodes that have not synced again. */
+  private readonly unsynced = new Set<Removal>();
+  /** For each running node, the node IDs of each stream's replicas in its view. */
+  private readonly replicas = new Map<SimNode, Map<string, readonly string[]>>();
+
+  constructor(
+    private readonly oracle: DeliveryModel,
+    private readonly endOf: (node: SimNode) => Moment,
+  ) {}
+
+  /** Records a removal. Call it before `viewChanged`, so that the view before the removal counts. */
+  removed(by: SimNode, lost: SimNode, absence: Absence): void {
+    const removal = { by, lost, absence, syncedAt: NEVER, streams: new Set<string>() };
+    this.removals.push(removal);
+    this.unsynced.add(removal);
+    for (const [node, replicas] of this.replicas) if (node.alive) addStreams(removal, replicas);
+  }
+
+  viewChanged(node: SimNode): void {
+    const replicas = new Map(this.streams.map((stream) => [stream, node.mesh.replicasOf(stream)]));
+    this.replicas.set(node, replicas);
+    for (const removal of this.unsynced) if (removal.by.alive && removal.lost.alive) addStreams(removal, replicas);
+  }
+
+  observeSyncs(node: SimNode): void {
+    for (const removal of this.unsynced) {
+      const { by, lost, absence } = removal;
+      if (absence.to === NEVER || (by !== node && lost !== node)) continue;
+      if (by.alive && lost.alive && !(hasSyncBarrier(by, lost) && hasSyncBarrier(lost, by))) continue;
+      removal.syncedAt = this.oracle.moment();
+      this.unsynced.delete(removal);
+    }
+  }
+
+  /**
+   * Returns true if the stream was split during the interval. A partition has healed when its nodes are connected again.
+   * Gossip through a third node can restore their views long before that.
+   */
+  wasSplit(stream: string, from: Moment, to: Moment): boolean {
+    return this.during(from, to).some(({ streams }) => streams.has(stream));
+  }
+
+  /** Returns true if the stream was split during the interval, and one of the two nodes exited before that healed. */
+  neverHealed(stream: string, from: Moment, to: Moment): boolean {
+    return this.during(from, to).some(
+      ({ by, lost, streams, syncedAt }) => streams.has(stream) && Math.min(this.endOf(by), this.endOf(lost)) < syncedAt,
+    );
+  }
+
+  /** Returns true if another node had declared one of these running nodes dead during the interval. */
+  wasDeclaredDead(nodes: readonly SimNode[], from: Moment, to: Moment): boolean {
+    return this.during(from, to).some(({ lost }) => nodes.includes(lost));
+  }
+
+  private during(from: Moment, to: Moment): Removal[] {
+    return this.removals.filter(
+      ({ by, lost, absence, syncedAt }) =>
+        absence.from <= to && Math.min(syncedAt, this.endOf(by), this.endOf(lost)) >= from,
+    );
+  }
+}
+
+function addStreams({ lost, streams }: Removal, replicas: ReadonlyMap<string, readonly string[]>): void {
+  for (const [stream, nodeIds] of replicas) if (nodeIds.includes(lost.nodeId)) streams.add(stream);
+}
