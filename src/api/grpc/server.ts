@@ -8,7 +8,7 @@ import grpc, {
   type sendUnaryData,
 } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
-import { HealthImplementation, protoPath as healthProto } from 'grpc-health-check';
+import type { HealthImplementation } from 'grpc-health-check';
 import type { ApiConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import { formatPosition } from '../../core/history/log/position.js';
@@ -20,7 +20,7 @@ import type { SharedBudget } from '../../flow-control/outbound-budget.js';
 import type { Session } from '../../flow-control/session.js';
 import { remoteEndpoint } from '../../net/address.js';
 import { settingError } from '../../net/listen.js';
-import { lazy } from '../../runtime/lazy.js';
+import { lazy, lazyPackage } from '../../runtime/lazy.js';
 import { packagePath } from '../../runtime/package-path.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import { withTimeout } from '../../runtime/with-timeout.js';
@@ -87,9 +87,11 @@ interface PresenceRequest {
   readonly counts_only: boolean;
 }
 
+const healthCheck = lazyPackage<typeof import('grpc-health-check')>('grpc-health-check');
+
 /** `keepCase` makes reflection report the field names exactly as in the .proto file. */
 const definition = lazy(() =>
-  loadSync([packagePath('proto/lumesh.proto'), healthProto], {
+  loadSync([packagePath('proto/lumesh.proto'), healthCheck().protoPath], {
     longs: Number,
     defaults: true,
     keepCase: true,
@@ -107,7 +109,8 @@ export class GrpcApi {
   /** Open HTTP/2 connections. */
   private readonly sessions: ReadonlySet<Http2Session>;
   private readonly callers: Callers = new WeakMap();
-  private readonly health = new HealthImplementation({ '': 'NOT_SERVING', [SERVICE]: 'NOT_SERVING' });
+  /** Null until the first call. */
+  private health: HealthImplementation | null = null;
   private isServing = false;
   private readonly stopHealthTimer: () => void;
   private open = 0;
@@ -217,7 +220,7 @@ export class GrpcApi {
    */
   private updateHealth(): void {
     const ready = this.deps.guard.notReadyReasons().length === 0;
-    if (ready === this.isServing) return;
+    if (this.health === null || ready === this.isServing) return;
     this.isServing = ready;
     const status = ready ? 'SERVING' : 'NOT_SERVING';
     this.health.setStatus('', status);
@@ -241,7 +244,9 @@ export class GrpcApi {
         this.followPresence(call),
     });
     for (const adapter of this.deps.adapters) this.addAdapter(adapter);
+    this.health = new (healthCheck().HealthImplementation)({ '': 'NOT_SERVING', [SERVICE]: 'NOT_SERVING' });
     this.health.addToServer(this.server);
+    this.updateHealth();
     return { notePath: reflectionOf(this.server, definition(), [SERVICE, HEALTH_PATH.split('/')[1]]) };
   }
 
