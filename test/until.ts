@@ -12,3 +12,9 @@ export async function until(condition: () => Promise<boolean> | boolean, what = 
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }
+
+/** Repeats a step without pauses until it returns true. Use it if the step itself makes the progress, as a test clock does. */
+export async function repeatUntil(step: () => Promise<boolean>): Promise<void> {
+  const end = performance.now() + TIMEOUT_MS;
+  while (!(await step())) if (performance.now() > end) throw new Error(`timed out repeating: ${step}`);
+}

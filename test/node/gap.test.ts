@@ -102,7 +102,7 @@ async function ownNode(t: Test, proxies: FaultProxy[], history: DeepPartial<Conf
   const gaps = new EventEmitter();
   const notified = once(gaps, 'gap').then(([channel]) => channel);
   await program.subscribe('room', () => {}, { onGap: (channel) => gaps.emit('gap', channel) });
-  return { told: notified };
+  return { notified };
 }
 
 function publish(node: RunningNode, text: string): Promise<PublishResult> {
@@ -165,7 +165,7 @@ t.test('Gaps: clients and backends are notified when missed messages are no long
   for (const proxy of proxies) proxy.heal();
   t.strictSame(JSON.parse(await client.text()), { op: 'gap', channel: 'room' });
   t.match(await notified.gRPC(), { channel: 'room', pattern: '', gap: true, began: null });
-  t.equal(await own.told, 'room');
+  t.equal(await own.notified, 'room');
   const gaps = [await notified.webSocket()];
   while (gaps.at(-1).p.p === undefined || gaps.at(-1).p.c === undefined) gaps.push(await notified.webSocket());
   // The pattern also gets a gap for the partition itself, because it may match channels without history.

@@ -2,6 +2,7 @@ import t, { type Test } from 'tap';
 import { CallbackThrottle, DEFAULT_THROTTLE } from '../../src/scripting/callback-throttle.js';
 import { ConnectionState } from '../../src/scripting/connection-state.js';
 import type { ScriptConnection } from '../../src/scripting/host.js';
+import { repeatUntil } from '../until.js';
 
 /** Duration of one callback on the fake clock. */
 const CALLBACK_MS = 1 / 128;
@@ -54,11 +55,11 @@ t.test('CallbackThrottle: flooding clients share 1/16 of the time equally on a b
 
 t.test('CallbackThrottle: one slow callback delays the run queue only briefly', async (t) => {
   const { clock, tick } = flooded(t);
-  while ((await tick(1)) === 0);
+  await repeatUntil(async () => (await tick(1)) > 0);
   clock.slowMs = 1000;
-  while (clock.slowMs > 0) await tick(1);
+  await repeatUntil(() => tick(1).then(() => clock.slowMs <= 0));
   let ticks = 1;
-  while ((await tick(1)) === 0) ticks++;
+  while (ticks < 1000 && (await tick(1)) === 0) ticks++;
   t.ok(ticks < 100, `the queue resumed after ${ticks} ticks of 1 ms`);
 });
 

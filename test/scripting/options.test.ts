@@ -20,7 +20,7 @@ t.test('Lua API: an unknown option raises an error that suggests the closest nam
   const { run } = await loadScript(t, RUN_ENTRY);
   for (const [code, problem] of Object.entries(MISTYPED)) {
     const result = run(code);
-    t.ok(result.startsWith('error: ') && result.includes(problem), code, { said: result });
+    t.ok(result.startsWith('error: ') && result.includes(problem), code, { result });
   }
 });
 

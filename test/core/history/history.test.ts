@@ -158,8 +158,8 @@ t.test('History: a leaving node transfers its streams before it exits', async (t
   const { stage, channel } = setup({ replicas: 1 });
   const names = Array.from({ length: 20 }, (_, i) => `h${i}`);
   for (const name of names) stage.publishTexts(0, name, name);
-  const began = stage.now;
-  t.ok(stage.left(1).now - began < 1000, 'the node leaves without waiting for a timeout');
+  const startedAt = stage.now;
+  t.ok(stage.left(1).now - startedAt < 1000, 'the node leaves without waiting for a timeout');
   for (const name of [channel, ...names]) {
     const stored = stage.call<HistoryOutcome>(0, (mesh, done) => mesh.history(name, {}, done));
     t.match(stored.ok && stored.messages.map(textOf).at(-1), name === channel ? /./ : name);
@@ -193,12 +193,12 @@ t.test('History: a single node delivers a publish made from a publish callback w
   const { mesh } = stage.node(0);
   const client = stage.client(0);
   stage.join(0, client, 'h');
-  const began = stage.now;
+  const startedAt = stage.now;
   const publish = (left: number): void => {
     if (left > 0) mesh.publish('h', bytes(`${left}`), false, () => publish(left - 1));
   };
   stage.sim.time.turn(stage.node(0), () => publish(5));
-  t.strictSame([client.got, stage.now - began], [['5', '4', '3', '2', '1'], 0]);
+  t.strictSame([client.got, stage.now - startedAt], [['5', '4', '3', '2', '1'], 0]);
 });
 
 t.test('History: rejects recoveries beyond the subscription limit', async (t) => {

@@ -6,6 +6,7 @@ import type { Connection } from '../../../src/core/connection.js';
 import type { Message } from '../../../src/core/message.js';
 import type { TcpHandler } from '../../../src/gateway/handlers.js';
 import { Arrivals } from '../../arrivals.js';
+import { repeatUntil } from '../../until.js';
 import { Client, CONFIG, dial, NO_CONTEXTS, setup, TestAudience, turn } from '../harness.js';
 
 /** Echoes input, frames deliveries in angle brackets, and fails to encode "!". */
@@ -253,7 +254,7 @@ t.test(
     const drained = gateway.drain(0).then(() => true);
     await turn();
     t.equal(gateway.count(), 1);
-    while (!(await Promise.race([drained, clock.advance(100).then(() => false)])));
+    await repeatUntil(() => Promise.race([drained, clock.advance(100).then(() => false)]));
     await script.closes.first(1);
     t.equal(gateway.count(), 0);
   },

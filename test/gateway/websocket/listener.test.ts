@@ -5,7 +5,7 @@ import { WebSocketConnection } from '../../../src/gateway/websocket/connection.j
 import { isCollected } from '../../collected.js';
 import { claimPort } from '../../ports.js';
 import { upgrade } from '../../raw-web-socket.js';
-import { until } from '../../until.js';
+import { repeatUntil, until } from '../../until.js';
 import { Client, CONFIG, dial, serving, setup, turn } from '../harness.js';
 
 t.test('WebSocketListener: passes text and binary messages unchanged in both directions', async (t) => {
@@ -316,7 +316,7 @@ t.test('WebSocketListener: accepts a burst of 20,000 messages that each pause th
   // This is 20 MB, of which each tick reads as much as the kernel has buffered.
   const sent = 20_000;
   for (let i = 0; i < sent; i++) client.socket.send('x'.repeat(1000));
-  while (taken < sent && script.closes.all.length === 0) await clock.advance(1);
+  await repeatUntil(() => clock.advance(1).then(() => taken >= sent || script.closes.all.length > 0));
   t.equal(taken, sent);
   t.equal(counts.get('drops_total:unanswered'), 0);
 });

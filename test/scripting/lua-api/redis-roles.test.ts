@@ -14,7 +14,7 @@ type Test = { teardown(fn: () => unknown): void };
 const folder = t.testdir();
 
 /** Repeats a command until its reply matches. */
-async function repeatUntil(of: RedisPool, wanted: RegExp, ...words: string[]): Promise<void> {
+async function pollCommand(of: RedisPool, wanted: RegExp, ...words: string[]): Promise<void> {
   const toNumber = (_key: string, value: unknown) => (typeof value === 'bigint' ? Number(value) : value);
   await until(async () => wanted.test(JSON.stringify(await runCommand(of, ...words), toNumber)), `${wanted}`);
 }
@@ -67,7 +67,7 @@ else {
     await runCommand(poolOf(t, { addr: primary.addr }), 'set', 'k', 'v');
     const used = poolOf(t, { addr: name.addr, poolSize: 1 });
     await runCommand(used, 'replicaof', '127.0.0.1', String(primary.port));
-    await repeatUntil(used, /"v"/, 'get', 'k');
+    await pollCommand(used, /"v"/, 'get', 'k');
     for (let i = 0; i < 100; i++) {
       t.match(await runCommand(used, 'set', 'k', '1'), /^refused: READONLY/);
       t.equal(await runCommand(used, 'get', 'k'), 'v');
@@ -79,8 +79,8 @@ else {
     const [one, two] = [await started(t), await started(t)];
     await runCommand(poolOf(t, { addr: two.addr }), 'replicaof', '127.0.0.1', String(one.port));
     // Wait for replication first, because Sentinel would need ten more seconds to discover a late replica.
-    await repeatUntil(poolOf(t, { addr: two.addr }), /master_link_status:up/, 'info', 'replication');
-    await repeatUntil(poolOf(t, { addr: one.addr }), /state=online/, 'info', 'replication');
+    await pollCommand(poolOf(t, { addr: two.addr }), /master_link_status:up/, 'info', 'replication');
+    await pollCommand(poolOf(t, { addr: one.addr }), /state=online/, 'info', 'replication');
     const file = join(folder, 'sentinel.conf');
     writeFileSync(file, `sentinel monitor main 127.0.0.1 ${one.port} 1\n`);
     const sentinel = await started(t, file, '--sentinel');
@@ -90,10 +90,10 @@ else {
     t.match(String(await runCommand(used, 'info', 'server')), new RegExp(`tcp_port:${one.port}`));
 
     const sentinelPool = poolOf(t, { addr: sentinel.addr });
-    await repeatUntil(sentinelPool, /"master-link-status","ok"/, 'sentinel', 'replicas', 'main');
+    await pollCommand(sentinelPool, /"master-link-status","ok"/, 'sentinel', 'replicas', 'main');
     t.equal(await runCommand(sentinelPool, 'sentinel', 'failover', 'main'), 'OK');
-    await repeatUntil(used, new RegExp(`tcp_port:${two.port}`), 'info', 'server');
-    await repeatUntil(used, /OK/, 'set', 'k', '2');
+    await pollCommand(used, new RegExp(`tcp_port:${two.port}`), 'info', 'server');
+    await pollCommand(used, /OK/, 'set', 'k', '2');
     t.equal(await runCommand(poolOf(t, { addr: two.addr }), 'get', 'k'), '2');
 
     const lost = poolOf(t, { sentinels: [unusedAddress], sentinelMaster: 'main' });
@@ -118,7 +118,7 @@ else {
     for (const { port, bus } of nodes.slice(1))
       await runCommand(admins[0]!, 'cluster', 'meet', '127.0.0.1', `${port}`, `${bus}`);
     for (const admin of admins) {
-      await repeatUntil(admin, /cluster_state:ok.*cluster_slots_ok:16384.*cluster_known_nodes:3/s, 'cluster', 'info');
+      await pollCommand(admin, /cluster_state:ok.*cluster_slots_ok:16384.*cluster_known_nodes:3/s, 'cluster', 'info');
     }
 
     const unusedAddress = `127.0.0.1:${await claimPort()}`;

@@ -11,48 +11,48 @@ function setup(hasRoom: () => boolean = () => true) {
     },
   });
   const subscriber = { id: '1', onMessage: () => true, hasRoom };
-  const begun: string[] = [];
+  const started: string[] = [];
   const cancelled: string[] = [];
   for (let i = 0; i < 10; i++) {
     const name = String(i);
-    queue.enqueue(subscriber, { name, begin: () => begun.push(name), cancel: () => cancelled.push(name) });
+    queue.enqueue(subscriber, { name, begin: () => started.push(name), cancel: () => cancelled.push(name) });
   }
-  return { queue, subscriber, begun, cancelled, timers, later: () => timers.splice(0).forEach((fn) => void fn()) };
+  return { queue, subscriber, started, cancelled, timers, later: () => timers.splice(0).forEach((fn) => void fn()) };
 }
 
 t.test('RecoveryLimiter: runs eight recoveries at a time and starts the rest in order', async (t) => {
-  const { queue, subscriber, begun } = setup();
-  t.equal(begun.join(''), '01234567');
+  const { queue, subscriber, started } = setup();
+  t.equal(started.join(''), '01234567');
   t.equal(queue.length, 2);
   queue.release(subscriber);
-  t.equal(begun.join(''), '012345678');
+  t.equal(started.join(''), '012345678');
   for (let i = 0; i < 9; i++) queue.release(subscriber);
-  t.equal(begun.length, 10);
-  queue.enqueue(subscriber, { name: 'again', begin: () => begun.push('again'), cancel: () => {} });
-  t.equal(begun.at(-1), 'again', 'a new recovery starts immediately');
+  t.equal(started.length, 10);
+  queue.enqueue(subscriber, { name: 'again', begin: () => started.push('again'), cancel: () => {} });
+  t.equal(started.at(-1), 'again', 'a new recovery starts immediately');
 });
 
 t.test('RecoveryLimiter: starts nothing while the send buffer is full and polls it with one timer', async (t) => {
   let room = false;
-  const { begun, timers, later } = setup(() => room);
-  t.strictSame(begun, []);
+  const { started, timers, later } = setup(() => room);
+  t.strictSame(started, []);
   t.equal(timers.length, 1);
   later();
-  t.strictSame(begun, []);
+  t.strictSame(started, []);
   t.equal(timers.length, 1);
   room = true;
   later();
-  t.equal(begun.length, 8);
+  t.equal(started.length, 8);
 });
 
 t.test('RecoveryLimiter: cancels one queued recovery or all of them', async (t) => {
-  const { queue, subscriber, begun, cancelled } = setup();
+  const { queue, subscriber, started, cancelled } = setup();
   t.notOk(queue.cancel(subscriber, '3'), 'a running recovery is not cancelled');
   t.notOk(queue.cancel({ id: '2', onMessage: () => true }, '8'), 'another subscriber has nothing to cancel');
   t.ok(queue.cancel(subscriber, '8'));
   t.strictSame(cancelled, ['8']);
   queue.release(subscriber);
-  t.equal(begun.at(-1), '9');
+  t.equal(started.at(-1), '9');
   const other = setup();
   other.queue.stop();
   t.strictSame(other.cancelled, ['8', '9']);

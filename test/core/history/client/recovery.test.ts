@@ -312,11 +312,14 @@ t.test('RecoveryCoordinator: accepts another epoch of the same history if anyEpo
 });
 
 t.test('RecoveryCoordinator: starts no recovery for a subscriber whose send buffer is full', async (t) => {
-  const begun = (more: Partial<Subscriber>): number => {
+  const countStarted = (more: Partial<Subscriber>): number => {
     const { recoveries, pendingAcks } = setup();
     const subscriber = { id: '1', onMessage: () => true, ...more };
     for (const name of ['c', 'd', 'e']) recoveries.subscribe(subscriber, name, { since: at(3) }, () => {});
     return pendingAcks.length;
   };
-  t.strictSame([begun({}), begun({ hasRoom: () => true }), begun({ hasRoom: () => false })], [3, 3, 0]);
+  t.strictSame(
+    [countStarted({}), countStarted({ hasRoom: () => true }), countStarted({ hasRoom: () => false })],
+    [3, 3, 0],
+  );
 });

@@ -161,7 +161,7 @@ t.test('Handover: a leaving node extends its step timeout while the transfer mak
   join();
   settle();
   const { mesh } = stage.node(JOINER);
-  const began = stage.now;
+  const startedAt = stage.now;
   const drains: number[] = [];
   stage.sim.cluster.leave(
     stage.site(JOINER),
@@ -169,6 +169,6 @@ t.test('Handover: a leaving node extends its step timeout while the transfer mak
     () => {},
   );
   stage.until('the clients are drained', () => drains.length > 0);
-  t.ok(stage.now - began > 2 * 600, `the transfer took ${stage.now - began} ms of virtual time`);
+  t.ok(stage.now - startedAt > 2 * 600, `the transfer took ${stage.now - startedAt} ms of virtual time`);
   t.strictSame(drains, [0]);
 });

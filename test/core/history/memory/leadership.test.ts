@@ -245,15 +245,15 @@ t.test('Leadership: falls back to the next best log if the fetched one is gone',
 });
 
 t.test('Leadership: ignores a late report of a prefix, fetches an extension and resets on divergence', async (t) => {
-  const begun = (lastOffset: number, epochHistory = [epoch('e-1')]) => {
+  const afterReport = (lastOffset: number, epochHistory = [epoch('e-1')]) => {
     const all = setup();
     all.leadership.leaderStateOf(all.hold(5));
     all.report(all.a, lastOffset, epochHistory);
     return [all.describe(), ...all.fetches, ...all.refused];
   };
-  t.strictSame(begun(4), ['leads 1 to 5: e-1@1 z-1@6']);
-  t.strictSame(begun(7, [epoch('e-1'), epoch('x-1', 4)]), ['leads 8 to 12: z-2@8', 'refused']);
-  t.strictSame(begun(9, [epoch('e-1'), epoch('z-1', 6), epoch('x-1', 8)]), [
+  t.strictSame(afterReport(4), ['leads 1 to 5: e-1@1 z-1@6']);
+  t.strictSame(afterReport(7, [epoch('e-1'), epoch('x-1', 4)]), ['leads 8 to 12: z-2@8', 'refused']);
+  t.strictSame(afterReport(9, [epoch('e-1'), epoch('z-1', 6), epoch('x-1', 8)]), [
     'waits 1 to 5: e-1@1 z-1@6',
     'a c',
     'refused',

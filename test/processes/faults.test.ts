@@ -1,4 +1,7 @@
-/** Kills, pauses and replaces real processes under load. The cluster must recover without intervention. */
+/**
+ * Kills, pauses and replaces real processes under load, and breaks the links between them. Every message must be delivered
+ * or reported as missed, and each test leaves a healthy cluster for the next.
+ */
 import t from 'tap';
 import { until } from '../until.js';
 import { Cluster, SHORT_TIMEOUTS } from './cluster.js';
@@ -8,6 +11,7 @@ const cluster = await Cluster.start(3, [SHORT_TIMEOUTS, 'history=[{channels: ["f
 t.teardown(() => cluster.stop());
 const [first, second, third] = cluster.nodes;
 
+// This test runs first, because it counts every node that was declared dead while it was running.
 t.test('Node failure: a killed node is removed and rejoins after a restart', async (t) => {
   const load = await underLoad(cluster);
   // The node that will be killed has a publisher too.
@@ -32,6 +36,42 @@ t.test('Node failure: a killed node is removed and rejoins after a restart', asy
   if (mistaken.length > 0) t.comment(`running nodes declared dead: ${JSON.stringify(mistaken)}`);
   const onlyGap = mistaken.length > 0 ? [] : misses.filter(({ record }) => record === 'gap');
   t.strictSame(onlyGap.slice(0, 5), [], 'every miss is reported as unconfirmed or lost, without relying on a gap');
+});
+
+t.test(
+  'Link failure: after resets and one-way partitions, every message is delivered or reported as missed',
+  async (t) => {
+    const load = await underLoad(cluster);
+    for (let round = 0; round < 3; round++) {
+      for (const { proxy } of cluster.nodes) proxy.reset();
+      await reaches(first, 3);
+    }
+    for (const blockInbound of [true, false]) {
+      for (const other of [first, second]) {
+        if (blockInbound) cluster.block(other, third);
+        else cluster.block(third, other);
+      }
+      const ms = await timeToAgree(cluster, [first, second]);
+      t.comment(`${third.id} cannot ${blockInbound ? 'receive' : 'send'}: removed after ${ms} ms`);
+      cluster.heal();
+      t.comment(`healed: views agree after ${await timeToAgree(cluster)} ms`);
+      await reaches(first, 3);
+    }
+    await load.verify(t, cluster);
+  },
+);
+
+t.test('Link failure: two nodes without a direct link remain members through a relay', async (t) => {
+  const load = await underLoad(cluster);
+  cluster.cut(first, second);
+  await until(async () => (await first.stateOf(second.id)) === 'alive, not connected', 'the link is down');
+  await until(async () => (await first.stateOf(second.id)) === `alive, through ${third.id}`, 'the third node relays');
+  await reaches(first, 3);
+  t.equal((await first.members()).length, 3);
+  cluster.heal();
+  await cluster.agrees();
+  await reaches(first, 3);
+  await load.verify(t, cluster);
 });
 
 t.test('Node failure: a paused node is removed and rejoins when it resumes', async (t) => {
