@@ -78,7 +78,7 @@ export interface LogConsumer {
   /** Returns the state as of the leader's last entry, with at most `limit` items, or null if it is not available yet. */
   snapshot(name: string, limit: number): Uint8Array | null;
 
-  /** Called on the subscriber's node when a subscribe to one of the streams ends, before the subscriber is told. */
+  /** Called on the subscriber's node with the result of a subscribe, before the subscriber receives that result. */
   subscribed(name: string, subscriber: Subscriber, outcome: SubscribeOutcome): void;
   /** Called on each subscribed node before its subscribers receive an entry. */
   delivering(message: Message): void;
