@@ -70,20 +70,33 @@ function access.handshake(headers, server)
   return false, http_status(code), err
 end
 
+-- Lists a refused "subscribe" or "publish" in the console and in traces, and returns `text`. access.refusal calls this
+-- function. Call it yourself if your script has rules of its own.
+function access.report(action, channel, text, reason)
+  mix.access.report(action, channel, reason or "script", text)
+  return text
+end
+
 -- Returns the reason and an error code if the client may not "subscribe" or "publish" to the channel, and nil if it may.
 function access.refusal(conn, action, channel)
-  if needs_token and not conn:context_value("logged_in") then return "log in first", "token_missing" end
+  if needs_token and not conn:context_value("logged_in") then
+    return access.report(action, channel, "log in first", "unauthenticated"), "token_missing"
+  end
   local user = conn:user()
   local allowed = mix.access.allows(action, channel, user)
   if allowed == false or (allowed == nil and action == "publish" and not is_local) then
-    return "clients may not " .. action .. " to " .. channel .. " (docs/authentication.md)", "forbidden"
+    local text = "clients may not " .. action .. " to " .. channel .. " (docs/authentication.md)"
+    return access.report(action, channel, text, "rule"), "forbidden"
   end
   if action ~= "publish" then return end
   if allowed == nil and conn:context_value("foreign_page") then
-    return "pages of other sites may not publish: set clients.publish to allow it (docs/authentication.md)", "forbidden"
+    local text = "pages of other sites may not publish: set clients.publish to allow it (docs/authentication.md)"
+    return access.report(action, channel, text, "origin"), "forbidden"
   end
   local limit = mix.access.exceeded_rate(user, conn:client_id())
-  if limit then return "more than " .. limit .. " publishes per second", "rate_limited" end
+  if limit then
+    return access.report(action, channel, "more than " .. limit .. " publishes per second", "rate_limit"), "rate_limited"
+  end
 end
 
 -- Implements on_sse. The client must be allowed to subscribe to every requested channel.

@@ -48,7 +48,10 @@ export function subscribedJson(began: SubscribePositions): string {
 export function historyJson(outcome: Extract<HistoryOutcome, { ok: true }>): string {
   const { position, recovered, reason, messages } = outcome;
   const reasonField = reason === null ? '' : `,"reason":"${reason}"`;
-  const list = messages.map((message) => `{${bodyJson(message)}}`).join(',');
+  const now = Date.now();
+  const timeField = ({ ageMs }: Message) =>
+    ageMs === undefined ? '' : `,"at":"${new Date(now - ageMs).toISOString()}"`;
+  const list = messages.map((message) => `{${bodyJson(message)}${timeField(message)}}`).join(',');
   return `{"position":"${formatPosition(position)}","recovered":${recovered}${reasonField},"messages":[${list}]}`;
 }
 

@@ -146,7 +146,7 @@ export const API_METHODS: readonly Call[] = [
     http: {
       verb: 'GET',
       path: '/v1/channels/*/history',
-      query: { limit: 'integer', since: 'string', reverse: 'boolean' },
+      query: { limit: 'integer', since: 'string', reverse: 'boolean', times: 'boolean' },
     },
     run(operations, { params }, respond) {
       operations.history(params.c, params, (error, history) =>

@@ -157,11 +157,17 @@ export class Operations {
   }
 
   /** Reads the newest messages of a channel, or the messages after a position. */
-  history(channel: unknown, params: Parameters<typeof parseHistoryQuery>[0], done: Done<HistoryResult | null>): void {
+  history(
+    channel: unknown,
+    params: Parameters<typeof parseHistoryQuery>[0] & { readonly times?: unknown },
+    done: Done<HistoryResult | null>,
+  ): void {
     const problem = validateChannel(channel);
     const query = parseHistoryQuery(params);
     if (problem !== null || typeof query === 'string') return done(invalid(problem ?? (query as string)), null);
-    this.backplane.history(channel as string, query, (outcome) => {
+    const times = params.times ?? false;
+    if (typeof times !== 'boolean') return done(invalid('times must be true or false'), null);
+    this.backplane.history(channel as string, times ? { ...query, withAges: true } : query, (outcome) => {
       if (outcome.ok) return done(null, outcome);
       if (outcome.reason === 'no_history')
         return done(invalid('the channel has no history; enable it with the history setting'), null);

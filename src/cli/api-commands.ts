@@ -174,6 +174,11 @@ export async function channel(options: ApiCommandOptions, name: string, print: P
   print(table(['NODE', 'SUBSCRIBERS', 'OWNER', 'ROUTE'], rows));
   if (report.patterns?.length)
     print(`Matching pattern subscriptions: ${escapeControlChars(report.patterns.join(' '))}`);
+  if (report.rule) {
+    const { channels, size, ttlSeconds } = report.rule;
+    const storage = report.durable ? 'on disk' : 'in memory';
+    print(`History rule: ${channels.join(' ')}; ${size} messages for ${formatDuration(ttlSeconds)}, ${storage}`);
+  }
   if (report.history) {
     const keepers = report.history.keepers.map(({ nodeId, messages }) => `${nodeId} (${messages ?? '?'} messages)`);
     print(`History position: ${report.history.position ?? 'none'}; replicas: ${keepers.join(', ')}`);

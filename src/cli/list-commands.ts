@@ -1,6 +1,12 @@
-/** `lumesh channels`, `lumesh connections` and `lumesh events`: cluster-wide listings. */
+/** `lumesh channels`, `lumesh connections`, `lumesh refusals` and `lumesh events`: cluster-wide listings. */
 
-import type { ChannelList, ConnectionList, ConnectionsClosed, EventReport } from '../node/admin/reports.js';
+import type {
+  ChannelList,
+  ConnectionList,
+  ConnectionsClosed,
+  EventReport,
+  RefusalList,
+} from '../node/admin/reports.js';
 import { escapeControlChars } from '../observability/escape-control-chars.js';
 import { call } from './api-client.js';
 import type { ApiCommandOptions } from './api-commands.js';
@@ -70,7 +76,7 @@ export async function connections(options: ConnectionOptions, print: Print): Pro
         one.user || '-',
         // Port 0 means that the client's port is unknown.
         one.address?.replace(/:0$/, '') ?? '?',
-        one.protocol ?? '?',
+        [one.adapter, one.transport ?? one.protocol ?? '?'].filter(Boolean).join('/'),
         one.seconds === undefined ? '?' : formatDuration(one.seconds),
         one.waitingBytes === undefined ? '?' : `${one.waitingBytes} B`,
         `${channels.join(' ')}${one.subscriptions > channels.length ? ` … (${one.subscriptions} total)` : ''}`,
@@ -115,6 +121,37 @@ export async function printPages<
   }
 }
 
+/** Prints recent refusals, newest last. */
+export async function refusals(
+  options: Pick<ConnectionOptions, 'userId' | 'channel'> & ListOptions,
+  print: Print,
+): Promise<void> {
+  const { userId: user = '', channel = '', limit } = options;
+  const list = await call<RefusalList>(
+    options,
+    `/v1/refusals?${new URLSearchParams({ user, channel, limit: `${limit}` })}`,
+  );
+  if (options.json) return print(JSON.stringify(list));
+  const head = ['TIME (UTC)', 'NODE', 'REFUSED', 'REASON', 'USER', 'ADDRESS', 'CHANNEL', 'TIMES', 'EXPLANATION'];
+  const rows = list.refusals
+    .toReversed()
+    .map(({ at, node, action, reason, user, address, channel, times, text }) => [
+      formatTime(at),
+      node,
+      action,
+      reason,
+      user || '-',
+      address,
+      channel || '-',
+      `${times}`,
+      text,
+    ]);
+  print(listOf('refusals', head, rows));
+  if (list.unconfirmed.length > 0) print(`The list is incomplete: no data from ${list.unconfirmed.join(', ')}.`);
+}
+
+const formatTime = (iso: string): string => iso.replace('T', ' ').slice(0, -1);
+
 /** Prints recent events, newest last. */
 export async function events(options: ApiCommandOptions & { readonly limit: number }, print: Print): Promise<void> {
   const found = await call<readonly EventReport[]>(options, `/v1/events?limit=${options.limit}`);
@@ -127,7 +164,7 @@ export async function events(options: ApiCommandOptions & { readonly limit: numb
     const first = text.replace(/\.$/, '');
     const summary = [times > 1 ? `${first} (${times} times)` : first, ...details].join(', ');
     const what = cure === undefined ? summary : `${summary}. ${textOf(cure)}`;
-    return [at.replace('T', ' ').slice(0, -1), event, String(member ?? nodes[0] ?? '?'), what];
+    return [formatTime(at), event, String(member ?? nodes[0] ?? '?'), what];
   });
   print(rows.length === 0 ? 'No events.' : table(['TIME (UTC)', 'EVENT', 'NODE', 'MESSAGE'], rows));
 }

@@ -276,6 +276,17 @@ function monitoring(root: Command): void {
   list('revocations', 'list the users whose tokens are revoked')
     .argument('[user-id]', 'show only this user')
     .action(async (user, options) => (await import('./revocation-commands.js')).revocations(options, user, print));
+  client('refusals', 'list the tokens, connections, subscribes and publishes of clients that were recently refused')
+    .option('--user-id <id>', 'filter by user ID')
+    .option('--channel <name>', 'filter by channel')
+    .option('--limit <n>', 'maximum number of refusals', atLeastOne, 50)
+    .action(async (options) => (await loadListCommands()).refusals(options, print));
+  client('watch', 'trace one user, client or channel on all nodes, and print the events as they occur')
+    .option('--user-id <id>', 'trace all connections of this user')
+    .option('--id <client-id>', 'trace one connection')
+    .option('--channel <name>', 'trace this channel')
+    .option('--seconds <n>', 'time until the trace ends (default: 300)', atLeastOne)
+    .action(async (options) => (await import('./watch.js')).watch(options, print, printError));
   client('top', 'show live node statistics, the busiest channels and the slowest links')
     .option('--interval <seconds>', 'time between updates', seconds, 2)
     .addOption(

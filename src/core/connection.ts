@@ -1,4 +1,6 @@
 /** The interface through which scripts, adapters and the API use a client connection. The gateway implements it. */
+import type { Transport } from './client-observer.js';
+import type { Refusal } from './client-refusal.js';
 import type { Message, SubscribeOutcome } from './message.js';
 import type { Subscriber } from './ports.js';
 
@@ -17,6 +19,7 @@ export interface Connection extends Subscriber {
   readonly maxSubscriptions: number;
   readonly maxPatterns: number;
   readonly protocol: 'websocket' | 'socket';
+  readonly transport: Transport;
   /** The client's address as "ip:port". */
   readonly remoteAddress: string;
   /** The user ID set by authentication or by the script. Empty if none is set. */
@@ -61,6 +64,7 @@ export interface Connection extends Subscriber {
    * TCP socket ends after its send buffer is flushed.
    */
   close(code?: number, reason?: string): void;
+  refused(refusal: Refusal): void;
   /** Pauses reading from the client until `resume`, if the transport supports it. */
   pause(): void;
   resume(): void;
@@ -70,6 +74,8 @@ export interface Connection extends Subscriber {
  * An adapter's state for one connection. Subscription changes go through it so that the adapter can notify its client.
  */
 export interface AdapterSession {
+  /** The protocol's name in `servers[].protocol`. */
+  readonly protocol: string;
   /** Calls `done` once, possibly synchronously. */
   subscribe(channel: string, done: (outcome: SubscribeOutcome) => void): void;
   /** Returns false if the client was not subscribed to the channel. */

@@ -5,6 +5,7 @@
  *
  * The names travel between nodes and must never change.
  */
+export const CLIENT_ACTIVITY = 'client-activity';
 export const DURABLE = 'durable';
 export const EXCLUDE = 'exclude';
 export const IDEMPOTENCY = 'idempotency';
@@ -22,6 +23,7 @@ export const ZONES = 'zones';
 export const FEATURES: readonly string[] = [
   // One line per feature, with a comment that states what the feature adds.
   'centrifuge-override', // A subscribe command from Centrifugo's server API can carry `override`.
+  CLIENT_ACTIVITY, // The requests that list refusals, and that start, read and stop traces.
   DURABLE, // Roster requests, `DurableBatch` and the `durable` flag. Only a node with a data directory lists it.
   EXCLUDE, // The headers of a message can name a connection that must not receive it.
   IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.

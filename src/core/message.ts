@@ -12,6 +12,8 @@ export interface Message {
   readonly headers?: string;
   /** The client ID of a connection that must not receive the message. It is set on delivery (exclusion.ts). */
   readonly exclude?: string;
+  /** The time since the message was stored. Set only by a history query with `withAges`. */
+  readonly ageMs?: number;
 }
 
 /** Returns the message's size for the purpose of byte limits. */

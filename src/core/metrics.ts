@@ -34,6 +34,11 @@ export const METRICS = {
   deliveries_total: { type: 'counter', help: 'Messages delivered to local subscribers.' },
   drops_total: { type: 'counter', help: 'Dropped messages, requests and connections, by reason.', label: 'reason' },
   tokens_rejected_total: { type: 'counter', help: 'Client tokens that were rejected, by reason.', label: 'reason' },
+  refusals_total: {
+    type: 'counter',
+    help: 'Refused tokens, connections, subscribes and publishes of clients, by reason.',
+    label: 'reason',
+  },
   jwks_fetch_errors_total: { type: 'counter', help: 'Failed requests for a JSON Web Key Set.' },
   log_lines_dropped_total: { type: 'counter', help: 'Log lines dropped because standard output was blocked.' },
   lookups_total: { type: 'counter', help: 'Requests to a channel owner for the list of subscribed nodes.' },

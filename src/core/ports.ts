@@ -2,6 +2,7 @@
  * The interfaces through which the core performs all I/O. A real process supplies sockets, gRPC and the system clock.
  * The simulator supplies a virtual clock, a seeded random source and an in-memory network.
  */
+import type { Refusal } from './client-refusal.js';
 import type { EventName } from './events.js';
 import type { Frame } from './frames/index.js';
 import type { Store } from './history/durable/store.js';
@@ -101,6 +102,8 @@ export interface Subscriber {
    * channels with history are reported individually.
    */
   gap?(channel: string | null): void;
+  /** Reports a refusal to operators. Only client connections have this method. */
+  refused?(refusal: Refusal): void;
 }
 
 /** A subscriber that can recover a replay of any size. */
@@ -115,7 +118,7 @@ export interface ReplaySubscriber extends Subscriber {
 /** The local subscribers of one channel, except those whose messages are held. routing/subscription-registry.ts maintains them. */
 export interface ChannelSubscribers {
   readonly channel: string;
-  readonly subscribers: Iterable<Subscriber> & { readonly size: number };
+  readonly subscribers: Iterable<Subscriber> & { readonly size: number; has(subscriber: Subscriber): boolean };
   /** Per-channel state owned by the gateway, initially null. The core does not read it. */
   fanoutState: unknown;
 }

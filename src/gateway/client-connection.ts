@@ -1,5 +1,8 @@
 /** The transport-independent state of a client connection: identity, limits and close reason. */
+import type { Transport } from '../core/client-observer.js';
+import type { Refusal } from '../core/client-refusal.js';
 import type { AdapterSession, ContextStore, SendOutcome } from '../core/connection.js';
+import type { Message } from '../core/message.js';
 import type { PresenceIdentity } from '../core/ports.js';
 import { type SendLimit, Session } from '../flow-control/session.js';
 import { type CloseReason, requestedClose, SLOW_CONSUMER } from './close-reasons.js';
@@ -9,7 +12,7 @@ import type { ListenerContext } from './listener-context.js';
 export abstract class ClientConnection<Script extends ServerScript> extends Session {
   scriptState: unknown = null;
   adapter: AdapterSession | null = null;
-  user = '';
+  private userId = '';
   info = '';
   /** Number of the idle sweep in which the client was last active. */
   lastActivityTick: number;
@@ -29,6 +32,17 @@ export abstract class ClientConnection<Script extends ServerScript> extends Sess
     this.connectedAt = shared.second;
   }
 
+  abstract readonly transport: Transport;
+  abstract readonly isOpen: boolean;
+  abstract onMessage(message: Message, name?: string): boolean;
+
+  get user(): string {
+    return this.userId;
+  }
+  set user(user: string) {
+    this.userId = user;
+    if (this.isOpen) this.reportConnect();
+  }
   get contexts(): ContextStore {
     return this.shared.script;
   }
@@ -64,6 +78,20 @@ export abstract class ClientConnection<Script extends ServerScript> extends Sess
 
   usesPublishHook(channel: string): boolean {
     return this.hookedChannels?.has(channel) ?? false;
+  }
+
+  refused(refusal: Refusal): void {
+    this.shared.observer.refused(this, refusal);
+  }
+
+  /** Reports the open connection to running traces. */
+  reportConnect(): void {
+    this.shared.observer.tracer?.connected(this);
+  }
+
+  /** Reports the closed connection to running traces. `error` is null for a clean close. */
+  protected reportDisconnect(error: string | null): void {
+    this.shared.observer.tracer?.disconnected(this, { server: this.closeReason, error });
   }
 
   recordDrop(reason: string): void {

@@ -3,8 +3,10 @@
  * small channel, the message is sent to each subscriber individually. Large channels use uWebSockets.js topics
  * (topic-fanout.ts).
  */
+import type { ClientObserver, Miss } from '../core/client-observer.js';
 import type { Message } from '../core/message.js';
 import type { ChannelSubscribers, Delivered, LocalDelivery, Meter, Subscriber } from '../core/ports.js';
+import { ClientConnection } from './client-connection.js';
 import { TcpConnection } from './tcp/connection.js';
 import { deliverEach, TopicFanout } from './topic-fanout.js';
 import { WebSocketConnection } from './websocket/connection.js';
@@ -26,6 +28,7 @@ export class Fanout implements LocalDelivery {
   constructor(
     private readonly batcher: WriteBatcher,
     private readonly meter: Meter,
+    private readonly observer: ClientObserver,
     readonly ids: () => Iterable<string>,
     private readonly connection: (id: string) => Subscriber | undefined,
   ) {}
@@ -33,8 +36,14 @@ export class Fanout implements LocalDelivery {
   deliver(local: ChannelSubscribers, message: Message): Delivered {
     const topics = local.fanoutState as TopicFanout | null;
     const excluded = topics === null || message.exclude === undefined ? undefined : this.connection(message.exclude);
+    const { tracer } = this.observer;
+    const misses = tracer === null ? undefined : new Map<Subscriber, Miss>();
     const counts =
-      topics === null ? deliverEach(local.subscribers, message, local.channel) : topics.deliver(message, excluded);
+      topics === null
+        ? deliverEach(local.subscribers, message, local.channel, misses)
+        : topics.deliver(message, excluded, misses);
+    if (misses !== undefined)
+      tracer?.delivered({ ...counts, message, name: local.channel, subscribers: local.subscribers, misses });
     if (counts.success > 0) {
       this.meter.count('deliveries_total', counts.success);
       this.batcher.addCost(
@@ -48,10 +57,12 @@ export class Fanout implements LocalDelivery {
     const topics = local.fanoutState as TopicFanout | null;
     if (topics !== null) topics.add(subscriber);
     else if (local.subscribers.size >= TOPIC_THRESHOLD) local.fanoutState = new TopicFanout(local, this.batcher);
+    if (subscriber instanceof ClientConnection) this.observer.tracer?.subscribed(subscriber, local.channel);
   }
 
   left(local: ChannelSubscribers, subscriber: Subscriber): void {
     this.remove(local, subscriber);
+    if (subscriber instanceof ClientConnection) this.observer.tracer?.unsubscribed(subscriber, local.channel);
     if (subscriber instanceof WebSocketConnection || subscriber instanceof TcpConnection)
       subscriber.setPublishHook(local.channel, false);
   }

@@ -1,6 +1,7 @@
 /** A node's client listeners, their connections and local delivery. */
 
 import type { ServerConfig } from '../config/schema.js';
+import { type ClientObserver, NO_OBSERVER } from '../core/client-observer.js';
 import type { Connection } from '../core/connection.js';
 import type { Clock, LocalDelivery, Log, Meter, OutputThrottle, Random, Subscriber } from '../core/ports.js';
 import { InboundBudget } from '../flow-control/inbound-budget.js';
@@ -23,6 +24,8 @@ export interface GatewayOptions {
   readonly random: Random;
   readonly meter: Meter;
   readonly log: Log;
+  /** Receives refusals and the events of traces. */
+  readonly observer?: ClientObserver;
   /** Generates a connection ID (core/client-id.ts). */
   readonly newClientId: () => string;
   /**
@@ -93,6 +96,7 @@ export class Gateway {
 
   constructor(options: GatewayOptions) {
     const { clock, log, share = false, maxHeaderBytes = 0, waitingBytes = Number.POSITIVE_INFINITY } = options;
+    const { observer = NO_OBSERVER } = options;
     const turn = new WriteBatcher(clock);
     if (!raiseHeaderLimit(maxHeaderBytes + HEADER_SLACK_BYTES))
       log.warn('cannot raise maxHeaderBytes: the process-wide limit is already set; restart the process to apply it', {
@@ -102,6 +106,7 @@ export class Gateway {
     this.sockets = new Fanout(
       turn,
       options.meter,
+      observer,
       () => this.ids(),
       (id) => this.connection(id),
     );
@@ -112,6 +117,7 @@ export class Gateway {
     this.shared = {
       unfinished: new InboundBudget(),
       ...options,
+      observer,
       share,
       batcher: turn,
       readThrottle: intake,

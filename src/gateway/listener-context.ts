@@ -1,5 +1,8 @@
 /** State shared by all connections of one listener: limits, counters and the idle sweep number. */
+
 import type { ServerConfig } from '../config/schema.js';
+import type { ClientIdentity, ClientObserver } from '../core/client-observer.js';
+import type { Refusal } from '../core/client-refusal.js';
 import { clientFields, recordDrop } from '../core/drop-reasons.js';
 import type { Message } from '../core/message.js';
 import type { Clock, Log, Meter, Random, Subscriber } from '../core/ports.js';
@@ -23,6 +26,9 @@ const REFUSALS_PER_SECOND = 0.2;
 /** Maximum length of a rejection reason in the log. */
 const REASON_CHARACTERS = 200;
 
+/** The refusal reason for each drop reason of a rejected request. Any other rejected request is a `bad_request`. */
+const REFUSAL_REASONS: Readonly<Record<string, Refusal['reason']>> = { origin: 'origin', connection_limit: 'limit' };
+
 /** A listener's configuration and dependencies. */
 export interface ServerOptions<Script> {
   readonly config: ServerConfig;
@@ -32,6 +38,7 @@ export interface ServerOptions<Script> {
   readonly clock: Clock;
   readonly log: Log;
   readonly meter: Meter;
+  readonly observer: ClientObserver;
   readonly batcher: WriteBatcher;
   readonly readThrottle: ReadThrottle;
   readonly inputThrottle: InputThrottle;
@@ -47,10 +54,7 @@ export interface ServerOptions<Script> {
   readonly unsubscribe: (subscriber: Subscriber) => void;
 }
 
-interface DroppedClient {
-  readonly id: string;
-  readonly user: string;
-  readonly remoteAddress: string;
+interface DroppedClient extends ClientIdentity {
   readonly bufferedBytes: number;
 }
 
@@ -86,6 +90,7 @@ export class ListenerContext<Script extends ServerScript> {
   private readonly clock: Clock;
   readonly meter: Meter;
   readonly log: Log;
+  readonly observer: ClientObserver;
   private readonly refusals: TokenBucket;
   private received = 0;
   /** Upper bound on the topic bytes sent to any one client in the tick `topicTick`. */
@@ -102,6 +107,7 @@ export class ListenerContext<Script extends ServerScript> {
       clock,
       log,
       meter,
+      observer,
       batcher: turn,
       readThrottle: intake,
       inputThrottle,
@@ -120,6 +126,7 @@ export class ListenerContext<Script extends ServerScript> {
     this.clock = clock;
     this.meter = meter;
     this.log = log;
+    this.observer = observer;
     this.refusals = new TokenBucket(REFUSALS_PER_SECOND, REFUSAL_LOG_BURST, clock.now());
     this.batcher = turn;
     this.readThrottle = intake;
@@ -182,9 +189,15 @@ export class ListenerContext<Script extends ServerScript> {
     this.topicBytesInTick += bytes;
   }
 
-  /** Logs a rejected handshake, because browsers do not expose the reason to the page. Counts `drop` if it is set. */
-  refused(address: string, { status, body, drop = null }: Refused): void {
+  /**
+   * Logs a rejected handshake, because browsers do not expose the reason to the page. Counts `drop` if it is set.
+   * `client` is given if the listener's handler made the decision.
+   */
+  refused(address: string, { status, body, drop = null }: Refused, client?: ClientIdentity): void {
     const why = body.trim().replace(/\.$/, '').slice(0, REASON_CHARACTERS);
+    const reason = REFUSAL_REASONS[drop ?? ''] ?? (client === undefined ? 'bad_request' : 'script');
+    const text = `${status} ${why}`.trim();
+    this.observer.refused(client ?? { id: '', user: '', remoteAddress: address }, { action: 'connect', reason, text });
     if (drop !== null) recordDrop(this, drop, { address, port: this.config.port, status, why });
     else if (this.refusals.take(this.clock.now()) === 0)
       this.log.info('a client was refused', { address, status, why });
@@ -192,6 +205,7 @@ export class ListenerContext<Script extends ServerScript> {
 
   /** Counts a disconnect or skipped message, and logs it with the client's identity. */
   recordClientDrop(reason: string, client: DroppedClient): void {
+    this.observer.tracer?.dropped(client, reason);
     recordDrop(this, reason, { ...clientFields(client), port: this.config.port, waiting: client.bufferedBytes });
   }
 

@@ -8,6 +8,7 @@
  */
 
 import type { TemplatedApp } from 'uWebSockets.js';
+import type { Miss } from '../core/client-observer.js';
 import { isExcluded } from '../core/exclusion.js';
 import type { Message } from '../core/message.js';
 import type { ChannelSubscribers, Delivered, Subscriber } from '../core/ports.js';
@@ -28,15 +29,28 @@ const FRAME_HEADER_BYTES = 10;
  */
 const LARGE = 16 * 1024;
 
+/** Collects the subscribers that did not receive a message. It is given only while a trace is running. */
+type Misses = Map<Subscriber, Miss> | undefined;
+
 /** Delivers a message to each subscriber individually. */
-export function deliverEach(subscribers: Iterable<Subscriber>, message: Message, name: string): Delivered {
+export function deliverEach(
+  subscribers: Iterable<Subscriber>,
+  message: Message,
+  name: string,
+  misses: Misses,
+): Delivered {
   let success = 0;
   let fail = 0;
   for (const subscriber of subscribers) {
-    if (subscriber.wants?.(message) === false) continue;
-    if (isExcluded(subscriber, message)) subscriber.skipped?.(message);
-    else if (subscriber.onMessage(message, name)) success++;
-    else fail++;
+    if (subscriber.wants?.(message) === false) misses?.set(subscriber, 'filtered');
+    else if (isExcluded(subscriber, message)) {
+      subscriber.skipped?.(message);
+      misses?.set(subscriber, 'excluded');
+    } else if (subscriber.onMessage(message, name)) success++;
+    else {
+      fail++;
+      misses?.set(subscriber, 'failed');
+    }
   }
   return { success, fail };
 }
@@ -91,20 +105,30 @@ class NativeTopic {
   }
 
   /** Returns the number of successful deliveries. */
-  deliver(message: Message, batcher: WriteBatcher, excluded: WebSocketConnection | null): number {
+  deliver(message: Message, batcher: WriteBatcher, excluded: WebSocketConnection | null, misses: Misses): number {
     if (this.checkedInTick !== batcher.number) this.checkBuffers(batcher.number);
-    let success = this.deliverToMembers(message, batcher, excluded);
-    for (const connection of this.slow)
+    let success = this.deliverToMembers(message, batcher, excluded, misses);
+    for (const connection of this.slow) {
       if (connection !== excluded && connection.onMessage(message, this.channel)) success++;
+      else misses?.set(connection, 'failed');
+    }
     return success;
   }
 
-  private deliverToMembers(message: Message, batcher: WriteBatcher, excluded: WebSocketConnection | null): number {
+  private deliverToMembers(
+    message: Message,
+    batcher: WriteBatcher,
+    excluded: WebSocketConnection | null,
+    misses: Misses,
+  ): number {
     if (this.members.size === 0) return 0;
     const { shared, encoder: wording } = this;
     const sent = wording === null ? message : wording.published(message);
-    if (sent === null) return 0;
-    if (sent.data.length >= LARGE) return deliverEach(this.members, message, this.channel).success;
+    if (sent === null) {
+      if (misses !== undefined) for (const member of this.members) misses.set(member, 'failed');
+      return 0;
+    }
+    if (sent.data.length >= LARGE) return deliverEach(this.members, message, this.channel, misses).success;
     const bytes = sent.data.length + FRAME_HEADER_BYTES;
     if (shared.topicBytes(batcher.number) + bytes <= shared.maxBufferedBytes * (1 - LEAVE_AT)) {
       shared.addTopicBytes(bytes);
@@ -118,7 +142,7 @@ class NativeTopic {
       return this.members.size;
     }
     batcher.flush();
-    return deliverEach(this.members, message, this.channel).success;
+    return deliverEach(this.members, message, this.channel, misses).success;
   }
 
   private use(): void {
@@ -209,12 +233,13 @@ export class TopicFanout {
   }
 
   /** `excluded` is the connection that `message.exclude` names, if it is on this node. */
-  deliver(message: Message, excluded?: Subscriber): Delivered {
-    const others = deliverEach(this.others, message, this.local.channel);
+  deliver(message: Message, excluded: Subscriber | undefined, misses: Misses): Delivered {
+    const others = deliverEach(this.others, message, this.local.channel, misses);
     const skipped = excluded instanceof WebSocketConnection && this.topicOf(excluded)?.has(excluded) ? excluded : null;
     const sockets = this.local.subscribers.size - this.others.size - (skipped === null ? 0 : 1);
     let success = 0;
-    for (const topic of this.topics) success += topic.deliver(message, this.batcher, skipped);
+    for (const topic of this.topics) success += topic.deliver(message, this.batcher, skipped, misses);
+    if (skipped !== null) misses?.set(skipped, 'excluded');
     return { success: success + others.success, fail: sockets - success + others.fail };
   }
 }

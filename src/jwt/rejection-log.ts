@@ -1,4 +1,5 @@
-/** Counts every rejected client token and logs a sample of them. The token itself is never logged. */
+/** Counts every rejected client token, reports it as a refusal, and logs a sample of them. The token itself is never logged. */
+import type { Connection } from '../core/connection.js';
 import type { Log, Meter } from '../core/ports.js';
 import type { Rejected } from './verification-key.js';
 
@@ -14,7 +15,12 @@ export class RejectionLog {
     private readonly meter: Meter,
   ) {}
 
-  record({ reason, error, user }: Rejected, remoteAddress: string | undefined): void {
+  record(
+    { reason, error, user }: Rejected,
+    client: Pick<Connection, 'remoteAddress' | 'refused'> | null,
+    channel?: string,
+  ): void {
+    client?.refused({ action: 'token', reason, text: error, user, channel });
     this.meter.count('tokens_rejected_total', 1, reason);
     const now = performance.now();
     const last = this.recent.get(reason);
@@ -26,7 +32,7 @@ export class RejectionLog {
     this.log[reason === 'expired' || reason === 'missing' ? 'info' : 'warn']('client token rejected', {
       reason: error.slice(0, MAX_REASON_LENGTH),
       user,
-      remoteAddress,
+      remoteAddress: client?.remoteAddress,
       suppressed: last?.suppressed ?? 0,
     });
   }

@@ -35,6 +35,8 @@ import { setSharedInterval } from '../runtime/timers.js';
 import { version } from '../runtime/version.js';
 import type { Script } from '../scripting/script.js';
 import type { LevelStore } from '../storage/level-store.js';
+import { LocalTraces } from './activity/local-traces.js';
+import { NodeObserver } from './activity/observer.js';
 import { EventLog } from './admin/event-log.js';
 import type { SelfReport } from './admin/node-list.js';
 import { createAdmin } from './admin/reports.js';
@@ -76,6 +78,8 @@ interface MeshComponents {
   readonly limits: MemoryLimits;
   readonly links: GrpcTransport;
   readonly gateway: Gateway;
+  readonly observer: NodeObserver;
+  readonly traces: LocalTraces;
   readonly mesh: Mesh;
   /** Undefined if the node has no data directory. */
   readonly store: LevelStore | undefined;
@@ -208,7 +212,9 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   const random = createRandom();
   const limits = memoryLimits(config, memoryFor(options.processes ?? 1));
   const unfinished = new InboundBudget(unfinishedBytes(config, limits), { log, meter: metrics });
+  const observer = new NodeObserver(metrics);
   const gateway = new Gateway({
+    observer,
     clock,
     random,
     log,
@@ -254,8 +260,10 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   );
   links.attach(mesh);
   cleanup.add(() => mesh.stop());
+  const traces = new LocalTraces(mesh, gateway, observer);
+  cleanup.add(() => traces.close());
   const budgets = createHeapBudgets(heapBytes(), { log, meter: metrics });
-  return { config, log, events, metrics, clock, unfinished, budgets, limits, links, gateway, mesh, store };
+  return { config, log, events, metrics, clock, unfinished, budgets, limits, links, gateway, observer, traces, mesh, store };
 }
 
 /** Connections to the peer port that have not authenticated may use only half of the reserved file descriptors. */

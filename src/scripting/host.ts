@@ -12,7 +12,7 @@ import type { InboundBudget } from '../flow-control/inbound-budget.js';
 /** The part of a client connection that scripts use. */
 export type ScriptConnection = Omit<
   Connection,
-  'contexts' | 'adapter' | 'deliver' | 'bufferedBytes' | 'ageSeconds' | 'maxPatterns'
+  'contexts' | 'adapter' | 'deliver' | 'bufferedBytes' | 'ageSeconds' | 'maxPatterns' | 'transport'
 > &
   Partial<Pick<Connection, 'adapter'>>;
 

@@ -47,7 +47,15 @@ export function fakeAdmin(node: string, version: string): Admin {
     links: (_, done) => done([{ from: node, to: 'node-2', state: 'open', through: null, ...link }]),
     version: (_, done) => done({ version, node }),
     channel: ({ c }, done) =>
-      done({ channel: c, subscribers: { [node]: 3 }, ...route, history: null, presence: false }),
+      done({
+        channel: c,
+        subscribers: { [node]: 3 },
+        ...route,
+        history: null,
+        rule: null,
+        durable: false,
+        presence: false,
+      }),
     channels: (_, done) => done({ channels: [{ channel: 'c', subscribers: 3, nodes: 1 }], ...lastPage }),
     traffic: (_, done) => done([{ channel: 'c', publishes: 10.5, deliveries: 31.5 }]),
     connections: (_, done) => done({ connections: [connection], ...lastPage }),
@@ -57,6 +65,11 @@ export function fakeAdmin(node: string, version: string): Admin {
     'tokens.restore': (_, done) => done({ restored: true, unconfirmed: [], unsupported: [] }),
     'tokens.revocations': (_, done) =>
       done({ revocations: [{ user: '1001', revokedAt: at, expiresAt: at }], next: null }),
+    refusals: (_, done) => done({ totals: [], refusals: [], unconfirmed: [] }),
+    'trace.start': ({ seconds }, done) =>
+      done({ id: '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d', seconds, unconfirmed: [] }),
+    'trace.read': (_, done) => done({ events: [], omitted: 0, next: null, seconds: 0, unconfirmed: [] }),
+    'trace.stop': (_, done) => done({ unconfirmed: [] }),
     scripts: (_, done) => done([script]),
     queues: (_, done) => done([{ node, topic: 'login', waiting: 3, seconds: 1.5, unacknowledged: 0, consumers: 1 }]),
     events: (_, done) =>

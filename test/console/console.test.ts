@@ -17,10 +17,23 @@ const HISTORY_RULES = [{ channels: ['stored.*'], presence: true }];
 /** A browser expression that counts the tables that overflow their container. */
 const CUT_OFF =
   "[...document.querySelectorAll('article:not([hidden]) .frame')].filter((f) => f.scrollWidth > f.clientWidth).length";
-const PAGES = ['overview', 'nodes', 'channels', 'connections', 'queues', 'lua', 'drops', 'events', 'live', 'storage'];
+const PAGES = [
+  'overview',
+  'nodes',
+  'channels',
+  'connections',
+  'queues',
+  'lua',
+  'drops',
+  'refusals',
+  'trace',
+  'events',
+  'live',
+  'storage',
+];
 
 /** A script that lets clients subscribe, push to a queue and trigger errors. */
-const ENTRY = `
+const ENTRY = `local access = require "access"
 function on_message(msg)
   local conn, request = mix.websocket(), mix.json_decode(msg.data)
   conn:set_user(request.user)
@@ -28,6 +41,7 @@ function on_message(msg)
   if request.push then mix.queue.push("login", request.push) end
   conn:send("done")
   if request.fail then error(request.fail) end
+  if request.denied then access.report("subscribe", request.denied, "only for <b>staff</b>") end
 end`;
 
 t.test('consoleAsset: serves the page and the files it references, and no other paths', async (t) => {
@@ -132,6 +146,8 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
       queues: 'none',
       lua: 'entry.lua:8: out of tea',
       drops: 'No unexpected drops.',
+      refusals: 'No client has been refused.',
+      trace: 'Not tracing.',
       events: 'member joined',
       live: 'Not listening.',
       storage: 'No node has a data directory.',
@@ -201,6 +217,8 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.locator('#channels').getByText('remember me').waitFor();
     const shown = await page.locator('#channels').innerText();
     t.match(shown, /Replicas: node-\d \(1 message, leader\), node-\d \(1 message\); \d+ bytes each/);
+    t.match(shown, /kept\.\*\s+\d+ messages, for up to \d+ min\s+Not durable/);
+    t.match(shown, /\d\d:\d\d:\d\d\s+\d+ \w+ \d{4}\s+\S+:1\s+remember me/);
     t.match(shown, /1 client present/i);
     t.strictSame(browserErrors, []);
     client.close();
@@ -253,6 +271,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     const { page, browserErrors } = await open(t, `127.0.0.1:${api}`);
     await page.keyboard.press('4');
     await page.getByLabel('User').fill('bob');
+    await page.getByRole('cell', { name: 'WebSocket' }).first().waitFor();
     await page.getByRole('button', { name: 'Close all 2' }).dblclick();
     await page.getByRole('button', { name: 'Confirm' }).waitFor();
     await page.getByLabel('Address').fill('127.*');
@@ -261,6 +280,38 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.getByText('2 connections closed.').waitFor();
     for (const client of clients) t.match(await client.closed, { code: 1000, reason: 'closed by the operator' });
     t.strictSame(browserErrors, []);
+  });
+
+  t.test('Refusals and Trace pages: lead from a denied subscribe to the live trace of its user', async (t) => {
+    const client = await Client.open(node.addresses.clients[0]);
+    client.send({ user: 'max', channels: ['user:max'], denied: 'staff' });
+    await client.text();
+    const { page, complaints } = await open(t, `127.0.0.1:${api}`, { width: 700, height: 900 });
+    await page.locator('#overview').getByText('only for <b>staff</b>').waitFor();
+    await page.keyboard.press('7');
+    await page.getByText('Refused client requests').waitFor();
+    await page.keyboard.press('r');
+    await page.locator('#refusals').getByLabel('User').fill('nobody');
+    await page.getByText('No matching refusals.').waitFor();
+    await page.locator('#refusals').getByLabel('User').fill('max');
+    await page.locator('#refusals').getByText('only for <b>staff</b>').waitFor();
+    t.equal(await page.evaluate(CUT_OFF), 0);
+    await page.locator('#refusals').getByRole('link', { name: 'max' }).click();
+    await until(async () => (await page.locator('#trace-target').inputValue()) === 'max');
+    await page.getByRole('button', { name: 'Start' }).click();
+    await page.getByText('subscribed to user:max').waitFor();
+    await post(node, '/v1/mesh/publish', { c: 'user:max', d: 'private' });
+    await post(node, '/v1/connections/close', { user: 'max', code: 4001, reason: '<i>bye</i>' });
+    await page.getByText('closed by the server: 4001 <i>bye</i>').waitFor();
+    t.match(await page.locator('#trace-events').innerText(), /disconnect.*delivery.*7 bytes; sent.*existing/s);
+    t.equal(await page.evaluate(CUT_OFF), 0);
+    await page.getByRole('button', { name: 'Stop' }).click();
+    await page.getByText('The trace of user max has ended.').waitFor();
+    await page.getByRole('button', { name: 'Start' }).click();
+    await page.getByText(/^Tracing user max for another/).waitFor();
+    t.strictSame(complaints, []);
+    await page.reload();
+    await until(() => node.mesh.onPublish === null, 'leaving the page stops the trace');
   });
 
   t.test("Console: reports a dead node, warns on that node's own page, and recovers after a restart", async (t) => {
@@ -286,6 +337,8 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await its.locator('#messages').getByText('Hello again').waitFor();
     await mine.keyboard.press('1');
     await mine.getByText(/^node-2 died/).waitFor({ state: 'hidden' });
+    await mine.getByText('Problems in the last 10 minutes:').waitFor();
+    await mine.getByText(/^node-2 was declared dead at [\d:]+ \(.+\) and has rejoined\.$/).waitFor();
   });
 
   t.test('Console: prompts for credentials when users are configured and reuses them for the WebSocket', async (t) => {
@@ -300,6 +353,10 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.getByText('Listening to c.').waitFor();
     await page.getByRole('button', { name: 'Publish' }).click();
     await page.locator('#published.bad-text').getByText('write').waitFor();
+    await page.locator('nav a[href="#trace"]').click();
+    await page.getByLabel('Target', { exact: true }).fill('zoe');
+    await page.getByRole('button', { name: 'Start' }).click();
+    await page.locator('#trace-state.bad-text').getByText('write').waitFor();
     const named = await browser.newPage();
     t.teardown(() => named.close());
     await named.goto(url.replace('//', '//ann:right@'));

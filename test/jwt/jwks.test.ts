@@ -108,7 +108,7 @@ t.test('RemoteKeySet: tries each key for a token without a key ID, in the forms 
 t.test('RejectionLog: counts every token and logs each reason once per interval', async (t) => {
   const { lines, counted, log, meter } = recorder();
   const rejections = new RejectionLog(log, meter);
-  for (let i = 0; i < 100; i++) rejections.record(new Rejected('reason', i < 50 ? 'expired' : 'invalid'), undefined);
+  for (let i = 0; i < 100; i++) rejections.record(new Rejected('reason', i < 50 ? 'expired' : 'invalid'), null);
   t.equal(counted.length, 100);
   t.strictSame(
     lines.map(({ level }) => level),

@@ -17,6 +17,7 @@ import type { InboundBudget } from '../../src/flow-control/inbound-budget.js';
 import type { ScriptConnection, ScriptHost } from '../../src/scripting/host.js';
 
 export class FakeConnection implements ScriptConnection {
+  refused(): void {}
   readonly remoteAddress = '127.0.0.1:40000';
   maxSubscriptions = 10_000;
   user = '';

@@ -1,4 +1,5 @@
 /** Authorizes subscriptions: first the subscription token, then the channel rules, then `on_subscribe`. */
+import type { ChannelAction } from '../../access/client-access.js';
 import { Rejected } from '../../jwt/verification-key.js';
 import type { Client } from './client.js';
 import { ERRORS, type ErrorCode } from './codes.js';
@@ -15,6 +16,7 @@ export type Requester = Pick<Client, 'tokenSubject' | 'isClosing' | 'identity' |
   readonly socket: Socket;
 };
 type ChannelRequest = Pick<SubscribeRequest, 'channel' | 'token' | 'data'>;
+const NO_RULE = 'neither clients.subscribe, a subscription token nor on_subscribe allows the channel';
 type Done = (grant: Grant | Deny) => void;
 
 /**
@@ -50,8 +52,17 @@ export function authorizeChannels(
 
 /** Returns the error for a publish that the listener's rules deny, or null if the script may decide. */
 export function publishError({ tokens }: AdapterContext, { user, socket }: Client, channel: string): ErrorCode | null {
-  if (tokens.allows('publish', channel, user) === false) return ERRORS.permissionDenied;
-  return tokens.access.exceedsRate(user, socket.id) ? ERRORS.tooManyRequests : null;
+  if (tokens.allows('publish', channel, user) === false)
+    return refuse(socket, 'publish', channel, tokens.explainDenial('publish', user));
+  if (!tokens.access.exceedsRate(user, socket.id)) return null;
+  socket.refused({ action: 'publish', reason: 'rate_limit', channel, text: 'clients.publishesPerSecond is exceeded' });
+  return ERRORS.tooManyRequests;
+}
+
+/** Reports that the listener's settings deny a request, and returns the error for the client. */
+export function refuse(socket: Socket, action: ChannelAction, channel: string, text: string): ErrorCode {
+  socket.refused({ action, reason: 'rule', channel, text });
+  return ERRORS.permissionDenied;
 }
 
 /** Calls `done` once, possibly synchronously. */
@@ -82,10 +93,11 @@ function runSubscribeHook(
   // A subscription token is an explicit grant from the backend, so the channel rules do not apply to it.
   const allowed =
     granted === null ? tokens.allows('subscribe', channel, client.identity.user) : !tokens.access.isSuspended();
-  if (allowed === false) return done(deny(ERRORS.permissionDenied));
+  const denied = (text: string): Deny => deny(refuse(client.socket, 'subscribe', channel, text));
+  if (allowed === false) return done(denied(tokens.explainDenial('subscribe', client.identity.user)));
   const event = { ...client.identity, channel, token, data: data?.data, granted: granted !== null };
-  client.callHook('on_subscribe', { args: [event] }, (decision) => {
-    if (decision === null) return done(granted ?? (open || allowed ? PLAIN : deny(ERRORS.permissionDenied)));
+  client.callHook('on_subscribe', { args: [event], decides: { action: 'subscribe', channel } }, (decision) => {
+    if (decision === null) return done(granted ?? (open || allowed ? PLAIN : denied(NO_RULE)));
     if (!decision.yes) return done(decision);
     const { info, data, expireAt } = granted ?? PLAIN;
     done({

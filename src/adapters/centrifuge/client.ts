@@ -109,6 +109,10 @@ export class Client implements Expirable, TimerEntry {
     private readonly deps: ClientDeps,
   ) {}
 
+  get protocol(): 'centrifuge' {
+    return 'centrifuge';
+  }
+
   /** Stored on the socket, so that the API can find all connections of a user. */
   get user(): string {
     return this.socket.user;

@@ -1,7 +1,7 @@
 /** Handles the commands of a connected client. See connect.ts and refresh.ts for the others. */
 import { validateChannelName } from '../../core/channel-name.js';
 import type { PublishOptions, PublishResult } from '../../core/message.js';
-import { authorizeSubscribe, publishError } from './authorize.js';
+import { authorizeSubscribe, publishError, refuse } from './authorize.js';
 import type { Client } from './client.js';
 import { badRequest, DISCONNECTS, ERRORS, type ErrorCode } from './codes.js';
 import type { AdapterContext } from './context.js';
@@ -73,8 +73,9 @@ export class Commands {
     if (denied !== null) return client.fail(id, denied);
     const release = client.occupy(channel);
     const event = { ...client.identity, channel, data: data.data, subscribed: client.subscriptions.has(channel) };
-    client.callHook('on_publish', { args: [event] }, (decision) => {
-      if (decision === null) client.fail(id, ERRORS.permissionDenied);
+    client.callHook('on_publish', { args: [event], decides: { action: 'publish', channel } }, (decision) => {
+      if (decision === null)
+        client.fail(id, refuse(client.socket, 'publish', channel, 'the script does not define on_publish'));
       else if (!decision.yes) client.deny(id, decision);
       else {
         const options = publishOptions(client, channel, decision);
@@ -99,7 +100,10 @@ export class Commands {
     const { mesh } = this.context;
     const reply = (problem: string | undefined): void => {
       if (problem === undefined) client.reply(id, 'publish', {});
-      else client.fail(id, ERRORS.internal);
+      else {
+        client.socket.refused({ action: 'publish', reason: 'unavailable', channel, text: problem });
+        client.fail(id, ERRORS.internal);
+      }
     };
     const hasHistory = mesh.hasHistory(channel);
     const done = hasHistory ? ({ problem }: PublishResult) => reply(problem) : null;

@@ -73,12 +73,16 @@ export class ConnectHandler {
       claims: claims?.all,
       meta: metaOf(claims?.all),
     };
-    client.callHook('on_connect', { args: [client.socket.id, event], headers: client.headers }, (decision) => {
-      if (decision !== null && !decision.yes) return this.refuse(pending, decision);
-      // The script accepted the client, so it must get `on_disconnect` even if the client has already disconnected.
-      this.context.script.markAccepted(client.socket);
-      if (client.phase !== 'gone') this.accept(pending, decision);
-    });
+    client.callHook(
+      'on_connect',
+      { args: [client.socket.id, event], headers: client.headers, decides: { action: 'connect' } },
+      (decision) => {
+        if (decision !== null && !decision.yes) return this.refuse(pending, decision);
+        // The script accepted the client, so it must get `on_disconnect` even if the client has already disconnected.
+        this.context.script.markAccepted(client.socket);
+        if (client.phase !== 'gone') this.accept(pending, decision);
+      },
+    );
   }
 
   private accept(pending: PendingConnect, approval: Allow | null): void {

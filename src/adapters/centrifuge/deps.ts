@@ -7,7 +7,7 @@ import type { Clock, Log, Meter, Random, Subscriber } from '../../core/ports.js'
 import type { HeapBudgets } from '../../flow-control/heap-budget.js';
 import type { Rejected } from '../../jwt/verification-key.js';
 
-export interface Socket extends Omit<Subscriber, 'isOpen'>, Pick<FramedConnection, ConnectionMembers> {
+export interface Socket extends Omit<Subscriber, 'isOpen' | 'refused'>, Pick<FramedConnection, ConnectionMembers> {
   /** The adapter's state for this socket, which is its Client. */
   adapter: unknown;
 }
@@ -22,6 +22,7 @@ type ConnectionMembers =
   | 'replay'
   | 'setView'
   | 'close'
+  | 'refused'
   | 'pause'
   | 'resume';
 

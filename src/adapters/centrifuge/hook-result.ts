@@ -1,7 +1,9 @@
 /** Interprets the result of a script callback as an approval with optional fields, or as a denial with a code. */
+
 import { isUtf8 } from 'node:buffer';
+import type { Refusal } from '../../core/client-refusal.js';
 import { parseBigIntJson } from '../../core/util/bigint-json.js';
-import { DISCONNECTS, ERRORS, MAX_DISCONNECT_CODE, MIN_DISCONNECT_CODE } from './codes.js';
+import { DISCONNECTS, disconnectOf, ERRORS, errorOf, MAX_DISCONNECT_CODE, MIN_DISCONNECT_CODE } from './codes.js';
 import type { Headers, HookValue, Script, Socket } from './deps.js';
 import { Payload } from './wire/payload.js';
 
@@ -60,6 +62,8 @@ export interface HookCall {
   readonly rawResult?: boolean;
   /** The callback may overlap with other callbacks of the same connection. */
   readonly concurrent?: boolean;
+  /** The request that the callback decides. If it is given, a denial is reported as a refusal. */
+  readonly decides?: Pick<Refusal, 'action' | 'channel'>;
 }
 
 export function deny({ code }: { readonly code: number }, reason: string | null = null): Deny {
@@ -77,7 +81,17 @@ export function callHook(
   done: (decision: HookResult | null) => void,
 ): void {
   if (!script.defines(name)) return done(null);
-  script.ask(socket, { name, ...call, done: (results) => done(results === null ? FAILED : parseHookResult(results)) });
+  const decided = (results: readonly HookValue[] | null): void => {
+    const decision = results === null ? FAILED : parseHookResult(results);
+    if (!decision.yes && call.decides !== undefined) {
+      const { code, reason } = decision;
+      const message = disconnects(decision) ? disconnectOf(code, reason).reason : errorOf(code, reason).message;
+      const text = results === null ? `${name} failed with a Lua error` : `${name} returned ${code} ${message}`;
+      socket.refused({ ...call.decides, reason: 'script', text });
+    }
+    done(decision);
+  };
+  script.ask(socket, { name, ...call, done: decided });
 }
 
 /** `false [, code [, reason [, kind]]]` is a refusal. So is nil followed by any value, which is how Lua functions report failure. */

@@ -108,7 +108,8 @@ export class SseAuthorizer {
       meta: metaOf(claims?.all),
     };
     const event = { ...client.identity, ...connection, token: tokenOf(request), claims: claims?.all };
-    client.callHook('on_connect', { args: [socket.id, event], headers: request.headers }, (decision) => {
+    const call: HookCall = { args: [socket.id, event], headers: request.headers, decides: { action: 'connect' } };
+    client.callHook('on_connect', call, (decision) => {
       if (decision !== null && !decision.yes) return decide(decision);
       this.context.script.markAccepted(socket);
       socket.user = decision?.text('user') ?? socket.user;

@@ -48,8 +48,17 @@ export class Tokens {
     return user === '' && !this.allowsAnonymous[action] ? false : this.access.allows(action, channel, user);
   }
 
+  /** Explains to operators why `allows` returned false. */
+  explainDenial(action: ChannelAction, user: string): string {
+    if (this.access.isSuspended())
+      return 'the listener is suspended, because servers.0 has its own script or access settings';
+    if (user === '' && !this.allowsAnonymous[action])
+      return `the client is anonymous, and allow_${action}_for_anonymous is off`;
+    return `clients.${action} does not allow the channel`;
+  }
+
   reportMissing(socket: Socket): Rejected {
-    this.access.rejections.record(Rejected.MISSING, socket.remoteAddress);
+    this.access.rejections.record(Rejected.MISSING, socket);
     return Rejected.MISSING;
   }
 
@@ -74,15 +83,15 @@ export class Tokens {
       if ((claims.client ?? '') !== '' && claims.client !== socket.id)
         return new Rejected('the token is for another connection', 'mismatch', user);
       return this.logins.checkToken({ user, claims }, null) ?? grantOf(claims);
-    });
+    }, channel);
   }
 
   private async read<T>(
     verifying: Promise<VerifiedToken | Rejected>,
     socket: Socket,
     interpret: (verified: VerifiedToken) => T | Rejected,
+    channel?: string,
   ): Promise<T | Rejected> {
-    const { remoteAddress } = socket;
     const verified = await verifying;
     let result: T | Rejected;
     try {
@@ -91,7 +100,7 @@ export class Tokens {
       // A signed token can still contain user-supplied data that is nested too deeply to serialize.
       result = new Rejected(`the token's claims cannot be read: ${(error as Error).message}`);
     }
-    if (result instanceof Rejected) this.access.rejections.record(result, remoteAddress);
+    if (result instanceof Rejected) this.access.rejections.record(result, socket, channel);
     return result;
   }
 }

@@ -1,4 +1,5 @@
 /** The protocol state of one Pusher connection. It parses the client's frames and dispatches them. */
+import type { Refusal } from '../../core/client-refusal.js';
 import type { AdapterSession, FramedConnection } from '../../core/connection.js';
 import { clientFields } from '../../core/drop-reasons.js';
 import type { SubscribeOutcome } from '../../core/message.js';
@@ -43,6 +44,9 @@ export class Client implements AdapterSession, AppClient {
     this.socketId = socketIdOf(connection.id);
   }
 
+  get protocol(): 'pusher' {
+    return 'pusher';
+  }
   get channels(): ReadonlyMap<string, unknown> {
     return this.subscriptions;
   }
@@ -54,6 +58,7 @@ export class Client implements AdapterSession, AppClient {
     if (clients.size + remoteConnections >= maxConnections) {
       const problem = `the app has reached its limit of ${maxConnections} connections (limits.maxConnections)`;
       this.service.refused(problem, clientFields(this.connection));
+      this.connection.refused({ action: 'connect', reason: 'limit', text: problem });
       return closeWith(this.connection, CODES.overQuota, problem);
     }
     clients.add(this);
@@ -114,7 +119,16 @@ export class Client implements AdapterSession, AppClient {
       if (error.type === 'Unavailable') this.connection.close(CODES.overCapacity, 'subscription not confirmed');
     };
     const result = authorizeSubscription(this.service.app, this.service.node.mesh, this, name, request);
-    if ('error' in result) return report(result);
+    if ('error' in result) {
+      const reason = result.type === 'AuthError' ? 'signature' : 'bad_request';
+      this.connection.refused({
+        action: 'subscribe',
+        reason,
+        channel: this.service.app.toMesh(name),
+        text: result.error,
+      });
+      return report(result);
+    }
     const existing = this.subscriptions.get(name);
     if (existing === undefined) this.join(name, result.member, report);
     else if (existing.isActive) existing.sendSuccess();
@@ -122,8 +136,11 @@ export class Client implements AdapterSession, AppClient {
 
   private join(name: string, member: PresenceIdentity | null, done: (error: SubscriptionError | null) => void): void {
     const { maxSubscriptions } = this.connection;
-    if (this.subscriptions.size >= maxSubscriptions)
-      return done(limitReached(`a connection may have at most ${maxSubscriptions} subscriptions (maxSubscriptions)`));
+    if (this.subscriptions.size >= maxSubscriptions) {
+      const text = `a connection may have at most ${maxSubscriptions} subscriptions (maxSubscriptions)`;
+      this.connection.refused({ action: 'subscribe', reason: 'limit', channel: this.service.app.toMesh(name), text });
+      return done(limitReached(text));
+    }
     const subscription = new Subscription(this.service, this.connection, name, member, (error) => {
       if (error !== null) this.subscriptions.delete(name);
       done(error);
@@ -142,7 +159,10 @@ export class Client implements AdapterSession, AppClient {
   private signIn(request: JsonObject): void {
     const { app } = this.service;
     const user = authorizeSignIn(app, this, request);
-    if (typeof user === 'string') return this.refuse(`sign-in failed: ${user}`, CODES.unauthorized);
+    if (typeof user === 'string') {
+      this.connection.refused({ action: 'token', reason: 'signature', text: `sign-in failed: ${user}` });
+      return this.refuse(`sign-in failed: ${user}`, CODES.unauthorized);
+    }
     this.user = user;
     this.connection.user = app.connectionUser(user.user);
     this.write(frame('pusher:signin_success', JSON.stringify({ user_data: request.user_data })));
@@ -153,21 +173,30 @@ export class Client implements AdapterSession, AppClient {
 
   private clientEvent(event: string, { channel: name, data: value }: JsonObject, text: string): void {
     const { app, node, webhooks } = this.service;
-    const refuse = (problem: string, code?: number): void => this.error(`client event rejected: ${problem}`, code);
-    if (!app.config.clientEvents) return refuse('client events are disabled for this app (clientEvents)');
+    const refuse = (reason: Refusal['reason'], text: string, code?: number): void => {
+      this.connection.refused({
+        action: 'publish',
+        reason,
+        channel: typeof name === 'string' ? app.toMesh(name) : '',
+        text,
+      });
+      this.error(`client event rejected: ${text}`, code);
+    };
+    if (!app.config.clientEvents) return refuse('rule', 'client events are disabled for this app (clientEvents)');
     if (typeof name !== 'string' || !needsSignature(name) || isEncrypted(name))
-      return refuse('the channel must be a private or presence channel without encryption');
+      return refuse('rule', 'the channel must be a private or presence channel without encryption');
     const subscription = this.subscriptions.get(name);
-    if (!subscription?.isActive) return refuse('the connection is not subscribed to the channel');
+    if (!subscription?.isActive) return refuse('rule', 'the connection is not subscribed to the channel');
     if (!this.admitEvent())
       return refuse(
+        'rate_limit',
         `the limit is ${app.limits.clientEventsPerSecond} per second (clientEventsPerSecond)`,
         CODES.rateLimited,
       );
     const isText = typeof value === 'string';
     const data = isText ? value : value === undefined ? 'null' : memberText(text, ['data']);
     const problem = app.validateEventName(event) ?? app.validateDataSize(data);
-    if (problem !== null) return refuse(problem);
+    if (problem !== null) return refuse('bad_request', problem);
 
     const user_id = subscription.member?.user;
     const headers = eventHeaders({
@@ -177,7 +206,7 @@ export class Client implements AdapterSession, AppClient {
     });
     const options = { headers, skipHistory: true, exclude: this.connection.id };
     const failure = node.mesh.publish(app.toMesh(name), Buffer.from(data), false, null, options);
-    if (failure !== null) return refuse(failure.text);
+    if (failure !== null) return refuse('unavailable', failure.text);
     this.service.count('pusher_client_events_total');
     webhooks.sendLocal({ name: 'client_event', channel: name, event, data, socket_id: this.socketId, user_id });
   }

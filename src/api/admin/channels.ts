@@ -42,6 +42,15 @@ const report = z.object({
     })
     .nullable()
     .describe('Null for a channel without history.'),
+  rule: z
+    .object({
+      channels: texts('The channel patterns of the rule.'),
+      size: count('Maximum number of retained messages.'),
+      ttlSeconds: number('Maximum age of retained messages.'),
+    })
+    .nullable()
+    .describe('The `history` rule that applies to the channel, or null if none matches.'),
+  durable: flag('True if the messages are stored on disk.'),
   presence: flag('True if presence is enabled for the channel.'),
 });
 export type ChannelReport = Infer<typeof report>;

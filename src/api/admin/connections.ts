@@ -20,7 +20,11 @@ const connection = z.object({
   id: text('The client ID.'),
   node: text('The node that holds the connection.'),
   user: text('The user ID, or empty if none has been set.'),
-  protocol: text('websocket or socket.'),
+  protocol: text('`socket` for a TCP listener, and `websocket` for all others.'),
+  transport: text('websocket, tcp, sse or http_stream. Nodes of releases before 0.5.0 omit it.').optional(),
+  adapter: text(
+    'centrifuge or pusher. Null if a script defines the protocol, and for plain server-sent events.',
+  ).nullish(),
   address: text('ip:port'),
   seconds: count('Age of the connection.'),
   waitingBytes: count('Size of the send buffer.'),

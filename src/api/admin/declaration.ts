@@ -34,4 +34,5 @@ export const countByNode = (description: string) =>
   z.record(z.string(), z.int().nullable()).describe(`${description} Null for a node that did not respond in time.`);
 
 export const nextPage = text('The `after` value for the next page, or null on the last page.').nullable();
+export const unconfirmed = texts('Nodes that did not respond in time, or whose release lacks this method.');
 export const success = z.object({ s: z.literal(true) });

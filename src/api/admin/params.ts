@@ -43,7 +43,7 @@ export const clientIdFilter = (description: string) =>
     .default('')
     .describe(description);
 
-const integer = (min: number, max: number) =>
+export const integer = (min: number, max: number) =>
   z
     .int(expected(`an integer from ${min} to ${max}`))
     .min(min)

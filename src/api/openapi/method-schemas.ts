@@ -100,11 +100,15 @@ const historyResult = object(
     reason: text('Why recovery failed: unknown_epoch, future, too_old or rules_differ.'),
     messages: {
       type: 'array',
-      items: object({
-        t: { enum: ['text', 'binary'] },
-        d: text('The payload, in base64 if `t` is "binary".'),
-        position,
-      }),
+      items: object(
+        {
+          t: { enum: ['text', 'binary'] },
+          d: text('The payload, in base64 if `t` is "binary".'),
+          position,
+          at: { ...text('When the message was stored. Present only with `times`.'), format: 'date-time' },
+        },
+        ['t', 'd', 'position'],
+      ),
     },
   },
   ['position', 'recovered', 'messages'],
@@ -208,6 +212,7 @@ const MESSAGING_METHODS: Readonly<Record<string, MethodDescription>> = {
         'Returns messages after this position. "0" is the start of the channel, and "-20" is 20 messages before the end.',
       ),
       reverse: { type: 'boolean', description: 'Newest first.' },
+      times: { type: 'boolean', description: 'Adds `at` to each message.' },
     },
     result: historyResult,
   },

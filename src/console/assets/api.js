@@ -19,9 +19,9 @@ async function request(path, options) {
 }
 
 /** Sends a GET request, or a POST request if there is a body. Returns the result or throws a RequestError. */
-export async function call(path, body) {
+export async function call(path, body, options = {}) {
   const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
-  const response = await request(path, body === undefined ? {} : post);
+  const response = await request(path, { ...(body === undefined ? {} : post), ...options });
   const envelope = await response.json().catch(() => null);
   if (envelope === null)
     throw new RequestError(`The node returned HTTP ${response.status} without a JSON body.`, response.status);

@@ -14,14 +14,16 @@ import { lua } from './lua.js';
 import { nodes } from './nodes.js';
 import { overview } from './overview.js';
 import { queues } from './queues.js';
+import { refusals } from './refusals.js';
 import { storage } from './storage.js';
 import { mesh, POLL_INTERVAL_MS, poll } from './store.js';
+import { trace } from './trace.js';
 
 /**
  * Each function renders its page after every poll. The third argument is true if the user has just navigated to the
  * page.
  */
-const PAGES = { overview, nodes, channels, connections, queues, lua, drops, events, live, storage };
+const PAGES = { overview, nodes, channels, connections, queues, lua, drops, refusals, trace, events, live, storage };
 const NAMES = Object.keys(PAGES);
 
 let node = '';
@@ -117,13 +119,13 @@ function showError(error) {
   );
 }
 
-/** Handles keyboard shortcuts: a digit selects a page, and "/" focuses the page's first input. */
+/** Handles keyboard shortcuts: the key next to a page's name selects it, and "/" focuses the page's first input. */
 function onKeyDown(event) {
-  if (event.ctrlKey || event.metaKey || event.altKey || event.target.matches('input, textarea')) {
+  if (event.ctrlKey || event.metaKey || event.altKey || event.target.matches('input, select, textarea')) {
     if (event.key === 'Escape') event.target.blur();
     return;
   }
-  document.querySelectorAll('nav a')[[...'1234567890'].indexOf(event.key)]?.click();
+  for (const key of document.querySelectorAll('nav kbd')) if (key.textContent === event.key) key.parentElement.click();
   if (event.key !== '/') return;
   event.preventDefault();
   byId(currentRoute().name).querySelector('input')?.focus();

@@ -1,8 +1,8 @@
 /** The Channels page: a paginated list of the cluster's channels, and the details of one channel. */
 import { call, withQuery } from './api.js';
 import { card, draw, element, table } from './dom.js';
-import { count, plural, time } from './format.js';
-import { mesh } from './store.js';
+import { age, count, day, plural, time } from './format.js';
+import { channelLink, traceLink } from './links.js';
 
 const PAGE = 100;
 /** The search text, the current page cursor and the cursors of the previous pages. */
@@ -27,7 +27,7 @@ export async function channels(root, name) {
   if (text !== query.text || after !== query.after || root.dataset.at !== '') return;
   listen(root);
   const rows = list.channels.map(({ channel, subscribers, nodes }) => [
-    linkTo(channel),
+    channelLink(channel),
     count(subscribers),
     count(nodes),
   ]);
@@ -47,8 +47,6 @@ export async function channels(root, name) {
     ),
   );
 }
-
-const linkTo = (channel) => element('a', { href: `#channels/${encodeURIComponent(channel)}`, class: 'mono' }, channel);
 
 function search() {
   const hint = 'Search by prefix, or by a pattern such as *1001*';
@@ -106,7 +104,7 @@ function matching(counts) {
 async function details(root, name) {
   const at = `/v1/channels/${encodeURIComponent(name)}`;
   const report = await call(at);
-  const stored = report.history ? await call(`${at}/history?limit=20&reverse=true`) : null;
+  const stored = report.history ? await call(`${at}/history?limit=20&reverse=true&times=true`) : null;
   const present = report.presence ? await call(`${at}/presence?limit=50`) : null;
   if (root.dataset.at !== name) return;
   const { subscribers, patterns, owners, route, lookup } = report;
@@ -122,6 +120,7 @@ async function details(root, name) {
       { class: 'actions' },
       element('a', { class: 'button', href: `#live/${encodeURIComponent(name)}` }, 'Listen and publish'),
       element('a', { class: 'button', href: `#connections/channel=${encodeURIComponent(name)}` }, 'View connections'),
+      traceLink('channel', name, 'Trace', { class: 'button' }),
     ),
     element(
       'div',
@@ -156,10 +155,30 @@ async function details(root, name) {
         element('p', { class: 'quiet' }, `Directory owners: ${owners.join(', ')}.`),
       ),
     ),
-    stored === null
-      ? element('p', { class: 'quiet' }, 'This channel has no history.')
-      : history(stored, report.history),
+    settings(report),
+    stored === null ? null : history(stored, report.history),
     present === null ? null : presence(present),
+  );
+}
+
+/** Shows the history rule that applies to the channel, and its effect. */
+function settings({ rule, history, durable, presence }) {
+  if (rule === null)
+    return element('p', { class: 'quiet' }, 'This channel has no history, because no history rule matches it.');
+  const retention = history ? `${plural(rule.size, 'message')}, for up to ${age(rule.ttlSeconds)}` : 'No history';
+  const storage = durable
+    ? 'Durable: on disk, survives a restart of all nodes'
+    : 'Not durable: in memory, lost if all replicas stop';
+  const row = [
+    element('span', { class: 'mono wrap' }, rule.channels.join(' ')),
+    retention,
+    history ? element('span', { class: 'wrap' }, storage) : '–',
+    presence ? 'On' : 'Off',
+  ];
+  return card(
+    'Rule',
+    'The first matching history rule',
+    table(['Channels', 'Retention', 'Storage', 'Presence'], [row]),
   );
 }
 
@@ -177,14 +196,15 @@ function presence({ clients, users, members, complete }) {
 }
 
 function history({ position, messages }, { keepers, bytes }) {
-  const rows = messages.map(({ t, d, position }) => [
+  const rows = messages.map(({ t, d, position, at }) => [
+    [element('time', { datetime: at, title: at }, time(at)), element('small', {}, day(at))],
     element('span', { class: 'mono quiet' }, position),
     element('pre', {}, t === 'binary' ? `base64: ${d}` : d.slice(0, 2000)),
   ]);
   return card(
     'History',
-    `Latest position ${position} at ${time(mesh.past.at(-1)?.at ?? Date.now())}`,
-    table(['Position', 'Message'], rows, 'The history is empty.'),
+    `Latest position ${position}`,
+    table(['Time', 'Position', 'Message'], rows, 'The history is empty.'),
     element(
       'p',
       { class: 'quiet' },

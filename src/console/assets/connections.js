@@ -2,16 +2,14 @@
  * The Connections page: lists the cluster's clients, filters them by user, channel, address or node, and closes them.
  */
 import { call, withQuery } from './api.js';
-import { card, draw, element, table } from './dom.js';
+import { card, draw, element, filterForm, table } from './dom.js';
 import { age, bytes, count, plural } from './format.js';
+import { traceLink } from './links.js';
 
 const PAGE = 100;
-const FIELDS = [
-  ['user', 'User'],
-  ['channel', 'Channel'],
-  ['address', 'Address (such as 10.0.*)'],
-  ['node', 'Node'],
-];
+const FIELDS = { user: 'User', channel: 'Channel', address: 'Address (such as 10.0.*)', node: 'Node' };
+const ADAPTERS = { centrifuge: 'Centrifugo', pusher: 'Pusher' };
+const TRANSPORTS = { websocket: 'WebSocket', tcp: 'TCP', socket: 'TCP', sse: 'SSE', http_stream: 'HTTP stream' };
 const filters = { user: '', channel: '', address: '', node: '' };
 let after = '';
 let statusText = '';
@@ -36,24 +34,13 @@ export async function connections(root, preset, isNew) {
   draw(
     root,
     element('h1', {}, 'Connections'),
-    element(
-      'form',
-      { class: 'filters' },
-      FIELDS.map(([name, text]) =>
-        element(
-          'label',
-          {},
-          text,
-          element('input', { name, value: filters[name], autocomplete: 'off', spellcheck: 'false' }),
-        ),
-      ),
-    ),
+    filterForm(FIELDS, filters),
     element('p', { class: 'result', role: 'status' }, statusText),
     card(
       plural(all, 'connection'),
       narrow && all > 0 ? closeButton('all', all === 1 ? 'Close connection' : `Close all ${count(all)}`) : '',
       table(
-        ['Client', 'Address', 'Node', ['Connected', 'number'], ['Buffered', 'number'], 'Channels', ''],
+        ['Client', 'Protocol', 'Address', 'Node', ['Connected', 'number'], ['Buffered', 'number'], 'Channels', ''],
         list.connections.map(row),
         'No matching connections.',
       ),
@@ -62,20 +49,29 @@ export async function connections(root, preset, isNew) {
   );
 }
 
-function row({ id, node, user, protocol, address, seconds, waitingBytes, subscriptions, channels }) {
+function row(connection) {
+  const { id, node, user, address, seconds, waitingBytes, subscriptions, channels } = connection;
   const more = subscriptions > channels.length ? ` and ${subscriptions - channels.length} more` : '';
   return [
-    user === ''
-      ? element('span', { class: 'mono quiet' }, id)
-      : [element('b', {}, user), element('small', { class: 'mono' }, id)],
+    [
+      user === '' ? null : traceLink('user', user, element('b', {}, user)),
+      element('small', {}, traceLink('client', id, id, { class: 'mono quiet' })),
+    ],
+    protocolOf(connection),
     // Port 0 means that the client's port is unknown.
-    [address.replace(/:0$/, ''), protocol === 'websocket' ? null : element('small', {}, protocol)],
+    address.replace(/:0$/, ''),
     node,
     age(seconds),
     waitingBytes === 0 ? '–' : bytes(waitingBytes),
     element('span', { class: 'mono wrap' }, channels.join(' ') + more),
     closeButton(id, 'Close'),
   ];
+}
+
+/** Nodes of releases before 0.5.0 report only `protocol`. */
+function protocolOf({ protocol, transport = protocol, adapter }) {
+  const name = TRANSPORTS[transport] ?? transport;
+  return adapter ? [ADAPTERS[adapter] ?? adapter, element('small', {}, name)] : name;
 }
 
 const closeButton = (what, text) =>

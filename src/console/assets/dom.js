@@ -107,6 +107,18 @@ export function card(title, aside, ...children) {
   return element('section', { class: 'card' }, head, ...children);
 }
 
+/** Creates a form of text fields. `labels` and `values` are keyed by field name. */
+export function filterForm(labels, values) {
+  const field = ([name, label]) =>
+    element(
+      'label',
+      {},
+      label,
+      element('input', { name, value: values[name], autocomplete: 'off', spellcheck: 'false' }),
+    );
+  return element('form', { class: 'filters' }, Object.entries(labels).map(field));
+}
+
 /** Creates a node name. Short names stay on one line instead of breaking at a hyphen. */
 export const nodeName = (name) => element('b', { class: name.length <= 20 ? 'nowrap' : null }, name);
 

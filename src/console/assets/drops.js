@@ -1,13 +1,15 @@
 /** The Drops page: dropped messages and connections by reason, with the suggested fix. */
-import { fetchJson } from './api.js';
+import { call, fetchJson } from './api.js';
 import { card, draw, element, prose, table } from './dom.js';
 import { count } from './format.js';
+import { refusalTotals } from './refusals.js';
 import { mesh } from './store.js';
 
 let reasons = null;
 
 export async function drops(root) {
   reasons ??= await fetchJson('/console/drops.json');
+  const { totals } = await call('/v1/refusals?limit=1');
   const sums = new Map();
   for (const { nodeId, figures } of mesh.living) {
     for (const [reason, number] of Object.entries(figures?.drops ?? {})) {
@@ -34,8 +36,17 @@ export async function drops(root) {
     card(
       'Needs attention',
       'Since each node started',
-      table(columns, byNumber.filter((one) => !isRoutine(one)).map(rowOf), 'No unexpected drops.'),
+      table(
+        columns,
+        byNumber.filter((one) => !isRoutine(one)).map(rowOf),
+        totals.length === 0
+          ? 'No unexpected drops.'
+          : 'Nothing was dropped unexpectedly, but client requests were refused.',
+      ),
     ),
+    totals.length > 0
+      ? card('Refused client requests', element('a', { href: '#refusals' }, 'Details'), refusalTotals(totals))
+      : null,
     byNumber.some(isRoutine)
       ? card('Routine', 'Expected on a healthy node', table(columns, byNumber.filter(isRoutine).map(rowOf)))
       : null,

@@ -2,7 +2,10 @@
 
 const grouped = new Intl.NumberFormat('en');
 const short = new Intl.NumberFormat('en', { notation: 'compact', maximumFractionDigits: 1 });
-const clock = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit', second: '2-digit' });
+const CLOCK = { hour: '2-digit', minute: '2-digit', second: '2-digit' };
+const clock = new Intl.DateTimeFormat('en-GB', CLOCK);
+const preciseClock = new Intl.DateTimeFormat('en-GB', { ...CLOCK, fractionalSecondDigits: 3 });
+const calendar = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium' });
 
 /** Formats a count, or a dash if it is unknown. */
 export const count = (value) =>
@@ -41,5 +44,7 @@ export function age(seconds) {
 }
 
 export const time = (date) => clock.format(new Date(date));
+export const preciseTime = (date) => preciseClock.format(new Date(date));
+export const day = (date) => calendar.format(new Date(date));
 
 export const plural = (number, one, many = `${one}s`) => `${count(number)} ${number === 1 ? one : many}`;

@@ -4,7 +4,7 @@
  */
 import { call } from './api.js';
 import { byId, card, element } from './dom.js';
-import { count, plural } from './format.js';
+import { count, plural, preciseTime } from './format.js';
 
 /** Maximum number of messages on the page. The oldest are removed first. */
 const MAX_MESSAGES = 200;
@@ -12,13 +12,6 @@ const MAX_MESSAGE_LENGTH = 4000;
 const RECONNECT_MS = 2000;
 /** The API error code for a temporary failure. */
 const TEMPORARY_ERROR = 104;
-
-const clock = new Intl.DateTimeFormat('en-GB', {
-  hour: '2-digit',
-  minute: '2-digit',
-  second: '2-digit',
-  fractionalSecondDigits: 3,
-});
 
 /** The active subscription as { names, patterns, socket, received }, or null. */
 let listening = null;
@@ -172,7 +165,7 @@ function onMessage(message) {
 
 function onGap({ c }) {
   const text = c === undefined ? 'Messages may have been missed.' : `Messages on ${c} were missed.`;
-  const at = element('time', {}, clock.format(new Date()));
+  const at = element('time', {}, preciseTime(new Date()));
   byId('messages').prepend(element('li', { class: 'bad-text' }, at, text));
 }
 
@@ -185,7 +178,7 @@ function show() {
     return element(
       'li',
       {},
-      element('time', {}, clock.format(at)),
+      element('time', {}, preciseTime(at)),
       element('b', { class: 'mono' }, c),
       kind,
       element('pre', {}, text),

@@ -3,27 +3,30 @@ import { call } from './api.js';
 import { chart } from './chart.js';
 import { card, draw, element, prose, table } from './dom.js';
 import { eventRows } from './events.js';
-import { age, count, plural, rate } from './format.js';
+import { age, count, plural, rate, time } from './format.js';
+import { channelLink } from './links.js';
 import { nodeTable } from './nodes.js';
+import { refusalTable } from './refusals.js';
 import { storageProblems } from './storage.js';
 import { mesh, stateOf, toneOf } from './store.js';
 import { pairsOf, topology } from './topology.js';
 
-/**
- * The health banner shows warnings from this period. It omits membership events, because node and link states are more
- * current.
- */
+/** The health banner shows the crashes and warnings of this period. */
 const RECENT_MS = 600_000;
 const MAX_PROBLEMS = 4;
+const CRASH_EVENTS = ['dead', 'replaced'];
+/** The banner reports these warnings as crashes, or through the states of nodes and links, which are more current. */
 const MEMBERSHIP_EVENTS = ['dead', 'detour', 'gap'];
 
 export async function overview(root) {
-  const [links, traffic, events, storage] = await Promise.all([
+  const [links, traffic, events, storage, { refusals }] = await Promise.all([
     call('/v1/links'),
     call('/v1/traffic?limit=8'),
-    call('/v1/events?limit=100'),
+    call('/v1/events?limit=500'),
     call('/v1/storage'),
+    call('/v1/refusals?limit=5'),
   ]);
+  const refused = refusals.filter(({ at }) => Date.parse(at) >= Date.now() - RECENT_MS);
   draw(
     root,
     element('h1', {}, 'Overview'),
@@ -43,6 +46,9 @@ export async function overview(root) {
       card('Busiest channels', 'Last 2 seconds', busiest(traffic)),
     ),
     card('Nodes', element('a', { href: '#nodes' }, 'Details'), nodeTable(mesh.nodes, true)),
+    refused.length > 0
+      ? card('Recent refusals', element('a', { href: '#refusals' }, 'All refusals'), refusalTable(refused))
+      : null,
     card('Recent events', element('a', { href: '#events' }, 'All events'), eventRows(events.slice(0, 8))),
   );
 }
@@ -61,7 +67,7 @@ function health(links, events, storage) {
   for (const { a, b, through } of pairsOf(links))
     if (through !== null) lines.push(`${a} and ${b} have no direct link; traffic is relayed by ${through}.`);
   const alive = plural(mesh.living.length, 'node');
-  const recent = recentProblems(events);
+  const recent = [...recentCrashes(events), ...recentProblems(events)];
   if (lines.length === 0 && recent.length > 0) lines.push(`${alive} alive. Problems in the last 10 minutes:`);
   lines.push(...recent);
   const good = mesh.living.length === 1 ? '1 node, healthy.' : `${alive}, all healthy.`;
@@ -70,6 +76,23 @@ function health(links, events, storage) {
     { class: `health ${lines.length === 0 ? 'good' : died.length > 0 ? 'bad' : 'warn'}`, role: 'status' },
     ...(lines.length === 0 ? [good] : lines.map((line) => element('span', {}, prose(line)))),
   );
+}
+
+/** Returns one line for each member that failed and is back. Its current state no longer shows the failure. */
+function recentCrashes(events) {
+  return mesh.living.flatMap(({ nodeId }) => {
+    const failures = events.filter(
+      ({ at, event, fields }) =>
+        CRASH_EVENTS.includes(event) && fields.member === nodeId && Date.parse(at) >= Date.now() - RECENT_MS,
+    );
+    if (failures.length === 0) return [];
+    const [{ at, event, fields }] = failures;
+    const what =
+      event === 'dead'
+        ? `was declared dead at ${time(at)} (${fields.why})`
+        : `restarted without a shutdown at ${time(at)}`;
+    return [`${nodeId} ${what} and has rejoined.${failures.length > 1 ? ` It failed ${failures.length} times.` : ''}`];
+  });
 }
 
 /** Returns one line for each distinct problem: errors before warnings, then newest first. */
@@ -89,7 +112,7 @@ function recentProblems(events) {
 
 function busiest(traffic) {
   const rows = traffic.map(({ channel, publishes, deliveries }) => [
-    element('a', { href: `#channels/${encodeURIComponent(channel)}`, class: 'mono' }, channel),
+    channelLink(channel),
     rate(publishes),
     rate(deliveries),
   ]);

@@ -4,13 +4,14 @@
  */
 
 import { ClientIds } from '../client-id.js';
+import { reportingFailure } from '../client-observer.js';
 import { encodeExclusion } from '../exclusion.js';
 import { IDEMPOTENCY } from '../features.js';
 import type { Frame, MemberRecord } from '../frames/index.js';
 import type { HistoryQuery } from '../history/client/query.js';
 import type { StorageStatus } from '../history/durable/status.js';
 import type { HistoryCounts, StreamReport } from '../history/status.js';
-import type { HistorySettings, MeshOptions } from '../mesh-options.js';
+import type { HistoryRule, HistorySettings, MeshOptions } from '../mesh-options.js';
 import type { ChannelExplanation, DepartedMember, MeshCounts, PeerReport, Phase } from '../mesh-status.js';
 import type {
   HistoryOutcome,
@@ -48,6 +49,8 @@ const NO_HISTORY: RecoveryResult = { position: null, recovered: false, reason: '
 const READY_WATCH = 4;
 
 export class Mesh implements LinkEvents {
+  /** Observes the publishes that enter the cluster at this node. It is set only while a trace is running. */
+  onPublish: ((channel: string, bytes: number) => void) | null = null;
   readonly nodeId: string;
   /** The instance ID: a random number from 1 to 2^31-1. */
   readonly boot: number;
@@ -201,9 +204,10 @@ export class Mesh implements LinkEvents {
   subscribe(
     subscriber: Subscriber,
     channel: string,
-    done: (outcome: SubscribeOutcome) => void,
+    callback: (outcome: SubscribeOutcome) => void,
     options: SubscribeOptions = {},
   ): void {
+    const done = reportingFailure(subscriber, channel, callback);
     if (subscriber.isOpen === false) return done({ ok: false, reason: 'closed' });
     if (!this.isServing() || this.leaving?.draining) {
       return done({ ok: false, reason: this.phase === 'joining' ? 'not_ready' : 'leaving' });
@@ -298,6 +302,7 @@ export class Mesh implements LinkEvents {
       headers = encodeExclusion(options.exclude, headers);
     }
     this.parts.traffic.published(channel);
+    this.onPublish?.(channel, data.length);
     const message = { channel, data, binary, headers };
     if (options.key === undefined && !this.parts.deduplicator.isBlocked(channel))
       return this.send(message, options, done);
@@ -371,6 +376,10 @@ export class Mesh implements LinkEvents {
   /** Returns true if the channel has a history policy. */
   hasHistory(channel: string): boolean {
     return this.parts.history?.has(channel) ?? false;
+  }
+  /** Returns the first history rule that matches the channel, even if it retains no messages. */
+  historyRule(channel: string): HistoryRule | null {
+    return this.parts.history?.policies.match(channel) ?? null;
   }
   /** Returns true if the channel's history is stored on disk. */
   isDurable(channel: string): boolean {

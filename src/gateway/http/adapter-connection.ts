@@ -12,6 +12,10 @@ export class HttpStreamConnection extends StreamConnection {
   private codec!: StreamCodec;
 
   /** Starts the response and enables sending. */
+  get transport(): 'http_stream' {
+    return 'http_stream';
+  }
+
   begin(codec: StreamCodec, head: readonly (readonly [string, string])[]): void {
     this.codec = codec;
     this.phase = 'open';

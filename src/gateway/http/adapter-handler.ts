@@ -98,6 +98,7 @@ export class HttpStreamHandler {
       return this.shared.responder.refuse(res, decision.status, decision.body, head);
     }
     stream.begin(decision.codec as StreamCodec, [...head, ...STREAM_HEADERS]);
+    stream.reportConnect();
     const first = body ?? decision.first;
     if (first !== undefined) this.shared.script.message(stream, first, false);
   }

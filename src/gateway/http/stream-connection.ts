@@ -133,8 +133,9 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     this.shared.unsubscribe(this);
     this.onClosed();
     // If the handler has not decided yet, it releases its own state when it decides.
-    if (phase !== 'asked')
-      this.shared.callHandler(() => this.shared.script.closed(this, this.closeReason?.error ?? null));
+    if (phase === 'asked') return;
+    this.reportDisconnect(null);
+    this.shared.callHandler(() => this.shared.script.closed(this, this.closeReason?.error ?? null));
   }
 }
 

@@ -55,6 +55,10 @@ export class SseConnection extends StreamConnection {
     this.startResponse();
   }
 
+  get transport(): 'sse' {
+    return 'sse';
+  }
+
   private startResponse(): void {
     if (this.phase !== 'joining') return;
     this.phase = 'open';

@@ -77,11 +77,12 @@ export class SseHandler {
     if (!stream.isPending) return;
     if (!decision.accept) {
       stream.cleanUp();
-      this.shared.refused(stream.remoteAddress, decision);
+      this.shared.refused(stream.remoteAddress, decision, stream);
       return this.shared.responder.refuse(res, decision.status, decision.body, cors);
     }
     const head = [...SSE_HEADERS, ...cors];
     stream.accepted(head);
+    stream.reportConnect();
     const { channels, positions, places } = stream.request;
     let waiting = channels.length;
     for (const [i, channel] of channels.entries()) {

@@ -34,6 +34,10 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
     return 'socket';
   }
 
+  get transport(): 'tcp' {
+    return 'tcp';
+  }
+
   get bufferedBytes(): number {
     return this.socket.writableLength;
   }
@@ -163,6 +167,7 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
     this.socketClosed = true;
     if (this.socket.writableLength > 0) this.shared.drop('unsent');
     this.shared.unsubscribe(this);
+    this.reportDisconnect(error);
     this.shared.script.closed(this, this.closeReason === null ? error : this.closeReason.error);
   }
 }

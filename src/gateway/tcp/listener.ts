@@ -132,6 +132,7 @@ export class TcpListener {
       this.connections.delete(connection.id);
       connection.closed(failure);
     });
+    connection.reportConnect();
     this.shared.script.connected(connection);
     // Reading a PROXY header pauses the socket. Data events start in a later tick.
     socket.on('data', (chunk) => connection.received(chunk)).resume();

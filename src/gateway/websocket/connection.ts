@@ -104,6 +104,10 @@ export class WebSocketConnection
     return 'websocket';
   }
 
+  get transport(): 'websocket' {
+    return 'websocket';
+  }
+
   get isOpen(): boolean {
     return this.ws !== null && this.closeReason === null;
   }
@@ -124,6 +128,7 @@ export class WebSocketConnection
   opened(ws: WebSocket<SocketData>): void {
     this.ws = ws;
     this.lastActivityTick = this.shared.tick;
+    this.reportConnect();
   }
 
   send(data: Uint8Array, binary: boolean): SendOutcome {
@@ -438,6 +443,7 @@ export class WebSocketConnection
     }
     if (this.queuedBytes > 0) shared.drop('unsent');
     shared.unsubscribe(this);
+    this.reportDisconnect(error);
     // The script receives the buffered messages before `closed`, unless this node initiated the close. They count
     // toward the inbound budget until then.
     if (this.inbound !== null && this.closeReason === null) this.pendingClose = { error };

@@ -168,7 +168,7 @@ export class Handshake {
     if (!this.finish()) return;
     const res = this.res;
     if (!decision.accept) {
-      this.connection.shared.refused(this.connection.remoteAddress, decision);
+      this.connection.shared.refused(this.connection.remoteAddress, decision, this.connection);
       return this.connection.shared.responder.refuse(res, decision.status, decision.body);
     }
     const attached: SocketData = { connection: this.connection };

@@ -33,6 +33,7 @@ function channelReport(mesh: Mesh, channel: string, responses: Answers<NodeChann
     .filter(({ mayBeOwed }) => mayBeOwed)
     .map(({ nodeId }) => nodeId);
   const lookup = local.lookup ? explainLookup(local, mesh.nodeId, owed, responses) : null;
+  const rule = mesh.historyRule(channel);
   return {
     channel,
     subscribers: Object.fromEntries(subscribers.filter(([, count]) => count !== 0)),
@@ -41,6 +42,8 @@ function channelReport(mesh: Mesh, channel: string, responses: Answers<NodeChann
     route: lookup?.route ?? local.route,
     lookup: lookup && { answeredBy: lookup.answeredBy },
     history: mesh.hasHistory(channel) ? historyReport(mesh, channel, responses) : null,
+    rule: rule && { channels: rule.channels, size: rule.size, ttlSeconds: rule.ttlMs / 1000 },
+    durable: mesh.isDurable(channel),
     presence: mesh.hasPresence(channel),
   };
 }

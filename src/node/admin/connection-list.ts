@@ -137,6 +137,8 @@ function reportOf(mesh: Mesh, connection: Connection): ConnectionReport {
     node: mesh.nodeId,
     user,
     protocol,
+    transport: connection.transport,
+    adapter: connection.adapter?.protocol ?? null,
     address: remoteAddress,
     seconds: ageSeconds,
     waitingBytes: waiting,

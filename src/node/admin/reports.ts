@@ -12,11 +12,15 @@ import { busier, type ChannelTraffic } from '../../core/routing/channel-stats.js
 import { version } from '../../runtime/version.js';
 import type { Script } from '../../scripting/script.js';
 import type { RevocationService } from '../revocations/service.js';
+import type { LocalTraces } from '../activity/local-traces.js';
+import type { NodeObserver } from '../activity/observer.js';
 import { listChannels } from './channel-list.js';
 import { reportChannel } from './channel-report.js';
+import { traceMethods } from './cluster-traces.js';
 import { type Clients, closeConnections, listConnections } from './connection-list.js';
 import { type EventLog, listEvents } from './event-log.js';
 import { listLinks, listNodes, type SelfReport } from './node-list.js';
+import { listRefusals } from './refusal-list.js';
 import { forgetStorageNode, listStorage, type StorageDeps } from './storage-report.js';
 
 /** Response types, re-exported for the command-line tool. */
@@ -24,13 +28,17 @@ export type { ChannelList, ChannelReport, TrafficReport } from '../../api/admin/
 export type { ConnectionList, ConnectionsClosed } from '../../api/admin/connections.js';
 export type { EventReport } from '../../api/admin/events.js';
 export type { LinkReport, NodeReport } from '../../api/admin/nodes.js';
+export type { RefusalList } from '../../api/admin/refusals.js';
 export type { NodeStorage, StorageReport } from '../../api/admin/storage.js';
 export type { RevocationPage, TokensRestored, TokensRevoked } from '../../api/admin/tokens.js';
+export type { StartedTrace, TraceEvent, TraceResult } from '../../api/admin/traces.js';
 
 export interface ReportDeps extends StorageDeps {
   readonly config: Config;
   readonly gateway: Clients;
   readonly events: EventLog;
+  readonly observer: NodeObserver;
+  readonly traces: LocalTraces;
   readonly scripts: readonly Script[];
   readonly revocations: RevocationService;
 }
@@ -49,6 +57,8 @@ export function createAdmin(deps: ReportDeps, queue: Queue, self: () => SelfRepo
     'tokens.revoke': deps.revocations.revoke,
     'tokens.restore': deps.revocations.restore,
     'tokens.revocations': deps.revocations.list,
+    refusals: listRefusals(mesh, deps.observer.refusals),
+    ...traceMethods(mesh, deps.traces),
     scripts: listScripts(mesh, config, scripts),
     queues: listQueues(mesh, queue),
     storage: listStorage(deps),

@@ -1,6 +1,9 @@
 /** `mix.access`: the listener's access policy, as lua/access.lua uses it. */
+
+import { REFUSAL_REASONS } from '../../core/client-refusal.js';
 import { MeshError } from '../../errors.js';
 import { Rejected } from '../../jwt/verification-key.js';
+import type { ScriptConnection } from '../host.js';
 import type { ScriptAccess } from '../script-access.js';
 import { ScriptError } from '../vm/stack.js';
 import type { ModuleFactory } from './module.js';
@@ -28,8 +31,8 @@ export function access(script: ScriptAccess): ModuleFactory {
       else stack.pushBoolean(L, flag ? 1 : 0);
       return 1;
     };
-    const reject = (L: number, rejected: Rejected, remoteAddress: string | undefined): number => {
-      listener.rejections.record(rejected, remoteAddress);
+    const reject = (L: number, rejected: Rejected, client: ScriptConnection | null): number => {
+      listener.rejections.record(rejected, client);
       return stack.pushFailure(L, rejected.error) + stack.pushTextOrNil(L, codeOf(rejected));
     };
     return {
@@ -50,17 +53,16 @@ export function access(script: ScriptAccess): ModuleFactory {
          */
         'mix.access.verify'(L) {
           const client = connection();
-          const remoteAddress = client?.remoteAddress;
           const token = stack.optText(L, 1);
           const currentUser = stack.optText(L, 2);
-          if (token === undefined) return reject(L, Rejected.MISSING, remoteAddress);
+          if (token === undefined) return reject(L, Rejected.MISSING, client);
           return wait(L, (resume) => {
             listener.policy.tokens.verifyConnection(token).then((verified) =>
               resume((L) => {
-                if (verified instanceof Rejected) return reject(L, verified, remoteAddress);
+                if (verified instanceof Rejected) return reject(L, verified, client);
                 const { user, claims } = verified;
                 const rejected = validateUser(user, currentUser) ?? logins.checkToken(verified, client);
-                if (rejected !== null) return reject(L, rejected, remoteAddress);
+                if (rejected !== null) return reject(L, rejected, client);
                 const refusal = client && logins.admit(client, user);
                 if (refusal) return stack.pushFailure(L, refusal) + stack.pushTextOrNil(L, 'too_many_connections');
                 stack.pushText(L, user);
@@ -79,6 +81,14 @@ export function access(script: ScriptAccess): ModuleFactory {
           const action = stack.checkText(L, 1);
           if (action !== 'subscribe' && action !== 'publish') return pushFlag(L, null);
           return pushFlag(L, listener.allows(action, stack.checkText(L, 2), stack.optText(L, 3) ?? ''));
+        },
+        /** report(action, channel, reason, text) reports a refused subscribe or publish of the current connection. */
+        'mix.access.report'(L) {
+          const action = stack.checkText(L, 1) === 'publish' ? 'publish' : 'subscribe';
+          const named = stack.checkText(L, 3);
+          const reason = REFUSAL_REASONS.find((known) => known === named) ?? 'script';
+          connection()?.refused({ action, channel: stack.checkText(L, 2), reason, text: stack.checkText(L, 4) });
+          return 0;
         },
         /** exceeded_rate(user or nil, client_id) returns the rate limit if this publish exceeds it, or nil. */
         'mix.access.exceeded_rate'(L) {

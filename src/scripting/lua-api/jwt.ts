@@ -41,7 +41,6 @@ export const jwt =
             throw new ScriptError('mix.jwt_verify: clock_tolerance must not be negative');
           }
           const client = connection();
-          const remoteAddress = client?.remoteAddress;
           return wait(L, (resume) => {
             verifyToken(token, key, {
               ...(issuer ? { issuer } : {}),
@@ -50,7 +49,7 @@ export const jwt =
               ...(clockTolerance !== undefined ? { clockTolerance } : {}),
             }).then((verified) => {
               const claims = verified instanceof Rejected ? verified : (checkRevocation(verified, client) ?? verified);
-              if (claims instanceof Rejected) rejections.record(claims, remoteAddress);
+              if (claims instanceof Rejected) rejections.record(claims, client);
               resume((L) => pushClaims(L, claims));
             });
           });

@@ -15,6 +15,7 @@ type HookCall = Parameters<Script['ask']>[1];
 export type Callbacks = Readonly<Record<string, (request: Record<string, unknown>) => readonly HookValue[]>>;
 
 export class FakeSocket implements Socket {
+  refused(): void {}
   adapter: unknown = null;
   readonly remoteAddress = '127.0.0.1:1';
   isOpen = true;

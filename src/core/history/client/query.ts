@@ -8,6 +8,8 @@ import { parsePosition, positionAt, positionIn, validatePosition } from '../log/
 import type { Reader } from './reader.js';
 
 export interface HistoryQuery {
+  /** Sets `ageMs` on each message. */
+  readonly withAges?: boolean;
   /** Returns the messages after this position. If omitted, the query returns the newest messages. */
   readonly since?: Since;
   /** The maximum number of messages to return. */
@@ -102,7 +104,8 @@ export class PagedRead {
       if (outcome !== 'ok')
         return this.done({ ok: true, position, recovered: false, reason: outcome as RecoveryFailure, messages: [] });
       const messages = messagesOf(request.channel, response);
-      this.add(messages);
+      const withAge = (message: Message, i: number): Message => ({ ...message, ageMs: response.entries[i].ageMs });
+      this.add(this.query.withAges ? messages.map(withAge) : messages);
       const last = messages.at(-1)?.position;
       if (last !== undefined && last.offset < lastOffset && (this.newest || !this.isFull))
         return this.read({ ...this.request, what: 'after', ...last, limit: this.nextPageLimit });

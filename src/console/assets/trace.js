@@ -1,0 +1,137 @@
+/**
+ * The Trace page: follows one user, client or channel on all nodes. The trace keeps running on other pages, and stops
+ * when the tab closes.
+ */
+import { call } from './api.js';
+import { byId, card, dot, draw, element, table } from './dom.js';
+import { age, plural, preciseTime } from './format.js';
+import { channelLink } from './links.js';
+
+/** Maximum number of events on the page. The oldest are removed first. */
+const MAX_EVENTS = 500;
+const READ_INTERVAL_MS = 500;
+const KINDS = { user: 'User', client: 'Client ID', channel: 'Channel' };
+const COLUMNS = ['Time', 'Event', 'Client', 'Channel', 'Details'];
+
+/** The latest trace as { id, name, after, events, omitted }. `after` is null once it has ended. */
+let current = null;
+const isRunning = () => current !== null && current.after !== null;
+
+/** `preset` is a target from another page's link, such as `user=1001`. */
+export async function trace(root, preset, isNew) {
+  if (root.childElementCount === 0) build(root);
+  const [kind, value] = preset.split(/=(.*)/s);
+  if (!isNew || !Object.hasOwn(KINDS, kind)) return;
+  byId('trace-kind').value = kind;
+  byId('trace-target').value = value ?? '';
+}
+
+function build(root) {
+  const kinds = Object.entries(KINDS).map(([value, text]) => element('option', { value }, text));
+  const form = element(
+    'form',
+    { class: 'trace-form' },
+    element('select', { id: 'trace-kind', 'aria-label': 'Kind of target' }, kinds),
+    element('input', {
+      id: 'trace-target',
+      'aria-label': 'Target',
+      autocomplete: 'off',
+      spellcheck: 'false',
+      required: true,
+    }),
+    element('button', { class: 'main' }, 'Start'),
+    element('button', { id: 'trace-stop', type: 'button', disabled: true }, 'Stop'),
+  );
+  root.append(
+    element('h1', {}, 'Trace'),
+    card(
+      'Target',
+      'Tokens and message data are never shown',
+      form,
+      element('p', { id: 'trace-state', role: 'status' }),
+    ),
+    card('Events', 'Newest first', element('div', { id: 'trace-events' })),
+  );
+  setStatus('Not tracing.');
+  drawEvents();
+  form.addEventListener('submit', start);
+  byId('trace-stop').addEventListener('click', stop);
+  addEventListener('pagehide', stop);
+}
+
+async function start(event) {
+  event.preventDefault();
+  const [kind, value] = [byId('trace-kind').value, byId('trace-target').value.trim()];
+  const button = event.target.querySelector('button');
+  button.disabled = true;
+  try {
+    await stop();
+    const { id } = await call('/v1/trace/start', { [kind]: value });
+    current = { id, name: `${kind} ${value}`, after: '', events: [], omitted: 0 };
+    drawEvents();
+    read(current);
+  } catch (error) {
+    setStatus(error.message, 'bad-text');
+  } finally {
+    button.disabled = false;
+  }
+}
+
+/** A failure needs no handling, because the trace also ends by itself. */
+async function stop() {
+  if (isRunning()) await call('/v1/trace/stop', { id: current.id }, { keepalive: true }).catch(() => {});
+}
+
+async function read(mine) {
+  const result = await call('/v1/trace/read', { id: mine.id, after: mine.after }).catch((error) => ({ error }));
+  if (current !== mine) return;
+  if (result.error === undefined) accept(result);
+  else {
+    // The other nodes keep tracing while this one is down or busy. Other errors are permanent.
+    const { status, message } = result.error;
+    if (status !== 0 && status !== 429 && status < 500) mine.after = null;
+    setStatus(isRunning() ? `${message} Retrying …` : message, 'bad-text');
+  }
+  byId('trace-stop').disabled = !isRunning();
+  if (isRunning()) setTimeout(() => read(mine), READ_INTERVAL_MS);
+}
+
+function accept({ events, omitted, next, seconds, unconfirmed }) {
+  current.after = next;
+  current.omitted += omitted;
+  current.events = [...events.reverse(), ...current.events].slice(0, MAX_EVENTS);
+  const notes = [
+    next === null ? `The trace of ${current.name} has ended.` : `Tracing ${current.name} for another ${age(seconds)}.`,
+    current.omitted > 0 ? `${plural(current.omitted, 'event')} omitted because of the high rate.` : '',
+    unconfirmed.length > 0 ? `No data from ${unconfirmed.join(', ')}.` : '',
+  ];
+  setStatus(notes.join(' ').trim(), unconfirmed.length > 0 ? 'warn-text' : 'quiet');
+  if (events.length > 0) drawEvents();
+}
+
+function setStatus(text, tone = 'quiet') {
+  draw(byId('trace-state'), text);
+  byId('trace-state').className = tone;
+}
+
+function drawEvents() {
+  const empty =
+    current === null ? 'Start a trace to see its events.' : 'No events yet, and no matching connection is open.';
+  draw(byId('trace-events'), table(COLUMNS, current?.events.map(rowOf) ?? [], empty));
+}
+
+function rowOf({ at, node, event, client, user, channel, reason, text }) {
+  return [
+    [element('time', { datetime: at, title: at }, preciseTime(at)), element('small', {}, node)],
+    element('span', { class: 'state' }, dot(toneOf(event, reason)), event),
+    client === '' && user === '' ? '–' : [element('b', {}, user), element('small', { class: 'mono' }, client)],
+    channel === '' ? '–' : channelLink(channel),
+    element('span', { class: 'wrap' }, text),
+  ];
+}
+
+function toneOf(event, reason) {
+  if (event === 'refusal' || event === 'drop' || reason === 'failed') return 'bad';
+  if (event === 'unsubscribe' || reason === 'client') return 'off';
+  return reason === '' ? 'good' : 'warn';
+}

@@ -1,0 +1,12 @@
+/** Prepares text that a client may have chosen, such as a channel name or a close reason, for operators. */
+
+const MAX_LENGTH = 300;
+/** Matches a JSON Web Token, or the start of one. Its header is JSON, which in Base64 begins with "eyJ". */
+const TOKEN = /eyJ[\w-]{12,}(?:\.[\w-]*){0,4}/g;
+
+/** Removes tokens from the text and shortens it. */
+export function safeText(text: string): string {
+  const shortened = text.length > MAX_LENGTH ? `${text.slice(0, MAX_LENGTH)}…` : text;
+  // A slice would keep the whole original in memory, so the result is copied.
+  return Buffer.from(shortened.replace(TOKEN, '[token]')).toString();
+}

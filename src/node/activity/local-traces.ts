@@ -1,0 +1,91 @@
+/** Starts, ends and retains the traces of one node. The tracer is connected only while a trace is running. */
+import type { TraceTarget } from '../../api/admin/traces.js';
+import type { Connection } from '../../core/connection.js';
+import type { Mesh } from '../../core/mesh/mesh.js';
+import { forEachBatched } from '../../runtime/for-each-batched.js';
+import type { Clients } from '../admin/connection-list.js';
+import type { NodeObserver } from './observer.js';
+import { Trace } from './trace.js';
+import { counted, Tracer } from './tracer.js';
+
+export const MAX_RUNNING_TRACES = 8;
+/** Ended traces stay readable until this many traces exist. */
+const MAX_TRACES = 2 * MAX_RUNNING_TRACES;
+
+export class LocalTraces {
+  private readonly tracer = new Tracer();
+  /** Oldest first. */
+  private readonly traces = new Map<string, Trace>();
+  private readonly timers = new Map<Trace, NodeJS.Timeout>();
+
+  constructor(
+    private readonly mesh: Mesh,
+    private readonly clients: Clients,
+    private readonly observer: NodeObserver,
+  ) {}
+
+  get isFull(): boolean {
+    return this.tracer.running.size >= MAX_RUNNING_TRACES;
+  }
+
+  find(id: string): Trace | undefined {
+    return this.traces.get(id);
+  }
+
+  /** Returns the time until the trace ends, which is 0 only if it has ended. */
+  remainingMs(trace: Trace): number {
+    return this.tracer.running.has(trace) ? Math.max(1, Math.ceil(trace.endsAt - performance.now())) : 0;
+  }
+
+  /** Starts a trace unless it exists. Returns false if too many traces are running. */
+  start(id: string, target: TraceTarget, ms: number): boolean {
+    if (this.traces.has(id)) return true;
+    if (this.isFull) return false;
+    for (const [oldId, old] of this.traces)
+      if (this.traces.size >= MAX_TRACES && !this.tracer.running.has(old)) this.traces.delete(oldId);
+    const trace = new Trace(target, performance.now() + ms);
+    this.traces.set(id, trace);
+    this.timers.set(trace, setTimeout(() => this.stop(id), ms).unref());
+    this.tracer.running.add(trace);
+    this.connectTracer();
+    this.recordExisting(trace);
+    return true;
+  }
+
+  stop(id: string): void {
+    const trace = this.traces.get(id);
+    if (trace === undefined) return;
+    clearTimeout(this.timers.get(trace));
+    this.timers.delete(trace);
+    trace.clients.clear();
+    this.tracer.running.delete(trace);
+    this.connectTracer();
+  }
+
+  close(): void {
+    for (const id of this.traces.keys()) this.stop(id);
+  }
+
+  private connectTracer(): void {
+    const { tracer } = this;
+    const isUsed = tracer.running.size > 0;
+    this.observer.tracer = isUsed ? tracer : null;
+    this.mesh.onPublish = isUsed ? (channel, bytes) => tracer.published(channel, bytes) : null;
+  }
+
+  /** Records the target's state at the start, which tells an idle connection from a missing one. */
+  private recordExisting(trace: Trace): void {
+    const { mesh, clients, tracer } = this;
+    const { user, client, channel } = trace.target;
+    const visit = (connection: Connection | undefined): void => {
+      if (connection?.isOpen && trace.matchesClient(connection))
+        tracer.found(trace, connection, mesh.channelsOf(connection));
+    };
+    if (user !== '') forEachBatched(clients.connections(), visit, () => {});
+    else if (client !== '') visit(clients.connection(client));
+    else {
+      const { subscribers } = mesh.explain(channel);
+      if (subscribers > 0) trace.record('existing', null, { channel, text: counted(subscribers, 'subscriber') });
+    }
+  }
+}

@@ -1,0 +1,54 @@
+/** Counts this node's refusals and retains the most recent ones. */
+
+import type { RefusalReport, RefusalTotal } from '../../api/admin/refusals.js';
+import type { ClientIdentity } from '../../core/client-observer.js';
+import type { Refusal } from '../../core/client-refusal.js';
+import { hostOf } from '../advertise.js';
+
+/** Each kind of refusal has its own limit, so that routine expired tokens cannot displace a denied subscribe. */
+const MAX_RECENT_PER_KIND = 200;
+
+/** `at` is Unix time in milliseconds. */
+export type RecordedRefusal = Omit<RefusalReport, 'node' | 'at'> & { readonly at: number };
+
+export interface RefusalFilter {
+  readonly user: string;
+  readonly channel: string;
+}
+
+/** The refusals with one action and reason. */
+interface Kind extends Pick<Refusal, 'action' | 'reason'> {
+  count: number;
+  /** One entry for each combination of user (or address) and channel, least recent first. */
+  readonly recent: Map<string, RecordedRefusal>;
+}
+
+export class RefusalLog {
+  private readonly kinds = new Map<string, Kind>();
+
+  add({ id, remoteAddress }: ClientIdentity, { action, reason, user, channel, text }: Required<Refusal>): void {
+    const name = `${action} ${reason}`;
+    const kind: Kind = this.kinds.get(name) ?? { action, reason, count: 0, recent: new Map() };
+    this.kinds.set(name, kind);
+    kind.count++;
+    const { recent } = kind;
+    const key = JSON.stringify([user, user === '' ? hostOf(remoteAddress) : '', channel]);
+    const times = (recent.get(key)?.times ?? 0) + 1;
+    recent.delete(key);
+    recent.set(key, { at: Date.now(), action, reason, client: id, user, address: remoteAddress, channel, text, times });
+    if (recent.size > MAX_RECENT_PER_KIND) recent.delete(recent.keys().next().value as string);
+  }
+
+  totals(): RefusalTotal[] {
+    return [...this.kinds.values()].map(({ action, reason, count }) => ({ action, reason, count }));
+  }
+
+  /** Returns the matching refusals, newest first. An empty field of the filter matches everything. */
+  newest({ user, channel }: RefusalFilter, limit: number): RecordedRefusal[] {
+    return [...this.kinds.values()]
+      .flatMap(({ recent }) => [...recent.values()].reverse())
+      .filter((refusal) => (user === '' || refusal.user === user) && (channel === '' || refusal.channel === channel))
+      .sort((a, b) => b.at - a.at)
+      .slice(0, limit);
+  }
+}

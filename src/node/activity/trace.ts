@@ -1,0 +1,93 @@
+/** One trace on one node: its target and a limited buffer of its events. */
+import { randomBytes } from 'node:crypto';
+import type { TraceEvent, TraceTarget } from '../../api/admin/traces.js';
+import type { ClientIdentity, ObservedClient } from '../../core/client-observer.js';
+import { patternOf } from '../../core/pattern.js';
+import { TokenBucket } from '../../core/util/token-bucket.js';
+import { safeText } from './client-text.js';
+
+const MAX_EVENTS = 1000;
+/** Maximum number of events in one response, which keeps the response far below the frame size limit. */
+const PAGE_EVENTS = 250;
+/** Events that occur once per message are sampled at this rate, so that they do not displace the other events. */
+const MESSAGE_EVENTS_PER_SECOND = 20;
+const MESSAGE_EVENT_BURST = 100;
+/** Maximum number of connections that a trace follows, because each of them is checked on every delivery. */
+const MAX_CLIENTS = 100;
+
+/** `at` is Unix time in milliseconds. */
+export type RecordedEvent = Omit<TraceEvent, 'node' | 'at'> & { readonly at: number };
+
+export interface TracePage {
+  readonly events: readonly RecordedEvent[];
+  /** The number of the last event that this page covers. */
+  readonly last: number;
+  /** The number of covered events that were sampled out or overwritten. */
+  readonly omitted: number;
+  readonly hasMore: boolean;
+}
+
+export class Trace {
+  /** Identifies this buffer in cursors. A restarted node has a new buffer, whose events are numbered from 1 again. */
+  readonly bufferId = randomBytes(4).toString('hex');
+  /**
+   * The target's connections. In the trace of a channel, these are the subscribers that are closing, whose disconnect is
+   * still to be recorded.
+   */
+  readonly clients = new Set<ObservedClient>();
+  private readonly events: { readonly number: number; readonly event: RecordedEvent }[] = [];
+  private lastNumber = 0;
+  private readonly messageRate = new TokenBucket(MESSAGE_EVENTS_PER_SECOND, MESSAGE_EVENT_BURST, performance.now());
+
+  constructor(
+    readonly target: TraceTarget,
+    /** The time at which the trace ends, on the clock of `performance.now`. */
+    readonly endsAt: number,
+  ) {}
+
+  matchesClient({ id, user }: ClientIdentity): boolean {
+    const { target } = this;
+    return (target.client !== '' && id === target.client) || (target.user !== '' && user === target.user);
+  }
+
+  /** `name` is a channel, or the internal name of a pattern. */
+  matchesChannel(name: string): boolean {
+    const { channel } = this.target;
+    return channel !== '' && (name === channel || (patternOf(name)?.matches(channel) ?? false));
+  }
+
+  /** Returns false if the trace already follows as many connections as it can. */
+  follow(client: ObservedClient): boolean {
+    if (this.clients.size >= MAX_CLIENTS) return false;
+    this.clients.add(client);
+    return true;
+  }
+
+  /** Returns true if a per-message event may be recorded now, and otherwise counts it as omitted. */
+  sample(): boolean {
+    if (this.messageRate.take(performance.now()) === 0) return true;
+    this.lastNumber++;
+    return false;
+  }
+
+  record(
+    event: RecordedEvent['event'],
+    client: ClientIdentity | null,
+    { channel = '', reason = '', text = '' }: Partial<Pick<RecordedEvent, 'channel' | 'reason' | 'text'>>,
+  ): void {
+    const who = { client: client?.id ?? '', user: safeText(client?.user ?? '') };
+    // The internal name of a pattern starts with a space (core/pattern.ts).
+    const what = { channel: safeText(channel.trimStart()), reason, text: safeText(text) };
+    this.events.push({ number: ++this.lastNumber, event: { at: Date.now(), event, ...who, ...what } });
+    if (this.events.length > MAX_EVENTS) this.events.shift();
+  }
+
+  /** Returns the events whose numbers are above `after`. */
+  read(after: number): TracePage {
+    const unread = this.events.filter(({ number }) => number > after);
+    const page = unread.slice(0, PAGE_EVENTS);
+    const hasMore = unread.length > page.length;
+    const last = hasMore ? page[page.length - 1].number : this.lastNumber;
+    return { events: page.map(({ event }) => event), last, omitted: Math.max(0, last - after - page.length), hasMore };
+  }
+}
