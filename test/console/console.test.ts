@@ -101,7 +101,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
   let other = start();
   await other.line(({ msg }) => msg === 'ready');
 
-  /** Opens a node's console. `complaints` collects browser errors, warnings and requests to other hosts. */
+  /** Opens a node's console. `browserErrors` collects browser errors, warnings and requests to other hosts. */
   const open = async (
     t: Test,
     at: string,
@@ -286,7 +286,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     const client = await Client.open(node.addresses.clients[0]);
     client.send({ user: 'max', channels: ['user:max'], denied: 'staff' });
     await client.text();
-    const { page, complaints } = await open(t, `127.0.0.1:${api}`, { width: 700, height: 900 });
+    const { page, browserErrors } = await open(t, `127.0.0.1:${api}`, { width: 700, height: 900 });
     await page.locator('#overview').getByText('only for <b>staff</b>').waitFor();
     await page.keyboard.press('7');
     await page.getByText('Refused client requests').waitFor();
@@ -309,7 +309,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.getByText('The trace of user max has ended.').waitFor();
     await page.getByRole('button', { name: 'Start' }).click();
     await page.getByText(/^Tracing user max for another/).waitFor();
-    t.strictSame(complaints, []);
+    t.strictSame(browserErrors, []);
     await page.reload();
     await until(() => node.mesh.onPublish === null, 'leaving the page stops the trace');
   });

@@ -105,8 +105,8 @@ t.test('Refusals: a rejected token is listed once, and names its user only if th
 t.test('Refusals: denied requests are listed for the default protocol, SSE, Centrifugo and Pusher', async (t) => {
   const ann = await logIn(t, 'ann');
   for (const channel of ['user:bob', 'user:bob', 'room.1', 'room.2', 'room.3'])
-    await ann.ask({ op: 'subscribe', channel });
-  await ann.ask({ op: 'publish', channel: 'news', data: 'private' });
+    await ann.request({ op: 'subscribe', channel });
+  await ann.request({ op: 'publish', channel: 'news', data: 'private' });
   const sse = await fetch(
     `http://${second.addresses.clients[WEBSOCKET]}/sse?channel=sse&token=${await sign({ sub: 'ann' })}`,
   );
@@ -135,7 +135,7 @@ t.test('Refusals: denied requests are listed for the default protocol, SSE, Cent
   const pusher = await Client.open(second.addresses.clients[PUSHER], '/app/key?protocol=7');
   t.teardown(() => pusher.close());
   await pusher.text();
-  await pusher.ask({ event: 'pusher:subscribe', data: { channel: 'private-a', auth: 'key:wrong' } });
+  await pusher.request({ event: 'pusher:subscribe', data: { channel: 'private-a', auth: 'key:wrong' } });
   t.strictSame(await refusals('channel=private-a'), ['subscribe signature private-a 1']);
 
   const { connections } = await api<ConnectionList>('/v1/connections');
@@ -152,8 +152,8 @@ t.test('Refusals: denied requests are listed for the default protocol, SSE, Cent
 
 t.test('Refusals: a flood of one kind is limited, and does not displace other kinds', async (t) => {
   const client = await logIn(t, 'flood');
-  await client.ask({ op: 'publish', channel: 'rare', data: '' });
-  for (let i = 0; i < 250; i++) await client.ask({ op: 'subscribe', channel: `${i}${'x'.repeat(5000)}` });
+  await client.request({ op: 'publish', channel: 'rare', data: '' });
+  for (let i = 0; i < 250; i++) await client.request({ op: 'subscribe', channel: `${i}${'x'.repeat(5000)}` });
   const list = await api<RefusalList>('/v1/refusals?user=flood&limit=1000');
   t.equal(list.refusals.length, 201);
   t.equal(list.refusals.at(-1)?.channel, 'rare');
@@ -162,17 +162,17 @@ t.test('Refusals: a flood of one kind is limited, and does not displace other ki
 
 t.test('Trace of a user: follows connections on all nodes, without tokens, data or other users', async (t) => {
   const earlier = await logIn(t, 'dan', first);
-  await earlier.ask({ op: 'subscribe', channel: 'room.earlier' });
+  await earlier.request({ op: 'subscribe', channel: 'room.earlier' });
   const trace = await startTrace(t, { user: 'dan' });
-  await (await logIn(t, 'other')).ask({ op: 'subscribe', channel: 'room.stored' });
+  await (await logIn(t, 'other')).request({ op: 'subscribe', channel: 'room.stored' });
   await t.rejects(Client.open(second.addresses.clients[WEBSOCKET], `/?token=${await sign({ sub: 'dan', exp: 1 })}`));
   const dan = await logIn(t, 'dan');
-  await dan.ask({ op: 'subscribe', channel: 'room.stored' });
-  await dan.ask({ op: 'subscribe', channel: await sign({ sub: 'dan' }) });
+  await dan.request({ op: 'subscribe', channel: 'room.stored' });
+  await dan.request({ op: 'subscribe', channel: await sign({ sub: 'dan' }) });
   await publish('room.stored');
   await dan.text();
-  await dan.ask({ op: 'unsubscribe', channel: 'room.stored' });
-  await dan.ask({ op: 'subscribe', channel: 'user:dan' });
+  await dan.request({ op: 'unsubscribe', channel: 'room.stored' });
+  await dan.request({ op: 'subscribe', channel: 'user:dan' });
   await api('/v1/connections/close', { user: 'dan', node: 'node-2', code: 4001, reason: 'logged out' });
   t.strictSame(await trace.lines(9), [
     'existing',
@@ -226,11 +226,11 @@ t.test('Trace of a user: covers clients that log in after they connect, and even
 
 t.test('Trace of a client: tells a delivery from an exclusion, in small and large channels', async (t) => {
   const traced = await logIn(t, 'fay');
-  await traced.ask({ op: 'subscribe', channel: 'room.large' });
+  await traced.request({ op: 'subscribe', channel: 'room.large' });
   const [{ id }] = (await api<ConnectionList>('/v1/connections?user=fay')).connections;
   const trace = await startTrace(t, { client: id });
   for (const others of [0, 10]) {
-    for (let i = 0; i < others; i++) await (await logIn(t, 'fay')).ask({ op: 'subscribe', channel: 'room.large' });
+    for (let i = 0; i < others; i++) await (await logIn(t, 'fay')).request({ op: 'subscribe', channel: 'room.large' });
     await publish('room.large');
     await publish('room.large', { exclude: id });
   }
@@ -242,9 +242,9 @@ t.test('Trace of a channel: shows publishes without subscribers, refusals and di
   const trace = await startTrace(t, { channel: 'user:gil' });
   await publish('user:gil');
   await publish('user:another');
-  await (await logIn(t, 'hal')).ask({ op: 'subscribe', channel: 'user:gil' });
+  await (await logIn(t, 'hal')).request({ op: 'subscribe', channel: 'user:gil' });
   const gil = await logIn(t, 'gil');
-  await gil.ask({ op: 'subscribe', channel: 'user:gil' });
+  await gil.request({ op: 'subscribe', channel: 'user:gil' });
   await post(second, '/v1/publish', { channel: 'user:gil', data: 'x' });
   gil.close();
   t.strictSame(await trace.lines(6), [
@@ -316,7 +316,7 @@ t.test('lumesh watch: prints events with control characters escaped, and stops t
       output[name] += chunk;
     });
   await until(() => output.stderr.includes('Tracing user kim for 300 s.'));
-  await (await logIn(t, 'kim')).ask({ op: 'subscribe', channel: '\u001b[2J' });
+  await (await logIn(t, 'kim')).request({ op: 'subscribe', channel: '\u001b[2J' });
   await until(() => output.stdout.includes('refusal'));
   child.kill('SIGINT');
   t.strictSame(await once(child, 'close'), [0, null]);
