@@ -34,4 +34,12 @@ function access.login(conn, token) end
 ---@return string? code
 function access.refusal(conn, action, channel) end
 
+---Lists a subscribe or publish that your own code denied among the refusals in the console, and in traces.
+---@param action "subscribe"|"publish"
+---@param channel string
+---@param text string The explanation for operators.
+---@param reason? string One of the reasons in docs/monitoring.md. The default is "script".
+---@return string text
+function access.report(action, channel, text, reason) end
+
 return access

@@ -90,8 +90,8 @@ export abstract class ClientConnection<Script extends ServerScript> extends Sess
   }
 
   /** Reports the closed connection to running traces. `error` is null for a clean close. */
-  protected reportDisconnect(error: string | null): void {
-    this.shared.observer.tracer?.disconnected(this, { server: this.closeReason, error });
+  protected reportDisconnect(error: string | null, server = this.closeReason): void {
+    this.shared.observer.tracer?.disconnected(this, { server, error });
   }
 
   recordDrop(reason: string): void {

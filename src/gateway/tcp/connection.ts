@@ -18,6 +18,8 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
   /** True during a history replay. */
   private replaying = false;
   private socketClosed = false;
+  /** True if the client closed its side first. This node then closes too, but is not the cause. */
+  private endedByClient = false;
   private corked = false;
   private paused = false;
 
@@ -61,7 +63,9 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
 
   /** Handles a half-close by the client. */
   ended(): void {
-    if (this.isOpen) this.shared.script.ended(this);
+    if (!this.isOpen) return;
+    this.endedByClient = true;
+    this.shared.script.ended(this);
   }
 
   send(data: Uint8Array): SendOutcome {
@@ -167,7 +171,7 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
     this.socketClosed = true;
     if (this.socket.writableLength > 0) this.shared.drop('unsent');
     this.shared.unsubscribe(this);
-    this.reportDisconnect(error);
+    this.reportDisconnect(error, this.endedByClient ? null : this.closeReason);
     this.shared.script.closed(this, this.closeReason === null ? error : this.closeReason.error);
   }
 }

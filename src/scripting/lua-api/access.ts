@@ -5,7 +5,7 @@ import { MeshError } from '../../errors.js';
 import { Rejected } from '../../jwt/verification-key.js';
 import type { ScriptConnection } from '../host.js';
 import type { ScriptAccess } from '../script-access.js';
-import { ScriptError } from '../vm/stack.js';
+import { ScriptError, type Stack } from '../vm/stack.js';
 import type { ModuleFactory } from './module.js';
 
 /** Maximum length of a user ID, the same as for `conn:set_user`. */
@@ -22,6 +22,15 @@ function validateUser(user: string, currentUser: string | undefined): Rejected |
 
 /** Returns the error code that a client of the default protocol receives. */
 const codeOf = ({ reason }: Rejected): string => (reason === 'keys_unavailable' ? 'unavailable' : `token_${reason}`);
+
+/** report(action, channel, reason, text) reports a refused subscribe or publish of the current connection. */
+function report(stack: Stack, L: number, client: ScriptConnection | null): 0 {
+  const action = stack.checkText(L, 1) === 'publish' ? 'publish' : 'subscribe';
+  const named = stack.checkText(L, 3);
+  const reason = REFUSAL_REASONS.find((known) => known === named) ?? 'script';
+  client?.refused({ action, channel: stack.checkText(L, 2), reason, text: stack.checkText(L, 4) });
+  return 0;
+}
 
 export function access(script: ScriptAccess): ModuleFactory {
   const { listener, logins } = script;
@@ -82,14 +91,7 @@ export function access(script: ScriptAccess): ModuleFactory {
           if (action !== 'subscribe' && action !== 'publish') return pushFlag(L, null);
           return pushFlag(L, listener.allows(action, stack.checkText(L, 2), stack.optText(L, 3) ?? ''));
         },
-        /** report(action, channel, reason, text) reports a refused subscribe or publish of the current connection. */
-        'mix.access.report'(L) {
-          const action = stack.checkText(L, 1) === 'publish' ? 'publish' : 'subscribe';
-          const named = stack.checkText(L, 3);
-          const reason = REFUSAL_REASONS.find((known) => known === named) ?? 'script';
-          connection()?.refused({ action, channel: stack.checkText(L, 2), reason, text: stack.checkText(L, 4) });
-          return 0;
-        },
+        'mix.access.report': (L) => report(stack, L, connection()),
         /** exceeded_rate(user or nil, client_id) returns the rate limit if this publish exceeds it, or nil. */
         'mix.access.exceeded_rate'(L) {
           const exceeded = listener.exceedsRate(stack.optText(L, 1) ?? '', stack.checkText(L, 2));
