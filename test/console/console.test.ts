@@ -217,7 +217,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.locator('#channels').getByText('remember me').waitFor();
     const shown = await page.locator('#channels').innerText();
     t.match(shown, /Replicas: node-\d \(1 message, leader\), node-\d \(1 message\); \d+ bytes each/);
-    t.match(shown, /kept\.\*\s+\d+ messages, for up to \d+ min\s+Not durable/);
+    t.match(shown, /stored\.\*\s+\d+ messages, for up to \d+ min\s+Not durable/);
     t.match(shown, /\d\d:\d\d:\d\d\s+\d+ \w+ \d{4}\s+\S+:1\s+remember me/);
     t.match(shown, /1 client present/i);
     t.strictSame(browserErrors, []);
@@ -357,6 +357,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.getByLabel('Target', { exact: true }).fill('zoe');
     await page.getByRole('button', { name: 'Start' }).click();
     await page.locator('#trace-state.bad-text').getByText('write').waitFor();
+    await page.locator('nav a[href="#live"]').click();
     const named = await browser.newPage();
     t.teardown(() => named.close());
     await named.goto(url.replace('//', '//ann:right@'));

@@ -7,7 +7,7 @@ import { age, bytes, count, plural } from './format.js';
 import { traceLink } from './links.js';
 
 const PAGE = 100;
-const FIELDS = { user: 'User', channel: 'Channel', address: 'Address (such as 10.0.*)', node: 'Node' };
+const FIELDS = { user: 'User', channel: 'Channel', address: 'Address, like 10.0.*', node: 'Node' };
 const ADAPTERS = { centrifuge: 'Centrifugo', pusher: 'Pusher' };
 const TRANSPORTS = { websocket: 'WebSocket', tcp: 'TCP', socket: 'TCP', sse: 'SSE', http_stream: 'HTTP stream' };
 const filters = { user: '', channel: '', address: '', node: '' };
@@ -55,7 +55,7 @@ function row(connection) {
   return [
     [
       user === '' ? null : traceLink('user', user, element('b', {}, user)),
-      element('small', {}, traceLink('client', id, id, { class: 'mono quiet' })),
+      element('small', { class: 'mono' }, traceLink('client', id, id, { class: 'quiet' })),
     ],
     protocolOf(connection),
     // Port 0 means that the client's port is unknown.
