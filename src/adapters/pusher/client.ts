@@ -125,7 +125,7 @@ export class Client implements AdapterSession, AppClient {
         action: 'subscribe',
         reason,
         channel: this.service.app.toMesh(name),
-        text: result.error,
+        text: withoutSignedText(result.error),
       });
       return report(result);
     }
@@ -236,11 +236,7 @@ export class Client implements AdapterSession, AppClient {
   }
 
   private refuse(problem: string, code?: number): void {
-    // The text that should have been signed contains the user's data, which does not belong in the log.
-    this.service.refused(
-      problem.replace(/(HMAC-SHA256 of) ".*/s, '$1 the subscription'),
-      clientFields(this.connection),
-    );
+    this.service.refused(withoutSignedText(problem), clientFields(this.connection));
     this.error(problem, code);
   }
 
@@ -252,3 +248,6 @@ export class Client implements AdapterSession, AppClient {
     if (this.connection.isOpen) this.connection.write(bytes, false);
   }
 }
+
+/** The text that should have been signed contains the user's data, which is not for logs or operators. */
+const withoutSignedText = (problem: string): string => problem.replace(/(HMAC-SHA256 of) ".*/s, '$1 the subscription');

@@ -63,7 +63,7 @@ export function createHandler(node: NodeContext, server: ServerConfig, apps: App
     opened(connection) {
       const refusal = refusals.get(connection);
       if (refusal === undefined) return clientOf(connection)?.open(remoteCounts.get(connection) ?? 0);
-      connection.refused({ action: 'connect', reason: refusal.code === CODES.unauthorized ? 'origin' : 'bad_request', text: refusal.reason });
+      connection.refused({ action: 'connect', reason: 'bad_request', text: refusal.reason });
       closeWith(connection, refusal.code, refusal.reason);
     },
     message: (connection, data, binary) => clientOf(connection)?.receive(data, binary),
