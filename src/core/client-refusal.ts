@@ -27,6 +27,6 @@ export interface Refusal {
   /** An explanation for operators. It must not contain credentials or message data. */
   readonly text: string;
   readonly channel?: string;
-  /** The user that a rejected token names, if the token's signature is valid. */
+  /** The user that the client tried to log in as, if a valid signature or the script vouches for it. */
   readonly user?: string;
 }

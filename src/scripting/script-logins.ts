@@ -71,7 +71,9 @@ export class ScriptLogins {
     if (login === undefined || login.countedUser === user) return null;
     if (user !== '' && !this.users.add(user)) {
       recordDrop(this.host, 'user_connection_limit', { user, address: connection.remoteAddress });
-      return `too many connections: the limit is ${this.users.limit()} for each user`;
+      const text = `too many connections: the limit is ${this.users.limit()} for each user`;
+      connection.refused({ action: 'connect', reason: 'limit', user, text });
+      return text;
     }
     this.users.remove(login.countedUser);
     login.countedUser = user;
