@@ -263,7 +263,22 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   const traces = new LocalTraces(mesh, gateway, observer);
   cleanup.add(() => traces.close());
   const budgets = createHeapBudgets(heapBytes(), { log, meter: metrics });
-  return { config, log, events, metrics, clock, unfinished, budgets, limits, links, gateway, observer, traces, mesh, store };
+  return {
+    config,
+    log,
+    events,
+    metrics,
+    clock,
+    unfinished,
+    budgets,
+    limits,
+    links,
+    gateway,
+    observer,
+    traces,
+    mesh,
+    store,
+  };
 }
 
 /** Connections to the peer port that have not authenticated may use only half of the reserved file descriptors. */

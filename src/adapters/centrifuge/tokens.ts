@@ -77,13 +77,18 @@ export class Tokens {
 
   /** Returns what a subscription token grants. It must name this channel and user, and this connection if it names one. */
   subscribe(token: string, channel: string, currentUser: string, socket: Socket): Promise<Grant | Rejected> {
-    return this.read(this.access.policy.tokens.verifySubscription(token), socket, ({ user, claims }) => {
-      if (claims.channel !== channel) return new Rejected('the token is for another channel', 'mismatch', user);
-      if (user !== currentUser) return new Rejected(OTHER_USER, 'mismatch', user);
-      if ((claims.client ?? '') !== '' && claims.client !== socket.id)
-        return new Rejected('the token is for another connection', 'mismatch', user);
-      return this.logins.checkToken({ user, claims }, null) ?? grantOf(claims);
-    }, channel);
+    return this.read(
+      this.access.policy.tokens.verifySubscription(token),
+      socket,
+      ({ user, claims }) => {
+        if (claims.channel !== channel) return new Rejected('the token is for another channel', 'mismatch', user);
+        if (user !== currentUser) return new Rejected(OTHER_USER, 'mismatch', user);
+        if ((claims.client ?? '') !== '' && claims.client !== socket.id)
+          return new Rejected('the token is for another connection', 'mismatch', user);
+        return this.logins.checkToken({ user, claims }, null) ?? grantOf(claims);
+      },
+      channel,
+    );
   }
 
   private async read<T>(
