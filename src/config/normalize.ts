@@ -148,7 +148,7 @@ const TEXT_OPTION =
 const spellingOf = (value: unknown): unknown => (value instanceof NumberLiteral ? value.source : value);
 
 /**
- * Keeps the spelling of a text option such as `token_audience: 1.10`, and of a rate that the listener refuses as ambiguous. Channel
+ * Keeps the spelling of a string option such as `token_audience: 1.10`, and of a rate that the listener refuses as ambiguous. Channel
  * rules are space-separated text, but may be written as a list like those in the `clients` section.
  */
 function keepText(option: unknown): unknown {

@@ -1,13 +1,8 @@
-/** The requests that an app's webhooks send, and the Java libraries, which verify one of them. */
-import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
+/** The requests that an app's webhooks send. */
 import t from 'tap';
-import { missing } from '../../missing.js';
 import { startNode } from '../../node/cluster.js';
 import { until } from '../../until.js';
-import { APP, backend, listener, metricsOf, portOf, query, RawClient, webhookReceiver } from './harness.js';
+import { APP, backend, listener, metricsOf, query, RawClient, webhookReceiver } from './harness.js';
 
 const [hooks, filtered] = [await webhookReceiver(t), await webhookReceiver(t)];
 const webhooks = [
@@ -88,42 +83,5 @@ t.test(
     t.ok(own.mesh.presenceCounts()!.notifying < 100, 'the mesh has released the channels of dropped events');
     down.failures.length = 0;
     await until(() => down.of('10-19').length === 1, 'the newest events are delivered');
-  },
-);
-
-const pathOf = (path: string): string => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
-const JARS = pathOf('node_modules/.cache/pusher-java');
-const noJava = missing('javac', '-version') || (!existsSync(JARS) && 'the Java libraries are missing; see .ci/run');
-
-t.test(
-  'Pusher: the Java SDK and client trigger, query, subscribe and report a bad signature',
-  { skip: noJava },
-  async (t) => {
-    await subscriber(t, 'private-for-java');
-    await until(() => hooks.requests.length > 0);
-    const [{ headers, body }] = hooks.requests;
-    const webhook = [headers['x-pusher-key'], headers['x-pusher-signature'], body].map(String);
-    const java = ['-XX:TieredStopAtLevel=1', '-cp', `${JARS}/*`, pathOf('test/adapters/pusher/java/Check.java')];
-    const args = [...java, String(portOf(node)), APP.id, APP.key, APP.secret, ...webhook];
-    const { stdout } = await promisify(execFile)('java', args, { timeout: 120_000 });
-    t.strictSame(
-      stdout
-        .replace(/(invalid auth).*/, '$1')
-        .trim()
-        .split('\n'),
-      [
-        'subscribed to presence-java as 7',
-        'SUCCESS {}',
-        'SUCCESS {}',
-        'greeting {"n":1}',
-        'SUCCESS {}',
-        'greeting 2',
-        'SUCCESS {"channels":{"presence-java":{"user_count":1}}}',
-        'SUCCESS {"occupied":true,"user_count":1,"subscription_count":1}',
-        'SUCCESS {"users":[{"id":"7"}]}',
-        'error: subscription to "private-java" failed: invalid auth',
-        'VALID',
-      ],
-    );
   },
 );

@@ -18,6 +18,8 @@ import { IdleStreamPacker, type PackerDeps } from './idle-streams.js';
 
 /** The approximate memory overhead of a stream's name. */
 const STREAM_BYTES = 100;
+/** The approximate heap memory of an internal stream, which is never packed. */
+const INTERNAL_STREAM_BYTES = 1000;
 /** Unused streams are kept while all names together need less memory than this. */
 const MIN_NAMES_BYTES = 4 * 1024 * 1024;
 /** A written stream moves to the end of the eviction order at most once in this interval. */
@@ -78,6 +80,8 @@ export class StreamStore {
   private namesBytes = 0;
   /** The value of `namesBytes` at which `evictNames` runs again. */
   private nextEvictionBytes = 0;
+  /** The number of internal streams that were created since `evictVacant` last ran. */
+  private newInternal = 0;
   private sweeping = false;
   private evicting = false;
   private sweep: Iterator<[string, Stream | number]> | null = null;
@@ -145,6 +149,8 @@ export class StreamStore {
       this.unpacked.add(stream);
       this.schedulePack(stream);
       this.sweepLater();
+      if (stream.isInternal && ++this.newInternal === Math.ceil(this.vacantLimit / 10))
+        this.clock.defer(() => this.evictVacant());
       this.namesBytes += STREAM_BYTES + nameBytes(name);
       if (this.namesBytes > Math.max(this.unusedLimit, this.nextEvictionBytes)) {
         this.nextEvictionBytes = Number.POSITIVE_INFINITY;
@@ -341,6 +347,28 @@ export class StreamStore {
       }
     }
     this.nextEvictionBytes = 1.05 * this.namesBytes;
+  }
+
+  /** The number of internal streams without members that may be kept. */
+  private get vacantLimit(): number {
+    return Math.floor(this.namesLimit / INTERNAL_STREAM_BYTES);
+  }
+
+  /**
+   * Drops the oldest internal streams that have no members and no undelivered events. A client leaves one behind on every presence
+   * or occupancy channel that it visits, and they take much more of the heap than their names.
+   */
+  private evictVacant(): void {
+    this.newInternal = 0;
+    const isVacant = ({ isInternal, name, ttlMs, lastOffset, notifyOffset, leaderState }: Stream): boolean =>
+      isInternal &&
+      ttlMs !== FOREVER &&
+      lastOffset > 0 &&
+      (notifyOffset === 0 || notifyOffset > lastOffset) &&
+      !leaderState?.uncommitted.length &&
+      !this.deps.hasSubscribers(name);
+    const vacant = [...this.unpacked].filter(isVacant);
+    for (const stream of vacant.slice(0, Math.max(0, vacant.length - this.vacantLimit))) this.drop(stream);
   }
 
   private evictStream(stream: Stream, shouldDrop: boolean): void {

@@ -11,7 +11,7 @@ const DEPS = {
   digest: () => '',
   replicas: () => ['b', 'a'],
   hasSubscribers: (name: string) => name === 'heard',
-  isInternal: () => false,
+  isInternal: (name: string) => name.startsWith('presence '),
 };
 
 function setup(some: Partial<StreamLimits> = {}) {
@@ -208,4 +208,17 @@ t.test('StreamStore: limits the memory of names, and drops unused streams before
   for (let i = 0; i < 100; i++) add(`written-${i}`.padEnd(1000, 'x'), 1);
   t.ok(streams.size <= 12);
   t.equal(stored('written'), 'nothing');
+});
+
+t.test('StreamStore: limits the internal streams without members, and keeps those that are still needed', async (t) => {
+  const { streams, add, stored } = setup({ subscriptionBytes: 200_000 });
+  for (const name of ['messages', 'presence occupied', 'presence undelivered']) add(name, 2);
+  streams.find('presence occupied')!.ttlMs = FOREVER;
+  streams.find('presence undelivered')!.notifyOffset = 2;
+  for (let i = 0; i < 400; i++) add(`presence ${i}`, 2);
+  t.ok(streams.size <= 3 + 110, 'half of subscriptionBytes allows 100, and the check runs after every 10');
+  t.strictSame(['messages', 'presence occupied', 'presence undelivered', 'presence 399', 'presence 0'].map(stored), [
+    ...Array(4).fill('1 to 2'),
+    'nothing',
+  ]);
 });
