@@ -31,7 +31,7 @@ export const storage = z.strictObject({
     'Maximum time until the node starts to erase a removed or expired message from its files. Erasing can rewrite the whole store, so a lower value causes more disk writes.',
     600,
     1,
-    31_536_000,
+    604_800,
     's',
   ),
 });
