@@ -103,7 +103,9 @@ class Converter {
     }
     this.option('concurrency', this.take('client.concurrency'));
     this.convertProxies();
-    const clients = { token, ...this.permissions() };
+    // In Centrifugo, 0 means no limit.
+    const maxConnectionsPerUser = this.take('client.user_connection_limit');
+    const clients = { token, ...this.permissions(), ...(maxConnectionsPerUser ? { maxConnectionsPerUser } : {}) };
     const history = this.history();
     const hasKey = ['hmacSecret', 'rsaPublicKey', 'ecdsaPublicKey', 'jwksUrl'].some((name) => name in token);
     const settings = { ...this.api(), clients, servers: [this.listener(hasKey)], ...history };

@@ -30,6 +30,7 @@ t.test('Migrate: converts Centrifugo tokens, namespaces and proxies, and lists t
     engine: { type: 'redis' },
     client: {
       token,
+      user_connection_limit: 5,
       allowed_origins: ['https://app.example.com', 'https://*.example.com'],
       proxy: {
         connect: { enabled: true, endpoint: 'http://backend/connect', timeout: '1500ms', http_headers: ['Cookie'] },
@@ -53,6 +54,7 @@ t.test('Migrate: converts Centrifugo tokens, namespaces and proxies, and lists t
     token: { hmacSecret: token.hmac_secret_key },
     subscribe: ['chat:*', 'me:*#{user}'],
     publish: ['chat:*'],
+    maxConnectionsPerUser: 5,
   });
   t.strictSame(settings.history, [
     { channels: ['chat:*', '$chat:*'], size: 0, presence: true },
