@@ -1,5 +1,8 @@
-/** Shared code for the example backends: a small JSON HTTP server and a client for lumesh's HTTP API. */
+/** Shared code for the example backends: a small JSON HTTP server, token signing and a client for lumesh's HTTP API. */
+import { createHmac } from 'node:crypto';
 import { createServer } from 'node:http';
+
+const TOKEN_SECRET = 'only-for-this-example-0123456789abcdef';
 
 /** The API address. run.mjs replaces this default when the node is ready. */
 let lumesh = 'http://127.0.0.1:6789';
@@ -19,6 +22,14 @@ process.once('disconnect', () => process.exit(0));
 export function whenLumeshIsUp(fn) {
   if (process.send) ready.push(fn);
   else fn(lumesh);
+}
+
+/** Returns a JSON Web Token that is valid for an hour. */
+export function signToken(claims) {
+  const part = (value) => Buffer.from(JSON.stringify(value)).toString('base64url');
+  const iat = Math.floor(Date.now() / 1000);
+  const text = `${part({ alg: 'HS256', typ: 'JWT' })}.${part({ ...claims, iat, exp: iat + 3600 })}`;
+  return `${text}.${createHmac('sha256', TOKEN_SECRET).update(text).digest('base64url')}`;
 }
 
 /** Publishes a message and returns the result, which includes `delivered` and `failed`. */

@@ -1,5 +1,5 @@
-/** The comments backend. It stores comments and rejects spam. */
-import { serve } from '../backend.mjs';
+/** The comments backend. It issues tokens, stores comments and rejects spam. */
+import { serve, signToken } from '../backend.mjs';
 
 const MAX_COMMENTS = 50;
 const SPAM = /\bspam\b/i;
@@ -8,6 +8,9 @@ const comments = new Map();
 let lastId = 0;
 
 serve(8080, {
+  // For the example only. A real backend takes the user from its login session.
+  'POST /token': ({ name }) => [200, { token: signToken({ sub: name }) }],
+
   'GET /comments': (_, url) => [200, comments.get(Number(url.searchParams.get('video'))) ?? []],
 
   'POST /comments': ({ video, name, text }) => {

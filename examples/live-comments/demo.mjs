@@ -1,10 +1,11 @@
 /** Three viewers watch one video and a fourth watches another. Each receives only the comments on their video. */
 import { Client } from '../client.mjs';
 
-export async function demo({ clients }, print) {
+export async function demo({ backend, clients }, print) {
   const join = async (name, video) => {
-    const client = await Client.open(clients);
-    const { comments } = await client.ask({ op: 'join', video, name });
+    const response = await fetch(`${backend}/token`, { method: 'POST', body: JSON.stringify({ name }) });
+    const client = await Client.open(clients, `/?token=${(await response.json()).token}`);
+    const { comments } = await client.ask({ op: 'join', video });
     print(`${name} watches video ${video}, ${comments.length} comment(s) so far`);
     return client;
   };

@@ -1,3 +1,8 @@
+clients:
+  token:
+    # The backend signs tokens with this secret. In production, load it from a file or a secret store.
+    hmacSecret: only-for-this-example-0123456789abcdef
+
 servers:
   - port: 6790
     protocol: websocket

@@ -1,22 +1,13 @@
 /** The exchange backend. It signs tokens, accepts orders, and publishes prices through lumesh's WebSocket API. */
-import { createHmac } from 'node:crypto';
 import { WebSocket } from 'ws';
-import { publish, serve, whenLumeshIsUp } from '../backend.mjs';
+import { publish, serve, signToken, whenLumeshIsUp } from '../backend.mjs';
 
-const SECRET = 'only-for-this-example-0123456789abcdef';
 const TICK_MS = 200;
 const prices = { 'BTC-USD': 64000, 'ETH-USD': 3200, 'XAU-USD': 2400 };
 
-function signToken(uid) {
-  const part = (value) => Buffer.from(JSON.stringify(value)).toString('base64url');
-  const exp = Math.floor(Date.now() / 1000) + 3600;
-  const text = `${part({ alg: 'HS256', typ: 'JWT' })}.${part({ iss: 'exchange', sub: uid, exp })}`;
-  return `${text}.${createHmac('sha256', SECRET).update(text).digest('base64url')}`;
-}
-
 let lastOrder = 0;
 serve(8080, {
-  'POST /token': ({ uid }) => [200, { token: signToken(String(uid)) }],
+  'POST /token': ({ uid }) => [200, { token: signToken({ iss: 'exchange', sub: String(uid) }) }],
 
   /** Fills the order { uid, symbol, amount } and notifies its owner on whichever node they are connected to. */
   'POST /orders': async ({ uid, symbol, amount }) => {

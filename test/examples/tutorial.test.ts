@@ -9,6 +9,7 @@ import t, { type Test } from 'tap';
 import { childrenOf, Running, status } from '../cli/running.js';
 import { browserPath, startBrowser } from '../console/browser.js';
 import { missing } from '../missing.js';
+import { Client } from '../node/cluster.js';
 import { claimPorts } from '../ports.js';
 import { MAIN, NODE } from '../program.js';
 import { until } from '../until.js';
@@ -36,8 +37,6 @@ const env = {
   LUMESH_API_GRPCPORT: String(portOf(6787)),
   LUMESH_CLUSTER_PORT: String(portOf(6788)),
   LUMESH_API_PORT: String(portOf(6789)),
-  LUMESH_SERVERS_0_PORT: String(portOf(6790)),
-  LUMESH_SERVERS_1_PORT: String(portOf(6791)),
 };
 
 /** Starts a command of the tutorial, which begins with `node` or `npx lumesh`, and stops it when the test ends. */
@@ -125,9 +124,18 @@ t.test('Tutorial', { skip }, async (t) => {
 
     const bob = await openTab(t, browser, 3002, 'bob');
     for (const tab of [ann, bob]) await waitForText(tab, '#online', 'ann, bob');
+    const token = await (await fetch(`http://127.0.0.1:${portOf(3002)}/token?user=eve`)).text();
+    const eve = await Client.open(`127.0.0.1:${portOf(6790)}`, `/?token=${token}`);
+    for (const data of ['{"text":"hi"}', '{"text":"hi","info":{"user":"ann"}}'])
+      t.match(
+        await eve.request({ op: 'publish', channel: 'chat:lobby', data }),
+        { success: 2 },
+        'has no verified sender',
+      );
+    eve.close();
     await send(bob, 'Hi');
     for (const tab of [ann, bob]) {
-      await tab.waitForSelector('li:nth-child(2)');
+      await waitForText(tab, 'li', 'bob: Hi');
       t.strictSame(await tab.locator('li').allTextContents(), ['ann: <b>Hello</b>', 'bob: Hi']);
     }
     await bob.close();

@@ -1,9 +1,10 @@
--- Live comments on a video.
---   {"op":"join","video":42,"name":"Ann"}  →  {"op":"join","success":true,"comments":[the latest comments]}
+-- Live comments on a video. A viewer connects with ?token=…
+--   {"op":"join","video":42}               →  {"op":"join","success":true,"comments":[the latest comments]}
 --   {"op":"comment","text":"…"}            →  {"op":"comment","success":true}, and every viewer receives
 --                                             {"op":"new","name":"Ann","text":"…","id":1}
 --   {"op":"leave"}                         →  {"op":"leave","success":true}
 
+local access = require "access"
 local BACKEND = mix.server.option("backend")
 -- Rate limit: each viewer can post BURST comments in SECONDS seconds.
 local BURST, SECONDS = 5, 10
@@ -51,7 +52,6 @@ function operations.join(conn, message)
   local comments, problem = call("GET", "/comments?video=" .. video)
   if not comments then return { error = problem } end
   conn:set_context_value("video", video)
-  conn:set_context_value("name", tostring(message.name or "anonymous"):sub(1, 64))
   return { success = true, comments = comments }
 end
 
@@ -60,7 +60,8 @@ function operations.comment(conn, message)
   if not video then return { error = "join first" } end
   if type(message.text) ~= "string" or message.text == "" then return { error = "text is missing" } end
   if is_rate_limited(conn) then return { error = "slow down" } end
-  local name = conn:context_value("name")
+  -- The name comes from the token, so a viewer cannot comment as someone else.
+  local name = conn:user()
   local stored, problem = call("POST", "/comments", { video = video, name = name, text = message.text })
   if not stored then return { error = problem } end
   stored.op = "new"
@@ -73,6 +74,10 @@ function operations.leave(conn)
   conn:unsubscribe()
   conn:set_context_value("video", nil)
   return { success = true }
+end
+
+function on_handshake(client_id, headers, server)
+  return access.handshake(headers, server)
 end
 
 function on_message(msg)

@@ -15,7 +15,7 @@ local function channel_of(conn, name)
     return nil, "no such symbol: " .. symbol
   end
   if name == "orders" then
-    local uid = conn:context_value("uid")
+    local uid = conn:user()
     if not uid then return nil, "authentication required" end
     return "orders:" .. uid
   end
@@ -38,7 +38,7 @@ local operations = {}
 function operations.auth(conn, message)
   local claims, err = mix.jwt_verify(tostring(message.token), SECRET, { issuer = "exchange", algorithms = { "HS256" } })
   if err then return { error = err } end
-  conn:set_context_value("uid", claims.sub)
+  conn:set_user(claims.sub)
   return { success = true, uid = claims.sub }
 end
 

@@ -35,6 +35,8 @@ function operations.login(conn, message)
   local user, problem = user_of(message.token)
   if not user then return reply(conn, { op = "login", success = false, error = problem }) end
   conn:unsubscribe()
+  -- The user ID lets the backend find and close this connection.
+  conn:set_user(tostring(user.uid))
   conn:set_context({ uid = user.uid, name = user.name })
   conn:close_after(nil)
   -- After subscribe returns, the client receives every message for this user, from any node.
