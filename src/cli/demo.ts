@@ -43,6 +43,7 @@ export async function demo(nodes: number, print: Print, file?: string): Promise<
         instructions(
           reports.map((report) => report.addresses),
           processes.pids(),
+          config.servers.findIndex(({ protocol, centrifuge }) => centrifuge || protocol === 'centrifuge'),
         ),
       );
   } catch (error) {
@@ -192,7 +193,12 @@ function flagsOf(index: number, seeds: readonly number[], config: Config): strin
   return flags.flatMap((flag) => ['--set', flag]);
 }
 
-function instructions(nodes: readonly Report['addresses'][], pids: readonly (number | undefined)[]): string {
+/** `centrifugeIndex` is the index of a listener that serves Centrifugo clients, or -1. */
+function instructions(
+  nodes: readonly Report['addresses'][],
+  pids: readonly (number | undefined)[],
+  centrifugeIndex: number,
+): string {
   const first = nodes[0];
   const last = nodes[nodes.length - 1];
   const clients = nodes.map(
@@ -209,18 +215,18 @@ Connect a client, type the second line at its prompt to subscribe, then publish 
   npx lumesh connect ws://${first.clients[0]}
   {"op":"subscribe","channel":"user:1001"}
   curl -X POST http://${last.api}/v1/publish -H 'content-type: application/json' -d '{"channel":"user:1001","data":"Hello,World!"}'
-
-To try a browser client, save this as news.html, open it, and publish {"channel":"news","data":"Hello"}.
-If you kill a node by its PID, the page reconnects to another one.
-${pageOf(nodes)}
-
+${browserInstructions(nodes, centrifugeIndex)}
 Press Ctrl-C to stop all nodes.`;
 }
 
-/** Returns an HTML page that subscribes to a channel and fails over between the nodes. */
-function pageOf(nodes: readonly Report['addresses'][]): string {
-  const ports = nodes.map(({ clients }) => clients[1]?.split(':').at(-1));
-  return `<script src="http://${nodes[0].api}/centrifuge.js"></script>
+/** Describes a page that subscribes to a channel and fails over between the nodes, if a listener can serve it. */
+function browserInstructions(nodes: readonly Report['addresses'][], listener: number): string {
+  const ports = nodes.map(({ clients }) => clients[listener]?.split(':').at(-1));
+  if (ports.includes(undefined)) return '';
+  return `
+To try a browser client, save this as news.html, open it, and publish {"channel":"news","data":"Hello"}.
+If you kill a node by its PID, the page reconnects to another one.
+<script src="http://${nodes[0].api}/centrifuge.js"></script>
 <script>
   (function follow([port, ...others]) {
     const node = new Centrifuge(\`ws://127.0.0.1:\${port}/connection/websocket\`);
@@ -228,5 +234,6 @@ function pageOf(nodes: readonly Report['addresses'][]): string {
     node.on('connecting', ({ code }) => code && next()).on('error', next).connect();
     node.newSubscription('news').on('publication', ({ data }) => document.body.append(data, document.createElement('hr'))).subscribe();
   })([${ports.join(', ')}]);
-</script>`;
+</script>
+`;
 }
