@@ -95,6 +95,7 @@ const REGRESSIONS: readonly (readonly [title: string, seed: number, choice?: Swa
     904315,
     ALL_FEATURES,
   ],
+  ['Simulation: a partition includes the results of the turn that begins it', 8200073, { profile: 'history-split' }],
   ['Simulation: the final checks wait for a node that has yet to restart', 8000005, { profile: 'history' }],
   ['History: a backfilled message is counted after its subscriber has left', 931885, ALL_FEATURES],
   ['History: a backfilled message is counted after its subscriber has reconnected', 5550107, ALL_FEATURES],

@@ -94,7 +94,7 @@ export class HistoryModel {
   private readonly once = new Set<number>();
   /** For each message ID, the earlier pattern subscriptions that have not received the message. */
   private readonly missing: Set<Subscription>[] = [];
-  /** Records the node's view before a rejection, which may occur in the same turn as the view change that causes it. */
+  /** Records the node's view before a result or rejection, which may occur in the same turn as the view change that causes it. */
   observeView: (node: SimNode) => void = () => {};
 
   constructor(
@@ -136,6 +136,7 @@ export class HistoryModel {
     if (result.known) return;
     const { position, success, unconfirmed } = result;
     const awaited = unconfirmed.length === 0 ? [...(this.awaited.get(nameOf(channel, position)) ?? [])] : [];
+    this.observeView(node);
     const when = { requestedAt, doneAt: this.oracle.moment(), time: this.now() };
     this.accepted.push({ id, channel, position, node, once, success, awaited, ...when });
   }
