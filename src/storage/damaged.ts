@@ -50,6 +50,9 @@ async function move(directory: string, database: string, reason: string): Promis
   await writeSynced(join(target, 'reason.txt'), `${reason}\n`);
   for (const name of [NAMES.format, NAMES.marker])
     await unlessMissing(copyFile(join(directory, name), join(target, name)));
+  // If the format file is damaged, a conversion may have left two databases.
+  const converted = join(directory, NAMES.format2Database);
+  if (converted !== database) await unlessMissing(renameSynced(converted, join(target, NAMES.format2Database)));
   await renameSynced(database, join(target, NAMES.database));
   return target;
 }

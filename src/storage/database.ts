@@ -3,18 +3,31 @@ import { mkdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
 
-export type Database = ClassicLevel<string, Buffer>;
+export type Database = ClassicLevel<Buffer, Buffer>;
 
-/** The smallest number that LevelDB accepts. It needs few files, because the node reads them only at startup. */
-const MAX_OPEN_FILES = 74;
+/** The limit of LevelDB's table cache. It maps tables into memory, so they use neither descriptors nor anonymous memory. */
+const MAX_OPEN_FILES = 266;
+/** The size of the block cache, and of each of the two tables that LevelDB builds in memory. */
+const BUFFER_BYTES = 4_194_304;
+
+export interface Table {
+  readonly name: string;
+  readonly level: number;
+  readonly bytes: number;
+  /** The table's first key. It is wrong if the key has text that looks like one of LevelDB's escape sequences. */
+  readonly firstKey: Buffer;
+}
 
 export async function openDatabase(path: string, { createIfMissing = false } = {}): Promise<Database> {
   const database: Database = new ClassicLevel(path, {
     createIfMissing,
+    keyEncoding: 'buffer',
     valueEncoding: 'buffer',
     // table-checksums.ts reads only uncompressed tables.
     compression: false,
     maxOpenFiles: MAX_OPEN_FILES,
+    cacheSize: BUFFER_BYTES,
+    writeBufferSize: BUFFER_BYTES,
   });
   await database.open();
   return database;
@@ -28,4 +41,23 @@ export async function openWithoutDiagnostics(path: string): Promise<Database> {
   await rename(join(path, 'LOG'), join(path, 'LOG.old'));
   await mkdir(join(path, 'LOG'));
   return openDatabase(path);
+}
+
+/** Returns the tables that a database uses, by level and then by key. */
+export function tablesOf(database: Database): Table[] {
+  const levels = database
+    .getProperty('leveldb.sstables')
+    .split(/^--- level \d ---$/m)
+    .slice(1);
+  return levels.flatMap((text, level) =>
+    [...text.matchAll(/^ (\d+):(\d+)\['(.*?)' @ \d+ : \d \.\. /gm)].map(([, number, bytes, key]) => ({
+      name: `${number.padStart(6, '0')}.ldb`,
+      level,
+      bytes: Number(bytes),
+      firstKey: Buffer.from(
+        key.replace(/\\x([\da-f]{2})/g, (_, hex) => String.fromCharCode(Number.parseInt(hex, 16))),
+        'latin1',
+      ),
+    })),
+  );
 }

@@ -11,8 +11,18 @@ export class StoreDamage extends Error {
 }
 
 const OUT_OF_SPACE = /ENOSPC|EDQUOT|No space left|quota exceeded/;
+const OUT_OF_DESCRIPTORS = /E[MN]FILE|Too many open files/;
 
 export const isOutOfSpace = (error: unknown): boolean => OUT_OF_SPACE.test(rootCause(error).message);
+export const isOutOfDescriptors = (error: unknown): boolean => OUT_OF_DESCRIPTORS.test(rootCause(error).message);
+
+/** Returns the damage that an error reports, or null if it says nothing about the contents of the store. */
+export function damageOf(error: unknown): StoreDamage | null {
+  if (error instanceof StoreDamage) return error;
+  const { code, message } = rootCause(error);
+  const isCorruption = code === 'LEVEL_CORRUPTION' || message.startsWith('Corruption: ');
+  return isCorruption ? new StoreDamage(`LevelDB reports: ${message}`) : null;
+}
 
 /** Patterns of system errors, as Node.js and LevelDB report them, each with its remedy. */
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
@@ -20,7 +30,7 @@ const REMEDIES: readonly (readonly [RegExp, string])[] = [
   [/EROFS|Read-only file system/, 'mount the file system as writable'],
   [OUT_OF_SPACE, 'free some space or enlarge the disk'],
   [/EFBIG|File too large/, 'raise the file size limit with ulimit -f'],
-  [/E[MN]FILE|Too many open files/, 'raise the open-file limit with ulimit -n'],
+  [OUT_OF_DESCRIPTORS, 'raise the open-file limit with ulimit -n'],
 ];
 
 /** Returns a StorageError that names the failed operation, its cause and, if one is known, the remedy. */

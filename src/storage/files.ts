@@ -1,8 +1,8 @@
 /** File operations that survive a power loss, and small text files with a checksum. */
-import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
-import { basename, dirname } from 'node:path';
+import { mkdir, open, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { StoreDamage } from './errors.js';
+import { StorageError, StoreDamage } from './errors.js';
 
 /** Syncs a file, or the entries of a directory. */
 export async function sync(path: string): Promise<void> {
@@ -12,6 +12,38 @@ export async function sync(path: string): Promise<void> {
   } finally {
     await handle.close();
   }
+}
+
+/** The number of files that are synced at a time. */
+const CONCURRENT_SYNCS = 4;
+
+/** Syncs a directory and everything directly in it. */
+export async function syncFiles(directory: string): Promise<void> {
+  const names = await namesIn(directory);
+  const syncRemaining = async (): Promise<void> => {
+    for (let name = names.pop(); name !== undefined; name = names.pop()) await sync(join(directory, name));
+  };
+  const results = await Promise.allSettled(Array.from({ length: CONCURRENT_SYNCS }, syncRemaining));
+  for (const result of results) if (result.status === 'rejected') throw result.reason;
+  await sync(directory);
+}
+
+/** Returns the size of the files in a directory. It stops counting once that exceeds `limit`. */
+export async function sizeOfFiles(directory: string, limit = Number.POSITIVE_INFINITY): Promise<number> {
+  let bytes = 0;
+  for (const name of await namesIn(directory)) if (bytes <= limit) bytes += (await stat(join(directory, name))).size;
+  return bytes;
+}
+
+/** Throws a StorageError if the file system of a directory has less than `bytes` free. */
+export async function checkRoom(directory: string, bytes: number, purpose: string): Promise<void> {
+  const { bavail, bsize, blocks } = await statfs(directory);
+  const mebibytes = (count: number): string => `${Math.ceil(count / 1_048_576)} MiB`;
+  // Some network file systems do not report their size.
+  if (blocks > 0 && bavail * bsize < bytes)
+    throw new StorageError(
+      `No space left for ${purpose}, which needs ${mebibytes(bytes)} while ${mebibytes(bavail * bsize)} are free`,
+    );
 }
 
 /** Creates a directory and its missing parents, accessible only to this user, and syncs their entries. */

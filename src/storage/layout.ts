@@ -1,10 +1,10 @@
 /** The files of a data directory, including its format version and marker. See docs/internals/storage-format.md. */
 import { join } from 'node:path';
 import { StorageError, StoreDamage } from './errors.js';
-import { namesIn, numberFileText, readNumberFile, renameSynced, sync, writeSynced } from './files.js';
+import { namesIn, numberFileText, readNumberFile, removeTree, renameSynced, sync, writeSynced } from './files.js';
 
-/** The format that this release reads and writes. */
-export const FORMAT_VERSION = 1;
+/** The format that this release writes. It converts earlier formats when it starts. */
+const FORMAT_VERSION = 2;
 
 export const NAMES = {
   format: 'lumesh.format',
@@ -18,6 +18,13 @@ export const NAMES = {
   pendingDatabase: 'db.new',
   /** The database while its recovered successor is being renamed into place. */
   previousDatabase: 'db.old',
+  /** The database in format 2 during a conversion or downgrade. It is the current one if the format file says 2. */
+  format2Database: 'db.v2',
+  /** A database in format 1 that a downgrade is writing. It can be deleted at any start. */
+  format1Database: 'db.v1',
+  uncheckedStarts: 'lumesh.unchecked',
+  suspect: 'lumesh.suspect',
+  bypassed: 'lumesh.bypassed',
   damaged: 'damaged',
   setAside: 'set-aside',
 } as const;
@@ -28,12 +35,15 @@ const MARKER_LABEL = 'synced batch';
 /** Matches the names that file systems and tools create in an otherwise empty directory. */
 const IGNORED_NAME = /^(\..*|lost\+found)$/;
 
+export const visibleNamesIn = async (directory: string): Promise<string[]> =>
+  (await namesIn(directory)).filter((name) => !IGNORED_NAME.test(name));
+
 /**
  * Returns true if the directory holds a store, intact or not, and false if a store can be created in it. Throws a
  * StorageError if it holds other files or a newer format. It changes nothing.
  */
 export async function holdsStore(directory: string): Promise<boolean> {
-  const names = (await namesIn(directory)).filter((name) => !IGNORED_NAME.test(name));
+  const names = await visibleNamesIn(directory);
   if (names.includes(NAMES.format)) {
     await readFormat(directory).catch((error) => (error instanceof StoreDamage ? null : Promise.reject(error)));
     return true;
@@ -53,13 +63,21 @@ export async function readFormat(directory: string): Promise<number> {
   const version = await readNumberFile(join(directory, NAMES.format), FORMAT_LABEL);
   if (version <= FORMAT_VERSION) return version;
   throw new StorageError(
-    `it has storage format ${version}, but this release reads only format ${FORMAT_VERSION}; run a newer release of lumesh`,
+    `it has storage format ${version}, but this release reads only formats 1 to ${FORMAT_VERSION}; run a newer release of lumesh`,
   );
 }
 
-export async function writePendingFormat(directory: string): Promise<void> {
-  await writeSynced(join(directory, NAMES.pendingFormat), numberFileText(FORMAT_LABEL, FORMAT_VERSION));
+export const formatFileText = (version = FORMAT_VERSION): string => numberFileText(FORMAT_LABEL, version);
+
+export async function writePendingFormat(directory: string, version = FORMAT_VERSION): Promise<void> {
+  await writeSynced(join(directory, NAMES.pendingFormat), formatFileText(version));
   await sync(directory);
+}
+
+/** Replaces the format file atomically. */
+export async function writeFormat(directory: string, version = FORMAT_VERSION): Promise<void> {
+  await writePendingFormat(directory, version);
+  await renameSynced(join(directory, NAMES.pendingFormat), join(directory, NAMES.format));
 }
 
 /** Returns the number of a batch that was synced. Throws StoreDamage if the marker is missing or altered. */
@@ -73,9 +91,30 @@ export async function writeMarker(directory: string, batch: number): Promise<voi
   await renameSynced(pending, join(directory, NAMES.marker));
 }
 
-/** Returns the path of the current database, which has its previous name if a start was interrupted between two renames. */
+/** Returns the path of the current database, which has another name if a start, conversion or downgrade was interrupted. */
 export async function currentDatabase(directory: string): Promise<string | null> {
   const names = await namesIn(directory);
-  const name = [NAMES.database, NAMES.previousDatabase].find((one) => names.includes(one));
+  const format = await readFormat(directory).catch((error) =>
+    error instanceof StoreDamage ? null : Promise.reject(error),
+  );
+  const candidates: string[] = [NAMES.database, NAMES.previousDatabase];
+  if (format === 2) candidates.unshift(NAMES.format2Database);
+  else if (format === null) candidates.push(NAMES.format2Database);
+  const name = candidates.find((one) => names.includes(one));
   return name === undefined ? null : join(directory, name);
+}
+
+/** Gives the current database its usual name, and deletes what an interrupted start, conversion or downgrade has left. */
+export async function removeLeftovers(directory: string): Promise<void> {
+  const [current, database] = [await currentDatabase(directory), join(directory, NAMES.database)];
+  if (current !== null && current !== database) {
+    await removeTree(database);
+    await renameSynced(current, database);
+  }
+  const names = await namesIn(directory);
+  const leftovers = [NAMES.previousDatabase, NAMES.pendingDatabase, NAMES.format1Database, NAMES.pendingFormat];
+  for (const name of leftovers) await removeTree(join(directory, name));
+  // Without an intact format file, it is unknown which database is the current one.
+  if (names.includes(NAMES.format2Database) && (await readFormat(directory)) === 1)
+    await removeTree(join(directory, NAMES.format2Database));
 }

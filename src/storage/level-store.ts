@@ -1,165 +1,208 @@
 /** Implements the Store port on an open LevelDB database. open-store.ts creates it. */
-import type { ChainedBatch } from 'classic-level';
-import type { Store, StoreBatch, StoreContents } from '../core/history/durable/store.js';
-import type { Log, Meter } from '../core/ports.js';
+import type {
+  ChannelSummary,
+  EntryRecord,
+  NodeRecord,
+  OffsetRange,
+  Store,
+  StoreBatch,
+  StoredChannel,
+  StoreTotals,
+} from '../core/history/durable/store.js';
+import type { Meter } from '../core/ports.js';
 import { invariant } from '../errors.js';
 import { setSharedInterval } from '../runtime/timers.js';
-import { encodeRecord, encodeTotals, KEY_BYTES, keyOf, TOTALS_KEY } from './codec.js';
-import { Compactor } from './compactor.js';
+import { type BackupSource, type BackupSummary, encodePage, writeBackup } from './backup.js';
+import { ChannelHandle, LogVersions } from './channel-handle.js';
+import { Committer } from './committer.js';
 import type { Database } from './database.js';
-import { type StorageError, storageError } from './errors.js';
-import { FreeSpace } from './free-space.js';
-import { writeMarker } from './layout.js';
+import { damageOf, type StorageError, StoreDamage, storageError } from './errors.js';
+import { findOffset } from './key-index.js';
 import type { Unlock } from './lock.js';
-import type { RecordSizes } from './record-sizes.js';
+import { LogReader } from './log-reader.js';
+import { copyOf, LogWriter } from './log-writer.js';
+import { Maintenance, type MaintenanceOptions } from './maintenance.js';
+import { markSuspect, unmarkBypassed, writeUncheckedStarts } from './marks.js';
+import { putNode } from './node-record.js';
+import type { ProgressReport } from './progress.js';
+import type { RecordBatch } from './record-batch.js';
+import { Scan } from './records.js';
 import { SetAsideFile } from './set-aside.js';
-import { countRecord, type Totals } from './totals.js';
+import type { Totals } from './totals.js';
 
-export interface StoreOptions {
-  /** An absolute path. */
-  readonly directory: string;
-  readonly minFreeBytes: number;
-  readonly eraseSeconds: number;
-  readonly log: Log;
+/** `directory` is an absolute path. */
+export interface StoreOptions extends MaintenanceOptions {
   readonly meter: Meter;
 }
 
-/** A verified database and its contents. */
-export interface OpenedDatabase extends StoreContents {
+export interface OpenedDatabase extends Pick<Store, 'node' | 'wasDamaged' | 'wasBypassed'> {
   readonly database: Database;
   readonly totals: Totals;
-  readonly sizes: RecordSizes;
-}
-
-/** A chained batch, which costs a fraction of the CPU time of a batch that is passed as an array. */
-type Operations = ChainedBatch<Database, string, Buffer>;
-
-interface EncodedBatch {
-  readonly operations: Operations;
-  /** The size of the operations, and of the records that they remove. */
-  readonly bytes: number;
-  readonly removedBytes: number;
-}
-
-/** A write fails once it has been pending for this long. */
-const STALL_SECONDS = 30;
-/** The space that a start needs for LevelDB's manifests and other small files. */
-const START_BYTES = 1_048_576;
-
-/** A write in progress. Its age is counted in ticks, so that time during which the process was paused is excluded. */
-interface PendingWrite {
-  readonly done: Promise<void>;
-  readonly startTick: number;
+  /** False if the store was too large to verify before the start. */
+  readonly isVerified: boolean;
 }
 
 export class LevelStore implements Store {
   readonly directory: string;
-  /** Set once a write has failed or stalled. The store then writes nothing more, and the node must stop. */
+  readonly node: NodeRecord | null;
+  readonly wasDamaged: boolean;
+  readonly wasBypassed: boolean;
+  /** Set once the store has found damage, or a read or write has failed. It then does nothing more, and the node must stop. */
   failure: StorageError | null = null;
   /** Resolves when `failure` is set. */
   readonly failed: Promise<void>;
   private resolveFailed: () => void = () => undefined;
-  private readonly space: FreeSpace;
-  private readonly compactor: Compactor;
-  private readonly setAside: SetAsideFile;
+  private readonly database: Database;
+  private readonly versions = new LogVersions();
+  private readonly reader: LogReader;
+  private readonly writer: LogWriter;
+  private readonly committer: Committer;
+  private readonly maintenance: Maintenance;
   private readonly stopTimer: () => void;
-  private ticks = 0;
-  /** The numbers of the last batch that is on disk, and of the batch in the marker file. */
-  private syncedBatch: number;
-  private markedBatch: number;
-  private batchWrite: PendingWrite | null = null;
-  private markerWrite: PendingWrite | null = null;
+  private isWriting = false;
+  private isMarkedBypassed: boolean;
   private closing: Promise<void> | null = null;
 
   constructor(
-    private readonly opened: OpenedDatabase,
+    opened: OpenedDatabase,
     private readonly unlock: Unlock,
     private readonly options: StoreOptions,
   ) {
-    const { directory, minFreeBytes, eraseSeconds, log } = options;
+    const { directory } = options;
+    const { database, isVerified } = opened;
+    const { versions } = this;
+    const fail = (error: unknown): void => this.fail('write to', error);
     this.directory = directory;
+    this.database = database;
+    this.node = opened.node;
+    this.wasDamaged = opened.wasDamaged;
+    this.wasBypassed = opened.wasBypassed;
+    this.isMarkedBypassed = opened.wasBypassed;
     this.failed = new Promise((resolve) => {
       this.resolveFailed = resolve;
     });
-    this.space = new FreeSpace(directory, minFreeBytes, log, () => this.compactor.workingBytes);
-    this.compactor = new Compactor(opened.database, {
-      space: this.space,
-      anchorKey: TOTALS_KEY,
-      eraseSeconds,
-      isReopened: opened.totals.batch > 0,
-      liveBytes: () => opened.sizes.bytes,
-      log,
+    const reader = new LogReader(database);
+    const committer = new Committer(database, opened.totals, {
+      directory,
+      reserve: (bytes) => this.maintenance.reserve(bytes),
+      onWritten: (bytes) => this.maintenance.noteWritten(bytes),
+      fail,
     });
-    this.setAside = new SetAsideFile(directory);
-    this.syncedBatch = opened.totals.batch;
-    this.markedBatch = opened.totals.batch;
+    this.reader = reader;
+    this.committer = committer;
+    const setAside = new SetAsideFile(directory, options.log);
+    this.writer = new LogWriter({ reader, versions, setAside, onProgress: () => committer.noteProgress() });
+    this.maintenance = new Maintenance(
+      { database, reader, committer, versions, isVerified, fail: (error) => this.fail('read from', error) },
+      options,
+    );
     this.stopTimer = setSharedInterval(1000, () => void this.tick());
   }
 
+  get totals(): StoreTotals {
+    const { channels, emptyChannels, entries, bytes } = this.committer.totals;
+    return { channels, emptyChannels, entries, bytes };
+  }
+
   get isNearlyFull(): boolean {
-    return this.space.isNearlyFull;
+    return this.maintenance.space.isNearlyFull;
   }
 
   /** The space on the file system that is available to this process. */
   get freeBytes(): number {
-    return this.space.bytes;
+    return this.maintenance.space.bytes;
   }
 
   /** The size of the database, without damaged stores and messages that were set aside. */
   get bytesOnDisk(): number {
-    return this.compactor.bytes;
+    return this.maintenance.compactor.bytes;
   }
 
   wallTime(): number {
     return Date.now();
   }
 
-  load(): StoreContents {
-    return { wasDamaged: this.opened.wasDamaged, records: this.opened.records };
+  /** Throws `failure` if the read finds damage, because any result would be wrong. So does `findKey`. */
+  open(channel: string): StoredChannel {
+    try {
+      return new ChannelHandle(channel, this.database, this.versions);
+    } catch (error) {
+      throw this.failRead(error);
+    }
   }
 
-  write(batch: StoreBatch, synced: () => void): void {
-    if (this.failure !== null || this.closing !== null) return;
-    invariant(this.batchWrite === null, 'a store writes one batch at a time');
+  findKey(stored: StoredChannel, key: string): number | null {
+    const { logId } = stored as ChannelHandle;
+    try {
+      return logId === 0 ? null : findOffset(this.database, logId, key);
+    } catch (error) {
+      throw this.failRead(error);
+    }
+  }
+
+  read(stored: StoredChannel, range: OffsetRange, maxBytes: number, done: (entries: EntryRecord[]) => void): void {
+    if (!this.committer.isStopped) this.deliver(this.reader.read(stored.channel, range, maxBytes), done);
+  }
+
+  list(after: string, limit: number, done: (page: ChannelSummary[]) => void): void {
+    if (!this.committer.isStopped) this.deliver(this.reader.list(after, limit), done);
+  }
+
+  write({ node, changes }: StoreBatch, synced: () => void): void {
+    const { committer } = this;
+    if (committer.isStopped) return;
+    invariant(!this.isWriting, 'a store writes one batch at a time');
+    this.isWriting = true;
     const startedAt = performance.now();
-    const encoded = this.encode(batch);
-    const done = this.commit(batch, encoded).then(
-      () => {
-        this.batchWrite = null;
-        this.syncedBatch++;
-        this.compactor.noteBatch(encoded.bytes, encoded.removedBytes);
-        this.options.meter.observe('storage_sync_seconds', (performance.now() - startedAt) / 1000);
-        if (this.failure === null && this.closing === null) synced();
-      },
-      (error) => {
-        this.batchWrite = null;
-        this.fail(error);
-      },
-    );
-    this.batchWrite = { done, startTick: this.ticks };
+    const owned = committer.isIdle ? changes : changes.map(copyOf);
+    const fill = (batch: RecordBatch): Promise<void> | undefined => {
+      if (node !== null) putNode(batch, node);
+      return this.writer.apply(batch, owned);
+    };
+    let written = committer.commit(fill, this.noteWritten);
+    if (this.isMarkedBypassed) written = written.then(() => this.unmarkBypassed());
+    void written.then(() => {
+      this.isWriting = false;
+      if (committer.isStopped) return;
+      this.options.meter.observe('storage_sync_seconds', (performance.now() - startedAt) / 1000);
+      synced();
+    });
   }
 
-  /** Does the periodic work: detects stalls, advances the marker, measures the disk and compacts. It runs every second. */
+  /** Does the periodic work: detects stalls, advances the marker and starts the maintenance. It runs every second. */
   async tick(): Promise<void> {
     if (this.failure !== null) return;
-    this.ticks++;
-    if ([this.batchWrite, this.markerWrite].some((write) => write && this.ticks - write.startTick > STALL_SECONDS))
-      return this.fail(new Error(`the disk has not completed a write in ${STALL_SECONDS} seconds`));
-    if (this.closing !== null) return;
-    await Promise.all([this.advanceMarker(), this.reclaimSpace()]);
+    this.committer.tick();
+    if (!this.committer.isStopped) await Promise.all([this.committer.advanceMarker(), this.maintenance.tick()]);
   }
 
   /** Measures the database and the disk. */
-  async measure(): Promise<void> {
-    await this.compactor.measure();
-    await this.space.measure();
+  measure(): Promise<void> {
+    return this.maintenance.measure();
   }
 
-  private async reclaimSpace(): Promise<void> {
-    await this.space.measure();
-    if (this.closing !== null) return;
-    await this.compactor.maintain();
-    if (this.isNearlyFull) await this.space.measure();
+  /** Verifies the whole store while it runs. Damage sets `failure`. */
+  scrub(): Promise<void> {
+    return this.maintenance.scrub();
+  }
+
+  /** Writes a verified copy of the store, as of its last batch, to a new or empty directory. */
+  backup(directory: string, onProgress: (progress: ProgressReport) => void): Promise<BackupSummary> {
+    return writeBackup(directory, () => this.snapshot(), onProgress);
+  }
+
+  /** Returns the records of the store as they are now. The store erases nothing until the snapshot is closed. */
+  snapshot(): BackupSource {
+    const scan = new Scan(this.database, {});
+    this.maintenance.snapshots.add(scan);
+    return {
+      totalBytes: this.committer.totals.recordBytes,
+      next: () =>
+        this.reader.queue
+          .run(() => scan.next())
+          .then(encodePage, (error) => Promise.reject(damageOf(error) === null ? error : this.failRead(error))),
+      close: () => scan.close().finally(() => this.maintenance.snapshots.delete(scan)),
+    };
   }
 
   /**
@@ -173,92 +216,56 @@ export class LevelStore implements Store {
 
   private async release(): Promise<void> {
     const finish = async (): Promise<void> => {
-      await Promise.all([this.batchWrite?.done, this.markerWrite?.done]);
-      await this.advanceMarker();
-      await this.opened.database.close().finally(this.unlock);
+      try {
+        await this.committer.stop();
+        await this.maintenance.settled();
+        if (this.failure === null) await writeUncheckedStarts(this.directory, 0);
+      } finally {
+        await this.database.close().finally(this.unlock);
+      }
     };
-    const finished = finish().catch((error) => this.fail(error));
+    const finished = finish().catch((error) => this.fail('write to', error));
     await Promise.race([finished, this.failed]);
-    if (this.batchWrite === null && this.markerWrite === null) await finished;
+    if (!this.committer.isWriting) await finished;
     this.stopTimer();
   }
 
-  /** Encodes a batch and applies it to the totals and the sizes. */
-  private encode({ added, removed }: StoreBatch): EncodedBatch {
-    const { totals, sizes } = this.opened;
-    const operations = this.opened.database.batch();
-    let bytes = 0;
-    let removedBytes = 0;
-    for (const { id, record } of added) {
-      const key = keyOf(id);
-      const value = encodeRecord(key, record);
-      operations.put(key, value);
-      countRecord(totals, id, 1);
-      sizes.add(id, value.length + KEY_BYTES);
-      bytes += value.length;
-    }
-    for (const id of removed) {
-      operations.del(keyOf(id));
-      countRecord(totals, id, -1);
-      removedBytes += sizes.remove(id);
-    }
-    totals.batch++;
-    operations.put(TOTALS_KEY, encodeTotals(totals));
-    return { operations, bytes: bytes + operations.length * KEY_BYTES, removedBytes };
+  private readonly noteWritten = (): void => this.writer.noteWritten();
+
+  private async unmarkBypassed(): Promise<void> {
+    if (this.committer.isStopped) return;
+    this.isMarkedBypassed = false;
+    await unmarkBypassed(this.directory).catch((error) => this.fail('write to', error));
   }
 
-  /** Returns true if the node could still start after a write of this size. A start copies LevelDB's logs to tables. */
-  private hasRoomFor(bytes: number): boolean {
-    return this.space.bytes - bytes >= this.compactor.logBytes + bytes + START_BYTES;
+  private deliver<T>(reading: Promise<T>, done: (result: T) => void): void {
+    reading.then(
+      (result) => {
+        if (!this.committer.isStopped) done(result);
+      },
+      (error) => this.failRead(error),
+    );
   }
 
-  /** Reclaims what space it can. Throws if the disk still has no room for the write. */
-  private async makeRoomFor(bytes: number): Promise<void> {
-    // A compaction that is already running may not include the latest removals.
-    await this.compactor.maintain();
-    await this.reclaimSpace();
-    await this.measure();
-    if (!this.hasRoomFor(bytes))
-      throw new Error(`No space left for a write of ${bytes} bytes, because a restart needs the remaining space`);
+  /** Fails the store, unless the read has only found it closed. Returns the error to throw. */
+  private failRead(error: unknown): unknown {
+    if (this.closing === null || error instanceof StoreDamage) this.fail('read from', error);
+    return this.failure ?? error;
   }
 
-  private async commit({ setAside }: StoreBatch, { operations, bytes }: EncodedBatch): Promise<void> {
-    if (!this.hasRoomFor(bytes)) await this.makeRoomFor(bytes);
-    this.space.reserve(bytes);
-    if (setAside.length > 0) {
-      const file = await this.setAside.append(setAside);
-      this.options.log.warn('saved discarded messages to a file', { file, messages: setAside.length });
-    }
-    await operations.write({ sync: true });
-  }
-
-  private advanceMarker(): Promise<void> | undefined {
-    const batch = this.syncedBatch;
-    if (this.failure !== null || this.markerWrite !== null || batch === this.markedBatch) return this.markerWrite?.done;
-    const done = writeMarker(this.directory, batch)
-      .then(
-        () => {
-          this.markedBatch = batch;
-        },
-        (error: NodeJS.ErrnoException) => {
-          // A lack of file descriptors is not a failure of the disk, so the next tick tries again.
-          if (error.code !== 'EMFILE' && error.code !== 'ENFILE') this.fail(error);
-        },
-      )
-      .finally(() => {
-        this.markerWrite = null;
-      });
-    this.markerWrite = { done, startTick: this.ticks };
-    return done;
-  }
-
-  private fail(error: unknown): void {
+  private fail(action: 'read from' | 'write to', error: unknown): void {
     if (this.failure !== null) return;
-    this.failure = storageError(`cannot write to ${this.directory} (storage.directory)`, error);
-    this.options.log.error('stopping because a write to the data directory failed', {
-      event: 'storage_failed',
-      error: this.failure.message,
-    });
+    const damage = damageOf(error);
+    const place = `${this.directory} (storage.directory)`;
+    this.failure = storageError(damage === null ? `cannot ${action} ${place}` : `${place} is damaged`, damage ?? error);
+    this.committer.noteFailure();
+    if (damage !== null || action === 'read from') markSuspect(this.directory, this.failure.message);
+    this.options.log.error(
+      damage !== null
+        ? 'stopping because the store is damaged; the next start verifies it and moves it aside'
+        : `stopping because a ${action} the data directory failed`,
+      { event: 'storage_failed', error: this.failure.message },
+    );
     this.resolveFailed();
   }
 }

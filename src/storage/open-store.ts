@@ -1,23 +1,35 @@
-/** Opens a data directory: locks it, then creates a store, recovers the existing one, or replaces a damaged one. */
-import { access, constants, copyFile, link, rename } from 'node:fs/promises';
+/** Opens a data directory: locks it, then creates a store, recovers or converts the existing one, or replaces a damaged one. */
+import { access, constants, rename } from 'node:fs/promises';
 import { join } from 'node:path';
-import { encodeTotals, KEY_BYTES, TOTALS_KEY } from './codec.js';
+import { checkBatches, checkRecords } from './checks.js';
 import { moveDamagedStore } from './damaged.js';
 import { openDatabase, openWithoutDiagnostics } from './database.js';
 import { isOutOfSpace, StoreDamage, storageError } from './errors.js';
-import { createDirectory, namesIn, removeTree, renameSynced, sync } from './files.js';
-import { currentDatabase, holdsStore, NAMES, writeMarker, writePendingFormat } from './layout.js';
+import { createDirectory, namesIn, removeTree, renameSynced, sizeOfFiles, sync, syncFiles } from './files.js';
+import { convertFormat1 } from './format-1/convert.js';
+import { holdsStore, NAMES, readFormat, removeLeftovers, writeMarker, writePendingFormat } from './layout.js';
 import { LevelStore, type OpenedDatabase, type StoreOptions } from './level-store.js';
-import { LoadedRecords } from './loaded-records.js';
 import { lockDirectory } from './lock.js';
-import { RecordSizes } from './record-sizes.js';
-import { deleteUnfinishedTables, recover } from './recovery.js';
+import { markVerified, readSuspicion, readUncheckedStarts, writeUncheckedStarts } from './marks.js';
+import { readNode } from './node-record.js';
+import { RecordBatch } from './record-batch.js';
+import { deleteUnfinishedTables, linkOrCopy, recover } from './recovery.js';
 import { emptyTotals } from './totals.js';
+import { summarize } from './verify.js';
 
-type Contents = Pick<OpenedDatabase, 'totals' | 'records' | 'sizes'>;
+export interface OpenOptions extends StoreOptions {
+  /** The size of the largest database that is verified completely before it is used. */
+  readonly maxVerifiedBytes?: number;
+}
 
-/** Resolves with a store whose contents are verified and on disk. Rejects with a StorageError. */
-export async function openStore(options: StoreOptions): Promise<LevelStore> {
+type Contents = Pick<OpenedDatabase, 'totals' | 'isVerified'>;
+
+const MAX_VERIFIED_BYTES = 16_777_216;
+/** A store of any size is verified after this many starts that ended abruptly before the scrub had checked its tables. */
+const MAX_UNCHECKED_STARTS = 2;
+
+/** Resolves with a store whose contents are on disk. Rejects with a StorageError. */
+export async function openStore(options: OpenOptions): Promise<LevelStore> {
   const { directory } = options;
   try {
     // The directory is inspected before the lock is created in it, so that it stays untouched if it is refused.
@@ -40,55 +52,41 @@ export async function openStore(options: StoreOptions): Promise<LevelStore> {
 }
 
 /** A compaction that ran out of space leaves the disk full of its unfinished output, which prevents a start. */
-async function prepareWithRoom(options: StoreOptions): Promise<OpenedDatabase> {
+async function prepareWithRoom(options: OpenOptions): Promise<OpenedDatabase> {
   try {
     return await prepare(options);
   } catch (error) {
     if (!isOutOfSpace(error)) throw error;
     await removeTree(join(options.directory, NAMES.pendingDatabase));
-    if (!(await deleteUnfinishedTables(options.directory))) throw error;
+    if (!(await deleteUnfinishedTables(options.directory, summarize))) throw error;
     return prepare(options);
   }
 }
 
-async function prepare(options: StoreOptions): Promise<OpenedDatabase> {
+async function prepare(options: OpenOptions): Promise<OpenedDatabase> {
   const { directory } = options;
   const contents = (await holdsStore(directory)) ? await recoverOrReplace(options) : await create(directory);
-  const wasDamaged = contents.totals.batch === 0 && (await namesIn(directory)).includes(NAMES.damaged);
+  if (contents.isVerified) await markVerified(directory);
+  const names = await namesIn(directory);
+  const wasDamaged = contents.totals.records === 0 && names.includes(NAMES.damaged);
   const database = await openWithoutDiagnostics(join(directory, NAMES.database));
   try {
     // LevelDB does not sync the directory after it switches to a new manifest.
     await sync(database.location);
     await writeMarker(directory, contents.totals.batch);
+    return { ...contents, database, node: readNode(database), wasDamaged, wasBypassed: names.includes(NAMES.bypassed) };
   } catch (error) {
     await database.close();
     throw error;
   }
-  return { ...contents, wasDamaged, database };
 }
 
-async function recoverOrReplace({ directory, log }: StoreOptions): Promise<Contents> {
-  const [database, previous] = [NAMES.database, NAMES.previousDatabase].map((name) => join(directory, name));
-  if ((await currentDatabase(directory)) === previous) await renameSynced(previous, database);
-  await removeTree(previous);
-  await removeTree(join(directory, NAMES.pendingFormat));
-  const workingCopy = join(directory, NAMES.pendingDatabase);
-  const records = new LoadedRecords();
-  const sizes = new RecordSizes();
-  const onRecords = (ids: number[], messages: Buffer[]): void => {
-    records.add(ids, messages);
-    for (const [i, id] of ids.entries()) sizes.add(id, messages[i].length + KEY_BYTES);
-  };
+async function recoverOrReplace(options: OpenOptions): Promise<Contents> {
+  const { directory, log } = options;
   try {
-    const totals = await recover(directory, { workingCopy, link: linkOrCopy, onRecords });
-    // The files may exist only in the page cache, for example after a restore from a backup.
-    for (const name of await namesIn(workingCopy)) await sync(join(workingCopy, name));
-    await sync(workingCopy);
-    await sync(join(directory, NAMES.format));
-    await rename(database, previous);
-    await renameSynced(workingCopy, database);
-    await removeTree(previous);
-    return { totals, records, sizes };
+    await removeLeftovers(directory);
+    if ((await readFormat(directory)) === 1) await convertFormat1(directory, log);
+    return await recoverInPlace(options);
   } catch (error) {
     if (!(error instanceof StoreDamage)) throw error;
     await moveDamagedStore(directory, error.message, log);
@@ -96,8 +94,36 @@ async function recoverOrReplace({ directory, log }: StoreOptions): Promise<Conte
   }
 }
 
-/** Some file systems have no hard links. */
-const linkOrCopy = (from: string, to: string): Promise<void> => link(from, to).catch(() => copyFile(from, to));
+async function recoverInPlace({
+  directory,
+  log,
+  maxVerifiedBytes = MAX_VERIFIED_BYTES,
+}: OpenOptions): Promise<Contents> {
+  const pathOf = (name: string): string => join(directory, name);
+  const [database, previous, workingCopy] = [NAMES.database, NAMES.previousDatabase, NAMES.pendingDatabase].map(pathOf);
+  const [suspicion, uncheckedStarts] = [await readSuspicion(directory), await readUncheckedStarts(directory)];
+  const isLarge = (await sizeOfFiles(database, maxVerifiedBytes)) > maxVerifiedBytes;
+  const isVerified = !isLarge || suspicion !== null || uncheckedStarts >= MAX_UNCHECKED_STARTS;
+  if (!isVerified) await writeUncheckedStarts(directory, uncheckedStarts + 1);
+  else if (isLarge)
+    log.warn('verifying the whole store before starting, which takes about as long as reading it', {
+      directory,
+      reason: suspicion ?? `${MAX_UNCHECKED_STARTS} starts in a row ended abruptly`,
+    });
+  const recovery = { workingCopy, link: linkOrCopy, skipsTables: !isVerified };
+  const totals = await recover(directory, recovery, (copy, marker) =>
+    isVerified ? checkRecords(copy, marker) : checkBatches(copy, marker),
+  );
+  if (suspicion !== null)
+    log.warn('the store is intact despite an earlier error; check the disk and the memory', { reason: suspicion });
+  // The files may exist only in the page cache, for example after a restore from a backup.
+  await syncFiles(workingCopy);
+  await sync(pathOf(NAMES.format));
+  await rename(database, previous);
+  await renameSynced(workingCopy, database);
+  await removeTree(previous);
+  return { totals, isVerified };
+}
 
 /**
  * Creates an empty store. The format file comes last, so that an interrupted creation is not mistaken for damage. If the
@@ -107,12 +133,12 @@ async function create(directory: string): Promise<Contents> {
   const totals = emptyTotals();
   const [pending, path] = [NAMES.pendingDatabase, NAMES.database].map((name) => join(directory, name));
   await writePendingFormat(directory);
-  for (const leftover of [pending, path]) await removeTree(leftover);
+  for (const leftover of [pending, path, join(directory, NAMES.format2Database)]) await removeTree(leftover);
   const database = await openDatabase(pending, { createIfMissing: true });
-  await database.put(TOTALS_KEY, encodeTotals(totals), { sync: true }).finally(() => database.close());
+  await new RecordBatch(database, totals).writeFirst().finally(() => database.close());
   await sync(pending);
   await writeMarker(directory, totals.batch);
   await renameSynced(pending, path);
   await renameSynced(join(directory, NAMES.pendingFormat), join(directory, NAMES.format));
-  return { totals, records: [], sizes: new RecordSizes() };
+  return { totals, isVerified: true };
 }

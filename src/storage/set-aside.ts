@@ -2,35 +2,41 @@
 import { isUtf8 } from 'node:buffer';
 import { join } from 'node:path';
 import type { EntryRecord } from '../core/history/durable/store.js';
+import type { Log } from '../core/ports.js';
 import { createDirectory, sync, timestampName, writeSynced } from './files.js';
 import { NAMES } from './layout.js';
 
-/** Large batches are written in parts, because a string has a maximum length. */
-const PART_LENGTH = 16_777_216;
+type NumberedEntry = EntryRecord & { readonly offset: number };
 
 export class SetAsideFile {
   /** Each start uses a new file, so that nothing is appended to a line that a crash left incomplete. */
-  private name: string | undefined;
+  private file: string | undefined;
+  private unreported = 0;
 
-  constructor(private readonly directory: string) {}
+  constructor(
+    private readonly directory: string,
+    private readonly log: Log,
+  ) {}
 
-  /** Resolves with the path of the file once the entries are on disk. */
-  async append(entries: readonly EntryRecord[]): Promise<string> {
+  /** Resolves once the entries are on disk. */
+  async append(channel: string, entries: readonly NumberedEntry[]): Promise<void> {
     const parent = join(this.directory, NAMES.setAside);
     await createDirectory(parent);
-    this.name ??= `${timestampName()}.jsonl`;
-    const path = join(parent, this.name);
-    for (let i = 0; i < entries.length; ) {
-      let text = '';
-      while (i < entries.length && text.length < PART_LENGTH) text += toLine(entries[i++]);
-      await writeSynced(path, text, 'a');
-    }
+    this.file ??= join(parent, `${timestampName()}.jsonl`);
+    await writeSynced(this.file, entries.map((entry) => toLine(channel, entry)).join(''), 'a');
     await sync(parent);
-    return path;
+    this.unreported += entries.length;
+  }
+
+  /** Logs the messages that were saved since the last call, if there are any. */
+  report(): void {
+    if (this.unreported > 0)
+      this.log.warn('saved discarded messages to a file', { file: this.file, messages: this.unreported });
+    this.unreported = 0;
   }
 }
 
-function toLine({ channel, offset, time, key, headers, binary, data }: EntryRecord): string {
+function toLine(channel: string, { offset, time, key, headers, binary, data }: NumberedEntry): string {
   const bytes = Buffer.from(data.buffer, data.byteOffset, data.length);
   const line = {
     channel,

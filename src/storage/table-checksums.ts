@@ -1,17 +1,23 @@
 /**
  * Verifies the block checksums of a LevelDB table file. classic-level has no option for that, and LevelDB can crash the
- * process when it parses a damaged block, so every table is verified before LevelDB reads it.
+ * process when it parses a damaged block, so the store verifies the tables itself.
  *
  * A table is a sequence of blocks and a footer. The footer locates two index blocks, whose values locate all other
  * blocks. Each block is followed by a compression type and a masked CRC-32C of both.
  */
 import protobuf from 'protobufjs';
+import { StoreDamage } from './errors.js';
 
 const FOOTER_BYTES = 48;
 const MAGIC = 0xdb4775248b80fb57n;
 const MASK_DELTA = 0xa282ead8;
 
-export function isIntactTable(table: Buffer): boolean {
+/** Throws StoreDamage if the table is damaged. */
+export function checkTable(name: string, table: Buffer): void {
+  if (!isIntactTable(table)) throw new StoreDamage(`the table ${name} has a bad checksum`);
+}
+
+function isIntactTable(table: Buffer): boolean {
   if (table.length < FOOTER_BYTES || table.readBigUInt64LE(table.length - 8) !== MAGIC) return false;
   const footer = protobuf.Reader.create(table.subarray(-FOOTER_BYTES));
   try {

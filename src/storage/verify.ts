@@ -4,11 +4,17 @@ import { mkdtemp, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { NodeRecord } from '../core/history/durable/store.js';
-import { decodeRecord } from './codec.js';
+import { checkRecords } from './checks.js';
+import { decodeChunk } from './chunk.js';
+import type { Database } from './database.js';
 import { StorageError, StoreDamage, storageError } from './errors.js';
 import { namesIn, removeTree } from './files.js';
-import { FORMAT_VERSION, holdsStore, NAMES } from './layout.js';
+import { readFormat1 } from './format-1/records.js';
+import { decodeHead } from './head-record.js';
+import { isChunkKey, isKind, logIdOf } from './keys.js';
+import { holdsStore, NAMES } from './layout.js';
 import { lockReadOnly } from './lock.js';
+import { readNode } from './node-record.js';
 import { recover } from './recovery.js';
 
 export interface StoreSummary {
@@ -63,7 +69,8 @@ async function verifyIn(directory: string, scratch: string): Promise<Verificatio
   const unlock = await lockReadOnly(directory, join(scratch, 'lock'));
   const common = { directory, wasLocked: unlock !== null, damagedStores, setAsideFiles };
   try {
-    return { ...common, damage: null, summary: await summarize(directory, join(scratch, 'db')) };
+    const summary = await recover(directory, { workingCopy: join(scratch, 'db'), link: symlink }, summarize);
+    return { ...common, damage: null, summary };
   } catch (error) {
     if (!(error instanceof StoreDamage)) throw error;
     return { ...common, damage: error.message, summary: null };
@@ -72,27 +79,52 @@ async function verifyIn(directory: string, scratch: string): Promise<Verificatio
   }
 }
 
-async function summarize(directory: string, workingCopy: string): Promise<StoreSummary> {
-  const nodes: NodeRecord[] = [];
-  const counts = { channels: 0, messages: 0, payloadBytes: 0 };
-  const onRecords = (_ids: number[], messages: Buffer[]): void => {
-    for (const record of messages.map(decodeRecord)) {
-      if (record.kind === 'node') nodes.push(record);
-      else if (record.kind === 'stream') counts.channels++;
-      else {
-        counts.messages++;
-        counts.payloadBytes += record.data.length;
-      }
-    }
-  };
-  const { batch } = await recover(directory, { workingCopy, link: symlink, onRecords });
-  const node = nodes.at(0);
+/** Checks all records of a database in either format. */
+export async function summarize(database: Database, marker: number, format: number): Promise<StoreSummary> {
+  const { node, ...counts } = await (format === 1 ? countFormat1 : countFormat2)(database, marker);
   return {
-    format: FORMAT_VERSION,
+    format,
     nodeId: node?.nodeId ?? null,
     diskId: node?.diskId ?? null,
     clusterId: node?.rosters?.clusterId ?? null,
-    batches: batch,
     ...counts,
   };
+}
+
+type Contents = Pick<StoreSummary, 'batches' | 'channels' | 'messages' | 'payloadBytes'> & { node: NodeRecord | null };
+
+async function countFormat1(database: Database, marker: number): Promise<Contents> {
+  const found = { node: null as NodeRecord | null, channels: 0, messages: 0, payloadBytes: 0 };
+  const batches = await readFormat1(database, marker, (records) => {
+    for (const record of records) {
+      if (record.kind === 'node') found.node = record;
+      else if (record.kind === 'stream') found.channels++;
+      else {
+        found.messages++;
+        found.payloadBytes += record.data.length;
+      }
+    }
+  });
+  return { batches, ...found };
+}
+
+async function countFormat2(database: Database, marker: number): Promise<Contents> {
+  // The heads and the notes of dropped logs precede the logs, so it is known which entries only wait for a sweep.
+  const firstOffsets = new Map<number, number>();
+  let payloadBytes = 0;
+  const { batch, channels, entries } = await checkRecords(database, marker, (page) => {
+    for (const record of page) {
+      const [key, value] = record;
+      if (isKind(key, 'dropped')) firstOffsets.set(logIdOf(key), Number.POSITIVE_INFINITY);
+      else if (isKind(key, 'head')) {
+        const { isTrimmed, logId, head } = decodeHead(value);
+        if (isTrimmed) firstOffsets.set(logId, head.firstOffset);
+      } else if (isChunkKey(key)) {
+        const chunk = decodeChunk(record);
+        const trimmed = Math.max(0, (firstOffsets.get(logIdOf(key)) ?? 0) - chunk.from);
+        for (const { data } of chunk.entries.slice(trimmed)) payloadBytes += data.length;
+      }
+    }
+  });
+  return { node: readNode(database), batches: batch, channels, messages: entries, payloadBytes };
 }

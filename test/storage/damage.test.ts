@@ -13,29 +13,38 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import { crc32 } from 'node:zlib';
 import t, { type Test } from 'tap';
-import { encodeRecord, keyOf, TOTALS_KEY } from '../../src/storage/codec.js';
 import { type Database, openDatabase } from '../../src/storage/database.js';
+import { chunkKey, headKey, indexKey, totalsKey } from '../../src/storage/keys.js';
+import type { LevelStore } from '../../src/storage/level-store.js';
 import { verifyStore } from '../../src/storage/verify.js';
 import fc from '../property.js';
-import { entry, filesIn, fingerprint, type LogLine, Model, open, reopen, temporaryDirectory, write } from './stores.js';
+import { contentsOf, Model, read } from './model.js';
+import { entry, filesIn, fingerprint, type LogLine, open, reopen, temporaryDirectory } from './stores.js';
 
 /** The number of random cases. For a thorough run, use `DAMAGE_CASES=5000` and several values of `SEED`. */
 const CASES = Number(process.env.DAMAGE_CASES ?? 60);
 
-// Each start turns the log into a table, so the original has two tables and a log, with removals in each.
+// Each start turns the log into a table, so the original has two tables and a log, with a trim in each batch.
 const original = temporaryDirectory(t);
 const model = new Model();
 for (let run = 0; run < 3; run++) {
   const store = await open(original);
+  // The store would sweep the trimmed entries, and write batches of its own.
+  t.capture(store, 'tick');
   for (let batch = 0; batch < 5; batch++) {
-    const records = Array.from({ length: 20 }, (_, i) => entry(run * 100 + batch * 20 + i));
-    await write(store, model.batch(records, 5));
+    const offsets = Array.from({ length: 20 }, (_, i) => run * 100 + batch * 20 + i + 1);
+    await model.append(
+      store,
+      offsets.map((offset) => ({ ...entry(offset), key: `key-${offset}` })),
+      5,
+    );
   }
   await store.close();
 }
-const INTACT = { wasDamaged: false, records: model.contents };
-const DAMAGED = { wasDamaged: true, records: [] };
+const INTACT = { wasDamaged: false, channels: model.contents };
+const DAMAGED = { wasDamaged: true, channels: [] };
 
 function copy(t: Test): string {
   const directory = temporaryDirectory(t);
@@ -100,52 +109,65 @@ t.test('Damage: random faults yield the exact contents or damage, and the damage
   t.equal(seen.size, 2, 'both outcomes occurred');
 });
 
-const [FIRST_ID] = model.records.keys();
-const DAMAGES: Record<string, [(directory: string) => unknown, RegExp]> = {
-  'an altered payload': [
-    (directory) =>
-      edit(directory, async (database) => {
-        const value = (await database.get(keyOf(FIRST_ID)))!;
-        await database.put(keyOf(FIRST_ID), value.fill(0x41, 30, 31));
-      }),
-    /^record "\w+" has a bad checksum$/,
-  ],
+const LAST_CHUNK = chunkKey(1, 300);
+
+const alter = (key: Buffer) => (directory: string) =>
+  edit(directory, async (database) => database.put(key, (await database.get(key))!.fill(0x41, 1, 2)));
+const remove = (key: Buffer) => (directory: string) => edit(directory, (database) => database.del(key));
+
+/** Writes a record with a correct checksum that the totals do not count. */
+function insert(database: Database, key: Buffer): Promise<void> {
+  const value = Buffer.alloc(5);
+  value.writeUInt32LE(crc32(value.subarray(0, 1), crc32(key)), 1);
+  return database.put(key, value);
+}
+
+type Damage = [(directory: string) => unknown, RegExp];
+
+/** Damage that the start of a large store does not notice. */
+const HIDDEN_DAMAGES: Record<string, Damage> = {
+  'an altered payload': [alter(LAST_CHUNK), /record \w+ has a bad checksum$/],
   'a record under another key': [
-    (directory) => edit(directory, (database) => database.put(keyOf(FIRST_ID), encodeRecord(keyOf(1), entry(1)))),
-    /^record "\w+" has a bad checksum$/,
+    (directory) =>
+      edit(directory, async (database) => database.put(LAST_CHUNK, (await database.get(chunkKey(1, 280)))!)),
+    /record \w+ has a bad checksum$/,
   ],
-  'a missing record': [
-    (directory) => edit(directory, (database) => database.del(keyOf(FIRST_ID))),
-    /224 records instead of 225/,
-  ],
+  'a missing record': [remove(indexKey(1, 'key-300')), /316 records instead of 317/],
   'a removed record that has returned': [
-    (directory) => edit(directory, (database) => database.put(keyOf(1), encodeRecord(keyOf(1), entry(1)))),
-    /226 records instead of 225/,
+    (directory) => edit(directory, (database) => insert(database, indexKey(1, 'removed'))),
+    /318 records instead of 317/,
   ],
   'a removed record in place of a missing one': [
     (directory) =>
-      edit(directory, (database) =>
-        database
-          .batch()
-          .del(keyOf(FIRST_ID))
-          .put(keyOf(1), encodeRecord(keyOf(1), entry(1)))
-          .write(),
-      ),
+      edit(directory, async (database) => {
+        await database.del(indexKey(1, 'key-300'));
+        await insert(database, indexKey(1, 'removed'));
+      }),
     /lacks some records and contains removed ones/,
   ],
-  'missing totals': [(directory) => edit(directory, (database) => database.del(TOTALS_KEY)), /totals is missing/],
+  'a flipped bit in a table': [
+    (directory) => {
+      const path = fileOf(directory, /\.ldb$/);
+      flip(path, 8 * readFileSync(path).indexOf('message 150'));
+    },
+    /the table \d+\.ldb has a bad checksum/,
+  ],
+};
+
+const EVIDENT_DAMAGES: Record<string, Damage> = {
+  'missing totals': [remove(totalsKey(15)), /totals is missing/],
   'a lost log': [(directory) => rmSync(fileOf(directory, /\.log$/)), /ends with batch 10, but batch 15 was synced/],
   'a lost table': [(directory) => rmSync(fileOf(directory, /\.ldb$/)), /LevelDB reports: .*1 missing files/],
   'a lost database': [(directory) => rmSync(join(directory, 'db'), { recursive: true }), /directory db is missing/],
   'a lost marker': [(directory) => rmSync(join(directory, 'lumesh.marker')), /^lumesh.marker is missing$/],
   'a lost format file': [(directory) => rmSync(join(directory, 'lumesh.format')), /^lumesh.format is missing$/],
   'a format version that a flipped bit turned into 3': [
-    (directory) => flip(join(directory, 'lumesh.format'), 'lumesh storage format '.length * 8 + 1),
+    (directory) => flip(join(directory, 'lumesh.format'), 'lumesh storage format '.length * 8),
     /^lumesh.format has a bad checksum$/,
   ],
 };
 
-for (const [name, [damage, reason]] of Object.entries(DAMAGES)) {
+for (const [name, [damage, reason]] of Object.entries({ ...HIDDEN_DAMAGES, ...EVIDENT_DAMAGES })) {
   t.test(`Damage: verification and startup both report ${name}`, async (t) => {
     const directory = copy(t);
     await damage(directory);
@@ -158,12 +180,108 @@ for (const [name, [damage, reason]] of Object.entries(DAMAGES)) {
   });
 }
 
+/** Makes a store of any size start as a large one does. */
+const LARGE = { maxVerifiedBytes: 0 };
+
+for (const [name, [damage, reason]] of Object.entries(EVIDENT_DAMAGES)) {
+  t.test(`Damage: the start of a large store reports ${name}`, async (t) => {
+    const directory = copy(t);
+    await damage(directory);
+    const lines: LogLine[] = [];
+    t.strictSame(await reopen(directory, lines, LARGE), DAMAGED);
+    t.match(lines, [{ event: 'storage_damaged', reason }]);
+  });
+}
+
+t.test('Damage: the start of a large store reports a batch that is lost in the middle of the log', async (t) => {
+  const directory = copy(t);
+  const store = await open(directory);
+  t.capture(store, 'tick');
+  for (const channel of 'abc') await new Model().append(store, [entry(1, new Uint8Array(80_000))], 0, channel);
+  await store.close();
+  flip(fileOf(directory, /\.log$/), 8 * 120_000);
+  const lines: LogLine[] = [];
+  t.strictSame(await reopen(directory, lines, LARGE), DAMAGED);
+  t.match(lines, [{ reason: 'the database has lost batch 17' }]);
+});
+
+/** Checks that `detect` stops a running store, and that the next start moves the store aside. */
+async function checkStops(t: Test, directory: string, reason: RegExp, detect: (store: LevelStore) => unknown) {
+  const lines: LogLine[] = [];
+  const store = await open(directory, lines, LARGE);
+  await detect(store);
+  await store.failed;
+  await store.close();
+  t.match(lines, [{ level: 'error', event: 'storage_failed', error: reason }]);
+  t.strictSame(await reopen(directory, [], LARGE), DAMAGED);
+}
+
+for (const [name, [damage, reason]] of Object.entries(HIDDEN_DAMAGES)) {
+  t.test(`Damage: the scrub of a large store finds ${name}`, async (t) => {
+    const directory = copy(t);
+    await damage(directory);
+    await checkStops(t, directory, reason, (store) => store.scrub());
+  });
+}
+
+t.test('Damage: a read stops the store instead of returning less', async (t) => {
+  const unexpected = () => t.fail('a damaged store must not call back');
+  const readAll = (store: LevelStore) =>
+    void read(store, store.open('orders'), { from: 76, to: 300 }, 1e6).then(unexpected);
+  const cases: [...Damage, (store: LevelStore) => unknown][] = [
+    [alter(LAST_CHUNK), /bad checksum/, readAll],
+    [remove(chunkKey(1, 200)), /offset 181 of "orders" is missing/, readAll],
+    [remove(LAST_CHUNK), /offset 281 of "orders" is missing/, readAll],
+    [alter(headKey('orders')), /bad checksum/, (store) => store.list('', 10, unexpected)],
+    [alter(headKey('orders')), /bad checksum/, (store) => t.throws(() => store.open('orders'), /is damaged/)],
+    [
+      alter(indexKey(1, 'key-300')),
+      /bad checksum/,
+      (store) => t.throws(() => store.findKey(store.open('orders'), 'key-300'), /is damaged/),
+    ],
+  ];
+  for (const [damage, reason, detect] of cases) {
+    const directory = copy(t);
+    await damage(directory);
+    await checkStops(t, directory, reason, detect);
+  }
+});
+
+t.test('Damage: a large store is verified after two starts that crashed before the scrub', async (t) => {
+  const directory = copy(t);
+  await HIDDEN_DAMAGES['an altered payload'][0](directory);
+  // An orderly stop does not count.
+  for (let i = 0; i < 3; i++) await (await open(directory, [], LARGE)).close();
+  const outcomes: boolean[] = [];
+  for (let i = 0; i < 3; i++) {
+    const store = await open(directory, [], LARGE);
+    outcomes.push(store.wasDamaged);
+    // A crash would leave the file that an orderly stop removes.
+    const mark = i < 2 ? readFileSync(join(directory, 'lumesh.unchecked')) : null;
+    await store.close();
+    if (mark !== null) writeFileSync(join(directory, 'lumesh.unchecked'), mark);
+  }
+  t.strictSame(outcomes, [false, false, true]);
+});
+
+t.test('Damage: a suspect store that passes the verification is kept', async (t) => {
+  const directory = copy(t);
+  writeFileSync(join(directory, 'lumesh.suspect'), 'Input/output error');
+  const lines: LogLine[] = [];
+  const store = await open(directory, lines, LARGE);
+  t.strictSame(await contentsOf(store), INTACT.channels);
+  await store.close();
+  t.match(lines.at(-1), { level: 'warn', message: /intact despite an earlier error/, reason: 'Input/output error' });
+  t.notOk(readdirSync(directory).includes('lumesh.suspect'));
+});
+
 t.test('Damage: a torn last batch is discarded as a whole', async (t) => {
   const written = copy(t);
   const store = await open(written);
   const marker = readFileSync(join(written, 'lumesh.marker'));
   // The batch spans several 32 KiB blocks of the log.
-  await write(store, { added: [{ id: 1000, record: entry(1, new Uint8Array(80_000)) }], removed: [FIRST_ID] });
+  t.capture(store, 'tick');
+  await new Model().append(store, [entry(1, new Uint8Array(80_000))], 0, 'large');
   await store.close();
   writeFileSync(join(written, 'lumesh.marker'), marker);
   for (const [fault, at] of [
@@ -189,6 +307,7 @@ const INTERRUPTIONS: Record<string, (path: (name: string) => string) => void> = 
     writeFileSync(path('db.new/CURRENT'), 'unfinished');
   },
   'the replacement of the database': (path) => renameSync(path('db'), path('db.old')),
+  'a downgrade': (path) => mkdirSync(path('db.v1')),
   'the removal of the previous database': (path) => mkdirSync(path('db.old')),
 };
 

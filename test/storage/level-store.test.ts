@@ -3,10 +3,15 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ClassicLevel } from 'classic-level';
 import t from 'tap';
+import { SeededRandom } from '../../src/sim/world/random.js';
+import { checkRecords } from '../../src/storage/checks.js';
+import { openDatabase } from '../../src/storage/database.js';
 import { FreeSpace } from '../../src/storage/free-space.js';
 import { readMarker } from '../../src/storage/layout.js';
-import { entry, filesIn, type LogLine, logTo, Model, open, reopen, temporaryDirectory, write } from './stores.js';
+import { contentsOf, Model, read } from './model.js';
+import { entry, filesIn, type LogLine, logTo, maintain, open, reopen, temporaryDirectory, write } from './stores.js';
 
 const MIB = 1_048_576;
 
@@ -14,22 +19,28 @@ t.test('LevelStore: the marker follows the synced batches, and a close waits for
   const directory = temporaryDirectory(t);
   const model = new Model();
   const store = await open(directory);
-  await write(store, model.batch([entry(1)]));
-  const second = write(store, model.batch([entry(2)]));
+  await model.append(store, [entry(1)]);
+  const second = model.append(store, [entry(2)]);
   await store.tick();
   t.equal(await readMarker(directory), 1, 'the batch in flight is not marked');
   await second;
-  store.write(model.batch([entry(3)]), () => t.fail('a closed store must not call back'));
+  void model.append(store, [entry(3)]).then(() => t.fail('a closed store must not call back'));
   await store.close();
   t.equal(await readMarker(directory), 3);
-  t.strictSame((await reopen(directory)).records, model.contents);
+  t.strictSame((await reopen(directory)).channels, model.contents);
 });
+
+const SET_ASIDE = { kind: 'setAside', from: 1, to: 2, since: 0 } as const;
 
 t.test('LevelStore: messages are set aside as JSON Lines', async (t) => {
   const directory = temporaryDirectory(t);
+  const model = new Model();
   const store = await open(directory);
-  await write(store, { setAside: [{ ...entry(1, 'a\n"b"'), key: 'k', headers: '{"h":"v"}' }] });
-  await write(store, { setAside: [entry(2, new Uint8Array([0, 255]))] });
+  await model.append(store, [
+    { ...entry(1, 'a\n"b"'), key: 'k', headers: '{"h":"v"}' },
+    entry(2, new Uint8Array([0, 255])),
+  ]);
+  await write(store, { changes: [model.change(store, 'orders', [SET_ASIDE], null)] });
   await store.close();
   const [name] = readdirSync(join(directory, 'set-aside'));
   t.strictSame(readFileSync(join(directory, 'set-aside', name), 'utf8').split('\n'), [
@@ -42,17 +53,77 @@ t.test('LevelStore: messages are set aside as JSON Lines', async (t) => {
 t.test('LevelStore: a batch is not written if its messages cannot be set aside', async (t) => {
   const directory = temporaryDirectory(t);
   const lines: LogLine[] = [];
-  const added = [{ id: 1, record: entry(1) }];
+  const model = new Model();
   const store = await open(directory, lines);
-  await write(store, { added });
+  await model.append(store, [entry(1)]);
+  const { contents } = model;
   writeFileSync(join(directory, 'set-aside'), '');
-  store.write({ added: [], removed: [1], setAside: [entry(1)] }, () => t.fail('a failed write must not call back'));
+  const changes = [model.change(store, 'orders', [SET_ASIDE], null)];
+  store.write({ node: null, changes }, () => t.fail('a failed write must not call back'));
   await store.failed;
-  store.write({ added: [], removed: [1], setAside: [] }, () => t.fail('a failed store must not write'));
+  store.write({ node: null, changes }, () => t.fail('a failed store must not write'));
   await store.close();
   t.match(lines, [{ level: 'error', event: 'storage_failed', error: /^cannot write to .*EEXIST/ }]);
-  t.strictSame((await reopen(directory)).records, added);
+  t.strictSame((await reopen(directory)).channels, contents);
 });
+
+t.test('LevelStore: an append that trims reads nothing', async (t) => {
+  const model = new Model();
+  const store = await open(temporaryDirectory(t));
+  t.teardown(() => store.close());
+  await model.append(store, [entry(1)]);
+  const reads = (['getSync', 'iterator'] as const).map((name) =>
+    t.capture(
+      ClassicLevel.prototype as Record<typeof name, () => unknown>,
+      name,
+      ClassicLevel.prototype[name] as never,
+    ),
+  );
+  for (let offset = 2; offset < 20; offset++) await model.append(store, [entry(offset)], 1);
+  t.strictSame(
+    reads.flatMap((calls) => calls()),
+    [],
+  );
+});
+
+t.test('LevelStore: a read that waits does not return the entries of a log that replaced its own', async (t) => {
+  const model = new Model();
+  const store = await open(temporaryDirectory(t));
+  t.teardown(() => store.close());
+  await model.append(store, [entry(1, 'old')]);
+  const stored = store.open('orders');
+  const reads = Array.from({ length: 500 }, () => read(store, stored, { from: 1, to: 1 }, 100));
+  const add = { kind: 'add', from: 1, entries: [entry(1, 'new')] } as const;
+  await write(store, { changes: [model.change(store, 'orders', [{ kind: 'truncate', after: 0 }, add])] });
+  const results = (await Promise.all(reads)).map(([first]) => first && Buffer.from(first.data).toString());
+  t.strictSame([...new Set(results)], ['old', undefined]);
+});
+
+t.test(
+  'LevelStore: sweeps, compactions and scrubs beside random writes change nothing and leave no garbage',
+  async (t) => {
+    const directory = temporaryDirectory(t);
+    const model = new Model();
+    const random = new SeededRandom(Number(process.env.SEED ?? 1), 'maintenance');
+    const store = await open(directory, [], { eraseSeconds: 0 });
+    for (let step = 1; step <= 600 && store.failure === null; step++) {
+      if (step % 3 === 0) void Promise.all([store.tick(), store.scrub()]);
+      await Promise.race([write(store, { changes: model.randomChanges(store, random) }), store.failed]);
+    }
+    t.equal(store.failure, null);
+    t.strictSame(await contentsOf(store), model.contents);
+    t.strictSame(model.wrongKeys(store), []);
+    await write(store, { changes: model.contents.map(({ channel }) => model.change(store, channel, [], null)) });
+    await maintain(store);
+    await store.close();
+    const database = await openDatabase(join(directory, 'db'));
+    const { batch, lastLogId, ...totals } = await checkRecords(database, 0).finally(() => database.close());
+    t.strictSame(
+      Object.entries(totals).filter(([, value]) => value !== 0),
+      [],
+    );
+  },
+);
 
 t.test('LevelStore: fails after a write has stalled for 30 seconds, and closes without waiting for it', async (t) => {
   const directory = temporaryDirectory(t);
@@ -73,17 +144,17 @@ t.test('LevelStore: disk use stays level under retention, and shrinks when the r
   const directory = temporaryDirectory(t);
   const model = new Model();
   const store = await open(directory);
-  const records = Array.from({ length: 64 }, (_, i) => entry(i, new Uint8Array(MIB / 16)));
+  const entries = Array.from({ length: 64 }, (_, i) => entry(i, new Uint8Array(MIB / 16)));
   let largest = 0;
   // Writes 160 MiB and retains 20 MiB.
   for (let i = 0; i < 40; i++) {
-    await write(store, model.batch(records, i < 5 ? 0 : records.length));
+    await model.append(store, entries, i < 5 ? 0 : entries.length);
     await store.tick();
     largest = Math.max(largest, store.bytesOnDisk);
   }
   t.ok(largest > 20 * MIB && largest < 80 * MIB, `at most ${largest / MIB} MiB`);
-  await write(store, model.batch([], model.records.size));
-  await store.tick();
+  await model.append(store, [], 5 * entries.length);
+  await maintain(store);
   await store.close();
   const bytes = filesIn(directory).reduce((sum, name) => sum + statSync(join(directory, name)).size, 0);
   t.ok(bytes < MIB, `${bytes} bytes remain`);

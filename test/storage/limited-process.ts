@@ -1,6 +1,7 @@
 /** A child process for open.test.ts, which sets its resource limits. It prints its results as JSON. */
 import { closeSync, openSync } from 'node:fs';
-import { entry, Model, open, write } from './stores.js';
+import { Model } from './model.js';
+import { entry, open } from './stores.js';
 
 const [action, directory] = process.argv.slice(2);
 
@@ -30,7 +31,7 @@ async function writeUntilFailure(): Promise<object> {
   const model = new Model();
   let acknowledged = 0;
   for (;;) {
-    await Promise.race([write(store, model.batch([entry(acknowledged, new Uint8Array(10_000))])), store.failed]);
+    await Promise.race([model.append(store, [entry(acknowledged, new Uint8Array(10_000))]), store.failed]);
     if (store.failure !== null) break;
     acknowledged++;
   }

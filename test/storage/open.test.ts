@@ -7,7 +7,8 @@ import t, { type Test } from 'tap';
 import { numberFileText } from '../../src/storage/files.js';
 import { verifyStore } from '../../src/storage/verify.js';
 import { NODE } from '../program.js';
-import { entry, filesIn, fingerprint, Model, open, reopen, temporaryDirectory, write } from './stores.js';
+import { Model } from './model.js';
+import { entry, filesIn, fingerprint, open, reopen, temporaryDirectory } from './stores.js';
 
 /** Creates a store with a table and a log, and returns a function that checks that it is intact. */
 async function populate(t: Test) {
@@ -15,10 +16,11 @@ async function populate(t: Test) {
   const model = new Model();
   for (const offset of [1, 2]) {
     const store = await open(directory);
-    await write(store, model.batch([entry(offset, new Uint8Array(5000))]));
+    await model.append(store, [entry(offset, new Uint8Array(5000))]);
     await store.close();
   }
-  const checkIntact = async () => t.strictSame(await reopen(directory), { wasDamaged: false, records: model.contents });
+  const checkIntact = async () =>
+    t.strictSame(await reopen(directory), { wasDamaged: false, channels: model.contents });
   return { directory, checkIntact };
 }
 
@@ -47,7 +49,7 @@ function chmodAll(directory: string, files: number, directories: number): void {
 
 t.test('Data directory: is created with its parents and is private', async (t) => {
   const directory = join(temporaryDirectory(t), 'a/b');
-  t.strictSame(await reopen(directory), { wasDamaged: false, records: [] });
+  t.strictSame(await reopen(directory), { wasDamaged: false, channels: [] });
   t.equal(statSync(directory).mode & 0o777, 0o700);
 });
 
@@ -55,10 +57,10 @@ t.test('Data directory: counts as empty with lost+found, dot files or an interru
   const directory = temporaryDirectory(t);
   mkdirSync(join(directory, 'lost+found'));
   writeFileSync(join(directory, '.keep'), '');
-  t.strictSame(await reopen(directory), { wasDamaged: false, records: [] });
+  t.strictSame(await reopen(directory), { wasDamaged: false, channels: [] });
   rmSync(join(directory, 'lumesh.format'));
   writeFileSync(join(directory, 'lumesh.format.new'), 'lumesh sto');
-  t.strictSame(await reopen(directory), { wasDamaged: false, records: [] });
+  t.strictSame(await reopen(directory), { wasDamaged: false, channels: [] });
 });
 
 t.test('Data directory: is refused and left untouched if it holds unrelated files', async (t) => {
@@ -74,10 +76,10 @@ t.test('Data directory: is refused and left untouched if it holds unrelated file
 
 t.test('Data directory: is refused and left untouched if it has a newer format', async (t) => {
   const { directory } = await populate(t);
-  writeFileSync(join(directory, 'lumesh.format'), numberFileText('lumesh storage format', 2));
+  writeFileSync(join(directory, 'lumesh.format'), numberFileText('lumesh storage format', 3));
   rmSync(join(directory, 'lumesh.lock'), { recursive: true });
   const before = fingerprint(directory);
-  const error = /it has storage format 2, but this release reads only format 1; run a newer release/;
+  const error = /it has storage format 3, but this release reads only formats 1 to 2; run a newer release/;
   await t.rejects(open(directory), error);
   await t.rejects(verifyStore(directory), error);
   t.strictSame(fingerprint(directory), before);
@@ -145,6 +147,6 @@ t.test('Data directory: a write that fails halfway is not acknowledged, and earl
   const { acknowledged, error } = await runLimited('-f 200', 'write', directory);
   t.match(error, /^cannot write to .*File too large/);
   t.ok(acknowledged > 5);
-  const { wasDamaged, records } = await reopen(directory);
-  t.strictSame([wasDamaged, records.length], [false, acknowledged]);
+  const { wasDamaged, channels } = await reopen(directory);
+  t.strictSame([wasDamaged, channels[0].entries.length], [false, acknowledged]);
 });

@@ -2,7 +2,8 @@
 import { appendFileSync, readdirSync, rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { LevelStore } from '../../src/storage/level-store.js';
-import { entry, type LogLine, Model, open, reopen, write } from './stores.js';
+import { Model } from './model.js';
+import { entry, type LogLine, open, reopen } from './stores.js';
 
 const MIB = 1_048_576;
 const [disk] = process.argv.slice(2);
@@ -10,23 +11,29 @@ const lines: LogLine[] = [];
 const model = new Model();
 const large = entry(1, new Uint8Array(800_000));
 const openStore = (): Promise<LevelStore> => open(disk, lines, { minFreeBytes: 16 * MIB });
-const isComplete = async (): Promise<boolean> => (await reopen(disk)).records.length === model.records.size;
+let expectedEntries = 0;
+
+async function isComplete(): Promise<boolean> {
+  return (await reopen(disk)).channels.flatMap(({ entries }) => entries).length === expectedEntries;
+}
 
 /** Writes a batch that adds large messages and removes the oldest `expired` of them. */
 async function change(store: LevelStore, added: number, expired: number): Promise<void> {
-  const removed = [...model.records].flatMap(([id, record]) => (record === large ? [id] : [])).slice(0, expired);
-  for (const id of removed) model.records.delete(id);
-  await Promise.race([write(store, { ...model.batch(Array(added).fill(large)), removed }), store.failed]);
+  await Promise.race([model.append(store, Array(added).fill(large), expired, 'large'), store.failed]);
+  if (store.failure === null) expectedEntries = model.totals.entries;
 }
 
 /** Publishes as fast as the store allows, and lets messages expire only after it has refused some. */
 async function fillAndExpire(): Promise<object> {
   const store = await openStore();
-  await write(store, model.batch(Array.from({ length: 1000 }, (_, i) => entry(i))));
+  await model.append(
+    store,
+    Array.from({ length: 1000 }, (_, i) => entry(i)),
+  );
   let resumed = 0;
   for (let round = 0; round < 6; round++) {
     while (!store.isNearlyFull && store.failure === null) await change(store, 1, 0);
-    await change(store, 0, round < 5 ? 15 : model.records.size);
+    await change(store, 0, round < 5 ? 15 : model.totals.entries);
     // The first tick may only join a compaction that began before the removal.
     await store.tick();
     await store.tick();
@@ -40,7 +47,6 @@ async function fillAndExpire(): Promise<object> {
 async function writeTooMuch(): Promise<object> {
   const store = await openStore();
   await change(store, 70, 0);
-  for (const [id, record] of model.records) if (record === large) model.records.delete(id);
   await store.close();
   return { failure: store.failure?.message, isComplete: await isComplete() };
 }
@@ -59,14 +65,14 @@ async function startAfterFailedCompaction(): Promise<object> {
 /** Another program leaves less space than the live records take. */
 async function postponeCompaction(): Promise<object> {
   const first = await openStore();
-  await change(first, 4, 0);
+  await model.append(first, Array(5).fill(large), 1, 'other');
   await first.close();
   const store = await openStore();
   fill(join(disk, '.filler'), 2 * MIB);
   lines.length = 0;
   await store.tick();
   await store.tick();
-  await change(store, 0, 1);
+  await model.append(store, [], 1, 'other');
   await store.tick();
   const warnings = lines.filter(({ message }) => message.startsWith('the disk has no room to erase')).length;
   rmSync(join(disk, '.filler'));

@@ -4,7 +4,8 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { MAIN, NODE } from '../program.js';
-import { entry, fingerprint, Model, open, temporaryDirectory, write } from './stores.js';
+import { Model } from './model.js';
+import { entry, fingerprint, open, temporaryDirectory, write } from './stores.js';
 
 function verify(...args: string[]): Promise<{ code: unknown; stdout: string; stderr: string }> {
   return new Promise((resolve) =>
@@ -17,7 +18,8 @@ function verify(...args: string[]): Promise<{ code: unknown; stdout: string; std
 async function populate(directory: string) {
   const store = await open(directory);
   const node = { kind: 'node', nodeId: 'node-1', diskId: 'd1', replacesDamaged: false, rosters: null } as const;
-  await write(store, new Model().batch([node, entry(1, 'abc'), entry(2, 'de')]));
+  await write(store, { node });
+  await new Model().append(store, [entry(1, 'trimmed'), entry(2, 'abc'), entry(3, 'de')], 1);
   return store;
 }
 
@@ -31,7 +33,7 @@ t.test('storage verify: refuses a directory in use, and then summarizes it witho
   const before = fingerprint(directory);
   t.match(await verify('--config', config), {
     code: 0,
-    stdout: /data is intact\n +Format +1\n +Node +node-1\n.* Messages +2\n +Payload bytes +5\n$/s,
+    stdout: /data is intact\n +Format +2\n +Node +node-1\n.* Messages +2\n +Payload bytes +5\n$/s,
   });
   t.strictSame(fingerprint(directory), before);
 });

@@ -1,0 +1,69 @@
+/** The LevelDB keys of storage format 2. The first byte is the kind of the record, and numbers are big-endian. */
+
+export interface KeyRange {
+  readonly gt?: Buffer;
+  readonly gte?: Buffer;
+  readonly lt?: Buffer;
+}
+
+const KINDS = { attachments: 'a', dropped: 'd', head: 'h', log: 'l', node: 'n', trimmed: 's', totals: 't' } as const;
+type Kind = keyof typeof KINDS;
+
+/** Within a log, the chunks precede the index of idempotency keys. */
+const CHUNK = 'c'.charCodeAt(0);
+const INDEX = 'i'.charCodeAt(0);
+/** The length of a kind and a number. */
+const PREFIX_BYTES = 8;
+
+function writeNumber(key: Buffer, at: number, tag: number, value: number): Buffer {
+  key.writeUInt32BE(tag * 2 ** 24 + Math.floor(value / 2 ** 32), at);
+  key.writeUInt32BE(value >>> 0, at + 4);
+  return key;
+}
+
+const readNumber = (key: Buffer, at: number): number => key.readUIntBE(at + 1, 3) * 2 ** 32 + key.readUInt32BE(at + 4);
+
+const numbered = (kind: Kind, value: number, extraBytes = 0): Buffer =>
+  writeNumber(Buffer.allocUnsafe(PREFIX_BYTES + extraBytes), 0, KINDS[kind].charCodeAt(0), value);
+
+export const NODE_KEY = Buffer.from(KINDS.node);
+export const totalsKey = (batch: number): Buffer => numbered('totals', batch);
+export const headKey = (channel: string): Buffer => Buffer.from(KINDS.head + channel);
+export const attachmentsKey = (channel: string): Buffer => Buffer.from(KINDS.attachments + channel);
+/** The key of the note that a channel's log has entries before its first offset. */
+export const trimmedKey = (channel: string): Buffer => Buffer.from(KINDS.trimmed + channel);
+/** The key of the note that no channel uses a log any more. */
+export const droppedKey = (logId: number): Buffer => numbered('dropped', logId);
+
+export const chunkKey = (logId: number, lastOffset: number): Buffer =>
+  writeNumber(numbered('log', logId, PREFIX_BYTES), PREFIX_BYTES, CHUNK, lastOffset);
+
+export function indexKey(logId: number, idempotencyKey: string): Buffer {
+  const key = numbered('log', logId, 1 + Buffer.byteLength(idempotencyKey));
+  key[PREFIX_BYTES] = INDEX;
+  key.write(idempotencyKey, PREFIX_BYTES + 1);
+  return key;
+}
+
+export const isKind = (key: Buffer, kind: Kind): boolean => key[0] === KINDS[kind].charCodeAt(0);
+export const isChunkKey = (key: Buffer): boolean => isKind(key, 'log') && key[PREFIX_BYTES] === CHUNK;
+
+export const channelOf = (key: Buffer): string => key.toString('utf8', 1);
+export const logIdOf = (key: Buffer): number => readNumber(key, 0);
+export const lastOffsetOf = (key: Buffer): number => readNumber(key, PREFIX_BYTES);
+
+/** Returns the keys of one kind, or those of them that follow `after`. */
+export function rangeOf(kind: Kind, after: Buffer = Buffer.from(KINDS[kind])): KeyRange {
+  return { gt: after, lt: Buffer.of(KINDS[kind].charCodeAt(0) + 1) };
+}
+
+/** Returns the keys of a log's chunks and index, or those of them that follow `after`. */
+export function logRange(logId: number, after = numbered('log', logId)): KeyRange {
+  return { gt: after, lt: numbered('log', logId + 1) };
+}
+
+/** Returns the keys of the chunks that end at or after `offset`. */
+export const chunksFrom = (logId: number, offset: number): KeyRange => ({
+  gte: chunkKey(logId, offset),
+  lt: indexKey(logId, ''),
+});

@@ -1,0 +1,60 @@
+/** Small files in a data directory through which one start of a node informs the next. */
+import { closeSync, fsyncSync, openSync, writeFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { StoreDamage } from './errors.js';
+import { namesIn, numberFileText, readNumberFile, removeTree, sync, unlessMissing, writeSynced } from './files.js';
+import { NAMES } from './layout.js';
+
+const STARTS_LABEL = 'unchecked starts';
+
+/**
+ * Returns the number of starts in a row that ended abruptly before they had checked the tables. A damaged table can crash
+ * the process before the scrub reaches it. A file that was only partly written counts as many such starts.
+ */
+export async function readUncheckedStarts(directory: string): Promise<number> {
+  if (!(await namesIn(directory)).includes(NAMES.uncheckedStarts)) return 0;
+  return readNumberFile(join(directory, NAMES.uncheckedStarts), STARTS_LABEL).catch((error) =>
+    error instanceof StoreDamage ? Number.POSITIVE_INFINITY : Promise.reject(error),
+  );
+}
+
+export function writeUncheckedStarts(directory: string, starts: number): Promise<void> {
+  const path = join(directory, NAMES.uncheckedStarts);
+  return starts === 0 ? removeTree(path) : writeSynced(path, numberFileText(STARTS_LABEL, starts));
+}
+
+/** Makes the next start verify the whole store. It is synchronous, because the process may be about to exit. */
+export function markSuspect(directory: string, reason: string): void {
+  try {
+    const descriptor = openSync(join(directory, NAMES.suspect), 'w');
+    try {
+      writeFileSync(descriptor, reason);
+      fsyncSync(descriptor);
+    } finally {
+      closeSync(descriptor);
+    }
+  } catch {
+    // The scrub of the next start finds the damage again.
+  }
+}
+
+/** Returns the reason that was given to `markSuspect`, or null. */
+export const readSuspicion = (directory: string): Promise<string | null> =>
+  unlessMissing(readFile(join(directory, NAMES.suspect), 'utf8'));
+
+/** Removes the marks that ask for a verification. */
+export async function markVerified(directory: string): Promise<void> {
+  for (const name of [NAMES.suspect, NAMES.uncheckedStarts]) await removeTree(join(directory, name));
+}
+
+/** Records that the node has run without this directory. */
+export async function markBypassed(directory: string): Promise<void> {
+  await writeSynced(join(directory, NAMES.bypassed), '');
+  await sync(directory);
+}
+
+export async function unmarkBypassed(directory: string): Promise<void> {
+  await removeTree(join(directory, NAMES.bypassed));
+  await sync(directory);
+}
