@@ -5,6 +5,7 @@
  */
 
 import { Ring } from '../../peers/ring.js';
+import type { RuleSet } from '../log/policy.js';
 
 export interface Disk {
   readonly nodeId: string;
@@ -26,6 +27,16 @@ export interface Roster {
   readonly replicas: number;
   /** The fewest members that a later roster may have. It is 1 only until a single-node cluster has grown to three. */
   readonly minMembers: number;
+  /** The members' rule sets that have durable rules, as JSON. It is empty if a member ran a release before 0.5.0. */
+  readonly rules?: string;
+  /** True if all participants had run without their data directories since the previous roster. */
+  readonly followsBypass?: boolean;
+  /** The IDs of the participating disks that were written on another branch of the cluster (ancestry.ts). */
+  readonly diverged?: readonly string[];
+}
+
+export function ruleSetsOf({ rules }: Roster): RuleSet[] | null {
+  return rules ? JSON.parse(rules) : null;
 }
 
 /** The rosters of a cluster, as far as one node knows them. */
@@ -77,9 +88,11 @@ export function mergeLogs(logs: readonly RosterLog[]): RosterLog {
 
 const byNumber = (a: Roster, b: Roster): number => a.number - b.number;
 
-function compositionOf({ members, voters, replicas, minMembers }: Roster): string {
+function compositionOf(roster: Roster): string {
+  const { members, voters, replicas, minMembers, rules = '', followsBypass = false, diverged = [] } = roster;
   const placement = members.map(({ nodeId, diskId, zone }) => [nodeId, diskId, zone]);
-  return JSON.stringify([placement, voters.map(({ diskId }) => diskId), replicas, minMembers]);
+  const voterIds = voters.map(({ diskId }) => diskId);
+  return JSON.stringify([placement, voterIds, replicas, minMembers, rules, followsBypass, diverged]);
 }
 
 function distinctDisks(disks: readonly Disk[]): Disk[] {

@@ -7,20 +7,9 @@
  */
 
 import type { Epoch } from '../../frames/history.js';
+import type { Ancestry } from './ancestry.js';
+import type { ClockRecord } from './retention-clock.js';
 import type { RosterLog } from './roster.js';
-
-/** The identity of a data directory and the rosters that it has accepted. A store has at most one such record. */
-export interface NodeRecord {
-  readonly kind: 'node';
-  /** The node that last used the directory. It is informational, because rosters identify a node by its disk ID. */
-  readonly nodeId: string;
-  /** A random ID that is created with the store (rule D6). */
-  readonly diskId: string;
-  /** True if the store replaces a damaged one and has not joined a cluster since. It must not start a new cluster. */
-  readonly replacesDamaged: boolean;
-  /** Null until the node accepts its first roster. */
-  readonly rosters: RosterLog | null;
-}
 
 /** A range of offsets. Both ends are included. */
 export interface OffsetRange {
@@ -35,6 +24,26 @@ export interface Publisher {
   readonly offset: number;
 }
 
+/** The identity of a data directory and the rosters that it has accepted. */
+export interface NodeRecord {
+  /** The node that last used the directory. It is informational, because rosters identify a node by its disk ID. */
+  readonly nodeId: string;
+  /** A random ID that is created with the store (rule D6). */
+  readonly diskId: string;
+  /** True if the store replaces a damaged one and has not joined a cluster since. It must not start a new cluster. */
+  readonly replacesDamaged: boolean;
+  /** Null until the node accepts its first roster. */
+  readonly rosters: RosterLog | null;
+  readonly ancestry: Ancestry | null;
+  readonly clock: ClockRecord | null;
+  /** True if the node has handed its channels to others because its disk was nearly full. */
+  readonly isRetired: boolean;
+  /** True if the disk is an older copy of a member of the settled roster, so it may lack what that member had. */
+  readonly isRestored: boolean;
+  /** True if the node has run without this directory, and no roster has recorded that yet. */
+  readonly wasBypassed: boolean;
+}
+
 /** The metadata of one channel's replica. All times are on the node's retention clock, in whole milliseconds. */
 export interface Head {
   /** The number of the roster under which the replica was last written (rule D4). */
@@ -43,6 +52,8 @@ export interface Head {
   /** The oldest retained offset, or `lastOffset + 1` if there are no entries. */
   readonly firstOffset: number;
   readonly lastOffset: number;
+  /** All replicas are known to have synced the entries up to this offset. It can lag behind the commit. */
+  readonly committed: number;
   /** The retained offsets that this replica has not received yet, in ascending order. */
   readonly holes: readonly OffsetRange[];
   readonly size: number;
