@@ -1,4 +1,4 @@
-/** `lumesh channels`, `lumesh connections`, `lumesh refusals` and `lumesh events`: cluster-wide listings. */
+/** The commands that list the channels, stored channels, connections, refusals or events of the cluster. */
 
 import type {
   ChannelList,
@@ -6,12 +6,13 @@ import type {
   ConnectionsClosed,
   EventReport,
   RefusalList,
+  StoredChannelList,
 } from '../node/admin/reports.js';
 import { escapeControlChars } from '../observability/escape-control-chars.js';
 import { call } from './api-client.js';
 import type { ApiCommandOptions } from './api-commands.js';
 import { CommandError, EXIT } from './exit.js';
-import { formatDuration, table } from './table.js';
+import { formatBytes, formatDuration, table } from './table.js';
 
 type Print = (text: string) => void;
 
@@ -30,6 +31,24 @@ export async function channels(options: ListOptions, pattern: string | undefined
       'channels',
       ['CHANNEL', 'SUBSCRIBERS', 'NODES'],
       channels.map(({ channel, subscribers, nodes }) => [channel, `${subscribers ?? '?'}`, `${nodes ?? '?'}`]),
+    ),
+  );
+}
+
+export async function storedChannels(options: ListOptions, print: Print): Promise<void> {
+  const age = (seconds: number | null): string => (seconds === null ? '-' : formatDuration(seconds));
+  await printPages<StoredChannelList>(options, '/v1/storage/channels', {}, print, ({ channels }) =>
+    listOf(
+      'stored channels',
+      ['CHANNEL', 'MESSAGES', 'SIZE', 'OLDEST', 'NEWEST', 'REPLICAS'],
+      channels.map(({ channel, messages, bytes, oldestSeconds, newestSeconds, replicas }) => [
+        channel,
+        `${messages}`,
+        formatBytes(bytes),
+        age(oldestSeconds),
+        age(newestSeconds),
+        `${replicas}`,
+      ]),
     ),
   );
 }

@@ -246,11 +246,7 @@ function clients(root: Command): void {
 
 function monitoring(root: Command): void {
   const client = apiCommands(root);
-  const list = (name: string, description: string) =>
-    client(name, description)
-      .option('--limit <n>', 'number of entries per page', atLeastOne, 100)
-      .option('--after <last>', 'continue after this entry')
-      .option('--all', 'fetch all pages');
+  const list = (name: string, description: string) => withPaging(client(name, description));
   list('channels', 'list the channels that have subscribers on any node')
     .argument('[names]', 'a name prefix, or a pattern such as "*1001*"')
     .action(async (pattern, options) => (await loadListCommands()).channels(options, pattern, print));
@@ -311,6 +307,15 @@ function storage(root: Command): void {
   client('status', 'show the state of durable history, disk use and sync time of every node').action(async (options) =>
     (await import('./storage-commands.js')).status(options, print),
   );
+  withPaging(client('channels', 'list the stored channels of all nodes, with their messages, size and age')).action(
+    async (options) => (await loadListCommands()).storedChannels(options, print),
+  );
+  client('backup', "copy a running node's store to a directory on this machine")
+    .argument('<directory>', 'a new or empty directory')
+    .option('--node <name>', 'the node to back up (default: the node that serves the API)')
+    .action(async (target, options) =>
+      (await import('./storage-backup.js')).backup(options, target, print, printError),
+    );
   client('forget', 'declare the data of a missing node permanently lost, so that durable channels resume')
     .argument('<node>', 'node name, as listed by lumesh storage status')
     .option('--yes', 'do not ask for confirmation')
@@ -322,6 +327,18 @@ function storage(root: Command): void {
     .option('--config <file>', 'YAML configuration file (default: LUMESH_CONFIG, or ./lumesh.yaml if it exists)')
     .option('--json', 'print JSON')
     .action(async (given, options) => (await import('./storage-verify.js')).verifyStorage(given, options, print));
+  group
+    .command('downgrade')
+    .description("convert a stopped node's data directory to the format of release 0.4.0, before a rollback")
+    .argument('<directory>', 'data directory')
+    .action(async (given) => (await import('./storage-downgrade.js')).downgradeStorage(given, print, printError));
+}
+
+function withPaging(command: Command): Command {
+  return command
+    .option('--limit <n>', 'number of entries per page', atLeastOne, 100)
+    .option('--after <last>', 'continue after this entry')
+    .option('--all', 'fetch all pages');
 }
 
 function withTlsOptions(command: Command): Command {

@@ -6,7 +6,7 @@ import { escapeControlChars } from '../observability/escape-control-chars.js';
 import { call, timeoutSeconds } from './api-client.js';
 import type { ApiCommandOptions } from './api-commands.js';
 import { CommandError, EXIT } from './exit.js';
-import { table } from './table.js';
+import { formatBytes, table } from './table.js';
 
 type Print = (text: string) => void;
 
@@ -103,11 +103,4 @@ function problemsOf({ node, state, storage }: StorageReport): string[] {
     ...full.map((name) => `The disk or historyBytes of ${name} is full, so its channels refuse publishes.`),
     ...(wasDamaged ? [`${node} found a damaged store at startup and moved it aside; check its disk.`] : []),
   ];
-}
-
-function formatBytes(bytes: number | null): string {
-  if (bytes === null) return '?';
-  const units = ['B', 'KB', 'MB', 'GB', 'TB'];
-  const power = units.findLastIndex((_, i) => bytes >= 1024 ** i);
-  return power <= 0 ? `${bytes} B` : `${(bytes / 1024 ** power).toFixed(1)} ${units[power]}`;
 }

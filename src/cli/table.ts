@@ -27,3 +27,10 @@ export function formatDuration(seconds: number): string {
   const hours = Math.floor(minutes / 60);
   return hours < 48 ? `${hours} h ${minutes % 60} min` : `${Math.floor(hours / 24)} days`;
 }
+
+export function formatBytes(bytes: number | null): string {
+  if (bytes === null) return '?';
+  const units = ['B', 'KB', 'MB', 'GB', 'TB'];
+  const power = units.findLastIndex((_, i) => bytes >= 1024 ** i);
+  return power <= 0 ? `${bytes} B` : `${(bytes / 1024 ** power).toFixed(1)} ${units[power]}`;
+}

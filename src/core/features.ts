@@ -17,6 +17,7 @@ export const PUSHER = 'pusher';
 export const SHARED_RULES = 'shared-rules';
 export const PUSHER_CONNECTIONS = 'pusher-connections';
 export const REVOCATIONS = 'revocations';
+export const STORAGE_ADMIN = 'storage-admin';
 export const STORAGE_REPORT = 'storage-report';
 export const ZONES = 'zones';
 
@@ -35,6 +36,7 @@ export const FEATURES: readonly string[] = [
   SHARED_RULES, // `HistoryRules` carries the rules themselves, and every member applies the rules of all members.
   PUSHER_CONNECTIONS, // The request that counts the connections of a Pusher app.
   REVOCATIONS, // The requests that distribute and compare token revocations.
+  STORAGE_ADMIN, // The requests that list stored channels and read a backup.
   STORAGE_REPORT, // The request that returns a node's storage status for the admin API.
   ZONES, // Member records carry a zone, and replicas are placed by zone. Older nodes ignore the field.
 ];

@@ -2,17 +2,22 @@
 import { resolve } from 'node:path';
 import type { Loaded } from '../config/load.js';
 import type { Log, Meter } from '../core/ports.js';
+import { claimStore, markBypassedStores, type StoreOwner } from '../storage/bypass.js';
 import type { LevelStore } from '../storage/level-store.js';
 import type { CleanupStack } from './cleanup-stack.js';
 import { StartError } from './running-node.js';
 
 export async function openDataDirectory(
-  { config, folder }: Loaded,
+  loaded: Loaded,
   log: Log,
   meter: Meter,
   cleanup: CleanupStack,
 ): Promise<LevelStore | undefined> {
-  if (config.storage.directory === '') return undefined;
+  const { config, folder } = loaded;
+  if (config.storage.directory === '') {
+    await markBypassedStores(ownerOf(loaded), process.env, log);
+    return undefined;
+  }
   const directory = resolve(folder, config.storage.directory);
   const { openStore } = await import('../storage/open-store.js').catch(({ message }: Error) => {
     throw new StartError(`cannot load classic-level, which storage.directory requires: ${message.split('\n', 1)[0]}`);
@@ -22,5 +27,13 @@ export async function openDataDirectory(
     throw new StartError(error.message, { cause: error });
   });
   cleanup.add(() => store.close());
+  await claimStore(directory, ownerOf(loaded), process.env, log);
   return store;
+}
+
+/** Describes the node in a way that does not depend on its `storage` settings. */
+function ownerOf({ config: { cluster, node }, file, folder }: Loaded): StoreOwner {
+  // Without a file, only a fixed port tells a node from others that are started in the same directory.
+  const port = file === undefined || node.id === '' ? cluster.port : 0;
+  return { identity: [file ?? folder, cluster.name, node.id, port], isUnique: file !== undefined || port !== 0 };
 }

@@ -5,6 +5,12 @@ export class StorageError extends Error {
   override readonly name = 'StorageError';
 }
 
+export class DirectoryInUse extends StorageError {
+  constructor() {
+    super('it is in use by a running node; stop that node, or give each node its own directory');
+  }
+}
+
 /** The files were read successfully, and they are not what the node wrote. The message describes the difference. */
 export class StoreDamage extends Error {
   override readonly name = 'StoreDamage';

@@ -39,7 +39,7 @@ export function writeHead(writer: ByteWriter, record: HeadRecord): ByteWriter {
   writer.number(head.term).number(head.epochHistory.length);
   for (const { epoch, from, unverified } of head.epochHistory)
     writer.text(epoch).number(from).number(Number(unverified));
-  writer.number(head.firstOffset).number(head.lastOffset).number(head.holes.length);
+  writer.number(head.firstOffset).number(head.lastOffset).number(head.committed).number(head.holes.length);
   for (const { from, to } of head.holes) writer.number(from).number(to);
   writer.number(head.size).number(head.ttlMs).number(head.firstTime).number(head.lastTime).number(head.touchedAt);
   writer.number(head.publishers.length);
@@ -70,6 +70,7 @@ export function decodeHead(value: Buffer): HeadRecord {
       epochHistory: reader.list(readEpoch),
       firstOffset: reader.number(),
       lastOffset: reader.number(),
+      committed: reader.number(),
       holes: reader.list(readHole),
       size: reader.number(),
       ttlMs: reader.number(),

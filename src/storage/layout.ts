@@ -25,6 +25,7 @@ export const NAMES = {
   uncheckedStarts: 'lumesh.unchecked',
   suspect: 'lumesh.suspect',
   bypassed: 'lumesh.bypassed',
+  owner: 'lumesh.owner',
   damaged: 'damaged',
   setAside: 'set-aside',
 } as const;

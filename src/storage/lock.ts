@@ -6,7 +6,7 @@
 import { mkdir, stat, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Database, openDatabase } from './database.js';
-import { rootCause, StorageError } from './errors.js';
+import { DirectoryInUse, rootCause } from './errors.js';
 import { namesIn, removeTree } from './files.js';
 import { NAMES } from './layout.js';
 
@@ -52,14 +52,14 @@ export async function lockReadOnly(directory: string, scratch: string): Promise<
 async function lockWith(directory: string, open: () => Promise<Database>): Promise<Unlock> {
   const { dev, ino } = await stat(directory, { bigint: true });
   const identity = `${dev}:${ino}`;
-  if (locked.has(identity)) throw inUse();
+  if (locked.has(identity)) throw new DirectoryInUse();
   locked.add(identity);
   try {
     const database = await open();
     return () => database.close().finally(() => locked.delete(identity));
   } catch (error) {
     locked.delete(identity);
-    throw isHeld(error) ? inUse() : error;
+    throw isHeld(error) ? new DirectoryInUse() : error;
   }
 }
 
@@ -68,6 +68,3 @@ function isHeld(error: unknown): boolean {
   // LevelDB reports the same code if the file system does not support locks.
   return code === 'LEVEL_LOCKED' && !/No locks available|not supported|not implemented/.test(message);
 }
-
-const inUse = (): StorageError =>
-  new StorageError('it is in use by a running node; stop that node, or give each node its own directory');

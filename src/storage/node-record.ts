@@ -12,17 +12,18 @@ export const STORAGE_PROTO = protobuf.loadSync(packagePath('proto/storage.proto'
 export const PLAIN: protobuf.IConversionOptions = { longs: Number, defaults: true, arrays: true };
 const NODE = STORAGE_PROTO.lookupType('lumesh.storage.Node');
 
-export const encodeNode = (node: NodeRecord): Uint8Array => NODE.encode(node).finish();
-
-export const decodeNode = (message: Uint8Array): NodeRecord =>
-  ({ kind: 'node', ...NODE.toObject(NODE.decode(message), PLAIN) }) as NodeRecord;
+/** Converts a decoded `Node` message. */
+export function toNodeRecord(message: protobuf.Message): NodeRecord {
+  const node = NODE.toObject(message, PLAIN) as NodeRecord;
+  return { ...node, clock: node.clock && { ...node.clock, runningMs: node.clock.runningMs ?? null } };
+}
 
 export function readNode(database: Database): NodeRecord | null {
   const value = getRecord(database, NODE_KEY);
-  return value === undefined ? null : decodeNode(new ByteReader(value).bytes());
+  return value === undefined ? null : toNodeRecord(NODE.decode(new ByteReader(value).bytes()));
 }
 
 export function putNode(batch: RecordBatch, node: NodeRecord): void {
   const stored = getRecord(batch.database, NODE_KEY);
-  batch.put(NODE_KEY, newValue().bytes(encodeNode(node)), stored === undefined ? null : footprintOf(stored));
+  batch.put(NODE_KEY, newValue().bytes(NODE.encode(node).finish()), stored === undefined ? null : footprintOf(stored));
 }

@@ -97,7 +97,7 @@ async function countFormat1(database: Database, marker: number): Promise<Content
   const found = { node: null as NodeRecord | null, channels: 0, messages: 0, payloadBytes: 0 };
   const batches = await readFormat1(database, marker, (records) => {
     for (const record of records) {
-      if (record.kind === 'node') found.node = record;
+      if (record.kind === 'node') found.node = record.node;
       else if (record.kind === 'stream') found.channels++;
       else {
         found.messages++;

@@ -75,6 +75,9 @@ export function fakeAdmin(node: string, version: string): Admin {
     events: (_, done) =>
       done([{ at, event: 'dead', level: 'warn', text: 'member dead', times: 1, nodes: [node], fields }]),
     storage: (_, done) => done([{ node, self: true, state: 'disabled', storage: null }]),
+    'storage.channels': (_, done) => done({ channels: [], next: null, matching: { [node]: 0 } }),
+    'storage.backup': (_, done) => done({ node, id: '1', bytes: 0 }),
+    'storage.backup.read': (_, done) => done({ data: '', continues: false }),
     'storage.forget': (_, done) => done({ s: true }),
   };
 }

@@ -9,7 +9,7 @@ import { SimDisk } from '../../src/sim/world/sim-store.js';
 import { VirtualTime } from '../../src/sim/world/time.js';
 import type { LevelStore } from '../../src/storage/level-store.js';
 import { contentsOf, list, Model, read } from './model.js';
-import { entry, open, temporaryDirectory, write } from './stores.js';
+import { entry, NODE_RECORD, open, temporaryDirectory, write } from './stores.js';
 
 /** A disk that outlives the stores that are opened on it. */
 interface Disk {
@@ -68,14 +68,32 @@ const ROSTER: Roster = {
   voters: [{ nodeId: 'a', diskId: '1' }],
   replicas: 3,
   minMembers: 2,
+  rules: '[]',
+  followsBypass: true,
+  diverged: ['2'],
 };
-const NODE = { kind: 'node', nodeId: 'a', diskId: '1', replacesDamaged: false } as const;
 
 /** Records with empty, typical and extreme values in each field. */
 const NODES: readonly NodeRecord[] = [
-  { ...NODE, nodeId: '', replacesDamaged: true, rosters: null },
-  { ...NODE, rosters: { clusterId: '', settled: null, unsettled: [], forgotten: [] } },
-  { ...NODE, rosters: { clusterId: 'c', settled: ROSTER, unsettled: [ROSTER, ROSTER], forgotten: ROSTER.voters } },
+  { ...NODE_RECORD, nodeId: '', replacesDamaged: true, rosters: null },
+  { ...NODE_RECORD, rosters: { clusterId: '', settled: null, unsettled: [], forgotten: [] } },
+  {
+    ...NODE_RECORD,
+    rosters: { clusterId: 'c', settled: ROSTER, unsettled: [ROSTER, ROSTER], forgotten: ROSTER.voters },
+  },
+  {
+    ...NODE_RECORD,
+    ancestry: { known: [], floor: 0, activated: null },
+    clock: { time: 0, wallTime: 0, runningMs: null, gaps: [] },
+  },
+  {
+    ...NODE_RECORD,
+    ancestry: { known: [{ number: 2, id: 'b' }], floor: 1, activated: { number: 2, id: 'b' } },
+    clock: { time: 5, wallTime: MAX, runningMs: 0, gaps: [{ from: 1, to: 2, confirmAt: 3, offset: -4 }] },
+    isRetired: true,
+    isRestored: true,
+    wasBypassed: true,
+  },
 ];
 const ENTRIES: readonly EntryRecord[] = [
   { ...entry(0, ''), by: 0, time: 0 },
@@ -86,6 +104,7 @@ const ENTRIES: readonly EntryRecord[] = [
 ];
 const HEAD: Partial<Head> = {
   term: 2 ** 32,
+  committed: 2 ** 40,
   epochHistory: [
     { epoch: 'a1', from: 0, unverified: false },
     { epoch: 'b2', from: MAX, unverified: true },

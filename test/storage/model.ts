@@ -29,6 +29,7 @@ const NEW_HEAD: Head = {
   epochHistory: [{ epoch: 'a1', from: 0, unverified: false }],
   firstOffset: 1,
   lastOffset: 0,
+  committed: 0,
   holes: [],
   size: 100,
   ttlMs: 60_000,

@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import type { EntryRecord, Store, StoreBatch } from '../../src/core/history/durable/store.js';
+import type { EntryRecord, NodeRecord, Store, StoreBatch } from '../../src/core/history/durable/store.js';
 import type { Log, LogFields } from '../../src/core/ports.js';
 import type { LevelStore } from '../../src/storage/level-store.js';
 import { type OpenOptions, openStore } from '../../src/storage/open-store.js';
@@ -15,6 +15,18 @@ export function temporaryDirectory(t: Test): string {
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
   return directory;
 }
+
+export const NODE_RECORD: NodeRecord = {
+  nodeId: 'node-1',
+  diskId: 'd1',
+  replacesDamaged: false,
+  rosters: null,
+  ancestry: null,
+  clock: null,
+  isRetired: false,
+  isRestored: false,
+  wasBypassed: false,
+};
 
 export function entry(offset: number, data: string | Uint8Array = `message ${offset}`): EntryRecord {
   const binary = typeof data !== 'string';

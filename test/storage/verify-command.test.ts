@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { MAIN, NODE } from '../program.js';
 import { Model } from './model.js';
-import { entry, fingerprint, open, temporaryDirectory, write } from './stores.js';
+import { entry, fingerprint, NODE_RECORD, open, temporaryDirectory, write } from './stores.js';
 
 function verify(...args: string[]): Promise<{ code: unknown; stdout: string; stderr: string }> {
   return new Promise((resolve) =>
@@ -17,8 +17,7 @@ function verify(...args: string[]): Promise<{ code: unknown; stdout: string; std
 
 async function populate(directory: string) {
   const store = await open(directory);
-  const node = { kind: 'node', nodeId: 'node-1', diskId: 'd1', replacesDamaged: false, rosters: null } as const;
-  await write(store, { node });
+  await write(store, { node: NODE_RECORD });
   await new Model().append(store, [entry(1, 'trimmed'), entry(2, 'abc'), entry(3, 'de')], 1);
   return store;
 }

@@ -1,8 +1,19 @@
 /** The admin methods that inspect and repair durable history. */
 import * as z from 'zod';
 import type { StorageStatus } from '../../core/history/durable/status.js';
-import { type AdminMethod, count, flag, type Infer, number, success, text, texts } from './declaration.js';
-import { expected, noParams, shortText } from './params.js';
+import {
+  type AdminMethod,
+  count,
+  countByNode,
+  flag,
+  type Infer,
+  nextPage,
+  number,
+  success,
+  text,
+  texts,
+} from './declaration.js';
+import { expected, limit, noParams, shortText, textFilter } from './params.js';
 
 const STATES = ['waiting', 'degraded', 'transferring', 'settled'] as const;
 
@@ -53,6 +64,37 @@ const report = z.object({
 });
 export type StorageReport = Infer<typeof report>;
 
+const channelList = z.object({
+  channels: z
+    .array(
+      z.object({
+        channel: text('The channel name.'),
+        messages: count('Number of stored messages.'),
+        bytes: count('Approximate size of those messages on one replica.'),
+        oldestSeconds: count('Age of the oldest message, or null if there is none.').nullable(),
+        newestSeconds: count('Age of the newest message, or null if there is none.').nullable(),
+        replicas: count('Number of responding nodes that store the channel.'),
+      }),
+    )
+    .describe('Sorted by the UTF-8 bytes of the name.'),
+  next: nextPage,
+  matching: countByNode('Number of stored channels per node, across all pages.'),
+});
+export type StoredChannelList = Infer<typeof channelList>;
+
+const backup = z.object({
+  node: text('The node whose store is copied.'),
+  id: text('The ID with which the parts are read.'),
+  bytes: count('Approximate size of the backup.'),
+});
+export type BackupStart = Infer<typeof backup>;
+
+const backupPart = z.object({
+  data: text('A part of a page of records, in Base64. It is empty after the last page.'),
+  continues: flag('True if the next part belongs to the same page.'),
+});
+export type BackupPart = Infer<typeof backupPart>;
+
 export const STORAGE_METHODS = {
   storage: {
     summary: 'Show the state of durable history on every node.',
@@ -60,6 +102,32 @@ export const STORAGE_METHODS = {
     role: 'read',
     params: noParams,
     result: z.array(report),
+  },
+  'storage.channels': {
+    summary: 'List the durable channels that any node stores, including those without subscribers.',
+    route: 'GET /v1/storage/channels',
+    role: 'read',
+    params: z.object({ after: textFilter('The `next` value of the previous page.'), limit }),
+    result: channelList,
+  },
+  // A backup needs both roles, because it delays erasing and reveals every stored message.
+  'storage.backup': {
+    summary:
+      "Take a snapshot of a node's store for `lumesh storage backup`. It replaces an earlier snapshot of that node.",
+    route: 'POST /v1/storage/backup',
+    role: 'write',
+    params: z.strictObject({ node: textFilter('The node name. The default is the responding node.') }),
+    result: backup,
+    example: { node: 'node-1' },
+    onPrimary: true,
+  },
+  'storage.backup.read': {
+    summary: 'Read the next part of a snapshot.',
+    route: 'POST /v1/storage/backup/read',
+    role: 'read',
+    params: z.object({ node: shortText.describe('The `node` of the snapshot.'), id: shortText.describe('Its `id`.') }),
+    result: backupPart,
+    example: { node: 'node-1', id: '0b6f1c1e-52b1-4f0c-9d53-7f6f3a1d2c44' },
   },
   'storage.forget': {
     summary: 'Declare the stored data of a missing node permanently lost. Acknowledged messages can be lost.',

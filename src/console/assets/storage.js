@@ -2,6 +2,7 @@
 import { call } from './api.js';
 import { card, dot, draw, element, nodeName, prose, table } from './dom.js';
 import { bytes, count, duration, plural } from './format.js';
+import { storedChannels } from './stored-channels.js';
 
 const TONES = {
   missing: 'bad',
@@ -35,6 +36,8 @@ export async function storage(root) {
     const text = prose('No node has a data directory. Durable channels need `storage.directory`.');
     return draw(root, element('h1', {}, 'Storage'), card('Nodes', null, element('p', { class: 'empty' }, text)));
   }
+  const channels = await storedChannels(root, () => storage(root));
+  if (channels === null) return;
   const rows = [...reports, ...missingNodes(reports)];
   const term = Math.max(0, ...stores.map(({ storage }) => storage.term));
   draw(
@@ -42,6 +45,7 @@ export async function storage(root) {
     element('h1', {}, 'Storage'),
     banner(reports),
     card('Nodes', term === 0 ? 'No roster yet' : `Roster ${term}`, table(COLUMNS, rows.map(cells))),
+    channels,
   );
 }
 

@@ -21,7 +21,9 @@ import { type Clients, closeConnections, listConnections } from './connection-li
 import { type EventLog, listEvents } from './event-log.js';
 import { listLinks, listNodes, type SelfReport } from './node-list.js';
 import { listRefusals } from './refusal-list.js';
+import { serveBackups } from './storage-backup.js';
 import { forgetStorageNode, listStorage, type StorageDeps } from './storage-report.js';
+import { listStoredChannels } from './stored-channel-list.js';
 
 /** Response types, re-exported for the command-line tool. */
 export type { ChannelList, ChannelReport, TrafficReport } from '../../api/admin/channels.js';
@@ -29,7 +31,13 @@ export type { ConnectionList, ConnectionsClosed } from '../../api/admin/connecti
 export type { EventReport } from '../../api/admin/events.js';
 export type { LinkReport, NodeReport } from '../../api/admin/nodes.js';
 export type { RefusalList } from '../../api/admin/refusals.js';
-export type { NodeStorage, StorageReport } from '../../api/admin/storage.js';
+export type {
+  BackupPart,
+  BackupStart,
+  NodeStorage,
+  StorageReport,
+  StoredChannelList,
+} from '../../api/admin/storage.js';
 export type { RevocationPage, TokensRestored, TokensRevoked } from '../../api/admin/tokens.js';
 export type { StartedTrace, TraceEvent, TraceResult } from '../../api/admin/traces.js';
 
@@ -62,6 +70,8 @@ export function createAdmin(deps: ReportDeps, queue: Queue, self: () => SelfRepo
     scripts: listScripts(mesh, config, scripts),
     queues: listQueues(mesh, queue),
     storage: listStorage(deps),
+    'storage.channels': listStoredChannels(mesh),
+    ...serveBackups(mesh, deps.store),
     'storage.forget': forgetStorageNode(mesh),
     events: listEvents(mesh, events),
   };

@@ -31,6 +31,7 @@ const EMPTY_HEAD: Head = {
   epochHistory: [],
   firstOffset: 1,
   lastOffset: 0,
+  committed: 0,
   holes: [],
   size: 0,
   ttlMs: 0,
@@ -89,7 +90,7 @@ class Converter {
     const channels = new Map<string, { stream?: Format1Stream; entries: Format1Entry[] }>();
     for (const record of records) {
       if (record.kind === 'node') {
-        this.node = record;
+        this.node = record.node;
         continue;
       }
       const found = channels.get(record.channel) ?? { entries: [] };
@@ -106,7 +107,9 @@ class Converter {
 
   async finish(): Promise<void> {
     const batch = new RecordBatch(this.database, this.totals);
-    if (this.node !== null) putNode(batch, this.node);
+    const clock = { time: this.newestTime, wallTime: this.newestTime, runningMs: null, gaps: [] };
+    // A store without channels has no time, and its node starts with the wall clock.
+    if (this.node !== null) putNode(batch, { ...this.node, clock: this.node.clock ?? (clock.time > 0 ? clock : null) });
     await batch.write();
   }
 
@@ -145,7 +148,8 @@ class Converter {
       head = withStream(head, stream);
       expected.channels++;
     }
-    update.finish(head);
+    // Format 1 does not record commits, but only committed entries were ever trimmed.
+    update.finish({ ...head, committed: head.firstOffset - 1 });
   }
 }
 

@@ -8,7 +8,7 @@ import type { Epoch } from '../../core/frames/history.js';
 import type { EntryRecord, NodeRecord } from '../../core/history/durable/store.js';
 import type { Database } from '../database.js';
 import { StoreDamage } from '../errors.js';
-import { decodeNode, PLAIN, STORAGE_PROTO } from '../node-record.js';
+import { PLAIN, STORAGE_PROTO, toNodeRecord } from '../node-record.js';
 
 export interface Format1Stream {
   readonly kind: 'stream';
@@ -30,7 +30,7 @@ export interface Format1Entry extends EntryRecord {
   readonly offset: number;
 }
 
-export type Format1Record = NodeRecord | Format1Stream | Format1Entry;
+export type Format1Record = { readonly kind: 'node'; readonly node: NodeRecord } | Format1Stream | Format1Entry;
 
 interface Format1Totals {
   batch: number;
@@ -39,7 +39,6 @@ interface Format1Totals {
 }
 
 const RECORD = STORAGE_PROTO.lookupType('lumesh.storage.Record');
-const NODE = STORAGE_PROTO.lookupType('lumesh.storage.Node');
 const TOTALS = STORAGE_PROTO.lookupType('lumesh.storage.Totals');
 const TOTALS_KEY = Buffer.from('totals');
 const KEY_DIGITS = 14;
@@ -97,7 +96,7 @@ export class Format1Writer {
     for (const record of records) {
       const id = totals.count + 1;
       const key = Buffer.from(id.toString(16).padStart(KEY_DIGITS, '0'));
-      operations.put(key, encode(key, RECORD, { [record.kind]: record }));
+      operations.put(key, encode(key, RECORD, record.kind === 'node' ? record : { [record.kind]: record }));
       countRecord(totals, id);
     }
     return operations.put(TOTALS_KEY, encode(TOTALS_KEY, TOTALS, totals)).write({ sync: true });
@@ -133,9 +132,12 @@ type Integer = number | protobuf.Long;
 type EntryMessage = Omit<Format1Entry, 'offset' | 'by' | 'seq'> & Record<'offset' | 'by' | 'seq', Integer>;
 
 function decodeRecord(message: Uint8Array): Format1Record {
-  const decoded = RECORD.decode(message) as protobuf.Message & { entry: EntryMessage | null; node: object | null };
+  const decoded = RECORD.decode(message) as protobuf.Message & {
+    entry: EntryMessage | null;
+    node: protobuf.Message | null;
+  };
   if (decoded.entry !== null) return toEntry(decoded.entry);
-  if (decoded.node !== null) return decodeNode(NODE.encode(decoded.node).finish());
+  if (decoded.node !== null) return { kind: 'node', node: toNodeRecord(decoded.node) };
   return { kind: 'stream', ...RECORD.toObject(decoded, PLAIN).stream };
 }
 

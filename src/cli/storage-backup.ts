@@ -1,0 +1,47 @@
+/** `lumesh storage backup`: reads a snapshot of a running node's store through the API, and writes it on this machine. */
+import { resolve } from 'node:path';
+import type { BackupPart, BackupStart } from '../node/admin/reports.js';
+import { escapeControlChars } from '../observability/escape-control-chars.js';
+import { type BackupSource, writeBackup } from '../storage/backup.js';
+import { call } from './api-client.js';
+import type { ApiCommandOptions } from './api-commands.js';
+import { CommandError, EXIT } from './exit.js';
+import { progressPrinter } from './storage-progress.js';
+import { formatBytes } from './table.js';
+
+type Print = (text: string) => void;
+
+/** `warn` writes to standard error. */
+export async function backup(
+  options: ApiCommandOptions & { readonly node?: string },
+  target: string,
+  print: Print,
+  warn: Print,
+): Promise<void> {
+  const directory = resolve(target);
+  let { node } = options;
+  const openSource = async (): Promise<BackupSource> => {
+    const started = await call<BackupStart>(options, '/v1/storage/backup', { node });
+    node = started.node;
+    // The node releases the snapshot after its last part, or when it is no longer read.
+    return { totalBytes: started.bytes, next: () => readPage(options, started), close: () => Promise.resolve() };
+  };
+  const summary = await writeBackup(directory, openSource, progressPrinter(warn)).catch(({ message, cause }: Error) => {
+    throw cause instanceof CommandError ? cause : new CommandError(EXIT.refused, message);
+  });
+  const { channels, messages, bytes } = summary;
+  print(
+    options.json
+      ? JSON.stringify({ node, directory, ...summary })
+      : `${directory} holds a verified backup of ${escapeControlChars(node!)} (channels: ${channels}, messages: ${messages}, size: ${formatBytes(bytes)}).`,
+  );
+}
+
+async function readPage(options: ApiCommandOptions, { node, id }: BackupStart): Promise<Buffer> {
+  const parts: Buffer[] = [];
+  for (;;) {
+    const { data, continues } = await call<BackupPart>(options, '/v1/storage/backup/read', { node, id });
+    parts.push(Buffer.from(data, 'base64'));
+    if (!continues) return Buffer.concat(parts);
+  }
+}

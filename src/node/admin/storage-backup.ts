@@ -1,0 +1,100 @@
+/** Streams a snapshot of any node's store to an API client. A node never writes a backup to its own file system. */
+import { randomUUID } from 'node:crypto';
+import type { Admin } from '../../api/admin/methods.js';
+import type { BackupPart, BackupStart } from '../../api/admin/storage.js';
+import { STORAGE_ADMIN } from '../../core/features.js';
+import type { Mesh } from '../../core/mesh/mesh.js';
+import { ScatterGather, type Surveyed } from '../../core/mesh/scatter-gather.js';
+import { MeshError } from '../../errors.js';
+import type { BackupSource } from '../../storage/backup.js';
+import type { LevelStore } from '../../storage/level-store.js';
+
+const PART_BYTES = 524_288;
+/** A snapshot prevents erasing, so it is released once it has not been read for this long. */
+const IDLE_SECONDS = 60;
+
+/** A result, or the reason why there is none. */
+type Reply<Result> = Result | string;
+
+class Snapshot {
+  readonly id = randomUUID();
+  isClosed = false;
+  private readonly expiry = setTimeout(() => this.close(), IDLE_SECONDS * 1000).unref();
+  /** The part of the current page that has not been sent. */
+  private rest: Buffer = Buffer.alloc(0);
+  private isReading = false;
+
+  constructor(private readonly source: BackupSource) {}
+
+  async read(): Promise<Reply<BackupPart>> {
+    if (this.isReading) return 'the parts of a backup must be read one at a time';
+    this.isReading = true;
+    this.expiry.refresh();
+    try {
+      if (this.rest.length === 0) this.rest = await this.source.next();
+    } catch (error) {
+      this.close();
+      return `the store cannot be read: ${(error as Error).message}`;
+    }
+    this.isReading = false;
+    const data = this.rest.toString('base64', 0, PART_BYTES);
+    this.rest = this.rest.subarray(PART_BYTES);
+    if (data === '') this.close();
+    return { data, continues: this.rest.length > 0 };
+  }
+
+  close(): void {
+    this.isClosed = true;
+    this.rest = Buffer.alloc(0);
+    clearTimeout(this.expiry);
+    this.source.close().catch(() => undefined);
+  }
+}
+
+/** Registers this node's request handlers, and returns the methods that forward a call to the node that it names. */
+export function serveBackups(
+  mesh: Surveyed & Pick<Mesh, 'membersLacking'>,
+  store: Pick<LevelStore, 'snapshot'> | undefined,
+): Pick<Admin, 'storage.backup' | 'storage.backup.read'> {
+  let snapshot: Snapshot | undefined;
+  const start = new ScatterGather<null, Reply<BackupStart>>(mesh, 'storage.backup', (_, reply) => {
+    if (store === undefined)
+      return reply('it has no data directory; name a node that lumesh storage status lists with one');
+    snapshot?.close();
+    const source = store.snapshot();
+    snapshot = new Snapshot(source);
+    reply({ node: mesh.nodeId, id: snapshot.id, bytes: source.totalBytes });
+  });
+  const read = new ScatterGather<string, Reply<BackupPart>>(mesh, 'storage.backup.read', (id, reply) => {
+    if (snapshot?.id === id && !snapshot.isClosed) void snapshot.read().then(reply);
+    else reply(`the snapshot has ended, was replaced by another backup, or was not read for ${IDLE_SECONDS} seconds`);
+  });
+  function forward<Question, Result extends object>(
+    request: ScatterGather<Question, Reply<Result>>,
+    node: string,
+    question: Question,
+    done: (result: Result) => void,
+    fail: (error: MeshError) => void,
+  ): void {
+    const refuse = (code: 'invalid_argument' | 'call_failed', reason: string): void =>
+      fail(new MeshError(code, `cannot back up ${node}: ${reason}`));
+    if (node !== mesh.nodeId && !mesh.members().some(({ nodeId }) => nodeId === node))
+      return refuse('invalid_argument', 'it is not a member of the cluster');
+    if (node !== mesh.nodeId && mesh.membersLacking(STORAGE_ADMIN).includes(node))
+      return refuse('invalid_argument', 'it runs a release before 0.5.0');
+    request.ask(
+      question,
+      (replies) => {
+        const reply = replies.get(node) ?? null;
+        if (reply === null) refuse('call_failed', 'it did not respond');
+        else if (typeof reply === 'string') refuse('invalid_argument', reply);
+        else done(reply);
+      },
+      node,
+    );
+  }
+  return {
+    'storage.backup': ({ node }, done, fail) => forward(start, node || mesh.nodeId, null, done, fail),
+    'storage.backup.read': ({ node, id }, done, fail) => forward(read, node, id, done, fail),
+  };
+}
