@@ -1,4 +1,5 @@
 /** File operations that survive a power loss, and small text files with a checksum. */
+import { unlinkSync } from 'node:fs';
 import { mkdir, open, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
@@ -18,8 +19,8 @@ export async function sync(path: string): Promise<void> {
 const CONCURRENT_SYNCS = 4;
 
 /** Syncs a directory and everything directly in it. */
-export async function syncFiles(directory: string): Promise<void> {
-  const names = await namesIn(directory);
+export async function syncFiles(directory: string, isIncluded = (_name: string) => true): Promise<void> {
+  const names = (await namesIn(directory)).filter(isIncluded);
   const syncRemaining = async (): Promise<void> => {
     for (let name = names.pop(); name !== undefined; name = names.pop()) await sync(join(directory, name));
   };
@@ -54,6 +55,12 @@ export async function createDirectory(path: string): Promise<void> {
 }
 
 export const removeTree = (path: string): Promise<void> => rm(path, { recursive: true, force: true });
+
+/** Removes a database that consists of links. It can have thousands of tables, which `removeTree` removes slowly. */
+export async function removeDatabase(path: string): Promise<void> {
+  for (const name of await namesIn(path)) if (name.endsWith('.ldb')) unlinkSync(join(path, name));
+  await removeTree(path);
+}
 
 /** Resolves with null if the operation fails because its file does not exist. */
 export function unlessMissing<T>(operation: Promise<T>): Promise<T | null> {

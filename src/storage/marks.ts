@@ -1,11 +1,12 @@
 /** Small files in a data directory through which one start of a node informs the next. */
 import { closeSync, fsyncSync, openSync, writeFileSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
+import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { StoreDamage } from './errors.js';
 import { namesIn, numberFileText, readNumberFile, removeTree, sync, unlessMissing, writeSynced } from './files.js';
 import { NAMES } from './layout.js';
 
+const SYNCED = 'SYNCED';
 const STARTS_LABEL = 'unchecked starts';
 
 /**
@@ -46,6 +47,22 @@ export const readSuspicion = (directory: string): Promise<string | null> =>
 /** Removes the marks that ask for a verification. */
 export async function markVerified(directory: string): Promise<void> {
   for (const name of [NAMES.suspect, NAMES.uncheckedStarts]) await removeTree(join(directory, name));
+}
+
+/** LevelDB replaces this file only when it opens a database, and any copy or restore changes its identity. */
+async function identityOf(database: string): Promise<string> {
+  const current = await unlessMissing(stat(join(database, 'CURRENT'), { bigint: true }));
+  return `${current?.ino} ${current?.ctimeNs}\n`;
+}
+
+/** Records that all tables of an open database are on disk. LevelDB syncs those that it adds later. */
+export async function markSynced(database: string): Promise<void> {
+  await writeFile(join(database, SYNCED), await identityOf(database));
+}
+
+/** Returns false if the tables may exist only in the page cache, for example after a restore from a backup. */
+export async function isMarkedSynced(database: string): Promise<boolean> {
+  return (await readFile(join(database, SYNCED), 'utf8').catch(() => null)) === (await identityOf(database));
 }
 
 /** Records that the node has run without this directory. */

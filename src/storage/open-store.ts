@@ -5,12 +5,28 @@ import { checkBatches, checkRecords } from './checks.js';
 import { moveDamagedStore } from './damaged.js';
 import { openDatabase, openWithoutDiagnostics } from './database.js';
 import { isOutOfSpace, StoreDamage, storageError } from './errors.js';
-import { createDirectory, namesIn, removeTree, renameSynced, sizeOfFiles, sync, syncFiles } from './files.js';
+import {
+  createDirectory,
+  namesIn,
+  removeDatabase,
+  removeTree,
+  renameSynced,
+  sizeOfFiles,
+  sync,
+  syncFiles,
+} from './files.js';
 import { convertFormat1 } from './format-1/convert.js';
 import { holdsStore, NAMES, readFormat, removeLeftovers, writeMarker, writePendingFormat } from './layout.js';
 import { LevelStore, type OpenedDatabase, type StoreOptions } from './level-store.js';
 import { lockDirectory } from './lock.js';
-import { markVerified, readSuspicion, readUncheckedStarts, writeUncheckedStarts } from './marks.js';
+import {
+  isMarkedSynced,
+  markSynced,
+  markVerified,
+  readSuspicion,
+  readUncheckedStarts,
+  writeUncheckedStarts,
+} from './marks.js';
 import { readNode } from './node-record.js';
 import { RecordBatch } from './record-batch.js';
 import { deleteUnfinishedTables, linkOrCopy, recover } from './recovery.js';
@@ -73,6 +89,7 @@ async function prepare(options: OpenOptions): Promise<OpenedDatabase> {
   try {
     // LevelDB does not sync the directory after it switches to a new manifest.
     await sync(database.location);
+    await markSynced(database.location);
     await writeMarker(directory, contents.totals.batch);
     return { ...contents, database, node: readNode(database), wasDamaged, wasBypassed: names.includes(NAMES.bypassed) };
   } catch (error) {
@@ -116,12 +133,13 @@ async function recoverInPlace({
   );
   if (suspicion !== null)
     log.warn('the store is intact despite an earlier error; check the disk and the memory', { reason: suspicion });
-  // The files may exist only in the page cache, for example after a restore from a backup.
-  await syncFiles(workingCopy);
+  // Syncing thousands of tables would take seconds.
+  const areTablesSynced = await isMarkedSynced(database);
+  await syncFiles(workingCopy, (name) => !(areTablesSynced && name.endsWith('.ldb')));
   await sync(pathOf(NAMES.format));
   await rename(database, previous);
   await renameSynced(workingCopy, database);
-  await removeTree(previous);
+  await removeDatabase(previous);
   return { totals, isVerified };
 }
 

@@ -2,13 +2,13 @@
  * Reads and verifies a store without changing it. Opening a LevelDB database rewrites it and deletes whatever it cannot
  * read, so LevelDB only opens a working copy, which consists mostly of links to the original files.
  */
-import { linkSync, writeFileSync } from 'node:fs';
-import { copyFile, mkdir, mkdtemp, readFile, symlink } from 'node:fs/promises';
+import { linkSync } from 'node:fs';
+import { copyFile, mkdir, mkdtemp, readFile, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { type Database, openDatabase } from './database.js';
 import { damageOf, StoreDamage } from './errors.js';
-import { namesIn, removeTree } from './files.js';
+import { namesIn, removeDatabase, removeTree } from './files.js';
 import { currentDatabase, NAMES, readFormat, readMarker } from './layout.js';
 import { checkTable } from './table-checksums.js';
 
@@ -102,7 +102,9 @@ async function createWorkingCopy(original: string, options: RecoveryOptions): Pr
 async function liveTables(original: string, names: readonly string[], scratch: string): Promise<string[]> {
   const tables = names.filter((name) => TABLE_NAME.test(name));
   await copyManifest(original, names, scratch);
-  for (const name of tables) writeFileSync(join(scratch, name), '');
+  const empty = join(scratch, 'empty');
+  await writeFile(empty, '');
+  for (const name of tables) await linkOrCopy(empty, join(scratch, name));
   await (await openDatabase(scratch)).close();
   const remaining = new Set(await namesIn(scratch));
   return tables.filter((name) => remaining.has(name));
@@ -114,7 +116,7 @@ async function copyManifest(original: string, names: readonly string[], to: stri
   const current = await readFile(join(original, 'CURRENT'), 'latin1');
   const manifest = names.find((name) => name.startsWith('MANIFEST-') && current === `${name}\n`);
   if (manifest === undefined) throw new StoreDamage(`${NAMES.database}/CURRENT does not name an existing manifest`);
-  await removeTree(to);
+  await removeDatabase(to);
   await mkdir(to);
   for (const name of ['CURRENT', manifest]) await copyFile(join(original, name), join(to, name));
 }

@@ -1,8 +1,9 @@
 /** Opens a copy of a data directory that format 1 wrote. If this test fails, fix the code and not the fixture. */
 import { cpSync, readFileSync } from 'node:fs';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { createNode } from '../../src/library/create-node.js';
 import { until } from '../until.js';
+import { callApi, historiesOf } from './release-node.js';
 import { temporaryDirectory } from './stores.js';
 
 interface Publish {
@@ -16,11 +17,10 @@ interface Publish {
 const FIXTURE = new URL('../fixtures/storage-format-1/', import.meta.url);
 const SIZE = 4;
 
-t.test('Storage format 1: a node serves the messages, positions and keys of the fixture', async (t) => {
-  const expected = readFileSync(new URL('expected.json', FIXTURE), 'utf8');
-  const { writtenAt, publishes }: { writtenAt: number; publishes: Publish[] } = JSON.parse(expected);
+/** Starts a node on a copy of a fixture, at the time when the fixture was written. */
+async function startOn(t: Test, fixture: URL, writtenAt: number, size: number) {
   const directory = temporaryDirectory(t);
-  cpSync(new URL('data', FIXTURE), directory, { recursive: true });
+  cpSync(new URL('data', fixture), directory, { recursive: true });
   // The messages and keys would otherwise have expired.
   const { now } = Date;
   const elapsed = now() - writtenAt;
@@ -29,13 +29,29 @@ t.test('Storage format 1: a node serves the messages, positions and keys of the 
     {
       node: { id: 'fixture' },
       cluster: { port: 0 },
+      api: { port: 0, grpcPort: 0 },
       servers: [],
-      storage: { directory },
-      history: [{ channels: ['*'], size: SIZE, ttlSeconds: 31_536_000, durable: true }],
+      storage: { directory, bootstrap: 1 },
+      history: [{ channels: ['*'], size, ttlSeconds: 31_536_000, durable: true }],
     },
-    { api: false, log: false },
+    { api: true, log: false },
   );
   t.teardown(() => node.close());
+  return node;
+}
+
+t.test('Storage format 1: a node serves the headers, keys and purges that release 0.4.0 wrote', async (t) => {
+  const fixture = new URL('../fixtures/storage-format-1-0.4.0/', import.meta.url);
+  const { writtenAt, keyed, histories } = JSON.parse(readFileSync(new URL('expected.json', fixture), 'utf8'));
+  const { api } = (await startOn(t, fixture, writtenAt, 100)).addresses;
+  t.strictSame(await historiesOf(api), histories);
+  for (const { request, result } of keyed) t.strictSame(await callApi(api, 'publish', request), result);
+});
+
+t.test('Storage format 1: a node serves the messages, positions and keys of the fixture', async (t) => {
+  const expected = readFileSync(new URL('expected.json', FIXTURE), 'utf8');
+  const { writtenAt, publishes }: { writtenAt: number; publishes: Publish[] } = JSON.parse(expected);
+  const node = await startOn(t, FIXTURE, writtenAt, SIZE);
   await until(() => node.history('orders').then(Boolean, () => false));
 
   for (const channel of ['orders', 'blobs', 'ticks']) {

@@ -1,10 +1,11 @@
 /** Checks that a directory which cannot be used causes a clear error, is not mistaken for damage and loses nothing. */
 import { execFile } from 'node:child_process';
-import { chmodSync, mkdirSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, cpSync, mkdirSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { numberFileText } from '../../src/storage/files.js';
+import { isMarkedSynced } from '../../src/storage/marks.js';
 import { verifyStore } from '../../src/storage/verify.js';
 import { NODE } from '../program.js';
 import { Model } from './model.js';
@@ -63,6 +64,13 @@ t.test('Data directory: counts as empty with lost+found, dot files or an interru
   t.strictSame(await reopen(directory), { wasDamaged: false, channels: [] });
 });
 
+t.test('Data directory: its tables count as synced only until it is copied', async (t) => {
+  const { directory } = await populate(t);
+  const copy = temporaryDirectory(t);
+  cpSync(directory, copy, { recursive: true, preserveTimestamps: true });
+  t.strictSame([await isMarkedSynced(join(directory, 'db')), await isMarkedSynced(join(copy, 'db'))], [true, false]);
+});
+
 t.test('Data directory: is refused and left untouched if it holds unrelated files', async (t) => {
   const directory = temporaryDirectory(t);
   mkdirSync(join(directory, 'db'));
@@ -102,7 +110,7 @@ t.test('Data directory: stays locked after a second attempt in the same process,
 t.test('Data directory: an unreadable file is an error, not damage', async (t) => {
   const { directory, checkIntact } = await populate(t);
   const before = fingerprint(directory, outsideLock);
-  for (const name of filesIn(directory).filter((one) => outsideLock(one) && !/LOCK|LOG/.test(one))) {
+  for (const name of filesIn(directory).filter((one) => outsideLock(one) && !/LOCK|LOG|SYNCED/.test(one))) {
     chmodAll(directory, 0o666, 0o777);
     chmodSync(join(directory, name), 0);
     await withoutRoot(() => t.rejects(open(directory), /EACCES.*give this user read and write access/, name));

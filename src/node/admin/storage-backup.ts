@@ -76,7 +76,7 @@ export function serveBackups(
     done: (result: Result) => void,
     fail: (error: MeshError) => void,
   ): void {
-    const refuse = (code: 'invalid_argument' | 'call_failed', reason: string): void =>
+    const refuse = (code: 'invalid_argument' | 'not_ready', reason: string): void =>
       fail(new MeshError(code, `cannot back up ${node}: ${reason}`));
     if (node !== mesh.nodeId && !mesh.members().some(({ nodeId }) => nodeId === node))
       return refuse('invalid_argument', 'it is not a member of the cluster');
@@ -86,7 +86,7 @@ export function serveBackups(
       question,
       (replies) => {
         const reply = replies.get(node) ?? null;
-        if (reply === null) refuse('call_failed', 'it did not respond');
+        if (reply === null) refuse('not_ready', 'it did not respond');
         else if (typeof reply === 'string') refuse('invalid_argument', reply);
         else done(reply);
       },
