@@ -21,7 +21,7 @@ export const EVENTS = {
   webhook_failed: 'A webhook request failed.',
   rules_differ: 'Members have different history settings. Each channel keeps the most messages that any member allows.',
   storage_damaged: 'The store was damaged and has been moved aside.',
-  storage_failed: 'A write to the data directory failed or stalled, and the node is stopping.',
+  storage_failed: 'The data directory failed, stalled or is damaged, and the node is stopping.',
   storage_full: 'The disk is nearly full, and durable publishes are refused.',
   storage_freed: 'The disk has enough free space again.',
   storage_waiting: 'Durable channels are waiting; the message names the missing nodes.',

@@ -71,7 +71,7 @@ const channelList = z.object({
         channel: text('The channel name.'),
         messages: count('Number of stored messages.'),
         bytes: count('Approximate size of those messages on one replica.'),
-        oldestSeconds: count('Age of the oldest message, or null if there is none.').nullable(),
+        oldestSeconds: count('An upper bound for the age of the oldest message, or null if there is none.').nullable(),
         newestSeconds: count('Age of the newest message, or null if there is none.').nullable(),
         replicas: count('Number of responding nodes that store the channel.'),
       }),

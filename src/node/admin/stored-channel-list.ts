@@ -2,22 +2,15 @@
 import type { Admin } from '../../api/admin/methods.js';
 import type { StoredChannelList } from '../../api/admin/storage.js';
 import { STORAGE_ADMIN } from '../../core/features.js';
+import type { StoredChannelInfo } from '../../core/history/durable/status.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { readAnswer, requestAll } from '../../core/mesh/scatter-gather.js';
 
 const REQUEST = 'storage.channels';
 
-export interface StoredReplica {
-  readonly channel: string;
-  readonly messages: number;
-  readonly bytes: number;
-  readonly oldestAgeMs: number | null;
-  readonly newestAgeMs: number | null;
-}
-
 interface NodePage {
   /** The node's first channels after the cursor. There is one more than the limit if the page is not its last. */
-  readonly replicas: readonly StoredReplica[];
+  readonly replicas: readonly StoredChannelInfo[];
   readonly total: number;
 }
 
@@ -49,8 +42,8 @@ export function listStoredChannels(mesh: Mesh): Admin['storage.channels'] {
 }
 
 /** Lists each channel once. A replica can lag or be incomplete, so the one with the most messages describes it. */
-export function mergePages(pages: ReadonlyMap<string, NodePage | null>, limit: number): StoredChannelList {
-  const found = new Map<string, { best: StoredReplica; replicas: number; name: Buffer }>();
+function mergePages(pages: ReadonlyMap<string, NodePage | null>, limit: number): StoredChannelList {
+  const found = new Map<string, { best: StoredChannelInfo; replicas: number; name: Buffer }>();
   for (const replica of [...pages.values()].flatMap((page) => page?.replicas ?? [])) {
     const known = found.get(replica.channel) ?? { best: replica, replicas: 0, name: Buffer.from(replica.channel) };
     found.set(replica.channel, known);
@@ -61,7 +54,7 @@ export function mergePages(pages: ReadonlyMap<string, NodePage | null>, limit: n
     .sort((a, b) => a.name.compare(b.name))
     .slice(0, limit)
     .map(({ best: { channel, messages, bytes, oldestAgeMs, newestAgeMs }, replicas }) => {
-      const seconds = (ms: number | null) => (ms === null || messages === 0 ? null : Math.floor(ms / 1000));
+      const seconds = (ms: number | null) => (ms === null ? null : Math.floor(ms / 1000));
       return {
         channel,
         messages,
