@@ -7,6 +7,7 @@
  */
 export const CLIENT_ACTIVITY = 'client-activity';
 export const DURABLE = 'durable';
+export const DURABLE_INCREMENTAL = 'durable-incremental';
 export const EXCLUDE = 'exclude';
 export const IDEMPOTENCY = 'idempotency';
 export const JOINT_LEAVE = 'joint-leave';
@@ -26,6 +27,7 @@ export const FEATURES: readonly string[] = [
   'centrifuge-override', // A subscribe command from Centrifugo's server API can carry `override`.
   CLIENT_ACTIVITY, // The requests that list refusals, and that start, read and stop traces.
   DURABLE, // Roster requests, `DurableBatch` and the `durable` flag. Only a node with a data directory lists it.
+  DURABLE_INCREMENTAL, // Durable channels are taken over on demand and copied in pages, and members may lack a data directory.
   EXCLUDE, // The headers of a message can name a connection that must not receive it.
   IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.
   JOINT_LEAVE, // The request with which a leaving node waits for the history transfer of another.

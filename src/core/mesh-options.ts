@@ -175,6 +175,16 @@ export interface Tuning {
    */
   readonly historyCopies: number;
 
+  /** The maximum number of idle durable channels whose heads stay in memory. `historyBytes` can lower it. */
+  readonly durableCacheStreams: number;
+  /** A replica that lacks more than this many bytes of a durable channel receives them after the channel has resumed. */
+  readonly durableInlineBytes: number;
+  /** If a node gains this many durable channels that never had a message, the unused ones expire early. */
+  readonly durableEmptyChannels: number;
+  /** A disk is slow if a sync takes this long. It takes replicas again after `slowDiskWaitMs` of fast syncs. */
+  readonly slowSyncMs: number;
+  readonly slowDiskWaitMs: number;
+
   /**
    * How long a disconnected client with a user ID stays listed, in case that user reconnects. 0 disables the grace
    * period.
@@ -246,6 +256,11 @@ export const DEFAULTS: Tuning = {
   historyHeld: 10_000,
   historyHeldBytes: 16_777_216,
   historyCopies: 256,
+  durableCacheStreams: 32_768,
+  durableInlineBytes: 131_072,
+  durableEmptyChannels: 100_000,
+  slowSyncMs: 2000,
+  slowDiskWaitMs: 30_000,
   presenceGraceMs: 0,
   presenceChangesUpTo: 1000,
   presenceListed: 10_000,
@@ -263,7 +278,7 @@ export interface HistoryRule {
   readonly ttlMs: number;
   /** Enables presence on these channels. */
   readonly presence?: boolean;
-  /** Stores the messages on disk before they are acknowledged. It requires `Ports.store`. */
+  /** Stores the messages on disk before they are acknowledged. */
   readonly durable?: boolean;
 }
 

@@ -1,11 +1,35 @@
-/** The peer frame that replicates durable channels. It travels on the data lane. See docs/internals/durability.md. */
+/**
+ * The peer frame that replicates durable channels. It travels on the data lane. Fields and actions that are marked as
+ * incremental belong to the feature `durable-incremental`, and older releases leave them empty. See
+ * docs/internals/durability.md.
+ */
 
 import type { Epoch, StoredEntry } from './history.js';
+
+/** A range of offsets. Both ends are included. */
+export interface OffsetRange {
+  readonly from: number;
+  readonly to: number;
+}
+
+/** The latest entry that one process published without an idempotency key. */
+export interface Publisher {
+  readonly by: number;
+  readonly seq: number;
+  readonly offset: number;
+}
+
+/** A small named value that is replicated with a channel. */
+export interface Attachment {
+  readonly name: string;
+  readonly value: Uint8Array;
+  readonly isRemoved: boolean;
+}
 
 /** Describes a replica without its entries. */
 export interface ReplicaSummary {
   readonly channel: string;
-  /** The term in which the replica was last written. */
+  /** The effective term (rule D4). In an answer, it is 0 if the sender has no replica. */
   readonly term: number;
   readonly epochHistory: readonly Epoch[];
   /** The oldest offset, or `lastOffset + 1` if there are no entries. */
@@ -19,19 +43,43 @@ export interface ReplicaSummary {
   readonly bytes: number;
   /** The number of trailing entries that the sender appended as leader but did not deliver. */
   readonly undelivered: number;
+  /** Incremental: the fields of the stored head (history/durable/store.ts), and the age of the last entry. */
+  readonly writtenTerm: number;
+  readonly committed: number;
+  readonly revision: number;
+  readonly holes: readonly OffsetRange[];
+  readonly publishers: readonly Publisher[];
+  readonly lastAgeMs: number;
 }
 
 /** One step in the replication of a channel. Fields that the action does not use are zero or empty. */
 export interface LogSegment {
   /**
-   * - `append`: add `entries` at `from`, and remove the entries before `firstOffset`.
-   * - `stage`: hold `entries` for the next `replace` or `fetched`.
-   * - `replace`: atomically adopt this term and `epochHistory`, keep the entries from `firstOffset` up to `from`, and
-   *   follow them with the staged entries and `entries`.
+   * - `append`: add `entries` at `from`, remove the entries before `firstOffset`, and apply `attachments`.
+   * - `stage`: hold `entries` for the next segment of another action.
+   * - `replace`: atomically adopt this term, `epochHistory` and `attachments`, keep the entries from `firstOffset` up to
+   *   `to`, and store `entries` at `from`. Without the incremental feature, `to` is `from - 1`.
    * - `drop`: delete the replica. `discard` sets its entries aside first.
-   * - `fetch`: request the entries from `from`. `fetched` is the response.
+   * - `fetch`: request all entries from `from`. `fetched` is the response.
+   * - `read` (incremental): request the attachments, and up to `size` bytes of the entries from `from` to `to`.
+   * - `findKey` (incremental): request the offset of the idempotency key `key`.
+   * - `page` (incremental): the response to either, with the same `requestId`. `from` is the first or the found offset.
+   * - `fill` (incremental): store `entries` in the holes from `from` on.
+   * - `setAside` (incremental): save the entries from `from` to `to` for the operator.
    */
-  readonly action: 'append' | 'stage' | 'replace' | 'drop' | 'discard' | 'fetch' | 'fetched';
+  readonly action:
+    | 'append'
+    | 'stage'
+    | 'replace'
+    | 'drop'
+    | 'discard'
+    | 'fetch'
+    | 'fetched'
+    | 'read'
+    | 'findKey'
+    | 'page'
+    | 'fill'
+    | 'setAside';
   readonly channel: string;
   readonly from: number;
   readonly entries: readonly StoredEntry[];
@@ -40,6 +88,17 @@ export interface LogSegment {
   readonly size: number;
   readonly ttlMs: number;
   readonly idleMs: number;
+  /** The remaining fields are incremental. */
+  readonly to: number;
+  readonly committed: number;
+  /** The last offset that the replica has before a `replace`, according to the leader. */
+  readonly expectedLast: number;
+  readonly lastAgeMs: number;
+  readonly publishers: readonly Publisher[];
+  readonly revision: number;
+  readonly attachments: readonly Attachment[];
+  readonly requestId: number;
+  readonly key: string;
 }
 
 /** The segments and reports that one node sends to another in one tick. The receiver ignores it unless `term` is its current term. */
@@ -54,4 +113,11 @@ export interface DurableBatch {
   /** The sender's replicas of channels that the receiver leads. `hasReported` marks the last batch of them. */
   readonly reports: readonly ReplicaSummary[];
   readonly hasReported: boolean;
+  /** Incremental: the sender has reported all channels up to this name. It is empty if it has not advanced. */
+  readonly reportedUpTo: string;
+  /** Incremental: the sender has dealt with the reports up to this name, so it can take more. */
+  readonly reviewedUpTo: string;
+  /** Incremental: channels whose reports the sender needs at once, and the reports that the receiver asked for. */
+  readonly queries: readonly string[];
+  readonly answers: readonly ReplicaSummary[];
 }

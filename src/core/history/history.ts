@@ -22,12 +22,11 @@ import { StreamReceivers } from './client/receiver.js';
 import { RecoveryCoordinator } from './client/recovery.js';
 import { DurableGroup } from './durable/durable-group.js';
 import type { GroupOwner, ReplicationGroup } from './leader/group.js';
-import { APPEND_REFUSED } from './leader/leader.js';
-import { READ_REFUSED, type ReadReply, type ReadRequest } from './leader/read-handler.js';
+import type { ReadReply, ReadRequest } from './leader/read-handler.js';
 import { ClusterRules } from './log/cluster-rules.js';
 import type { AppendCallback } from './log/leader-state.js';
 import type { HistoryPolicies } from './log/policy.js';
-import type { Stream } from './log/stream.js';
+import type { AnyStream } from './log/stream.js';
 import { MemoryGroup } from './memory/memory-group.js';
 import type { HistoryHost } from './ports.js';
 import { type HistoryCounts, reportStream, type StreamReport, sumCounts } from './status.js';
@@ -35,8 +34,7 @@ import { type HistoryCounts, reportStream, type StreamReport, sumCounts } from '
 export class History implements GroupOwner, ClientParts {
   readonly policies: ClusterRules;
   readonly memory: MemoryGroup;
-  /** Null if the node has no store. */
-  readonly durable: DurableGroup | null;
+  readonly durable: DurableGroup;
   private readonly groups: readonly ReplicationGroup[];
   readonly reader: Reader;
   private readonly producer: Producer;
@@ -47,12 +45,11 @@ export class History implements GroupOwner, ClientParts {
     private readonly context: CoreContext,
     readonly host: HistoryHost,
   ) {
-    const { store } = host.ports;
     const { history, appRules } = host.options;
     this.policies = new ClusterRules(context, host.peers, { history, appRules }, (before) => this.rulesChanged(before));
     this.memory = new MemoryGroup(context, this);
-    this.durable = store === undefined ? null : new DurableGroup(context, this, store);
-    this.groups = this.durable === null ? [this.memory] : [this.memory, this.durable];
+    this.durable = new DurableGroup(context, this);
+    this.groups = [this.memory, this.durable];
     this.reader = new Reader(context, this);
     this.producer = new Producer(context, this);
     this.receivers = new StreamReceivers(context, this);
@@ -71,15 +68,13 @@ export class History implements GroupOwner, ClientParts {
 
   /** Returns the group that handles the channel's publishes and reads. Pass `rule` if it is known. */
   groupFor(channel: string, rule?: HistoryRule | null): ReplicationGroup {
-    const { durable, memory } = this;
-    if (durable === null) return memory;
-    const isDurable = (rule === undefined ? this.policies.of(channel) : rule)?.durable;
-    return isDurable || durable.isDurableElsewhere(channel) ? durable : memory;
+    return (rule === undefined ? this.policies.of(channel) : rule)?.durable ? this.durable : this.memory;
   }
 
   private rulesChanged(before: HistoryPolicies): void {
     for (const name of this.host.channels.subscribed()) if (this.has(name)) this.receivers.add(name);
     this.memory.leadership.rulesChanged();
+    this.durable.storage?.agent.rulesChanged();
     this.host.rulesChanged(before);
   }
 
@@ -137,7 +132,7 @@ export class History implements GroupOwner, ClientParts {
   // ── called by the groups ──
 
   /** Announces the stream's position to the interested nodes. */
-  leadershipBegan({ name: channel, epochHistory, leaderState, isInternal }: Stream, isDurable: boolean): void {
+  leadershipBegan({ name: channel, epochHistory, leaderState, isInternal }: AnyStream, isDurable: boolean): void {
     // A channel that has become durable, or has stopped being so, has a second log until that one expires.
     if (this.groupFor(channel).isDurable !== isDurable) return;
     if (isInternal) this.host.logConsumer.leadershipBegan(channel);
@@ -152,6 +147,10 @@ export class History implements GroupOwner, ClientParts {
     this.reader.retry(null);
   }
 
+  checkSubscribed(isSelected: (channel: string) => boolean): void {
+    this.receivers.checkPaced((channel) => this.groupFor(channel).isDurable && isSelected(channel));
+  }
+
   reserveMemory(bytes: number): void {
     this.memory.streams.reservedBytes = bytes;
   }
@@ -161,7 +160,7 @@ export class History implements GroupOwner, ClientParts {
   /** Called when a session starts, before the view is announced in it. */
   sessionBegan(peer: Peer): void {
     this.policies.sessionBegan(peer);
-    this.durable?.sessionBegan(peer);
+    this.durable.sessionBegan(peer);
     this.producer.retry();
     this.reader.retry(peer);
     if (peer.inView) this.receivers.check(peer, null);
@@ -169,6 +168,7 @@ export class History implements GroupOwner, ClientParts {
 
   sessionLost(peer: Peer): void {
     this.memory.sessionLost(peer);
+    this.durable.sessionLost(peer);
     this.policies.update();
   }
 
@@ -177,7 +177,7 @@ export class History implements GroupOwner, ClientParts {
     this.policies.update();
     this.memory.viewChanged();
     this.receivers.viewChanged();
-    this.durable?.viewChanged();
+    this.durable.viewChanged();
     this.retryRequests();
   }
 
@@ -190,7 +190,7 @@ export class History implements GroupOwner, ClientParts {
   }
   /** Called at the end of a tick in which views or acknowledgements were received. */
   check(): void {
-    for (const group of this.groups) group.check();
+    this.memory.check();
   }
   /** Passes batched entries and acknowledgements to the outboxes at the end of a tick. */
   flush(): void {
@@ -212,7 +212,7 @@ export class History implements GroupOwner, ClientParts {
       case 'streamPosition':
         return this.receivers.onStreamPosition(frame);
       case 'durableBatch':
-        return this.durable?.receive(peer, frame);
+        return this.durable.receive(peer, frame);
       default:
         return this.memory.data(peer, frame);
     }
@@ -225,9 +225,7 @@ export class History implements GroupOwner, ClientParts {
       if (peer.session !== session) return;
       peer.outbox.sendUnsequenced({ kind: 'appended', id, outcome, epoch, offset, success, fail, unconfirmed });
     };
-    const group = frame.durable ? this.durable : this.memory;
-    if (group === null) respond(APPEND_REFUSED);
-    else group.append(peer, frame, respond);
+    (frame.durable ? this.durable : this.memory).append(peer, frame, respond);
   }
 
   private onRead(peer: Peer, { kind: _, id, ...request }: Read): void {
@@ -239,9 +237,7 @@ export class History implements GroupOwner, ClientParts {
 
   /** Passes a read to the group that the requesting node selected. */
   serveRead(request: ReadRequest, reply: (response: ReadReply) => void): void {
-    const group = request.durable ? this.durable : this.memory;
-    if (group === null) reply(READ_REFUSED);
-    else group.read(request, reply);
+    (request.durable ? this.durable : this.memory).read(request, reply);
   }
 
   // ── shutdown and introspection ──

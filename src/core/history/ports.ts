@@ -13,7 +13,7 @@ import type { Router } from '../routing/router.js';
 import type { SubscriptionRegistry } from '../routing/subscription-registry.js';
 import type { Entry } from './log/entry-log.js';
 import type { HistoryPolicies } from './log/policy.js';
-import type { Stream } from './log/stream.js';
+import type { AnyStream } from './log/stream.js';
 
 /** The node on which history runs. mesh/components.ts implements it. */
 export interface HistoryHost {
@@ -35,6 +35,8 @@ export interface HistoryHost {
   };
   /** The owner of the internal streams. It is not available while `History` is being constructed. */
   readonly logConsumer: LogConsumer;
+  /** Returns false only for a simulated node that behaves like an older release. */
+  supports(feature: string): boolean;
   /** Called when the history rules have changed. `before` has the previous ones. */
   rulesChanged(before: HistoryPolicies): void;
   /** Tells the channel's local subscribers that they have permanently missed messages. */
@@ -48,7 +50,8 @@ export interface PageRange {
   readonly maxBytes: number;
 }
 
-export type LogPage = readonly Entry[] | 'damaged';
+/** A page is `unavailable` if no node that this one can reach holds it. */
+export type LogPage = readonly Entry[] | 'damaged' | 'unavailable';
 
 /** Reads stored entries for clients and for copies to other nodes. Use it through leader/page-loader.ts. */
 export interface LogReader {
@@ -57,7 +60,7 @@ export interface LogReader {
    * entries, and at least one if the stream retains any in the range, even if they are not synced yet. It may omit
    * entries that are removed while it is being read.
    */
-  read(stream: Stream, range: PageRange, done: (page: LogPage) => void): void;
+  read(stream: AnyStream, range: PageRange, done: (page: LogPage) => void): void;
 }
 
 /**

@@ -59,7 +59,11 @@ export function isValidHistoryFrame(frame: ReplicaState | HistoryDataFrame): boo
     case 'streamPosition':
       return frame.epochHistory.length > 0 && isLogRange(frame);
     case 'durableBatch':
-      return frame.segments.every(isSegment) && frame.reports.every(isSummary);
+      return (
+        frame.segments.every(isSegment) &&
+        frame.reports.every(isSummary) &&
+        frame.answers.every((answer) => answer.term === 0 || isSummary(answer))
+      );
     default:
       return true;
   }

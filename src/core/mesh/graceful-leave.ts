@@ -21,6 +21,8 @@ import type { Lookups } from '../routing/lookup.js';
 
 /** The transfer of history may take this many step timeouts, provided that it makes progress during each of them. */
 const MAX_TRANSFER_STEPS = 4;
+/** The limit for durable channels, which may have to move a whole disk. It is one hour with the default timeout. */
+const MAX_DURABLE_STEPS = 720;
 /** A leaving node responds to this request when it has transferred its history. Both bodies are empty. */
 const TRANSFERRED = 'leave.transferred';
 const EMPTY = new Uint8Array(0);
@@ -95,13 +97,17 @@ export class GracefulLeave {
   private handOver(): void {
     const { history } = this.parts;
     if (history === null) return this.drainClients();
-    let stepsLeft = MAX_TRANSFER_STEPS;
+    let steps = 0;
     let { untransferred } = history.memory;
+    let { progress } = history.durable.cluster;
     const mayExtend = (): boolean => {
-      const before = untransferred;
+      // The first measure also grows once, when the reports start. That can happen after this step has begun.
+      const hasMemoryMoved = untransferred !== history.memory.untransferred;
+      const hasDurableMoved = progress !== history.durable.cluster.progress && !history.durable.handedOver();
       untransferred = history.memory.untransferred;
-      // The measure also grows once, when the reports start. That can happen after this step has begun.
-      return --stepsLeft > 0 && untransferred !== before;
+      progress = history.durable.cluster.progress;
+      steps++;
+      return (hasMemoryMoved && steps < MAX_TRANSFER_STEPS) || (hasDurableMoved && steps < MAX_DURABLE_STEPS);
     };
     this.wait(
       'history to be transferred to other nodes',

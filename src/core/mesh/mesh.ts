@@ -9,7 +9,7 @@ import { encodeExclusion } from '../exclusion.js';
 import { IDEMPOTENCY } from '../features.js';
 import type { Frame, MemberRecord } from '../frames/index.js';
 import type { HistoryQuery } from '../history/client/query.js';
-import type { StorageStatus } from '../history/durable/status.js';
+import type { StorageStatus, StoredChannelInfo } from '../history/durable/status.js';
 import type { HistoryCounts, StreamReport } from '../history/status.js';
 import type { HistoryRule, HistorySettings, MeshOptions } from '../mesh-options.js';
 import type { ChannelExplanation, DepartedMember, MeshCounts, PeerReport, Phase } from '../mesh-status.js';
@@ -78,8 +78,6 @@ export class Mesh implements LinkEvents {
     options: MeshOptions,
     private readonly ports: Ports,
   ) {
-    if (ports.store === undefined && options.history?.some(({ durable }) => durable))
-      throw new Error('a durable history rule requires a store; set storage.directory');
     this.nodeId = options.node.nodeId;
     this.boot = ports.random.uint32() & 0x7fffffff || 1;
     this.clientIds = new ClientIds(this.boot, () => [
@@ -100,7 +98,7 @@ export class Mesh implements LinkEvents {
   start(seeds: readonly string[], onReady: () => void): void {
     this.onReady = onReady;
     this.notReadyLogger = new NotReadyLogger(this.ports.clock, this.ports.log, () => this.parts.gate.reasons());
-    this.parts.history?.durable?.start();
+    this.parts.history?.durable.storage?.start();
     this.parts.gate.start();
     this.parts.membership.start();
     this.parts.canaries.start();
@@ -395,15 +393,26 @@ export class Mesh implements LinkEvents {
 
   /** Returns the state of durable history, or null if the node has no store. */
   storageStatus(): StorageStatus | null {
-    return this.parts.history?.durable?.status() ?? null;
+    return this.parts.history?.durable.storage?.status() ?? null;
+  }
+  /** Lists up to `limit` channels in this node's store whose names follow `after`, in the order of their UTF-8 bytes. */
+  listStoredChannels(after: string, limit: number, done: (channels: StoredChannelInfo[]) => void): void {
+    const storage = this.parts.history?.durable.storage;
+    if (storage) storage.disk.list(after, limit, done);
+    else done([]);
+  }
+  /** True while this node receives its first replicas. It serves clients, but no other node should be stopped yet. */
+  get isCatchingUp(): boolean {
+    const { history } = this.parts;
+    return (history?.policies.hasDurableRules && history.durable.storage?.agent.isCatchingUp) ?? false;
   }
   /**
    * Declares the missing disk of a node permanently lost, so that durable channels stop waiting for it. Returns an error
    * message if the request is refused. The request takes effect when the next roster forms.
    */
   forgetStorageNode(nodeId: string): string | null {
-    const durable = this.parts.history?.durable;
-    return durable ? durable.agent.forget(nodeId) : `cannot forget ${nodeId}: this node has no storage.directory`;
+    const storage = this.parts.history?.durable.storage;
+    return storage ? storage.agent.forget(nodeId) : `cannot forget ${nodeId}: this node has no storage.directory`;
   }
 
   // ── Presence ──

@@ -271,6 +271,8 @@ export class StreamReceiver {
 /** Backfills start in batches of this many channels, with a pause between batches. */
 const BACKFILL_BATCH_SIZE = 500;
 const PAUSE_MS = 10;
+/** A paced check starts no backfill while this many reads are waiting. */
+const MAX_PACED_READS = 128;
 
 /**
  * Holds a `StreamReceiver` for each history channel with local subscribers, and decides when each one checks the leader
@@ -279,6 +281,8 @@ const PAUSE_MS = 10;
 export class StreamReceivers {
   readonly counts: BackfillCounts;
   private readonly byName = new Map<string, StreamReceiver>();
+  /** The receivers that wait for their turn in a paced check. */
+  private readonly unchecked = new Set<StreamReceiver>();
 
   constructor(
     private readonly context: CoreContext,
@@ -312,6 +316,7 @@ export class StreamReceivers {
     if (receiver === undefined) return;
     receiver.closed = true;
     this.byName.delete(name);
+    this.unchecked.delete(receiver);
   }
 
   onStreamPosition({ channel, epochHistory, lastOffset }: StreamPosition): void {
@@ -335,6 +340,22 @@ export class StreamReceivers {
       receiver.leaderInstanceId = this.instanceIdOf(this.leaderIdOf(receiver.name) ?? '');
       return receiver.leaderInstanceId !== before;
     });
+  }
+
+  /** Backfills the selected channels a few at a time, because each read may need the disks of several nodes. */
+  checkPaced(isSelected: (name: string) => boolean): void {
+    const isRunning = this.unchecked.size > 0;
+    for (const receiver of this.byName.values()) if (isSelected(receiver.name)) this.unchecked.add(receiver);
+    if (!isRunning) this.checkNext();
+  }
+
+  private checkNext(): void {
+    let room = MAX_PACED_READS - this.history.reader.waiting;
+    for (const receiver of this.unchecked) {
+      if (room-- <= 0) return void this.context.clock.after(PAUSE_MS, () => this.checkNext());
+      this.unchecked.delete(receiver);
+      receiver.backfill();
+    }
   }
 
   private leaderIdOf(name: string): string | undefined {
@@ -361,5 +382,6 @@ export class StreamReceivers {
   stop(): void {
     for (const receiver of this.byName.values()) receiver.closed = true;
     this.byName.clear();
+    this.unchecked.clear();
   }
 }

@@ -1,51 +1,52 @@
-/** Keeps the store's node record: the disk ID (rule D6) and the rosters that this node has accepted. */
+/** Keeps the store's node record: the disk ID (rule D6), the rosters that this node has accepted, and its clock. */
 
 import type { Random } from '../../ports.js';
 import type { Journal } from './journal.js';
-import type { RosterLog } from './roster.js';
-import type { NodeRecord } from './store.js';
+import type { RetentionClock } from './retention-clock.js';
+import type { NodeRecord, Store } from './store.js';
 
 /** Returns 64 random bits as hexadecimal digits. */
 export function randomId(random: Random): string {
   return [random.uint32(), random.uint32()].map((word) => word.toString(16).padStart(8, '0')).join('');
 }
 
+const BLANK = {
+  replacesDamaged: false,
+  rosters: null,
+  ancestry: null,
+  clock: null,
+  isRetired: false,
+  isRestored: false,
+  wasBypassed: false,
+} as const;
+
 export class DiskIdentity {
-  diskId = '';
-  rosters: RosterLog | null = null;
-  replacesDamaged = false;
-  private recordId = 0;
+  /** The newest record, which may not be on disk yet. */
+  record: NodeRecord;
 
   constructor(
     private readonly nodeId: string,
     private readonly journal: Journal,
+    private readonly clock: RetentionClock,
     private readonly random: Random,
-  ) {}
+  ) {
+    this.record = { ...BLANK, nodeId, diskId: '' };
+  }
 
-  load(id: number, { diskId, rosters, replacesDamaged }: NodeRecord): void {
-    this.recordId = id;
-    this.diskId = diskId;
-    this.rosters = rosters;
-    this.replacesDamaged = replacesDamaged;
+  load({ node, wasDamaged, wasBypassed }: Store): void {
+    if (node === null) return this.renew(wasDamaged);
+    this.record = node;
+    if (wasBypassed) this.save({ wasBypassed });
   }
 
   /** Rule D6: a disk without its earlier contents gets a new ID, so it is neither voter nor witness for earlier rosters. */
   renew(replacesDamaged: boolean): void {
-    this.diskId = randomId(this.random);
-    this.rosters = null;
-    this.replacesDamaged = replacesDamaged;
-    this.save();
+    this.save({ ...BLANK, diskId: randomId(this.random), replacesDamaged });
   }
 
-  setRosters(rosters: RosterLog): void {
-    this.rosters = rosters;
-    this.replacesDamaged = false;
-    this.save();
-  }
-
-  private save(): void {
-    const { diskId, rosters, replacesDamaged } = this;
-    this.journal.remove(this.recordId);
-    this.recordId = this.journal.add({ kind: 'node', nodeId: this.nodeId, diskId, rosters, replacesDamaged });
+  /** Writes the record with these changes and the current time. */
+  save(changes: Partial<NodeRecord> = {}): void {
+    this.record = { ...this.record, ...changes, nodeId: this.nodeId, clock: this.clock.record() };
+    this.journal.saveNode(this.record);
   }
 }

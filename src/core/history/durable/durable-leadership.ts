@@ -1,258 +1,246 @@
 /**
- * Takes over the durable channels that this node leads in a term. When every node has reported its replicas, the leader
- * adopts the newest one (rule D4), copies it to the channel's replicas, and only then tells former replicas to drop
- * theirs (rule D5). Channels with a waiting request go first.
+ * Decides when this node takes over each durable channel that it leads in a term. A channel with a waiting request goes
+ * first, and its reports are requested by name. The others follow in the background if their replicas differ.
  */
 
-import type { CoreContext } from '../../context.js';
 import type { ReplicaSummary } from '../../frames/durable.js';
-import type { Epoch, StoredEntry } from '../../frames/history.js';
-import type { GroupOwner } from '../leader/group.js';
 import type { StreamLeadership } from '../leader/protocol.js';
-import type { LeaderState } from '../log/leader-state.js';
-import { continuedWithEntries } from '../log/position.js';
-import { copyOffset, DurableLeaderState } from './durable-replicator.js';
-import type { DurableStream } from './durable-streams.js';
+import { Backfill } from './backfill.js';
+import { DurableLeaderState, stateOf } from './durable-leader-state.js';
+import type { DurableReplica } from './durable-replica.js';
+import type { DurableReplicator } from './durable-replicator.js';
+import type { DurableStream } from './durable-stream.js';
+import type { Ranges } from './ranges.js';
+import type { ReplicaReader } from './replica-reader.js';
+import { Reporter } from './reporter.js';
+import { Review } from './review.js';
 import type { NodeState } from './roster-plan.js';
-import type { Term } from './term.js';
+import { Takeover } from './takeover.js';
+import { type Reports, TakeoverPlanner } from './takeover-plan.js';
 import { segmentOf } from './term-link.js';
+import type { TermScope } from './term-scope.js';
+import { TransferWindow } from './transfer-window.js';
 
-/** The replicas of one channel, by node ID. */
-type Reports = Map<string, ReplicaSummary>;
-
-/** A takeover that has started. `newest` is undefined for a new channel. */
-interface Takeover {
-  readonly stream: DurableStream;
-  readonly reports: Reports;
-  readonly newest: ReplicaSummary | undefined;
-  /** The first offset that this node lacks. */
-  readonly from: number;
-}
-
-/** Background takeovers pause while the logs of the running ones exceed this size. */
-const MAX_TAKEOVER_BYTES = 16_777_216;
+/** The approximate size of a takeover without entries. */
+const HEAD_BYTES = 256;
+/** No further takeovers start in the background while this many channels are being copied in pages. */
+const MAX_BACKFILLS = 64;
 
 export class DurableLeadership implements StreamLeadership {
-  /** The streams that this node leads. */
-  readonly led = new Set<DurableStream>();
+  readonly planner: TakeoverPlanner;
+  readonly review: Review;
+  readonly reporter: Reporter;
+  readonly takeover: Takeover;
+  readonly backfill: Backfill;
   /** The channels whose only replicas were restored from a backup while another replica is missing. */
   readonly stale = new Set<string>();
-  /** The nodes that have not finished reporting. */
-  private readonly reporting: Set<string>;
-  /** The reported channels whose takeover has not started. */
-  private readonly reported = new Map<string, Reports>();
-  /** The streams with waiting requests whose takeover has not started. */
+  /** The streams with waiting requests whose reports cannot be requested by name. */
   private readonly requested = new Set<DurableStream>();
-  private readonly fetching = new Map<string, Takeover>();
-  private running = 0;
-  private runningBytes = 0;
-  private hasStarted = false;
+  /** The reports so far of the channels that were requested by name, and the number of nodes that have yet to answer. */
+  private readonly queries = new Map<string, { readonly reports: Reports; remaining: number }>();
+  /** The streams whose takeover has started, until their replicas have the head. */
+  private readonly starting = new Map<string, DurableStream>();
+  /** The number of takeovers that wait for former replicas to drop the channel. */
+  private dropping = 0;
+  private readonly window: TransferWindow;
   private isScheduled = false;
-  private lastEpoch = 0;
+  private reportedTransfer: NodeState['transfer'] = 'running';
 
   constructor(
-    private readonly term: Term,
-    private readonly context: CoreContext,
-    private readonly owner: GroupOwner,
+    private readonly term: TermScope,
+    reader: ReplicaReader,
+    replica: DurableReplica,
+    replicator: DurableReplicator,
   ) {
-    this.reporting = new Set([context.selfId, ...term.links.keys()]);
+    const { selfId, clock } = term.context;
+    this.window = new TransferWindow(clock);
+    this.planner = new TakeoverPlanner(term, selfId);
+    this.review = new Review(term, this.planner, {
+      compared: () => this.progressed(),
+      reviewed: (name) => this.reporter.onReviewed(selfId, name),
+    });
+    this.reporter = new Reporter(term, this.review);
+    this.takeover = new Takeover(term, reader, replica, replicator);
+    this.backfill = new Backfill(term, reader, replicator, this.window, () => this.progressed());
   }
 
+  /** Once the transfer is complete, further takeovers only create channels, so it stays complete. */
   get transfer(): NodeState['transfer'] {
-    if (!this.hasStarted || this.running > 0 || this.reported.size > 0) return 'running';
-    return this.term.witnesses.isComplete && this.stale.size === 0 ? 'complete' : 'blocked';
+    const { review, backfill } = this;
+    const pending = review.backlog.size + this.starting.size + backfill.active + this.dropping;
+    if (this.reportedTransfer === 'running' && (!review.isComplete || pending > 0)) return 'running';
+    const isWhole = this.stale.size + backfill.blocked + backfill.active + this.dropping === 0;
+    return this.term.witnesses.isComplete && isWhole ? 'complete' : 'blocked';
   }
 
-  leaderStateOf(stream: DurableStream): LeaderState | null {
-    return this.term.hasEnded ? null : stream.leaderState;
+  /** Returns the leader state. A stream that needs no takeover gets one at once, also after it was evicted. */
+  leaderStateOf(stream: DurableStream): DurableLeaderState | null {
+    const { term, review } = this;
+    const { name } = stream;
+    if (term.hasEnded) return null;
+    if (stream.leaderState !== null || stream.term === 0) return stateOf(stream);
+    const isCurrent = stream.term === term.number || (review.covers(name) && !review.backlog.has(name));
+    if (isCurrent && !this.starting.has(name) && this.isAssigned(stream)) this.lead(stream);
+    return stateOf(stream);
+  }
+
+  /** Leads a stream whose replicas are all equal. */
+  private lead(stream: DurableStream): void {
+    const { term } = this;
+    const { name, epochHistory, lastOffset } = stream;
+    const state = new DurableLeaderState(epochHistory.at(-1)!.epoch, lastOffset, term.followersOf(name));
+    state.needsEpoch = stream.term !== term.number;
+    state.syncedLast = lastOffset;
+    state.ready = true;
+    stream.leaderState = state;
+    stream.setRule(term.ruleFor(name, { size: stream.maxEntries, ttlMs: stream.ttlMs }));
   }
 
   isAssigned({ name }: DurableStream): boolean {
     const { term } = this;
-    if (term.hasEnded || term.replicasOf(name)[0] !== this.context.selfId) return false;
+    if (term.hasEnded || term.replicasOf(name)[0] !== term.context.selfId) return false;
     return term.witnesses.missing(name).length === 0 && !this.stale.has(name);
   }
 
-  onReport(nodeId: string, summary: ReplicaSummary): void {
-    if (this.term.witnesses.missing(summary.channel).length > 0) return;
-    const reports = this.reported.get(summary.channel) ?? new Map();
-    this.reported.set(summary.channel, reports.set(nodeId, summary));
-  }
-
-  onReportsEnded(nodeId: string): void {
-    this.reporting.delete(nodeId);
-    this.check();
-  }
-
-  /**
-   * Starts the takeovers once all nodes have reported. They also wait for the view's sync barrier, because a new leader
-   * must know the subscribed nodes to announce its position to them.
-   */
-  check(): void {
-    if (this.hasStarted || this.term.hasEnded || this.reporting.size > 0 || !this.owner.host.peers.isViewSynced())
-      return;
-    this.hasStarted = true;
-    for (const stream of this.requested) this.start(stream);
-    this.startInBackground();
+  activate(): void {
+    this.reporter.sendPage();
+    this.startRequested();
   }
 
   start(stream: DurableStream): void {
-    if (!this.hasStarted) return void this.requested.add(stream);
-    this.requested.delete(stream);
-    if (stream.leaderState !== null || this.fetching.has(stream.name)) return;
-    const reports = this.reported.get(stream.name) ?? new Map();
-    this.reported.delete(stream.name);
-    const holder = this.newestOf(reports);
-    if (holder === undefined) return this.takeOver(stream, reports, undefined);
-    const verdict = this.term.witnesses.judge(stream.name, reports.get(holder)!.term, this.term.diskIdOf(holder));
-    if (verdict === 'current') this.takeOver(stream, reports, holder);
-    else if (verdict !== 'stale') this.reset(stream, reports, verdict === 'unproven');
-    else {
-      this.stale.add(stream.name);
-      this.abandon(stream);
-    }
+    const { term, review } = this;
+    const { name } = stream;
+    if (stream.leaderState !== null || this.starting.has(name)) return;
+    const isCovered = review.covers(name);
+    if (!term.isActive || !(isCovered || term.isIncremental)) return void this.requested.add(stream);
+    if (this.leaderStateOf(stream) !== null) return term.leader.unpark(stream);
+    this.markStarting(stream);
+    if (isCovered) return this.takeOver(stream, this.takeFromBacklog(name) ?? new Map());
+    this.queries.set(name, { reports: new Map(), remaining: term.links.size + 1 });
+    for (const link of term.links.values()) link.query(name);
+    this.onAnswer(term.context.selfId, this.reporter.summaryOf(name));
+  }
+
+  onAnswer(nodeId: string, summary: ReplicaSummary): void {
+    const { channel } = summary;
+    const query = this.queries.get(channel);
+    if (query === undefined) return;
+    if (summary.term > 0) query.reports.set(nodeId, summary);
+    if (--query.remaining > 0) return;
+    const stream = this.starting.get(channel)!;
+    this.queries.delete(channel);
+    if (!this.planner.isUnchanged(channel, query.reports)) return this.takeOver(stream, query.reports);
+    this.lead(stream);
+    this.markStarted(stream);
+    this.term.leader.unpark(stream);
+  }
+
+  private markStarting(stream: DurableStream): void {
+    stream.pins++;
+    this.starting.set(stream.name, stream);
+  }
+
+  private markStarted(stream: DurableStream): void {
+    stream.pins--;
+    this.starting.delete(stream.name);
+    this.progressed();
+  }
+
+  private takeFromBacklog(channel: string): Reports | undefined {
+    const reports = this.review.backlog.get(channel);
+    this.review.backlog.delete(channel);
+    return reports;
+  }
+
+  private startRequested(): void {
+    const streams = [...this.requested];
+    this.requested.clear();
+    for (const stream of streams) this.start(stream);
+  }
+
+  private progressed(): void {
+    if (this.isScheduled || this.reportedTransfer === 'complete') return;
+    this.isScheduled = true;
+    this.term.deps.progressed();
+    this.term.context.clock.defer(() => this.startInBackground());
   }
 
   private startInBackground(): void {
+    const { term, review, window } = this;
+    const { historyCopies, durableInlineBytes } = term.context.tuning;
     this.isScheduled = false;
-    if (this.term.hasEnded) return;
-    for (const channel of this.reported.keys()) {
-      if (this.running >= this.context.tuning.historyCopies || this.runningBytes >= MAX_TAKEOVER_BYTES) return;
-      this.start(this.term.streams.get(channel));
+    if (term.hasEnded) return;
+    if (review.isComplete) this.startRequested();
+    for (const [channel, reports] of review.backlog) {
+      if (this.starting.size >= historyCopies || !window.hasRoom || this.backfill.active >= MAX_BACKFILLS) break;
+      review.backlog.delete(channel);
+      const stream = term.streams.get(channel);
+      // A request has caused the takeover already, so the reports may be outdated.
+      if (stream.term === term.number || this.starting.has(channel) || this.stale.has(channel)) continue;
+      const bytes = Math.max(...[...reports.values()].map((report) => report.bytes));
+      const copied = window.begin(HEAD_BYTES + (term.isIncremental ? Math.min(bytes, durableInlineBytes) : bytes));
+      this.markStarting(stream);
+      this.takeOver(stream, reports, copied);
     }
-    if (this.running === 0) this.term.transferred();
+    review.announce();
+    const { transfer } = this;
+    if (transfer === this.reportedTransfer) return;
+    this.reportedTransfer = transfer;
+    term.deps.transferred();
   }
 
-  /**
-   * Rule D4: returns the node with the newest replica, preferring this one. Replicas of one term differ in their last
-   * epoch only if the channel expired and was created again, and the later epoch then has the higher name.
-   */
-  newestOf(reports: Reports): string | undefined {
-    let best: [string, ReplicaSummary] | undefined;
-    for (const candidate of reports) {
-      const order = best === undefined ? 1 : compareReplicas(candidate[1], best[1]);
-      if (order > 0 || (order === 0 && candidate[0] === this.context.selfId)) best = candidate;
+  private takeOver(stream: DurableStream, reports: Reports, copied = (): void => {}): void {
+    const plan = this.planner.plan(stream.name, reports);
+    const takenOver = (holes: Map<string, Ranges>): void => {
+      copied();
+      this.backfillThenDrop(stream, holes, typeof plan === 'string' ? [] : [...reports.keys()]);
+      this.markStarted(stream);
+    };
+    if (typeof plan !== 'string') return this.takeover.adopt(stream, reports, plan, takenOver);
+    if (plan === 'stale') {
+      this.stale.add(stream.name);
+      takenOver(new Map());
+      return this.term.leader.unpark(stream);
     }
-    return best?.[0];
+    if (plan !== 'absent') this.discard(stream, reports, plan === 'unproven');
+    this.takeover.create(stream, takenOver);
   }
 
-  /** Starts the channel again because no replica is provably complete. Each holder sets its entries aside. */
-  private reset(stream: DurableStream, reports: Reports, isLoss: boolean): void {
+  /** Makes each holder set its entries aside, because no replica is provably complete. */
+  private discard(stream: DurableStream, reports: Reports, isLoss: boolean): void {
     const { name: channel } = stream;
-    for (const nodeId of reports.keys()) this.term.links.get(nodeId)?.send(segmentOf('discard', channel));
-    this.term.streams.discard(stream);
-    if (isLoss) {
-      this.context.meter.count('history_roots_total', 1, 'forgotten');
-      this.context.log.warn(
-        'durable history was reset because its newest replicas were forgotten; older messages were set aside',
-        { channel },
-      );
-    }
-    const empty: Reports = new Map();
-    for (const [nodeId, summary] of reports) empty.set(nodeId, { ...summary, epochHistory: [] });
-    this.takeOver(this.term.streams.get(channel), empty, undefined);
-  }
-
-  private takeOver(stream: DurableStream, reports: Reports, holder: string | undefined): void {
-    const newest = holder === undefined ? undefined : reports.get(holder);
-    const takeover = { stream, reports, newest, from: newest === undefined ? 1 : copyOffset(stream, newest) };
-    this.running++;
-    this.runningBytes += newest?.bytes ?? 0;
-    if (newest === undefined || takeover.from > newest.lastOffset) return this.begin(takeover, []);
-    this.fetching.set(stream.name, takeover);
-    this.term.links.get(holder!)!.send(segmentOf('fetch', stream.name, { from: takeover.from }));
-  }
-
-  /** Continues a takeover with the entries that this node lacked. Returns false if they are not the requested ones. */
-  onFetched(channel: string, entries: readonly StoredEntry[]): boolean {
-    const takeover = this.fetching.get(channel);
-    if (takeover === undefined || takeover.from - 1 + entries.length !== takeover.newest!.lastOffset) return false;
-    this.fetching.delete(channel);
-    this.begin(takeover, entries);
-    return true;
-  }
-
-  /** Adopts the newest replica in a new epoch and copies it to the other replicas. */
-  private begin(
-    { stream: { name, maxEntries, ttlMs }, reports, newest, from }: Takeover,
-    entries: readonly StoredEntry[],
-  ): void {
-    const { term } = this;
-    const stream = term.streams.get(name);
-    const inherited = newest ?? { epochHistory: [], firstOffset: 1, lastOffset: 0, size: maxEntries, ttlMs };
-    const { firstOffset, lastOffset } = inherited;
-    const epoch = this.newEpoch(name, lastOffset + 1);
-    const rule = this.owner.ruleFor(name) ?? inherited;
-    const idleMs = newest === undefined ? 0 : Math.min(...[...reports.values()].map((report) => report.idleMs));
-    const isUnproven = newest !== undefined && term.witnesses.mayHaveContinued(newest.term);
-    const epochHistory = isUnproven ? this.rebase(name, epoch, firstOffset) : continuedWithEntries(inherited, epoch);
-    term.streams.replace(stream, term.number, {
-      from,
-      entries,
-      firstOffset,
-      epochHistory,
-      size: rule.size,
-      ttlMs: rule.ttlMs,
-      idleMs,
-    });
-    const leaderState = new DurableLeaderState(epoch.epoch, lastOffset);
-    leaderState.replicaIds = term.replicasOf(name).slice(1);
-    stream.leaderState = leaderState;
-    this.led.add(stream);
-    if (newest !== undefined) {
-      this.context.meter.count('history_handovers_total');
-      const undelivered = undeliveredOf(reports, newest);
-      if (undelivered > 0) term.leader.resume(stream, leaderState, lastOffset - undelivered);
-    }
-    this.copyThenDrop(stream, leaderState, reports, () => this.finish(newest?.bytes ?? 0));
-    // Waiting publishes are appended now, so that they share the sync of the copy.
-    term.leader.unpark(stream);
-  }
-
-  /**
-   * Moves the retained entries to a new epoch history. They stay readable, but recovery from an earlier position must
-   * fail, because it would silently miss what the forgotten majority acknowledged without this replica.
-   */
-  private rebase(channel: string, epoch: Epoch, firstOffset: number): Epoch[] {
-    this.context.meter.count('history_roots_total', 1, 'forgotten');
-    this.context.log.warn(
-      'durable history was reset because a majority of the disks was forgotten; its messages were kept, but clients cannot recover from earlier positions',
+    const { meter, log } = this.term.context;
+    stream.setRule([...reports.values()][0]);
+    for (const nodeId of reports.keys()) this.takeover.send(nodeId, segmentOf('discard', channel));
+    if (!isLoss) return;
+    meter.count('history_roots_total', 1, 'forgotten');
+    log.warn(
+      'durable history was reset because its newest replicas were forgotten; older messages were saved in set-aside/',
       { channel },
     );
-    return [{ ...epoch, from: firstOffset }];
   }
 
-  /** Rule D5: former replicas drop the channel only after all current replicas have synced it. */
-  copyThenDrop(stream: DurableStream, leaderState: DurableLeaderState, reports: Reports, done: () => void): void {
-    const { replicator } = this.term;
-    const replicas = this.term.replicasOf(stream.name);
-    const former = [...reports.keys()].filter((nodeId) => !replicas.includes(nodeId));
-    replicator.copy(stream, leaderState, reports, () => {
-      if (former.length === 0) done();
-      else replicator.sendToAll(former, () => segmentOf('drop', stream.name), done);
-    });
-  }
-
-  private finish(bytes: number): void {
-    this.running--;
-    this.runningBytes -= bytes;
-    if (this.isScheduled) return;
-    this.isScheduled = true;
-    this.context.clock.defer(() => this.startInBackground());
-  }
-
-  private newEpoch(channel: string, from: number): Epoch {
-    const counter = (++this.lastEpoch).toString(36).padStart(7, '0');
-    const epoch = `${this.context.boot.toString(36)}-${this.term.number.toString(36)}${counter}`;
-    return { epoch, from, unverified: !this.term.rules.allAgreeOn(channel) };
-  }
-
-  /** Deletes an expired channel on all its replicas. */
-  expire(stream: DurableStream, { replicaIds }: LeaderState): void {
-    this.led.delete(stream);
-    stream.leaderState = null;
-    for (const nodeId of replicaIds) this.term.links.get(nodeId)!.send(segmentOf('drop', stream.name));
-    this.term.streams.drop(stream);
+  /** Rule D5: former replicas drop the channel only after all current replicas have synced all of it. */
+  backfillThenDrop(stream: DurableStream, holes: Map<string, Ranges>, holders: readonly string[]): void {
+    const { term } = this;
+    const { name } = stream;
+    const isFormer = (nodeId: string): boolean =>
+      !term.replicasOf(name).includes(nodeId) && !term.participant(nodeId).isLeaving;
+    const drop = (): void => {
+      const former = holders.filter(isFormer);
+      if (former.length === 0) return this.progressed();
+      this.dropping++;
+      term.sendToAll(
+        former,
+        () => segmentOf('drop', name),
+        () => {
+          this.dropping--;
+          this.progressed();
+        },
+      );
+    };
+    if (holes.size === 0) drop();
+    else this.backfill.add(stream, holes, drop);
   }
 
   /**
@@ -260,35 +248,18 @@ export class DurableLeadership implements StreamLeadership {
    * or replaces them.
    */
   end(): void {
-    for (const stream of this.led) {
-      const leaderState = stream.leaderState!;
+    const { term } = this;
+    this.backfill.end();
+    for (const stream of this.starting.values()) stream.pins--;
+    for (const stream of [...term.streams.values()]) {
+      const { leaderState } = stream;
       stream.leaderState = null;
-      stream.undelivered = stream.lastOffset - leaderState.committed;
-      this.term.leader.refuse(leaderState);
+      stream.log.located = null;
+      if (leaderState !== null) {
+        stream.undelivered = stream.lastOffset - leaderState.committed;
+        term.leader.refuse(leaderState);
+      }
+      term.leader.unpark(stream);
     }
-    const fetching = [...this.fetching.values()].map(({ stream }) => stream);
-    for (const stream of [...this.led, ...this.requested, ...fetching]) this.abandon(stream);
   }
-
-  /** Refuses the requests that wait for a stream that this node will not lead. */
-  private abandon(stream: DurableStream): void {
-    this.term.leader.unpark(stream);
-    this.term.streams.release(stream);
-  }
-}
-
-function compareReplicas(a: ReplicaSummary, b: ReplicaSummary): number {
-  const epochA = a.epochHistory.at(-1)!.epoch;
-  const epochB = b.epochHistory.at(-1)!.epoch;
-  if (a.term !== b.term) return a.term - b.term;
-  if (epochA !== epochB) return epochA < epochB ? -1 : 1;
-  return a.lastOffset - b.lastOffset || a.firstOffset - b.firstOffset;
-}
-
-/** Returns how many entries the previous leader did not deliver. If it is gone, all of them count as delivered. */
-function undeliveredOf(reports: Reports, newest: ReplicaSummary): number {
-  const equal = [...reports.values()].filter(
-    ({ term, lastOffset }) => term === newest.term && lastOffset === newest.lastOffset,
-  );
-  return Math.max(...equal.map(({ undelivered }) => undelivered));
 }

@@ -1,83 +1,88 @@
-/** The replica role for durable channels: reports this node's replicas when a term starts, and applies the leaders' segments. */
+/** The replica role for durable channels: applies the leaders' segments and answers their requests. */
 
-import type { CoreContext } from '../../context.js';
 import type { LogSegment } from '../../frames/durable.js';
-import { toWireEntries } from '../log/wire-entries.js';
-import type { DurableStream } from './durable-streams.js';
-import type { Term } from './term.js';
+import type { StoredEntry } from '../../frames/history.js';
+import { CHUNK_BYTES } from '../log/wire-entries.js';
+import type { DurableStream } from './durable-stream.js';
+import { attachmentsOf } from './replica-reader.js';
 import { segmentOf, type TermLink } from './term-link.js';
+import type { TermScope } from './term-scope.js';
 
 export class DurableReplica {
-  constructor(
-    private readonly term: Term,
-    private readonly context: CoreContext,
-  ) {}
+  constructor(private readonly term: TermScope) {}
 
-  /**
-   * Reports every replica to its leader, including those that this node no longer has to store. No leader starts before
-   * the last report, so the replicas do not change meanwhile.
-   */
-  report(streams: readonly DurableStream[] = this.term.streams.stored(), start = 0): void {
-    const { term, context } = this;
-    if (term.hasEnded) return;
-    const end = start + context.tuning.walkChannels;
-    for (const stream of streams.slice(start, end)) {
-      const link = term.links.get(term.replicasOf(stream.name)[0]);
-      const summary = term.streams.summarize(stream);
-      if (link === undefined) term.leadership.onReport(context.selfId, summary);
-      else link.report(summary);
-    }
-    if (end < streams.length) return void context.clock.after(0, () => this.report(streams, end));
-    for (const link of term.links.values()) link.endReports();
-    term.leadership.onReportsEnded(context.selfId);
-  }
-
-  /** Applies a segment from the channel's leader. Returns false if it does not fit this node's replica. */
-  apply(link: TermLink, segment: LogSegment): boolean {
-    const { streams } = this.term;
-    const stream = streams.find(segment.channel);
-    switch (segment.action) {
+  /** Applies a change from the channel's leader, which may be this node. Returns false if it does not fit the replica. */
+  apply(segment: LogSegment): boolean {
+    const { action, channel, from, to, entries } = segment;
+    const stream = this.term.streams.get(channel);
+    switch (action) {
       case 'append':
-        return stream !== undefined && this.append(stream, segment);
+        return this.append(stream, segment);
       case 'replace':
-        return this.replace(stream, { ...segment, entries: link.unstage(segment.entries) });
-      case 'drop':
-      case 'discard':
-        if (stream !== undefined) streams[segment.action](stream);
+        return this.replace(stream, segment);
+      case 'fill':
+        stream.fill(from, entries);
+        return stream.term === this.term.number;
+      case 'setAside':
+        stream.setAside(from, to);
+        this.term.deps.setAside(channel);
         return true;
-      case 'fetch':
-        if (stream === undefined || segment.from < stream.firstOffset) return false;
-        this.sendFetched(link, stream, segment.from);
+      case 'discard':
+        stream.setAside(1);
+        stream.drop();
+        return true;
+      case 'drop':
+        stream.drop();
         return true;
       default:
         return false;
     }
   }
 
-  /** Only the requesting leader can change the replica in this term, and it waits for the response first. */
-  private sendFetched(link: TermLink, stream: DurableStream, from: number): void {
-    const isWanted = (): boolean => !this.term.hasEnded;
-    this.term.pages.loadCopy(stream, from, isWanted, (copy) => {
-      if (copy === null) return;
-      const entries = toWireEntries(copy.entries, this.context.clock.now());
-      link.send(segmentOf('fetched', stream.name, { from: copy.first, entries }));
-    });
-  }
-
   private append(stream: DurableStream, segment: LogSegment): boolean {
-    const { streams, number } = this.term;
-    if (stream.term !== number || stream.lastOffset !== segment.from - 1) return false;
-    streams.applyRule(stream, segment);
-    for (const entry of segment.entries) streams.append(stream, entry);
-    streams.remove(stream, segment.firstOffset - 1);
+    if (stream.term !== this.term.number || stream.lastOffset !== segment.from - 1) return false;
+    stream.save();
+    stream.setRule(segment);
+    stream.committed = Math.max(stream.committed, segment.committed);
+    for (const entry of segment.entries) stream.append(entry);
+    stream.remove(segment.firstOffset - 1);
+    if (segment.attachments.length > 0) stream.attach(segment.attachments, segment.revision, false);
     return true;
   }
 
-  private replace(stream: DurableStream | undefined, segment: LogSegment): boolean {
-    const { channel, from, firstOffset } = segment;
-    const hasPrefix = stream !== undefined && stream.firstOffset <= firstOffset && stream.lastOffset >= from - 1;
-    if (firstOffset < from && !hasPrefix) return false;
-    this.term.streams.replace(this.term.streams.get(channel), this.term.number, segment);
+  private replace(stream: DurableStream, segment: LogSegment): boolean {
+    const { from, firstOffset, revision } = segment;
+    const { isIncremental, number } = this.term;
+    const kept = isIncremental ? segment.to : firstOffset < from ? from - 1 : 0;
+    // A leader that has lost its own replica must not erase the others on the assumption that they are equal.
+    if (isIncremental && stream.lastOffset !== segment.expectedLast) return false;
+    if (kept >= firstOffset && (stream.firstOffset > firstOffset || stream.lastOffset < kept)) return false;
+    stream.replace(number, segment, kept);
+    if (isIncremental && revision + stream.revision > 0) stream.attach(segment.attachments, revision, true);
     return true;
+  }
+
+  /** Answers a `read`, `fetch` or `findKey` segment. */
+  answer(link: TermLink, { action, channel, from, to, size, key, requestId }: LogSegment): void {
+    const { term } = this;
+    const stream = term.streams.get(channel);
+    const respond = (fields: Partial<LogSegment>): void => {
+      if (!term.hasEnded) link.send(segmentOf('page', channel, { ...fields, requestId }));
+    };
+    if (action === 'fetch') this.sendRest(link, stream, from, []);
+    else if (action === 'findKey') respond({ from: stream.log.findKey(key) });
+    else if (from === 0) respond({ attachments: attachmentsOf(stream) });
+    else stream.read(from, to, size, (entries) => respond({ from, entries: term.toWire(entries) }));
+  }
+
+  /** Only the requesting leader can change the replica in this term, and it waits for the response first. */
+  private sendRest(link: TermLink, stream: DurableStream, from: number, loaded: StoredEntry[]): void {
+    const { term } = this;
+    stream.read(from + loaded.length, stream.lastOffset, CHUNK_BYTES, (entries) => {
+      if (term.hasEnded) return;
+      for (const entry of term.toWire(entries)) loaded.push(entry);
+      if (entries.length > 0 && from + loaded.length <= stream.lastOffset) this.sendRest(link, stream, from, loaded);
+      else link.send(segmentOf('fetched', stream.name, { from, entries: loaded }));
+    });
   }
 }

@@ -3,172 +3,145 @@
  * leader's own disk, and counts only when all of them have synced it (rule D1).
  */
 
-import type { LogSegment, ReplicaSummary } from '../../frames/durable.js';
-import type { StoredEntry } from '../../frames/history.js';
-import type { Clock } from '../../ports.js';
+import type { Attachment, LogSegment } from '../../frames/durable.js';
+import type { Epoch, StoredEntry } from '../../frames/history.js';
 import type { StreamReplicator } from '../leader/protocol.js';
-import { LeaderState } from '../log/leader-state.js';
-import { commonOffset, type LogRange } from '../log/position.js';
-import { toWireEntries } from '../log/wire-entries.js';
-import type { DurableStream } from './durable-streams.js';
-import type { Term } from './term.js';
-import { segmentOf, type TermLink } from './term-link.js';
-
-export class DurableLeaderState extends LeaderState {
-  /** The range of offsets that was last sent to the replicas. */
-  sentFirst = 0;
-  sentLast = 0;
-  /** The last offset that all replicas have synced, or null until they have the inherited log. */
-  syncedLast: number | null = null;
-  /** The number of purges that were requested, and how many of them all replicas have synced. */
-  purgesRequested = 0;
-  purgesSynced = 0;
-  /** True while the inherited log is being read for the replicas. Later changes must follow it, so they wait. */
-  isLoading = false;
-  /** The progress of a request to confirm this leader. */
-  confirmation: 'none' | 'requested' | 'sent' = 'none';
-
-  /** One replica may be as outdated as this leader, so all of them must confirm. */
-  override get isConfirming(): boolean {
-    return this.confirmation !== 'none';
-  }
-  /** Even a purge that removes nothing waits for the replicas, because a newer leader may have appended entries. */
-  override isPurgedByAll(): boolean {
-    return this.purgesSynced === this.purgesRequested;
-  }
-}
-
-type StoredRange = LogRange & { readonly firstOffset: number };
-
-/**
- * Returns the first offset that must be copied to turn the log `have` into `want`. It is the first offset of `want` if
- * no entry can be reused.
- */
-export function copyOffset(have: StoredRange | undefined, want: StoredRange): number {
-  if (have === undefined || have.firstOffset > want.firstOffset) return want.firstOffset;
-  return Math.max(want.firstOffset, commonOffset(have, want) + 1);
-}
+import { continuedWithEntries } from '../log/position.js';
+import { type DurableLeaderState, stateOf } from './durable-leader-state.js';
+import type { DurableStream } from './durable-stream.js';
+import { epochName } from './epoch-names.js';
+import { attachmentsOf } from './replica-reader.js';
+import { segmentOf } from './term-link.js';
+import type { TermScope } from './term-scope.js';
 
 export class DurableReplicator implements StreamReplicator {
   private dirty: DurableStream[] = [];
+  private lastEpoch = 0;
+  /** The callbacks of the changes that have been sent and not synced. */
+  private readonly unconfirmed = new Set<readonly ((isSynced: boolean) => void)[]>();
 
-  constructor(
-    private readonly term: Term,
-    private readonly clock: Clock,
-  ) {}
+  constructor(private readonly term: TermScope) {}
 
   ackedByAll(_stream: DurableStream, { syncedLast }: DurableLeaderState): number | null {
     return syncedLast;
   }
 
-  /** Schedules the stream's changes to be sent at the end of the tick. */
-  appended(stream: DurableStream, leaderState: DurableLeaderState): void {
-    if (leaderState.isDirty) return;
-    leaderState.isDirty = true;
-    if (!leaderState.isLoading) this.scheduleFlush(stream);
-  }
-  removed(stream: DurableStream, leaderState: DurableLeaderState): void {
-    leaderState.purgesRequested++;
-    this.appended(stream, leaderState);
-  }
-  confirmLeadership(stream: DurableStream, leaderState: DurableLeaderState): void {
-    if (leaderState.isConfirming) return;
-    leaderState.confirmation = 'requested';
-    this.appended(stream, leaderState);
-  }
-
-  /** Replaces each replica with the leader's log, reusing the entries that its report shows it has. */
-  copy(
-    stream: DurableStream,
-    leaderState: DurableLeaderState,
-    reports: ReadonlyMap<string, ReplicaSummary>,
-    done: () => void,
-  ): void {
-    const { name, lastOffset, epochHistory } = stream;
-    const fromOf = (nodeId: string): number => copyOffset(reports.get(nodeId), stream);
-    const isWanted = (): boolean => stream.leaderState === leaderState;
-    leaderState.isLoading = true;
-    // The leader is not ready until this copy is synced, so it removes no entries meanwhile. It may append some.
-    this.term.pages.loadCopy(
-      stream,
-      Math.min(lastOffset + 1, ...leaderState.replicaIds.map(fromOf)),
-      isWanted,
-      (copy) => {
-        if (copy === null) return;
-        const { firstOffset, maxEntries: size, ttlMs } = stream;
-        const idleMs = this.term.streams.idleMsOf(stream);
-        const segmentFor = (nodeId: string): LogSegment => {
-          const from = fromOf(nodeId);
-          const entries = toWireEntries(copy.entries.slice(from - copy.first), this.clock.now());
-          return segmentOf('replace', name, { from, entries, firstOffset, epochHistory, size, ttlMs, idleMs });
-        };
-        leaderState.isLoading = false;
-        this.replicate(stream, leaderState, lastOffset, segmentFor, done);
-        if (leaderState.isDirty) this.scheduleFlush(stream);
-      },
-    );
-  }
-
-  private scheduleFlush(stream: DurableStream): void {
+  /** Schedules the stream's changes to be sent at the end of the tick. Call it in the tick of every change. */
+  appended(stream: DurableStream, state: DurableLeaderState): void {
+    if (state.isDirty) return;
+    state.isDirty = true;
     if (this.dirty.push(stream) === 1) this.term.flushSoon();
+    if (state.needsEpoch) this.startEpoch(stream, state);
+    if (!state.ready) return;
+    // These changes share the batch of the one that is being made. Recent entries stay for retries and backfills.
+    stream.committed = state.committed;
+    stream.remove(state.committed - Math.max(stream.maxEntries, this.term.context.tuning.historyRecent));
+  }
+  removed(stream: DurableStream, state: DurableLeaderState): void {
+    state.purgesRequested++;
+    this.appended(stream, state);
+  }
+  confirmLeadership(stream: DurableStream, state: DurableLeaderState): void {
+    if (state.isConfirming) return;
+    state.confirmation = 'requested';
+    this.appended(stream, state);
+  }
+
+  /** Calls `done` once all replicas have synced the changes so far, or with false if the term ends first. */
+  afterSync(stream: DurableStream, state: DurableLeaderState, done: (isSynced: boolean) => void): void {
+    state.callbacks ??= [];
+    state.callbacks.push(done);
+    this.appended(stream, state);
+  }
+
+  /** Sets or removes an attachment on all replicas, atomically with the entries of this tick. */
+  attach(stream: DurableStream, state: DurableLeaderState, attachment: Attachment): void {
+    stream.attach([attachment], stream.revision + 1, false);
+    state.attachments ??= new Map();
+    state.attachments.set(attachment.name, attachment);
+    this.appended(stream, state);
+  }
+
+  newEpoch(channel: string, from: number): Epoch {
+    const { term } = this;
+    const epoch = epochName(term.context.boot, term.number, ++this.lastEpoch);
+    return { epoch, from, unverified: !term.isVerified(channel) };
+  }
+
+  /** Moves replicas that are unchanged from an earlier term into this one, in the same batch as their first change. */
+  private startEpoch(stream: DurableStream, state: DurableLeaderState): void {
+    const { name, epochHistory, firstOffset } = stream;
+    const last = state.begin;
+    state.needsEpoch = false;
+    stream.term = this.term.number;
+    stream.epochHistory = continuedWithEntries(
+      { epochHistory, firstOffset, lastOffset: last },
+      this.newEpoch(name, last + 1),
+    );
+    stream.save();
+    const lastAgeMs = this.term.retention.ageOf(stream.lastTime);
+    const segment = segmentOf('replace', name, { from: last + 1, to: last, expectedLast: last, lastAgeMs });
+    state.replacements = new Map(state.replicaIds.map((nodeId) => [nodeId, segment]));
   }
 
   flush(): void {
     const { dirty } = this;
     this.dirty = [];
     for (const stream of dirty) {
-      const leaderState = stream.leaderState as DurableLeaderState | null;
-      if (!leaderState?.isDirty) continue;
-      leaderState.isDirty = false;
-      this.sendChanges(stream, leaderState);
+      const state = stateOf(stream);
+      if (!state?.isDirty) continue;
+      state.isDirty = false;
+      this.sendChanges(stream, state);
     }
   }
 
-  private sendChanges(stream: DurableStream, leaderState: DurableLeaderState): void {
-    const { name, firstOffset, lastOffset, maxEntries: size, ttlMs } = stream;
-    const { uncommitted, sentLast } = leaderState;
-    const entries: StoredEntry[] = [];
-    for (let i = uncommitted.length - (lastOffset - sentLast); i < uncommitted.length; i++)
-      entries.push(uncommitted.at(i)!.entry);
-    const segment = segmentOf('append', name, { from: sentLast + 1, entries, firstOffset, size, ttlMs });
-    this.replicate(stream, leaderState, lastOffset, () => segment, null);
-  }
-
-  /** Sends a segment to each other replica, and commits when they and this node have synced the log up to `lastOffset`. */
-  private replicate(
-    stream: DurableStream,
-    leaderState: DurableLeaderState,
-    lastOffset: number,
-    segmentFor: (nodeId: string) => LogSegment,
-    done: (() => void) | null,
-  ): void {
-    const { firstOffset } = stream;
-    const { purgesRequested } = leaderState;
-    const confirms = leaderState.confirmation === 'requested';
-    if (confirms) leaderState.confirmation = 'sent';
-    leaderState.sentFirst = firstOffset;
-    leaderState.sentLast = lastOffset;
-    this.sendToAll(leaderState.replicaIds, segmentFor, () => {
-      if (stream.leaderState !== leaderState) return;
-      leaderState.purgesSynced = purgesRequested;
-      leaderState.syncedLast = lastOffset;
-      if (confirms) leaderState.confirmation = 'none';
+  private sendChanges(stream: DurableStream, state: DurableLeaderState): void {
+    const { lastOffset } = stream;
+    const { purgesRequested, callbacks } = state;
+    const confirms = state.confirmation === 'requested';
+    const segmentFor = this.takeChanges(stream, state);
+    if (confirms) state.confirmation = 'sent';
+    if (callbacks !== null) this.unconfirmed.add(callbacks);
+    state.callbacks = null;
+    state.unsynced++;
+    this.term.sendToAll(state.replicaIds, segmentFor, () => {
+      state.unsynced--;
+      state.purgesSynced = purgesRequested;
+      state.syncedLast = lastOffset;
+      if (confirms) state.confirmation = 'none';
       this.term.leader.commit(stream);
-      done?.();
+      if (callbacks !== null && this.unconfirmed.delete(callbacks)) for (const done of callbacks) done(true);
     });
   }
 
-  /** Sends a segment to each of the peers. Calls `done` when they have synced it and this node's journal is synced too. */
-  sendToAll(nodeIds: readonly string[], segmentFor: (nodeId: string) => LogSegment, done: () => void): void {
-    let remaining = nodeIds.length + 1;
-    const synced = (): void => {
-      if (--remaining === 0 && !this.term.hasEnded) done();
+  /** Returns the segment for each replica, and marks the changes as sent. */
+  private takeChanges(stream: DurableStream, state: DurableLeaderState): (nodeId: string) => LogSegment {
+    const { name, firstOffset, lastOffset, maxEntries: size, ttlMs, committed, revision } = stream;
+    const { uncommitted, sentLast, replacements } = state;
+    const entries: StoredEntry[] = [];
+    for (let i = uncommitted.length - (lastOffset - sentLast); i < uncommitted.length; i++)
+      entries.push(uncommitted.at(i)!.entry);
+    const attachments = state.attachments === null ? undefined : [...state.attachments.values()];
+    state.sentLast = lastOffset;
+    state.replacements = null;
+    state.attachments = null;
+    if (replacements === null) {
+      const from = sentLast + 1;
+      const fields = { from, entries, firstOffset, size, ttlMs, committed, revision, attachments };
+      const segment = segmentOf('append', name, fields);
+      return () => segment;
+    }
+    const { epochHistory, idleMs } = stream;
+    const head = { firstOffset, epochHistory, size, ttlMs, idleMs, committed, revision };
+    return (nodeId) => {
+      const inherited = replacements.get(nodeId)!;
+      return { ...inherited, ...head, attachments: attachmentsOf(stream), entries: inherited.entries.concat(entries) };
     };
-    for (const nodeId of nodeIds) this.linkTo(nodeId).send(segmentFor(nodeId), synced);
-    this.term.journal.afterSync(synced);
   }
 
-  private linkTo(nodeId: string): TermLink {
-    return this.term.links.get(nodeId)!;
+  end(): void {
+    const unsent = this.dirty.map((stream) => stateOf(stream)?.callbacks ?? []);
+    for (const done of [...this.unconfirmed, ...unsent].flat()) done(false);
+    this.unconfirmed.clear();
   }
 }

@@ -1,51 +1,226 @@
-/** Applies retention to the durable channels that this node leads. Replicas remove only what their leader has removed. */
+/**
+ * Applies retention to the durable channels that this node leads. Replicas remove only what their leader has removed.
+ * Cached channels are visited every few seconds, and the others are found by a scan of the store when one of them is due.
+ */
 
-import type { CoreContext } from '../../context.js';
-import type { DurableLeaderState } from './durable-replicator.js';
-import type { DurableStream } from './durable-streams.js';
-import type { Term } from './term.js';
+import { type DurableLeaderState, stateOf } from './durable-leader-state.js';
+import type { DurableLeadership } from './durable-leadership.js';
+import type { DurableReplicator } from './durable-replicator.js';
+import type { DurableStream } from './durable-stream.js';
+import type { ReplicaReader } from './replica-reader.js';
+import type { ChannelSummary, Head } from './store.js';
+import { segmentOf } from './term-link.js';
+import type { TermScope } from './term-scope.js';
 
-/** The maximum number of streams that one step visits. */
-const STREAMS_PER_STEP = 2000;
+/** The maximum number of cached streams that one step visits. */
+const STREAMS_PER_STEP = 4000;
+const SCAN_PAGE = 250;
+const SCAN_PAUSE_MS = 10;
+/** The size of the pages in which the first unexpired entry is searched. */
+const PROBE_BYTES = 4096;
 /** No channel expires this soon after a term has started, so that subscribers can reconnect after a restart. */
 const RECONNECT_MS = 600_000;
+/** The lifetime of an unused channel that never had a message, while there are too many of them. */
+const CROWDED_TTL_MS = 10_000;
+
+type Retained = Pick<Head, 'firstOffset' | 'lastOffset' | 'firstTime' | 'lastTime'>;
 
 export class Expiry {
   private readonly startedAt: number;
   private walk: Iterator<DurableStream> | null = null;
+  /** The earliest time at which a channel outside the cache needs a visit, and the earliest start of the next scan. */
+  private dueAt = Number.NEGATIVE_INFINITY;
+  private restUntil = Number.NEGATIVE_INFINITY;
+  private isScanning = false;
+  /** The number of empty channels that remained after the unused ones were last removed. */
+  private usedEmptyChannels = 0;
 
   constructor(
-    private readonly term: Term,
-    private readonly context: CoreContext,
-    private readonly hasSubscribers: (channel: string) => boolean,
+    private readonly term: TermScope,
+    private readonly leadership: DurableLeadership,
+    private readonly replicator: DurableReplicator,
+    private readonly reader: ReplicaReader,
   ) {
-    this.startedAt = context.clock.now();
+    this.startedAt = term.context.clock.now();
   }
 
-  /** Visits the next streams. It is called about once per second. */
+  /** Runs about once per second. */
   step(): void {
-    this.walk ??= this.term.leadership.led.values();
+    const { term } = this;
+    this.walk ??= term.streams.values();
     for (let left = STREAMS_PER_STEP; left > 0 && this.walk !== null; left--) {
       const next = this.walk.next();
       if (next.done) this.walk = null;
-      else this.visit(next.value, next.value.leaderState as DurableLeaderState);
+      else if (next.value.leaderState !== null) this.visit(next.value, () => {});
     }
+    const now = term.context.clock.now();
+    const { isCrowded } = this;
+    if (this.isScanning || now < this.restUntil || !this.leadership.review.isComplete) return;
+    if (now < this.dueAt && !isCrowded) return;
+    this.isScanning = true;
+    this.dueAt = Number.POSITIVE_INFINITY;
+    this.scan('', () => {
+      const { emptyChannels } = term.deps.store.totals;
+      const end = term.context.clock.now();
+      this.isScanning = false;
+      this.restUntil = end + 2 * (end - now);
+      // Channels that were too young to be removed must not count as used.
+      if (isCrowded && this.dueAt > end + CROWDED_TTL_MS / 2) this.usedEmptyChannels = emptyChannels;
+      this.usedEmptyChannels = Math.min(this.usedEmptyChannels, emptyChannels);
+    });
   }
 
-  private visit(stream: DurableStream, leaderState: DurableLeaderState): void {
-    if (!leaderState.ready) return;
+  /** Schedules a scan, because all messages have become older. */
+  rescan(): void {
+    this.dueAt = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Remembers when a stream that leaves the cache is due, and keeps the time of its last use if that matters. */
+  evicting(stream: DurableStream): void {
+    const { clock, tuning } = this.term.context;
+    if (stream.leaderState === null) return;
+    this.dueAt = Math.min(this.dueAt, clock.now() + this.dueIn(stream));
+    const isOutdated = stream.touchedAt - stream.savedTouchedAt > tuning.historyMetaTtlMs / 4;
+    if (isOutdated && stream.log.first === undefined) stream.save();
+  }
+
+  /** True if channels that never had a message must expire early, so that reads cannot fill the disk. */
+  private get isCrowded(): boolean {
+    const { totals, isNearlyFull } = this.term.deps.store;
+    const allowed = isNearlyFull ? 0 : this.term.context.tuning.durableEmptyChannels;
+    return totals.emptyChannels > this.usedEmptyChannels + allowed;
+  }
+
+  private scan(after: string, done: () => void): void {
     const { term } = this;
-    const { historyAwakeMs, historyMetaTtlMs } = this.context.tuning;
-    const now = this.context.clock.now();
-    const idleMs = now - stream.touchedAt;
-    term.streams.trim(stream);
-    if (stream.firstOffset > leaderState.sentFirst) return term.replicator.appended(stream, leaderState);
-    if (idleMs >= historyAwakeMs) stream.log.dropIndexes();
-    // An empty channel outlives its TTL, so that purged entries on a returning disk have expired when it is gone.
-    if (stream.log.length > 0 || idleMs < Math.max(historyMetaTtlMs, stream.ttlMs)) return;
-    if (!term.isSettled || now - this.startedAt < Math.min(RECONNECT_MS, historyMetaTtlMs)) return;
-    const isBusy = stream.waitingForLeader !== null || leaderState.pendingPurges.length > 0;
-    if (isBusy || this.hasSubscribers(stream.name)) stream.touchedAt = now;
-    else term.leadership.expire(stream, leaderState);
+    term.deps.store.list(after, SCAN_PAGE, (page) => {
+      if (term.hasEnded) return;
+      let remaining = 1;
+      const visited = (): void => {
+        if (--remaining > 0 || term.hasEnded) return;
+        if (page.length < SCAN_PAGE) return term.journal.afterSync(done);
+        term.journal.afterSync(() =>
+          term.context.clock.after(SCAN_PAUSE_MS, () => this.scan(page.at(-1)!.channel, done)),
+        );
+      };
+      for (const stored of page) {
+        if (!this.isDue(stored)) continue;
+        remaining++;
+        this.visit(term.streams.get(stored.channel), visited);
+      }
+      visited();
+    });
+  }
+
+  private isDue({ channel, head }: ChannelSummary): boolean {
+    const { term } = this;
+    if (term.replicasOf(channel)[0] !== term.context.selfId || term.streams.find(channel)?.leaderState) return false;
+    const { size, ttlMs } = term.ruleFor(channel, head);
+    const dueIn = this.timeUntilDue(head, size, ttlMs, term.retention.ageOf(head.touchedAt));
+    if (dueIn <= 0 || size !== head.size || ttlMs !== head.ttlMs) return true;
+    this.dueAt = Math.min(this.dueAt, term.context.clock.now() + dueIn);
+    return false;
+  }
+
+  private dueIn(stream: DurableStream): number {
+    return this.timeUntilDue(stream, stream.maxEntries, stream.ttlMs, stream.idleMs);
+  }
+
+  private timeUntilDue(log: Retained, size: number, ttlMs: number, idleMs: number): number {
+    const { retention, context } = this.term;
+    const { historyMetaTtlMs, publishTimeoutMs } = context.tuning;
+    const { firstOffset, lastOffset } = log;
+    const lastAgeMs = retention.ageOf(log.lastTime);
+    if (firstOffset <= lastOffset) {
+      // Entries beyond `size` stay for a few seconds, so that publish retries are recognized.
+      const excessIn = lastOffset - firstOffset >= size ? 2 * publishTimeoutMs - lastAgeMs : Number.POSITIVE_INFINITY;
+      return Math.min(excessIn, ttlMs - retention.ageOf(log.firstTime));
+    }
+    if (lastOffset === 0 && this.isCrowded) return Math.min(historyMetaTtlMs, CROWDED_TTL_MS) - idleMs;
+    const graceIn = this.startedAt + Math.min(RECONNECT_MS, historyMetaTtlMs) - context.clock.now();
+    // A channel outlives its purged entries, so that they have expired on a returning disk when the channel is gone.
+    return Math.max(graceIn, historyMetaTtlMs - idleMs, lastOffset === 0 ? 0 : ttlMs - lastAgeMs);
+  }
+
+  private visit(stream: DurableStream, done: () => void): void {
+    const state = this.leadership.leaderStateOf(stream);
+    if (state === null || !state.ready || state.isExpiring) return done();
+    this.applyRule(stream, state);
+    if (this.dueIn(stream) > 0) return done();
+    state.isExpiring = true;
+    const finish = (): void => {
+      state.isExpiring = false;
+      done();
+    };
+    if (stream.log.first === undefined) return this.deleteIfUnused(stream, state, finish);
+    const isQuiet = this.term.retention.ageOf(stream.lastTime) >= 2 * this.term.context.tuning.publishTimeoutMs;
+    if (isQuiet) this.remove(stream, state.committed - stream.maxEntries);
+    this.trim(stream);
+    if (this.term.retention.ageOf(stream.firstTime) < stream.ttlMs) return finish();
+    this.search(stream, stream.firstOffset, state.committed, finish);
+  }
+
+  /** Stores the current limits, because they stay in force if the rule is removed. */
+  private applyRule(stream: DurableStream, state: DurableLeaderState): void {
+    const { head } = stream.log.stored;
+    if (!state.needsEpoch || head === null || (head.size === stream.maxEntries && head.ttlMs === stream.ttlMs)) return;
+    this.replicator.appended(stream, state);
+  }
+
+  /** Removes all committed entries if the newest one has expired. It needs no read, so it runs before every request. */
+  trim(stream: DurableStream): void {
+    if (stream.log.first !== undefined && this.term.retention.ageOf(stream.lastTime) >= stream.ttlMs)
+      this.remove(stream, stream.lastOffset);
+  }
+
+  /** Removes the expired entries among those that were read from `from` on. Returns how many have expired. */
+  trimPage(stream: DurableStream, from: number, page: readonly { readonly ageMs: number }[]): number {
+    const unexpired = page.findIndex(({ ageMs }) => ageMs < stream.ttlMs);
+    const expired = unexpired < 0 ? page.length : unexpired;
+    if (expired > 0) this.remove(stream, from + expired - 1);
+    if (unexpired >= 0 && from + expired === stream.firstOffset)
+      stream.firstTime = this.term.retention.timeAt(page[unexpired].ageMs);
+    return expired;
+  }
+
+  /** Finds the first unexpired entry by bisection. `probe` is the next offset to read, and no later one than `last` has expired. */
+  private search(stream: DurableStream, probe: number, last: number, done: () => void): void {
+    if (stream.firstOffset > last) return done();
+    this.reader.read(stream, { from: probe, to: last }, PROBE_BYTES, (page) => {
+      if (page === null || page.length === 0) return done();
+      const expired = this.trimPage(stream, probe, page);
+      if (expired < page.length && probe + expired === stream.firstOffset) {
+        stream.save();
+        return done();
+      }
+      const end = expired < page.length ? probe + expired : last;
+      this.search(stream, Math.floor((stream.firstOffset + end) / 2), end, done);
+    });
+  }
+
+  private remove(stream: DurableStream, upTo: number): void {
+    const state = stateOf(stream);
+    if (this.term.hasEnded || !state?.ready || Math.min(upTo, state.committed) < stream.firstOffset) return;
+    stream.remove(Math.min(upTo, state.committed));
+    this.replicator.appended(stream, state);
+  }
+
+  /** Deletes an empty channel on all its replicas. Under an unsettled roster, an older replica could take its place. */
+  private deleteIfUnused(stream: DurableStream, state: DurableLeaderState, done: () => void): void {
+    const { term } = this;
+    if (!term.isSettled) return done();
+    stream.pins++;
+    term.deps.hasSubscribers(stream.name, (hasSubscribers) => {
+      stream.pins--;
+      const isDue = !term.hasEnded && stream.log.first === undefined && this.dueIn(stream) <= 0;
+      if (!isDue || !state.isIdle() || stream.waitingForLeader !== null || stream.pins > 0) return done();
+      if (hasSubscribers || stream.attachments.size > 0) stream.touchedAt = term.context.clock.now();
+      else {
+        stream.leaderState = null;
+        for (const nodeId of state.replicaIds) term.links.get(nodeId)!.send(segmentOf('drop', stream.name));
+        stream.drop();
+      }
+      done();
+    });
   }
 }

@@ -4,41 +4,44 @@
  */
 
 import type { Clock } from '../../ports.js';
-import type { EntryRecord, IdentifiedRecord, Store, StoreRecord } from './store.js';
+import type { ChannelChange, NodeRecord, Store } from './store.js';
+
+/** A channel that collects its changes until the journal writes them. */
+export interface ChangedChannel {
+  takeChange(): ChannelChange;
+  changeSynced(): void;
+}
+
+/** Observes the duration of syncs. */
+export interface SyncObserver {
+  syncStarted(): void;
+  syncEnded(): void;
+}
 
 class Batch {
-  readonly added: IdentifiedRecord[] = [];
-  readonly removed: number[] = [];
-  readonly setAside: EntryRecord[] = [];
+  node: NodeRecord | null = null;
+  readonly channels: ChangedChannel[] = [];
   readonly callbacks: (() => void)[] = [];
 }
 
 export class Journal {
-  /** The highest record ID in use. The loader sets it. */
-  lastId = 0;
+  observer: SyncObserver | null = null;
   private open: Batch | null = null;
   private inFlight: Batch | null = null;
   private isStopped = false;
 
   constructor(
-    private readonly store: Store,
+    private readonly store: Pick<Store, 'write'>,
     private readonly clock: Clock,
   ) {}
 
-  /** Adds a record and returns its ID. */
-  add(record: StoreRecord): number {
-    const id = ++this.lastId;
-    this.openBatch().added.push({ id, record });
-    return id;
+  saveNode(record: NodeRecord): void {
+    this.openBatch().node = record;
   }
 
-  /** Removes a record. An ID of 0 stands for no record. */
-  remove(id: number): void {
-    if (id !== 0) this.openBatch().removed.push(id);
-  }
-
-  setAside(record: EntryRecord): void {
-    this.openBatch().setAside.push(record);
+  /** Adds a channel to the next batch. The channel calls this method for its first change after `takeChange`. */
+  add(channel: ChangedChannel): void {
+    this.openBatch().channels.push(channel);
   }
 
   /** Rule D1: calls `done` once all earlier changes are on disk. Callbacks run in order, and never synchronously. */
@@ -64,17 +67,24 @@ export class Journal {
     if (open === null || this.inFlight !== null || this.isStopped) return;
     this.open = null;
     this.inFlight = open;
-    const { added, removed, setAside } = open;
-    if (added.length + removed.length + setAside.length === 0) this.synced();
-    else this.store.write({ added, removed, setAside }, this.synced);
+    const { node, channels } = open;
+    if (node === null && channels.length === 0) return this.finish();
+    this.observer?.syncStarted();
+    this.store.write({ node, changes: channels.map((channel) => channel.takeChange()) }, this.synced);
   };
 
   private readonly synced = (): void => {
     if (this.isStopped) return;
-    const { callbacks } = this.inFlight!;
+    this.observer?.syncEnded();
+    this.finish();
+  };
+
+  private finish(): void {
+    const { channels, callbacks } = this.inFlight!;
     this.inFlight = null;
     // The next batch is written at the end of the tick, so that it includes the changes that the callbacks cause.
     if (this.open !== null) this.clock.defer(this.write);
+    for (const channel of channels) channel.changeSynced();
     for (const done of callbacks) done();
-  };
+  }
 }

@@ -53,7 +53,9 @@ export const MAX_OUTAGE_MS = 90 * DAY_MS;
 const MAX_TTL_MS = 365 * DAY_MS;
 const MAX_GAPS = 16;
 
-export function agreeOnTime(nodes: readonly { readonly nodeId: string; readonly clock: ClockReport }[]): ClockAgreement {
+export function agreeOnTime(
+  nodes: readonly { readonly nodeId: string; readonly clock: ClockReport }[],
+): ClockAgreement {
   const counting = nodes.map(({ clock }) => clock).filter(({ runningMs }) => runningMs !== null);
   const runningMs = Math.max(0, ...counting.map((clock) => clock.runningMs!));
   const shortest = Math.min(...counting.map((clock) => clock.runningMs! + clock.downtimeMs - runningMs));
@@ -61,7 +63,9 @@ export function agreeOnTime(nodes: readonly { readonly nodeId: string; readonly 
   return {
     runningMs,
     outageMs: counting.length === 0 ? 0 : Math.max(0, shortest),
-    differing: nodes.filter(({ clock }) => Math.abs(clock.wallTime - median) > TOLERANCE_MS).map(({ nodeId }) => nodeId),
+    differing: nodes
+      .filter(({ clock }) => Math.abs(clock.wallTime - median) > TOLERANCE_MS)
+      .map(({ nodeId }) => nodeId),
   };
 }
 
@@ -109,7 +113,8 @@ export class RetentionClock {
   /** Returns the time of a message with this age. */
   timeAt(ageMs: number): number {
     let time = this.now() - ageMs;
-    for (let i = this.gaps.length - 1; i >= 0; i--) if (this.gaps[i].to > time) time -= this.gaps[i].to - this.gaps[i].from;
+    for (let i = this.gaps.length - 1; i >= 0; i--)
+      if (this.gaps[i].to > time) time -= this.gaps[i].to - this.gaps[i].from;
     return Math.max(0, Math.round(time));
   }
 

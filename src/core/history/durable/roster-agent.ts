@@ -4,73 +4,98 @@
  */
 
 import type { CoreContext } from '../../context.js';
-import { DURABLE } from '../../features.js';
 import { STORAGE_DEFAULTS } from '../../mesh-options.js';
-import type { Peer } from '../../peers/peer.js';
 import type { GroupOwner } from '../leader/group.js';
+import { hasDurableRule } from '../log/policy.js';
+import type { ClusterState } from './cluster-state.js';
 import { randomId } from './disk-identity.js';
-import type { DurableGroup } from './durable-group.js';
-import { type Disk, lastTerm, mergeLogs, missingDisks, nodeIdsOf } from './roster.js';
+import type { LocalDisk } from './local-disk.js';
+import type { TermDefinition } from './placement.js';
+import { agreeOnTime } from './retention-clock.js';
+import { diskIdsOf, lastTerm, mergeLogs, missingDisks, nodeIdsOf, openRosters } from './roster.js';
 import { type Proposal, RosterCoordinator, type RosterParticipant, type RosterUpdate } from './roster-coordinator.js';
 import { type NodeState, obstacleOf, RosterPlanner } from './roster-plan.js';
-import type { RosterObstacle } from './status.js';
+import type { StorageView } from './storage-view.js';
 import type { Term } from './term.js';
+
+export interface AgentDeps {
+  createTerm(definition: TermDefinition): Term;
+  updateGateway(nodeId: string, update: RosterUpdate): void;
+}
 
 export class RosterAgent implements RosterParticipant {
   /** The term of the accepted roster, which may not be active yet. Null once that roster is abandoned. */
   term: Term | null = null;
-  /** The latest report from the coordinator. */
-  obstacle: RosterObstacle | null = null;
-  missing: readonly Disk[] = [];
-  full: readonly string[] = [];
-  transfer: NodeState['transfer'] = 'running';
+  /** Increases while this node compares or copies channels. */
+  progress = 0;
+  /** True until stopping another node is known to be as safe as it was before this node started. */
+  isCatchingUp = true;
   readonly coordinator: RosterCoordinator;
   private version = 0;
   private wasActive = false;
+  private isDiscarding = false;
+  /** The value of `ClusterRules.durableKey` when this node last described itself. */
+  private describedRules = '';
   private readonly forgetting = new Set<string>();
   private readonly startedAt: number;
-  /** The last reason to wait that was logged, or an empty string. */
-  private logged = '';
 
   constructor(
     private readonly context: CoreContext,
     private readonly owner: GroupOwner,
-    private readonly durable: DurableGroup,
+    private readonly cluster: ClusterState,
+    private readonly disk: LocalDisk,
+    private readonly deps: AgentDeps,
   ) {
-    const { rpc, ports, peers } = owner.host;
-    const planner = new RosterPlanner(context.tuning.replicas, () => randomId(ports.random));
-    this.coordinator = new RosterCoordinator(context, rpc, peers, planner, this);
+    const { host } = owner;
+    const planner = new RosterPlanner(context.tuning.replicas, () => randomId(host.ports.random));
+    this.coordinator = new RosterCoordinator(context, host, planner, this);
     this.startedAt = context.clock.now();
+  }
+
+  get view(): StorageView {
+    return this.cluster.view;
+  }
+  get definition(): TermDefinition | null {
+    return (this.term ?? this.cluster.placement)?.definition ?? null;
+  }
+  updateGateway(nodeId: string, update: RosterUpdate): void {
+    this.deps.updateGateway(nodeId, update);
   }
 
   // ── changes that end the term ──
 
-  /** Frames of the peer's previous session may have been lost. */
-  sessionBegan(peer: Peer): void {
-    if (peer.inView) this.requestRoster();
-  }
-
   /** Abandons the accepted roster and asks the coordinator for a new one. */
   requestRoster(): void {
+    const { isIncremental, gateways } = this.view;
     this.endTerm();
-    const lacking = this.owner.host.peers.lacking(DURABLE).map(({ nodeId }) => nodeId);
-    this.obstacle = null;
-    if (lacking.length > 0) this.wait(obstacleOf('no_storage', lacking));
-    else this.coordinator.stateChanged();
+    this.cluster.obstacle = null;
+    if (isIncremental || gateways.length === 0) return this.coordinator.stateChanged();
+    this.isCatchingUp = false;
+    this.cluster.wait(obstacleOf('no_storage', gateways));
+  }
+
+  /** A roster records the durable rules, so other rules need a new one. */
+  rulesChanged(): void {
+    const isOutdated = this.describedRules !== '' && this.describedRules !== this.owner.policies.durableKey;
+    if (!isOutdated) return;
+    this.describedRules = '';
+    this.requestRoster();
   }
 
   private endTerm(): void {
     const { term } = this;
     this.version++;
     this.term = null;
-    this.transfer = 'running';
+    this.cluster.clear();
     term?.end();
   }
 
   /** Declares the missing disks of a node permanently lost. Returns an error message if there are none. */
   forget(nodeId: string): string | null {
-    const isDamaged = this.obstacle?.reason === 'damaged' && this.obstacle.nodes.includes(nodeId);
-    if (!isDamaged && !this.missing.some((disk) => disk.nodeId === nodeId))
+    const { obstacle, missing, slow } = this.cluster;
+    const isDamaged = obstacle?.reason === 'damaged' && obstacle.nodes.includes(nodeId);
+    if (slow.includes(nodeId)) return `cannot forget ${nodeId}: it is running, but its disk is slow`;
+    if (!isDamaged && !missing.some((disk) => disk.nodeId === nodeId))
       return `cannot forget ${nodeId}: durable history is not missing a disk of that node; \`lumesh storage status\` lists the missing nodes`;
     this.forgetting.add(nodeId);
     this.context.log.warn('an operator declared the disk of a node permanently lost', {
@@ -86,11 +111,11 @@ export class RosterAgent implements RosterParticipant {
   // ── requests from the coordinator ──
 
   describe(respond: (state: NodeState) => void): void {
-    const { identity, streams, journal, capacity } = this.durable;
+    const { disk, term } = this;
     const { selfId: nodeId, clock } = this.context;
-    const { options, membership, phase } = this.owner.host;
-    const isInRing = membership.self().role === 'full';
-    const { diskId, rosters, replacesDamaged } = identity;
+    const { host, policies } = this.owner;
+    const { options, membership, phase } = host;
+    const { diskId, rosters, replacesDamaged, ancestry, isRetired, wasBypassed } = disk.identity.record;
     const state: NodeState = {
       ...STORAGE_DEFAULTS,
       ...options.storage,
@@ -100,97 +125,121 @@ export class RosterAgent implements RosterParticipant {
       version: this.version,
       rosters,
       replacesDamaged,
-      hasStreams: rosters?.settled === null && streams.stored().length > 0,
-      rules: this.owner.policies.own,
+      hasStreams: rosters?.settled === null && disk.store.totals.channels > 0,
+      rules: policies.own,
+      durableRuleSets: policies.sets.filter(hasDurableRule),
+      ancestry,
+      clock: disk.retention.report(),
+      wasBypassed,
       forgetting: [...this.forgetting],
       uptimeMs: clock.now() - this.startedAt,
       wasActive: this.wasActive,
-      role: isInRing ? 'member' : phase === 'joining' ? 'joining' : 'leaving',
-      isFull: capacity.isFull,
-      isRetired: capacity.isRetired,
-      term: this.term?.number ?? 0,
-      transfer: this.term?.leadership.transfer ?? 'running',
+      role: membership.self().role === 'full' ? 'member' : phase === 'joining' ? 'joining' : 'leaving',
+      isFull: disk.health.isFull,
+      isRetired,
+      term: term?.number ?? 0,
+      participants: term?.definition.participants.length,
+      progress: this.progress,
+      transfer: term?.leadership.transfer ?? 'running',
     };
-    journal.afterSync(() => respond(state));
+    this.describedRules = policies.durableKey;
+    disk.afterSyncOrSlow(() => respond({ ...state, isSlow: disk.health.isSlow }));
   }
 
   accept(proposal: Proposal, respond: (isAccepted: boolean) => void): void {
-    const { identity, journal } = this.durable;
+    const { identity, journal, retention } = this.disk;
+    const { diskId, rosters, ancestry, isRestored } = identity.record;
     const { log, version } = proposal;
-    if (version !== this.version || lastTerm(log) <= lastTerm(identity.rosters)) return respond(false);
+    if (version !== this.version || lastTerm(log) <= lastTerm(rosters) || this.isDiscarding) return respond(false);
     this.endTerm();
-    identity.setRosters(mergeLogs(identity.rosters === null ? [log] : [log, identity.rosters]));
-    this.term = this.durable.createTerm(proposal);
-    this.obstacle = null;
-    this.missing = missingDisks(log, proposal.participants);
+    const isDiverged = log.unsettled.at(-1)!.diverged?.includes(diskId) ?? false;
+    // Every member of a roster accepts it, so a member that does not know it has been reverted to an older state.
+    const isBehind = diskIdsOf(log.settled?.members ?? []).has(diskId) && lastTerm(rosters) < log.settled!.number;
+    retention.resume(proposal.clock ?? agreeOnTime([{ nodeId: this.context.selfId, clock: retention.report() }]));
+    identity.save({
+      rosters: mergeLogs(rosters === null || isDiverged ? [log] : [log, rosters]),
+      ancestry: proposal.ancestry
+        ? { ...proposal.ancestry, activated: (!isDiverged && ancestry?.activated) || null }
+        : null,
+      replacesDamaged: false,
+      isRestored: isRestored || isBehind || isDiverged,
+      wasBypassed: false,
+    });
+    const { participants, ruleSets, isIncremental } = proposal;
+    this.term = this.deps.createTerm({ log, participants, ruleSets, isIncremental });
+    this.cluster.obstacle = null;
+    this.cluster.missing = missingDisks(log, participants);
     this.forgetting.clear();
+    this.owner.policies.setRosterSets(this.term.durableRuleSets);
     journal.afterSync(() => respond(true));
   }
 
-  update({ term: number, transfer, obstacle, missing, full, discard }: RosterUpdate): void {
-    const { term } = this;
-    this.full = full;
-    if (discard.includes(this.durable.identity.diskId)) this.discardDisk();
-    else if (term?.number === number) this.advance(term, transfer);
+  update(update: RosterUpdate): void {
+    const { term, cluster, disk } = this;
+    const { transfer, obstacle, definition, clock } = update;
+    Object.assign(cluster, {
+      full: update.full,
+      slow: update.slow ?? [],
+      progress: update.progress ?? cluster.progress,
+    });
+    if (clock !== undefined) disk.retention.follow(clock);
+    if (update.discard.includes(disk.identity.record.diskId)) this.discardDisk();
+    else if (definition !== undefined) {
+      // The node is still joining, or the others have left it out because its disk is slow.
+      if (term !== null && term.number < update.term) this.endTerm();
+      if (this.term === null) cluster.follow(update);
+      this.isCatchingUp &&= !disk.health.isSlow;
+    } else if (term?.number === update.term) this.advance(term, transfer);
     else if (obstacle !== null && !term?.isActive) {
-      this.missing = missing;
-      this.wait(obstacle);
+      cluster.follow(update);
+      // A waiting cluster needs its nodes to start, and a rollout that waits for readiness would not start them.
+      this.isCatchingUp &&= obstacle.reason === 'unreachable';
     }
     // A graceful leave may be waiting for this update.
     this.owner.host.flusher.checkSoon();
   }
 
+  /** Called when all participants are known to have synced the roster. */
+  activate(term: Term): void {
+    const { identity } = this.disk;
+    const { ancestry } = identity.record;
+    this.wasActive = true;
+    if (ancestry !== null) identity.save({ ancestry: { ...ancestry, activated: ancestry.known.at(-1)! } });
+    // If all open rosters have the same members, every replica is where the cluster expects it.
+    const members = diskIdsOf(term.roster.members);
+    this.isCatchingUp &&= openRosters(term.definition.log).some(
+      (roster) => roster.members.length !== members.size || roster.members.some(({ diskId }) => !members.has(diskId)),
+    );
+    term.activate();
+    this.cluster.use(term);
+  }
+
   private advance(term: Term, transfer: NodeState['transfer']): void {
-    const { identity } = this.durable;
-    this.transfer = transfer;
-    if (!term.isActive) {
-      this.obstacle = null;
-      this.wasActive = true;
-      term.activate();
-      this.owner.retryRequests();
-    }
-    if (transfer === 'blocked') {
-      this.logWaiting(
+    const { cluster } = this;
+    const { identity } = this.disk;
+    if (!term.isActive) this.activate(term);
+    if (term.hasEnded) return;
+    cluster.transfer = transfer;
+    this.isCatchingUp &&= transfer === 'running';
+    if (transfer === 'blocked')
+      cluster.logWaiting(
         'some durable channels are waiting because their replicas are missing; start these nodes, or run `lumesh storage forget NODE` if a disk is permanently lost',
-        nodeIdsOf(this.missing),
+        nodeIdsOf(cluster.missing),
       );
-    }
     if (transfer !== 'complete' || term.isSettled) return;
     term.isSettled = true;
-    identity.setRosters({ ...identity.rosters!, settled: term.roster, unsettled: [] });
-    this.missing = [];
-    const members = term.roster.members.map(({ nodeId }) => nodeId);
-    this.context.log[this.logged === '' ? 'debug' : 'info']('durable history is available', {
-      term: term.number,
-      members,
-    });
-    this.logged = '';
+    identity.save({ rosters: { ...identity.record.rosters!, settled: term.roster, unsettled: [] }, isRestored: false });
+    cluster.missing = [];
+    cluster.logSettled(term);
   }
 
   private discardDisk(): void {
-    const { identity, streams } = this.durable;
-    const stored = streams.stored();
+    if (this.isDiscarding) return;
+    this.isDiscarding = true;
     this.endTerm();
-    for (const stream of stored) streams.discard(stream);
-    identity.renew(false);
-    if (stored.length > 0)
-      this.context.log.warn(
-        'the cluster has forgotten this disk; its messages were set aside and the node joins as new',
-        { event: 'storage_forgotten', channels: stored.length },
-      );
-    this.coordinator.stateChanged();
-  }
-
-  private wait(obstacle: RosterObstacle): void {
-    this.obstacle = obstacle;
-    // Starting the first nodes of a cluster, or stopping the last ones, is not a fault.
-    if (this.owner.host.phase !== 'ready') return;
-    this.logWaiting(`durable channels are waiting: ${obstacle.text}`, obstacle.nodes);
-  }
-
-  private logWaiting(message: string, nodes: readonly string[]): void {
-    const logged = `${message} ${nodes}`;
-    if (logged !== this.logged) this.context.log.warn(message, { event: 'storage_waiting', nodes });
-    this.logged = logged;
+    this.disk.discard(() => {
+      this.isDiscarding = false;
+      this.requestRoster();
+    });
   }
 }

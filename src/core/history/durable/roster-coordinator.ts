@@ -1,22 +1,28 @@
 /**
- * Forms, activates and settles rosters. The member with the lowest node ID does this: it polls the state of all
- * members and acts on what it sees, so a lost request or a change of coordinator needs no special handling.
+ * Forms, activates and settles rosters. The node with the lowest ID among those with a data directory does this: it polls
+ * their state and acts on what it sees, so a lost request or a change of coordinator needs no special handling.
  */
 
 import type { CoreContext } from '../../context.js';
 import { DURABLE } from '../../features.js';
 import { JsonRequest } from '../../peers/json-requests.js';
-import type { PeerTable } from '../../peers/peer-table.js';
-import type { PeerRpc } from '../../peers/rpc.js';
-import type { View } from '../../peers/view.js';
-import { type Disk, lastTerm, missingDisks, type RosterLog } from './roster.js';
-import { type NodeState, obstacleOf, type RosterPlanner } from './roster-plan.js';
+import { distinctSets } from '../log/policy.js';
+import type { HistoryHost } from '../ports.js';
+import type { Ancestry } from './ancestry.js';
+import type { TermDefinition } from './placement.js';
+import { agreeOnTime, type ClockAgreement } from './retention-clock.js';
+import { type Disk, lastTerm, missingDisks, nodeIdsOf, ruleSetsOf } from './roster.js';
+import { type NodeState, obstacleOf, type RosterPlan, type RosterPlanner } from './roster-plan.js';
 import type { RosterObstacle } from './status.js';
-import type { TermDefinition } from './term.js';
+import type { StorageView } from './storage-view.js';
+import { Witnesses } from './witnesses.js';
 
+/** A coordinator of a release before 0.5.0 omits the optional fields of proposals and updates. */
 export interface Proposal extends TermDefinition {
   /** The version of the receiver's state on which the proposal is based. */
   readonly version: number;
+  readonly ancestry?: Ancestry;
+  readonly clock?: ClockAgreement;
 }
 
 /** The coordinator's conclusion from a poll. */
@@ -31,15 +37,26 @@ export interface RosterUpdate {
   readonly full: readonly string[];
   /** The IDs of the disks that must discard their contents. */
   readonly discard: readonly string[];
+  /** The IDs of the nodes whose disks are slow. */
+  readonly slow?: readonly string[];
+  /** The sum of the participants' `progress`. */
+  readonly progress?: number;
+  readonly clock?: ClockAgreement;
+  /** The definition of `term`. It is sent only to members that do not take part in it. */
+  readonly definition?: TermDefinition;
 }
 
 /** The local node as the coordinator sees it. */
 export interface RosterParticipant {
-  /** Responds with the node's state once that state is on disk. */
+  readonly view: StorageView;
+  /** The definition of the term that the node has accepted or follows, or null. */
+  readonly definition: TermDefinition | null;
+  /** Responds with the node's state once that state is on disk, or earlier if the disk is slow. */
   describe(respond: (state: NodeState) => void): void;
   /** Responds with true once the roster is on disk, or with false if the proposal is outdated. */
   accept(proposal: Proposal, respond: (isAccepted: boolean) => void): void;
   update(update: RosterUpdate): void;
+  updateGateway(nodeId: string, update: RosterUpdate): void;
 }
 
 /** The poll interval after a failed step, while the roster is not settled, and while it is. Changes also cause a poll. */
@@ -53,25 +70,30 @@ const NO_UPDATE: RosterUpdate = { term: 0, transfer: 'running', obstacle: null, 
 
 type Addressed<Body> = { readonly digest: string; readonly body: Body };
 
+/** One round of requests. `states` has the responses of the nodes that are not joining. */
+interface Poll {
+  readonly view: StorageView;
+  states: readonly NodeState[];
+}
+
 export class RosterCoordinator {
   private readonly describe: JsonRequest<Addressed<null>, NodeState | null>;
   private readonly propose: JsonRequest<Addressed<Proposal>, boolean | null>;
   private readonly update: JsonRequest<Addressed<RosterUpdate>, null>;
   private readonly notify: JsonRequest<Addressed<null>, null>;
-  /** The view of the running poll, or null. */
-  private polling: View | null = null;
+  private polling: Poll | null = null;
   private isPollRequested = false;
   private cancelTimer = (): void => {};
   private failingSince: number | null = null;
-  private lastProposed = 0;
+  /** The last term that this node proposed. */
+  private proposed: TermDefinition | null = null;
   private isStopped = false;
 
   constructor(
     private readonly context: CoreContext,
-    rpc: PeerRpc,
-    private readonly peers: PeerTable,
+    { rpc, peers }: Pick<HistoryHost, 'rpc' | 'peers'>,
     readonly planner: RosterPlanner,
-    self: RosterParticipant,
+    private readonly self: RosterParticipant,
   ) {
     // A node answers only requests that were made for its own view.
     const request = <Body, Response>(
@@ -79,7 +101,7 @@ export class RosterCoordinator {
       handle: (body: Body, respond: (response: Response | null) => void) => void,
     ) =>
       new JsonRequest<Addressed<Body>, Response | null>(rpc, peers, DURABLE, name, ({ digest, body }, respond) =>
-        digest === peers.digest && !this.isStopped ? handle(body, respond) : respond(null),
+        digest === self.view.digest && !this.isStopped ? handle(body, respond) : respond(null),
       );
     this.describe = request('describe', (_, respond) => self.describe(respond));
     this.propose = request('propose', (proposal, respond) => self.accept(proposal, respond));
@@ -95,19 +117,24 @@ export class RosterCoordinator {
 
   /** Asks the coordinator for a poll, because this node's state has changed. */
   stateChanged(): void {
-    const { digest, members } = this.peers.view;
-    if (members.length > 0) this.notify.send(members[0].nodeId, { digest, body: null }, () => {});
+    const { digest, nodeIds } = this.self.view;
+    if (nodeIds.length > 0) this.notify.send(nodeIds[0], { digest, body: null }, () => {});
+  }
+
+  requestPoll(): void {
+    this.isPollRequested = true;
+    // A poll of an earlier view is abandoned, because it may be waiting for a node that is gone.
+    if (this.polling?.view.digest !== this.self.view.digest) this.pollAfter(0);
+  }
+
+  /** Abandons the running poll, which may be waiting for this node's disk without a timeout. */
+  restart(): void {
+    this.pollAfter(0);
   }
 
   stop(): void {
     this.isStopped = true;
     this.cancelTimer();
-  }
-
-  private requestPoll(): void {
-    this.isPollRequested = true;
-    // A poll of an earlier view is abandoned, because it may be waiting for a node that is gone.
-    if (this.polling !== this.peers.view) this.pollAfter(0);
   }
 
   private pollAfter(ms: number): void {
@@ -117,72 +144,101 @@ export class RosterCoordinator {
   }
 
   private poll(): void {
-    const { view } = this.peers;
-    const nodeIds = view.members.map(({ nodeId }) => nodeId);
+    const { view } = this.self;
+    const { nodeIds } = view;
     this.isPollRequested = false;
     if (this.isStopped || nodeIds[0] !== this.context.selfId) return;
-    this.polling = view;
+    const poll: Poll = { view, states: [] };
+    this.polling = poll;
     this.sendToAll(
       this.describe,
       nodeIds,
       () => null,
       (responses) => {
         const silent = nodeIds.filter((_, i) => responses[i] === null);
-        const states = responses.filter((state): state is NodeState => state !== null && state.role !== 'joining');
-        if (silent.length > 0) return this.retry(silent, states);
+        poll.states = responses.filter((state): state is NodeState => state !== null && state.role !== 'joining');
+        if (silent.length > 0) return this.retry(silent);
         this.failingSince = null;
-        if (states.length === 0) this.pollAfter(UNSETTLED_MS);
-        else this.decide(states);
+        if (poll.states.length === 0) this.pollAfter(UNSETTLED_MS);
+        else this.decide(poll);
       },
     );
   }
 
-  private retry(silent: readonly string[], states: readonly NodeState[]): void {
+  private retry(silent: readonly string[]): void {
     const now = this.context.clock.now();
     this.failingSince ??= now;
     if (now - this.failingSince < UNREACHABLE_MS) return this.pollAfter(RETRY_MS);
-    this.conclude(states, { obstacle: obstacleOf('unreachable', silent) }, UNSETTLED_MS);
+    this.conclude({ obstacle: obstacleOf('unreachable', silent) }, UNSETTLED_MS);
   }
 
-  private decide(states: readonly NodeState[]): void {
-    const { term } = states[0];
-    if (term !== 0 && states.every((state) => state.term === term)) {
-      const transfer =
-        (['running', 'blocked'] as const).find((stage) => states.some((state) => state.transfer === stage)) ??
-        'complete';
-      return this.conclude(states, { term, transfer }, transfer === 'complete' ? SETTLED_MS : UNSETTLED_MS);
+  private decide({ states, view }: Poll): void {
+    const number =
+      Math.max(lastTerm(this.proposed?.log ?? null), ...states.map(({ rosters }) => lastTerm(rosters))) + 1;
+    const healthy = states.filter(({ isSlow }) => !isSlow);
+    if (view.isIncremental && healthy.length > 0 && healthy.length < states.length) {
+      if (this.continueTerm(healthy)) return;
+      // Slow nodes are left out only if no channel has to wait for them.
+      const plan = this.planner.plan(healthy, number, true);
+      if (plan.kind === 'form' && new Witnesses(plan.log, healthy).isComplete) return this.form(healthy, plan);
     }
-    const number = Math.max(this.lastProposed, ...states.map(({ rosters }) => lastTerm(rosters))) + 1;
-    const plan = this.planner.plan(states, number);
-    if (plan.kind === 'form') return this.form(states, plan.log);
-    if (plan.kind === 'discard') return this.conclude(states, { discard: plan.diskIds }, RETRY_MS);
-    this.conclude(states, { obstacle: plan.obstacle, missing: missingDisks(plan.log, states) }, UNSETTLED_MS);
+    if (this.continueTerm(states)) return;
+    const plan = this.planner.plan(states, number, view.isIncremental);
+    if (plan.kind === 'form') return this.form(states, plan);
+    if (plan.kind === 'discard') return this.conclude({ discard: plan.diskIds }, RETRY_MS);
+    this.conclude({ obstacle: plan.obstacle, missing: missingDisks(plan.log, states) }, UNSETTLED_MS);
+  }
+
+  /** Reports the progress of the term of exactly these nodes. Returns false if they have no such term. */
+  private continueTerm(states: readonly NodeState[]): boolean {
+    const { term, participants = states.length } = states[0];
+    if (term === 0 || participants !== states.length || states.some((state) => state.term !== term)) return false;
+    const known = [this.proposed, this.self.definition].find((one) => lastTerm(one?.log ?? null) === term);
+    if (!known) return false;
+    const transfer =
+      (['running', 'blocked'] as const).find((stage) => states.some((state) => state.transfer === stage)) ?? 'complete';
+    this.conclude({ term, transfer }, transfer === 'complete' ? SETTLED_MS : UNSETTLED_MS, known);
+    return true;
   }
 
   /** Rule D2: the roster is activated only after all participants have synced it. */
-  private form(states: readonly NodeState[], log: RosterLog): void {
-    const term = lastTerm(log);
-    this.lastProposed = term;
-    const participants = states.map(({ nodeId, diskId }) => ({ nodeId, diskId }));
-    const ruleSets = [...new Map(states.map(({ rules }) => [JSON.stringify(rules), rules])).values()];
-    const proposalFor = (i: number): Proposal => ({ log, participants, ruleSets, version: states[i].version });
+  private form(states: readonly NodeState[], { log, ancestry }: RosterPlan & { readonly kind: 'form' }): void {
+    const { isIncremental } = this.polling!.view;
+    const definition: TermDefinition = {
+      log,
+      participants: states.map(({ nodeId, diskId, role }) => ({ nodeId, diskId, isLeaving: role === 'leaving' })),
+      ruleSets: ruleSetsOf(log.unsettled.at(-1)!) ?? distinctSets(states.map(({ rules }) => rules)),
+      isIncremental,
+    };
+    const clock = clockOf(states);
+    this.proposed = definition;
     this.sendToAll(
       this.propose,
       states.map(({ nodeId }) => nodeId),
-      proposalFor,
+      (i): Proposal => ({ ...definition, ancestry, clock, version: states[i].version }),
       (responses) => {
-        if (responses.every(Boolean)) this.conclude(states, { term }, UNSETTLED_MS);
+        if (responses.every(Boolean)) this.conclude({ term: lastTerm(log) }, UNSETTLED_MS, definition);
         else this.pollAfter(RETRY_MS);
       },
     );
   }
 
-  private conclude(states: readonly NodeState[], fields: Partial<RosterUpdate>, nextPollMs: number): void {
-    const { digest, members } = this.polling!;
-    const full = states.filter(({ isFull }) => isFull).map(({ nodeId }) => nodeId);
+  private conclude(fields: Partial<RosterUpdate>, nextPollMs: number, definition?: TermDefinition): void {
+    const { view, states } = this.polling!;
+    const update: RosterUpdate = {
+      ...NO_UPDATE,
+      full: nodeIdsOf(states.filter(({ isFull }) => isFull)),
+      slow: nodeIdsOf(states.filter(({ isSlow }) => isSlow)),
+      progress: states.reduce((sum, { progress = 0 }) => sum + progress, 0),
+      clock: clockOf(states),
+      ...fields,
+    };
     this.pollAfter(nextPollMs);
-    for (const { nodeId } of members)
-      this.update.send(nodeId, { digest, body: { ...NO_UPDATE, full, ...fields } }, () => {});
+    for (const nodeId of view.nodeIds) {
+      const takesPart = definition?.participants.some((disk) => disk.nodeId === nodeId);
+      this.update.send(nodeId, { digest: view.digest, body: takesPart ? update : { ...update, definition } }, () => {});
+    }
+    for (const nodeId of this.self.view.gateways) this.self.updateGateway(nodeId, { ...update, definition });
   }
 
   /** Sends a request to each of the nodes. `done` receives the responses in order, unless the poll has been abandoned. */
@@ -192,14 +248,20 @@ export class RosterCoordinator {
     bodyFor: (index: number) => Body,
     done: (responses: (Response | null)[]) => void,
   ): void {
-    const view = this.polling!;
-    const { digest } = view;
+    const poll = this.polling!;
+    const { digest } = poll.view;
     const responses: (Response | null)[] = [];
     let remaining = nodeIds.length;
     for (const [i, nodeId] of nodeIds.entries())
       request.send(nodeId, { digest, body: bodyFor(i) }, (response) => {
         responses[i] = response;
-        if (--remaining === 0 && this.polling === view && this.peers.view === view) done(responses);
+        if (--remaining > 0 || this.polling !== poll) return;
+        if (this.self.view.digest === digest) done(responses);
+        else this.pollAfter(0);
       });
   }
+}
+
+function clockOf(states: readonly NodeState[]): ClockAgreement {
+  return agreeOnTime(states.flatMap(({ nodeId, clock }) => (clock === undefined ? [] : [{ nodeId, clock }])));
 }

@@ -1,10 +1,14 @@
 /** Decides from the states of the nodes in a view whether they may form the next roster, and what it contains (rule D2). */
 
-import type { HistoryRule, StorageOptions } from '../../mesh-options.js';
+import type { StorageOptions } from '../../mesh-options.js';
+import { distinctSets, type RuleSet } from '../log/policy.js';
+import { type Ancestry, ancestryOf, divergedDisks } from './ancestry.js';
+import type { ClockReport } from './retention-clock.js';
 import {
   type Disk,
   diskIdsOf,
   isMajorityAbsent,
+  lastTerm,
   mergeLogs,
   missingDisks,
   nodeIdsOf,
@@ -15,14 +19,19 @@ import {
 } from './roster.js';
 import type { RosterObstacle } from './status.js';
 
-/** The state that a node reports to the coordinator. */
+/** The state that a node reports to the coordinator. A release before 0.5.0 omits the optional fields. */
 export interface NodeState extends RosterMember, StorageOptions {
   /** Increases whenever the node accepts or abandons a roster. A proposal is valid only for the version that it names. */
   readonly version: number;
   readonly rosters: RosterLog | null;
   readonly replacesDamaged: boolean;
   readonly hasStreams: boolean;
-  readonly rules: readonly HistoryRule[];
+  /** The node's own rules, and the rule sets of all its members that have durable rules. */
+  readonly rules: RuleSet;
+  readonly durableRuleSets?: readonly RuleSet[];
+  readonly ancestry?: Ancestry | null;
+  readonly clock?: ClockReport;
+  readonly wasBypassed?: boolean;
   /** The node IDs that an operator has asked this node to forget. */
   readonly forgetting: readonly string[];
   readonly uptimeMs: number;
@@ -30,11 +39,16 @@ export interface NodeState extends RosterMember, StorageOptions {
   readonly wasActive: boolean;
   /** A leaving node takes part in a roster to hand over its replicas. A joining node does not take part yet. */
   readonly role: 'joining' | 'member' | 'leaving';
-  /** `isFull` is true while the disk or `historyBytes` is full. `isRetired` is true if the disk has stayed full. */
+  /** `isFull` is true while the disk is nearly full. `isRetired` is true if the disk has stayed full. */
   readonly isFull: boolean;
   readonly isRetired: boolean;
+  readonly isSlow?: boolean;
   /** The number of the roster that the node has accepted and not abandoned, or 0. */
   readonly term: number;
+  /** The number of nodes that take part in that term. */
+  readonly participants?: number;
+  /** Increases while the node compares or copies channels. */
+  readonly progress?: number;
   /** Whether the node has taken over all its channels in that term. `blocked` means all except those that must wait. */
   readonly transfer: 'running' | 'blocked' | 'complete';
 }
@@ -44,7 +58,7 @@ export type RosterPlan =
   /** These disks must discard their contents and get new IDs before the roster can form. */
   | { readonly kind: 'discard'; readonly diskIds: readonly string[] }
   /** The new roster is the last one in `log`. */
-  | { readonly kind: 'form'; readonly log: RosterLog };
+  | { readonly kind: 'form'; readonly log: RosterLog; readonly ancestry?: Ancestry };
 
 /** A roster has at least this many voters if possible, so that it tolerates the loss of one. */
 const MIN_VOTERS = 3;
@@ -63,7 +77,10 @@ export function obstacleOf(reason: RosterObstacle['reason'], nodes: readonly str
     cold_start: `waiting up to ${detail} s (storage.coldStartSeconds) for ${names} to restart`,
     majority: `a majority of the disks is required, and those of ${names} are missing; start these nodes, or ${forget}`,
     members: `at least ${detail} nodes that are not shutting down are required to store replicas; start another node`,
-    no_storage: `${names} cannot store durable history; every node needs storage.directory and lumesh 0.3.0 or later`,
+    no_storage:
+      nodes.length === 0
+        ? 'no member of the cluster has a data directory; start the nodes that have storage.directory'
+        : `${names} cannot store durable history; a member without storage.directory requires lumesh 0.5.0 or later on all nodes`,
     foreign: `${names} hold the data of different clusters; stop the nodes that do not belong, and move their data directories away`,
     duplicate_disk: `${names} use copies of the same data directory; stop one of them, and give it an empty directory`,
     unreachable: `${names} did not respond; check their disks and network links`,
@@ -74,17 +91,19 @@ export function obstacleOf(reason: RosterObstacle['reason'], nodes: readonly str
 export class RosterPlanner {
   constructor(
     private readonly replicas: number,
-    private readonly newClusterId: () => string,
+    private readonly newId: () => string,
   ) {}
 
   /** `states` must be sorted by node ID, and `number` must be higher than every roster number in them. */
-  plan(states: readonly NodeState[], number: number): RosterPlan {
+  plan(states: readonly NodeState[], number: number, isIncremental = false): RosterPlan {
     const conflict = conflictOf(states);
     if (conflict !== null) return { kind: 'wait', obstacle: conflict, log: null };
     const diskIds = disksToDiscard(states);
     if (diskIds.length > 0) return { kind: 'discard', diskIds };
     const forgetting = new Set(states.flatMap((state) => state.forgetting));
-    const logs = states.flatMap(({ rosters }) => rosters ?? []);
+    const diverged = isIncremental ? this.diverged(states) : [];
+    const descendants = states.filter(({ diskId }) => !diverged.includes(diskId));
+    const logs = descendants.flatMap(({ rosters }) => rosters ?? []);
     const log = logs.length === 0 ? null : withForgotten(mergeLogs(logs), states, forgetting);
     const members = membersOf(states);
     const minMembers = minMembersOf(log, states);
@@ -92,7 +111,7 @@ export class RosterPlanner {
       (log === null ? bootstrapObstacle(states, members, forgetting) : this.restartObstacle(log, states, forgetting)) ??
       (members.length < minMembers ? obstacleOf('members', [], String(minMembers)) : null);
     if (obstacle !== null) return { kind: 'wait', obstacle, log };
-    const base = log ?? { clusterId: this.newClusterId(), settled: null, unsettled: [], forgotten: [] };
+    const base = log ?? { clusterId: this.newId(), settled: null, unsettled: [], forgotten: [] };
     const nextMin = members.length >= MIN_VOTERS ? 2 : minMembers;
     const voters = votersOf(members, nextMin === 1 ? null : log, states);
     const isOutvoted = openRosters(log).some((open) => isMajorityAbsent(open, diskIdsOf(states)));
@@ -102,8 +121,20 @@ export class RosterPlanner {
       voters,
       replicas: this.replicas,
       minMembers: nextMin,
+      ...(isIncremental ? { ...historyOf(states), diverged } : {}),
     };
-    return { kind: 'form', log: mergeLogs([base, { ...base, unsettled: [roster] }]) };
+    const ancestry = isIncremental ? this.ancestryOf(roster, descendants) : undefined;
+    return { kind: 'form', log: mergeLogs([base, { ...base, unsettled: [roster] }]), ancestry };
+  }
+
+  diverged(states: readonly NodeState[]): string[] {
+    return divergedDisks(states);
+  }
+
+  private ancestryOf({ number }: Roster, states: readonly NodeState[]): Ancestry {
+    const unrecorded = states.filter(({ ancestry }) => !ancestry).map(({ rosters }) => lastTerm(rosters));
+    const parents = states.flatMap(({ ancestry }) => ancestry ?? []);
+    return ancestryOf({ number, id: this.newId() }, parents, Math.max(0, ...unrecorded));
   }
 
   /** Rule D2: returns true if the present disks include a majority of the roster's voters that are not forgotten. */
@@ -136,6 +167,15 @@ export class RosterPlanner {
     if (expected.length === 0) return null;
     return obstacleOf('cold_start', nodeIdsOf(expected), String(states[0].coldStartMs / 1000));
   }
+}
+
+/** Returns what a roster records about the rules, so that a later leader knows whether publishes bypassed a log. */
+function historyOf(states: readonly NodeState[]): Pick<Roster, 'rules' | 'followsBypass'> {
+  const holders = states.filter(({ rosters }) => rosters !== null);
+  return {
+    rules: JSON.stringify(distinctSets(states.flatMap(({ durableRuleSets = [] }) => durableRuleSets))),
+    followsBypass: holders.length > 0 && holders.every(({ wasBypassed }) => wasBypassed),
+  };
 }
 
 /** Returns true if the node's roster log may have been used. An interrupted bootstrap leaves one that never was. */

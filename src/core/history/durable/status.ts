@@ -10,7 +10,7 @@ export interface RosterObstacle {
    * - `cold_start`: the cluster waits briefly for `nodes` after a restart.
    * - `majority`: too few voters are present; `nodes` are the missing ones.
    * - `members`: too few nodes remain to store replicas.
-   * - `no_storage`: `nodes` have no data directory or run an older release.
+   * - `no_storage`: no member has a data directory, or `nodes` lack one while a member runs an older release.
    * - `foreign`: `nodes` hold the data of different clusters.
    * - `duplicate_disk`: `nodes` use copies of one data directory.
    * - `unreachable`: `nodes` did not respond.
@@ -30,13 +30,37 @@ export interface RosterObstacle {
   readonly text: string;
 }
 
+/** A condition that does not stop durable channels, but that an operator should correct. */
+export interface StorageWarning {
+  /**
+   * - `rules_differ`: `nodes` have other history rules.
+   * - `clock_differs`: the wall clocks of `nodes` differ from the others'.
+   * - `downtime`: an outage does not count toward the age of messages yet.
+   * - `slow_disk`: the disks of `nodes` sync too slowly.
+   * - `diverged`: this node has saved messages in set-aside/ since it started, because the cluster continued without them.
+   */
+  readonly reason: 'rules_differ' | 'clock_differs' | 'downtime' | 'slow_disk' | 'diverged';
+  readonly nodes: readonly string[];
+  readonly text: string;
+}
+
+/** One channel in this node's store. */
+export interface StoredChannelInfo {
+  readonly channel: string;
+  readonly messages: number;
+  readonly bytes: number;
+  /** An upper bound for the age of the oldest message, and the age of the newest. Both are null without messages. */
+  readonly oldestAgeMs: number | null;
+  readonly newestAgeMs: number | null;
+}
+
 export interface StorageStatus {
   readonly diskId: string;
   /** Null until this node has accepted a roster. */
   readonly clusterId: string | null;
   /**
    * - `waiting`: no roster is active, so all durable channels wait.
-   * - `degraded`: some channels wait because all their replicas are missing.
+   * - `degraded`: some channels wait, or cannot be read in full, because their replicas are missing.
    * - `transferring`: channels are served while they move to a new roster.
    * - `settled`: all channels are on the current roster.
    */
@@ -48,11 +72,15 @@ export interface StorageStatus {
   readonly members: readonly RosterMember[];
   /** The disks of the open rosters that are neither present nor forgotten. */
   readonly missing: readonly Disk[];
-  /** The nodes whose disk or `historyBytes` is full. Channels with a replica on them refuse publishes. */
+  /** The nodes whose disk is nearly full. Channels with a replica on them refuse publishes. */
   readonly full: readonly string[];
+  readonly warnings: readonly StorageWarning[];
+  /** The channels that this node has compared and the bytes that it has copied as a leader in this term. */
+  readonly comparedChannels: number;
+  readonly copiedBytes: number;
   /** True if this node started with a damaged store, which was moved aside. */
   readonly wasDamaged: boolean;
-  /** The channels with a replica on this node, their messages, and the memory that they use. */
+  /** The channels with a replica on this node, their messages, and the memory of their cache. */
   readonly channels: number;
   readonly entries: number;
   readonly bytes: number;

@@ -6,23 +6,13 @@
  * If a store finds damage, it never returns a partial result. It reports the damage to the node, which stops.
  */
 
+import type { OffsetRange, Publisher } from '../../frames/durable.js';
 import type { Epoch } from '../../frames/history.js';
 import type { Ancestry } from './ancestry.js';
 import type { ClockRecord } from './retention-clock.js';
 import type { RosterLog } from './roster.js';
 
-/** A range of offsets. Both ends are included. */
-export interface OffsetRange {
-  readonly from: number;
-  readonly to: number;
-}
-
-/** The latest entry that one process published without an idempotency key. */
-export interface Publisher {
-  readonly by: number;
-  readonly seq: number;
-  readonly offset: number;
-}
+export type { OffsetRange, Publisher };
 
 /** The identity of a data directory and the rosters that it has accepted. */
 export interface NodeRecord {

@@ -17,26 +17,40 @@ const NOTHING: readonly never[] = [];
 
 /** Returns a segment with empty values in the fields that are not given. */
 export function segmentOf(action: LogSegment['action'], channel: string, fields: Partial<LogSegment> = {}): LogSegment {
-  const {
-    from = 0,
-    entries = NOTHING,
-    firstOffset = 0,
-    epochHistory = NOTHING,
-    size = 0,
-    ttlMs = 0,
-    idleMs = 0,
-  } = fields;
-  return { action, channel, from, entries, firstOffset, epochHistory, size, ttlMs, idleMs };
+  return {
+    action,
+    channel,
+    from: fields.from ?? 0,
+    entries: fields.entries ?? NOTHING,
+    firstOffset: fields.firstOffset ?? 0,
+    epochHistory: fields.epochHistory ?? NOTHING,
+    size: fields.size ?? 0,
+    ttlMs: fields.ttlMs ?? 0,
+    idleMs: fields.idleMs ?? 0,
+    to: fields.to ?? 0,
+    committed: fields.committed ?? 0,
+    expectedLast: fields.expectedLast ?? 0,
+    lastAgeMs: fields.lastAgeMs ?? 0,
+    publishers: fields.publishers ?? NOTHING,
+    revision: fields.revision ?? 0,
+    attachments: fields.attachments ?? NOTHING,
+    requestId: fields.requestId ?? 0,
+    key: fields.key ?? '',
+  };
 }
 
 export class TermLink {
-  /** The entries that the peer has staged for its next `replace` or `fetched` segment. */
+  /** The entries that the peer has staged for its next segment. */
   private staged: StoredEntry[] = [];
   private readonly session: Session | null;
   /** The contents of the next batch, and the callbacks that wait for the peer to sync it. */
   private segments: LogSegment[] = [];
   private reports: ReplicaSummary[] = [];
   private hasReported = false;
+  private reported = '';
+  private reviewed = '';
+  private queries: string[] = [];
+  private answers: ReplicaSummary[] = [];
   private bytes = 0;
   private callbacks: (() => void)[] = [];
   private isDirty = false;
@@ -60,10 +74,11 @@ export class TermLink {
     const parts = chunks(segment.entries);
     if (parts.length === 1) this.queue(segment);
     else {
-      const { action, channel } = segment;
+      const { action, channel, attachments } = segment;
       let { from } = segment;
       for (const entries of parts) {
-        if (action === 'append') this.queue({ ...segment, from, entries });
+        // Attachments must not be applied without the entries of their tick, so such an append is staged too.
+        if (action === 'append' && attachments.length === 0) this.queue({ ...segment, from, entries });
         else this.queue(entries === parts.at(-1) ? { ...segment, entries } : segmentOf('stage', channel, { entries }));
         from += entries.length;
       }
@@ -74,6 +89,26 @@ export class TermLink {
   report(summary: ReplicaSummary): void {
     this.reserve(summary, 0);
     this.reports.push(summary);
+  }
+
+  reportedUpTo(name: string): void {
+    this.reported = name;
+    this.markDirty();
+  }
+
+  reviewedUpTo(name: string): void {
+    this.reviewed = name;
+    this.markDirty();
+  }
+
+  query(channel: string): void {
+    this.reserve({ channel, epochHistory: NOTHING }, 0);
+    this.queries.push(channel);
+  }
+
+  answer(summary: ReplicaSummary): void {
+    this.reserve(summary, 0);
+    this.answers.push(summary);
   }
 
   endReports(): void {
@@ -90,11 +125,12 @@ export class TermLink {
   private queue(segment: LogSegment): void {
     let bytes = 0;
     for (const entry of segment.entries) bytes += entryBytes(entry);
+    for (const { name, value } of segment.attachments) bytes += name.length + value.length;
     this.reserve(segment, bytes);
     this.segments.push(segment);
   }
 
-  private reserve({ channel, epochHistory }: LogSegment | ReplicaSummary, entryBytes: number): void {
+  private reserve({ channel, epochHistory }: Pick<LogSegment, 'channel' | 'epochHistory'>, entryBytes: number): void {
     const bytes = ITEM_BYTES + channel.length + epochHistory.length * EPOCH_BYTES + entryBytes;
     if (this.bytes + bytes > CHUNK_BYTES) this.flush();
     this.bytes += bytes;
@@ -109,7 +145,7 @@ export class TermLink {
 
   flush(): void {
     if (!this.isDirty) return;
-    const { segments, reports } = this;
+    const { segments, reports, queries, answers } = this;
     const id = segments.length === 0 ? 0 : ++this.lastSent;
     if (id !== 0) this.inFlight.push(this.callbacks);
     if (this.session !== null && this.peer.session === this.session)
@@ -121,11 +157,19 @@ export class TermLink {
         synced: this.lastSynced,
         reports,
         hasReported: this.hasReported,
+        reportedUpTo: this.reported,
+        reviewedUpTo: this.reviewed,
+        queries,
+        answers,
       });
     this.segments = [];
     this.reports = [];
     this.callbacks = [];
     this.hasReported = false;
+    this.reported = '';
+    this.reviewed = '';
+    this.queries = [];
+    this.answers = [];
     this.bytes = 0;
     this.isDirty = false;
   }
@@ -138,14 +182,13 @@ export class TermLink {
     return true;
   }
 
-  stage(entries: readonly StoredEntry[]): void {
-    for (const entry of entries) this.staged.push(entry);
-  }
-
-  /** Returns the staged entries followed by `entries`, and clears them. */
-  unstage(entries: readonly StoredEntry[]): readonly StoredEntry[] {
-    const all = this.staged.concat(entries);
+  /** Collects the parts of a segment. Returns the whole segment after its last part, and null before. */
+  assemble(part: LogSegment): LogSegment | null {
+    if (part.action !== 'stage' && this.staged.length === 0) return part;
+    for (const entry of part.entries) this.staged.push(entry);
+    if (part.action === 'stage') return null;
+    const entries = this.staged;
     this.staged = [];
-    return all;
+    return { ...part, entries };
   }
 }

@@ -1,155 +1,135 @@
 /**
- * The replication of durable channels under one roster. A term ends permanently when the members or any session among them
- * change, so its components never have to recover from a lost frame.
+ * The replication of durable channels under one roster. A term ends permanently when its participants or any session
+ * among them change, so its components never have to recover from a lost frame.
  */
 
 import type { CoreContext } from '../../context.js';
 import type { DurableBatch, LogSegment } from '../../frames/durable.js';
-import type { HistoryRule } from '../../mesh-options.js';
-import type { Peer } from '../../peers/peer.js';
-import type { Ring } from '../../peers/ring.js';
 import type { GroupOwner } from '../leader/group.js';
 import { Leader } from '../leader/leader.js';
-import type { PageLoader } from '../leader/page-loader.js';
-import type { ReplicationProtocol } from '../leader/protocol.js';
+import { PageLoader } from '../leader/page-loader.js';
+import type { ReplicationProtocol, StreamLogs } from '../leader/protocol.js';
 import { ReadHandler } from '../leader/read-handler.js';
-import type { Stream } from '../log/stream.js';
+import type { LogReader } from '../ports.js';
+import { DuplicateFinder } from './duplicate-finder.js';
 import { DurableLeadership } from './durable-leadership.js';
 import { DurableReplica } from './durable-replica.js';
 import { DurableReplicator } from './durable-replicator.js';
-import { DurableRules } from './durable-rules.js';
-import type { DurableStreams } from './durable-streams.js';
+import type { DurableStream } from './durable-stream.js';
 import { Expiry } from './expiry.js';
-import type { Journal } from './journal.js';
-import { type Disk, openRosters, type Roster, type RosterLog, ringOf } from './roster.js';
-import { TermLink } from './term-link.js';
-import { Witnesses } from './witnesses.js';
+import type { TermDefinition } from './placement.js';
+import { ReplicaReader } from './replica-reader.js';
+import type { TermLink } from './term-link.js';
+import { type TermDeps, TermScope } from './term-scope.js';
 
-/** The facts that all nodes of a term agree on. */
-export interface TermDefinition {
-  /** The term's roster is the last one in the log. */
-  readonly log: RosterLog;
-  /** All nodes that take part, including those that store no replicas because they are leaving. */
-  readonly participants: readonly Disk[];
-  /** Each distinct `history` setting of the participants. */
-  readonly ruleSets: readonly (readonly HistoryRule[])[];
-}
-
-export interface TermDeps {
-  readonly streams: DurableStreams;
-  readonly pages: PageLoader;
-  readonly journal: Journal;
-  /** Called when this node has taken over all channels that it can. */
-  transferred(): void;
-  /** Called when replication cannot continue in this term. */
-  failed(peer: Peer, why: string): void;
-}
-
-export class Term implements ReplicationProtocol {
-  readonly isDurable = true;
-  readonly roster: Roster;
-  readonly number: number;
-  /** True once every participant has synced the roster. */
-  isActive = false;
-  isSettled = false;
-  hasEnded = false;
-  readonly streams: DurableStreams;
-  readonly pages: PageLoader;
-  readonly journal: Journal;
-  /** The links to the other participants, by node ID. */
-  readonly links = new Map<string, TermLink>();
-  readonly witnesses: Witnesses;
-  readonly rules: DurableRules;
+export class Term extends TermScope {
   readonly leadership: DurableLeadership;
   readonly replicator: DurableReplicator;
   readonly replica: DurableReplica;
   readonly leader: Leader;
   readonly readHandler: ReadHandler;
   readonly expiry: Expiry;
-  private readonly ring: Ring;
-  private hasTransferred = false;
+  private readonly reader: ReplicaReader;
 
-  constructor(
-    readonly definition: TermDefinition,
-    context: CoreContext,
-    private readonly owner: GroupOwner,
-    private readonly deps: TermDeps,
-  ) {
-    const { log, participants, ruleSets } = definition;
-    this.roster = openRosters(log).at(-1)!;
-    this.number = this.roster.number;
-    this.ring = ringOf(this.roster);
-    this.streams = deps.streams;
-    this.pages = deps.pages;
-    this.journal = deps.journal;
-    for (const { nodeId } of participants)
-      if (nodeId !== context.selfId)
-        this.links.set(nodeId, new TermLink(this.number, owner.host.peers.find(nodeId)!, () => this.flushSoon()));
-    this.witnesses = new Witnesses(log, participants);
-    this.rules = new DurableRules(ruleSets);
-    this.leadership = new DurableLeadership(this, context, owner);
-    this.replicator = new DurableReplicator(this, context.clock);
-    this.replica = new DurableReplica(this, context);
-    this.leader = new Leader(context, owner, this);
-    this.readHandler = new ReadHandler(context, owner.host, this);
-    this.expiry = new Expiry(this, context, (channel) => owner.host.channels.hasSubscribers(channel));
+  constructor(definition: TermDefinition, context: CoreContext, owner: GroupOwner, deps: TermDeps) {
+    super(definition, context, owner, deps);
+    this.reader = new ReplicaReader(this);
+    this.replica = new DurableReplica(this);
+    this.replicator = new DurableReplicator(this);
+    this.leadership = new DurableLeadership(this, this.reader, this.replica, this.replicator);
+    this.expiry = new Expiry(this, this.leadership, this.replicator, this.reader);
+    const duplicates = new DuplicateFinder(this, this.reader);
+    const protocol: Omit<ReplicationProtocol, 'leader'> = {
+      isDurable: true,
+      streams: this.streamLogs(),
+      pages: new PageLoader(context, this.logReader()),
+      leadership: this.leadership,
+      replicator: this.replicator,
+      mustLookUp: (stream: DurableStream, publish) => duplicates.mustLookUp(stream, publish),
+      rulesDiffer: ({ name }) => !this.isVerified(name),
+    };
+    this.leader = new Leader(context, owner, protocol);
+    this.readHandler = new ReadHandler(context, owner.host, { ...protocol, leader: this.leader });
   }
 
-  /** Returns the node IDs of the channel's replicas, with the leader first. */
-  replicasOf(channel: string): readonly string[] {
-    return this.ring.replicas(channel);
+  private streamLogs(): StreamLogs {
+    return {
+      get: (name) => this.streams.get(name),
+      release: () => {},
+      // The sender's rule applies only to a new channel, and only if this node knows no durable rule for it.
+      applyRule: (stream: DurableStream, rule) => {
+        if (stream.term === 0 && rule.size > 0) stream.setRule(rule);
+      },
+      append: (stream: DurableStream, entry) => stream.append(entry),
+      trim: (stream: DurableStream) => this.expiry.trim(stream),
+      remove: (stream: DurableStream, upTo) => stream.remove(upTo),
+    };
   }
-  diskIdOf(nodeId: string): string {
-    return this.definition.participants.find((disk) => disk.nodeId === nodeId)!.diskId;
-  }
-  rulesDiffer({ name }: Stream): boolean {
-    return !this.rules.allAgreeOn(name);
+
+  private logReader(): LogReader {
+    return {
+      read: (stream: DurableStream, { from, limit, maxBytes }, done) =>
+        this.reader.read(stream, { from, to: from + limit - 1 }, maxBytes, (page) => {
+          if (page === null) return done('unavailable');
+          const now = this.context.clock.now();
+          this.expiry.trimPage(stream, from, page);
+          done(page.map((entry, i) => ({ ...entry, offset: from + i, at: now - entry.ageMs })));
+        }),
+    };
   }
 
   activate(): void {
     this.isActive = true;
-    this.replica.report();
+    this.leadership.activate();
+  }
+
+  /** Runs about once per second. */
+  tick(): void {
+    this.leadership.backfill.tick();
+    this.expiry.step();
   }
 
   end(): void {
     this.hasEnded = true;
+    this.replicator.end();
     this.leadership.end();
+    this.reader.end();
   }
 
-  transferred(): void {
-    if (this.hasTransferred) return;
-    this.hasTransferred = true;
-    this.deps.transferred();
-  }
-
-  flushSoon(): void {
-    this.owner.host.flusher.flushHistorySoon();
-  }
   flush(): void {
     this.replicator.flush();
     for (const link of this.links.values()) link.flush();
   }
 
   /** Rule D4: only batches of the current term are applied, so a replaced leader cannot commit. */
-  receive(peer: Peer, batch: DurableBatch): void {
-    const link = this.links.get(peer.nodeId);
+  receive(nodeId: string, batch: DurableBatch): void {
+    const link = this.links.get(nodeId);
     if (link === undefined || batch.term !== this.number) return;
-    if (!link.receive(batch)) return this.deps.failed(peer, 'a batch is missing');
+    if (!link.receive(batch)) return this.deps.failed(nodeId, 'a batch is missing');
     for (const segment of batch.segments) {
       if (this.hasEnded) return;
-      if (!this.apply(peer, link, segment))
-        return this.deps.failed(peer, `a segment (${segment.action}) does not fit the replica of ${segment.channel}`);
+      if (!this.apply(nodeId, link, segment))
+        return this.deps.failed(nodeId, `a segment (${segment.action}) does not fit the replica of ${segment.channel}`);
     }
+    if (this.hasEnded) return;
     if (batch.id !== 0) this.journal.afterSync(() => link.acknowledge(batch.id));
-    for (const summary of batch.reports) this.leadership.onReport(peer.nodeId, summary);
-    if (batch.hasReported) this.leadership.onReportsEnded(peer.nodeId);
+    const { review, reporter } = this.leadership;
+    for (const channel of batch.queries) link.answer(reporter.summaryOf(channel));
+    for (const summary of batch.answers) this.leadership.onAnswer(nodeId, summary);
+    for (const summary of batch.reports) review.onReport(nodeId, summary);
+    if (batch.hasReported || batch.reportedUpTo !== '')
+      review.onProgress(nodeId, batch.hasReported ? null : batch.reportedUpTo);
+    if (batch.reviewedUpTo !== '') reporter.onReviewed(nodeId, batch.reviewedUpTo);
   }
 
-  private apply(peer: Peer, link: TermLink, segment: LogSegment): boolean {
-    const { action, channel, entries } = segment;
-    if (action === 'fetched') return this.leadership.onFetched(channel, link.unstage(entries));
-    if (action !== 'stage') return this.replicasOf(channel)[0] === peer.nodeId && this.replica.apply(link, segment);
-    link.stage(entries);
+  private apply(nodeId: string, link: TermLink, part: LogSegment): boolean {
+    const segment = link.assemble(part);
+    if (segment === null) return true;
+    const { action, channel } = segment;
+    if (action === 'fetched' || action === 'page') return this.reader.onResponse(segment);
+    if (this.replicasOf(channel)[0] !== nodeId) return false;
+    if (action !== 'read' && action !== 'fetch' && action !== 'findKey') return this.replica.apply(segment);
+    this.replica.answer(link, segment);
     return true;
   }
 }

@@ -16,11 +16,13 @@ import {
 } from './roster.js';
 
 /** An open roster with its placement. */
-class Placement {
+class OpenRoster {
   private ring: Ring | null = null;
   constructor(readonly roster: Roster) {}
 
-  replicasOf(channel: string): Disk[] {
+  replicasOf(channel: string): readonly Disk[] {
+    const { members, replicas } = this.roster;
+    if (members.length <= replicas) return members;
     this.ring ??= ringOf(this.roster);
     return this.disksOf(this.ring.replicas(channel));
   }
@@ -40,9 +42,9 @@ export class Witnesses {
   readonly isComplete: boolean;
   private readonly present: ReadonlySet<string>;
   private readonly forgotten: ReadonlySet<string>;
-  private readonly settled: Placement | null;
+  private readonly settled: OpenRoster | null;
   /** The open rosters that lack enough members for some channel to have no witness. Usually there are none. */
-  private readonly doubtful: readonly Placement[];
+  private readonly doubtful: readonly OpenRoster[];
 
   /** The newest open roster of which most voters are absent, which only forgetting allows, or 0. */
   private readonly outvotedTerm: number;
@@ -50,11 +52,11 @@ export class Witnesses {
   constructor(log: RosterLog, present: readonly Disk[]) {
     this.present = diskIdsOf(present);
     this.forgotten = diskIdsOf(log.forgotten);
-    this.settled = log.settled && new Placement(log.settled);
+    this.settled = log.settled && new OpenRoster(log.settled);
     this.outvotedTerm = openRosters(log).findLast((roster) => isMajorityAbsent(roster, this.present))?.number ?? 0;
     this.doubtful = openRosters(log)
       .filter(({ members, replicas }) => this.absentOf(members).length >= Math.min(replicas, members.length))
-      .map((roster) => new Placement(roster));
+      .map((roster) => new OpenRoster(roster));
     this.isComplete = this.doubtful.every((placement) =>
       placement.replicaSets().every((replicas) => this.awaitedOf(replicas).length === 0),
     );
@@ -77,14 +79,19 @@ export class Witnesses {
    */
   judge(channel: string, term: number, holder: string): 'current' | 'unproven' | 'obsolete' | 'stale' {
     // A replica that was written in a later term includes everything from the earlier rosters.
-    const isLost = (placement: Placement): boolean =>
+    const isLost = (placement: OpenRoster): boolean =>
       placement.roster.number > term && placement.replicasOf(channel).every(({ diskId }) => this.forgotten.has(diskId));
     if (this.doubtful.some(isLost)) return 'unproven';
     if (this.settled === null || term >= this.settled.roster.number) return 'current';
-    // When a roster settles, every replica has its term. An older replica is therefore left over or restored.
+    // When a roster settles, every replica has its effective term. An older replica is therefore left over or restored.
     const replicas = this.settled.replicasOf(channel);
     if (!replicas.some(({ diskId }) => diskId === holder)) return 'obsolete';
     return this.absentOf(replicas).every(({ diskId }) => this.forgotten.has(diskId)) ? 'current' : 'stale';
+  }
+
+  /** Returns the number of the settled roster if the disk is a replica of the channel under it, otherwise 0. */
+  settledTermOf(channel: string, diskId: string): number {
+    return this.settled?.replicasOf(channel).some((disk) => disk.diskId === diskId) ? this.settled.roster.number : 0;
   }
 
   /** Returns true if absent voters could have continued a replica of this term under a roster that no present node knows. */

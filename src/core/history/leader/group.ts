@@ -8,7 +8,7 @@ import type { Peer } from '../../peers/peer.js';
 import type { PublishRefusal } from '../../publish-refusal.js';
 import type { ClusterRules } from '../log/cluster-rules.js';
 import type { AppendCallback } from '../log/leader-state.js';
-import type { Stream } from '../log/stream.js';
+import type { AnyStream } from '../log/stream.js';
 import type { HistoryHost } from '../ports.js';
 import type { AppendRequest } from './leader.js';
 import type { ReadReply, ReadRequest } from './read-handler.js';
@@ -31,12 +31,10 @@ export interface ReplicationGroup {
   /** Handles a read. Refuses it unless this node leads the channel. */
   read(request: ReadRequest, reply: (response: ReadReply) => void): void;
   /** Returns this node's stream for the channel, and whether this node is its ready leader. */
-  inspect(channel: string): { readonly stream: Stream | undefined; readonly leads: boolean };
+  inspect(channel: string): { readonly stream: AnyStream | undefined; readonly leads: boolean };
   counts(): GroupCounts;
 
   viewChanged(): void;
-  /** Called at the end of a tick in which views or acknowledgements were received. */
-  check(): void;
   /** Passes batched entries and acknowledgements to the outboxes at the end of a tick. */
   flush(): void;
   /** Returns true once a leaving node has transferred all the streams that it can. */
@@ -51,9 +49,11 @@ export interface GroupOwner {
   /** Returns the history rule of a channel or internal stream, or null if it has none. */
   ruleFor(channel: string): HistoryRule | null;
   /** Called once all replicas have the log that this node inherited as the stream's leader. */
-  leadershipBegan(stream: Stream, isDurable: boolean): void;
+  leadershipBegan(stream: AnyStream, isDurable: boolean): void;
   /** Resends the pending publishes and reads whose leader has changed. */
   retryRequests(): void;
+  /** Makes the local subscribers of the selected durable channels check for messages that they have missed. */
+  checkSubscribed(isSelected: (channel: string) => boolean): void;
   /** Sets the part of `historyBytes` that is not available to channels in memory. */
   reserveMemory(bytes: number): void;
 }

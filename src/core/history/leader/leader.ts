@@ -17,7 +17,7 @@ import {
   UncommittedEntry,
 } from '../log/leader-state.js';
 import { positionAt } from '../log/position.js';
-import type { Stream, StreamRule } from '../log/stream.js';
+import type { AnyStream, StreamRule } from '../log/stream.js';
 import type { GroupOwner } from './group.js';
 import type { ReplicationProtocol, StreamLogs } from './protocol.js';
 
@@ -52,7 +52,7 @@ export class Leader {
   constructor(
     private readonly context: CoreContext,
     private readonly owner: GroupOwner,
-    private readonly protocol: ReplicationProtocol,
+    private readonly protocol: Omit<ReplicationProtocol, 'leader'>,
   ) {
     this.streams = protocol.streams;
   }
@@ -75,7 +75,7 @@ export class Leader {
     this.appendLater(stream, peer, request, respond);
   }
 
-  private appendLater(stream: Stream, peer: Peer | null, request: AppendRequest, respond: AppendCallback): void {
+  private appendLater(stream: AnyStream, peer: Peer | null, request: AppendRequest, respond: AppendCallback): void {
     this.park(
       stream,
       () => this.append(peer, request, respond),
@@ -84,7 +84,7 @@ export class Leader {
   }
 
   private accept(
-    stream: Stream,
+    stream: AnyStream,
     leaderState: LeaderState,
     peer: Peer | null,
     request: AppendRequest,
@@ -92,6 +92,7 @@ export class Leader {
   ): void {
     const by = peer?.record.boot ?? this.context.boot;
     const { seq, after, key } = request;
+    if (this.protocol.mustLookUp?.(stream, { key, by, seq })) return this.appendLater(stream, peer, request, respond);
     leaderState.lastSeqs ??= stream.log.lastSeqByPublisher();
     const known = leaderState.lastSeqs.get(by);
     const last = known ?? 0;
@@ -126,7 +127,7 @@ export class Leader {
    * processes. Those with entries still in the log are kept, because a new leader would rebuild their numbers from the
    * log.
    */
-  private pruneDeparted(stream: Stream, last: Map<number, number>): void {
+  private pruneDeparted(stream: AnyStream, last: Map<number, number>): void {
     const members = this.owner.host.peers.view.members;
     if (last.size <= members.length) return;
     const known = new Set([...members.map(({ boot }) => boot), ...stream.log.lastSeqByPublisher().keys()]);
@@ -134,7 +135,7 @@ export class Leader {
   }
 
   /** Appends an entry that the leader itself produced. Returns false if too many entries are uncommitted. */
-  write(stream: Stream, leaderState: LeaderState, data: Uint8Array, rule: StreamRule): boolean {
+  write(stream: AnyStream, leaderState: LeaderState, data: Uint8Array, rule: StreamRule): boolean {
     if (this.isFull(leaderState)) return false;
     this.streams.applyRule(stream, rule);
     this.add(stream, leaderState, { ...NO_DEDUP_KEY, binary: false, data, ageMs: 0, headers: '' }, IGNORE_RESULT);
@@ -147,7 +148,7 @@ export class Leader {
     );
   }
 
-  private add(stream: Stream, leaderState: LeaderState, entry: StoredEntry, respond: AppendCallback): void {
+  private add(stream: AnyStream, leaderState: LeaderState, entry: StoredEntry, respond: AppendCallback): void {
     const offset = this.streams.append(stream, entry);
     leaderState.uncommitted.push(new UncommittedEntry(offset, entry, respond));
     this.uncommittedBytes += uncommittedBytesOf(entry);
@@ -160,10 +161,10 @@ export class Leader {
    * Marks the entries that the previous leader had not delivered as uncommitted. This leader delivers them, and their
    * publishers get the result when they retry.
    */
-  resume(stream: Stream, leaderState: LeaderState, delivered: number): void {
-    leaderState.committed = Math.max(delivered, stream.firstOffset - 1);
-    for (const entry of stream.log.from(leaderState.committed + 1)) {
-      const pending = new UncommittedEntry(entry.offset, { ...entry, ageMs: 0 }, IGNORE_RESULT);
+  resume(leaderState: LeaderState, undelivered: readonly Omit<StoredEntry, 'ageMs'>[]): void {
+    leaderState.committed -= undelivered.length;
+    for (const [i, entry] of undelivered.entries()) {
+      const pending = new UncommittedEntry(leaderState.committed + 1 + i, { ...entry, ageMs: 0 }, IGNORE_RESULT);
       leaderState.uncommitted.push(pending);
       this.uncommittedBytes += uncommittedBytesOf(pending.entry);
     }
@@ -172,7 +173,7 @@ export class Leader {
   // ── commit (rule H2) ──
 
   /** Delivers newly committed entries. Called after an acknowledgement or a change of the replica set. */
-  commit(stream: Stream): void {
+  commit(stream: AnyStream): void {
     const leaderState = this.protocol.leadership.leaderStateOf(stream);
     if (leaderState === null || leaderState.delivering) return;
     let acked = this.replicatedOffset(stream, leaderState);
@@ -200,11 +201,11 @@ export class Leader {
    * Returns the last offset that all replicas have, or null if a replica has not started syncing or a former replica
    * still has a log.
    */
-  replicatedOffset(stream: Stream, leaderState: LeaderState): number | null {
+  replicatedOffset(stream: AnyStream, leaderState: LeaderState): number | null {
     return leaderState.pendingDrops.size > 0 ? null : this.protocol.replicator.ackedByAll(stream, leaderState);
   }
 
-  private deliver(stream: Stream, leaderState: LeaderState): void {
+  private deliver(stream: AnyStream, leaderState: LeaderState): void {
     const pending = leaderState.uncommitted.shift()!;
     const { offset, entry } = pending;
     this.uncommittedBytes -= uncommittedBytesOf(entry);
@@ -224,7 +225,7 @@ export class Leader {
   // ── purge ──
 
   /** Purges the entries up to `upTo`. Uncommitted entries and offset numbering are not affected. */
-  remove(stream: Stream, leaderState: LeaderState, upTo: number, done: PendingPurge['done'] = () => {}): void {
+  remove(stream: AnyStream, leaderState: LeaderState, upTo: number, done: PendingPurge['done'] = () => {}): void {
     if (leaderState.pendingPurges.length >= MAX_PARKED) return done(false);
     leaderState.pendingPurges = [...leaderState.pendingPurges, { upTo, done }];
     // Read the sequence numbers before the entries are deleted, so that retries are still recognized.
@@ -235,7 +236,7 @@ export class Leader {
   }
 
   /** Completes the purges that all replicas have acknowledged. */
-  private completePurges(stream: Stream, leaderState: LeaderState): void {
+  private completePurges(stream: AnyStream, leaderState: LeaderState): void {
     if (leaderState.pendingPurges.length === 0 || this.replicatedOffset(stream, leaderState) === null) return;
     const completed = leaderState.pendingPurges.filter(({ upTo }) => leaderState.isPurgedByAll(upTo));
     leaderState.pendingPurges = leaderState.pendingPurges.filter((purge) => !completed.includes(purge));
@@ -261,19 +262,25 @@ export class Leader {
   }
 
   /**
-   * Calls `then` when the leader is ready or the stream is reassigned. Calls `full` instead if too many requests are
+   * Calls `retry` when the leader is ready or the stream is reassigned. Calls `refuse` instead if too many requests are
    * waiting.
    */
-  park(stream: Stream, then: () => void, full: () => void): void {
+  park(stream: AnyStream, retry: () => void, refuse: () => void): void {
     stream.waitingForLeader ??= [];
-    if (stream.waitingForLeader.length >= MAX_PARKED) return full();
-    stream.waitingForLeader.push(then);
+    if (stream.waitingForLeader.length >= MAX_PARKED) return refuse();
+    stream.waitingForLeader.push({ retry, refuse });
     if (stream.waitingForLeader.length === 1) this.protocol.leadership.start(stream);
   }
 
-  unpark(stream: Stream): void {
+  unpark(stream: AnyStream): void {
     const { waitingForLeader: parked } = stream;
     stream.waitingForLeader = null;
-    for (const then of parked ?? []) then();
+    for (const request of parked ?? []) request.retry();
+  }
+
+  refuseParked(stream: AnyStream): void {
+    const { waitingForLeader: parked } = stream;
+    stream.waitingForLeader = null;
+    for (const request of parked ?? []) request.refuse();
   }
 }

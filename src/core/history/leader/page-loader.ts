@@ -8,7 +8,7 @@ import type { CoreContext } from '../../context.js';
 import { Fifo } from '../../util/fifo.js';
 import type { Entry } from '../log/entry-log.js';
 import type { EpochHistory } from '../log/position.js';
-import type { Stream } from '../log/stream.js';
+import type { AnyStream } from '../log/stream.js';
 import { CHUNK_BYTES } from '../log/wire-entries.js';
 import type { LogPage, LogReader } from '../ports.js';
 
@@ -28,7 +28,7 @@ export interface LoadedEntries {
 type PageResult = LoadedEntries | 'replaced' | 'unavailable';
 
 interface PageRequest {
-  readonly stream: Stream;
+  readonly stream: AnyStream;
   /** The stream's epochs when the request was made. Any change of epochs replaces this array. */
   readonly epochHistory: EpochHistory;
   readonly from: number;
@@ -49,7 +49,7 @@ export class PageLoader {
   ) {}
 
   /** Loads the first page of the offsets `from` to `to`. Calls `done` once, possibly before it returns. */
-  loadPage(stream: Stream, from: number, to: number, done: PageRequest['done']): void {
+  loadPage(stream: AnyStream, from: number, to: number, done: PageRequest['done']): void {
     if (from > to) return done({ first: from, entries: [] });
     if (this.queue.length >= MAX_QUEUED_PAGES) return done('unavailable');
     const request = { stream, epochHistory: stream.epochHistory, from, to, done };
@@ -63,7 +63,7 @@ export class PageLoader {
    * is unavailable is requested again, never skipped. Calls `done` once, with null if the log was replaced or
    * `isWanted` returned false.
    */
-  loadCopy(stream: Stream, from: number, isWanted: () => boolean, done: (copy: LoadedEntries | null) => void): void {
+  loadCopy(stream: AnyStream, from: number, isWanted: () => boolean, done: (copy: LoadedEntries | null) => void): void {
     const { epochHistory, lastOffset: to } = stream;
     const entries: Entry[] = [];
     const finish = (copy: LoadedEntries | null): void => {
@@ -104,6 +104,7 @@ export class PageLoader {
 
   private check({ stream, epochHistory, from, to }: PageRequest, page: LogPage): PageResult {
     if (isReplaced(stream, epochHistory, to)) return 'replaced';
+    if (page === 'unavailable') return page;
     if (page !== 'damaged') {
       const loaded = retained(stream, from, to, page);
       const { first, entries } = loaded;
@@ -120,12 +121,12 @@ export class PageLoader {
   }
 }
 
-function isReplaced(stream: Stream, epochHistory: EpochHistory, lastOffset: number): boolean {
+function isReplaced(stream: AnyStream, epochHistory: EpochHistory, lastOffset: number): boolean {
   return stream.epochHistory !== epochHistory || stream.lastOffset < lastOffset;
 }
 
 /** Returns the entries within `from` to `to` that have not expired or been purged or evicted. */
-function retained({ firstOffset }: Stream, from: number, to: number, entries: readonly Entry[]): LoadedEntries {
+function retained({ firstOffset }: AnyStream, from: number, to: number, entries: readonly Entry[]): LoadedEntries {
   const first = Math.min(Math.max(from, firstOffset), to + 1);
   return { first, entries: entries.filter(({ offset }) => offset >= first && offset <= to) };
 }

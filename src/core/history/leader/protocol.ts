@@ -4,41 +4,42 @@
  */
 
 import type { StoredEntry } from '../../frames/history.js';
+import type { DedupKey } from '../log/entry-log.js';
 import type { LeaderState } from '../log/leader-state.js';
-import type { Stream, StreamRule } from '../log/stream.js';
+import type { AnyStream, StreamRule } from '../log/stream.js';
 import type { Leader } from './leader.js';
 import type { PageLoader } from './page-loader.js';
 
 export interface StreamLogs {
   /** Returns the stream, and creates an empty one if necessary. `release` removes such a stream if it is unused. */
-  get(name: string): Stream;
-  release(stream: Stream): void;
-  applyRule(stream: Stream, rule: StreamRule): void;
+  get(name: string): AnyStream;
+  release(stream: AnyStream): void;
+  applyRule(stream: AnyStream, rule: StreamRule): void;
   /** Appends an entry and returns its offset. */
-  append(stream: Stream, entry: StoredEntry): number;
+  append(stream: AnyStream, entry: StoredEntry): number;
   /** Applies the size and TTL limits. */
-  trim(stream: Stream): void;
+  trim(stream: AnyStream): void;
   /** Purges the entries up to `upTo`. */
-  remove(stream: Stream, upTo: number): void;
+  remove(stream: AnyStream, upTo: number): void;
 }
 
 export interface StreamLeadership {
   /** Returns the leader state if this node leads the stream, otherwise null. */
-  leaderStateOf(stream: Stream): LeaderState | null;
+  leaderStateOf(stream: AnyStream): LeaderState | null;
   /** Returns true if this node leads the stream or is about to. */
-  isAssigned(stream: Stream): boolean;
+  isAssigned(stream: AnyStream): boolean;
   /** Takes over the stream as soon as possible, because a request is waiting for it. */
-  start(stream: Stream): void;
+  start(stream: AnyStream): void;
 }
 
 export interface StreamReplicator {
   /** Schedules the replication of new entries. `removed` does the same for a purge. */
-  appended(stream: Stream, leaderState: LeaderState): void;
-  removed(stream: Stream, leaderState: LeaderState): void;
+  appended(stream: AnyStream, leaderState: LeaderState): void;
+  removed(stream: AnyStream, leaderState: LeaderState): void;
   /** Asks the replicas whether they still accept this leader. */
-  confirmLeadership(stream: Stream, leaderState: LeaderState): void;
+  confirmLeadership(stream: AnyStream, leaderState: LeaderState): void;
   /** Returns the last offset that all replicas have, or null if that is not known yet. */
-  ackedByAll(stream: Stream, leaderState: LeaderState): number | null;
+  ackedByAll(stream: AnyStream, leaderState: LeaderState): number | null;
 }
 
 export interface ReplicationProtocol {
@@ -48,6 +49,11 @@ export interface ReplicationProtocol {
   readonly leadership: StreamLeadership;
   readonly replicator: StreamReplicator;
   readonly leader: Leader;
+  /**
+   * Returns true if the stream's publishes must wait, because `log.find` cannot answer for one of them yet. The protocol
+   * unparks the stream when it can.
+   */
+  mustLookUp?(stream: AnyStream, publish: DedupKey): boolean;
   /** Returns true if publishes to the stream may bypass its leader, because the members' history settings differ. */
-  rulesDiffer(stream: Stream): boolean;
+  rulesDiffer(stream: AnyStream): boolean;
 }

@@ -10,7 +10,7 @@ import type { Message } from '../../message.js';
 import { NO_DEDUP_KEY } from '../log/entry-log.js';
 import type { LeaderState } from '../log/leader-state.js';
 import { endOf, epochIndex, positionAt, positionIn } from '../log/position.js';
-import type { Stream } from '../log/stream.js';
+import type { AnyStream } from '../log/stream.js';
 import { chunks, toWireEntries } from '../log/wire-entries.js';
 import type { HistoryHost } from '../ports.js';
 import type { ReplicationProtocol, StreamLogs } from './protocol.js';
@@ -41,7 +41,7 @@ export function messagesOf(channel: string, { epochHistory, firstOffset: first, 
   });
 }
 
-function withoutEntries(outcome: ReadReply['outcome'], { epochHistory }: Stream, lastOffset: number): ReadReply {
+function withoutEntries(outcome: ReadReply['outcome'], { epochHistory }: AnyStream, lastOffset: number): ReadReply {
   return { outcome, epochHistory, lastOffset, firstOffset: lastOffset + 1, entries: [] };
 }
 
@@ -82,7 +82,7 @@ export class ReadHandler {
     }
   }
 
-  private park(stream: Stream, request: ReadRequest, reply: (response: ReadReply) => void): void {
+  private park(stream: AnyStream, request: ReadRequest, reply: (response: ReadReply) => void): void {
     this.protocol.leader.park(
       stream,
       () => this.read(request, reply, true),
@@ -96,7 +96,7 @@ export class ReadHandler {
    * position.
    */
   private isUnknownPosition(
-    { epochHistory }: Stream,
+    { epochHistory }: AnyStream,
     leaderState: LeaderState,
     { what, epoch, offset }: ReadRequest,
   ): boolean {
@@ -109,7 +109,7 @@ export class ReadHandler {
    * different state at that position.
    */
   private snapshot(
-    stream: Stream,
+    stream: AnyStream,
     leaderState: LeaderState,
     limit: number,
     reply: (response: ReadReply) => void,
@@ -129,7 +129,7 @@ export class ReadHandler {
     else last.join(({ outcome }) => reply(outcome === 'refused' ? READ_REFUSED : response), true);
   }
 
-  private remove(stream: Stream, leaderState: LeaderState, reply: (response: ReadReply) => void): void {
+  private remove(stream: AnyStream, leaderState: LeaderState, reply: (response: ReadReply) => void): void {
     const lastOffset = leaderState.committed;
     this.protocol.leader.remove(stream, leaderState, lastOffset, (purged) =>
       reply(purged ? withoutEntries('ok', stream, lastOffset) : READ_REFUSED),
@@ -137,7 +137,7 @@ export class ReadHandler {
   }
 
   private serve(
-    stream: Stream,
+    stream: AnyStream,
     leaderState: LeaderState,
     request: ReadRequest,
     reply: (response: ReadReply) => void,
@@ -166,7 +166,7 @@ export class ReadHandler {
 
   /** Returns the reason why the position cannot be recovered, or null if it can. */
   private recoveryFailure(
-    stream: Stream,
+    stream: AnyStream,
     lastOffset: number,
     { epoch, offset }: ReadRequest,
   ): Exclude<ReadReply['outcome'], 'ok' | 'refused'> | null {

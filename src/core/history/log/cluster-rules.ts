@@ -68,6 +68,10 @@ export class ClusterRules {
     return { ...rule, durable: false };
   }
 
+  get hasDurableRules(): boolean {
+    return this.sets.some(hasDurableRule);
+  }
+
   /** This node's rules as a release before 0.5.0 would list them. */
   get own(): RuleSet {
     const { appRules = [], history = this.inherited[0] ?? [] } = this.settings;

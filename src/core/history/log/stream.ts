@@ -1,7 +1,7 @@
 /** This node's state for one history channel: its log and pending work. Each replication group holds its own streams. */
 import type { ReplicaStateEntry } from '../../frames/history.js';
 import type { Peer } from '../../peers/peer.js';
-import type { EntryLog } from './entry-log.js';
+import type { DedupKey, EntryLog } from './entry-log.js';
 import type { LeaderState } from './leader-state.js';
 import type { EpochHistory, LogRange } from './position.js';
 
@@ -20,7 +20,23 @@ export interface ReplicaPlacement {
   replicas(channel: string): readonly string[];
 }
 
-export class Stream implements LogRange {
+/** The part of a log that a leader needs at once. The entries themselves come through a `LogReader`. */
+export interface LogIndex {
+  /** The offset of the oldest entry, or undefined if the log is empty. */
+  readonly first: number | undefined;
+  readonly length: number;
+  /** The approximate size of the entries. */
+  readonly size: number;
+  /** Returns the offset of the entry with that deduplication key. */
+  find(dedupKey: DedupKey): number | undefined;
+  /** Returns the highest sequence number of each process that published without an idempotency key. */
+  lastSeqByPublisher(): Map<number, number>;
+}
+
+/** A stream of either replication group. */
+export type AnyStream = Stream<LogIndex>;
+
+export class Stream<Log extends LogIndex = EntryLog> implements LogRange {
   /** Empty if this node has no log for the stream. */
   epochHistory: EpochHistory = [];
   /** 0 before the first entry. */
@@ -48,13 +64,13 @@ export class Stream implements LogRange {
   /** The logs that peers have reported since their last view announcement. */
   replicaReports: Map<Peer, ReplicaStateEntry> | null = null;
   /** The requests that wait for the leader to be ready, or null. */
-  waitingForLeader: (() => void)[] | null = null;
+  waitingForLeader: { retry(): void; refuse(): void }[] | null = null;
   /** The number of reads in progress (leader/page-loader.ts). They refer to this object, so it must not be packed. */
   pins = 0;
 
   constructor(
     readonly name: string,
-    readonly log: EntryLog,
+    readonly log: Log,
     /** True if the stream belongs to a `LogConsumer` (history/ports.ts). */
     readonly isInternal = false,
   ) {}

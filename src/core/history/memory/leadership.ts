@@ -250,7 +250,8 @@ export class Leadership {
       this.streams.remove(stream, purgedOffset);
     }
     const leaderState = new LeaderState(stream.epochHistory.at(-1)!.epoch, stream.lastOffset);
-    if (delivered !== undefined && delivered < lastOffset) this.group.leader.resume(stream, leaderState, delivered);
+    if (delivered !== undefined && delivered < lastOffset)
+      this.group.leader.resume(leaderState, stream.log.from(delivered + 1));
     if (stream.leaderState === null) this.leading++;
     stream.leaderState = leaderState;
     this.stopWaiting(stream);

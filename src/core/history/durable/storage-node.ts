@@ -1,0 +1,168 @@
+/** The part of durable history that only a node with a data directory has: its disk, its agent and its terms. */
+
+import type { CoreContext } from '../../context.js';
+import type { DurableBatch } from '../../frames/durable.js';
+import type { GroupOwner } from '../leader/group.js';
+import type { ClusterState } from './cluster-state.js';
+import { LocalDisk } from './local-disk.js';
+import type { TermDefinition } from './placement.js';
+import { formatDuration } from './retention-clock.js';
+import { openRosters, ruleSetsOf } from './roster.js';
+import { type AgentDeps, RosterAgent } from './roster-agent.js';
+import type { StorageStatus, StorageWarning } from './status.js';
+import type { Store } from './store.js';
+import { Term } from './term.js';
+import type { TermDeps } from './term-scope.js';
+
+const TICK_MS = 1000;
+const STATES = { running: 'transferring', blocked: 'degraded', complete: 'settled' } as const;
+
+export class StorageNode {
+  readonly disk: LocalDisk;
+  readonly agent: RosterAgent;
+  private wasDamaged = false;
+  /** The number of channels whose acknowledged messages this node has set aside. */
+  private diverged = 0;
+  private cancelTimer = (): void => {};
+
+  constructor(
+    private readonly context: CoreContext,
+    private readonly owner: GroupOwner,
+    private readonly cluster: ClusterState,
+    store: Store,
+    private readonly deps: Pick<AgentDeps, 'updateGateway'> & Pick<TermDeps, 'hasSubscribers'>,
+  ) {
+    this.disk = new LocalDisk(context, store, owner.host.ports.random, (what) => this.healthChanged(what));
+    this.agent = new RosterAgent(context, owner, cluster, this.disk, {
+      createTerm: (definition) => this.createTerm(definition),
+      updateGateway: deps.updateGateway,
+    });
+    this.disk.streams.evicting = (stream) => this.agent.term?.expiry.evicting(stream);
+  }
+
+  /** Reads the node record. The node must not join a cluster before this. */
+  start(): void {
+    this.disk.start();
+    const { rosters, replacesDamaged } = this.disk.identity.record;
+    const sets = openRosters(rosters).map(ruleSetsOf).at(-1);
+    this.wasDamaged = replacesDamaged;
+    if (sets !== undefined) this.owner.policies.setRosterSets(sets ?? []);
+    this.tick();
+  }
+
+  stop(): void {
+    this.cancelTimer();
+    this.agent.coordinator.stop();
+    this.disk.journal.stop();
+  }
+
+  createTerm(definition: TermDefinition): Term {
+    const { disk, agent, context } = this;
+    const { store, streams, journal, retention, identity } = disk;
+    return new Term(definition, context, this.owner, {
+      store,
+      streams,
+      journal,
+      retention,
+      isRestored: identity.record.isRestored,
+      hasSubscribers: this.deps.hasSubscribers,
+      transferred: () => agent.coordinator.stateChanged(),
+      progressed: () => void agent.progress++,
+      setAside: (channel) => {
+        this.diverged++;
+        context.log.error(
+          'the cluster continued without messages that this node holds, probably because a disk was reverted to an older state; they were saved in set-aside/',
+          { event: 'storage_diverged', channel },
+        );
+      },
+      failed: (member, why) => {
+        context.log.warn('durable replication failed; forming a new roster', { member, why });
+        agent.requestRoster();
+      },
+    });
+  }
+
+  private healthChanged(what: 'full' | 'retired' | 'slow'): void {
+    const { agent } = this;
+    if (what === 'retired') return agent.requestRoster();
+    if (what === 'slow') agent.coordinator.restart();
+    agent.coordinator.stateChanged();
+  }
+
+  private tick(): void {
+    this.cancelTimer = this.context.clock.after(TICK_MS, () => this.tick());
+    const hasAged = this.disk.tick();
+    const { term } = this.agent;
+    if (hasAged) term?.expiry.rescan();
+    if (term?.isActive) term.tick();
+    this.owner.reserveMemory(this.disk.streams.bytes);
+  }
+
+  receive(nodeId: string, batch: DurableBatch): void {
+    const { term } = this.agent;
+    // A participant sends batches only after the activation, which the coordinator may not have told this node yet.
+    if (term?.number === batch.term && !term.isActive && term.links.has(nodeId)) this.agent.activate(term);
+    this.agent.term?.receive(nodeId, batch);
+  }
+
+  status(): StorageStatus {
+    const { store, identity, streams } = this.disk;
+    const { diskId, rosters } = identity.record;
+    const { placement, obstacle, missing, full, transfer } = this.cluster;
+    const roster = placement?.roster ?? openRosters(rosters).at(-1);
+    const leadership = this.agent.term?.leadership;
+    const waiting = leadership ? leadership.reporter.waiting + leadership.stale.size + leadership.backfill.blocked : 0;
+    return {
+      diskId,
+      clusterId: rosters?.clusterId ?? null,
+      state: placement === null ? 'waiting' : STATES[transfer],
+      obstacle,
+      term: roster?.number ?? 0,
+      members: roster?.members ?? [],
+      missing,
+      full,
+      warnings: this.warnings(),
+      comparedChannels: leadership?.review.count ?? 0,
+      copiedBytes: leadership?.backfill.copiedBytes ?? 0,
+      wasDamaged: this.wasDamaged,
+      channels: store.totals.channels,
+      entries: store.totals.entries,
+      bytes: streams.bytes,
+      waitingChannels: placement === null ? store.totals.channels : waiting,
+    };
+  }
+
+  private warnings(): StorageWarning[] {
+    const { retention } = this.disk;
+    const self = [this.context.selfId];
+    const warning = (reason: StorageWarning['reason'], nodes: readonly string[], text: string): StorageWarning[] =>
+      nodes.length === 0 ? [] : [{ reason, nodes, text: text.replace('NODES', () => nodes.join(', ')) }];
+    return [
+      ...warning(
+        'rules_differ',
+        this.owner.policies.differing,
+        `the history setting of NODES differs from that of ${self}; each channel keeps the most messages that any node allows`,
+      ),
+      ...warning(
+        'clock_differs',
+        retention.differing,
+        "the clock of NODES differs from the other nodes' by more than a minute",
+      ),
+      ...warning(
+        'downtime',
+        retention.unconfirmedMs > 0 ? self : [],
+        `the clock of NODES showed a downtime of ${formatDuration(retention.unconfirmedMs)}, which does not count toward ttlSeconds yet; correct the clock now if it is wrong`,
+      ),
+      ...warning(
+        'slow_disk',
+        this.cluster.slow,
+        'the disk of NODES syncs too slowly; the other nodes continue without it if they can',
+      ),
+      ...warning(
+        'diverged',
+        this.diverged > 0 ? self : [],
+        `NODES saved messages of ${this.diverged} channels in set-aside/, because the cluster had continued without them`,
+      ),
+    ];
+  }
+}
