@@ -35,11 +35,22 @@ const status = {
   term: count('The number of the newest roster that the node has accepted, or 0.'),
   members: z.array(z.object({ ...disk, zone: text('The zone of the node.') })).describe('The members of that roster.'),
   missing: z.array(z.object(disk)).describe('Absent nodes that may hold acknowledged messages.'),
-  full: texts('Nodes whose disk or historyBytes is full.'),
+  full: texts('Nodes whose disk is nearly full.'),
+  warnings: z
+    .array(
+      z.object({
+        reason: text('One of rules_differ, clock_differs, downtime, slow_disk and diverged.'),
+        nodes: texts('The nodes that the warning refers to.'),
+        text: text('The condition and its effect.'),
+      }),
+    )
+    .describe('Conditions that do not stop durable channels, but need attention.'),
+  comparedChannels: count('Channels whose replicas the node has compared since the last membership change.'),
+  copiedBytes: count('Bytes of large channels that the node has copied since the last membership change.'),
   wasDamaged: flag('True if the node found a damaged store at startup.'),
   channels: count('Durable channels with a replica on the node.'),
   entries: count('Messages in those replicas.'),
-  bytes: count('Memory used by those replicas.'),
+  bytes: count('Memory used by the cache of those replicas.'),
   waitingChannels: count('Channels with a replica on the node that cannot be served.'),
 } satisfies Record<keyof StorageStatus, z.ZodType>;
 

@@ -1,6 +1,5 @@
 /** Checks the state of a cluster after its faults: the roster is settled, and exactly the replicas hold each channel. */
 
-import type { EntryRecord, StreamRecord } from '../../core/history/durable/store.js';
 import { positionAt } from '../../core/history/log/position.js';
 import { type DurableCluster, type DurableSite, statusOf } from './durable-cluster.js';
 import type { LogModel } from './log-model.js';
@@ -27,31 +26,17 @@ export function rosterBlocker(cluster: DurableCluster): string | null {
   return null;
 }
 
-interface StoredReplica {
-  readonly streams: StreamRecord[];
-  readonly entries: EntryRecord[];
-}
-
-function storedReplica({ disk }: DurableSite, channel: string): StoredReplica {
-  const stored: StoredReplica = { streams: [], entries: [] };
-  for (const record of disk.records.values()) {
-    if (record.kind === 'node' || record.channel !== channel) continue;
-    if (record.kind === 'stream') stored.streams.push(record);
-    else stored.entries.push(record);
-  }
-  return stored;
-}
-
 /** Returns null if exactly the channel's replicas hold it, in memory and on disk, otherwise the reason. */
 export function placementBlocker(cluster: DurableCluster, channel: string): string | null {
   const replicas = replicasIn(cluster.rosters.newestSettled()!, channel);
   for (const node of cluster.nodes) {
     const isReplica = replicas.some(({ nodeId }) => nodeId === node.nodeId);
-    const { streams, entries } = storedReplica(node.site as DurableSite, channel);
+    const log = (node.site as DurableSite).disk.logs.get(channel);
     if (isReplica !== (node.mesh.explainHistory(channel)?.copy != null))
       return `${node.name} ${isReplica ? 'lacks its' : 'has an extra'} replica of ${channel} in memory`;
-    if (isReplica ? streams.length !== 1 : streams.length + entries.length > 0)
-      return `${node.name} is ${isReplica ? 'a' : 'not a'} replica of ${channel} and stores ${streams.length} stream records and ${entries.length} messages`;
+    if (isReplica !== (log !== undefined))
+      return `${node.name} ${isReplica ? 'lacks its' : 'has an extra'} replica of ${channel} on disk`;
+    if (log?.head.holes.length) return `the replica of ${channel} on ${node.name} has holes`;
   }
   return null;
 }
@@ -59,11 +44,13 @@ export function placementBlocker(cluster: DurableCluster, channel: string): stri
 /** Checks each stored replica of the channel like a read, because the next power loss would make it the answer. */
 export function checkDisks(cluster: DurableCluster, workload: DurableWorkload, model: LogModel): void {
   for (const site of cluster.sites.filter((one) => cluster.isUp(one))) {
-    const { streams, entries } = storedReplica(site, model.channel.name);
-    if (streams.length === 0) continue;
-    const [{ epochHistory, lastOffset }] = streams;
-    const messages = entries.map((entry) => ({ ...entry, position: positionAt(epochHistory, entry.offset) }));
-    const end = positionAt(epochHistory, Math.max(lastOffset, entries.at(-1)?.offset ?? 0));
+    const log = site.disk.logs.get(model.channel.name);
+    if (log === undefined) continue;
+    const { epochHistory, lastOffset } = log.head;
+    const messages = [...log.entries]
+      .sort(([a], [b]) => a - b)
+      .map(([offset, entry]) => ({ ...entry, position: positionAt(epochHistory, offset) }));
+    const end = positionAt(epochHistory, lastOffset);
     for (const message of messages) workload.see(model, message);
     model.checkRead(`the disk of ${site.nodeId}`, model.baseline(), end, messages);
   }

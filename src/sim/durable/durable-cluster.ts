@@ -35,8 +35,7 @@ export class DurableCluster extends Cluster {
   /** Counts the faults and the states in which they struck. */
   readonly coverage = new Map<string, number>();
   partition: Partition | null = null;
-  /** The sum of all forward steps of wall clocks. */
-  clockStepsMs = 0;
+  hadWrongClock = false;
   /** Decides whether a batch that is in flight when its process exits reaches the disk. */
   keepsUnsynced: (site: DurableSite) => boolean;
   private readonly diskRandom: SeededRandom;
@@ -64,6 +63,7 @@ export class DurableCluster extends Cluster {
       storage: { bootstrap: nodes, coldStartMs },
       isRetired: false,
     });
+    (site as DurableSite).disk.readMs = () => syncMs * this.diskRandom.logUniform(0.02, 3);
     if (site.index >= nodes) this.preventSecondCluster(site);
   }
 
@@ -119,10 +119,11 @@ export class DurableCluster extends Cluster {
     if (how === 'wipe') this.preventSecondCluster(site);
   }
 
-  stepClock(site: DurableSite, ms: number): void {
-    this.note(site.nodeId, `steps its wall clock by ${ms.toFixed()} ms`);
-    site.disk.wallClockOffset += ms;
-    this.clockStepsMs += Math.max(0, ms);
+  /** Sets the error of the site's wall clock. */
+  setClock(site: DurableSite, errorMs: number): void {
+    this.note(site.nodeId, `has a wall clock that is wrong by ${errorMs.toFixed()} ms`);
+    site.disk.wallClockOffset = errorMs;
+    this.hadWrongClock = true;
   }
 
   /** Runs `lumesh storage forget` on the node. Must be called in a turn of the node. */

@@ -16,9 +16,8 @@ export interface Publication {
   readonly channel: DurableChannel;
   readonly key: string | undefined;
   readonly bytes: number;
-  /** The virtual time of the first attempt, and the value of `LogModelDeps.clockStepsMs` at that time. */
+  /** The virtual time of the first attempt. */
   readonly requestedAt: number;
-  readonly clockStepsMs: number;
 }
 
 /** A history from its start or its last reset. Its offsets continue across epochs. */
@@ -44,8 +43,8 @@ export interface Baseline {
 
 export interface LogModelDeps {
   now(): number;
-  /** Returns the sum of all forward steps of wall clocks, each of which makes stored messages look older. */
-  clockStepsMs(): number;
+  /** Returns how much older than it is a node may consider a message, because monotonic clocks run at different rates. */
+  clockDriftMs(): number;
   hasReplacedLeader(): boolean;
   mayReset(channel: string): boolean;
   report(invariant: string, text: string, channel: string): void;
@@ -78,16 +77,14 @@ export class LogModel {
     this.deps.report(invariant, text, this.channel.name);
   }
 
-  /** Learns from the stream records which epochs belong to the same history. */
-  observe({ added }: StoreBatch): void {
-    for (const { record } of added) {
-      if (record.kind === 'entry' && record.channel === this.channel.name)
-        this.highestWritten = Math.max(this.highestWritten, record.offset);
-      if (record.kind !== 'stream' || record.channel !== this.channel.name) continue;
-      const known = record.epochHistory.find(({ epoch }) => this.byEpoch.has(epoch));
-      const log = known === undefined ? new ReferenceLog() : this.byEpoch.get(known.epoch)!;
-      for (const { epoch } of record.epochHistory) this.byEpoch.set(epoch, log);
-    }
+  /** Learns from the written heads which epochs belong to the same history. */
+  observe({ changes }: StoreBatch): void {
+    const head = changes.find(({ stored }) => stored.channel === this.channel.name)?.head;
+    if (!head) return;
+    this.highestWritten = Math.max(this.highestWritten, head.lastOffset);
+    const known = head.epochHistory.find(({ epoch }) => this.byEpoch.has(epoch));
+    const log = known === undefined ? new ReferenceLog() : this.byEpoch.get(known.epoch)!;
+    for (const { epoch } of head.epochHistory) this.byEpoch.set(epoch, log);
   }
 
   /** Returns the history of the position. An epoch that no node has written counts as part of the current history. */
@@ -142,10 +139,9 @@ export class LogModel {
   }
 
   /** Returns true if neither the TTL nor a purge can have removed the message. */
-  private isRetained({ requestedAt, clockStepsMs }: Publication): boolean {
+  private isRetained({ requestedAt }: Publication): boolean {
     if (this.openPurges > 0 || this.lastPurgeAt >= requestedAt) return false;
-    const ageMs = this.deps.now() - requestedAt + this.deps.clockStepsMs() - clockStepsMs;
-    return ageMs < this.channel.ttlMs - TTL_ROUNDING_MS;
+    return this.deps.now() - requestedAt + this.deps.clockDriftMs() < this.channel.ttlMs - TTL_ROUNDING_MS;
   }
 
   /** Returns the first offset from `from` to `to` that a log ending at `head` must hold, or null. */

@@ -15,12 +15,20 @@ const TOLERANCE_WAIT_MS = 3000;
 /** The longest time that a stale disk suspends the other faults. A cluster that has not settled by then is stuck. */
 const STALE_WAIT_MS = 30_000;
 
-function windowsOf({ added, removed }: StoreBatch): FaultWindow[] {
-  const windows = added.map(({ record }): FaultWindow => {
-    if (record.kind === 'node') return record.rosters === null ? 'timer' : 'roster';
-    return record.kind === 'entry' ? 'entry' : 'transfer';
+/** Two hours and three years. */
+const LARGE_ERRORS_MS = [7_200_000, 94_608_000_000];
+
+function windowsOf({ disk }: DurableSite, { node, changes }: StoreBatch): FaultWindow[] {
+  const isRoster = node?.rosters && JSON.stringify(node.rosters) !== JSON.stringify(disk.nodeRecord?.rosters);
+  const windows = changes.flatMap(({ stored, head, operations }): FaultWindow[] => {
+    const before = disk.logs.get(stored.channel)?.head;
+    const isTransfer = head?.term !== before?.term || Boolean(before?.holes.length);
+    return [
+      ...(isTransfer ? (['transfer'] as const) : []),
+      ...operations.flatMap(({ kind }) => (kind === 'add' ? ('entry' as const) : [])),
+    ];
   });
-  return added.length === 0 && removed.length > 1 ? ['transfer'] : windows;
+  return isRoster ? ['roster', ...windows] : windows;
 }
 
 export class DurableNemesis {
@@ -105,7 +113,7 @@ export class DurableNemesis {
   /** Triggers the next fault if it waits for a batch like this one. */
   onWrite(site: DurableSite, batch: StoreBatch): void {
     const { armed, random } = this;
-    if (armed === null || !windowsOf(batch).includes(armed.window) || random.chance(0.5)) return;
+    if (armed === null || !windowsOf(site, batch).includes(armed.window) || random.chance(0.5)) return;
     this.armed = null;
     // The fault strikes during the sync, or just after it while the confirmation is in flight.
     const delayMs =
@@ -148,9 +156,7 @@ export class DurableNemesis {
     // The other participants of a write are as interesting as the node that makes it.
     const site = random.chance(0.7) ? trigger : this.anySite();
     const states = cluster.nodes.map(statusOf);
-    const isPreparing = cluster.sites.some(({ disk }) =>
-      disk.unsynced?.added.some(({ record }) => record.kind === 'node' && record.rosters?.unsettled.length),
-    );
+    const isPreparing = cluster.sites.some(({ disk }) => disk.unsynced?.node?.rosters?.unsettled.length);
     if (isPreparing || states.some(({ state, term }) => state === 'waiting' && term > cluster.rosters.highestTerm))
       cluster.count('faults between prepare and activation');
     if (states.some(({ state }) => state === 'transferring')) cluster.count('faults during a transfer');
@@ -222,7 +228,7 @@ export class DurableNemesis {
         disk.isNearlyFull = false;
       });
     },
-    clockStep: (site) => this.cluster.stepClock(site, this.random.pick([-1, 1]) * this.random.logUniform(100, 600_000)),
+    clockStep: (site) => this.stepClocks(site),
     disaster: () => this.disaster(),
     forget: () => this.forgetLostNodes(),
   };
@@ -260,6 +266,22 @@ export class DurableNemesis {
         if (site.node !== null) this.startAfter(site, late.includes(site) ? lateMs : random.between(1, 100));
       this.later(lateMs, then);
     });
+  }
+
+  /**
+   * Makes wall clocks wrong or corrects them, often across a restart. The guarantee covers any error of one clock among
+   * three or more nodes, and errors of more than five minutes on any number of nodes, so a run has only one kind.
+   */
+  private stepClocks(trigger: DurableSite): void {
+    const { cluster, random, scenario } = this;
+    const isSmall = scenario.seed % 2 === 0 && scenario.nodes >= 3;
+    const errorMs = random.pick([-1, 0, 1]) * (isSmall ? random.logUniform(100, 600_000) : random.pick(LARGE_ERRORS_MS));
+    const restarts = random.chance(0.7);
+    for (const site of isSmall ? cluster.sites.slice(0, 1) : random.chance(0.5) ? cluster.sites : [trigger]) {
+      if (restarts) cluster.crash(site, false);
+      cluster.setClock(site, errorMs);
+    }
+    cluster.count('wrong clocks');
   }
 
   // ── Network ──

@@ -23,7 +23,7 @@ export function replicasIn({ members, replicas }: Roster, channel: string): Disk
 }
 
 export class RosterModel {
-  /** The highest term in which any node has written a replica. */
+  /** The highest term that any node has used. */
   highestTerm = 0;
   /** The IDs of the disks that an operator has tried to forget. */
   private readonly forgotten = new Set<string>();
@@ -32,11 +32,12 @@ export class RosterModel {
 
   constructor(private readonly sites: readonly DurableSite[]) {}
 
-  observe({ added }: StoreBatch): void {
-    for (const { record } of added) {
-      if (record.kind === 'stream') this.highestTerm = Math.max(this.highestTerm, record.term);
-      if (record.kind === 'node' && record.rosters !== null) this.written.push(...openRostersOf(record.rosters));
-    }
+  observe({ node, changes }: StoreBatch): void {
+    for (const { head } of changes) this.highestTerm = Math.max(this.highestTerm, head?.term ?? 0);
+    if (!node?.rosters) return;
+    // An unchanged channel is not written, but it is served as soon as the roster is active.
+    this.highestTerm = Math.max(this.highestTerm, node.ancestry?.activated?.number ?? 0);
+    this.written.push(...openRostersOf(node.rosters));
   }
 
   private logs(): RosterLog[] {

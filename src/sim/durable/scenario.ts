@@ -126,6 +126,7 @@ const FAST_TUNING = {
   relayAfterMs: 1000,
   subscribeTimeoutMs: 3000,
   leaveStepMs: 1500,
+  slowDiskWaitMs: 1000,
 } as const satisfies Partial<Tuning>;
 
 export function drawDurableScenario(seed: number, choice: DurableChoice = {}): DurableScenario {
@@ -193,6 +194,9 @@ function drawTuning(random: SeededRandom, profile: DurableProfile): Partial<Tuni
     replicas: random.pick(profile === 'stragglers' || profile === 'transfers' ? [2, 2, 2, 3] : [2, 3, 3, 3]),
     walkChannels: random.pick([1, 2000, 2000]),
     historyCopies: random.pick([1, 256, 256]),
+    durableCacheStreams: random.pick([1, 2, 4]),
+    // With one byte, every committed entry that a replica lacks is copied after its channel has resumed.
+    durableInlineBytes: random.pick([1, 1, 131_072]),
     historyRecent: random.pick([1, 100]),
     historyAwakeMs: random.pick([50, 1000]),
     historyCompressMs: random.pick([500, 10_000, 10_000]),

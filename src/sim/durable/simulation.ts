@@ -13,6 +13,7 @@ import { NameService } from '../world/dns.js';
 import type { Endpoint } from '../world/endpoint.js';
 import { Network } from '../world/network.js';
 import { SeededRandom } from '../world/random.js';
+import { addedEntries } from '../world/sim-log.js';
 import type { SimNode, World } from '../world/sim-node.js';
 import { VirtualTime } from '../world/time.js';
 import { checkDisks, placementBlocker, rosterBlocker } from './convergence.js';
@@ -60,7 +61,7 @@ export class DurableSimulation {
     const cluster = new DurableCluster(this.world(without), scenario);
     const deps = {
       now: () => this.time.now,
-      clockStepsMs: () => cluster.clockStepsMs,
+      clockDriftMs: () => (cluster.hadWrongClock ? (1 - scenario.slowestClock) * this.time.now : 0),
       hasReplacedLeader: () => cluster.hasReplacedLeader(),
       mayReset: (channel: string) => cluster.rosters.mayReset(channel),
       report: this.report,
@@ -121,9 +122,9 @@ export class DurableSimulation {
     time.afterTurn = (host) => trace.mix((Math.floor(time.now * 1000) | 0) + (host as SimNode).index);
     for (const site of cluster.sites) {
       site.disk.onWrite = (batch) => this.onWrite(site, batch);
-      site.disk.onSynced = ({ added }) => {
+      site.disk.onSynced = (batch) => {
         if (trace.recording) cluster.note(site.nodeId, 'has synced');
-        for (const { record } of added) if (record.kind === 'entry') this.workload.onSynced(record.data);
+        for (const { data } of addedEntries(batch)) this.workload.onSynced(data);
       };
     }
     if (!trace.recording) return;
@@ -134,7 +135,7 @@ export class DurableSimulation {
   }
 
   private onWrite(site: DurableSite, batch: StoreBatch): void {
-    if (this.trace.recording) this.cluster.note(site.nodeId, `writes ${describeBatch(site, batch)}`);
+    if (this.trace.recording) this.cluster.note(site.nodeId, `writes ${describeBatch(batch)}`);
     this.cluster.rosters.observe(batch);
     for (const model of this.models) model.observe(batch);
     this.nemesis.onWrite(site, batch);
@@ -265,20 +266,18 @@ function withoutPayloads(frame: Frame): Frame {
   return hasPayloads ? ({ ...frame, entries: frame.entries.length } as unknown as Frame) : frame;
 }
 
-function describeBatch({ disk }: DurableSite, { added, removed }: StoreBatch): string {
-  const describe = (record: StoreBatch['added'][number]['record']): string => {
-    if (record.kind === 'entry') return `${record.channel}@${record.offset}`;
-    if (record.kind === 'stream') {
-      const epochs = record.epochHistory.map(({ epoch, from }) => `${epoch}@${from}`);
-      return `${record.channel}(term ${record.term}, last ${record.lastOffset}, ${epochs.join(' ')})`;
-    }
-    const { settled = null, unsettled = [] } = record.rosters ?? {};
-    const rosters = [settled, ...unsettled].map(
-      (one) => one && `${one.number}:${one.members.map(({ nodeId }) => nodeId)}`,
-    );
-    return `node(disk ${record.diskId}, settled ${rosters.join(', open ')})`;
-  };
-  const gone = removed.flatMap((id) => disk.records.get(id) ?? []).filter(({ kind }) => kind !== 'node');
-  const names = gone.map((record) => (record.kind === 'stream' ? record.channel : describe(record)));
-  return [...added.map(({ record }) => `+${describe(record)}`), ...names.map((name) => `-${name}`)].join(' ');
+function describeBatch({ node, changes }: StoreBatch): string {
+  const parts = changes.map(({ stored: { channel }, head, operations }) => {
+    if (head === null) return `-${channel}`;
+    const epochs = head.epochHistory.map(({ epoch, from }) => `${epoch}@${from}`);
+    const holes = head.holes.map(({ from, to }) => `, hole ${from}-${to}`).join('');
+    const steps = operations.map((step) => (step.kind === 'add' ? `+${step.from}x${step.entries.length}` : step.kind));
+    return `${channel}(term ${head.term}, ${head.firstOffset}-${head.lastOffset}${holes}, ${epochs.join(' ')}) ${steps.join(' ')}`;
+  });
+  if (node === null) return parts.join(' ');
+  const { settled = null, unsettled = [] } = node.rosters ?? {};
+  const rosters = [settled, ...unsettled].map(
+    (one) => one && `${one.number}:${one.members.map(({ nodeId }) => nodeId)}`,
+  );
+  return [`node(disk ${node.diskId}, settled ${rosters.join(', open ')})`, ...parts].join(' ');
 }

@@ -141,7 +141,6 @@ export class DurableWorkload {
       key: hasKey ? `key${id}` : undefined,
       bytes: isLarge ? LARGE_BYTES : ID_BYTES + (id % 5),
       requestedAt: this.cluster.world.time.now,
-      clockStepsMs: this.cluster.clockStepsMs,
     };
     this.publications.push(publication);
     this.send(node, model, publication, 1);

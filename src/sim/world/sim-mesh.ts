@@ -16,8 +16,9 @@ import { override } from './override.js';
 export class SimMesh extends Mesh {
   constructor(options: MeshOptions, ports: Ports, disabledRule?: SafetyRule) {
     super(options, ports);
-    if (isDurableRule(disabledRule)) DURABLE_OVERRIDES[disabledRule](this.parts.history!.durable!, this.parts);
-    else if (disabledRule !== undefined) OVERRIDES[disabledRule](this.parts);
+    const storage = this.parts.history?.durable.storage;
+    if (isDurableRule(disabledRule) && storage) DURABLE_OVERRIDES[disabledRule](storage, this.parts);
+    else if (disabledRule !== undefined && !isDurableRule(disabledRule)) OVERRIDES[disabledRule](this.parts);
     // The simulator passes frames unencoded, so this override stands in for a decoder that does not know the field.
     if (this.self().zone === '')
       override(this.parts.sessions, 'received', (received) => (link, lane, frames) => {

@@ -3,15 +3,18 @@
  * process reaches it through its own `SimStore`, which asserts the contract of the port.
  */
 import type {
+  ChannelSummary,
   EntryRecord,
-  IdentifiedRecord,
   NodeRecord,
+  OffsetRange,
   Store,
   StoreBatch,
-  StoreContents,
-  StoreRecord,
+  StoredChannel,
+  StoreTotals,
 } from '../../core/history/durable/store.js';
+import { compareNames } from '../../core/util/compare-names.js';
 import { InvariantError } from '../../errors.js';
+import { applyChange, bytesOfLog, copyOfBatch, entriesIn, type SavedEntry, type SimLog } from './sim-log.js';
 import type { Event, Host, VirtualTime } from './time.js';
 
 /** The wall-clock time at which every run starts, in milliseconds since the Unix epoch. */
@@ -19,7 +22,8 @@ const WALL_CLOCK_START = 1_800_000_000_000;
 
 /** The contents of a disk at one moment, as in a backup. */
 export interface DiskSnapshot {
-  readonly records: ReadonlyMap<number, StoreRecord>;
+  readonly nodeRecord: NodeRecord | null;
+  readonly logs: ReadonlyMap<string, SimLog>;
   readonly wasDamaged: boolean;
 }
 
@@ -32,22 +36,25 @@ interface PendingWrite {
 }
 
 export class SimDisk {
-  /** The synced records, in ascending order of ID. */
-  records = new Map<number, StoreRecord>();
+  /** The synced logs, by channel. A change replaces a log instead of modifying it. */
+  logs = new Map<string, SimLog>();
   /** The synced node record, or null if there is none. */
   nodeRecord: NodeRecord | null = null;
   /** The messages that were saved for the operator. */
-  readonly setAside: EntryRecord[] = [];
+  readonly setAside: SavedEntry[] = [];
   isNearlyFull = false;
+  /** If true, the next process learns that a node ran without this disk. A write clears the flag. */
+  wasBypassed = false;
+  wasDamaged = false;
   /** If true, the next sync fails. The flag is then cleared. */
   failsNextSync = false;
   /** The error of the host's wall clock, in milliseconds. */
   wallClockOffset = 0;
+  /** Draws the duration of one read, in milliseconds. Reads therefore finish out of order. */
+  readMs: () => number = () => 0.1;
   /** Observe each batch when it is written, and when it reaches the disk. */
   onWrite: (batch: StoreBatch) => void = () => {};
   onSynced: (batch: StoreBatch) => void = () => {};
-  private wasDamaged = false;
-  private highestId = 0;
   private stalledUntil = 0;
   private pending: PendingWrite | null = null;
   private store: SimStore | null = null;
@@ -95,46 +102,43 @@ export class SimDisk {
 
   /** Corrupts the disk. The next process finds that the store was moved aside. */
   damage(): void {
-    this.restore({ records: new Map(), wasDamaged: true });
+    this.restore({ nodeRecord: null, logs: new Map(), wasDamaged: true });
   }
 
   /** Replaces the disk with an empty one. */
   wipe(): void {
-    this.restore({ records: new Map(), wasDamaged: false });
+    this.restore({ nodeRecord: null, logs: new Map(), wasDamaged: false });
   }
 
   snapshot(): DiskSnapshot {
-    return { records: new Map(this.records), wasDamaged: this.wasDamaged };
+    return { nodeRecord: this.nodeRecord, logs: new Map(this.logs), wasDamaged: this.wasDamaged };
   }
 
   /** Rolls the disk back to a snapshot. The store cannot detect this. */
-  restore({ records, wasDamaged }: DiskSnapshot): void {
+  restore({ nodeRecord, logs, wasDamaged }: DiskSnapshot): void {
     this.assertClosed('replaced');
-    this.records = new Map(records);
+    this.nodeRecord = nodeRecord;
+    this.logs = new Map(logs);
     this.wasDamaged = wasDamaged;
-    this.highestId = this.findHighestId();
-    this.nodeRecord = [...records.values()].find((record) => record.kind === 'node') ?? null;
   }
 
   wallTime(): number {
     return Math.floor(WALL_CLOCK_START + this.time.now + this.wallClockOffset);
   }
 
-  /** Returns a copy of the synced records, for `SimStore.load`. */
-  read(): StoreContents {
-    const records = [...this.records].map(([id, record]) => ({ id, record: copyOf(record) }));
-    return { wasDamaged: this.wasDamaged, records: records.values() };
+  /** Passes the result of a read to the process after a delay, unless the process has ended. */
+  deliver<Result>(store: SimStore, result: Result, done: (result: Result) => void): void {
+    this.time.at(this.time.now + this.readMs(), store.host, () => {
+      if (store === this.store) done(result);
+    });
   }
 
   /** Starts to sync a batch, for `SimStore.write`. */
-  append(store: SimStore, { added, removed, setAside }: StoreBatch, synced: () => void): void {
+  append(store: SimStore, written: StoreBatch, synced: () => void): void {
     if (store !== this.store) throw new InvariantError('a batch was written to a closed store');
-    this.validate(added, removed);
-    const batch: StoreBatch = {
-      added: added.map(({ id, record }) => ({ id, record: copyOf(record) })),
-      removed: [...removed],
-      setAside: setAside.map(copyOf),
-    };
+    if (new Set(written.changes.map(({ stored }) => stored.channel)).size < written.changes.length)
+      throw new InvariantError('a batch changes a channel twice');
+    const batch = copyOfBatch(written);
     this.pending = { batch, store, synced, event: this.scheduleSync() };
     this.onWrite(batch);
   }
@@ -166,46 +170,17 @@ export class SimDisk {
     this.pending.event = this.scheduleSync();
   }
 
-  private validate(added: readonly IdentifiedRecord[], removed: readonly number[]): void {
-    let previous = this.highestId;
-    for (const { id } of added) {
-      if (!Number.isSafeInteger(id) || id <= previous)
-        throw new InvariantError(`record ID ${id} was added after ID ${previous}; IDs must increase`);
-      previous = id;
-    }
-    const gone = new Set(removed);
-    if (gone.size < removed.length) throw new InvariantError('a batch removes a record twice');
-    for (const id of removed) {
-      if (!this.records.has(id) && !added.some((one) => one.id === id))
-        throw new InvariantError(`record ID ${id} was removed, but it is not in the store`);
-    }
-    const addedNodes = added.filter(({ id, record }) => record.kind === 'node' && !gone.has(id)).length;
-    const keepsNode = this.nodeRecord !== null && !removed.some((id) => this.records.get(id) === this.nodeRecord);
-    if (addedNodes + Number(keepsNode) > 1) throw new InvariantError('a batch leaves two node records in the store');
-  }
-
   private apply(batch: StoreBatch): void {
-    let addedNode: IdentifiedRecord | null = null;
-    for (const one of batch.added) {
-      this.records.set(one.id, one.record);
-      this.highestId = one.id;
-      this.wasDamaged = false;
-      if (one.record.kind === 'node' && !batch.removed.includes(one.id)) addedNode = one;
+    for (const change of batch.changes) {
+      const { channel } = change.stored;
+      const log = applyChange(this.logs.get(channel), change, this.setAside);
+      if (log === null) this.logs.delete(channel);
+      else this.logs.set(channel, log);
     }
-    for (const id of batch.removed) {
-      if (this.records.get(id) === this.nodeRecord) this.nodeRecord = null;
-      this.records.delete(id);
-    }
-    if (addedNode !== null) this.nodeRecord = addedNode.record as NodeRecord;
-    if (!this.records.has(this.highestId)) this.highestId = this.findHighestId();
-    this.setAside.push(...batch.setAside);
+    this.nodeRecord = batch.node ?? this.nodeRecord;
+    this.wasDamaged = false;
+    this.wasBypassed = false;
     this.onSynced(batch);
-  }
-
-  private findHighestId(): number {
-    let highest = 0;
-    for (const id of this.records.keys()) highest = id;
-    return highest;
   }
 
   private assertClosed(action: string): void {
@@ -215,19 +190,69 @@ export class SimDisk {
 
 /** One process's handle on a disk. */
 export class SimStore implements Store {
-  private isLoaded = false;
+  readonly node: NodeRecord | null;
+  readonly wasDamaged: boolean;
+  readonly wasBypassed: boolean;
   private isWriting = false;
 
   constructor(
     private readonly disk: SimDisk,
     readonly host: Host,
     readonly onFailure: () => void,
-  ) {}
+  ) {
+    this.node = disk.nodeRecord;
+    this.wasDamaged = disk.wasDamaged;
+    this.wasBypassed = disk.wasBypassed;
+  }
 
-  load(): StoreContents {
-    if (this.isLoaded) throw new InvariantError('the store was loaded twice');
-    this.isLoaded = true;
-    return this.disk.read();
+  get totals(): StoreTotals {
+    const logs = [...this.disk.logs.values()];
+    return {
+      channels: logs.length,
+      emptyChannels: logs.filter(({ head }) => head.lastOffset === 0 && head.revision === 0).length,
+      entries: logs.reduce((sum, { entries }) => sum + entries.size, 0),
+      bytes: logs.reduce((sum, log) => sum + bytesOfLog(log), 0),
+    };
+  }
+
+  get isNearlyFull(): boolean {
+    return this.disk.isNearlyFull;
+  }
+
+  open(channel: string): StoredChannel {
+    const { disk } = this;
+    const log = disk.logs.get(channel);
+    return {
+      channel,
+      head: log?.head ?? null,
+      attachments: log?.attachments ?? new Map(),
+      get bytes() {
+        return bytesOfLog(disk.logs.get(channel));
+      },
+    };
+  }
+
+  findKey({ channel }: StoredChannel, key: string): number | null {
+    const matches = [...(this.disk.logs.get(channel)?.entries ?? [])].filter(([, entry]) => entry.key === key);
+    return matches.length === 0 ? null : Math.max(...matches.map(([offset]) => offset));
+  }
+
+  read({ channel }: StoredChannel, range: OffsetRange, maxBytes: number, done: (page: EntryRecord[]) => void): void {
+    const log = this.disk.logs.get(channel);
+    if (log === undefined || (range.from >= log.head.firstOffset && !log.entries.has(range.from)))
+      throw new InvariantError(`offset ${range.from} of ${channel} was read, but it is not on disk`);
+    this.disk.deliver(this, entriesIn(log, range, maxBytes), done);
+  }
+
+  list(after: string, limit: number, done: (page: ChannelSummary[]) => void): void {
+    const { logs } = this.disk;
+    const names = [...logs.keys()].filter((name) => compareNames(name, after) > 0).sort(compareNames);
+    const summaryOf = (channel: string) => ({
+      channel,
+      head: logs.get(channel)!.head,
+      bytes: bytesOfLog(logs.get(channel)),
+    });
+    this.disk.deliver(this, names.slice(0, limit).map(summaryOf), done);
   }
 
   write(batch: StoreBatch, synced: () => void): void {
@@ -239,18 +264,7 @@ export class SimStore implements Store {
     this.isWriting = true;
   }
 
-  get isNearlyFull(): boolean {
-    return this.disk.isNearlyFull;
-  }
-
   wallTime(): number {
     return this.disk.wallTime();
   }
-}
-
-/** Copies a record, as serialization does, so that the disk shares no mutable state with a process. */
-function copyOf<T extends StoreRecord>(record: T): T {
-  if (record.kind === 'entry') return { ...record, data: new Uint8Array(record.data) };
-  if (record.kind === 'stream') return { ...record, epochHistory: record.epochHistory.map((epoch) => ({ ...epoch })) };
-  return JSON.parse(JSON.stringify(record)) as T;
 }

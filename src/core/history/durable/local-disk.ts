@@ -13,6 +13,7 @@ import { StreamCache } from './stream-cache.js';
 
 /** The interval at which the clock is saved. After a crash, the node seems to have stopped up to this much earlier. */
 const CHECKPOINT_MS = 60_000;
+const STEP_MS = 1000;
 const DISCARD_PAGE = 500;
 
 export class LocalDisk {
@@ -51,7 +52,11 @@ export class LocalDisk {
   tick(): boolean {
     const { retention, identity } = this;
     const isConfirmed = retention.confirm();
-    if (isConfirmed || retention.now() - (identity.record.clock?.time ?? 0) >= CHECKPOINT_MS) identity.save();
+    const saved = identity.record.clock ?? { time: 0, wallTime: 0 };
+    const { time, wallTime } = retention.record();
+    // After a crash, a step of the wall clock that has not been saved would look like downtime.
+    const hasStepped = Math.abs(wallTime - time - (saved.wallTime - saved.time)) > STEP_MS;
+    if (isConfirmed || hasStepped || time - saved.time >= CHECKPOINT_MS) identity.save();
     this.health.tick();
     this.streams.trim();
     return isConfirmed;
