@@ -20,6 +20,8 @@ const MAX_BACKOFF = 16;
 export class DiskHealth implements SyncObserver {
   isFull = false;
   isSlow = false;
+  /** True while the disk has been nearly full since the node started without replicas. */
+  private startedFull = false;
   private fullChangedAt: number;
   /** The steps for which the current sync has been pending, or null if there is none. */
   private pendingSteps: number | null = null;
@@ -39,7 +41,7 @@ export class DiskHealth implements SyncObserver {
   }
 
   get isRetired(): boolean {
-    return this.identity.record.isRetired;
+    return this.identity.record.isRetired || this.startedFull;
   }
 
   /** A nearly full disk that holds no replicas must not receive any, so it does not wait for `RETIRE_MS`. */
@@ -47,14 +49,16 @@ export class DiskHealth implements SyncObserver {
     const { diskId, rosters } = this.identity.record;
     const isMember = openRosters(rosters).some(({ members }) => members.some((disk) => disk.diskId === diskId));
     this.isFull = this.store.isNearlyFull;
-    if (this.isFull && !isMember) this.identity.save({ isRetired: true });
+    this.startedFull = this.isFull && !isMember;
   }
 
   measure(): void {
     if (this.store.isNearlyFull === this.isFull) return;
     this.isFull = !this.isFull;
     this.fullChangedAt = this.context.clock.now();
-    this.changed('full');
+    const { isRetired } = this;
+    this.startedFull = false;
+    this.changed(isRetired === this.isRetired ? 'full' : 'retired');
   }
 
   /** Runs about once per second. */

@@ -115,7 +115,7 @@ export class RosterAgent implements RosterParticipant {
     const { selfId: nodeId, clock } = this.context;
     const { host, policies } = this.owner;
     const { options, membership, phase } = host;
-    const { diskId, rosters, replacesDamaged, ancestry, isRetired, wasBypassed } = disk.identity.record;
+    const { diskId, rosters, replacesDamaged, ancestry, wasBypassed } = disk.identity.record;
     const state: NodeState = {
       ...STORAGE_DEFAULTS,
       ...options.storage,
@@ -136,7 +136,7 @@ export class RosterAgent implements RosterParticipant {
       wasActive: this.wasActive,
       role: membership.self().role === 'full' ? 'member' : phase === 'joining' ? 'joining' : 'leaving',
       isFull: disk.health.isFull,
-      isRetired,
+      isRetired: disk.health.isRetired,
       term: term?.number ?? 0,
       participants: term?.definition.participants.length,
       progress: this.progress,
