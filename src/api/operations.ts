@@ -15,6 +15,7 @@ import type {
   PublishResult,
   TraceStep,
 } from '../core/message.js';
+import { READ_ERRORS } from '../core/message.js';
 import { validateLimit } from '../core/presence/local-presence.js';
 import type { PublishRefusal } from '../core/publish-refusal.js';
 import { CHANNELS, PATTERNS, type SubscriptionKind } from '../core/subscription-kind.js';
@@ -171,7 +172,7 @@ export class Operations {
       if (outcome.ok) return done(null, outcome);
       if (outcome.reason === 'no_history')
         return done(invalid('the channel has no history; enable it with the history setting'), null);
-      const text = `cannot read the history of ${channel}: ${outcome.reason}`;
+      const text = outcome.problem ?? `cannot read the history of ${channel}: ${READ_ERRORS[outcome.reason]}`;
       done(new MeshError('not_ready', text, 1), null);
     });
   }

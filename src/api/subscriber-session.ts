@@ -128,7 +128,7 @@ export class SubscriberSession {
         waiting--;
         if (failed) return;
         failed = !outcome.ok;
-        if (!outcome.ok) return done(notSubscribed(text, outcome.reason), NONE);
+        if (!outcome.ok) return done(notSubscribed(text, outcome), NONE);
         if (outcome.history !== undefined) began.set(text, outcome.history);
         for (const message of outcome.history?.replay ?? []) this.sink.take(message, null, true);
         if (waiting === 0) done(null, this.withCurrentPositions(began));
@@ -199,7 +199,7 @@ function validateSince(since: unknown, channels: readonly string[]): string | nu
   return null;
 }
 
-function notSubscribed(text: string, reason: Extract<SubscribeOutcome, { ok: false }>['reason']): MeshError {
+function notSubscribed(text: string, { reason, problem }: Extract<SubscribeOutcome, { ok: false }>): MeshError {
   const kind = reason === 'limit' || reason === 'node_limit' ? 'overloaded' : 'not_ready';
-  return new MeshError(kind, `cannot subscribe to ${JSON.stringify(text)}: ${SUBSCRIBE_ERRORS[reason]}`, 1);
+  return new MeshError(kind, `cannot subscribe to ${JSON.stringify(text)}: ${problem ?? SUBSCRIBE_ERRORS[reason]}`, 1);
 }

@@ -92,15 +92,21 @@ function cellsOf(storage: NodeStorage): string[] {
   ];
 }
 
+function progressOf(node: string, { comparedChannels = 0, copiedBytes = 0 }: NodeStorage): string {
+  return `${node} has compared ${comparedChannels} channels and copied ${formatBytes(copiedBytes)} of large channels.`;
+}
+
 function problemsOf({ node, state, storage }: StorageReport): string[] {
   if (state === 'unknown') return [`${node} did not respond.`];
-  if (storage === null) return [`${node} ${state === 'disabled' ? 'has no data directory' : 'runs an older release'}.`];
-  const { obstacle, missing, full, wasDamaged } = storage;
+  if (storage === null) return state === 'disabled' ? [] : [`${node} runs an older release.`];
+  const { obstacle, missing, full, wasDamaged, warnings = [] } = storage;
   return [
     ...(obstacle === null ? [] : [`Durable channels wait: ${obstacle.text}.`]),
     ...(state === 'degraded' ? ['Some durable channels wait because all their replicas are missing.'] : []),
     ...missing.map(({ nodeId, diskId }) => `${nodeId} is missing (disk ${diskId}).`),
-    ...full.map((name) => `The disk or historyBytes of ${name} is full, so its channels refuse publishes.`),
+    ...full.map((name) => `The disk of ${name} is nearly full, so its channels refuse publishes.`),
+    ...warnings.map(({ text }) => `Warning: ${text}.`),
+    ...(state === 'transferring' ? [progressOf(node, storage)] : []),
     ...(wasDamaged ? [`${node} found a damaged store at startup and moved it aside; check its disk.`] : []),
   ];
 }

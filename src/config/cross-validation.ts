@@ -1,7 +1,9 @@
 /** Validation rules that involve more than one setting. Each error names the setting to change. */
+
 import { validateProxy } from '../net/trusted-proxies.js';
 import { nearest } from './errors.js';
 import { COMPRESSION_MIN_BYTES, HOST_PORT } from './fields.js';
+import { MAX_MEMORY_SIZE } from './history-schema.js';
 import { pusherHistory, validatePusherApps } from './pusher-schema.js';
 import type { Config } from './schema.js';
 import { storage as storageSchema } from './storage-schema.js';
@@ -46,10 +48,13 @@ function histories({ history = [], servers }: Config, report: Reporter): void {
   });
 }
 
-function durability({ history = [], storage }: Config, report: Reporter): void {
+function durability({ history = [], storage, cluster }: Config, report: Reporter): void {
   history.forEach(({ durable, size }, i) => {
     if (durable && size === 0) report(`history.${i}.size`, 'must be at least 1 in a durable policy');
-    if (durable && storage.directory === '')
+    if (!durable && size > MAX_MEMORY_SIZE)
+      report(`history.${i}.size`, `must be at most ${MAX_MEMORY_SIZE} unless the policy is durable`);
+    // A node with seeds may be a gateway for other nodes that have data directories.
+    if (durable && storage.directory === '' && cluster.seeds.length === 0)
       report(`history.${i}.durable`, 'requires a data directory; set storage.directory');
   });
   if (storage.directory !== '') return;

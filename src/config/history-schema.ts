@@ -6,16 +6,18 @@ export const channelPattern = z
   .string()
   .regex(/^[^\s\p{Cc}]{1,255}$/u, 'a channel pattern such as room.*, without white space or control characters');
 
+export const MAX_MEMORY_SIZE = 100_000;
+
 const rule = z.strictObject({
   channels: z
     .array(channelPattern)
     .min(1)
     .meta({ doc: 'Channel patterns that this policy applies to. `*` matches any characters.' }),
   size: integer(
-    'Maximum number of messages stored for each channel. A larger history lets clients recover after longer disconnections but uses more memory on each replica. Use 0 for presence without history.',
+    'Maximum number of messages stored for each channel. A larger history lets clients recover after longer disconnections but uses more memory or disk space on each replica. The limit is 100,000 unless the policy is durable. Use 0 for presence without history.',
     100,
     0,
-    100000,
+    4_000_000_000,
     'messages',
   ),
   presence: z
@@ -29,7 +31,7 @@ const rule = z.strictObject({
     .default(300)
     .meta({ doc: 'How long each message is stored.', unit: 's' }),
   durable: z.boolean().default(false).meta({
-    doc: 'Write each message to disk on all its replicas before it is delivered and acknowledged, so that it survives a restart of the whole cluster. Requires `storage.directory`.',
+    doc: 'Write each message to disk on all its replicas before it is delivered and acknowledged, so that it survives a restart of the whole cluster. Requires nodes with `storage.directory`.',
   }),
 });
 
@@ -38,7 +40,7 @@ export const history = z.array(rule).optional().meta({
 });
 
 export const historyBytes = integer(
-  'Memory limit for all history on this node, including replicas. Above it, the channels that have been idle longest lose their messages. 0 means 25% of the memory available to the process, up to 256 MB.',
+  'Memory limit for all history on this node, including replicas. Above it, the in-memory channels that have been idle longest lose their messages. Durable channels use up to 25% of it as a cache. 0 means 25% of the memory available to the process, up to 256 MB.',
   0,
   0,
   1_099_511_627_776,

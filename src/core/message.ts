@@ -168,6 +168,8 @@ export type SubscribeOutcome =
         | 'node_limit'
         | 'presence_too_large'
         | 'closed';
+      /** Why a durable channel is waiting, if that is the cause. */
+      readonly problem?: string;
     };
 
 /** The starting state of a subscription to a channel with history. */
@@ -221,6 +223,11 @@ export type RecoveryFailure =
 /** Why a history request failed. */
 export type NotAnswered = 'no_history' | 'not_ready' | 'unavailable';
 
+export const READ_ERRORS = {
+  not_ready: 'this node is joining or leaving the cluster',
+  unavailable: "the channel's leader did not respond in time",
+} as const;
+
 /** The result of a history query. */
 export type HistoryOutcome =
   | {
@@ -236,7 +243,8 @@ export type HistoryOutcome =
       /** Oldest first, or newest first if the query set `reverse`. */
       readonly messages: readonly Message[];
     }
-  | { readonly ok: false; readonly reason: NotAnswered };
+  /** `problem` says why a durable channel is waiting, if that is the cause. */
+  | { readonly ok: false; readonly reason: NotAnswered; readonly problem?: string };
 
 /** The result of a presence query. */
 export type PresenceOutcome =

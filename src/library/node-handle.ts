@@ -12,6 +12,7 @@ import type {
   RecoveryResult,
   SubscribeOutcome,
 } from '../core/message.js';
+import { READ_ERRORS } from '../core/message.js';
 import { infoOf } from '../core/presence/entry-codec.js';
 import { validateLimit } from '../core/presence/local-presence.js';
 import { CHANNELS, PATTERNS, type SubscriptionKind } from '../core/subscription-kind.js';
@@ -121,7 +122,12 @@ function subscribe(
         return resolve({ channel: text, ...recoveryFields(outcome.history), close });
       }
       mesh.unsubscribe(subscriber, name);
-      reject(new MeshError('not_ready', `subscribe was not acknowledged by the cluster: ${outcome.reason}`));
+      reject(
+        new MeshError(
+          'not_ready',
+          outcome.problem ?? `subscribe was not acknowledged by the cluster: ${outcome.reason}`,
+        ),
+      );
     };
     mesh.subscribe(subscriber, name, done, since === undefined ? {} : { since: parsePosition(since)! });
   });
@@ -154,7 +160,13 @@ function history({ mesh }: RunningNode, channel: string, options: HistoryQuery =
         resolve({ position: formatPosition(position), recovered, reason, messages: messages.map(toMessage) });
       } else if (outcome.reason === 'no_history')
         reject(new MeshError('invalid_argument', `channel ${channel} has no history; add it to the history setting`));
-      else reject(new MeshError('not_ready', `cannot read the history of ${channel}: ${outcome.reason}`));
+      else
+        reject(
+          new MeshError(
+            'not_ready',
+            outcome.problem ?? `cannot read the history of ${channel}: ${READ_ERRORS[outcome.reason]}`,
+          ),
+        );
     });
   });
 }

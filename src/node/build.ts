@@ -370,7 +370,7 @@ export function notReadyReasons({
   mesh,
   state,
 }: {
-  readonly mesh: Pick<NodeComponents['mesh'], 'notReadyReasons' | 'phase'>;
+  readonly mesh: Pick<NodeComponents['mesh'], 'notReadyReasons' | 'phase' | 'isCatchingUp'>;
   readonly state: NodeState;
 }): string[] {
   const reasons = mesh.notReadyReasons();
@@ -379,6 +379,8 @@ export function notReadyReasons({
   // Check the reasons rather than the mesh's phase, because a bootstrapping mesh stops reporting reasons shortly before
   // its phase becomes ready.
   else if (!state.open && reasons.length === 0) reasons.push('client listeners are not open yet');
+  else if (reasons.length === 0 && mesh.isCatchingUp)
+    reasons.push('this node is receiving its copies of durable channels; do not stop another node yet');
   return reasons;
 }
 

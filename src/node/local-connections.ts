@@ -55,7 +55,7 @@ function subscribe(type: SubscriptionKind): Call {
     if (open === 0) return done({ ok: false, reason: 'invalid', text: `at least one ${type.kind} is required` });
     for (const text of texts as readonly string[]) {
       mesh.subscribe(connection, type.name(text), (outcome) => {
-        if (!outcome.ok) failed ??= `${text}: ${SUBSCRIBE_ERRORS[outcome.reason]}`;
+        if (!outcome.ok) failed ??= `${text}: ${outcome.problem ?? SUBSCRIBE_ERRORS[outcome.reason]}`;
         open -= 1;
         if (open === 0) done(failed === null ? OK : { ok: false, reason: 'refused', text: failed });
       });

@@ -12,7 +12,7 @@ const TONES = {
   waiting: 'bad',
   unknown: 'warn',
 };
-const NOTES = { disabled: 'no data directory', unsupported: 'older release', unknown: 'no response' };
+const NOTES = { disabled: 'gateway without a data directory', unsupported: 'older release', unknown: 'no response' };
 const COLUMNS = [
   'Node',
   'State',
@@ -56,16 +56,17 @@ function missingNodes(reports) {
   return [...names].map((node) => ({ node, self: false, state: 'missing', storage: null }));
 }
 
-/** Returns one sentence for each distinct problem that keeps durable channels from accepting publishes. */
+/** Returns one sentence for each distinct problem that keeps durable channels from accepting publishes, or puts them at risk. */
 export function storageProblems(reports) {
   const problems = reports.flatMap(({ storage }) => {
     if (storage === null) return [];
-    const { state, obstacle, missing, full } = storage;
+    const { state, obstacle, missing, full, warnings = [] } = storage;
     const names = missing.map(({ nodeId }) => nodeId).join(', ');
     return [
       ...(state === 'waiting' ? [`Durable channels wait: ${obstacle?.text ?? 'a roster is forming'}.`] : []),
       ...(state === 'degraded' ? [`Some durable channels wait because all their replicas are missing: ${names}.`] : []),
-      ...full.map((name) => `The disk or \`historyBytes\` of ${name} is full, so its channels refuse publishes.`),
+      ...full.map((name) => `The disk of ${name} is nearly full, so its channels refuse publishes.`),
+      ...warnings.map(({ text }) => `Warning: ${text}.`),
     ];
   });
   return [...new Set(problems)];
@@ -73,7 +74,7 @@ export function storageProblems(reports) {
 
 function banner(reports) {
   const problems = storageProblems(reports);
-  const unsettled = reports.filter(({ state }) => state !== 'settled').length;
+  const unsettled = reports.filter(({ state }) => state !== 'settled' && state !== 'disabled').length;
   const [tone, lines] =
     problems.length > 0
       ? ['bad', problems]
@@ -95,7 +96,8 @@ function measureSyncs({ syncs, syncSeconds }, earlier) {
 }
 
 function cells({ node, self, state, storage }) {
-  const note = storage?.wasDamaged ? 'replaced a damaged store' : NOTES[state];
+  const progress = `${count(storage?.comparedChannels ?? 0)} channels compared, ${bytes(storage?.copiedBytes ?? 0)} copied`;
+  const note = storage?.wasDamaged ? 'replaced a damaged store' : state === 'transferring' ? progress : NOTES[state];
   const head = [
     element('span', { class: 'who' }, nodeName(node), self ? element('small', {}, 'this node') : null),
     element('span', { class: 'state' }, dot(TONES[state] ?? 'off'), state, note ? element('small', {}, note) : null),

@@ -119,7 +119,11 @@ export class History implements GroupOwner, ClientParts {
   read(channel: string, query: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
     if (!this.hasReplicas) return done({ ok: false, reason: 'unavailable' });
     const request = this.reader.requestFor(channel, query.since ?? null);
-    new PagedRead(this.reader, request, query, this.context.tuning.historyHeldBytes, done).start();
+    const ended = (outcome: HistoryOutcome): void => {
+      const problem = outcome.ok ? undefined : this.reader.whyWaiting(channel);
+      done(problem === undefined ? outcome : { ok: false, reason: 'not_ready', problem });
+    };
+    new PagedRead(this.reader, request, query, this.context.tuning.historyHeldBytes, ended).start();
   }
 
   /** Purges all committed messages of the channel. Calls `done(false)` if the replicas do not all confirm in time. */

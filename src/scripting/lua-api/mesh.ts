@@ -62,7 +62,10 @@ export function mesh(host: ScriptHost): ModuleFactory {
           host.history(args.channel, args.query, (outcome) =>
             resume((L) => {
               if (!outcome.ok)
-                return stack.pushFailure(L, HISTORY_ERRORS[outcome.reason]) + pushFailureCode(stack, L, outcome.reason);
+                return (
+                  stack.pushFailure(L, outcome.problem ?? HISTORY_ERRORS[outcome.reason]) +
+                  pushFailureCode(stack, L, outcome.reason)
+                );
               pushTable(stack, L, historyTable(outcome));
               return 1;
             }),

@@ -276,11 +276,12 @@ export class Producer {
     const { channel } = item.queue;
     const leaderId = this.leaderIdOf(item.queue) ?? this.context.selfId;
     this.context.meter.count('history_publishes_failed_total');
+    const cause = this.history.groupFor(channel, rule).refusal(channel)?.text ?? `leader: ${leaderId}`;
     this.abandon(item, {
       success: 0,
       fail: 1,
       unconfirmed: [leaderId],
-      problem: `publish to ${channel} timed out waiting for all replicas (leader: ${leaderId}); the message may still be delivered, and retrying with the same idempotency key is safe`,
+      problem: `publish to ${channel} timed out waiting for all replicas (${cause}); the message may still be delivered, and retrying with the same idempotency key is safe`,
     });
   }
 

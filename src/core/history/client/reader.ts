@@ -102,6 +102,12 @@ export class Reader {
     this.history.serveRead(pending.request, (response) => this.onReply(id, response));
   }
 
+  /** Returns why the channel cannot be read until nodes return or an operator acts, or undefined. */
+  whyWaiting(channel: string): string | undefined {
+    const refusal = this.history.groupFor(channel).refusal(channel);
+    return refusal?.reason === 'not_ready' ? refusal.text : undefined;
+  }
+
   private leaderIdOf({ channel }: ReadRequest): string | undefined {
     return this.history.groupFor(channel).replicasOf(channel)[0];
   }
@@ -160,7 +166,9 @@ export class Reader {
     this.context.clock.after(RETRY_MS, () => {
       const now = this.context.clock.now();
       for (const pending of [...this.pendingReads]) {
-        if (pending.deadline <= now) this.end(pending, null);
+        // A durable channel can wait indefinitely, and the caller should learn why.
+        const isWaiting = pending.request.durable && this.whyWaiting(pending.request.channel) !== undefined;
+        if (pending.deadline <= now || isWaiting) this.end(pending, null);
         else this.send(pending);
       }
       this.ticking = this.pendingReads.size > 0;

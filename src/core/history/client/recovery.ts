@@ -156,12 +156,17 @@ export class RecoveryCoordinator {
         if (!this.subscribers.isSubscribed(subscriber, name)) return done({ ok: false, reason: 'closed' });
         if (position === null && !options.allowDegraded && !options.isPositionOptional) {
           if (fresh) this.subscribers.unsubscribe(subscriber, name);
-          return done({ ok: false, reason: 'timeout' });
+          return done(this.timeout(name));
         }
         const degraded = outcome.degraded || position === null;
         done({ ok: true, degraded, history: { position, recovered: null, reason: null, replay: [] } });
       });
     });
+  }
+
+  private timeout(name: string): SubscribeOutcome {
+    const problem = this.history.reader.whyWaiting(name);
+    return { ok: false, reason: 'timeout', ...(problem === undefined ? {} : { problem }) };
   }
 
   private resubscribe(subscriber: Subscriber, name: string, options: SubscribeOptions, done: Done): void {
@@ -200,8 +205,7 @@ export class RecoveryCoordinator {
     const request = this.history.reader.requestFor(name, after);
     // A durable channel can wait indefinitely. Fail at once, because centrifuge-js drops its whole connection when a
     // subscribe takes longer than its own timeout.
-    if (this.history.groupFor(name).refusal(name)?.reason === 'not_ready')
-      return void this.context.clock.defer(() => done(null));
+    if (this.history.reader.whyWaiting(name) !== undefined) return void this.context.clock.defer(() => done(null));
     const limit = request.what === 'after' ? this.context.tuning.historyHeld : request.limit;
     this.history.reader.read({ ...request, limit }, done);
   }
@@ -322,7 +326,7 @@ export class RecoveryCoordinator {
     const mayContinue = reason === 'unavailable' && recovery.options.isPositionOptional;
     // A durable channel that cannot be read still has its messages, so the subscriber must keep its position and retry.
     if (!mayContinue && reason === 'unavailable' && this.history.groupFor(name).isDurable)
-      return this.end(recovery, { ok: false, reason: 'timeout' });
+      return this.end(recovery, this.timeout(name));
     const receiver = this.history.receivers.find(name);
     if (response) receiver?.begin(response.epochHistory, response.lastOffset);
     const position = receiver?.position ?? null;
@@ -330,7 +334,7 @@ export class RecoveryCoordinator {
     // node is behind the subscriber, which would receive duplicates.
     const received = recovery.streamedTo ?? (reason === 'unavailable' ? recovery.since : null);
     if (!mayContinue && (position === null || (received !== null && isBefore(position, received))))
-      return this.end(recovery, { ok: false, reason: 'timeout' });
+      return this.end(recovery, this.timeout(name));
     this.goLive(recovery, subscriber, name);
     this.context.meter.count('history_recoveries_total', 1, reason);
     done({ ok: true, degraded, history: { position, recovered: false, reason, replay: [], ...streamedOf(recovery) } });
