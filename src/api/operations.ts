@@ -76,7 +76,7 @@ export class Operations {
     // A durable publish must not report success before the message is stored.
     const mustWait = wait || this.backplane.isDurable(channel as string);
     const refused = this.backplane.publish(channel as string, data, binary, mustWait ? counted : null, options);
-    if (refused !== null) done(this.notAccepted(refused), EMPTY);
+    if (refused !== null) done(notAccepted(refused), EMPTY);
     else if (!mustWait) done(null, EMPTY);
   }
 
@@ -91,7 +91,7 @@ export class Operations {
     if (problem !== null) return done(invalid(problem), { result: EMPTY, steps });
     const traced = (result: PublishResult): void => done(storageError(result), { result, steps });
     const refused = this.backplane.publish(channel as string, data, false, traced, { steps });
-    if (refused !== null) done(this.notAccepted(refused), { result: EMPTY, steps });
+    if (refused !== null) done(notAccepted(refused), { result: EMPTY, steps });
   }
 
   /**
@@ -130,7 +130,7 @@ export class Operations {
     for (const [index, name] of names.entries()) {
       const refused = this.backplane.publish(name, data, binary, mustWait ? collect : null, options);
       if (refused === null) continue;
-      const error = this.notAccepted(refused);
+      const error = notAccepted(refused);
       const text = `${error.message}; ${index} of ${names.length} channels were published to`;
       return done(new MeshError(error.kind, text, error.retryAfter), EMPTY);
     }
@@ -186,10 +186,6 @@ export class Operations {
       if (outcome.ok) done(null, outcome);
       else done(presenceError(channel as string, outcome.reason), null);
     });
-  }
-
-  private notAccepted({ reason, text }: PublishRefusal): MeshError {
-    return new MeshError(this.backplane.notReadyReasons().length > 0 ? 'not_ready' : reason, text, 1);
   }
 }
 
@@ -305,3 +301,5 @@ function validateContext(value: unknown): string | null {
 /** Detects a 64-bit integer that JSON.parse has rounded. A rounded user ID would identify a different user. */
 const losesDigits = (value: number): boolean =>
   Number.isInteger(value) && !Number.isSafeInteger(value) && Math.abs(value) <= 2 ** 64;
+
+const notAccepted = ({ reason, text }: PublishRefusal): MeshError => new MeshError(reason, text, 1);

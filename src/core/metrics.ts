@@ -95,7 +95,7 @@ export const METRICS = {
   history_handovers_total: { type: 'counter', help: 'Times that this node took over as the leader of a channel.' },
   history_roots_total: {
     type: 'counter',
-    help: 'History resets, which invalidate older positions, by reason: diverged (replicas disagreed) or rules (settings differed).',
+    help: 'History resets, which invalidate older positions, by reason: diverged (replicas disagreed), rules (publishes bypassed the history) or forgotten (an operator forgot disks).',
     label: 'reason',
   },
   history_evictions_total: {

@@ -79,7 +79,11 @@ t.test('Durable history: clients that never retry can subscribe while channels w
   t.match(await cache.events.next(), ['pusher:cache_miss']);
   const socket = await Client.open(first.addresses.clients[1]);
   const subscribe = { op: 'subscribe', channel: CHANNEL };
-  t.match(await socket.request({ ...subscribe, positions: true }), { error: /timeout/ }, 'unless it needs a position');
+  t.match(
+    await socket.request({ ...subscribe, positions: true }),
+    { error: /is waiting: a new cluster needs 2 nodes/ },
+    'unless it needs a position',
+  );
   t.match(await socket.request(subscribe), { success: true });
 
   const second = await start('node-2', [first.addresses.peers]);

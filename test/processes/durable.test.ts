@@ -85,7 +85,7 @@ t.test('Durable history: a node with a full disk refuses publishes and loses not
   await cluster.settled();
   t.match(await cluster.publish(node.addresses.api), {
     status: 429,
-    body: { E: { c: 104, m: /^overloaded: .*full/ } },
+    body: { E: { c: 104, m: /^overloaded: .*minFreeBytes/ } },
   });
   t.equal(node.logged('storage_full').length, 1);
   t.equal(await cluster.reconnect(node, cluster.ledger[0]), true, 'clients still recover');

@@ -85,8 +85,8 @@ export class DurableStage {
   /** Returns the IDs of the messages on the site's disk, once exactly the replicas hold the channel. */
   stored({ disk }: DurableSite): number[] {
     this.sim.waitFor(() => placementBlocker(this.cluster, this.model.channel.name));
-    const entries = [...disk.records.values()].filter((record) => record.kind === 'entry');
-    return entries.map(({ data }) => new DataView(data.buffer).getUint32(0));
+    const entries = [...(disk.logs.get(this.model.channel.name)?.entries ?? [])].sort(([a], [b]) => a - b);
+    return entries.map(([, { data }]) => new DataView(data.buffer).getUint32(0));
   }
 
   state(site: DurableSite): string {

@@ -1,26 +1,43 @@
 /** Tests the faults of the simulated disk and its assertions of the Store contract. */
 import t from 'tap';
-import type { StoreBatch, StoreRecord } from '../../src/core/history/durable/store.js';
+import type { Head, LogOperation, StoreBatch } from '../../src/core/history/durable/store.js';
 import { SimDisk, SimStore } from '../../src/sim/world/sim-store.js';
 import { type Host, VirtualTime } from '../../src/sim/world/time.js';
 
-const NODE: StoreRecord = { kind: 'node', nodeId: 'n1', diskId: 'd1', replacesDamaged: false, rosters: null };
-const STREAM: StoreRecord = {
-  kind: 'stream',
-  channel: 'a',
+const HEAD: Head = {
   term: 1,
   epochHistory: [],
+  firstOffset: 1,
   lastOffset: 0,
+  committed: 0,
+  holes: [],
   size: 5,
   ttlMs: 1000,
-  time: 0,
+  firstTime: 0,
+  lastTime: 0,
+  touchedAt: 0,
+  publishers: [],
+  revision: 0,
 };
+const ENTRY = { key: '', by: 1, seq: 1, binary: false, data: new Uint8Array(1), headers: '', time: 0 };
 
-function batch(ids: readonly number[], removed: readonly number[] = [], record = STREAM): StoreBatch {
-  return { added: ids.map((id) => ({ id, record })), removed, setAside: [] };
+/** Returns a batch that writes and removes channels, which are named by numbers. */
+function batch(
+  ids: readonly number[],
+  removed: readonly number[] = [],
+  head = HEAD,
+  operations: LogOperation[] = [],
+): StoreBatch {
+  const stored = (id: number) => ({ channel: String(id), head: null, attachments: new Map(), bytes: 0 });
+  const changes = [...ids, ...removed].map((id, i) => ({
+    stored: stored(id),
+    operations,
+    head: i < ids.length ? head : null,
+  }));
+  return { node: null, changes };
 }
 
-/** Returns an open disk that holds record 1. */
+/** Returns an open disk that holds channel 1. */
 function setUp(onFailure?: () => void) {
   const time = new VirtualTime();
   const host: Host = { alive: true, stalledUntil: 0, endTurn: () => {} };
@@ -31,11 +48,11 @@ function setUp(onFailure?: () => void) {
     while (time.step(end));
   };
   const reload = (): { ids: number[]; wasDamaged: boolean } => {
-    const { records, wasDamaged } = disk.open(host).load();
+    const { wasDamaged } = disk.open(host);
     disk.close(false);
-    return { ids: [...records].map(({ id }) => id), wasDamaged };
+    return { ids: [...disk.logs.keys()].map(Number), wasDamaged };
   };
-  store.write(batch([1], [], NODE), () => {});
+  store.write(batch([1]), () => {});
   run(10);
   return { host, disk, store, run, reload };
 }
@@ -100,16 +117,20 @@ t.test('SimDisk: damage is reported until a record is written, and a wipe or rol
 });
 
 t.test('SimStore: violations of the contract throw', async (t) => {
+  const write = (one: StoreBatch) => () => {
+    const { store, run } = setUp();
+    store.write(one, () => {});
+    run(10);
+  };
+  const add = { kind: 'add', from: 1, entries: [ENTRY] } as const;
+  t.throws(write(batch([2, 2])), /twice/);
+  t.throws(write(batch([1], [], { ...HEAD, lastOffset: 1 })), /which is missing/);
+  t.throws(write(batch([1], [], HEAD, [add])), /does not list/);
+  t.throws(write(batch([1], [], { ...HEAD, lastOffset: 1 }, [add, add])), /added twice/);
+  t.doesNotThrow(write(batch([1], [], { ...HEAD, lastOffset: 1 }, [add])));
   const { store } = setUp();
   t.type(store, SimStore);
-  const write = (one: StoreBatch) => () => store.write(one, () => {});
-  t.throws(write(batch([1])), /IDs must increase/);
-  t.throws(write(batch([3, 2])), /IDs must increase/);
-  t.throws(write(batch([], [2])), /not in the store/);
-  t.throws(write(batch([], [1, 1])), /twice/);
-  t.throws(write(batch([2], [], NODE)), /two node records/);
-  t.doesNotThrow(write(batch([2], [1], NODE)));
-  t.throws(write(batch([3])), /in flight/);
-  store.load();
-  t.throws(() => store.load(), /loaded twice/);
+  t.throws(() => store.read(store.open('1'), { from: 1, to: 1 }, 1, () => {}), /not on disk/);
+  store.write(batch([2]), () => {});
+  t.throws(() => store.write(batch([3]), () => {}), /in flight/);
 });

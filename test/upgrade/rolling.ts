@@ -101,6 +101,8 @@ export async function upgradeAndRollBack(t: Test, release: Release): Promise<voi
 
   const restart = async (node: NodeProcess, program: string, step: string): Promise<void> => {
     t.equal(await node.end('SIGTERM'), 0, `${step}: the previous process exits cleanly`);
+    if (root !== null && program === baseline)
+      await promisify(execFile)(NODE, [MAIN, 'storage', 'downgrade', join(root, node.id)]);
     // A node that cannot read its store copies the channels from its peers, which would hide the incompatibility.
     if (root !== null && node === nodes[0]) {
       const verified = promisify(execFile)(NODE, [program, 'storage', 'verify', join(root, node.id)]);

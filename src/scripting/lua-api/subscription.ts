@@ -85,14 +85,14 @@ export function subscriptionMethods(
       if (options?.delivery.since && state.connection.adapter) return stack.pushTextOrNil(L, SINCE_UNSUPPORTED);
       return wait(L, (resume) => {
         let left = names.length;
-        let failed: keyof typeof SUBSCRIBE_ERRORS | null = null;
+        let failed: Extract<SubscribeOutcome, { ok: false }> | null = null;
         let prepared: readonly string[] = [];
         const onSubscribed = (outcome: SubscribeOutcome): void => {
-          if (!outcome.ok) failed ??= outcome.reason;
+          if (!outcome.ok) failed ??= outcome;
           if (--left > 0) return;
           const history = outcome.ok && names.length === 1 ? outcome.history : undefined;
           const push = (L: number): number => {
-            if (failed !== null) return pushRefusal(stack, L, failed);
+            if (failed !== null) return pushRefusal(stack, L, failed.reason, failed.problem);
             stack.pushNil(L);
             return history === undefined ? 1 : pushRecovery(stack, L, history, host.positionOf(names[0]));
           };
@@ -128,8 +128,8 @@ export function subscriptionMethods(
 }
 
 /** Pushes the error message, nil in place of the recovery result, and the error's code. */
-function pushRefusal(stack: Stack, L: number, reason: keyof typeof SUBSCRIBE_ERRORS): number {
-  stack.pushText(L, SUBSCRIBE_ERRORS[reason]);
+function pushRefusal(stack: Stack, L: number, reason: keyof typeof SUBSCRIBE_ERRORS, problem?: string): number {
+  stack.pushText(L, problem ?? SUBSCRIBE_ERRORS[reason]);
   stack.pushNil(L);
   return 2 + pushFailureCode(stack, L, reason);
 }

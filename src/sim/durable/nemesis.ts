@@ -275,7 +275,8 @@ export class DurableNemesis {
   private stepClocks(trigger: DurableSite): void {
     const { cluster, random, scenario } = this;
     const isSmall = scenario.seed % 2 === 0 && scenario.nodes >= 3;
-    const errorMs = random.pick([-1, 0, 1]) * (isSmall ? random.logUniform(100, 600_000) : random.pick(LARGE_ERRORS_MS));
+    const errorMs =
+      random.pick([-1, 0, 1]) * (isSmall ? random.logUniform(100, 600_000) : random.pick(LARGE_ERRORS_MS));
     const restarts = random.chance(0.7);
     for (const site of isSmall ? cluster.sites.slice(0, 1) : random.chance(0.5) ? cluster.sites : [trigger]) {
       if (restarts) cluster.crash(site, false);

@@ -78,7 +78,7 @@ export function copyOfBatch({ node, changes }: StoreBatch): StoreBatch {
     node: JSON.parse(JSON.stringify(node)),
     changes: changes.map(({ stored, operations, head }) => ({
       stored,
-      head: JSON.parse(JSON.stringify(head)),
+      head: head && { ...head, publishers: head.publishers.map((publisher) => ({ ...publisher })) },
       operations: operations.map((operation) =>
         operation.kind === 'add'
           ? {

@@ -276,7 +276,7 @@ export class Producer {
     const { channel } = item.queue;
     const leaderId = this.leaderIdOf(item.queue) ?? this.context.selfId;
     this.context.meter.count('history_publishes_failed_total');
-    const cause = this.history.groupFor(channel, rule).refusal(channel)?.text ?? `leader: ${leaderId}`;
+    const cause = this.history.groupFor(channel).refusal(channel)?.text ?? `leader: ${leaderId}`;
     this.abandon(item, {
       success: 0,
       fail: 1,

@@ -25,10 +25,9 @@ t.test('TermLink: stages a large copy, and reports it as synced only when its la
     ['1 stage 0', '2 stage 0', '3 replace 4'],
   );
   const other = openLink().link;
-  for (const { segments } of sent.slice(0, 2)) other.stage(segments[0].entries);
   t.strictSame(
-    other.unstage(sent[2].segments[0].entries).map(({ seq }) => seq),
-    [1, 2, 3, 4, 5],
+    sent.map(({ segments }) => other.assemble(segments[0])?.entries.map(({ seq }) => seq)),
+    [undefined, undefined, [1, 2, 3, 4, 5]],
   );
   link.receive({ ...sent[0], id: 0, synced: 2 });
   t.equal(isSynced, false);
