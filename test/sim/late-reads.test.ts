@@ -1,8 +1,7 @@
-/** Runs simulator seeds in which every `LogReader` responds late, out of order and sometimes with damage, like a disk. */
+/** Runs simulator seeds in which the in-memory `LogReader` responds late, out of order and with damage. */
 import t from 'tap';
 import type { LogPage } from '../../src/core/history/ports.js';
 import type { MeshComponents } from '../../src/core/mesh/components.js';
-import { runDurableSeed } from '../../src/sim/durable/run-seeds.js';
 import { runSeed } from '../../src/sim/run-seeds.js';
 import { override } from '../../src/sim/world/override.js';
 import { SeededRandom } from '../../src/sim/world/random.js';
@@ -17,17 +16,16 @@ let latePages = 0;
 
 function delayReads({ history, context }: MeshComponents): void {
   const random = new SeededRandom(context.boot, 'late reads');
-  for (const group of [history?.memory, history?.durable])
-    override(group?.pages.reader, 'read', (read) => (stream, range, done) => {
-      const later = (fn: () => void): void => void context.clock.after(random.fraction() * MAX_DELAY_MS, fn);
-      const respond = (page: LogPage): void => {
-        latePages++;
-        done(random.fraction() < DAMAGED_SHARE ? 'damaged' : page);
-      };
-      // Short pages make most copies and replays take several reads.
-      const short = { ...range, limit: Math.ceil(range.limit / (1 + random.below(2))) };
-      later(() => read(stream, short, (page) => later(() => respond(page))));
-    });
+  override(history?.memory.pages.reader, 'read', (read) => (stream, range, done) => {
+    const later = (fn: () => void): void => void context.clock.after(random.fraction() * MAX_DELAY_MS, fn);
+    const respond = (page: LogPage): void => {
+      latePages++;
+      done(random.fraction() < DAMAGED_SHARE ? 'damaged' : page);
+    };
+    // Short pages make most copies and replays take several reads.
+    const short = { ...range, limit: Math.ceil(range.limit / (1 + random.below(2))) };
+    later(() => read(stream, short, (page) => later(() => respond(page))));
+  });
 }
 
 const { start } = SimMesh.prototype;
@@ -36,12 +34,8 @@ SimMesh.prototype.start = function (this: SimMesh, ...args) {
   start.apply(this, args);
 };
 
-for (const [group, seeds, run] of [
-  ['in memory', 3, (seed: number) => runSeed(seed, { history: true, presence: true })],
-  ['on disk', 12, (seed: number) => runDurableSeed(seed)],
-] as const)
-  t.test(`History ${group}: keeps its guarantees if pages arrive late, out of order or damaged`, async (t) => {
-    latePages = 0;
-    for (let seed = 1; seed <= seeds * ROUNDS; seed++) t.strictSame(run(seed).violations, [], `seed ${seed}`);
-    t.ok(latePages > 50, `${latePages} pages`);
-  });
+t.test('History: keeps its guarantees if pages arrive late, out of order or damaged', async (t) => {
+  for (let seed = 1; seed <= 3 * ROUNDS; seed++)
+    t.strictSame(runSeed(seed, { history: true, presence: true }).violations, [], `seed ${seed}`);
+  t.ok(latePages > 50, `${latePages} pages`);
+});

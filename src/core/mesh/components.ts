@@ -347,7 +347,7 @@ export class MeshComponents implements HistoryHost {
     this.presenceEnabled ||= this.history!.policies.sets.some((rules) => rules.some(({ presence }) => presence));
     for (const name of this.presenceEnabled ? this.channels.subscribed() : []) {
       if (before.match(name)?.presence || !this.hasPresence(name)) continue;
-      for (const subscriber of this.channels.find(name)!.localSubscribers!.subscribers)
+      for (const subscriber of this.channels.find(name)!.localSubscribers!.all())
         this.presence!.joined(name, subscriber);
     }
   }

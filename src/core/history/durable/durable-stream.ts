@@ -36,7 +36,7 @@ class PendingChange {
 export const dedupName = ({ key, by, seq }: DedupKey): string => (key === '' ? `${by} ${seq}` : `k${key}`);
 
 /** The offsets and deduplication keys of a replica, including the changes that are not on disk yet. */
-export class DurableLog implements LogIndex {
+class DurableLog implements LogIndex {
   firstOffset = 1;
   lastOffset = 0;
   holes = NO_RANGES;

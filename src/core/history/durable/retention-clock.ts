@@ -5,25 +5,7 @@
  */
 
 import type { CoreContext } from '../../context.js';
-
-/** A jump of the clock over a downtime that does not count toward the age of messages. */
-export interface ClockGap {
-  readonly from: number;
-  readonly to: number;
-  /** The time from which the gap counts if the wall clock has not been set back, or 0 if it never counts. */
-  readonly confirmAt: number;
-  /** The wall-clock time minus this clock's time after the jump. */
-  readonly offset: number;
-}
-
-export interface ClockRecord {
-  /** The two clocks when the record was written. */
-  readonly time: number;
-  readonly wallTime: number;
-  /** A counter of the cluster's running time that all nodes share, or null if this node has not learned it. */
-  readonly runningMs: number | null;
-  readonly gaps: readonly ClockGap[];
-}
+import type { ClockGap, ClockRecord } from './store.js';
 
 /** What a node tells the coordinator about its clocks. */
 export interface ClockReport {
@@ -45,10 +27,10 @@ const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
 const TOLERANCE_MS = MINUTE_MS;
 /** A shorter outage counts at once. A longer one counts after the delay, in which an operator can correct the clocks. */
-export const SHORT_OUTAGE_MS = 5 * MINUTE_MS;
-export const CONFIRMATION_DELAY_MS = 30 * MINUTE_MS;
+const SHORT_OUTAGE_MS = 5 * MINUTE_MS;
+const CONFIRMATION_DELAY_MS = 30 * MINUTE_MS;
 /** A longer outage is more likely to be a wrong clock, so it never counts. */
-export const MAX_OUTAGE_MS = 90 * DAY_MS;
+const MAX_OUTAGE_MS = 90 * DAY_MS;
 /** The highest `ttlSeconds`. No message is older than a gap of this age. */
 const MAX_TTL_MS = 365 * DAY_MS;
 const MAX_GAPS = 16;

@@ -9,10 +9,28 @@
 import type { OffsetRange, Publisher } from '../../frames/durable.js';
 import type { Epoch } from '../../frames/history.js';
 import type { Ancestry } from './ancestry.js';
-import type { ClockRecord } from './retention-clock.js';
 import type { RosterLog } from './roster.js';
 
 export type { OffsetRange, Publisher };
+
+/** A jump of the retention clock (retention-clock.ts) over a downtime that does not count toward the age of messages. */
+export interface ClockGap {
+  readonly from: number;
+  readonly to: number;
+  /** The time from which the gap counts if the wall clock has not been set back, or 0 if it never counts. */
+  readonly confirmAt: number;
+  /** The wall-clock time minus this clock's time after the jump. */
+  readonly offset: number;
+}
+
+export interface ClockRecord {
+  /** The two clocks when the record was written. */
+  readonly time: number;
+  readonly wallTime: number;
+  /** A counter of the cluster's running time that all nodes share, or null if this node has not learned it. */
+  readonly runningMs: number | null;
+  readonly gaps: readonly ClockGap[];
+}
 
 /** The identity of a data directory and the rosters that it has accepted. */
 export interface NodeRecord {
