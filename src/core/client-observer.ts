@@ -34,7 +34,7 @@ export interface ObservedDelivery extends Delivered {
   readonly misses: ReadonlyMap<Subscriber, Miss>;
 }
 
-/** How a connection ended. `server` is the close code and reason if this node closed it. */
+/** How a connection closed. `server` is the close code and reason if this node closed it. */
 export interface Disconnect {
   readonly server: { readonly code: number; readonly reason: string } | null;
   /** Null for a clean close. */

@@ -305,6 +305,8 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.getByText('closed by the server: 4001 <i>bye</i>').waitFor();
     t.match(await page.locator('#trace-events').innerText(), /disconnect.*delivery.*7 bytes; sent.*existing/s);
     t.equal(await page.evaluate(CUT_OFF), 0);
+    await page.getByLabel('Show messages').uncheck();
+    t.notMatch(await page.locator('#trace-events').innerText(), /delivery/);
     await page.getByRole('button', { name: 'Stop' }).click();
     await page.getByText('The trace of user max has ended.').waitFor();
     await page.getByRole('button', { name: 'Start' }).click();

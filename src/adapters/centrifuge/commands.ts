@@ -73,7 +73,9 @@ export class Commands {
     if (denied !== null) return client.fail(id, denied);
     const release = client.occupy(channel);
     const event = { ...client.identity, channel, data: data.data, subscribed: client.subscriptions.has(channel) };
-    client.callHook('on_publish', { args: [event], decides: { action: 'publish', channel } }, (decision) => {
+    // The bundled script denies every publish unless there is a rule or a proxy.
+    const hint = this.context.tokens.access.policy.publish === null ? 'clients.publish is not set' : undefined;
+    client.callHook('on_publish', { args: [event], decides: { action: 'publish', channel, hint } }, (decision) => {
       if (decision === null)
         client.fail(id, refuse(client.socket, 'publish', channel, 'the script does not define on_publish'));
       else if (!decision.yes) client.deny(id, decision);

@@ -63,7 +63,7 @@ export interface HookCall {
   /** The callback may overlap with other callbacks of the same connection. */
   readonly concurrent?: boolean;
   /** The request that the callback decides. If it is given, a denial is reported as a refusal. */
-  readonly decides?: Pick<Refusal, 'action' | 'channel'>;
+  readonly decides?: Pick<Refusal, 'action' | 'channel'> & { readonly hint?: string };
 }
 
 export function deny({ code }: { readonly code: number }, reason: string | null = null): Deny {
@@ -87,7 +87,8 @@ export function callHook(
       const { code, reason } = decision;
       const message = disconnects(decision) ? disconnectOf(code, reason).reason : errorOf(code, reason).message;
       const text = results === null ? `${name} failed with a Lua error` : `${name} returned ${code} ${message}`;
-      socket.refused({ ...call.decides, reason: 'script', text });
+      const { action, channel, hint } = call.decides;
+      socket.refused({ action, channel, reason: 'script', text: hint === undefined ? text : `${text}; ${hint}` });
     }
     done(decision);
   };

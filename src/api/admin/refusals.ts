@@ -5,7 +5,7 @@ import { type AdminMethod, count, type Infer, text, time, unconfirmed } from './
 import { channelFilter, limit, textFilter } from './params.js';
 
 const kind = {
-  action: z.enum(['token', 'connect', 'subscribe', 'publish']).describe('What was refused.'),
+  action: z.enum(['token', 'connect', 'subscribe', 'publish']).describe('The kind of request that was refused.'),
   reason: text(`One of ${REFUSAL_REASONS.join(', ')}. A later release may add reasons.`),
 };
 
@@ -18,7 +18,7 @@ const refusal = z.object({
   ...kind,
   client: text('The client ID, or empty if the request did not become a connection.'),
   user: text('The user ID, or empty if it is unknown. A token with an invalid signature has no user.'),
-  address: text('ip:port'),
+  address: text('The IP address, with the port if it is known.'),
   channel: text('The channel, or empty.'),
   text: text('An explanation.'),
   times: count('Number of occurrences for this user, or address, and channel.'),

@@ -175,11 +175,7 @@ function settings({ rule, history, durable, presence }) {
     history ? element('span', { class: 'wrap' }, storage) : '–',
     presence ? 'On' : 'Off',
   ];
-  return card(
-    'Rule',
-    'The first matching history rule',
-    table(['Channels', 'Retention', 'Storage', 'Presence'], [row]),
-  );
+  return card('Rule', 'From the history setting', table(['Channels', 'Retention', 'Storage', 'Presence'], [row]));
 }
 
 function presence({ clients, users, members, complete }) {

@@ -63,8 +63,7 @@ export function refusalTable(list, empty) {
     return [
       [element('time', { datetime: at, title: at }, time(at)), element('small', {}, node)],
       kindOf(refusal),
-      // Port 0 means that the client's port is unknown.
-      [user === '' ? null : traceLink('user', user, user), element('small', {}, address.replace(/:0$/, ''))],
+      [user === '' ? null : traceLink('user', user, user), element('small', {}, address)],
       channel === '' ? '–' : channelLink(channel),
       element('span', { class: 'wrap' }, text),
       count(times),

@@ -7,8 +7,8 @@ import { byId, card, dot, draw, element, table } from './dom.js';
 import { age, plural, preciseTime } from './format.js';
 import { channelLink } from './links.js';
 
-/** Maximum number of events on the page. The oldest are removed first. */
-const MAX_EVENTS = 500;
+/** Maximum number of messages, and of other events, on the page. The oldest are removed first. */
+const MAX_EVENTS = 250;
 const READ_INTERVAL_MS = 500;
 const KINDS = { user: 'User', client: 'Client ID', channel: 'Channel' };
 const COLUMNS = ['Time', 'Event', 'Client', 'Channel', 'Details'];
@@ -42,6 +42,12 @@ function build(root) {
     element('button', { class: 'main' }, 'Start'),
     element('button', { id: 'trace-stop', type: 'button', disabled: true }, 'Stop'),
   );
+  const showMessages = element(
+    'label',
+    { class: 'choice' },
+    element('input', { type: 'checkbox', id: 'trace-messages', checked: true }),
+    'Show messages',
+  );
   root.append(
     element('h1', {}, 'Trace'),
     card(
@@ -50,10 +56,11 @@ function build(root) {
       form,
       element('p', { id: 'trace-state', role: 'status' }),
     ),
-    card('Events', 'Newest first', element('div', { id: 'trace-events' })),
+    card('Events', showMessages, element('div', { id: 'trace-events' })),
   );
   setStatus('Not tracing.');
   drawEvents();
+  showMessages.addEventListener('change', drawEvents);
   form.addEventListener('submit', start);
   byId('trace-stop').addEventListener('click', stop);
   addEventListener('pagehide', stop);
@@ -77,7 +84,7 @@ async function start(event) {
   }
 }
 
-/** A failure needs no handling, because the trace also ends by itself. */
+/** A failure needs no handling, because the trace also ends automatically. */
 async function stop() {
   if (isRunning()) await call('/v1/trace/stop', { id: current.id }, { keepalive: true }).catch(() => {});
 }
@@ -99,7 +106,10 @@ async function read(mine) {
 function accept({ events, omitted, next, seconds, unconfirmed }) {
   current.after = next;
   current.omitted += omitted;
-  current.events = [...events.reverse(), ...current.events].slice(0, MAX_EVENTS);
+  const counts = { messages: 0, others: 0 };
+  current.events = [...events.reverse(), ...current.events].filter(
+    (event) => ++counts[isMessage(event) ? 'messages' : 'others'] <= MAX_EVENTS,
+  );
   const notes = [
     next === null ? `The trace of ${current.name} has ended.` : `Tracing ${current.name} for another ${age(seconds)}.`,
     current.omitted > 0 ? `${plural(current.omitted, 'event')} omitted because of the high rate.` : '',
@@ -109,6 +119,9 @@ function accept({ events, omitted, next, seconds, unconfirmed }) {
   if (events.length > 0) drawEvents();
 }
 
+/** Returns true for a publish or a successful delivery. These are far more frequent than the other events. */
+const isMessage = ({ event, reason }) => (event === 'publish' || event === 'delivery') && reason === '';
+
 function setStatus(text, tone = 'quiet') {
   draw(byId('trace-state'), text);
   byId('trace-state').className = tone;
@@ -117,7 +130,8 @@ function setStatus(text, tone = 'quiet') {
 function drawEvents() {
   const empty =
     current === null ? 'Start a trace to see its events.' : 'No events yet, and no matching connection is open.';
-  draw(byId('trace-events'), table(COLUMNS, current?.events.map(rowOf) ?? [], empty));
+  const shown = (current?.events ?? []).filter((event) => byId('trace-messages').checked || !isMessage(event));
+  draw(byId('trace-events'), table(COLUMNS, shown.map(rowOf), current?.events.length > 0 ? 'No other events.' : empty));
 }
 
 function rowOf({ at, node, event, client, user, channel, reason, text }) {

@@ -375,7 +375,7 @@ export class Mesh implements LinkEvents {
   hasHistory(channel: string): boolean {
     return this.parts.history?.has(channel) ?? false;
   }
-  /** Returns the first history rule that matches the channel, even if it retains no messages. */
+  /** Returns the history rule that applies to the channel, even if it retains no messages. */
   historyRule(channel: string): HistoryRule | null {
     return this.parts.history?.policies.match(channel) ?? null;
   }

@@ -10,3 +10,6 @@ export function safeText(text: string): string {
   // A slice would keep the whole original in memory, so the result is copied.
   return Buffer.from(shortened.replace(TOKEN, '[token]')).toString();
 }
+
+/** Removes port 0, which means that the client's port is unknown. */
+export const addressText = (remoteAddress: string): string => remoteAddress.replace(/:0$/, '');

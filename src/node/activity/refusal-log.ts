@@ -4,6 +4,7 @@ import type { RefusalReport, RefusalTotal } from '../../api/admin/refusals.js';
 import type { ClientIdentity } from '../../core/client-observer.js';
 import type { Refusal } from '../../core/client-refusal.js';
 import { hostOf } from '../advertise.js';
+import { addressText } from './client-text.js';
 
 /** Each kind of refusal has its own limit, so that routine expired tokens cannot displace a denied subscribe. */
 const MAX_RECENT_PER_KIND = 200;
@@ -35,7 +36,17 @@ export class RefusalLog {
     const key = JSON.stringify([user, user === '' ? hostOf(remoteAddress) : '', channel]);
     const times = (recent.get(key)?.times ?? 0) + 1;
     recent.delete(key);
-    recent.set(key, { at: Date.now(), action, reason, client: id, user, address: remoteAddress, channel, text, times });
+    recent.set(key, {
+      at: Date.now(),
+      action,
+      reason,
+      client: id,
+      user,
+      address: addressText(remoteAddress),
+      channel,
+      text,
+      times,
+    });
     if (recent.size > MAX_RECENT_PER_KIND) recent.delete(recent.keys().next().value as string);
   }
 

@@ -13,6 +13,7 @@ import { DROPS } from '../../core/drop-reasons.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { Message } from '../../core/message.js';
 import { channelOfPresenceStream } from '../../core/presence-stream-name.js';
+import { addressText } from './client-text.js';
 import type { Trace } from './trace.js';
 
 const MISSES: Readonly<Record<Miss, string>> = {
@@ -110,7 +111,7 @@ const isInternal = (name: string): boolean => channelOfPresenceStream(name) !== 
 export const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
 
 function describeClient({ adapter, transport, remoteAddress }: ObservedClient): string {
-  return `${adapter === null ? '' : `${adapter.protocol} over `}${transport} from ${remoteAddress}`;
+  return `${adapter === null ? '' : `${adapter.protocol} over `}${transport} from ${addressText(remoteAddress)}`;
 }
 
 function describeMessage({ channel, data, position }: Message, name: string): string {

@@ -1,6 +1,6 @@
 /**
  * Runs a trace on all nodes. Each node buffers its own events and ends the trace on its own timer, so any node can serve
- * a read, and a trace ends even if its reader or the node that started it has gone.
+ * a read, and a trace ends even if its reader or the node that started it has disconnected.
  */
 import { randomUUID } from 'node:crypto';
 import type { Admin } from '../../api/admin/methods.js';

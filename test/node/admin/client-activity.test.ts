@@ -1,4 +1,5 @@
 /** Refusals and live traces, on two real nodes with real clients of each protocol. */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { connect as connectTcp } from 'node:net';
@@ -8,6 +9,7 @@ import { REFUSAL_METHODS, type RefusalList } from '../../../src/api/admin/refusa
 import { type StartedTrace, TRACE_METHODS, type TraceEvent, type TraceResult } from '../../../src/api/admin/traces.js';
 import { refusals as printRefusals } from '../../../src/cli/list-commands.js';
 import { connect, next, SECRET, sign, subscribe, urlOf } from '../../adapters/centrifuge/servers.js';
+import { live } from '../../api/live.js';
 import { MAIN, NODE } from '../../program.js';
 import { until } from '../../until.js';
 import { Client, luaFolder, post, startMesh, startNode } from '../cluster.js';
@@ -148,6 +150,21 @@ t.test('Refusals: denied requests are listed for the default protocol, SSE, Cent
     lines.push(text),
   );
   t.match(lines[0], /\n.* node-2 +publish +rule +cat +127\S+ +news +1 +clients.publish does not allow the channel$/);
+});
+
+t.test("Refusals: a Centrifugo script's denial and the per-user connection limit are listed", async (t) => {
+  const clients = { token: { hmacSecret: SECRET }, maxConnectionsPerUser: 1 };
+  const node = await startNode('alone', { clients, servers: [listener('centrifuge'), listener('websocket')] } as never);
+  t.teardown(() => node.close());
+  const token = await sign({ sub: 'ann' });
+  await t.rejects(connect(t, urlOf(node), { token }).publish('news', {}));
+  await t.rejects(Client.open(node.addresses.clients[1], `/?token=${token}`), /429/);
+  const { r } = (await (await fetch(`http://${node.addresses.api}/v1/refusals?user=ann`)).json()) as { r: RefusalList };
+  t.strictSame(r.refusals.map(({ reason, text }) => `${reason}: ${text}`).sort(), [
+    'limit: too many connections: the limit is 1 for each user',
+    'script: on_publish returned 103 permission denied; clients.publish is not set',
+  ]);
+  t.equal(r.totals.length, 2);
 });
 
 t.test('Refusals: a flood of one kind is limited, and does not displace other kinds', async (t) => {
@@ -296,6 +313,16 @@ t.test('Trace: refuses unclear targets, unknown IDs and more than eight traces',
   await t.rejects(api('/v1/trace/read', { id: '0'.repeat(36) }), /no node has a trace with this id/);
   for (let i = 0; i < 8; i++) await startTrace(t, { user: `u${i}` });
   await t.rejects(api('/v1/trace/start', { user: 'a' }), /8 traces are already running/);
+});
+
+t.test('Trace: every call needs the write role, while refusals need the read role', async (t) => {
+  const { url } = await live(t, { users: [{ username: 'ann', password: 'secret', roles: ['read'] }] });
+  const statusOf = async (path: string, method: string, authorization: string): Promise<number> =>
+    (await fetch(url + path, { method, headers: { authorization }, body: method === 'POST' ? '{}' : null })).status;
+  for (const path of ['/v1/trace/start', '/v1/trace/read', '/v1/trace/stop'])
+    t.strictSame([await statusOf(path, 'POST', ''), await statusOf(path, 'POST', 'Bearer ann:secret')], [401, 403]);
+  t.equal(await statusOf('/v1/refusals', 'GET', ''), 401);
+  t.equal(await statusOf('/v1/refusals', 'GET', 'Bearer ann:secret'), 200);
 });
 
 t.test('Trace: extends to a node that joins later', async (t) => {
