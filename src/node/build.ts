@@ -240,18 +240,7 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   };
   const links = await createLinks(linksOptions, log, metrics);
   cleanup.add(() => links.closeAll());
-  const listenAddress = links.address();
-  const address = advertised(cluster, Number(listenAddress.slice(listenAddress.lastIndexOf(':') + 1)));
-  if (isUnreachableLoopback(cluster, address))
-    log.warn(
-      'the advertised loopback address is unreachable from other machines; set cluster.bind or cluster.advertise',
-      {
-        address,
-      },
-    );
-  cleanup.add(monitorAddress(cluster, address, log));
-  if (lacksIPv6([config.api.bind, ...config.servers.map(({ bind }) => bind)]))
-    log.warn('ports bound to 0.0.0.0 are unreachable on this IPv6-only host; set servers.0.bind to ::');
+  const address = advertiseAddress(config, links.address(), log, cleanup);
   const zone = config.node.zone || defaultZone();
   const names = options.names ?? createResolver();
   const mesh: Mesh = new Mesh(
@@ -263,27 +252,30 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   const traces = new LocalTraces(mesh, gateway, observer);
   cleanup.add(() => traces.close());
   const budgets = createHeapBudgets(heapBytes(), { log, meter: metrics });
-  return {
-    config,
-    log,
-    events,
-    metrics,
-    clock,
-    unfinished,
-    budgets,
-    limits,
-    links,
-    gateway,
-    observer,
-    traces,
-    mesh,
-    store,
-  };
+  const resources = { clock, unfinished, budgets, limits, store };
+  return { config, log, events, metrics, ...resources, links, gateway, observer, traces, mesh };
 }
 
 /** Connections to the peer port that have not authenticated may use only half of the reserved file descriptors. */
 function maxPeerHandshakes(): number {
   return Math.min(DEFAULT_LIMITS.maxOpening, Math.ceil(descriptorShares().reserved / 2));
+}
+
+/** Returns the address to advertise to peers, and warns about addresses that others cannot reach. */
+function advertiseAddress(config: Config, listenAddress: string, log: NodeLog, cleanup: CleanupStack): string {
+  const { cluster } = config;
+  const address = advertised(cluster, Number(listenAddress.slice(listenAddress.lastIndexOf(':') + 1)));
+  if (isUnreachableLoopback(cluster, address))
+    log.warn(
+      'the advertised loopback address is unreachable from other machines; set cluster.bind or cluster.advertise',
+      {
+        address,
+      },
+    );
+  cleanup.add(monitorAddress(cluster, address, log));
+  if (lacksIPv6([config.api.bind, ...config.servers.map(({ bind }) => bind)]))
+    log.warn('ports bound to 0.0.0.0 are unreachable on this IPv6-only host; set servers.0.bind to ::');
+  return address;
 }
 
 /** Logs one warning each time the machine loses the advertised address. Returns a function that stops the check. */
