@@ -220,7 +220,12 @@ const CASES: Readonly<Record<string, readonly (readonly [string, Situation, ...S
     ['a partition', [rejectedPosition, heals], [rejectedPosition, heals, false], [afterwards(rejectedPosition), heals]],
     ['an eviction', [rejectedPosition, has('evicted')], [rejectedPosition, anotherHas('evicted')]],
     ['an idle channel without messages', [rejectedPosition, waits(5000)], [rejectedPosition, waits(4000)]],
-    ['the loss of all replicas', [rejectedPosition, crashes], [rejectedPosition, crashes, false]],
+    [
+      'the loss of all replicas',
+      [rejectedPosition, crashes],
+      [rejectedPosition, crashes, false],
+      [afterwards(rejectedPosition), crashes],
+    ],
   ],
   'purged messages stay deleted': [['a partition', [returnedAfterPurge, heals], [returnedAfterPurge, heals, false]]],
   [LISTED]: [

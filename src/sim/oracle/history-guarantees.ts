@@ -99,7 +99,9 @@ export class HistoryGuarantees {
     for (const { client, channel, position, since, at, time } of model.rejectedPositions) {
       // A position that was assigned during a partition can reach the client after the partition has healed.
       const from = Math.min(since, model.requestedAt(channel, position) ?? since);
-      if (this.views.wasPartitioned(channel, from, at) || losses.was('lost', channel, since, at)) continue;
+      if (this.views.wasPartitioned(channel, from, at)) continue;
+      // The loss of all replicas ends the whole epoch, and a node can still report a position of it afterwards.
+      if (losses.was('lost', channel, Math.min(since, model.epochSeenAt(channel, position)), at)) continue;
       if (losses.was('evicted', channel, 0, at) || this.mayHaveExpired(channel, time, from, at)) continue;
       const text = `position ${position.epoch}:${position.offset} of ${client} was rejected as unknown, but the history was never lost`;
       this.oracle.reportViolation('stored positions are recoverable', text, channel);

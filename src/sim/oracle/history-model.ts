@@ -87,6 +87,7 @@ export class HistoryModel {
   failed = 0;
   /** The message ID for each channel and position. */
   private readonly at = new Map<string, number>();
+  private readonly epochs = new Map<string, Moment>();
   /** Indexed by message ID. */
   private readonly publishedAt: Moment[] = [];
   readonly publishTimes: number[] = [];
@@ -145,6 +146,7 @@ export class HistoryModel {
   place(id: number, channel: string, position: Position): void {
     const key = nameOf(channel, position);
     const known = this.at.get(key);
+    this.seeEpoch(channel, position);
     if (known === undefined) this.at.set(key, id);
     else if (known !== id)
       this.oracle.reportViolation('unique positions', `${key} is both h#${known} and h#${id}`, channel);
@@ -216,6 +218,16 @@ export class HistoryModel {
     )?.requestedAt;
   }
 
+  /** Returns the moment at which a publisher or client first had a position of this epoch. */
+  epochSeenAt(channel: string, { epoch }: Position): Moment {
+    return this.epochs.get(`${channel} ${epoch}`) ?? NEVER;
+  }
+
+  private seeEpoch(channel: string, position: Position): void {
+    if (this.epochSeenAt(channel, position) === NEVER)
+      this.epochs.set(`${channel} ${position.epoch}`, this.oracle.moment());
+  }
+
   private recordRejection({ name, channel, since }: ReconnectingClient, node: SimNode, position: Position): void {
     this.observeView(node);
     const when = { since: since ?? 0, at: this.oracle.moment(), time: this.now() };
@@ -224,6 +236,7 @@ export class HistoryModel {
 
   /** Restarts the client's sequence at `position`. */
   resetClient(client: ReconnectingClient, position: Position | null): void {
+    if (position !== null) this.seeEpoch(client.channel, position);
     client.position = position;
     client.since = position === null ? null : this.oracle.moment();
     client.from = position?.offset ?? 0;
