@@ -46,6 +46,11 @@ const DURABLE_CHOICE_OF: Readonly<Record<DurableRule, DurableChoice>> = {
   'durable-copy-before-drop': { profile: 'transfers', nodes: 2 },
   'durable-atomic-replace': { profile: 'transfers', nodes: 2 },
   'durable-disk-identity': { profile: 'disaster', nodes: 5 },
+  'durable-commit-suffix': { profile: 'stragglers', nodes: 3 },
+  'durable-backfill-before-settle': { profile: 'transfers', nodes: 2 },
+  'durable-confirmed-downtime': { profile: 'mistakes', nodes: 3 },
+  'durable-generous-rules': { profile: 'mistakes', nodes: 3 },
+  'durable-ancestry': { profile: 'reverted', nodes: 3 },
 };
 
 /** The seed at which the search starts for each rule. It is known to fail quickly without the rule. */
@@ -85,6 +90,11 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'durable-copy-before-drop': 11,
   'durable-atomic-replace': 10,
   'durable-disk-identity': 1,
+  'durable-commit-suffix': 1,
+  'durable-backfill-before-settle': 1,
+  'durable-confirmed-downtime': 1,
+  'durable-generous-rules': 1,
+  'durable-ancestry': 1,
 };
 
 /** The invariant that each rule protects. A seed proves the rule only if this invariant is the first to be violated. */
@@ -126,6 +136,11 @@ export const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
   'durable-copy-before-drop': 'only forget resets a channel',
   'durable-atomic-replace': 'committed messages survive',
   'durable-disk-identity': 'only forget resets a channel',
+  'durable-commit-suffix': 'committed messages survive',
+  'durable-backfill-before-settle': 'committed messages survive',
+  'durable-confirmed-downtime': 'committed messages survive',
+  'durable-generous-rules': 'committed messages survive',
+  'durable-ancestry': 'acknowledged messages are kept',
 };
 
 export interface RuleProof {

@@ -70,6 +70,14 @@ export const RULES = {
     without: 'a replica gets the new term before the copied messages are synced',
   },
   'durable-disk-identity': { rule: 'D6', without: 'an empty or damaged disk keeps the ID of its predecessor' },
+  'durable-commit-suffix': {
+    rule: 'D7',
+    without: 'a channel resumes before its uncommitted entries are on all replicas',
+  },
+  'durable-backfill-before-settle': { rule: 'D5', without: 'a roster settles while replicas still have holes' },
+  'durable-confirmed-downtime': { rule: 'D8', without: 'a node counts the downtime that its own wall clock shows' },
+  'durable-generous-rules': { rule: 'D9', without: 'a leader applies its own history rules' },
+  'durable-ancestry': { rule: 'D10', without: 'replicas from another branch of the cluster are compared by term' },
 } as const;
 
 export type SafetyRule = keyof typeof RULES;

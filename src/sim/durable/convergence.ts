@@ -6,19 +6,22 @@ import type { LogModel } from './log-model.js';
 import { replicasIn } from './roster-model.js';
 import type { DurableWorkload } from './workload.js';
 
-/** Returns null if all running nodes have settled on a roster that consists of them, otherwise the reason. */
-export function rosterBlocker(cluster: DurableCluster): string | null {
+/**
+ * Returns null if all running nodes with disks have settled on a roster that consists of them, otherwise the reason. With
+ * `isNewest`, no disk may have a newer settled roster.
+ */
+export function rosterBlocker(cluster: DurableCluster, isNewest = true): string | null {
   const settled = cluster.rosters.newestSettled();
-  const running = cluster.nodes.map(({ nodeId }) => nodeId).sort();
+  const running = cluster.storingNodes.map(({ nodeId }) => nodeId).sort();
   if (running.length === 0) return 'no node is running';
-  for (const node of cluster.nodes) {
+  for (const node of cluster.storingNodes) {
     if (node.mesh.phase !== 'ready') return `${node.name} is ${node.mesh.phase}`;
     const { state, obstacle, term, members, waitingChannels, full } = statusOf(node);
     const { disk } = node.site as DurableSite;
     if (state !== 'settled') return `${node.name} is ${state}: ${obstacle?.text ?? 'no obstacle'}`;
     if (waitingChannels > 0) return `${node.name} has ${waitingChannels} waiting channels`;
     if (full.length > 0) return `${node.name} regards ${full.join(', ')} as full`;
-    if (term !== settled?.number || disk.nodeRecord?.rosters?.settled?.number !== term)
+    if ((isNewest && term !== settled?.number) || disk.nodeRecord?.rosters?.settled?.number !== term)
       return `${node.name} has not stored roster ${term} as the newest settled roster`;
     if (members.map(({ nodeId }) => nodeId).join() !== running.join())
       return `the roster of ${node.name} has the members ${members.map(({ nodeId }) => nodeId)}, but ${running} are running`;
@@ -29,7 +32,7 @@ export function rosterBlocker(cluster: DurableCluster): string | null {
 /** Returns null if exactly the channel's replicas hold it, in memory and on disk, otherwise the reason. */
 export function placementBlocker(cluster: DurableCluster, channel: string): string | null {
   const replicas = replicasIn(cluster.rosters.newestSettled()!, channel);
-  for (const node of cluster.nodes) {
+  for (const node of cluster.storingNodes) {
     const isReplica = replicas.some(({ nodeId }) => nodeId === node.nodeId);
     const log = (node.site as DurableSite).disk.logs.get(channel);
     if (isReplica !== (node.mesh.explainHistory(channel)?.copy != null))

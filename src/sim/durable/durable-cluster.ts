@@ -1,14 +1,16 @@
 /** A simulated cluster whose sites have disks, and the operations that faults and scripted tests are made of. */
 
+import { DURABLE_INCREMENTAL, SHARED_RULES } from '../../core/features.js';
 import type { StorageStatus } from '../../core/history/durable/status.js';
 import { Cluster } from '../world/cluster.js';
 import { SeededRandom } from '../world/random.js';
 import type { SimNode, Site, World } from '../world/sim-node.js';
 import { SimDisk } from '../world/sim-store.js';
-import { RosterModel } from './roster-model.js';
+import { RosterModel, replicasIn } from './roster-model.js';
 import type { DurableScenario } from './scenario.js';
 
 const SLOW_SYNC_MS = 80;
+const GATEWAYS = 2;
 
 export interface DurableSite extends Site {
   readonly disk: SimDisk;
@@ -31,6 +33,8 @@ export function statusOf(node: SimNode): StorageStatus {
 
 export class DurableCluster extends Cluster {
   declare readonly sites: DurableSite[];
+  /** The sites without a disk. They are not in `sites`. */
+  readonly gateways: readonly Site[];
   readonly rosters: RosterModel;
   /** Counts the faults and the states in which they struck. */
   readonly coverage = new Map<string, number>();
@@ -49,6 +53,20 @@ export class DurableCluster extends Cluster {
     this.diskRandom = new SeededRandom(scenario.seed, 'disks');
     this.keepsUnsynced = () => this.diskRandom.chance(0.5);
     for (let i = 0; i < scenario.nodes + scenario.spare; i++) this.addDurableSite();
+    for (let i = 0; i < GATEWAYS; i++) this.place(this.addSite());
+    this.gateways = this.sites.splice(-GATEWAYS);
+    // The first process on each of the first sites runs the previous protocol, so each restart is an upgrade.
+    if (scenario.profile === 'upgrade')
+      for (const site of this.sites.slice(0, scenario.nodes)) site.lacks = [DURABLE_INCREMENTAL, SHARED_RULES];
+  }
+
+  /** The running processes that have a disk. */
+  get storingNodes(): SimNode[] {
+    return this.nodes.filter(({ site }) => site.disk !== undefined);
+  }
+
+  get hasOlderNodes(): boolean {
+    return this.scenario.profile === 'upgrade';
   }
 
   private addDurableSite(): void {
@@ -68,7 +86,7 @@ export class DurableCluster extends Cluster {
   }
 
   /** Raises `storage.bootstrap` for a site with an empty disk if enough such disks could meet to start another cluster. */
-  private preventSecondCluster(site: Site): void {
+  preventSecondCluster(site: Site): void {
     const { nodes, spare, faults } = this.scenario;
     const losses = faults.filter(({ kind }) => kind === 'loseDisk').length;
     if (spare + losses >= nodes || faults.some(({ kind }) => kind === 'disaster'))
@@ -94,17 +112,19 @@ export class DurableCluster extends Cluster {
       this.note(site.nodeId, `${keeps ? 'keeps' : 'loses'} its unsynced batch`);
     }
     site.disk.close(keeps);
+    site.lacks = undefined;
   }
 
   powerLoss(): void {
     for (const site of this.sites) this.crash(site, true);
   }
 
-  /** Returns true if a running node may still act as a leader under a roster that has been replaced. */
-  hasReplacedLeader(): boolean {
-    return this.nodes.some((node) => {
-      const { state, term } = statusOf(node);
-      return state !== 'waiting' && term < this.rosters.highestTerm;
+  /** Returns true if a running node may still lead the channel under a roster that has been replaced. */
+  hasReplacedLeader(channel: string): boolean {
+    return this.storingNodes.some((node) => {
+      const { state, term, members } = statusOf(node);
+      if (state === 'waiting' || term >= this.rosters.highestTerm) return false;
+      return replicasIn({ members, replicas: 1 }, channel)[0].nodeId === node.nodeId;
     });
   }
 
@@ -129,19 +149,21 @@ export class DurableCluster extends Cluster {
   /** Runs `lumesh storage forget` on the node. Must be called in a turn of the node. */
   forget(node: SimNode, nodeId: string): void {
     this.rosters.forget(nodeId);
+    // The sides may have other majorities now.
+    if (this.partition !== null) this.partition = { ...this.partition, minorities: [] };
     const result = node.mesh.forgetStorageNode(nodeId);
     this.note(node.name, `receives a request to forget ${nodeId}: ${JSON.stringify(result)}`);
   }
 
   // ── Network ──
 
-  /** Separates `side` from all other sites. */
-  split(side: readonly DurableSite[]): void {
+  /** Separates `side` and some gateways from all other sites. */
+  split(side: readonly DurableSite[], gateways: readonly Site[] = []): void {
     const { network } = this.world;
     const rest = this.sites.filter((site) => !side.includes(site));
     this.note('network', `separates ${side.map(({ nodeId }) => nodeId).join(' ')} from the other nodes`);
-    for (const a of side) {
-      for (const b of rest) {
+    for (const a of [...side, ...gateways]) {
+      for (const b of [...rest, ...this.gateways.filter((site) => !gateways.includes(site))]) {
         network.hold(this.place(a), this.place(b));
         network.hold(this.place(b), this.place(a));
       }
@@ -149,9 +171,10 @@ export class DurableCluster extends Cluster {
     const open = this.rosters.open();
     const isMinority = (sites: readonly DurableSite[]): boolean =>
       this.rosters.newestSettled() !== null &&
-      open.every(({ voters }) => {
+      open.every((roster) => {
+        const voters = roster.voters.filter((voter) => !this.rosters.isForgotten(voter));
         const present = voters.filter((voter) => sites.some(({ nodeId }) => nodeId === voter.nodeId));
-        return 2 * present.length <= voters.length;
+        return voters.length > 0 && 2 * present.length <= voters.length;
       });
     const fewestReplicas = Math.min(...open.map(({ members, replicas }) => Math.min(members.length, replicas)));
     this.partition = { sides: [side, rest], minorities: [side, rest].filter(isMinority), fewestReplicas };
@@ -172,7 +195,7 @@ export class DurableCluster extends Cluster {
     const { partition } = this;
     const side = partition?.minorities.find((sites) => sites.includes(node.site as DurableSite));
     if (partition === null || side === undefined) return null;
-    const isOnSide = (nodeId: string): boolean => side.some((site) => site.nodeId === nodeId);
+    const isOnSide = (nodeId: string): boolean => [...side, ...this.gateways].some((site) => site.nodeId === nodeId);
     const hasNoticed = (site: Site): boolean =>
       !this.isUp(site) || site.node!.mesh.members().every(({ nodeId }) => isOnSide(nodeId));
     return side.length < partition.fewestReplicas || side.every(hasNoticed) ? partition : null;

@@ -45,7 +45,7 @@ export interface LogModelDeps {
   now(): number;
   /** Returns how much older than it is a node may consider a message, because monotonic clocks run at different rates. */
   clockDriftMs(): number;
-  hasReplacedLeader(): boolean;
+  hasReplacedLeader(channel: string): boolean;
   mayReset(channel: string): boolean;
   report(invariant: string, text: string, channel: string): void;
   /** True if empty streams can expire during the run. */
@@ -155,7 +155,12 @@ export class LogModel {
 
   baseline(): Baseline {
     const { current: log } = this;
-    return { log, head: log?.head ?? 0, purgedUpTo: log?.purgedUpTo ?? 0, mayBeStale: this.deps.hasReplacedLeader() };
+    return {
+      log,
+      head: log?.head ?? 0,
+      purgedUpTo: log?.purgedUpTo ?? 0,
+      mayBeStale: this.deps.hasReplacedLeader(this.channel.name),
+    };
   }
 
   // ── Purges ──

@@ -5,6 +5,7 @@ import { SeededRandom } from '../world/random.js';
 import type { DiskSnapshot } from '../world/sim-store.js';
 import { rosterBlocker } from './convergence.js';
 import { type DurableCluster, type DurableSite, statusOf } from './durable-cluster.js';
+import { Mistakes } from './mistakes.js';
 import { replicasIn } from './roster-model.js';
 import type { DurableScenario, FaultKind, FaultWindow } from './scenario.js';
 import type { DurableWorkload } from './workload.js';
@@ -14,9 +15,6 @@ const POLL_MS = 100;
 const TOLERANCE_WAIT_MS = 3000;
 /** The longest time that a stale disk suspends the other faults. A cluster that has not settled by then is stuck. */
 const STALE_WAIT_MS = 30_000;
-
-/** Two hours and three years. */
-const LARGE_ERRORS_MS = [7_200_000, 94_608_000_000];
 
 function windowsOf({ disk }: DurableSite, { node, changes }: StoreBatch): FaultWindow[] {
   const isRoster = node?.rosters && JSON.stringify(node.rosters) !== JSON.stringify(disk.nodeRecord?.rosters);
@@ -46,6 +44,7 @@ export class DurableNemesis {
   private readonly starts = new Map<DurableSite, () => void>();
   private readonly backups = new Map<DurableSite, DiskSnapshot>();
   private readonly random: SeededRandom;
+  readonly mistakes: Mistakes;
 
   constructor(
     private readonly scenario: DurableScenario,
@@ -53,12 +52,14 @@ export class DurableNemesis {
     private readonly workload: DurableWorkload,
   ) {
     this.random = new SeededRandom(scenario.seed, 'durable faults');
+    this.mistakes = new Mistakes(scenario, cluster, workload, this.random);
   }
 
   /** Starts the first nodes. In most runs, the faults begin once those nodes have formed a cluster. */
   begin(): void {
     const { cluster, random, scenario } = this;
     for (const site of cluster.sites.slice(0, scenario.nodes)) this.startAfter(site, random.between(0, 100));
+    if (scenario.profile === 'mistakes') this.later(random.between(0, 2000), () => this.mistakes.toggleGateway());
     if (random.chance(0.1)) return this.planNext();
     const isServing = (): boolean => this.workload.acknowledged.size > 0;
     this.when(isServing, STALE_WAIT_MS, () => this.planNext());
@@ -76,6 +77,7 @@ export class DurableNemesis {
     this.networkFaults++;
     this.cluster.heal();
     for (const { disk } of this.cluster.sites) {
+      disk.extraSyncMs = 0;
       disk.resume();
       disk.isNearlyFull = false;
       disk.failsNextSync = false;
@@ -148,14 +150,14 @@ export class DurableNemesis {
   /** Picks a running site if there is one. */
   private anySite(): DurableSite {
     const { cluster, random } = this;
-    return cluster.nodes.length > 0 ? (random.pick(cluster.nodes).site as DurableSite) : cluster.sites[0];
+    return cluster.storingNodes.length > 0 ? (random.pick(cluster.storingNodes).site as DurableSite) : cluster.sites[0];
   }
 
   private strike(kind: FaultKind, trigger: DurableSite): void {
     const { cluster, random } = this;
     // The other participants of a write are as interesting as the node that makes it.
     const site = random.chance(0.7) ? trigger : this.anySite();
-    const states = cluster.nodes.map(statusOf);
+    const states = cluster.storingNodes.map(statusOf);
     const isPreparing = cluster.sites.some(({ disk }) => disk.unsynced?.node?.rosters?.unsettled.length);
     if (isPreparing || states.some(({ state, term }) => state === 'waiting' && term > cluster.rosters.highestTerm))
       cluster.count('faults between prepare and activation');
@@ -228,7 +230,18 @@ export class DurableNemesis {
         disk.isNearlyFull = false;
       });
     },
-    clockStep: (site) => this.stepClocks(site),
+    clockStep: (site) => this.mistakes.stepClocks(site),
+    wrongRules: () => this.mistakes.changeRules(),
+    gateway: () => this.mistakes.toggleGateway(),
+    slowSyncs: ({ nodeId, disk }) => {
+      this.cluster.note(nodeId, 'has a disk on which every sync is slow');
+      this.cluster.count('slow disks');
+      disk.extraSyncMs = this.random.logUniform(800, 5000);
+      this.later(this.random.logUniform(3000, 15_000), () => {
+        disk.extraSyncMs = 0;
+      });
+    },
+    forgottenReturns: () => this.mistakes.returnForgottenDisk(),
     disaster: () => this.disaster(),
     forget: () => this.forgetLostNodes(),
   };
@@ -268,23 +281,6 @@ export class DurableNemesis {
     });
   }
 
-  /**
-   * Makes wall clocks wrong or corrects them, often across a restart. The guarantee covers any error of one clock among
-   * three or more nodes, and errors of more than five minutes on any number of nodes, so a run has only one kind.
-   */
-  private stepClocks(trigger: DurableSite): void {
-    const { cluster, random, scenario } = this;
-    const isSmall = scenario.seed % 2 === 0 && scenario.nodes >= 3;
-    const errorMs =
-      random.pick([-1, 0, 1]) * (isSmall ? random.logUniform(100, 600_000) : random.pick(LARGE_ERRORS_MS));
-    const restarts = random.chance(0.7);
-    for (const site of isSmall ? cluster.sites.slice(0, 1) : random.chance(0.5) ? cluster.sites : [trigger]) {
-      if (restarts) cluster.crash(site, false);
-      cluster.setClock(site, errorMs);
-    }
-    cluster.count('wrong clocks');
-  }
-
   // ── Network ──
 
   /** Heals the network after a random time, unless another network fault has begun. */
@@ -300,7 +296,8 @@ export class DurableNemesis {
     const others = random.shuffle(cluster.sites.filter((other) => other !== site));
     if (others.length === 0) return;
     if (cluster.partition !== null) cluster.heal();
-    cluster.split([site, ...others.slice(0, random.below(Math.ceil(others.length / 2)))]);
+    const gateways = cluster.gateways.filter(() => random.chance(0.5));
+    cluster.split([site, ...others.slice(0, random.below(Math.ceil(others.length / 2)))], gateways);
     // Frames that were in flight are lost with their links, or else arrive when the network heals.
     if (random.chance(0.5)) for (const other of cluster.partition!.sides[1]) cluster.reset(site, other);
     this.healLater(1000);

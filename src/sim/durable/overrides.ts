@@ -3,6 +3,7 @@
 import type { StorageNode } from '../../core/history/durable/storage-node.js';
 import type { Term } from '../../core/history/durable/term.js';
 import { segmentOf } from '../../core/history/durable/term-link.js';
+import { HistoryPolicies } from '../../core/history/log/policy.js';
 import type { MeshComponents } from '../../core/mesh/components.js';
 import type { DurableRule } from '../safety-rules.js';
 import { override } from '../world/override.js';
@@ -55,6 +56,32 @@ export const DURABLE_OVERRIDES: Readonly<Record<DurableRule, (storage: StorageNo
         return apply(entries.length === 0 ? segment : { ...segment, entries: [], from: to, firstOffset: to });
       }),
     ),
+  'durable-commit-suffix': (storage) =>
+    inEachTerm(storage, ({ leadership }) => {
+      leadership.takeover.requiredFrom = ({ lastOffset }) => lastOffset + 1;
+    }),
+  'durable-backfill-before-settle': (storage) =>
+    inEachTerm(storage, ({ leadership }) =>
+      override(leadership.backfill, 'add', (add) => (stream, holes, done) => {
+        done();
+        add(stream, holes, () => {});
+      }),
+    ),
+  'durable-confirmed-downtime': ({ disk: { retention } }) =>
+    override(
+      retention,
+      'resume',
+      (resume) => (agreement) => resume({ ...agreement, runningMs: Number.MAX_SAFE_INTEGER }),
+    ),
+  'durable-generous-rules': (storage, { options }) => {
+    const own = new HistoryPolicies(options.history ?? []);
+    inEachTerm(storage, (term) => {
+      term.ruleFor = (channel, stored) => own.of(channel) ?? stored;
+    });
+  },
+  'durable-ancestry': (storage) => {
+    storage.agent.coordinator.planner.diverged = () => [];
+  },
   'durable-disk-identity': ({ disk: { identity } }, { context }) =>
     override(identity, 'save', (save) => (changes) => save({ ...changes, diskId: context.selfId })),
 };

@@ -16,7 +16,7 @@ function openRostersOf({ settled, unsettled }: RosterLog): readonly Roster[] {
 }
 
 /** Returns the members of the roster that store the channel. */
-export function replicasIn({ members, replicas }: Roster, channel: string): Disk[] {
+export function replicasIn({ members, replicas }: Pick<Roster, 'members' | 'replicas'>, channel: string): Disk[] {
   const zones = new Map(members.map(({ nodeId, zone }) => [nodeId, zone]));
   const ids = new Ring([...zones.keys()], { replicateAllUpTo: 0, replicas }, zones).replicas(channel);
   return ids.map((id) => members.find(({ nodeId }) => nodeId === id)!);
@@ -88,8 +88,8 @@ export class RosterModel {
       for (const voter of voters) if (voter.nodeId === nodeId && !this.exists(voter)) this.forgotten.add(voter.diskId);
   }
 
-  get hasForgotten(): boolean {
-    return this.forgotten.size > 0;
+  isForgotten({ diskId }: Disk): boolean {
+    return this.forgotten.has(diskId);
   }
 
   /**
@@ -97,9 +97,9 @@ export class RosterModel {
    * forgotten, or enough voters for the others to continue without a true majority, which takes at least two.
    */
   mayReset(channel: string): boolean {
-    const isForgotten = ({ diskId }: Disk): boolean => this.forgotten.has(diskId);
+    const isForgotten = (disk: Disk): boolean => this.isForgotten(disk);
     const isUnprovable = (roster: Roster): boolean =>
       roster.voters.filter(isForgotten).length >= 2 || replicasIn(roster, channel).every(isForgotten);
-    return this.hasForgotten && this.written.some(isUnprovable);
+    return this.forgotten.size > 0 && this.written.some(isUnprovable);
   }
 }

@@ -15,6 +15,9 @@ import { SeededRandom } from '../world/random.js';
  * - `disks`: disk faults within the guarantee.
  * - `stragglers`: power losses after which some replicas of a channel return late.
  * - `transfers`: power losses while a small cluster moves its channels to new nodes with slow disks.
+ * - `mistakes`: wrong clocks, outdated rules, slow disks, and nodes without a data directory.
+ * - `upgrade`: nodes start with the protocol of release 0.4.0, and each restart upgrades one.
+ * - `reverted`: a disk is reverted while the cluster depends on it (reverted-disk.ts).
  * - `mixed`: a random selection of all faults within the guarantee.
  * - `disaster`: more lost disks than the guarantee covers. Channels must wait until an operator forgets the nodes.
  */
@@ -25,6 +28,9 @@ export const DURABLE_PROFILES = [
   'disks',
   'stragglers',
   'transfers',
+  'mistakes',
+  'upgrade',
+  'reverted',
   'mixed',
   'disaster',
 ] as const;
@@ -33,9 +39,16 @@ export type DurableProfile = (typeof DURABLE_PROFILES)[number];
 const PROCESS_FAULTS = ['crash', 'powerLoss', 'stragglers', 'pause', 'restart'] as const;
 const NETWORK_FAULTS = ['partition', 'cut', 'reset', 'accuse'] as const;
 const MEMBERSHIP_FAULTS = ['join', 'leave', 'shutdown'] as const;
-const DISK_FAULTS = ['loseDisk', 'staleDisk', 'slowDisk', 'failSync', 'fullDisk', 'clockStep'] as const;
-const COVERED_FAULTS = [...PROCESS_FAULTS, ...NETWORK_FAULTS, ...MEMBERSHIP_FAULTS, ...DISK_FAULTS] as const;
-export type FaultKind = (typeof COVERED_FAULTS)[number] | 'disaster' | 'forget';
+const DISK_FAULTS = ['loseDisk', 'staleDisk', 'slowDisk', 'failSync', 'fullDisk', 'slowSyncs'] as const;
+const MISTAKES = ['clockStep', 'wrongRules', 'gateway'] as const;
+const COVERED_FAULTS = [
+  ...PROCESS_FAULTS,
+  ...NETWORK_FAULTS,
+  ...MEMBERSHIP_FAULTS,
+  ...DISK_FAULTS,
+  ...MISTAKES,
+] as const;
+export type FaultKind = (typeof COVERED_FAULTS)[number] | 'disaster' | 'forget' | 'forgottenReturns';
 
 /** The faults of each profile. A kind that is listed twice is drawn twice as often. */
 const FAULTS_OF: Readonly<Record<Exclude<DurableProfile, 'mixed'>, readonly FaultKind[]>> = {
@@ -45,7 +58,10 @@ const FAULTS_OF: Readonly<Record<Exclude<DurableProfile, 'mixed'>, readonly Faul
   disks: [...DISK_FAULTS, 'loseDisk', 'loseDisk', 'staleDisk', 'powerLoss', 'crash', 'join', 'partition'],
   stragglers: ['stragglers', 'stragglers', 'stragglers', 'loseDisk', 'crash'],
   transfers: ['join', 'leave', 'powerLoss', 'loseDisk'],
-  disaster: ['forget', 'crash', 'powerLoss', 'restart', 'join', 'leave', 'loseDisk'],
+  mistakes: [...MISTAKES, ...MISTAKES, 'slowSyncs', 'crash', 'powerLoss', 'restart', 'partition', 'leave'],
+  upgrade: ['leave', 'leave', 'crash', 'crash', 'restart', 'powerLoss', 'join', 'partition', 'loseDisk'],
+  reverted: ['crash'],
+  disaster: ['forget', 'forgottenReturns', 'crash', 'powerLoss', 'restart', 'join', 'leave', 'loseDisk'],
 };
 
 /**
@@ -134,11 +150,13 @@ export function drawDurableScenario(seed: number, choice: DurableChoice = {}): D
   const drawnProfile = random.pick([...DURABLE_PROFILES, 'mixed'] as const);
   const profile = choice.profile ?? drawnProfile;
   const drawnNodes = random.pick([1, 2, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 7]);
-  const nodes = choice.nodes ?? (profile === 'transfers' ? 2 + (drawnNodes % 2) : drawnNodes);
-  const faults = drawFaults(random, profile);
+  const usualNodes = profile === 'transfers' ? 2 + (drawnNodes % 2) : drawnNodes;
+  const nodes = profile === 'reverted' ? 3 : (choice.nodes ?? usualNodes);
+  const faults = profile === 'reverted' ? [] : drawFaults(random, profile);
   const joins = faults.filter(({ kind }) => kind === 'join').length;
   const minMs = random.logUniform(0.1, 5);
-  const expiresStreams = random.chance(0.15);
+  const expiresStreams = random.chance(0.15) && profile !== 'reverted';
+  const channels = drawChannels(random);
   return {
     seed,
     profile,
@@ -165,7 +183,8 @@ export function drawDurableScenario(seed: number, choice: DurableChoice = {}): D
     },
     slowestClock: random.chance(0.5) ? 1 : 0.92,
     tuning: { ...FAST_TUNING, ...drawTuning(random, profile), ...(expiresStreams ? { historyMetaTtlMs: 1000 } : {}) },
-    channels: drawChannels(random),
+    // The checks of the `reverted` profile expect every message to be retained.
+    channels: profile === 'reverted' ? channels.map((one) => ({ ...one, size: 100, ttlMs: HOUR_MS })) : channels,
     load: {
       publishMs: random.logUniform(80, 500),
       readMs: random.logUniform(300, 1500),

@@ -20,6 +20,7 @@ import { checkDisks, placementBlocker, rosterBlocker } from './convergence.js';
 import { DurableCluster, type DurableSite } from './durable-cluster.js';
 import { LogModel, type Publication } from './log-model.js';
 import { DurableNemesis } from './nemesis.js';
+import { RevertedDisk } from './reverted-disk.js';
 import type { DurableScenario } from './scenario.js';
 import { DurableWorkload } from './workload.js';
 
@@ -62,7 +63,7 @@ export class DurableSimulation {
     const deps = {
       now: () => this.time.now,
       clockDriftMs: () => (cluster.hadWrongClock ? (1 - scenario.slowestClock) * this.time.now : 0),
-      hasReplacedLeader: () => cluster.hasReplacedLeader(),
+      hasReplacedLeader: (channel: string) => cluster.hasReplacedLeader(channel),
       mayReset: (channel: string) => cluster.rosters.mayReset(channel),
       report: this.report,
       expiresStreams: scenario.tuning.historyMetaTtlMs !== undefined,
@@ -74,7 +75,7 @@ export class DurableSimulation {
     this.connect();
   }
 
-  private readonly report = (invariant: string, text: string, channel: string | null = null): void => {
+  readonly report = (invariant: string, text: string, channel: string | null = null): void => {
     this.violations.push({ invariant, text, at: this.time.now, channel });
   };
 
@@ -115,8 +116,9 @@ export class DurableSimulation {
     const { cluster, trace, time } = this;
     cluster.onEnd = (node) => {
       this.checkResets(node);
-      cluster.closeDisk(node.site as DurableSite);
       this.workload.end(node);
+      if (node.site.disk === undefined) return;
+      cluster.closeDisk(node.site as DurableSite);
       this.nemesis.onEnd(node.site as DurableSite);
     };
     time.afterTurn = (host) => trace.mix((Math.floor(time.now * 1000) | 0) + (host as SimNode).index);
@@ -142,7 +144,8 @@ export class DurableSimulation {
   }
 
   private checkResets({ name, counters }: SimNode): void {
-    if (this.cluster.rosters.hasForgotten) return;
+    const { profile, channels } = this.scenario;
+    if (profile === 'reverted' || channels.some((channel) => this.cluster.rosters.mayReset(channel.name))) return;
     for (const counter of counters.keys())
       if (counter.startsWith('history_roots_total'))
         this.report('only forget resets a channel', `${name} counted ${counter}`);
@@ -151,12 +154,8 @@ export class DurableSimulation {
   /** Runs the whole scenario and returns the outcome. */
   run(): DurableResult {
     try {
-      this.workload.begin();
-      this.nemesis.begin();
-      while (!this.nemesis.isDone && this.runFor(POLL_MS));
-      // After a disaster, the clients keep trying for longer than the cluster waits for the lost nodes.
-      this.runFor(this.random.logUniform(10, 3000) + (this.nemesis.hadDisaster ? this.scenario.coldStartMs : 0));
-      this.finish();
+      if (this.scenario.profile === 'reverted') new RevertedDisk(this).run();
+      else this.runFaults();
     } catch (error) {
       if (!(error instanceof Error)) throw error;
       this.report(
@@ -167,6 +166,15 @@ export class DurableSimulation {
     const { violations, trace, time, cluster } = this;
     cluster.count('channels that were reset or expired', this.models.filter(({ restarts }) => restarts > 0).length);
     return { violations, hash: trace.hash, steps: time.steps, ms: time.now, coverage: cluster.coverage };
+  }
+
+  private runFaults(): void {
+    this.workload.begin();
+    this.nemesis.begin();
+    while (!this.nemesis.isDone && this.runFor(POLL_MS));
+    // After a disaster, the clients keep trying for longer than the cluster waits for the lost nodes.
+    this.runFor(this.random.logUniform(10, 3000) + (this.nemesis.hadDisaster ? this.scenario.coldStartMs : 0));
+    this.finish();
   }
 
   /** Runs events for `ms` of virtual time. Stops and returns false on a violation. */
@@ -195,6 +203,7 @@ export class DurableSimulation {
     cluster.note('world', 'faults stop');
     nemesis.stop();
     workload.isStopped = true;
+    for (const { site } of cluster.nodes) if (site.lacks !== undefined) cluster.crash(site, false);
     for (const site of cluster.sites) if (site.node !== null && this.random.chance(0.5)) cluster.boot(site);
     let operatorAt = this.time.now + this.scenario.coldStartMs + OPERATOR_MS;
     const clusterBlocker = (): string | null => {
@@ -205,6 +214,8 @@ export class DurableSimulation {
       }
       return rosterBlocker(cluster) ?? this.activityBlocker();
     };
+    if (!this.waitFor(clusterBlocker)) return;
+    nemesis.mistakes.returnForgottenDisk();
     if (!this.waitFor(clusterBlocker)) return;
     for (const model of models) model.closeFailedPurges();
     for (const model of models) if (!this.checkChannel(model, clusterBlocker)) return;
@@ -223,7 +234,7 @@ export class DurableSimulation {
     for (const site of cluster.sites)
       if (needed.has(site.nodeId) || (isNew && site.index < scenario.nodes)) cluster.boot(site);
     for (const site of cluster.sites)
-      if (cluster.nodes.length < 2 && scenario.nodes + needed.size > 2) cluster.boot(site);
+      if (cluster.storingNodes.length < 2 && scenario.nodes + needed.size > 2) cluster.boot(site);
   }
 
   /** Returns null if no node is paused or has a pending request, otherwise the reason. */
@@ -246,7 +257,7 @@ export class DurableSimulation {
       const reason = clusterBlocker();
       if (reason !== null) return reason;
       if (published.some((one) => workload.acknowledged.has(one))) return placementBlocker(cluster, name);
-      const node = random.pick(cluster.nodes);
+      const node = random.pick(cluster.nodes.filter((one) => workload.isInCluster(one)));
       time.turn(node, () =>
         workload.read(node, model, (ids) => {
           hasRead ||= ids !== null;

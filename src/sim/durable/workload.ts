@@ -85,12 +85,24 @@ export class DurableWorkload {
 
   /** Runs `act` in a turn of a node that accepts clients. Returns false if there is none. */
   private onAnyNode(act: (node: SimNode) => void): boolean {
-    const nodes = this.cluster.nodes.filter(({ mesh }) => mesh.phase !== 'joining');
+    const nodes = this.cluster.nodes.filter((node) => node.mesh.phase !== 'joining' && this.isInCluster(node));
     if (nodes.length === 0) return false;
     const node = this.random.pick(nodes);
     const { time } = this.cluster.world;
     time.at(time.now, node, () => act(node));
     return true;
+  }
+
+  /**
+   * Returns false for a node without the durable rules that has never met the cluster. It is a cluster of its own, so no
+   * guarantee covers its clients. A node that has stored a roster must know that the channels are durable.
+   */
+  isInCluster({ name, mesh, site }: SimNode): boolean {
+    const channel = this.models[0].channel.name;
+    if (mesh.isDurable(channel)) return true;
+    if (site.disk?.nodeRecord?.rosters?.settled)
+      this.report('durable channels stay durable', `${name} would publish without the durable log`, channel);
+    return false;
   }
 
   private note(node: SimNode, { channel }: LogModel, text: () => string): void {
@@ -162,7 +174,7 @@ export class DurableWorkload {
       finished();
       this.note(node, model, () => `result of #${id}: ${JSON.stringify(result)}`);
       if (result.problem !== undefined) return failed();
-      if (minority !== null && minority === this.cluster.partition && !this.cluster.rosters.hasForgotten)
+      if (minority !== null && minority === this.cluster.partition)
         this.report('a minority acknowledges nothing', `${node.name} acknowledged #${id}`, channel.name);
       this.acknowledge(model, publication, result);
     };
@@ -252,7 +264,9 @@ export class DurableWorkload {
   private connectLater(client: Client): void {
     this.later(this.random.logUniform(20, this.isStopped ? 100 : 2000), () => {
       const { now } = this.cluster.world.time;
-      const nodes = this.cluster.nodes.filter((node) => node.mesh.phase === 'ready' && node.stalledUntil <= now);
+      const nodes = this.cluster.nodes.filter(
+        (node) => node.mesh.phase === 'ready' && node.stalledUntil <= now && this.isInCluster(node),
+      );
       if (nodes.length === 0) return this.connectLater(client);
       const node = this.random.pick(nodes);
       this.cluster.world.time.turn(node, () => this.connect(client, node));

@@ -34,6 +34,8 @@ export interface Site {
   storage?: MeshOptions['storage'];
   /** If this property exists, it replaces the world's `history` setting in the next process. */
   history?: MeshOptions['history'];
+  /** The protocol features that the next process lacks, like an older release. */
+  lacks?: readonly string[];
 }
 
 /** The events that a node reports to the simulation. */
@@ -148,7 +150,10 @@ export class SimNode implements Host {
     const { nodeId, address, storage } = this.site;
     const { tuning, history, occupancy, olderNodes, zones, seed } = this.world;
     const isOldest = olderNodes?.includes(nodeId) ?? false;
-    const features = FEATURES.filter((name) => !isOldest && !(name === ZONES && lacksZones(seed, this.index, zones)));
+    const features = FEATURES.filter(
+      (name) =>
+        !isOldest && !this.site.lacks?.includes(name) && !(name === ZONES && lacksZones(seed, this.index, zones)),
+    );
     const zone = zones?.names[this.site.index % zones.names.length];
     return {
       node: { nodeId, address, api: '', version: 'simulated', zone, features },

@@ -48,6 +48,8 @@ export class SimDisk {
   wasDamaged = false;
   /** If true, the next sync fails. The flag is then cleared. */
   failsNextSync = false;
+  /** The time that each sync takes in addition to `syncMs`. */
+  extraSyncMs = 0;
   /** The error of the host's wall clock, in milliseconds. */
   wallClockOffset = 0;
   /** Draws the duration of one read, in milliseconds. Reads therefore finish out of order. */
@@ -144,7 +146,9 @@ export class SimDisk {
   }
 
   private scheduleSync(): Event {
-    return this.time.at(Math.max(this.time.now, this.stalledUntil) + this.syncMs(), null, () => this.finishSync());
+    return this.time.at(Math.max(this.time.now, this.stalledUntil) + this.syncMs() + this.extraSyncMs, null, () =>
+      this.finishSync(),
+    );
   }
 
   /** The disk finishes a sync even while the process is paused. The process learns the result when it resumes. */

@@ -95,7 +95,8 @@ export class TakeoverPlanner {
       from: sharedOffset(rival, newest) + 1,
       to: rival.lastOffset,
     }));
-    const hasDiverged = rivals.some(([, rival]) => sharePositions(rival, newest));
+    // If the logs share entries but no positions, the adopted one has been reset since they diverged.
+    const hasDiverged = rivals.some(([, rival]) => sharePositions(rival, newest) || sharedOffset(rival, newest) < 0);
     const reset = hasDiverged ? 'diverged' : this.resetCauseOf(channel, { ...newest, term });
     return this.adopt(holder, reports, setAside, reset);
   }

@@ -17,8 +17,8 @@ import { distinctSets, HistoryPolicies, hasDurableRule, type RuleSet } from './p
 interface Announcement extends HistorySettings {
   /** The `history` settings that a member without its own has taken from the cluster. */
   readonly inherited: readonly RuleSet[];
-  /** True if the member knows a roster, so that durable channels can exist. */
-  readonly hasRoster: boolean;
+  /** The rule sets of the member's newest roster, or null if it has none. */
+  readonly rosterSets: readonly RuleSet[] | null;
 }
 
 /** Limits the rule sets that members without a `history` setting pass on to each other. */
@@ -39,6 +39,8 @@ export class ClusterRules {
   private inherited: readonly RuleSet[] = [];
   /** The rule sets of the newest roster, or null if this node knows none. */
   private rosterSets: readonly RuleSet[] | null = null;
+  /** The other members' roster rules, which apply until this node has a roster. They stay if those members stop. */
+  private borrowedSets: readonly RuleSet[] | null = null;
   private readonly announcements = new WeakMap<Peer, Announcement>();
   private readonly hashes = new WeakMap<Peer, string>();
   private frame: HistoryRulesFrame = { kind: 'historyRules', hash: '', settings: '' };
@@ -115,7 +117,7 @@ export class ClusterRules {
   }
 
   private compute(): void {
-    const { settings, rosterSets } = this;
+    const { settings } = this;
     // A member's rules apply from its first frame, which can precede the view that includes it.
     const others = [...this.peers.all()].flatMap((peer) =>
       peer.inView || peer.session !== null ? (this.announcements.get(peer) ?? []) : [],
@@ -130,9 +132,12 @@ export class ClusterRules {
       ...members.map(({ appRules = [], history = [] }) => [...appRules, ...history]),
     ]).filter((rules) => rules.length > 0);
     this.durableKey = JSON.stringify(histories.filter(hasDurableRule));
-    const hasRoster = rosterSets !== null || others.some((other) => other.hasRoster);
+    if (others.some((other) => other.rosterSets))
+      this.borrowedSets = sorted(others.flatMap((other) => other.rosterSets ?? []));
+    const rosterSets = this.rosterSets ?? this.borrowedSets;
+    const hasRoster = rosterSets !== null;
     const deciding = settings.history === undefined ? histories : [settings.history];
-    const announcement: Announcement = { ...settings, inherited: this.inherited, hasRoster: rosterSets !== null };
+    const announcement: Announcement = { ...settings, inherited: this.inherited, rosterSets: this.rosterSets };
     this.frame = { kind: 'historyRules', hash: hashOf(this.own), settings: JSON.stringify(announcement) };
     this.compare(settings.history ?? configured[0]);
     const key = JSON.stringify([this.sets, rosterSets, hasRoster || deciding, this.mayBeBypassed]);
