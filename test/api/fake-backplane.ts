@@ -75,7 +75,8 @@ export class FakeBackplane implements Backplane {
   }
 
   publish(channel: string, data: Uint8Array, binary: boolean, done: ((result: PublishResult) => void) | null) {
-    if (this.refusal !== null) return { reason: 'overloaded', text: this.refusal } as const;
+    if (this.refusal !== null)
+      return { reason: this.reasons.length > 0 ? 'not_ready' : 'overloaded', text: this.refusal } as const;
     const message = { channel, data, binary };
     this.published.push({ ...message, waited: done !== null });
     if (this.published.length === this.watched?.count) this.watched.reached();
