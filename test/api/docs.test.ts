@@ -84,7 +84,7 @@ t.test('Command-line reference: lists every command and option', async (t) => {
 
 /** Dotted names that look like settings but are API methods, Lua names, fields of a result, or CONNMIX settings. */
 const OTHERS =
-  /^(access\.(lua|refusal|report|handshake|login|sse)|presence\.(un)?follow|history\.\w+|node\.\w+|logging\.filename)$/;
+  /^(access\.(lua|refusal|report|handshake|login|sse)|presence\.(un)?follow|storage\.backup|history\.\w+|node\.\w+|logging\.filename)$/;
 /** `lumesh_version` is a field of the Redis INFO reply, not a metric. */
 const METRIC = /\blumesh_(?!version)(\w+)/g;
 
