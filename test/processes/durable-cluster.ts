@@ -20,7 +20,7 @@ interface Acknowledged {
 }
 
 /** Calls the HTTP API. The status is 0 if the node cannot be reached. */
-async function call(api: string, path: string, body?: object) {
+export async function call(api: string, path: string, body?: object) {
   const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
   try {
     const response = await fetch(`http://${api}/v1/${path}`, body && post);
@@ -86,7 +86,9 @@ export class DurableCluster {
 
   /** Waits until the running nodes, and no others, hold all channels. */
   async settled(): Promise<void> {
-    const up = this.nodes.filter(({ isUp }) => isUp);
+    const up = this.nodes.filter(
+      ({ isUp, flags }) => isUp && flags.some((flag) => flag.startsWith('storage.directory')),
+    );
     await until(async () => {
       const rows: { state: string; storage: { members: unknown[] } | null }[] =
         (await call(up[0].addresses.api, 'storage')).body?.r ?? [];

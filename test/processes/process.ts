@@ -26,6 +26,8 @@ export interface MemberState {
 export class NodeProcess {
   /** The entry point that the next `start` runs. Upgrade tests set it to another build. */
   program = MAIN;
+  /** The error of the wall clock in the next run, in milliseconds. */
+  clockErrorMs = 0;
   private child: ChildProcess | null = null;
   /** Resolves with the exit code or signal of the last run, after all its output has been read. */
   private over: Promise<number | string> = Promise.resolve('not running');
@@ -70,7 +72,9 @@ export class NodeProcess {
     await this.proxy.open();
     const flags = [...this.flags, `cluster.seeds=${seeds.join(',')}`];
     // Run without the test runner's loaders and environment variables.
-    const options = { silent: true, execPath: NODE, execArgv: [], env: { PATH: process.env.PATH } };
+    const clock = `data:text/javascript,const { now } = Date; Date.now = () => now() + ${this.clockErrorMs};`;
+    const execArgv = this.clockErrorMs === 0 ? [] : ['--import', clock];
+    const options = { silent: true, execPath: NODE, execArgv, env: { PATH: process.env.PATH } };
     // A node prefers the scripts in its working directory, so each build runs in its own root.
     const cwd = resolvePath(this.program, '../..');
     const child = fork(this.program, ['start', ...flags.flatMap((flag) => ['--set', flag])], { ...options, cwd });

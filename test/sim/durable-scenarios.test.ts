@@ -184,3 +184,35 @@ t.test('Durable history: a node from a forgotten majority does not override late
   t.strictSame(stage.boot(lateNode).run(30_000).settle().read(lateNode), [0, 1]);
   t.strictSame(stage.end(), []);
 });
+
+t.test('Durable history: a replica whose creation was never acknowledged does not count as a reset', async (t) => {
+  const stage = new DurableStage({ spare: 3 });
+  const [a] = stage.replicas;
+  stage.cluster.split([a]);
+  stage.send(a);
+  stage.run(50).crash(a).settle().cluster.heal();
+  t.equal(a.disk.logs.get('orders')?.entries.size, 1);
+  // The cluster settles without the channel, which then belongs to other nodes.
+  stage
+    .settle()
+    .boot(...stage.cluster.sites.slice(3))
+    .settle();
+  t.strictSame(stage.boot(a).settle().read(a), []);
+  t.strictSame(stage.end(), []);
+});
+
+t.test('Durable history: a replaced leader does not confirm a purge of its empty log', async (t) => {
+  const stage = new DurableStage();
+  const [a, b] = stage.replicas;
+  t.strictSame(stage.read(a), []);
+  stage.cluster.split([a]);
+  stage.cluster.stall(a, 11_000);
+  t.equal(stage.run().publish(b), 0);
+  const results: unknown[] = [];
+  stage.sim.time.at(stage.sim.time.now, a.node!, () =>
+    a.node!.mesh.removeHistory('orders', (problem) => results.push(problem)),
+  );
+  stage.run();
+  t.strictSame(results, ['unavailable']);
+  t.strictSame(stage.read(b), [0]);
+});

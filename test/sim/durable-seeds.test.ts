@@ -33,11 +33,3 @@ t.test('runDurableSim: prints the violation and the command to reproduce a faili
   );
   t.equal(runDurableSim({ seeds: 1, profile: 'races' }, print), 'unknown-profile');
 });
-
-t.test('Durable simulation: a replica whose creation was never acknowledged does not count as a reset', async (t) => {
-  t.strictSame(runDurableSeed(101_732).violations, []);
-});
-
-t.test('Durable simulation: a replaced leader does not confirm a purge of its empty log', async (t) => {
-  t.strictSame(runDurableSeed(301_650).violations, []);
-});

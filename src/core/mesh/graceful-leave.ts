@@ -23,6 +23,8 @@ import type { Lookups } from '../routing/lookup.js';
 const MAX_TRANSFER_STEPS = 4;
 /** The limit for durable channels, which may have to move a whole disk. It is one hour with the default timeout. */
 const MAX_DURABLE_STEPS = 720;
+/** A page can take several steps to cross a slow link, so this many may pass without progress. */
+const MAX_STALLED_STEPS = 3;
 /** A leaving node responds to this request when it has transferred its history. Both bodies are empty. */
 const TRANSFERRED = 'leave.transferred';
 const EMPTY = new Uint8Array(0);
@@ -98,12 +100,14 @@ export class GracefulLeave {
     const { history } = this.parts;
     if (history === null) return this.drainClients();
     let steps = 0;
+    let movedAt = 0;
     let { untransferred } = history.memory;
     let { progress } = history.durable.cluster;
     const mayExtend = (): boolean => {
       // The first measure also grows once, when the reports start. That can happen after this step has begun.
       const hasMemoryMoved = untransferred !== history.memory.untransferred;
-      const hasDurableMoved = progress !== history.durable.cluster.progress && !history.durable.handedOver();
+      if (progress !== history.durable.cluster.progress) movedAt = steps + 1;
+      const hasDurableMoved = steps - movedAt < MAX_STALLED_STEPS && !history.durable.handedOver();
       untransferred = history.memory.untransferred;
       progress = history.durable.cluster.progress;
       steps++;

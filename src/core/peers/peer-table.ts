@@ -84,8 +84,15 @@ export class PeerTable {
   // Sessions
 
   /** Records a new session. `number` is its session number (Hello.session). */
-  sessionBegins(peer: Writable<Peer>, session: Session, number: number, features: readonly string[] = []): void {
+  sessionBegins(
+    peer: Writable<Peer>,
+    session: Session,
+    number: number,
+    features: readonly string[] = [],
+    offered = features,
+  ): void {
     peer.features = new Set(features);
+    peer.offered = offered;
     peer.session = session;
     peer.latestSession = number;
     if (session.peerReady || isOwner(peer)) peer.wasSeenReady = true;

@@ -45,6 +45,8 @@ export class Peer {
   readonly resumable: boolean = false;
   /** The protocol features that both sides listed for the latest session, or null before the first session. */
   readonly features: ReadonlySet<string> | null = null;
+  /** The features that the peer listed, including those that this node does not. */
+  readonly offered: readonly string[] = [];
 
   /** The view digest that the peer announced in this session, or an empty string. */
   readonly announced: string = '';

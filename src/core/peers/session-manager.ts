@@ -337,7 +337,7 @@ export class SessionManager {
     // Frames queued between two sessions were built for the features of the previous session. A session through an
     // older relay has fewer features, and that relay would close its link if it received an unknown frame.
     if ([...(peer.features ?? [])].some((feature) => !features.includes(feature))) peer.outbox.discardUnnumbered();
-    this.peers.sessionBegins(peer, session, remote.session, features);
+    this.peers.sessionBegins(peer, session, remote.session, features, remote.features);
     peer.outbox.sessionBegins(remote.lastEpoch, remote.lastReceived);
     this.ports.log.info('peer session opened', {
       peer: peer.nodeId,

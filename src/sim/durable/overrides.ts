@@ -68,11 +68,10 @@ export const DURABLE_OVERRIDES: Readonly<Record<DurableRule, (storage: StorageNo
       }),
     ),
   'durable-confirmed-downtime': ({ disk: { retention } }) =>
-    override(
-      retention,
-      'resume',
-      (resume) => (agreement) => resume({ ...agreement, runningMs: Number.MAX_SAFE_INTEGER }),
-    ),
+    override(retention, 'resume', (resume) => (agreement) => {
+      const { runningMs, downtimeMs } = retention.report();
+      resume({ ...agreement, runningMs: (runningMs ?? 0) + downtimeMs });
+    }),
   'durable-generous-rules': (storage, { options }) => {
     const own = new HistoryPolicies(options.history ?? []);
     inEachTerm(storage, (term) => {

@@ -126,7 +126,7 @@ export class DurableSimulation {
       site.disk.onWrite = (batch) => this.onWrite(site, batch);
       site.disk.onSynced = (batch) => {
         if (trace.recording) cluster.note(site.nodeId, 'has synced');
-        for (const { data } of addedEntries(batch)) this.workload.onSynced(data);
+        for (const { data } of addedEntries(batch)) this.workload.onSynced(site.nodeId, data);
       };
     }
     if (!trace.recording) return;
@@ -220,6 +220,7 @@ export class DurableSimulation {
     for (const model of models) model.closeFailedPurges();
     for (const model of models) if (!this.checkChannel(model, clusterBlocker)) return;
     if (!this.waitFor(() => workload.convergenceBlocker())) return;
+    for (const { node } of cluster.gateways) if (node !== null && !this.checkGateway(node)) return;
     for (const node of cluster.nodes) this.checkResets(node);
   }
 
@@ -245,6 +246,18 @@ export class DurableSimulation {
       if (publishesWaiting + readsWaiting > 0) return `${name} has pending requests`;
     }
     return null;
+  }
+
+  /** Checks that a running node without a data directory can publish. */
+  private checkGateway(node: SimNode): boolean {
+    const { workload, models, time } = this;
+    const published: Publication[] = [];
+    return this.waitFor(() => {
+      if (!node.alive || node.mesh.phase !== 'ready' || published.some((one) => workload.acknowledged.has(one)))
+        return null;
+      time.turn(node, () => workload.isInCluster(node) && published.push(workload.publish(node, models[0], false)));
+      return `the gateway ${node.name} cannot publish`;
+    });
   }
 
   /** Checks that the channel can be read and written, and that exactly its replicas store all of it. */

@@ -41,8 +41,8 @@ export class DurableWorkload {
   /** The publications that were acknowledged. */
   readonly acknowledged = new Set<Publication>();
   private readonly publications: Publication[] = [];
-  /** The publications that reached a disk. */
-  private readonly synced = new Set<number>();
+  /** The sites whose disks each publication has reached. */
+  private readonly synced = new Map<number, Set<string>>();
   private readonly clients: Client[] = [];
   /** For each node, the callbacks that fail its pending requests when it ends. */
   private readonly pending = new Map<SimNode, Set<() => void>>();
@@ -206,8 +206,8 @@ export class DurableWorkload {
   }
 
   /** Records that a message has reached a disk. */
-  onSynced(data: Uint8Array): void {
-    this.synced.add(idOf(data));
+  onSynced(nodeId: string, data: Uint8Array): void {
+    this.synced.set(idOf(data), (this.synced.get(idOf(data)) ?? new Set<string>()).add(nodeId));
   }
 
   // ── Reading and purging ──
@@ -221,6 +221,8 @@ export class DurableWorkload {
       data.length === publication.bytes &&
       binary === (id % 2 === 0) &&
       (headers ?? '') === headersOf(id);
+    if (this.scenario.nodes > 1 && (this.synced.get(id)?.size ?? 0) < 2)
+      this.report('visible messages are replicated', `#${id} was seen before two disks had it`, model.channel.name);
     if (isIntact && position !== undefined) model.seeMessage(publication, position);
     else this.report('message integrity', `#${id} has different content or no position`, model.channel.name);
   }

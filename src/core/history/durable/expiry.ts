@@ -34,6 +34,8 @@ export class Expiry {
   private isScanning = false;
   /** The number of empty channels that remained after the unused ones were last removed. */
   private usedEmptyChannels = 0;
+  /** The time at which there were too many empty channels, or null once the unused ones have been removed. */
+  private crowdedAt: number | null = null;
 
   constructor(
     private readonly term: TermScope,
@@ -54,19 +56,22 @@ export class Expiry {
       else if (next.value.leaderState !== null) this.visit(next.value, () => {});
     }
     const now = term.context.clock.now();
-    const { isCrowded } = this;
+    const { totals, isNearlyFull } = term.deps.store;
+    const allowed = isNearlyFull ? 0 : term.context.tuning.durableEmptyChannels;
+    this.usedEmptyChannels = Math.min(this.usedEmptyChannels, totals.emptyChannels);
+    if (totals.emptyChannels > this.usedEmptyChannels + allowed && term.isSettled) this.crowdedAt ??= now;
     if (this.isScanning || now < this.restUntil || !this.leadership.review.isComplete) return;
-    if (now < this.dueAt && !isCrowded) return;
+    const removesUnused = this.crowdedAt !== null && now >= this.crowdedAt + 2 * CROWDED_TTL_MS;
+    if (now < this.dueAt && !removesUnused) return;
     this.isScanning = true;
     this.dueAt = Number.POSITIVE_INFINITY;
     this.scan('', () => {
-      const { emptyChannels } = term.deps.store.totals;
       const end = term.context.clock.now();
       this.isScanning = false;
       this.restUntil = end + 2 * (end - now);
-      // Channels that were too young to be removed must not count as used.
-      if (isCrowded && this.dueAt > end + CROWDED_TTL_MS / 2) this.usedEmptyChannels = emptyChannels;
-      this.usedEmptyChannels = Math.min(this.usedEmptyChannels, emptyChannels);
+      if (!removesUnused) return;
+      this.crowdedAt = null;
+      this.usedEmptyChannels = term.deps.store.totals.emptyChannels;
     });
   }
 
@@ -82,13 +87,6 @@ export class Expiry {
     this.dueAt = Math.min(this.dueAt, clock.now() + this.dueIn(stream));
     const isOutdated = stream.touchedAt - stream.savedTouchedAt > tuning.historyMetaTtlMs / 4;
     if (isOutdated && stream.log.first === undefined) stream.save();
-  }
-
-  /** True if channels that never had a message must expire early, so that reads cannot fill the disk. */
-  private get isCrowded(): boolean {
-    const { totals, isNearlyFull } = this.term.deps.store;
-    const allowed = isNearlyFull ? 0 : this.term.context.tuning.durableEmptyChannels;
-    return totals.emptyChannels > this.usedEmptyChannels + allowed;
   }
 
   private scan(after: string, done: () => void): void {
@@ -136,7 +134,8 @@ export class Expiry {
       const excessIn = lastOffset - firstOffset >= size ? 2 * publishTimeoutMs - lastAgeMs : Number.POSITIVE_INFINITY;
       return Math.min(excessIn, ttlMs - retention.ageOf(log.firstTime));
     }
-    if (lastOffset === 0 && this.isCrowded) return Math.min(historyMetaTtlMs, CROWDED_TTL_MS) - idleMs;
+    // Channels that never had a message expire early if there are too many, so that reads cannot fill the disk.
+    if (lastOffset === 0 && this.crowdedAt !== null) return Math.min(historyMetaTtlMs, CROWDED_TTL_MS) - idleMs;
     const graceIn = this.startedAt + Math.min(RECONNECT_MS, historyMetaTtlMs) - context.clock.now();
     // A channel outlives its purged entries, so that they have expired on a returning disk when the channel is gone.
     return Math.max(graceIn, historyMetaTtlMs - idleMs, lastOffset === 0 ? 0 : ttlMs - lastAgeMs);

@@ -19,13 +19,15 @@ export function storageViewOf(host: HistoryHost): StorageView {
   const { peers } = host;
   const { members, shape } = peers.view;
   const isIncremental = host.supports(DURABLE_INCREMENTAL) && peers.lacking(DURABLE_INCREMENTAL).length === 0;
-  const gateways = peers.lacking(DURABLE).map(({ nodeId }) => nodeId);
+  const gateways = peers.inView
+    .filter(({ features, offered }) => features !== null && !offered.includes(DURABLE))
+    .map(({ nodeId }) => nodeId);
   if (host.ports.store === undefined) gateways.push(peers.selfId);
   if (!isIncremental)
     return { nodeIds: members.map(({ nodeId }) => nodeId), gateways, digest: peers.digest, isIncremental };
   // A member counts from its first session, which shows whether it has a data directory.
   const storing = members.filter(({ nodeId }) =>
-    nodeId === peers.selfId ? host.ports.store !== undefined : peers.find(nodeId)!.supports(DURABLE),
+    nodeId === peers.selfId ? host.ports.store !== undefined : peers.find(nodeId)!.offered.includes(DURABLE),
   );
   const { a, b } = hash128(
     JSON.stringify([shape.replicas, storing.map(({ nodeId, boot, gen, role }) => [nodeId, boot, gen, role])]),
