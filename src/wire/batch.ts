@@ -43,7 +43,8 @@ export class BatchWriter {
       case 'append':
       case 'appended':
       case 'replicate':
-      case 'replicateAck': {
+      case 'replicateAck':
+      case 'durableBatch': {
         if (!this.beginFrame(FAST_FRAMES[frame.kind], fastSize(frame))) return false;
         this.at = encodeFast(this.slab, this.at, frame);
         return true;

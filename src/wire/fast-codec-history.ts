@@ -5,7 +5,7 @@
 import { utf8Length } from '../core/channel-name.js';
 import type { Append, Appended, Epoch, Replicate, ReplicateAck, StoredEntry } from '../core/frames/history.js';
 import * as to from './protobuf.js';
-import { type ByteReader, MalformedBatch, UnknownEnumValue, writeVarint } from './protobuf.js';
+import { type ByteReader, MalformedBatch, UnknownEnumValue } from './protobuf.js';
 import type { ChannelInterner } from './string-interner.js';
 
 /** The field numbers in `Frame`. */
@@ -14,6 +14,9 @@ export type HistoryFrame = Append | Appended | Replicate | ReplicateAck;
 
 const OUTCOMES = ['accepted', 'known', 'refused'] as const;
 const EMPTY: Uint8Array = new Uint8Array(0);
+
+export const ENTRY: to.MessageCodec<StoredEntry> = { size: entrySize, write: writeEntry, read: readEntry };
+export const EPOCH: to.MessageCodec<Epoch> = { size: epochSize, write: writeEpoch, read: readEpoch };
 
 // Sizes
 
@@ -49,8 +52,8 @@ export function historySize(frame: HistoryFrame): number {
         to.textSize(frame.channel) +
         to.textSize(frame.epoch) +
         to.numberSize(frame.from) +
-        sum(frame.entries, entrySize) +
-        sum(frame.epochHistory, epochSize) +
+        to.listSize(frame.entries, ENTRY) +
+        to.listSize(frame.epochHistory, EPOCH) +
         to.numberSize(frame.base) +
         to.numberSize(frame.size) +
         to.numberSize(frame.ttlMs) +
@@ -125,17 +128,8 @@ function writeReplicate(bytes: Buffer, start: number, frame: Replicate): number 
   let at = to.putText(bytes, start, to.BYTES_1, frame.channel);
   at = to.putText(bytes, at, to.BYTES_2, frame.epoch);
   at = to.putNumber(bytes, at, to.VARINT_3, frame.from);
-  for (const entry of frame.entries) {
-    bytes[at] = to.BYTES_4;
-    at = writeEntry(bytes, writeVarint(bytes, at + 1, entrySize(entry)), entry);
-  }
-  for (const one of frame.epochHistory) {
-    bytes[at] = to.BYTES_5;
-    at = writeVarint(bytes, at + 1, epochSize(one));
-    at = to.putText(bytes, at, to.BYTES_1, one.epoch);
-    at = to.putNumber(bytes, at, to.VARINT_2, one.from);
-    at = to.putFlag(bytes, at, to.VARINT_3, one.unverified);
-  }
+  at = to.putList(bytes, at, to.BYTES_4, frame.entries, ENTRY);
+  at = to.putList(bytes, at, to.BYTES_5, frame.epochHistory, EPOCH);
   at = to.putNumber(bytes, at, to.VARINT_6, frame.base);
   at = to.putNumber(bytes, at, to.VARINT_7, frame.size);
   at = to.putNumber(bytes, at, to.VARINT_8, frame.ttlMs);
@@ -152,6 +146,12 @@ function writeEntry(bytes: Buffer, start: number, { key, binary, data, ageMs, by
   at = to.putNumber(bytes, at, to.VARINT_5, by);
   at = to.putNumber(bytes, at, to.VARINT_6, seq);
   return to.putText(bytes, at, to.BYTES_7, headers);
+}
+
+function writeEpoch(bytes: Buffer, start: number, { epoch, from, unverified }: Epoch): number {
+  let at = to.putText(bytes, start, to.BYTES_1, epoch);
+  at = to.putNumber(bytes, at, to.VARINT_2, from);
+  return to.putFlag(bytes, at, to.VARINT_3, unverified);
 }
 
 // Decoding
@@ -290,8 +290,7 @@ function readEntry(from: ByteReader, stop: number): StoredEntry {
     else if (tag === to.BYTES_7) headers = from.text();
     else from.skip(tag);
   }
-  if (from.at !== stop) throw new MalformedBatch('history entry exceeds its declared length');
-  return { key, by, seq, binary, data, ageMs, headers };
+  return to.endMessage(from, stop, 'history entry', { key, by, seq, binary, data, ageMs, headers });
 }
 
 function readEpoch(from: ByteReader, stop: number): Epoch {
@@ -305,8 +304,7 @@ function readEpoch(from: ByteReader, stop: number): Epoch {
     else if (tag === to.VARINT_3) unverified = from.varint() !== 0;
     else from.skip(tag);
   }
-  if (from.at !== stop) throw new MalformedBatch('epoch exceeds its declared length');
-  return { epoch, from: start, unverified };
+  return to.endMessage(from, stop, 'epoch', { epoch, from: start, unverified });
 }
 
 function readReplicateAck(from: ByteReader): ReplicateAck {

@@ -3,7 +3,9 @@
  * numbers match proto/peer.proto, and the tests compare each codec with the protobuf library. A payload is copied once
  * when it is encoded. A decoded payload is a view of the batch buffer, which is never reused.
  */
+import type { DurableBatch } from '../core/frames/durable.js';
 import type { Publish, PublishAck, RpcRequest, RpcResponse } from '../core/frames/index.js';
+import { durableSize, readDurable, writeDurable } from './fast-codec-durable.js';
 import { HISTORY, type HistoryFrame, historySize, readHistory, writeHistory } from './fast-codec-history.js';
 import {
   BYTES_2,
@@ -31,8 +33,15 @@ import {
 import type { ChannelInterner } from './string-interner.js';
 
 /** The field numbers in `Frame` of the hand-coded frames. All other kinds use reflection (frame-registry.ts). */
-export const FAST_FRAMES = { publish: 1, publishAck: 2, rpcRequest: 3, rpcResponse: 4, ...HISTORY } as const;
-export type FastFrame = Publish | PublishAck | RpcRequest | RpcResponse | HistoryFrame;
+export const FAST_FRAMES = {
+  publish: 1,
+  publishAck: 2,
+  rpcRequest: 3,
+  rpcResponse: 4,
+  durableBatch: 73,
+  ...HISTORY,
+} as const;
+export type FastFrame = Publish | PublishAck | RpcRequest | RpcResponse | DurableBatch | HistoryFrame;
 
 const HAS_FAST_CODEC: boolean[] = [];
 for (const number of Object.values(FAST_FRAMES)) HAS_FAST_CODEC[number] = true;
@@ -57,6 +66,8 @@ export function fastSize(frame: FastFrame): number {
       return numberSize(frame.id) + textSize(frame.op) + bytesSize(frame.body.length);
     case 'rpcResponse':
       return numberSize(frame.id) + flagSize(frame.ok) + bytesSize(frame.body.length);
+    case 'durableBatch':
+      return durableSize(frame);
     default:
       return historySize(frame);
   }
@@ -85,6 +96,8 @@ export function encodeFast(bytes: Buffer, start: number, frame: FastFrame): numb
       at = putNumber(bytes, at, VARINT_1, frame.id);
       at = putFlag(bytes, at, VARINT_2, frame.ok);
       return putBytes(bytes, at, BYTES_3, frame.body);
+    case 'durableBatch':
+      return writeDurable(bytes, at, frame);
     default:
       return writeHistory(bytes, at, frame);
   }
@@ -103,6 +116,8 @@ export function decodeFast(number: number, from: ByteReader, names: ChannelInter
       return readRpcRequest(from);
     case FAST_FRAMES.rpcResponse:
       return readRpcResponse(from);
+    case FAST_FRAMES.durableBatch:
+      return readDurable(from, names);
     default:
       return readHistory(number, from, names);
   }

@@ -146,13 +146,21 @@ export const VARINT_8 = 0x40;
 export const VARINT_9 = 0x48;
 export const VARINT_10 = 0x50;
 export const VARINT_11 = 0x58;
+export const VARINT_12 = 0x60;
+export const VARINT_13 = 0x68;
+export const VARINT_15 = 0x78;
 export const BYTES_1 = 0x0a;
 export const BYTES_2 = 0x12;
 export const BYTES_3 = 0x1a;
 export const BYTES_4 = 0x22;
 export const BYTES_5 = 0x2a;
+export const BYTES_6 = 0x32;
 export const BYTES_7 = 0x3a;
+export const BYTES_8 = 0x42;
+export const BYTES_9 = 0x4a;
 export const BYTES_10 = 0x52;
+export const BYTES_14 = 0x72;
+export const BYTES_15 = 0x7a;
 
 // The following functions omit a field that has its default value, as proto3 does.
 export const numberSize = (value: number) => (value === 0 ? 0 : 1 + varintLength(value));
@@ -205,6 +213,38 @@ export function putPacked(bytes: Buffer, at: number, tag: number, values: readon
 /** Writes one element of a repeated string field. */
 export function putElement(bytes: Buffer, at: number, tag: number, text: string): number {
   const length = utf8Length(text);
-  bytes[at] = tag;
-  return writeText(bytes, writeVarint(bytes, at + 1, length), text, length);
+  return writeText(bytes, writeVarint(bytes, writeVarint(bytes, at, tag), length), text, length);
+}
+
+/** The codec of a nested message. Sizes and offsets exclude the message's own tag and length. */
+export interface MessageCodec<T> {
+  size(message: T): number;
+  write(bytes: Buffer, at: number, message: T): number;
+  read(from: ByteReader, stop: number): T;
+}
+
+/** Returns the size of a repeated message field. `tag` is needed only if it has more than one byte. */
+export function listSize<T>(list: readonly T[], codec: Pick<MessageCodec<T>, 'size'>, tag = BYTES_1): number {
+  let size = (varintLength(tag) - 1) * list.length;
+  for (let i = 0; i < list.length; i++) size += elementSize(codec.size(list[i]));
+  return size;
+}
+
+export function putList<T>(
+  bytes: Buffer,
+  start: number,
+  tag: number,
+  list: readonly T[],
+  codec: Omit<MessageCodec<T>, 'read'>,
+): number {
+  let at = start;
+  for (let i = 0; i < list.length; i++)
+    at = codec.write(bytes, writeVarint(bytes, writeVarint(bytes, at, tag), codec.size(list[i])), list[i]);
+  return at;
+}
+
+/** Returns a nested message after checking that its last field ended at `stop`. */
+export function endMessage<T>(from: ByteReader, stop: number, name: string, message: T): T {
+  if (from.at !== stop) throw new MalformedBatch(`${name} exceeds its declared length`);
+  return message;
 }

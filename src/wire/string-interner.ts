@@ -45,6 +45,8 @@ export class StringInterner {
 /** Interns the names of channels and presence streams. */
 export class ChannelInterner extends StringInterner {
   readonly epochs = new StringInterner(() => null);
+  /** The names in replicated segments. They come from disks, so they are not checked against today's naming rules. */
+  readonly stored = new StringInterner(() => null);
 
   constructor() {
     super((text) => {

@@ -70,7 +70,7 @@ function ofMessage(message: Message): fc.Arbitrary<Record<string, unknown>> {
   return fc.record(Object.fromEntries(message.field.map((field) => [field.name, ofField(field, message)])));
 }
 
-function ofKind(kind: string): fc.Arbitrary<Frame> {
+export function ofKind(kind: string): fc.Arbitrary<Frame> {
   if (kind === 'relay') {
     return fc.constantFrom('control' as const, 'data' as const).chain((lane) =>
       fc.record({

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import type { MessageTypeDefinition } from '@grpc/proto-loader';
 import t from 'tap';
 import type { Frame } from '../../src/core/frames/index.js';
@@ -7,7 +8,7 @@ import type { WireLane } from '../../src/wire/frame-registry.js';
 import { MalformedBatch } from '../../src/wire/protobuf.js';
 import { ChannelInterner } from '../../src/wire/string-interner.js';
 import fc from '../property.js';
-import { definitions, ofLane } from './arbitrary.js';
+import { definitions, ofKind, ofLane } from './arbitrary.js';
 
 const LANES: readonly WireLane[] = ['control', 'data', 'link'];
 const library = definitions['lumesh.peer.Batch'] as unknown as MessageTypeDefinition<object, Record<string, unknown>>;
@@ -115,6 +116,21 @@ t.test('readBatch: decodes the output of the protobuf library', async (t) => {
       }),
     );
   }
+});
+
+t.test('Batch: the codec of DurableBatch and the protobuf library agree in both directions', async (t) => {
+  fc.assert(
+    fc.property(ofKind('durableBatch'), (frame) => {
+      const expected = library.serialize({ frames: [wrapped(frame)] });
+      const decoded = [read(expected, 'data'), library.deserialize(write([frame])[0])];
+      t.ok(isDeepStrictEqual(plain(decoded), plain([[frame], library.deserialize(expected)])));
+    }),
+  );
+});
+
+t.test('readBatch: a durable batch with an unknown action is skipped', async (t) => {
+  const bytes = library.serialize({ frames: [{ durableBatch: { segments: [{ action: 77 }] } }] });
+  t.strictSame(skipped(bytes, 'data'), ['durableBatch.segments.action has the unknown value 77']);
 });
 
 t.test('readBatch: skips unknown fields', async (t) => {
