@@ -33,7 +33,7 @@ t.test('servers[].centrifuge: both protocols share the port, the path prefix and
   const token = await sign('ann');
 
   const plain = await Client.open(address, `/live?token=${token}`);
-  await plain.ask({ op: 'subscribe', channel: 'room' });
+  await plain.request({ op: 'subscribe', channel: 'room' });
   const stream = await fetch(`http://${address}/sse?channel=room&token=${token}`);
   t.equal(stream.status, 200);
   await stream.body?.cancel();
@@ -63,7 +63,7 @@ t.test('servers[].centrifuge: both protocols share the port, the path prefix and
   await plain.text();
 
   node.reload(loadConfig({ settings: settings(['news']) }));
-  t.match(await plain.ask({ op: 'publish', channel: 'room', data: '' }), { error: /may not publish/ });
+  t.match(await plain.request({ op: 'publish', channel: 'room', data: '' }), { error: /may not publish/ });
   await t.rejects(clients[0].publish('room', {}), { code: 103 }, 'a reload changes the rules of both protocols');
 });
 
@@ -76,7 +76,7 @@ t.test('servers[].centrifugeEntry: the script decides about Centrifugo clients o
   const denied = await Client.open(address, '/connection/websocket');
   denied.send({ id: 1, connect: {} });
   t.match(await denied.closed, { code: 4500 });
-  t.strictSame(await (await Client.open(address)).ask({ op: 'ping' }), { op: 'pong' });
+  t.strictSame(await (await Client.open(address)).request({ op: 'ping' }), { op: 'pong' });
   const { problems } = await checkScripts(loadConfig({ settings: { servers: servers('bad.lua') } }));
   t.match(problems, [{ path: 'servers.0.centrifugeEntry' }]);
 });
