@@ -9,7 +9,7 @@ t.test('Configuration reference: matches the schema (regenerate it with npm run 
 });
 
 /** These durations are compared with the clock and never passed to a timer. */
-const FOR_NO_TIMER = ['history.0.ttlSeconds', 'historyMetaTtlSeconds'];
+const FOR_NO_TIMER = ['clients.revocations.ttlSeconds', 'history.0.ttlSeconds', 'historyMetaTtlSeconds'];
 
 t.test('schema: timer durations are below 2^31 ms, above which a timer fires immediately', async (t) => {
   const times = settings().filter(({ unit }) => unit === 's' || unit === 'ms');
