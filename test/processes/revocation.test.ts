@@ -1,11 +1,15 @@
 /** Token revocations across partitions, restarts and releases, on real processes. */
+import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
 import { accepts, callTokens, openWith, TOKEN_SECRET, tokenOf, unixSeconds } from '../node/tokens.js';
-import { MAIN } from '../program.js';
+import { MAIN, NODE } from '../program.js';
 import { until } from '../until.js';
 import { baselineMissing, buildBaseline } from '../upgrade/baseline.js';
 import { Cluster, SHORT_TIMEOUTS } from './cluster.js';
+
+// This folder outlives the tests, because a test's own folder would be removed while its nodes still write to it.
+const root = t.testdir({});
 
 const settingsIn = (folder: string) => (id: string) => [
   `clients.token.hmacSecret=${TOKEN_SECRET}`,
@@ -14,7 +18,7 @@ const settingsIn = (folder: string) => (id: string) => [
 ];
 
 t.test('Revocation: changes on both sides of a partition converge, and survive a restart of all nodes', async (t) => {
-  const settings = settingsIn(t.testdir({}));
+  const settings = settingsIn(join(root, 'partition'));
   const cluster = await Cluster.start(2, (id) => [...settings(id), SHORT_TIMEOUTS]);
   t.teardown(() => cluster.stop());
   const [one, two] = cluster.nodes;
@@ -56,11 +60,13 @@ t.test(
   { skip: baselineMissing },
   async (t) => {
     const older = buildBaseline('0.4.0');
-    const cluster = await Cluster.start(2, settingsIn(t.testdir({})), { direct: true, program: older });
+    const folder = join(root, 'upgrade');
+    const cluster = await Cluster.start(2, settingsIn(folder), { direct: true, program: older });
     t.teardown(() => cluster.stop());
     const [one, two] = cluster.nodes;
     const restart = async (node: typeof one, program: string): Promise<void> => {
       t.equal(await node.end('SIGTERM'), 0);
+      if (program === older) execFileSync(NODE, [MAIN, 'storage', 'downgrade', join(folder, node.id)]);
       node.program = program;
       await node.start();
       await cluster.agrees();
