@@ -239,6 +239,11 @@ export const LOADS: Readonly<Record<string, (target: Target) => Promise<unknown>
       const transaction = `MULTI\r\n${'PUBLISH c m\r\n'.repeat(3000)}MULTI\r\n`;
       for (let i = 0; i < 40; i++) await target.tcp(target.addresses.redis, transaction, 'nested');
     }),
+  async 'a Redis transaction with large replies'(target) {
+    await SUBSCRIBERS.Redis(target, target.names(1000, 1000, 'plain.'));
+    const transaction = `MULTI\r\n${'PUBSUB CHANNELS\r\n'.repeat(300)}EXEC\r\n`;
+    await target.expectDrop('request_memory', () => target.tcp(target.addresses.redis, transaction));
+  },
   async 'a batch of large history reads'(target) {
     const history = { channel: await largeHistory(target), limit: -1 };
     const parallel = target.pick(true, false);

@@ -77,3 +77,17 @@ t.test('Responder: closes a connection that pipelines more than 500 requests in 
   await turn();
   t.equal(counts.get('messages_received_total:websocket'), 501);
 });
+
+t.test('StreamingResponse: a stream that closes with a backlog ends after the client has read it', async (t) => {
+  const { url, script, subscribes } = await listen(t);
+  const pending = fetch(`${url}/sse?channel=c`);
+  (await subscribes.next())[2]({ ok: true, degraded: false });
+  const { connection } = await script.handshakes.next();
+  const response = await pending;
+  connection.replay(Array(200).fill({ channel: 'c', data: Buffer.alloc(60_000, 'x'), binary: false }));
+  connection.close(4000, 'done');
+  await script.closes.next();
+  const text = await response.text();
+  t.equal(text.split('data: x').length - 1, 200);
+  t.match(text.slice(-100), '"reason":"done"');
+});
