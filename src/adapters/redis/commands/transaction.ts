@@ -33,7 +33,7 @@ class Queue implements Transaction {
   add(command: Command, request: Buffer[]): Line {
     const bytes = request.reduce((sum, word) => sum + word.length + ARGUMENT_OVERHEAD, 0);
     this.bytes += bytes;
-    const problem = this.problemOf(command) ?? (this.charge(bytes) ? null : REQUESTS_FULL);
+    const problem = this.problemOf(command) ?? (this.charge(heapBytesOf([request])) ? null : REQUESTS_FULL);
     if (problem === null) {
       // The words are copied, because each of them would otherwise retain the whole chunk that it was read from.
       if (!this.isAborted) this.requests.push([command, request.map((word) => Buffer.from(word))]);
