@@ -80,8 +80,15 @@ export function unfinishedBytes(config: Config, { waitingBytes }: MemoryLimits):
   return config.waitingBytes || Math.min(waitingBytes, heapBytes());
 }
 
-/** Returns the size of the V8 heap. The process aborts if it is full. */
-export const heapBytes = (): number => getHeapStatistics().heap_size_limit;
+/** V8's heap limit includes the young generation, and an idle node needs about 30 MB. */
+const RESERVED_HEAP_BYTES = 80 * 1024 * 1024;
+const MAX_RESERVED_SHARE = 0.4;
+
+/** Returns the part of the V8 heap that the budgets divide. The process aborts if the heap is full. */
+export function heapBytes(): number {
+  const limit = getHeapStatistics().heap_size_limit;
+  return Math.floor(limit - Math.min(RESERVED_HEAP_BYTES, limit * MAX_RESERVED_SHARE));
+}
 
 /** Returns one process's share of the container's memory, or of the machine's memory outside a container. */
 export function memoryFor(processes: number): number {

@@ -24,7 +24,7 @@ export type CallResult = readonly [error: ErrorCode | null, result: Fields];
 
 /** Maximum number of calls in one batch. */
 export const MAX_BATCH = 10_000;
-/** Maximum memory of the results of a batch's read calls. A single result is always returned. */
+/** Maximum memory of the results of a batch's read calls. The first result is always returned, as it is without a batch. */
 const MAX_RESULT_BYTES = 32 * 1024 * 1024;
 /** The approximate memory of one call of a batch, with its decoded request and a small result. */
 const CALL_BYTES = 1024;
@@ -71,7 +71,8 @@ export class MethodDispatcher {
       const bytes = heapBytesOf(result);
       if (resultBytes > 0 && resultBytes + bytes > MAX_RESULT_BYTES)
         overflow ??= limitExceeded(`the results of the batch exceed ${MAX_RESULT_BYTES} bytes; send smaller batches`);
-      if (overflow === null && bytes > CALL_BYTES && !reservation.grow(bytes)) overflow = limitExceeded(REQUESTS_FULL);
+      if (overflow === null && resultBytes > 0 && bytes > CALL_BYTES && !reservation.grow(bytes))
+        overflow = limitExceeded(REQUESTS_FULL);
       resultBytes += bytes;
       return overflow === null ? [null, result] : [overflow, {}];
     };

@@ -16,7 +16,7 @@ import { type Command, type CommandClient, REPLIED, type Respond, type Transacti
 const QUEUED = new Line('+', 'QUEUED');
 /** Approximate memory overhead of one argument, in bytes. */
 const ARGUMENT_OVERHEAD = 100;
-/** Maximum memory of the replies that EXEC collects. A single reply is always returned. */
+/** Maximum memory of the replies that EXEC collects. The first reply is always returned. */
 const MAX_REPLY_BYTES = 32 * 1024 * 1024;
 
 class Queue implements Transaction {
@@ -74,7 +74,7 @@ class Queue implements Transaction {
       this.bytes += bytes;
       if (replyBytes > 0 && replyBytes + bytes > MAX_REPLY_BYTES)
         overflow ??= failure(`ERR the replies of the transaction exceed ${MAX_REPLY_BYTES} bytes`);
-      if (overflow === null && !this.charge(bytes)) overflow = failure(`ERR ${REQUESTS_FULL}`);
+      if (overflow === null && replyBytes > 0 && !this.charge(bytes)) overflow = failure(`ERR ${REQUESTS_FULL}`);
       replyBytes += bytes;
       return overflow ?? reply;
     };
