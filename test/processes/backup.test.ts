@@ -1,4 +1,4 @@
-/** Follows the steps under "Back up and restore" in docs/durability.md on a cluster of real processes. */
+/** Follows the steps under "Back up and restore" in docs/storage-recovery.md on a cluster of real processes. */
 import { execFile } from 'node:child_process';
 import { readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ const run = promisify(execFile);
 
 /** Runs the guide's code block that begins with `start`, with the given paths in place of its own. */
 function follow(start: string, directory: string, backup: string): Promise<unknown> {
-  const guide = readFileSync(new URL('../../docs/durability.md', import.meta.url), 'utf8');
+  const guide = readFileSync(new URL('../../docs/storage-recovery.md', import.meta.url), 'utf8');
   const block = guide.split(/```(?:sh\n)?/).find((text) => text.startsWith(start))!;
   const script = block.replaceAll('/var/lib/lumesh', '"$1"').replaceAll('/backup/node-1', '"$2"');
   return run('sh', ['-ec', script.replace(/^lumesh .*/m, ''), 'sh', directory, backup]);

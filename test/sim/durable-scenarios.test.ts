@@ -4,6 +4,7 @@
  */
 import t from 'tap';
 import { MAX_EPOCHS } from '../../src/core/history/log/position.js';
+import { quietScenario } from '../../src/sim/durable/scenario.js';
 import { DurableStage } from './durable-stage.js';
 
 t.test('Jepsen, acknowledgement before sync: a publish waits for the disk of each replica', async (t) => {
@@ -216,3 +217,17 @@ t.test('Durable history: a replaced leader does not confirm a purge of its empty
   t.strictSame(results, ['unavailable']);
   t.strictSame(stage.read(b), [0]);
 });
+
+t.test(
+  'Durable history: a leader whose store silently loses a channel does not erase the other replicas',
+  async (t) => {
+    const stage = new DurableStage({ tuning: { ...quietScenario().tuning, durableCacheStreams: 0 } });
+    const [a, b] = stage.replicas;
+    t.strictSame([stage.publish(a), stage.publish(a)], [0, 1]);
+    stage.run(3000);
+    a.disk.logs.delete('orders');
+    t.equal(stage.publish(b), 2);
+    t.strictSame(stage.read(b), [0, 1, 2]);
+    t.strictSame(stage.end(), []);
+  },
+);

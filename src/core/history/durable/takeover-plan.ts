@@ -69,9 +69,12 @@ export class TakeoverPlanner {
 
   plan(channel: string, reports: Reports): TakeoverPlan {
     const { placement } = this;
+    const isMistaken = this.mistakenCreations(reports);
     const isDiverged = (nodeId: string): boolean =>
       placement.isDiverged(placement.participant(nodeId).diskId, writtenTermOf(reports.get(nodeId)!));
-    const descendant = this.newestOf(new Map([...reports].filter(([nodeId]) => !isDiverged(nodeId))));
+    const descendant = this.newestOf(
+      new Map([...reports].filter(([nodeId, report]) => !isDiverged(nodeId) && !isMistaken(report))),
+    );
     let holder = descendant ?? this.newestOf(reports);
     if (holder === undefined) return 'absent';
     const { term } = reports.get(holder)!;
@@ -112,6 +115,22 @@ export class TakeoverPlanner {
       if (order > 0 || (order === 0 && candidate[0] === this.selfId)) best = candidate;
     }
     return best?.[0];
+  }
+
+  /**
+   * A leader whose store has lost a head creates the channel again, which its replicas refuse. Returns a test for such a
+   * log, whose higher term must not replace the messages of a current replica.
+   */
+  private mistakenCreations(reports: Reports): (report: ReplicaSummary) => boolean {
+    const { settled, forgotten } = this.placement.definition.log;
+    const current = [...reports.values()].filter(
+      ({ term, committed, firstOffset, lastOffset }) =>
+        term >= (settled?.number ?? 0) && committed > 0 && firstOffset <= lastOffset,
+    );
+    // Forgetting a disk can restart a channel on purpose, and its older replicas may not have been discarded yet.
+    const mayRestart = forgotten.length > 0 && this.placement.witnesses.hasLostReplicas;
+    return (report) =>
+      !mayRestart && report.committed === 0 && current.some((other) => sharedOffset(other, report) < 0);
   }
 
   private resetCauseOf(channel: string, { term, epochHistory }: ReplicaSummary): ResetCause | null {

@@ -89,6 +89,11 @@ export class Witnesses {
     return this.absentOf(replicas).every(({ diskId }) => this.forgotten.has(diskId)) ? 'current' : 'stale';
   }
 
+  /** True if enough members of an open roster are absent for some channel to have no replica left. */
+  get hasLostReplicas(): boolean {
+    return this.doubtful.length > 0;
+  }
+
   /** Returns the number of the settled roster if the disk is a replica of the channel under it, otherwise 0. */
   settledTermOf(channel: string, diskId: string): number {
     return this.settled?.replicasOf(channel).some((disk) => disk.diskId === diskId) ? this.settled.roster.number : 0;
