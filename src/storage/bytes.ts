@@ -79,7 +79,7 @@ export class ByteWriter {
   }
 }
 
-/** Reads bytes whose checksum has been verified, so it does not check its bounds. */
+/** Reads bytes whose checksum has been verified, so it does not check lengths. */
 export class ByteReader {
   private at = 0;
 

@@ -12,7 +12,7 @@ const VERSION_SLOTS = 65_536;
 
 /**
  * Counts the times that entries were deleted from each log. A handle or a sweep that saw an earlier version is out of date.
- * Logs share counters, so that memory is bounded. That only causes an unnecessary read now and then.
+ * Logs share counters, so that memory is bounded. That only causes an occasional unnecessary read.
  */
 export class LogVersions {
   private readonly versions = new Uint32Array(VERSION_SLOTS);

@@ -6,7 +6,7 @@ import type { StoredRecord } from './records.js';
 
 /** The limit of a chunk's size, unless it has a single entry. */
 const CHUNK_BYTES = 65_536;
-/** An upper bound for the flags, numbers and lengths of an entry. */
+/** The maximum size of the flags, numbers and lengths of an entry. */
 const ENTRY_OVERHEAD = 48;
 
 /** The flags of an entry. `by` and `time` are stored only if they differ from those of the previous entry. */

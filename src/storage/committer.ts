@@ -8,7 +8,7 @@ import type { Totals } from './totals.js';
 
 export interface CommitterOptions {
   readonly directory: string;
-  /** Accounts for a write. Returns a promise if space has to be reclaimed first, which rejects if there is none. */
+  /** Accounts for a write. Returns a promise if it has to wait, which rejects if the disk has no room. */
   reserve(bytes: number): Promise<void> | undefined;
   onWritten(bytes: number): void;
   fail(error: unknown): void;

@@ -4,6 +4,7 @@
  */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Log } from '../core/ports.js';
 import { type Database, type Table, tablesOf } from './database.js';
 import { namesIn, unlessMissing } from './files.js';
@@ -19,6 +20,15 @@ const MAX_STEP_BYTES = 128 * MIB;
  * LevelDB run the compactions without which it would delay writes.
  */
 const SLICE_BYTES = 32 * MIB;
+/**
+ * A manual compaction suspends LevelDB's own, and does not end while new tables keep arriving at level 0. Under heavy
+ * writes, level 1 would then grow until a single step stalls the node. Writes therefore wait for the slice after this size.
+ */
+const MAX_WRITTEN_PER_SLICE = 16 * MIB;
+/** Before a slice, LevelDB has up to this long to reduce levels 0 and 1, which every slice merges, to this size. */
+const CATCH_UP_MS = 5000;
+const MAX_UPPER_BYTES = 32 * MIB;
+const POLL_MS = 100;
 /** All keys are between these two. */
 const FIRST_KEY = Buffer.alloc(1);
 const LAST_KEY = Buffer.alloc(1, 0xff);
@@ -29,6 +39,8 @@ export class Compactor {
   /** The size of the database's files at the last measurement, and the part of it that is in LevelDB's logs. */
   bytes = 0;
   logBytes = 0;
+  /** The manual compaction in progress, and the size of the writes since it began. */
+  private slice: { readonly done: Promise<void>; writtenBytes: number } | null = null;
   private hasWarned = false;
   private isChanged = true;
   /** The sizes of the tables that were complete at the last measurement. A table never changes afterwards. */
@@ -45,7 +57,13 @@ export class Compactor {
     return Math.min(this.bytes, MAX_STEP_BYTES);
   }
 
+  /** A promise for which the next write must wait, or null. */
+  get backpressure(): Promise<void> | null {
+    return this.slice !== null && this.slice.writtenBytes > MAX_WRITTEN_PER_SLICE ? this.slice.done : null;
+  }
+
   noteWritten(bytes: number): void {
+    if (this.slice !== null) this.slice.writtenBytes += bytes;
     this.bytes += bytes;
     this.logBytes += bytes;
     this.isChanged = true;
@@ -81,7 +99,7 @@ export class Compactor {
   isWorthwhile(liveBytes: number, removedBytes: number): boolean {
     const garbage = Math.min(removedBytes, this.bytes - liveBytes);
     if (this.space.isLow) return garbage > Math.max(liveBytes / 10, MIB / 4);
-    return garbage > Math.max(SLACK_BYTES, Math.min(liveBytes, 4 * SLACK_BYTES), liveBytes / 4);
+    return garbage > Math.max(SLACK_BYTES, Math.min(liveBytes, MAX_STEP_BYTES), liveBytes / 4);
   }
 
   /** A compaction that fills the disk would make every later write fail. It copies the logs, and then the live records. */
@@ -102,8 +120,16 @@ export class Compactor {
   async compact(isStopped: () => boolean): Promise<void> {
     // This range is empty, so the call only converts the log to a table.
     await this.database.compactRange(FIRST_KEY, FIRST_KEY);
-    for (let from: Buffer = FIRST_KEY; from !== LAST_KEY && !isStopped(); ) from = await this.compactSlice(from);
+    for (let from: Buffer = FIRST_KEY; from !== LAST_KEY && !isStopped(); ) {
+      for (let ms = 0; ms < CATCH_UP_MS && this.isBehind() && !isStopped(); ms += POLL_MS) await sleep(POLL_MS);
+      from = await this.compactSlice(from);
+    }
     await this.measure();
+  }
+
+  private isBehind(): boolean {
+    const upper = tablesOf(this.database).filter(({ level }) => level <= 1);
+    return upper.reduce((sum, { bytes }) => sum + bytes, 0) > MAX_UPPER_BYTES;
   }
 
   /**
@@ -123,7 +149,11 @@ export class Compactor {
         if (firstKey.compare(from) >= 0 && firstKey.compare(to) < 0)
           overlaps.del(Buffer.concat([firstKey, UNUSED_SUFFIX]));
       await overlaps.write();
-      await database.compactRange(from, to);
+      const done = database.compactRange(from, to).finally(() => {
+        this.slice = null;
+      });
+      this.slice = { done, writtenBytes: 0 };
+      await done;
     }
     return to;
   }

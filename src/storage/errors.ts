@@ -22,7 +22,7 @@ const OUT_OF_DESCRIPTORS = /E[MN]FILE|Too many open files/;
 export const isOutOfSpace = (error: unknown): boolean => OUT_OF_SPACE.test(rootCause(error).message);
 export const isOutOfDescriptors = (error: unknown): boolean => OUT_OF_DESCRIPTORS.test(rootCause(error).message);
 
-/** Returns the damage that an error reports, or null if it says nothing about the contents of the store. */
+/** Returns the damage that an error reports, or null if the error does not concern the contents of the store. */
 export function damageOf(error: unknown): StoreDamage | null {
   if (error instanceof StoreDamage) return error;
   const { code, message } = rootCause(error);

@@ -53,6 +53,7 @@ export class Maintenance {
   /** The part of the totals' `removedBytes` that has already been erased. */
   private erasedBytes = 0;
   private reclaiming: Promise<void> | null = null;
+  private sweeping: Promise<void> | null = null;
   private compacting: Promise<void> | null = null;
   private scrubbing: Promise<void> | null = null;
 
@@ -85,8 +86,10 @@ export class Maintenance {
     await this.space.measure();
   }
 
-  /** Accounts for a write. Returns a promise if space has to be reclaimed first, which rejects if there is none. */
+  /** Accounts for a write. Returns a promise if it has to wait for a compaction, which rejects if the disk has no room. */
   reserve(bytes: number): Promise<void> | undefined {
+    const { backpressure } = this.compactor;
+    if (backpressure !== null) return backpressure.then(() => this.reserve(bytes));
     if (!this.hasRoomFor(bytes)) return this.makeRoomFor(bytes);
     this.space.reserve(bytes);
     return undefined;
@@ -101,6 +104,8 @@ export class Maintenance {
   /** Starts the work that is due. It resolves when space has been reclaimed, and does not wait for a scrub. */
   async tick(): Promise<void> {
     if (performance.now() >= this.scrubAt) void this.scrub();
+    // Without sweeps, the trimmed entries would pile up during a long compaction, and it would have to copy them.
+    if (this.compacting !== null && this.isSweepWorthwhile()) void this.guard(this.sweep());
     await this.space.measure();
     this.reclaiming ??= this.guard(this.reclaim()).finally(() => {
       this.reclaiming = null;
@@ -117,7 +122,7 @@ export class Maintenance {
 
   /** Resolves when the work in progress has ended. The committer must have been stopped. */
   async settled(): Promise<void> {
-    await Promise.all([this.reclaiming, this.scrubbing]);
+    await Promise.allSettled([this.reclaiming, this.sweeping, this.scrubbing]);
   }
 
   /** A lack of file descriptors is not a failure of the disk, so a later tick tries again. */
@@ -143,10 +148,9 @@ export class Maintenance {
     if (isDue) this.eraseAt = Number.POSITIVE_INFINITY;
     let isErased = false;
     try {
-      if (committer.totals.unsweptLogs > 0 && (isDue || this.isSweepWorthwhile())) {
-        await this.sweeper.sweep();
-        this.sweptAt = performance.now();
-      }
+      // A sweep that is already running may not include the latest removals.
+      await this.sweeping;
+      if (isDue || this.isSweepWorthwhile()) await this.sweep();
       if (isDue || this.isCompactionWorthwhile()) await this.compact();
       isErased = this.erasedBytes > 0 || this.removedBytes === 0;
     } finally {
@@ -169,6 +173,15 @@ export class Maintenance {
         this.erasedBytes -= erasedBytes;
       },
     );
+  }
+
+  private async sweep(): Promise<void> {
+    if (this.deps.committer.totals.unsweptLogs === 0) return;
+    this.sweeping ??= this.sweeper.sweep().finally(() => {
+      this.sweeping = null;
+      this.sweptAt = performance.now();
+    });
+    await this.sweeping;
   }
 
   private isSweepWorthwhile(): boolean {

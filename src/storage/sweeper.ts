@@ -1,6 +1,6 @@
 /**
  * Deletes the records of trimmed entries and dropped logs. Notes in the database name the logs that have any, so a sweep
- * continues after a restart. The sweeper reads while the core writes, and then deletes in short batches of its own.
+ * continues after a restart. The sweeper reads while the core writes, and then deletes in short, separate batches.
  */
 import { ChannelHandle, type LogVersions } from './channel-handle.js';
 import { ChannelUpdate } from './channel-update.js';
@@ -16,6 +16,8 @@ import { footprintOf, PAGE, readPage, type StoredRecord, verifyRecord } from './
 /** The limits of one batch, for which the core's next write may have to wait. */
 const BATCH_RECORDS = 2048;
 const BATCH_BYTES = 4_194_304;
+/** The work for a channel's head and note, counted in records. */
+const CHANNEL_RECORDS = 3;
 /** The chunks of up to this many trimmed entries of a log are looked up by key. */
 const MAX_LOOKUPS = 256;
 
@@ -36,6 +38,7 @@ class Deletions {
   addTrimmed(before: ChannelHandle, chunks: readonly Chunk[]): void {
     const trim = this.trims.get(before.channel) ?? { before, chunks: [] };
     this.trims.set(before.channel, trim);
+    this.records += CHANNEL_RECORDS;
     for (const chunk of chunks) {
       trim.chunks.push(chunk);
       this.count(chunk.record);
@@ -111,7 +114,7 @@ export class Sweeper {
         const { keys, estimatedBytes } = trimmedKeysOf(before);
         if (keys.length === 0) remaining.push(before.channel);
         else group.push({ before, keys });
-        records += keys.length;
+        records += keys.length + CHANNEL_RECORDS;
         bytes += estimatedBytes;
       }
       const allKeys = group.flatMap(({ keys }) => keys);
