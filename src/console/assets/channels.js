@@ -3,10 +3,11 @@ import { call, withQuery } from './api.js';
 import { card, draw, element, table } from './dom.js';
 import { age, count, day, plural, time } from './format.js';
 import { channelLink, traceLink } from './links.js';
+import { Pager } from './pager.js';
 
 const PAGE = 100;
-/** The search text, the current page cursor and the cursors of the previous pages. */
-const query = { text: '', after: '', earlier: [] };
+const query = { text: '' };
+const pager = new Pager();
 
 const ROUTE_REASONS = {
   'subscribers here': 'Has local subscribers',
@@ -21,10 +22,11 @@ const ROUTE_REASONS = {
 export async function channels(root, name) {
   root.dataset.at = name;
   if (name !== '') return details(root, name);
-  const { text, after } = query;
+  const { text } = query;
+  const { after } = pager;
   const wanted = text.includes('*') ? { match: text } : { prefix: text };
   const list = await call(withQuery('/v1/channels', { ...wanted, after, limit: PAGE }));
-  if (text !== query.text || after !== query.after || root.dataset.at !== '') return;
+  if (text !== query.text || after !== pager.after || root.dataset.at !== '') return;
   listen(root);
   const rows = list.channels.map(({ channel, subscribers, nodes }) => [
     channelLink(channel),
@@ -43,7 +45,7 @@ export async function channels(root, name) {
         rows,
         text === '' ? 'No channels have subscribers.' : 'No matching channels have subscribers.',
       ),
-      pager(list.next),
+      pager.draw(list.next),
     ),
   );
 }
@@ -64,33 +66,13 @@ function search() {
 function listen(root) {
   root.oninput ??= ({ target }) => {
     if (target.dataset.search === undefined) return;
-    Object.assign(query, { text: target.value.trim(), after: '', earlier: [] });
+    query.text = target.value.trim();
+    pager.reset();
     channels(root, '').catch(() => {});
   };
   root.onclick ??= ({ target }) => {
-    const { turn } = target.dataset;
-    if (turn === undefined) return;
-    if (turn === 'back') query.after = query.earlier.pop() ?? '';
-    else {
-      query.earlier.push(query.after);
-      query.after = turn.slice(1);
-    }
-    channels(root, '').catch(() => {});
+    if (pager.turn(target)) channels(root, '').catch(() => {});
   };
-}
-
-function pager(next) {
-  if (next === null && query.earlier.length === 0) return null;
-  const turn = (text, to, off) => element('button', { type: 'button', 'data-turn': to, disabled: off }, text);
-  const place = `Page ${count(query.earlier.length + 1)}`;
-  return element(
-    'nav',
-    { class: 'pager', 'aria-label': 'Pages' },
-    turn('Back', 'back', query.earlier.length === 0),
-    element('span', { class: 'quiet' }, place),
-    // The ">" prefix distinguishes a channel named "back" from the Back button.
-    turn('Next', `>${next}`, next === null),
-  );
 }
 
 /** Formats the channel count of each node. A channel with subscribers on two nodes counts on both. */
