@@ -15,7 +15,10 @@ const root = tap.default;
 // uWebSockets.js reads this limit once, so it must not depend on the file that loads the library first.
 raiseHeaderLimit(DEFAULT_HEADER_LIMIT);
 
-for (const file of process.argv.slice(2)) {
+// tap puts the arguments into the name of each test directory, which would then be too long for the file system.
+const files = process.argv.splice(2);
+
+for (const file of files) {
   root.test(file, async (t) => {
     setDefaultExport(t);
     await import(file.replace(/^test\/(.*)\.ts$/, './$1.js'));
