@@ -20,7 +20,7 @@ const [FIRST, LAST] = [6786, 6811];
 const free = await claimPorts(LAST - FIRST + 1);
 const portOf = (named: number): string => String((free[0] as number) + named - FIRST);
 const readme = readFileSync(join(ROOT, 'README.md'), 'utf8').replace(/\b6[78]\d\d\b/g, (port) => portOf(Number(port)));
-const [startBlock, subscribeBlock, publishBlock] = [...readme.matchAll(/^```\w*\n(.*?)\n```$/gms)].map(
+const [startBlock, subscribeBlock, publishBlock, pageBlock] = [...readme.matchAll(/^```\w*\n(.*?)\n```$/gms)].map(
   ([, text]) => text,
 );
 
@@ -73,29 +73,30 @@ function nodesOf({ child }: Running): number[] {
 }
 
 /**
- * Opens the page that the demo prints. Returns a function that publishes a message until the page shows it, or null if
- * Chromium is not installed.
+ * Opens each page in a tab. Returns a function that publishes a message until all tabs, or those listed in `only`,
+ * show it. Returns null if Chromium is not installed.
  */
-async function openDemoPage(
-  t: Test,
-  folder: string,
-  output: string,
-): Promise<((data: string) => Promise<void>) | null> {
+async function openPages(t: Test, folder: string, pages: string[]): Promise<((data: string, only?: number[]) => Promise<void>) | null> {
   if (browserPath === null) {
-    t.pass('the demo serves its page', { skip: 'Chromium is not installed' });
+    t.pass('the pages of the README and the demo receive messages', { skip: 'Chromium is not installed' });
     return null;
   }
-  writeFileSync(join(folder, 'news.html'), /<script.*<\/script>/s.exec(output)![0]);
   const browser = await startBrowser();
   t.teardown(() => browser.close());
-  const tab = await browser.newPage();
-  await tab.goto(`file://${folder}/news.html`);
-  return async (data) => {
+  const tabs = await Promise.all(
+    pages.map(async (html, index) => {
+      writeFileSync(join(folder, `${index}.html`), html);
+      const tab = await browser.newPage();
+      await tab.goto(`file://${folder}/${index}.html`);
+      return tab;
+    }),
+  );
+  return async (data, only = [...tabs.keys()]) => {
     await until(async () => {
       const body = JSON.stringify({ channel: 'news', data });
       const headers = { 'content-type': 'application/json' };
       await (await fetch(`http://127.0.0.1:${portOf(6809)}/v1/publish`, { method: 'POST', headers, body })).text();
-      return (await tab.content()).includes(data);
+      return (await Promise.all(only.map((index) => tabs[index].content()))).every((content) => content.includes(data));
     });
   };
 }
@@ -122,13 +123,14 @@ t.test('README: the quick start works in a fresh clone', { skip: missing('curl',
   t.match(JSON.parse(runPublish()), { delivered: 3, failed: 0 });
   for (const client of clients) t.equal(await client.text(), 'Hello');
 
-  const expectDeliveryToPage = await openDemoPage(t, folder, demo.output);
-  await expectDeliveryToPage?.('before the crash');
+  const expectDeliveryToPages = await openPages(t, folder, [pageBlock, /<script.*<\/script>/s.exec(demo.output)![0]]);
+  await expectDeliveryToPages?.('before the crash');
   process.kill(nodesOf(demo)[0], 'SIGKILL');
   await until(() => demo.output.includes('SIGKILL'));
-  await expectDeliveryToPage?.('after the crash');
+  await expectDeliveryToPages?.('after the crash', [1]);
   demo.child.stdin?.write('1\n');
   await until(async () => (await status(`127.0.0.1:${portOf(6789)}`, '/readyz')) === 200);
+  await expectDeliveryToPages?.('after the restart');
 
   const nodes = nodesOf(demo);
   t.equal(nodes.length, 3, 'the demo restarts the killed node');
