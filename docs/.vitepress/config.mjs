@@ -47,7 +47,7 @@ export default {
     sidebar: [
       section('Getting started', ['installation', 'tutorial', 'concepts', 'guarantees']),
       section('Building applications', ['clients', 'authentication', 'history', 'durability', 'presence', 'scripting', 'library']),
-      section('Running in production', ['deployment', 'clustering', 'proxies', 'security', 'monitoring', 'sizing', 'upgrading', 'troubleshooting']),
+      section('Running in production', ['deployment', 'clustering', 'proxies', 'security', 'monitoring', 'sizing', 'upgrading', 'troubleshooting', 'storage-recovery']),
       {
         text: 'Reference',
         items: [
@@ -57,7 +57,7 @@ export default {
       },
       section('Compatibility', inDirectory('compatibility', ['centrifugo', 'pusher', 'redis', 'connmix'])),
       section('Evaluating lumesh', ['comparison', 'performance']),
-      section('Internals', inDirectory('internals', ['architecture', 'routing', 'history', 'peer-protocol', 'dependencies'])),
+      section('Internals', inDirectory('internals', ['architecture', 'routing', 'history', 'durability', 'storage-format', 'revocations', 'peer-protocol', 'dependencies'])),
       { text: 'Project', items: [{ text: 'Contributing', link: '/CONTRIBUTING' }, { text: 'Changelog', link: '/CHANGELOG' }] },
     ],
   },
