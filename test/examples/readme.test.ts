@@ -76,7 +76,11 @@ function nodesOf({ child }: Running): number[] {
  * Opens each page in a tab. Returns a function that publishes a message until all tabs, or those listed in `only`,
  * show it. Returns null if Chromium is not installed.
  */
-async function openPages(t: Test, folder: string, pages: string[]): Promise<((data: string, only?: number[]) => Promise<void>) | null> {
+async function openPages(
+  t: Test,
+  folder: string,
+  pages: string[],
+): Promise<((data: string, only?: number[]) => Promise<void>) | null> {
   if (browserPath === null) {
     t.pass('the pages of the README and the demo receive messages', { skip: 'Chromium is not installed' });
     return null;
