@@ -3,6 +3,7 @@
  * than the tests of most files, and here it happens once. run.mjs decides which files share a process.
  */
 import './keep-alive.js';
+import { dirname, join } from 'node:path';
 import * as tap from 'tap';
 import { raiseHeaderLimit } from '../src/gateway/uws.js';
 
@@ -15,10 +16,10 @@ const root = tap.default;
 // uWebSockets.js reads this limit once, so it must not depend on the file that loads the library first.
 raiseHeaderLimit(DEFAULT_HEADER_LIMIT);
 
-// tap puts the arguments into the name of each test directory, which would then be too long for the file system.
-const files = process.argv.splice(2);
+// By default, the names of test directories include the process arguments, which makes them too long for the file system.
+root.testdirName = join(dirname(root.testdirName), 'shared');
 
-for (const file of files) {
+for (const file of process.argv.slice(2)) {
   root.test(file, async (t) => {
     setDefaultExport(t);
     await import(file.replace(/^test\/(.*)\.ts$/, './$1.js'));
