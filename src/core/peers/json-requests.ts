@@ -1,5 +1,6 @@
 /** Requests between nodes whose bodies are JSON and that belong to one protocol feature (features.ts). */
 
+import { parseJsonOrNull } from '../util/json.js';
 import type { PeerTable } from './peer-table.js';
 import type { PeerRpc } from './rpc.js';
 
@@ -31,16 +32,7 @@ export class JsonRequest<Request, Response> {
     const peer = this.peers.find(nodeId);
     if (!peer?.supports(this.feature)) return done(null);
     this.rpc.request(peer, this.op, encoder.encode(JSON.stringify(request)), (outcome) =>
-      done(outcome.ok ? parseResponse<Response>(outcome.body) : null),
+      done(outcome.ok ? (parseJsonOrNull(decoder.decode(outcome.body)) as Response | null) : null),
     );
-  }
-}
-
-/** Returns null for a malformed body, so that the request fails instead of the node. */
-function parseResponse<Response>(body: Uint8Array): Response | null {
-  try {
-    return JSON.parse(decoder.decode(body));
-  } catch {
-    return null;
   }
 }

@@ -5,7 +5,8 @@
  */
 
 import { Ring } from '../../peers/ring.js';
-import type { RuleSet } from '../log/policy.js';
+import { parseJsonOrNull } from '../../util/json.js';
+import { areRuleSets, type RuleSet } from '../log/policy.js';
 
 export interface Disk {
   readonly nodeId: string;
@@ -36,7 +37,8 @@ export interface Roster {
 }
 
 export function ruleSetsOf({ rules }: Roster): RuleSet[] | null {
-  return rules ? JSON.parse(rules) : null;
+  const sets = rules ? parseJsonOrNull(rules) : null;
+  return areRuleSets(sets) ? sets : null;
 }
 
 /** The rosters of a cluster, as far as one node knows them. */

@@ -11,7 +11,8 @@ import type { HistoryRule, HistorySettings } from '../../mesh-options.js';
 import { hash128 } from '../../peers/hash128.js';
 import type { Peer } from '../../peers/peer.js';
 import type { PeerTable } from '../../peers/peer-table.js';
-import { distinctSets, HistoryPolicies, hasDurableRule, type RuleSet } from './policy.js';
+import { parseJsonOrNull } from '../../util/json.js';
+import { areRuleSets, distinctSets, HistoryPolicies, hasDurableRule, type RuleSet } from './policy.js';
 
 /** What a member tells the others. It travels as JSON in `HistoryRulesFrame.settings`. */
 interface Announcement extends HistorySettings {
@@ -102,7 +103,11 @@ export class ClusterRules {
 
   onHistoryRules(peer: Peer, { hash, settings }: HistoryRulesFrame): void {
     this.hashes.set(peer, hash);
-    if (settings !== '' && peer.supports(SHARED_RULES)) this.announcements.set(peer, JSON.parse(settings));
+    if (settings !== '' && peer.supports(SHARED_RULES)) {
+      const announcement = parseAnnouncement(settings);
+      if (announcement !== null) this.announcements.set(peer, announcement);
+      else this.context.log.warn('ignored malformed history rules from a member', { peer: peer.nodeId });
+    }
     this.update();
   }
 
@@ -178,6 +183,13 @@ export class ClusterRules {
         fields,
       );
   }
+}
+
+function parseAnnouncement(text: string): Announcement | null {
+  const value = parseJsonOrNull(text) as Announcement | null;
+  if (value === null) return null;
+  const { history = [], appRules = [], inherited, rosterSets } = value;
+  return [[history, appRules], inherited, rosterSets ?? []].every(areRuleSets) ? value : null;
 }
 
 /** Returns the distinct sets in an order that is the same on all nodes. */

@@ -12,6 +12,16 @@ export function distinctSets(sets: readonly RuleSet[]): RuleSet[] {
   return [...new Map(sets.map((rules) => [JSON.stringify(rules), rules])).values()];
 }
 
+/** Checks the shape of rule sets that another node sent as JSON. */
+export function areRuleSets(value: unknown): value is RuleSet[] {
+  const isRule = (rule: Partial<HistoryRule> | null): boolean =>
+    Array.isArray(rule?.channels) &&
+    rule.channels.every((channel) => typeof channel === 'string') &&
+    typeof rule.size === 'number' &&
+    typeof rule.ttlMs === 'number';
+  return Array.isArray(value) && value.every((rules) => Array.isArray(rules) && rules.every(isRule));
+}
+
 export const hasDurableRule = (rules: RuleSet): boolean => rules.some(({ durable }) => durable);
 
 /**
