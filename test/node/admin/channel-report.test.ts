@@ -66,6 +66,8 @@ t.test('Channel report: a channel without subscribers has an empty route and nam
     route: [],
     lookup: { answeredBy: nameOf(owners[0]) },
     history: null,
+    rule: null,
+    durable: false,
     presence: false,
   });
   t.end();
@@ -181,6 +183,8 @@ t.test('Channel report: three nodes return the same report over HTTP when each c
         route: [{ nodeId: 'node-2', why: nodeId === 'node-2' ? 'subscribers here' : 'interest' }],
         lookup: nodeId === owner ? null : { answeredBy: owner },
         history: null,
+        rule: null,
+        durable: false,
         presence: false,
       });
     }
