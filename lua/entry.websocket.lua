@@ -20,6 +20,11 @@
 --   subscribe "since":"-20"          replays the last 20 messages, for a client that has no position yet
 --   publish "key":"…"                sets an idempotency key, so that a retry is not delivered twice
 --
+-- On a durable channel, the cluster can store the position of each of a user's devices (docs/consumers.md):
+--
+--   subscribe "consumer":"phone"     replays the messages that this consumer has not acknowledged, with positions
+--   {"op":"ack","channel":"c","position":"1k2f9x-3:57"} → {"op":"ack","channel":"c","success":true}
+--
 -- If missed messages cannot be recovered, the client receives {"op":"gap","channel":"c"} and should reload its state.
 --
 -- Clients can also subscribe with server-sent events: GET /sse?channel=c. See access.lua for access control. A running
@@ -51,6 +56,7 @@ function operations.subscribe(conn, request)
   -- conn:subscribe returns after the subscription is active across the cluster and missed messages have been replayed.
   -- With read_ahead, the subscribe requests that are queued behind this one share its round trip to the other nodes.
   local options = { since = request.since, positions = request.positions == true or nil, read_ahead = true }
+  options.consumer, options.start = request.consumer, request.start
   local err, recovery, code = conn:subscribe(request.channel, options)
   if err then return error_response("subscribe: " .. err, code) end
   local recovery_fields = recovery and json_fields(recovery, "position", "recovered", "reason") or ""
@@ -61,6 +67,13 @@ function operations.unsubscribe(conn, request)
   local err = conn:unsubscribe(request.channel)
   if err then return error_response("unsubscribe: " .. err) end
   return '{"op":"unsubscribe","channel":' .. to_json(request.channel) .. ',"success":true}'
+end
+
+function operations.ack(conn, request)
+  if not request.position then return error_response('ack: "position" is required') end
+  local err, code = conn:ack(request.channel, request.position)
+  if err then return error_response("ack: " .. err, code) end
+  return '{"op":"ack","channel":' .. to_json(request.channel) .. ',"success":true}'
 end
 
 function operations.publish(_, request, text)
@@ -109,9 +122,14 @@ end
 
 -- The expected type of "channel" for each operation.
 local ONE, MANY = "a string", "a string or a list"
-local CHANNEL_TYPE = { subscribe = MANY, unsubscribe = MANY, publish = ONE, history = ONE, presence = ONE }
+local CHANNEL_TYPE = { subscribe = MANY, unsubscribe = MANY, publish = ONE, history = ONE, presence = ONE, ack = ONE }
 -- The types of the optional fields that only some operations have.
-local OWN_FIELDS = { history = { limit = "number", reverse = "boolean" }, presence = { limit = "number" } }
+local OWN_FIELDS = {
+  subscribe = { consumer = "string", start = "string" },
+  ack = { position = "string" },
+  history = { limit = "number", reverse = "boolean" },
+  presence = { limit = "number" },
+}
 -- The channel rule that applies to each operation.
 local RULE = { subscribe = "subscribe", history = "subscribe", presence = "subscribe", publish = "publish" }
 
@@ -140,7 +158,7 @@ end
 local function handle_request(conn, request, text)
   local operation = operations[request.op]
   if not operation then
-    return error_response('"op" must be one of subscribe, unsubscribe, publish, history, presence, login, ping')
+    return error_response('"op" must be one of subscribe, unsubscribe, ack, publish, history, presence, login, ping')
   end
   local channel_type, expected = type(request.channel), CHANNEL_TYPE[request.op]
   if expected and channel_type ~= "string" and (channel_type ~= "table" or expected == ONE) then
@@ -182,6 +200,14 @@ end
 -- Formats the notice that those subscribers receive if missed messages cannot be recovered.
 function on_gap(channel)
   return channel and '{"op":"gap","channel":' .. to_json(channel) .. "}"
+end
+
+-- Tells a client that retention has removed messages of its consumer, or that the cluster has ended its subscription.
+function on_consumer_event(client_id, channel, event)
+  local conn = mix.connection(client_id)
+  if not conn then return end
+  if event == "gap" then return conn:send(on_gap(channel)) end
+  conn:send('{"op":"unsubscribed","channel":' .. to_json(channel) .. ',"reason":"' .. event .. '"}')
 end
 
 -- Called after a client has disconnected. Add your own cleanup here.

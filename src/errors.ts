@@ -62,6 +62,18 @@ export const ERRORS = {
     grpc: 'NOT_FOUND',
     cure: 'The connection has closed or its send buffer is full.',
   },
+  no_such_consumer: {
+    code: 601,
+    status: 404,
+    grpc: 'NOT_FOUND',
+    cure: 'The consumer was deleted or has expired; a pull or a subscribe creates it again.',
+  },
+  consumer_ended: {
+    code: 602,
+    status: 409,
+    grpc: 'ABORTED',
+    cure: 'Subscribe again, unless another subscription should keep the consumer.',
+  },
   internal: {
     code: 500,
     status: 500,

@@ -16,6 +16,15 @@ export { ConfigError } from './config/errors.js';
 export type { Settings } from './config/renamed.js';
 export type { Config } from './config/schema.js';
 export { MeshError } from './errors.js';
+export type {
+  ConsumerInfo,
+  ConsumerList,
+  Consumers,
+  PulledMessage,
+  PullOptions,
+  PullResult,
+  UserOption,
+} from './library/consumer-types.js';
 export { createNode } from './library/create-node.js';
 export type {
   ConfigIssue,

@@ -260,6 +260,7 @@ const HISTORY_PARTS: Readonly<Record<string, readonly string[]>> = {
   memory: ['log', 'ports.ts', 'leader'],
   durable: ['log', 'ports.ts', 'leader'],
   client: ['log', 'ports.ts', 'leader'],
+  consumers: ['log', 'ports.ts', 'leader', 'durable', 'client'],
 };
 
 t.test(

@@ -46,7 +46,7 @@ export default {
     outline: [2, 3],
     sidebar: [
       section('Getting started', ['installation', 'tutorial', 'concepts', 'guarantees']),
-      section('Building applications', ['clients', 'authentication', 'history', 'durability', 'presence', 'scripting', 'library']),
+      section('Building applications', ['clients', 'authentication', 'history', 'durability', 'consumers', 'presence', 'scripting', 'library']),
       section('Running in production', ['deployment', 'clustering', 'proxies', 'security', 'monitoring', 'sizing', 'upgrading', 'troubleshooting', 'storage-recovery']),
       {
         text: 'Reference',
@@ -57,7 +57,7 @@ export default {
       },
       section('Compatibility', inDirectory('compatibility', ['centrifugo', 'pusher', 'redis', 'connmix'])),
       section('Evaluating lumesh', ['comparison', 'performance']),
-      section('Internals', inDirectory('internals', ['architecture', 'routing', 'history', 'durability', 'storage-format', 'revocations', 'peer-protocol', 'dependencies'])),
+      section('Internals', inDirectory('internals', ['architecture', 'routing', 'history', 'durability', 'storage-format', 'revocations', 'consumers', 'peer-protocol', 'dependencies'])),
       { text: 'Project', items: [{ text: 'Contributing', link: '/CONTRIBUTING' }, { text: 'Changelog', link: '/CHANGELOG' }] },
     ],
   },

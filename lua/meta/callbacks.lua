@@ -74,6 +74,10 @@ on_publish = nil
 ---@type fun(channel: string?): string?
 on_gap = nil
 
+---Runs when a client's named consumer has a gap, or when the cluster has ended its subscription.
+---@type fun(client_id: string, channel: string, event: "gap"|"replaced"|"reset"|"deleted"|"interrupted")
+on_consumer_event = nil
+
 ---Runs on one node when the members of a presence channel change.
 ---@type fun(channel: string, event: lumesh.PresenceEvent): ...
 on_presence = nil

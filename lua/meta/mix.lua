@@ -40,6 +40,8 @@ local redis = {}
 ---@field since? string Replay the messages after this position first. "-20" replays the last 20.
 ---@field positions? boolean Format messages with `on_publish`.
 ---@field read_ahead? boolean While waiting, prepare the channels of the connection's queued subscribe requests.
+---@field consumer? string Replay the messages that this consumer of the client's user has not acknowledged.
+---@field start? "oldest"|"new" Where a new consumer starts.
 
 ---@class lumesh.SubscribeResult
 ---@field position? string Live messages start after this position.
@@ -179,6 +181,13 @@ function conn:wait_context_value(k, seconds) end
 ---@return lumesh.SubscribeResult? result
 ---@return string? code
 function conn:subscribe(channel, ...) end
+
+---Acknowledges all messages up to a position for the consumer with which the client has subscribed. Yields.
+---@param channel string
+---@param position string
+---@return string? err
+---@return string? code
+function conn:ack(channel, position) end
 
 ---Unsubscribes the client from the channels, passed as arguments or as one list. Without arguments, it removes all channel
 ---subscriptions. Pattern subscriptions remain.

@@ -23,6 +23,8 @@ export interface Request {
   exact(): Params;
   /** Returns the trace context of a WebSocket call. HTTP and gRPC carry it in a header. */
   traceparent?(): unknown;
+  /** Returns true once the caller has disconnected. */
+  readonly isCancelled?: () => boolean;
 }
 
 /** Receives the result as JSON text. `json` is meaningless if there is an error. */
@@ -68,7 +70,7 @@ function publishing(operation: 'publish' | 'broadcast'): Call['run'] {
 }
 
 /** Derives a method from the declaration of an admin method. */
-function adminCall([method, { route, role, params: schema }]: readonly [AdminName, AdminMethod]): Call {
+function adminCall([method, { route, role, params: schema, isUnordered }]: readonly [AdminName, AdminMethod]): Call {
   const [verb, path] = route.split(' ') as ['GET' | 'POST', string];
   const query = Object.entries(querySchemas(route, schema)).map(
     ([name, { type }]) => [name, type === 'integer' || type === 'boolean' ? type : 'string'] as const,
@@ -76,7 +78,7 @@ function adminCall([method, { route, role, params: schema }]: readonly [AdminNam
   return {
     method,
     role,
-    effect: verb === 'POST' ? 'change' : undefined,
+    effect: verb === 'POST' && !isUnordered ? 'change' : undefined,
     http: { verb, path, query: Object.fromEntries(query) },
     run(operations, request, respond) {
       const params = parseParams(schema, request.exact());
@@ -86,6 +88,7 @@ function adminCall([method, { route, role, params: schema }]: readonly [AdminNam
         params,
         (result) => respond(null, JSON.stringify(result)),
         (error) => respond(error, ''),
+        request.isCancelled,
       );
     },
   };

@@ -1,6 +1,14 @@
 /** The subscriptions of one backend connection or stream, independent of the transport. */
+import { validateConsumerOptions } from '../core/history/consumers/protocol.js';
 import { parsePosition, validatePosition } from '../core/history/log/position.js';
-import type { Message, RecoveryResult, SubscribeOutcome } from '../core/message.js';
+import type {
+  ConsumerEnd,
+  ConsumerOptions,
+  Message,
+  RecoveryResult,
+  SubscribeOptions,
+  SubscribeOutcome,
+} from '../core/message.js';
 import type { ReplaySubscriber, Subscriber } from '../core/ports.js';
 import { SUBSCRIBE_ERRORS, type SubscriptionKind } from '../core/subscription-kind.js';
 import { MeshError } from '../errors.js';
@@ -22,6 +30,15 @@ export interface MessageSink {
   gap(channel: string | null, pattern: string | null): void;
   /** Returns false while the send buffer is too full for a replay to continue. */
   hasRoom(): boolean;
+  /** Reports that the cluster has ended the subscription of a named consumer. */
+  consumerEnded(channel: string, reason: ConsumerEnd): void;
+}
+
+/** The parameters of a subscribe that select its first message, not yet validated. */
+export interface StartingPoint {
+  readonly since?: unknown;
+  readonly consumer?: unknown;
+  readonly start?: unknown;
 }
 
 /** The starting position and recovery result of a subscription to a channel with history. */
@@ -76,20 +93,40 @@ export class SubscriberSession {
     type: SubscriptionKind,
     texts: unknown,
     done: (error: MeshError | null, began: SubscribePositions) => void,
-    since?: unknown,
+    { since, consumer, start }: StartingPoint = {},
   ): void {
-    const problem = validateList(type, texts) ?? validateSince(since, texts as string[]);
+    const problem =
+      validateList(type, texts) ??
+      validateSince(since, texts as string[]) ??
+      validateConsumerOptions(consumer ?? undefined, start ?? undefined, Object.keys(since ?? {}).length > 0);
     if (problem !== null) return done(invalid(problem), NONE);
     const named = [...new Set(texts as string[])];
     const added = named.filter((text) => !this.subscriptions.has(type.name(text)));
     const full = this.checkLimits(type, added.length);
     if (full !== null) return done(new MeshError('overloaded', full), NONE);
+    // A consumer replaces the channel's subscription, so a failure must not leave the earlier calls counted.
+    if (consumer) this.unsubscribe(type, named);
     // Count the subscriptions before they are confirmed, so that concurrent calls cannot exceed the limit.
     const wanted = named.map((text) => this.retain(type, text));
-    this.subscribeAll(wanted, (since ?? {}) as Record<string, string>, (failed, began) => {
+    const positions = (since ?? {}) as Record<string, string>;
+    const optionsFor = (subscription: SharedSubscription): SubscribeOptions | undefined => {
+      const { text } = subscription;
+      if (consumer) return { consumer: this.consumerOf(subscription, consumer as string, start) };
+      return Object.hasOwn(positions, text) ? { since: parsePosition(positions[text])! } : undefined;
+    };
+    this.subscribeAll(wanted, optionsFor, (failed, began) => {
       if (failed !== null) for (const subscription of wanted) this.release(subscription);
       done(failed, failed === null ? began : NONE);
     });
+  }
+
+  private consumerOf(subscription: SharedSubscription, name: string, start: unknown): ConsumerOptions {
+    const notify: ConsumerOptions['notify'] = (event) => {
+      if (event === 'gap') return this.sink.gap(subscription.text, null);
+      this.end(subscription);
+      this.sink.consumerEnded(subscription.text, event);
+    };
+    return { name, user: '', start: (start ?? undefined) as ConsumerOptions['start'], notify };
   }
 
   /** Returns an error message if `added` additional subscriptions would exceed a limit, or null. */
@@ -116,13 +153,14 @@ export class SubscriberSession {
   /** Subscribes in the mesh. Calls `done` when all subscriptions are confirmed, or on the first failure. */
   private subscribeAll(
     wanted: readonly SharedSubscription[],
-    since: Readonly<Record<string, string>>,
+    optionsFor: (subscription: SharedSubscription) => SubscribeOptions | undefined,
     done: (failed: MeshError | null, began: SubscribePositions) => void,
   ): void {
     let waiting = wanted.length;
     let failed = false;
     const began = new Map<string, RecoveryResult>();
-    for (const { text, name, subscriber } of wanted) {
+    for (const subscription of wanted) {
+      const { text, name, subscriber } = subscription;
       if (failed) return;
       const ended = (outcome: SubscribeOutcome): void => {
         waiting--;
@@ -133,8 +171,7 @@ export class SubscriberSession {
         for (const message of outcome.history?.replay ?? []) this.sink.take(message, null, true);
         if (waiting === 0) done(null, this.withCurrentPositions(began));
       };
-      const from = Object.hasOwn(since, text) ? parsePosition(since[text]) : null;
-      this.backplane.subscribe(subscriber, name, ended, from === null ? undefined : { since: from });
+      this.backplane.subscribe(subscriber, name, ended, optionsFor(subscription));
     }
   }
 
@@ -199,7 +236,9 @@ function validateSince(since: unknown, channels: readonly string[]): string | nu
   return null;
 }
 
-function notSubscribed(text: string, { reason, problem }: Extract<SubscribeOutcome, { ok: false }>): MeshError {
+export function notSubscribed(text: string, { reason, problem }: Extract<SubscribeOutcome, { ok: false }>): MeshError {
+  if (reason === 'consumer_refused') return invalid(problem!);
+  if (reason === 'consumer_limit') return new MeshError('overloaded', problem!);
   const kind = reason === 'limit' || reason === 'node_limit' ? 'overloaded' : 'not_ready';
   return new MeshError(kind, `cannot subscribe to ${JSON.stringify(text)}: ${problem ?? SUBSCRIBE_ERRORS[reason]}`, 1);
 }

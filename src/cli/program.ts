@@ -20,6 +20,7 @@ const DAY_SECONDS = 86_400;
 /** Options of `sim` that select the runs. */
 const SIM_RUN_OPTIONS = [
   'durable',
+  'consumers',
   'seeds',
   'from',
   'seed',
@@ -85,6 +86,7 @@ function program(): Command {
   application(root);
   clients(root);
   monitoring(root);
+  consumers(root);
   storage(root);
   configuration(root);
   root
@@ -106,6 +108,7 @@ function program(): Command {
     .option('--presence', 'enable presence in every run')
     .option('--no-presence', 'disable presence in every run')
     .option('--zones', 'assign random zones, and mix in nodes that do not support them')
+    .addOption(new Option('--consumers', 'add named consumers to --durable').implies({ durable: true }))
     .addOption(
       new Option('--durable', 'test durable history with power losses and disk faults').conflicts([
         'patterns',
@@ -299,6 +302,25 @@ function monitoring(root: Command): void {
     .option('--raw', 'do not escape control characters in messages')
     .option('--wait <seconds>', 'time to wait for the connection, and for replies after the input ends', seconds, 10)
     .action(async (url, options) => (await import('./connect.js')).connect(url, options, print, printError));
+}
+
+function consumers(root: Command): void {
+  const client = apiCommands(root.command('consumers').description('list, reset and delete named consumers'));
+  const load = () => import('./consumer-commands.js');
+  const one = (name: string, description: string) =>
+    client(name, description)
+      .argument('<channel>', 'channel name')
+      .argument('<consumer>', 'consumer name')
+      .option('--user-id <id>', "the user of a client's consumer");
+  withPaging(client('list', 'list consumers with their position, lag and pending messages'))
+    .argument('[channel]', 'show only this channel')
+    .action(async (channel, options) => (await load()).list(options, channel, print));
+  one('reset', 'move a consumer to a position')
+    .argument('<position>', 'the consumer continues after this position, or at "oldest" or "new"')
+    .action(async (channel, name, position, options) => (await load()).reset(options, channel, name, position, print));
+  one('delete', 'delete a consumer').action(async (channel, name, options) =>
+    (await load()).remove(options, channel, name, print),
+  );
 }
 
 function storage(root: Command): void {

@@ -7,6 +7,7 @@
 import * as z from 'zod';
 import { access, api } from './api-schema.js';
 import { clients } from './clients-schema.js';
+import { consumers } from './consumers-schema.js';
 import {
   COMPRESSION_MIN_BYTES,
   file,
@@ -371,6 +372,7 @@ export const schema = z.strictObject({
   storage: storage.prefault({}),
   presence: presence.prefault({}),
   occupancy: occupancy.prefault({}),
+  consumers: consumers.prefault({}),
   idempotency: idempotency.prefault({}),
   waitingBytes: integer(
     'Memory limit for the send buffers of all clients on this node. Above it, the clients with the largest buffers are disconnected, regardless of `slowConsumerPolicy`. The same limit applies separately to partial or unprocessed input from clients and backends, where the oldest is rejected first. 0 means 25% of the memory available to the process.',

@@ -185,6 +185,15 @@ export interface Tuning {
   readonly slowSyncMs: number;
   readonly slowDiskWaitMs: number;
 
+  /** The `consumers` settings, which config/consumers-schema.ts describes. */
+  readonly consumerIdleMs: number;
+  readonly consumerMaxPending: number;
+  readonly consumerMaxAttempts: number;
+  readonly consumersPerChannel: number;
+  readonly clientConsumersPerChannel: number;
+  readonly consumersPerUserAndChannel: number;
+  readonly consumersPerUser: number;
+
   /**
    * How long a disconnected client with a user ID stays listed, in case that user reconnects. 0 disables the grace
    * period.
@@ -261,6 +270,13 @@ export const DEFAULTS: Tuning = {
   durableEmptyChannels: 100_000,
   slowSyncMs: 2000,
   slowDiskWaitMs: 30_000,
+  consumerIdleMs: 2_592_000_000,
+  consumerMaxPending: 1000,
+  consumerMaxAttempts: 0,
+  consumersPerChannel: 32,
+  clientConsumersPerChannel: 1000,
+  consumersPerUserAndChannel: 16,
+  consumersPerUser: 1000,
   presenceGraceMs: 0,
   presenceChangesUpTo: 1000,
   presenceListed: 10_000,

@@ -82,6 +82,21 @@ export interface SubscribeOptions {
   readonly hold?: HoldOptions;
   /** The presence identity of a new subscription, if it differs from the subscriber's identity on other channels. */
   readonly presence?: PresenceIdentity;
+  /** Replays the messages that a named consumer has not acknowledged. It replaces `since` and any earlier subscription. */
+  readonly consumer?: ConsumerOptions;
+}
+
+/** Why the subscription of a consumer has ended. After `interrupted`, the subscriber should subscribe again. */
+export type ConsumerEnd = 'replaced' | 'reset' | 'deleted' | 'interrupted';
+
+export interface ConsumerOptions {
+  readonly name: string;
+  /** The client's user ID, or an empty string for a backend. */
+  readonly user: string;
+  /** Where the consumer starts if it does not exist yet. */
+  readonly start?: 'oldest' | 'new';
+  /** Reports that retention has removed unacknowledged messages, or that the cluster has ended the subscription. */
+  notify(event: 'gap' | ConsumerEnd): void;
 }
 
 /** How a client appears in presence lists. */
@@ -106,6 +121,7 @@ export interface ClientSubscribeOptions {
   readonly since?: Position;
   /** Passes messages and their positions through the script's `on_publish`. */
   readonly positions?: boolean;
+  readonly consumer?: ConsumerOptions;
 }
 
 /** One step of a traced publish. */
@@ -167,6 +183,8 @@ export type SubscribeOutcome =
         | 'pattern_limit'
         | 'node_limit'
         | 'presence_too_large'
+        | 'consumer_refused'
+        | 'consumer_limit'
         | 'closed';
       /** Why a durable channel is waiting, if that is the cause. */
       readonly problem?: string;

@@ -75,6 +75,23 @@ export const METRICS = {
   },
   publishes_waiting: { type: 'gauge', help: 'Publishes waiting for a lookup.' },
   subscribes_waiting: { type: 'gauge', help: 'Subscriptions waiting for confirmation from the cluster.' },
+  consumer_lag: {
+    type: 'gauge',
+    help: 'Unacknowledged messages of a backend consumer, for up to 200 consumers on the channels that this node leads.',
+    label: 'consumer',
+  },
+  consumer_pending: {
+    type: 'gauge',
+    help: 'Messages that the workers of such a consumer have pulled and not acknowledged.',
+    label: 'consumer',
+  },
+  consumer_redeliveries_total: { type: 'counter', help: 'Messages that were leased to a worker again.' },
+  consumer_dead_letters_total: { type: 'counter', help: 'Messages that were moved to a dead-letter channel.' },
+  consumer_missed_total: {
+    type: 'counter',
+    help: 'Messages that retention removed before a worker acknowledged them.',
+  },
+  consumers_expired_total: { type: 'counter', help: 'Consumers that were deleted because they were idle.' },
   history_streams: { type: 'gauge', help: 'Channels for which this node stores a history replica.' },
   history_entries: { type: 'gauge', help: 'Messages in the history replicas on this node.' },
   history_bytes: {

@@ -86,6 +86,8 @@ export interface Subscriber {
   readonly maxSubscriptions?: number;
   /** The maximum number of pattern subscriptions. Unlimited if absent. */
   readonly maxPatterns?: number;
+  /** True if messages are dropped while the subscriber is lagging. Such a subscriber cannot use a named consumer. */
+  readonly dropsMessages?: boolean;
   /** Filters messages. Rejected messages count neither as delivered nor as failed. */
   wants?(message: Message): boolean;
   /** Called instead of `onMessage` for a message that excludes this subscriber. It is not called for WebSocket topics. */

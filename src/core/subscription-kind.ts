@@ -23,5 +23,7 @@ export const SUBSCRIBE_ERRORS: Readonly<Record<Extract<SubscribeOutcome, { ok: f
   pattern_limit: 'too many patterns on this connection (maxPatterns)',
   presence_too_large: 'the user or info of the client cannot be listed in presence (presence.maxInfoBytes)',
   node_limit: 'too many subscriptions on this node, or too many patterns (cluster.maxPatterns)',
+  consumer_refused: 'the consumer cannot be used',
+  consumer_limit: 'too many consumers',
   closed: 'connection closed',
 };

@@ -46,6 +46,10 @@ export abstract class Session implements BufferedConnection {
     return this.bufferedBytes;
   }
 
+  get dropsMessages(): boolean {
+    return this.limit.skip === true;
+  }
+
   /** Returns false while history replay should wait for the client to read. */
   hasRoom(): boolean {
     return this.bufferedBytes <= this.limit.maxBytes;

@@ -1,11 +1,14 @@
 /** Implements the promise-based LumeshNode interface on top of the mesh's callbacks. */
 
 import { presenceError } from '../api/operations.js';
+import { notSubscribed } from '../api/subscriber-session.js';
 import { validateChannelName } from '../core/channel-name.js';
 import { validateExclude } from '../core/exclusion.js';
 import { parseHistoryQuery, validateKey } from '../core/history/client/query.js';
+import { validateConsumerOptions } from '../core/history/consumers/protocol.js';
 import { formatPosition, parsePosition, validatePosition } from '../core/history/log/position.js';
 import type {
+  ConsumerEnd,
   Message as MeshMessage,
   PublishResult as MeshPublishResult,
   PresenceOutcome,
@@ -18,6 +21,7 @@ import { validateLimit } from '../core/presence/local-presence.js';
 import { CHANNELS, PATTERNS, type SubscriptionKind } from '../core/subscription-kind.js';
 import { MeshError } from '../errors.js';
 import type { RunningNode } from '../node/running-node.js';
+import { createConsumers } from './consumers.js';
 import type {
   HistoryQuery,
   HistoryResult,
@@ -73,6 +77,7 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
       }),
     subscribe: (channel, onMessage, options) => subscribe(running, CHANNELS, channel, onMessage, options),
     history: (channel, options) => history(running, channel, options),
+    consumers: createConsumers(mesh, toMessage),
     presence: (channel, options) => presence(running, channel, options),
     watchPresence: (channel, onChange) => watchPresence(running, channel, onChange),
     followPresence: (channel, onChange) => watchPresence(running, channel, onChange),
@@ -88,7 +93,7 @@ function subscribe(
   kind: SubscriptionKind,
   text: string,
   onMessage: (message: Message) => void,
-  { since, as, presence: listed = as, onGap }: SubscribeOptions = {},
+  { since, as, presence: listed = as, onGap, consumer, start, onEnd }: SubscribeOptions = {},
 ): Promise<Subscription> {
   return new Promise((resolve, reject) => {
     if (as !== undefined && listed !== as)
@@ -98,6 +103,8 @@ function subscribe(
     const problem =
       validateCallback('onMessage', onMessage) ??
       (onGap === undefined ? null : validateCallback('onGap', onGap)) ??
+      (onEnd === undefined ? null : validateCallback('onEnd', onEnd)) ??
+      validateConsumerOptions(consumer, start, since !== undefined) ??
       kind.problem(text) ??
       (since === undefined ? null : validatePosition(since)) ??
       (identity ? mesh.validatePresence(identity) : null);
@@ -122,6 +129,7 @@ function subscribe(
         return resolve({ channel: text, ...recoveryFields(outcome.history), close });
       }
       mesh.unsubscribe(subscriber, name);
+      if (outcome.reason.startsWith('consumer_')) return reject(notSubscribed(text, outcome));
       reject(
         new MeshError(
           'not_ready',
@@ -129,6 +137,10 @@ function subscribe(
         ),
       );
     };
+    const notify = (event: 'gap' | ConsumerEnd): void =>
+      event === 'gap' ? subscriber.gap(name) : invokeUserCallback(() => onEnd?.(event));
+    if (consumer !== undefined)
+      return mesh.subscribe(subscriber, name, done, { consumer: { name: consumer, user: '', start, notify } });
     mesh.subscribe(subscriber, name, done, since === undefined ? {} : { since: parsePosition(since)! });
   });
 }

@@ -1,6 +1,7 @@
 /** The public types of the library. */
 import type { ConfigError } from '../config/errors.js';
 import type { Addresses, NodeEvent } from '../node/running-node.js';
+import type { Consumers } from './consumer-types.js';
 
 /** A running node. Its methods reject with a `MeshError` if an argument is invalid or the operation fails. */
 export interface LumeshNode {
@@ -22,6 +23,8 @@ export interface LumeshNode {
   psubscribe(pattern: string, onMessage: (message: Message) => void, options?: GapOption): Promise<Subscription>;
   /** Reads the most recent messages of a channel with history, or the messages after a position. */
   history(channel: string, options?: HistoryQuery): Promise<HistoryResult>;
+  /** The named consumers of durable channels, which store what has been processed. */
+  readonly consumers: Consumers;
   /** Lists the members of a channel with presence: up to 10,000, or `limit`. A limit of 0 returns only the counts. */
   presence(channel: string, options?: { readonly limit?: number }): Promise<PresenceResult>;
   /** Lists the members of a channel with presence, and then calls `onChange` exactly once for each later change. */
@@ -143,6 +146,12 @@ export interface GapOption {
 export interface SubscribeOptions extends SinceOption, GapOption {
   /** Lists the subscriber in the channel's presence. Without this option, the subscriber is not listed. */
   readonly presence?: PresenceIdentity;
+  /** Continues after the last message that this named consumer has acknowledged with `consumers.ack`. */
+  readonly consumer?: string;
+  /** Where a new consumer starts. Defaults to `oldest`. */
+  readonly start?: 'oldest' | 'new';
+  /** Called if the cluster ends the subscription of a consumer. After `reset` or `interrupted`, subscribe again. */
+  readonly onEnd?: (reason: 'replaced' | 'reset' | 'deleted' | 'interrupted') => void;
   /** @deprecated Use {@link SubscribeOptions.presence}. */
   readonly as?: PresenceIdentity;
 }

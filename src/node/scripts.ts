@@ -61,6 +61,7 @@ export function createScriptHost(
     isDurable: mesh.isDurable.bind(mesh),
     positionOf: mesh.positionOf.bind(mesh),
     history: mesh.history.bind(mesh),
+    acknowledge: (...args) => mesh.consumers.subscriptions.acknowledge(...args),
     presence: mesh.presence.bind(mesh),
     validatePresence: mesh.validatePresence.bind(mesh),
     shown: (connection) => mesh.setPresence(connection, { user: connection.user, info: connection.info }),
@@ -77,7 +78,7 @@ export function subscribeClient(
   connection: ScriptConnection,
   channel: string,
   done: (outcome: SubscribeOutcome) => void,
-  { since, positions = false }: ClientSubscribeOptions = {},
+  { since, positions = false, consumer }: ClientSubscribeOptions = {},
   isPositionOptional = false,
 ): void {
   if (!connection.isOpen) return done({ ok: false, reason: 'closed' });
@@ -94,5 +95,5 @@ export function subscribeClient(
     else if (hookChanged) connection.setPublishHook(channel, false);
     done(outcome);
   };
-  mesh.subscribe(connection, channel, onSubscribed, { since, isPositionOptional });
+  mesh.subscribe(connection, channel, onSubscribed, { since, isPositionOptional, consumer });
 }

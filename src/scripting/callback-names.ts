@@ -4,9 +4,9 @@ import type { ServerConfig } from '../config/schema.js';
 
 type Protocol = ServerConfig['protocol'];
 
-const SHARED = ['on_message', 'on_close', 'on_publish', 'on_gap', 'on_presence', 'on_occupancy'];
+const SHARED = ['on_message', 'on_close', 'on_publish', 'on_gap', 'on_presence', 'on_occupancy', 'on_consumer_event'];
 /** The shared callbacks that a Pusher listener does not call, because its script never sees connections. */
-const PER_CONNECTION = ['on_message', 'on_close', 'on_publish'];
+const PER_CONNECTION = ['on_message', 'on_close', 'on_publish', 'on_consumer_event'];
 const BY_PROTOCOL: Readonly<Record<Protocol, readonly string[]>> = {
   websocket: ['on_handshake', 'on_sse'],
   socket: ['on_connect', 'protocol_input', 'protocol_decode', 'protocol_encode'],

@@ -258,6 +258,16 @@ export class Callbacks {
     });
   }
 
+  /** Calls `on_consumer_event` for a gap of a client's consumer, or for the end of its subscription. */
+  consumerEvent(clientId: string, channel: string, event: string): void {
+    const { scheduler, vm } = this.deps;
+    const push = (L: number): number =>
+      [clientId, channel, event].reduce((pushed, text) => pushed + vm.stack.pushTextOrNil(L, text), 0);
+    scheduler.later(() => {
+      if (this.defines('on_consumer_event')) this.start(null, 'consumerEvent', () => {}, push);
+    });
+  }
+
   /**
    * Calls `on_presence` for a join or leave. `done` runs when the callback finishes or fails, or immediately if it is
    * not defined.

@@ -3,6 +3,7 @@
 import type { RevocationList } from '../access/revocation-list.js';
 import type { UserConnections } from '../access/user-connections.js';
 import type { Connection } from '../core/connection.js';
+import type { ConsumerSubscriptions } from '../core/history/consumers/subscriptions.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { ClientSubscribeOptions, PublishResult, SubscribeOutcome } from '../core/message.js';
 import type { Log, Meter } from '../core/ports.js';
@@ -27,6 +28,8 @@ export interface ScriptHost
   readonly meter: Meter;
   /** Returns true if the channel's history is stored on disk. A host without a cluster omits it. */
   isDurable?(channel: string): boolean;
+  /** Acknowledges messages for a connection's named consumer. A host without a cluster omits it. */
+  readonly acknowledge?: ConsumerSubscriptions['acknowledge'];
   /** The node-wide limit on unprocessed client input. If absent, only per-connection limits apply. */
   readonly unfinished?: InboundBudget;
   /** The users whose tokens are revoked. A host without a node omits it. */

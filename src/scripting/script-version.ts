@@ -22,6 +22,7 @@ export const CALLBACK_NAMES = {
   hook: 'a callback',
   presence: 'on_presence',
   occupancy: 'on_occupancy',
+  consumerEvent: 'on_consumer_event',
 } as const;
 export type EntryName = keyof typeof CALLBACK_NAMES;
 const ENTRIES = Object.keys(CALLBACK_NAMES) as EntryName[];

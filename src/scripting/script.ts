@@ -77,6 +77,7 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
     { vm, scheduler, connections, host, options, reloader, errors, logins: access.logins },
     { timers, modules, methods, access },
   );
+  connections.onConsumerEvent = (...args) => script.consumerEvent(...args);
   const problem = reloader.start();
   if (problem !== null) throw new MeshError('invalid_argument', `script ${options.entry} does not load: ${problem}`);
   return script;

@@ -22,6 +22,7 @@ export interface SimOptions {
   readonly presence?: boolean;
   readonly zones?: boolean;
   readonly durable?: boolean;
+  readonly consumers?: boolean;
   readonly without?: string;
 }
 
@@ -89,6 +90,7 @@ export function flagsOf(options: Omit<SimOptions, 'seeds'>): string {
   const { durable, nodes, profile, patterns, history, presence, zones } = options;
   return [
     durable ? ' --durable' : '',
+    options.consumers ? ' --consumers' : '',
     nodes === undefined ? '' : ` --nodes ${nodes}`,
     profile === undefined ? '' : ` --profile ${profile}`,
     patterns === undefined ? '' : patterns ? ' --patterns' : ' --no-patterns',

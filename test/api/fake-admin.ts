@@ -78,6 +78,15 @@ export function fakeAdmin(node: string, version: string): Admin {
     'storage.channels': (_, done) => done({ channels: [], next: null, matching: { [node]: 0 } }),
     'storage.backup': (_, done) => done({ node, id: '1', bytes: 0 }),
     'storage.backup.read': (_, done) => done({ data: '', continues: false }),
+    consumers: (_, done) => done({ consumers: [], next: null, unconfirmed: [] }),
+    'consumers.pull': (_, done) =>
+      done({ messages: [{ t: 'text', d: 'x', position: '1k2f9x-3:57', attempts: 1 }], gap: false }),
+    'consumers.ack': (_, done) => done({ s: true }),
+    'consumers.release': (_, done) => done({ s: true, leased: 1 }),
+    'consumers.extend': (_, done) => done({ s: true, leased: 1 }),
+    'consumers.acknowledged': (_, done) => done({ acknowledged: true }),
+    'consumers.reset': (_, done) => done({ position: '1k2f9x-3:0' }),
+    'consumers.delete': (_, done) => done({ deleted: true }),
     'storage.forget': (_, done) => done({ s: true }),
   };
 }

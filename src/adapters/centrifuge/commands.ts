@@ -4,6 +4,7 @@ import type { PublishOptions, PublishResult } from '../../core/message.js';
 import { authorizeSubscribe, publishError, refuse } from './authorize.js';
 import type { Client } from './client.js';
 import { badRequest, DISCONNECTS, ERRORS, type ErrorCode } from './codes.js';
+import { ACK_METHOD, acknowledge } from './consumers.js';
 import type { AdapterContext } from './context.js';
 import type { Mesh } from './deps.js';
 import { type Grant, hasExpired } from './grant.js';
@@ -151,6 +152,7 @@ export class Commands {
   }
 
   rpc(client: Client, id: number, { method, data }: Requests['rpc']): void {
+    if (method === ACK_METHOD) return acknowledge(this.context.mesh, client, id, data);
     const release = client.occupy();
     const event = { ...client.identity, method, data: data?.data };
     client.callHook('on_rpc', { args: [event], rawResult: true }, (decision) => {

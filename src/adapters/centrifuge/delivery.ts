@@ -40,6 +40,7 @@ export function planDelivery(
   format: ProtocolCodec,
   channel: string,
   { grant: { override }, since: requested, presence, request }: SubscribeParams,
+  hasConsumer = false,
 ): Delivery | ErrorCode {
   if (request !== undefined && request.type !== 0) return ERRORS.notAvailable;
   const problem = overrideProblem(mesh, channel, override);
@@ -56,6 +57,8 @@ export function planDelivery(
   const automatic = options.auto_cache_recover(channel);
   const cacheMode =
     (automatic || (requested !== undefined && options.cache_recovery(channel))) && mesh.hasHistory(channel);
+  if (hasConsumer && (!recovers || automatic || options.cache_recovery(channel)))
+    return badRequest('a consumer cannot be used on a channel with cache recovery or without recovery');
   const newest = { epoch: '', offset: filter === null ? -1 : -CACHE_SEARCH_LIMIT };
   const since = !recovers ? undefined : cacheMode ? newest : requested;
   return {
@@ -69,7 +72,7 @@ export function planDelivery(
       if (selected && since === newest) selected = recoverFromCache(selected, requested);
       const fields = recoveryFields(
         isPositioned ? selected : undefined,
-        since !== undefined,
+        since !== undefined || hasConsumer,
         delta ? (messages) => delta.encodeAll(messages) : undefined,
       );
       return { ...fields, ...(recovers ? {} : { recoverable: undefined }), ...(delta ? { delta: true } : {}) };

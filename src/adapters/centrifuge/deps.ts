@@ -38,6 +38,7 @@ export type Mesh = Pick<
   | 'presence'
   | 'hasHistory'
   | 'history'
+  | 'consumers'
 >;
 
 /**

@@ -13,6 +13,7 @@ import { holdFor } from '../connection-hold.js';
 import type { ChannelOptions } from './channel-options.js';
 import type { Client } from './client.js';
 import { DISCONNECTS, type DisconnectCode, ERRORS, type ErrorCode, limitExceeded, UNSUBSCRIBES } from './codes.js';
+import { consumerOf } from './consumers.js';
 import type { AdapterContext } from './context.js';
 import { type Delivery, planDelivery } from './delivery.js';
 import type { Grant } from './grant.js';
@@ -36,6 +37,8 @@ const SUBSCRIBE_ERRORS: Readonly<Record<Refused, ErrorCode>> = {
   pattern_limit: ERRORS.limitExceeded,
   node_limit: limitExceeded(REASONS.node_limit),
   presence_too_large: ERRORS.limitExceeded,
+  consumer_refused: ERRORS.badRequest,
+  consumer_limit: ERRORS.limitExceeded,
   closed: ERRORS.internal,
 };
 
@@ -56,13 +59,15 @@ export class Subscriptions {
   ): void {
     const { channel } = subscription;
     const { grant } = params;
-    const delivery = planDelivery(this.context.mesh, this.options, client.format, channel, params);
+    const consumer = consumerOf(client, params.request?.data, (code) => this.take(client, channel, code));
+    const delivery = planDelivery(this.context.mesh, this.options, client.format, channel, params, !!consumer);
     const refuse = (error: ErrorCode, reason: Refused): void => {
       // The protocol has no error reply for one channel of a connect command.
       const { code } = error.code === ERRORS.notAvailable.code ? DISCONNECTS.notAvailable : DISCONNECTS.badRequest;
       if (client.phase === 'connecting') client.end({ code, reason: error.message });
       confirmed(() => ({ joined: { error, reason }, after: NOTHING }), { ok: false, reason });
     };
+    if (consumer !== undefined && 'code' in consumer) return refuse(consumer, 'consumer_refused');
     if ('code' in delivery) return refuse(delivery, 'closed');
     const unlisted = presenceError(this.context, channel, client.socket, client.info, grant.info);
     if (unlisted !== null) return refuse(unlisted, 'presence_too_large');
@@ -87,6 +92,7 @@ export class Subscriptions {
       const hold = holdFor(client.socket, this.context);
       mesh.subscribe(client.socket, channel, onOutcome, {
         since: delivery.since,
+        consumer,
         hold,
         presence: identityOf(client, grant),
       });
@@ -163,7 +169,9 @@ export class Subscriptions {
     }
     client.subscriptions.delete(channel);
     client.socket.setView(channel, null);
-    return { error: SUBSCRIBE_ERRORS[outcome.reason], reason: outcome.reason };
+    const error = SUBSCRIBE_ERRORS[outcome.reason];
+    const message = outcome.reason.startsWith('consumer_') ? `${error.message}: ${outcome.problem}` : error.message;
+    return { error: { ...error, message }, reason: outcome.reason };
   }
 
   /**

@@ -15,6 +15,8 @@ export interface AdminMethod {
   readonly example?: Readonly<Record<string, unknown>>;
   /** With `--workers`, the primary worker handles the request, so that all workers on a port respond alike. */
   readonly onPrimary?: true;
+  /** On the WebSocket API, this POST method neither waits for earlier calls nor delays later ones. */
+  readonly isUnordered?: true;
 }
 
 type DeepReadonly<T> = T extends object ? { readonly [K in keyof T]: DeepReadonly<T[K]> } : T;

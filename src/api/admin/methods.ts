@@ -6,6 +6,7 @@
 import type { MeshError } from '../../errors.js';
 import { CHANNEL_METHODS } from './channels.js';
 import { CONNECTION_METHODS } from './connections.js';
+import { CONSUMER_METHODS } from './consumers.js';
 import type { AdminMethod, Infer } from './declaration.js';
 import { EVENT_METHODS } from './events.js';
 import { NODE_METHODS } from './nodes.js';
@@ -25,6 +26,7 @@ const DECLARATIONS = {
   ...SCRIPT_METHODS,
   ...EVENT_METHODS,
   ...STORAGE_METHODS,
+  ...CONSUMER_METHODS,
 };
 
 type Declarations = typeof DECLARATIONS;
@@ -37,6 +39,8 @@ export type Handler<Params = unknown, Result = unknown> = (
   params: Params,
   done: (result: Result) => void,
   fail: (error: MeshError) => void,
+  /** Returns true once the caller has disconnected. */
+  isCancelled?: () => boolean,
 ) => void;
 
 /** The handler of each method. Data from a node that does not respond in time is omitted or null. */

@@ -25,6 +25,7 @@ import { packagePath } from '../../runtime/package-path.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import { withTimeout } from '../../runtime/with-timeout.js';
 import { readStrictly } from '../../wire/text-encoding.js';
+import { CONSUMER_METHODS } from '../admin/consumers.js';
 import type { Principal } from '../auth/authenticator.js';
 import { drainingError, type RequestGuard } from '../auth/request-guard.js';
 import type { Backplane } from '../backplane.js';
@@ -34,6 +35,7 @@ import type { TlsContext } from '../tls-context.js';
 import type { GrpcAdapter } from './adapter.js';
 import { type Callers, callerOf, HEALTH_PATH, loginInterceptor, statusOf } from './auth-interceptor.js';
 import { type PublishRequest, validatePayload } from './codec.js';
+import { callConsumerMethod, GRPC_CONSUMER_METHODS } from './consumer-methods.js';
 import { GrpcFrameDecoder } from './frame-decoder.js';
 import { type StreamHandler, serializeBatch } from './grpc-js-internals.js';
 import { type ConnectionHandler, GrpcPort } from './listener.js';
@@ -242,12 +244,24 @@ export class GrpcApi {
       presence: this.unary<PresenceRequest>('read', this.presence.bind(this)),
       followPresence: (call: ServerWritableStream<Decoded<FollowPresenceRequest>, unknown>) =>
         this.followPresence(call),
+      ...this.consumerMethods(),
     });
     for (const adapter of this.deps.adapters) this.addAdapter(adapter);
     this.health = new (healthCheck().HealthImplementation)({ '': 'NOT_SERVING', [SERVICE]: 'NOT_SERVING' });
     this.health.addToServer(this.server);
     this.updateHealth();
     return { notePath: reflectionOf(this.server, definition(), [SERVICE, HEALTH_PATH.split('/')[1]]) };
+  }
+
+  private consumerMethods(): Record<string, Unary> {
+    const methods = Object.entries(GRPC_CONSUMER_METHODS).map(([name, method]): [string, Unary] => [
+      name,
+      (call, callback) =>
+        this.unary<Record<string, unknown>>(CONSUMER_METHODS[method].role, (request, done) =>
+          callConsumerMethod(this.deps.operations.admin, method, request, done, () => call.cancelled),
+        )(call, callback),
+    ]);
+    return Object.fromEntries(methods);
   }
 
   private addAdapter(adapter: GrpcAdapter): void {
@@ -362,11 +376,12 @@ export class GrpcApi {
   private follow<Q>(
     call: ServerWritableStream<Decoded<Q>, unknown>,
     open: (ended: (error: MeshError | null) => void, logFields: LogFields) => ServerStream<Q>,
+    role: 'read' | 'write' = 'read',
   ): void {
     const { request } = call;
     const { guard } = this.deps;
     const decodeError = request instanceof MeshError ? request : null;
-    const refused = decodeError ?? this.refusal(call, 'read') ?? (guard.draining ? drainingError() : null);
+    const refused = decodeError ?? this.refusal(call, role) ?? (guard.draining ? drainingError() : null);
     const end = (error: MeshError): void => {
       guard.failed(error);
       call.emit('error', statusOf(error));
@@ -385,7 +400,9 @@ export class GrpcApi {
   }
 
   private subscribe(call: ServerWritableStream<Decoded<SubscribeRequest>, unknown>): void {
-    this.follow(call, (ended, logFields) => new GrpcSubscription(call, this.deps, ended, logFields));
+    // A consumer changes stored state.
+    const role = 'consumer' in call.request && call.request.consumer ? 'write' : 'read';
+    this.follow(call, (ended, logFields) => new GrpcSubscription(call, this.deps, ended, logFields), role);
   }
 
   private followPresence(call: ServerWritableStream<Decoded<FollowPresenceRequest>, unknown>): void {

@@ -1,9 +1,14 @@
 /** A Subscribe stream, which subscribes a backend to channels and patterns. A slow consumer is disconnected. */
 import grpc from '@grpc/grpc-js';
-import type { Message } from '../../core/message.js';
+import type { ConsumerEnd, Message } from '../../core/message.js';
 import { CHANNELS, PATTERNS, type SubscriptionKind } from '../../core/subscription-kind.js';
-import type { MeshError } from '../../errors.js';
-import { type MessageSink, type SubscribePositions, SubscriberSession } from '../subscriber-session.js';
+import { MeshError } from '../../errors.js';
+import {
+  type MessageSink,
+  type StartingPoint,
+  type SubscribePositions,
+  SubscriberSession,
+} from '../subscriber-session.js';
 import { encodeBeginning, encodeGap, encodeMessage } from './codec.js';
 import { StreamSession } from './stream-session.js';
 
@@ -12,6 +17,9 @@ export interface SubscribeRequest {
   readonly patterns: readonly string[];
   /** The position to recover from, per channel. */
   readonly since: Readonly<Record<string, string>>;
+  /** The named consumer of each channel, and where a new one starts. Both are empty if they are not used. */
+  readonly consumer: string;
+  readonly start: string;
 }
 
 export class GrpcSubscription extends StreamSession implements MessageSink {
@@ -31,11 +39,14 @@ export class GrpcSubscription extends StreamSession implements MessageSink {
     this.ended(null);
   }
 
-  begin({ channels, patterns, since }: SubscribeRequest): void {
-    const lists: [SubscriptionKind, readonly string[], unknown][] =
-      patterns.length > 0 ? [[PATTERNS, patterns, undefined]] : [];
+  begin({ channels, patterns, since, consumer, start }: SubscribeRequest): void {
+    if (consumer && patterns.length > 0)
+      return this.close(new MeshError('invalid_argument', 'consumer cannot be combined with patterns'));
+    const from = { since, consumer: consumer || undefined, start: start || undefined };
+    const lists: [SubscriptionKind, readonly string[], StartingPoint][] =
+      patterns.length > 0 ? [[PATTERNS, patterns, {}]] : [];
     // A request with no channels and no patterns is rejected as an empty channel list.
-    if (channels.length > 0 || lists.length === 0) lists.push([CHANNELS, channels, since]);
+    if (channels.length > 0 || lists.length === 0) lists.push([CHANNELS, channels, from]);
     let waiting = lists.length;
     const onConfirmed = (error: MeshError | null, began: SubscribePositions): void => {
       if (this.finished) return;
@@ -74,6 +85,10 @@ export class GrpcSubscription extends StreamSession implements MessageSink {
 
   gap(channel: string | null, pattern: string | null): void {
     if (!this.finished && this.admit(0) === 'sent') this.writer.add(encodeGap(channel, pattern));
+  }
+
+  consumerEnded(channel: string, reason: ConsumerEnd): void {
+    this.close(new MeshError('consumer_ended', `the subscription of the consumer on ${channel} has ended: ${reason}`));
   }
 
   protected abort(): void {

@@ -77,7 +77,7 @@ function publish(deps: HttpDeps, exchange: Exchange): void {
 function runText(deps: HttpDeps, call: Call, exchange: Exchange, text: string): void {
   const request = requestOfText(text);
   if (request === null) exchange.refuse(invalid(depthProblem(text) ?? 'the body must be a JSON object'));
-  else run(deps, call, exchange, request);
+  else run(deps, call, exchange, { ...request, isCancelled: () => exchange.isFinished });
 }
 
 function get(deps: HttpDeps, call: Call, path: string): Serve {

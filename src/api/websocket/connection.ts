@@ -6,7 +6,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { ApiConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
-import type { Message, PublishResult } from '../../core/message.js';
+import type { ConsumerEnd, Message, PublishResult } from '../../core/message.js';
 import { CHANNELS, PATTERNS, type SubscriptionKind } from '../../core/subscription-kind.js';
 import { depthProblem } from '../../core/util/bigint-json.js';
 import type { TokenBucket } from '../../core/util/token-bucket.js';
@@ -25,7 +25,7 @@ import { API_METHODS, countsJson, type JsonCallback, type Request } from '../met
 import { invalid, type Operations } from '../operations.js';
 import type { Consumer } from '../queue/consumer.js';
 import type { Queue } from '../queue/queue.js';
-import { type MessageSink, SubscriberSession } from '../subscriber-session.js';
+import { type MessageSink, type StartingPoint, SubscriberSession } from '../subscriber-session.js';
 import { CallOrder, type Effect } from './call-order.js';
 import { PresenceWatches } from './presence-watches.js';
 import { encodePublishResponse, parseFastPublish } from './publish-fast-path.js';
@@ -76,8 +76,8 @@ reads('queue.pop', (connection, { params }, respond) => connection.pop(params, r
 reads('queue.ack', (connection, { params }, respond) => connection.acknowledge(params.q, respond));
 reads('queue.unpop', (connection, _, respond) => connection.unpop(respond));
 const changes = (method: string, run: Run) => METHODS.set(method, { role: 'read', effect: 'change', run });
-changes('mesh.subscribe', (connection, { params: { c, since } }, respond) =>
-  connection.subscribe(CHANNELS, c, respond, since),
+changes('mesh.subscribe', (connection, { params }, respond) =>
+  connection.subscribe(CHANNELS, params.c, respond, params),
 );
 changes('mesh.psubscribe', (connection, { params }, respond) => connection.subscribe(PATTERNS, params.p, respond));
 changes('presence.follow', (connection, { params }, respond) => connection.presence().follow(params.c, respond));
@@ -108,6 +108,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
   private follows: PresenceWatches | null = null;
   /** True once the client has requested queue, channel or presence events. */
   private receives = false;
+  private readonly isClosed = (): boolean => this.socket === null;
 
   constructor(
     readonly deps: WebSocketDeps,
@@ -208,7 +209,13 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     if (refused !== null) return this.refuse(refused, id);
     this.inFlight++;
     const traceparent = () => envelope.traceparent;
-    const run = () => this.run(method, { params: params as Params, exact: () => exactParams(text), traceparent }, id);
+    const request = {
+      params: params as Params,
+      exact: () => exactParams(text),
+      traceparent,
+      isCancelled: this.isClosed,
+    };
+    const run = () => this.run(method, request, id);
     if (method.effect === undefined || this.order.begin(method.effect)) run();
     else this.enqueue(method.effect, heapBytesOf([text, envelope]), id, run);
   }
@@ -324,9 +331,12 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     });
   }
 
-  subscribe(type: SubscriptionKind, texts: unknown, respond: JsonCallback, since?: unknown): void {
+  subscribe(type: SubscriptionKind, texts: unknown, respond: JsonCallback, from: StartingPoint = {}): void {
+    // A consumer changes stored state.
+    const refused = from.consumer == null ? null : this.deps.guard.access.refusal(this.caller, 'write');
+    if (refused !== null) return respond(refused, '');
     this.receives = true;
-    this.subscriber().subscribe(type, texts, (error, began) => respond(error, subscribedJson(began)), since);
+    this.subscriber().subscribe(type, texts, (error, began) => respond(error, subscribedJson(began)), from);
   }
 
   unsubscribe(type: SubscriptionKind, texts: unknown, respond: JsonCallback): void {
@@ -382,6 +392,10 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
 
   gap(channel: string | null, pattern: string | null): void {
     this.writeEvent(gapJson(channel, pattern));
+  }
+
+  consumerEnded(channel: string, reason: ConsumerEnd): void {
+    this.writeEvent(JSON.stringify({ e: 'unsubscribed', p: { c: channel, reason } }));
   }
 
   get bufferedBytes(): number {

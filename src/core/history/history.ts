@@ -20,6 +20,7 @@ import { type HistoryQuery, PagedRead } from './client/query.js';
 import { Reader } from './client/reader.js';
 import { StreamReceivers } from './client/receiver.js';
 import { RecoveryCoordinator } from './client/recovery.js';
+import { type ConsumerHost, Consumers } from './consumers/consumers.js';
 import { DurableGroup } from './durable/durable-group.js';
 import type { GroupOwner, ReplicationGroup } from './leader/group.js';
 import type { ReadReply, ReadRequest } from './leader/read-handler.js';
@@ -31,7 +32,7 @@ import { MemoryGroup } from './memory/memory-group.js';
 import type { HistoryHost } from './ports.js';
 import { type HistoryCounts, reportStream, type StreamReport, sumCounts } from './status.js';
 
-export class History implements GroupOwner, ClientParts {
+export class History implements GroupOwner, ClientParts, ConsumerHost {
   readonly policies: ClusterRules;
   readonly memory: MemoryGroup;
   readonly durable: DurableGroup;
@@ -40,6 +41,7 @@ export class History implements GroupOwner, ClientParts {
   private readonly producer: Producer;
   readonly receivers: StreamReceivers;
   readonly recoveries: RecoveryCoordinator;
+  readonly consumers: Consumers;
 
   constructor(
     private readonly context: CoreContext,
@@ -54,6 +56,7 @@ export class History implements GroupOwner, ClientParts {
     this.producer = new Producer(context, this);
     this.receivers = new StreamReceivers(context, this);
     this.recoveries = new RecoveryCoordinator(context, this);
+    this.consumers = new Consumers(context, this);
   }
 
   // ── rules and groups ──
@@ -100,6 +103,14 @@ export class History implements GroupOwner, ClientParts {
     return this.groupFor(channel, rule).refusal(channel) ?? this.producer.publish(message, rule, key, done);
   }
 
+  /** Publishes a dead letter of a consumer. */
+  readonly publishDurable: ConsumerHost['publishDurable'] = (channel, { data, binary, headers }, key, done) => {
+    const rule = this.policies.of(channel);
+    if (!rule?.durable) return done({ problem: `${channel} is not durable` });
+    const refusal = this.publish({ channel, data, binary, headers }, rule, key, done);
+    if (refusal !== null) done({ problem: refusal.text });
+  };
+
   subscribe(
     subscriber: Subscriber,
     channel: string,
@@ -107,6 +118,7 @@ export class History implements GroupOwner, ClientParts {
     done: (outcome: SubscribeOutcome) => void,
   ): void {
     if (!this.hasReplicas) return done({ ok: false, reason: 'leaving' });
+    if (options.consumer) return this.consumers.subscriptions.subscribe(subscriber, channel, options, done);
     const { logConsumer } = this.host;
     if (!logConsumer.owns(channel)) return this.recoveries.subscribe(subscriber, channel, options, done);
     this.recoveries.subscribe(subscriber, channel, options, (outcome) => {
@@ -252,6 +264,7 @@ export class History implements GroupOwner, ClientParts {
   }
 
   stop(): void {
+    this.consumers.stop();
     for (const part of [this.producer, this.reader, this.recoveries, this.receivers, ...this.groups]) part.stop();
   }
 

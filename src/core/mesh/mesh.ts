@@ -9,6 +9,7 @@ import { encodeExclusion } from '../exclusion.js';
 import { IDEMPOTENCY } from '../features.js';
 import type { Frame, MemberRecord } from '../frames/index.js';
 import type { HistoryQuery } from '../history/client/query.js';
+import type { Consumers } from '../history/consumers/consumers.js';
 import type { StorageStatus, StoredChannelInfo } from '../history/durable/status.js';
 import type { HistoryCounts, StreamReport } from '../history/status.js';
 import type { HistoryRule, HistorySettings, MeshOptions } from '../mesh-options.js';
@@ -211,6 +212,7 @@ export class Mesh implements LinkEvents {
       return done({ ok: false, reason: this.phase === 'joining' ? 'not_ready' : 'leaving' });
     }
     const { history, subscribers } = this.parts;
+    if (options.consumer) return this.parts.needHistory().subscribe(subscriber, channel, options, done);
     if (history?.has(channel)) return history.subscribe(subscriber, channel, options, done);
     if (options.since === undefined) return subscribers.subscribe(subscriber, channel, options, done);
     subscribers.subscribe(subscriber, channel, options, (outcome) =>
@@ -238,11 +240,13 @@ export class Mesh implements LinkEvents {
   }
   /** Returns false if the subscriber was not subscribed. A pending subscribe fails with `closed`. */
   unsubscribe(subscriber: Subscriber, channel: string): boolean {
+    this.parts.history?.consumers.subscriptions.remove(subscriber, channel);
     if (this.parts.history?.recoveries.cancel(subscriber, channel)) return true;
     return this.parts.subscribers.unsubscribe(subscriber, channel);
   }
   /** Unsubscribes from all channels, all patterns, or both if `kind` is omitted. */
   unsubscribeAll(subscriber: Subscriber, kind?: 'channel' | 'pattern'): void {
+    if (kind !== 'pattern') this.parts.history?.consumers.subscriptions.removeAll(subscriber);
     if (kind !== 'pattern') for (const name of this.recovering(subscriber)) this.unsubscribe(subscriber, name);
     this.parts.subscribers.unsubscribeAll(subscriber, kind);
   }
@@ -391,6 +395,11 @@ export class Mesh implements LinkEvents {
     return this.parts.history?.counts() ?? null;
   }
 
+  /** The named consumers of durable channels. */
+  get consumers(): Consumers {
+    return this.parts.needHistory().consumers;
+  }
+
   /** Returns the state of durable history, or null if the node has no store. */
   storageStatus(): StorageStatus | null {
     return this.parts.history?.durable.storage?.status() ?? null;
@@ -513,6 +522,7 @@ export class Mesh implements LinkEvents {
       // No local subscriber is affected.
       if (channel !== null && this.subscribersTo(channel).size === 0) return;
     }
+    if (peer === null && channel !== null) this.parts.history?.consumers.subscriptions.interrupt(channel);
     const nodeId = peer?.nodeId ?? '';
     this.ports.log.warn('messages may have been missed', { event: 'gap', peer: nodeId, channel, why });
     this.ports.meter.count('gaps_total');

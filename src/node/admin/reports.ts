@@ -3,6 +3,7 @@
 import type { TrafficReport } from '../../api/admin/channels.js';
 import type { Admin } from '../../api/admin/methods.js';
 import type { QueueReport, ScriptReport } from '../../api/admin/scripts.js';
+import { consumerHandlers } from '../../api/consumer-calls.js';
 import type { Queue } from '../../api/queue/queue.js';
 import type { Config } from '../../config/schema.js';
 import { scriptSlots } from '../../config/script-slots.js';
@@ -28,6 +29,7 @@ import { listStoredChannels } from './stored-channel-list.js';
 /** Response types, re-exported for the command-line tool. */
 export type { ChannelList, ChannelReport, TrafficReport } from '../../api/admin/channels.js';
 export type { ConnectionList, ConnectionsClosed } from '../../api/admin/connections.js';
+export type { ConsumerPage } from '../../api/admin/consumers.js';
 export type { EventReport } from '../../api/admin/events.js';
 export type { LinkReport, NodeReport } from '../../api/admin/nodes.js';
 export type { RefusalList } from '../../api/admin/refusals.js';
@@ -74,6 +76,7 @@ export function createAdmin(deps: ReportDeps, queue: Queue, self: () => SelfRepo
     ...serveBackups(mesh, deps.store),
     'storage.forget': forgetStorageNode(mesh),
     events: listEvents(mesh, events),
+    ...consumerHandlers(mesh),
   };
 }
 

@@ -20,6 +20,8 @@ const CODES: Readonly<Record<FailureReason, string | null>> = {
   limit: 'limit_exceeded',
   pattern_limit: 'limit_exceeded',
   presence_too_large: 'limit_exceeded',
+  consumer_refused: null,
+  consumer_limit: 'limit_exceeded',
   no_history: 'no_history',
   no_presence: 'no_presence',
 };

@@ -2,10 +2,17 @@
 import { isUtf8 } from 'node:buffer';
 import type { ClientAccess } from '../../access/client-access.js';
 import { NOT_UTF8 } from '../../core/channel-name.js';
+import { validateConsumerOptions } from '../../core/history/consumers/protocol.js';
 import { formatPosition, parsePosition, validatePosition } from '../../core/history/log/position.js';
-import type { ClientSubscribeOptions, Position, RecoveryResult, SubscribeOutcome } from '../../core/message.js';
+import type {
+  ClientSubscribeOptions,
+  ConsumerOptions,
+  Position,
+  RecoveryResult,
+  SubscribeOutcome,
+} from '../../core/message.js';
 import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../../core/subscription-kind.js';
-import type { Connections } from '../connection-state.js';
+import type { ConnectionState, Connections } from '../connection-state.js';
 import type { ScriptHost } from '../host.js';
 import { queuedChannels } from '../subscribe-read-ahead.js';
 import { LUA_TYPE, type Stack } from '../vm/stack.js';
@@ -50,14 +57,27 @@ function addName(stack: Stack, L: number, at: number, { kind, problem, name }: S
 interface SubscribeOptions {
   readonly delivery: ClientSubscribeOptions;
   readonly readAhead: boolean;
+  readonly consumer?: Pick<ConsumerOptions, 'name' | 'start'>;
 }
 
-/** Reads the `{ since, positions, read_ahead }` options. Returns an error message if they are invalid. */
+/** Reads the `{ since, positions, read_ahead, consumer, start }` options. Returns an error message if they are invalid. */
 function optionsAt(stack: Stack, L: number, at: number, channels: number): SubscribeOptions | string {
-  const options = new Options(stack, L, at, 'conn:subscribe').only('since', 'positions', 'read_ahead');
+  const options = new Options(stack, L, at, 'conn:subscribe').only(
+    'since',
+    'positions',
+    'read_ahead',
+    'consumer',
+    'start',
+  );
   const since = options.text('since');
   const positions = options.flag('positions') ?? false;
   const readAhead = options.flag('read_ahead') ?? false;
+  const name = options.text('consumer');
+  const start = options.text('start') as ConsumerOptions['start'];
+  const problem = validateConsumerOptions(name, start, since !== undefined);
+  if (problem !== null) return problem;
+  if (name !== undefined && channels !== 1) return 'consumer requires exactly one channel';
+  if (name !== undefined) return { delivery: { positions: true }, readAhead, consumer: { name, start } };
   if (since === undefined) return { delivery: { positions }, readAhead };
   const invalid = validatePosition(since);
   if (invalid !== null) return `since: ${invalid}`;
@@ -65,12 +85,52 @@ function optionsAt(stack: Stack, L: number, at: number, channels: number): Subsc
   return { delivery: { positions, since: parsePosition(since)! }, readAhead };
 }
 
+/** Returns the options with the connection's own consumer, or an error message. */
+function deliveryOf(
+  { connection }: ConnectionState,
+  connections: Connections,
+  channel: string,
+  options: SubscribeOptions | undefined,
+): ClientSubscribeOptions | string | undefined {
+  if (options?.delivery.since && connection.adapter) return SINCE_UNSUPPORTED;
+  if (options?.consumer === undefined) return options?.delivery;
+  if (connection.adapter) return 'consumer is not supported here for Centrifugo and Pusher clients (docs/consumers.md)';
+  if (connection.user === '') return 'a consumer belongs to a user, but this client has no user ID (docs/consumers.md)';
+  const notify: ConsumerOptions['notify'] = (event) => connections.onConsumerEvent(connection.id, channel, event);
+  return { ...options.delivery, consumer: { ...options.consumer, user: connection.user, notify } };
+}
+
+/** Implements `conn:ack(channel, position)`, which returns an error message and its code if it fails. */
+function ackMethod({ stack, wait }: ModuleHost, connections: Connections, host: ScriptHost): HostFunction {
+  return (L) => {
+    const connection = connections.openAt(L)?.connection;
+    const channel = stack.checkText(L, 2);
+    const position = parsePosition(stack.checkText(L, 3));
+    const { acknowledge } = host;
+    if (!position?.epoch)
+      return stack.pushTextOrNil(L, 'the position must be that of a message, such as "1k2f9x-3:57"');
+    if (!connection?.isOpen || acknowledge === undefined)
+      return stack.pushTextOrNil(L, SUBSCRIBE_ERRORS.closed) + pushFailureCode(stack, L, 'closed');
+    return wait(L, (resume) =>
+      acknowledge(connection, channel, position, (outcome) =>
+        resume((L) => {
+          const results = stack.pushTextOrNil(L, outcome.ok ? null : outcome.text);
+          return !outcome.ok && outcome.reason === 'unavailable'
+            ? results + pushFailureCode(stack, L, outcome.reason)
+            : results;
+        }),
+      ),
+    );
+  };
+}
+
 export function subscriptionMethods(
-  { stack, wait }: ModuleHost,
+  module: ModuleHost,
   connections: Connections,
   host: ScriptHost,
   access: ClientAccess,
 ): Record<string, HostFunction> {
+  const { stack, wait } = module;
   const subscribe =
     (target: SubscriptionKind): HostFunction =>
     (L) => {
@@ -82,7 +142,8 @@ export function subscriptionMethods(
       const options = hasOptions ? optionsAt(stack, L, top, names.length) : undefined;
       if (typeof options === 'string') return stack.pushTextOrNil(L, options);
       if (!state?.connection.isOpen) return pushRefusal(stack, L, 'closed');
-      if (options?.delivery.since && state.connection.adapter) return stack.pushTextOrNil(L, SINCE_UNSUPPORTED);
+      const delivery = deliveryOf(state, connections, names[0], options);
+      if (typeof delivery === 'string') return stack.pushTextOrNil(L, delivery);
       return wait(L, (resume) => {
         let left = names.length;
         let failed: Extract<SubscribeOutcome, { ok: false }> | null = null;
@@ -101,7 +162,7 @@ export function subscriptionMethods(
           if (prepared.length > 0) queueMicrotask(() => resume(push));
           else resume(push);
         };
-        for (const name of names) host.subscribe(state.connection, name, onSubscribed, options?.delivery);
+        for (const name of names) host.subscribe(state.connection, name, onSubscribed, delivery);
         if (left > 0 && options?.readAhead) prepared = queuedChannels(state, access);
         for (const name of prepared) host.prepareSubscribe(name);
       });
@@ -124,6 +185,7 @@ export function subscriptionMethods(
     unsubscribe: unsubscribe(CHANNELS),
     psubscribe: subscribe(PATTERNS),
     punsubscribe: unsubscribe(PATTERNS),
+    ack: ackMethod(module, connections, host),
   };
 }
 

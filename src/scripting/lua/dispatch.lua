@@ -70,6 +70,10 @@ local function closed(name, client_id, err)
   return handler(client_id, err)
 end
 
+local function consumer_event(client_id, channel, event)
+  return env.on_consumer_event(client_id, channel, event)
+end
+
 local function gap(channel)
   return env.on_gap(channel)
 end
@@ -115,4 +119,5 @@ local function occupancy(channel, event)
   return env.on_occupancy(channel, event)
 end
 
-return message, handshake, events, connected, closed, gap, frame, encode, publication, call_hook, presence, occupancy
+return message, handshake, events, connected, closed, gap, frame, encode, publication, call_hook, presence, occupancy,
+  consumer_event

@@ -120,11 +120,14 @@ export interface DurableScenario {
   readonly channels: readonly DurableChannel[];
   readonly load: DurableLoad;
   readonly faults: readonly PlannedFault[];
+  /** Adds the workload of named consumers. */
+  readonly hasConsumers?: boolean;
 }
 
 export interface DurableChoice {
   readonly nodes?: number;
   readonly profile?: DurableProfile;
+  readonly consumers?: boolean;
 }
 
 const MAX_SITES = 7;
@@ -194,6 +197,7 @@ export function drawDurableScenario(seed: number, choice: DurableChoice = {}): D
       stayMs: random.logUniform(500, 8000),
     },
     faults,
+    hasConsumers: choice.consumers,
   };
 }
 

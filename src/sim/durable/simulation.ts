@@ -16,6 +16,7 @@ import { SeededRandom } from '../world/random.js';
 import { addedEntries } from '../world/sim-log.js';
 import type { SimNode, World } from '../world/sim-node.js';
 import { VirtualTime } from '../world/time.js';
+import { ConsumerWorkload } from './consumer-workload.js';
 import { checkDisks, placementBlocker, rosterBlocker } from './convergence.js';
 import { DurableCluster, type DurableSite } from './durable-cluster.js';
 import { LogModel, type Publication } from './log-model.js';
@@ -48,6 +49,7 @@ export class DurableSimulation {
   readonly cluster: DurableCluster;
   readonly models: readonly LogModel[];
   readonly workload: DurableWorkload;
+  private readonly consumers: ConsumerWorkload;
   private readonly nemesis: DurableNemesis;
   private readonly random: SeededRandom;
 
@@ -71,6 +73,7 @@ export class DurableSimulation {
     this.cluster = cluster;
     this.models = scenario.channels.map((channel) => new LogModel(channel, deps));
     this.workload = new DurableWorkload(scenario, cluster, this.models, this.report);
+    this.consumers = new ConsumerWorkload(scenario, cluster, this.models, this.report);
     this.nemesis = new DurableNemesis(scenario, cluster, this.workload);
     this.connect();
   }
@@ -170,6 +173,7 @@ export class DurableSimulation {
 
   private runFaults(): void {
     this.workload.begin();
+    if (this.scenario.hasConsumers) this.consumers.begin();
     this.nemesis.begin();
     while (!this.nemesis.isDone && this.runFor(POLL_MS));
     // After a disaster, the clients keep trying for longer than the cluster waits for the lost nodes.
@@ -203,6 +207,7 @@ export class DurableSimulation {
     cluster.note('world', 'faults stop');
     nemesis.stop();
     workload.isStopped = true;
+    this.consumers.isDraining = true;
     for (const { site } of cluster.nodes) if (site.lacks !== undefined) cluster.crash(site, false);
     for (const site of cluster.sites) if (site.node !== null && this.random.chance(0.5)) cluster.boot(site);
     let operatorAt = this.time.now + this.scenario.coldStartMs + OPERATOR_MS;
@@ -219,7 +224,7 @@ export class DurableSimulation {
     if (!this.waitFor(clusterBlocker)) return;
     for (const model of models) model.closeFailedPurges();
     for (const model of models) if (!this.checkChannel(model, clusterBlocker)) return;
-    if (!this.waitFor(() => workload.convergenceBlocker())) return;
+    if (!this.waitFor(() => workload.convergenceBlocker() ?? this.consumers.convergenceBlocker())) return;
     for (const { node } of cluster.gateways) if (node !== null && !this.checkGateway(node)) return;
     for (const node of cluster.nodes) this.checkResets(node);
   }

@@ -334,7 +334,9 @@ export class DurableWorkload {
   deliver(message: Message, { subscribers }: ChannelSubscribers): Delivered {
     for (const connection of subscribers as ReadonlySet<Connection>) {
       const { client, isSubscribed } = connection;
-      if (client.connection !== connection) continue;
+      // A subscriber of consumer-workload.ts has no client.
+      if (client === undefined) connection.onMessage(message);
+      if (client?.connection !== connection) continue;
       if (isSubscribed) this.receive(connection, message);
       else if (client.position !== null)
         this.report('replay precedes live messages', `${client.name} received a live message`, message.channel);

@@ -32,6 +32,8 @@ export class DurableLeaderState extends LeaderState {
   /** True while publishes wait for duplicate-finder.ts or expiry.ts is searching for expired entries. */
   isLookingUp = false;
   isExpiring = false;
+  /** Called after new entries were committed. */
+  onCommit: (() => void) | null = null;
 
   constructor(epoch: string, begin: number, replicaIds: readonly string[]) {
     super(epoch, begin);

@@ -109,7 +109,9 @@ export class DurableReplicator implements StreamReplicator {
       state.purgesSynced = purgesRequested;
       state.syncedLast = lastOffset;
       if (confirms) state.confirmation = 'none';
+      const { committed } = state;
       this.term.leader.commit(stream);
+      if (state.committed > committed) state.onCommit?.();
       if (callbacks !== null && this.unconfirmed.delete(callbacks)) for (const done of callbacks) done(true);
     });
   }

@@ -105,7 +105,8 @@ export class RetentionClock {
     return this.gaps.reduce((sum, { from, to, confirmAt }) => sum + (confirmAt === 0 ? 0 : to - from), 0);
   }
 
-  private get runningMs(): number | null {
+  /** The time for which the cluster has run. It is nearly equal on all nodes, and null before the first roster. */
+  get runningMs(): number | null {
     return this.runningBase === null ? null : Math.floor(this.runningBase + this.context.clock.now());
   }
 

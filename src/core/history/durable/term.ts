@@ -29,6 +29,7 @@ export class Term extends TermScope {
   readonly leader: Leader;
   readonly readHandler: ReadHandler;
   readonly expiry: Expiry;
+  readonly pages: PageLoader;
   private readonly reader: ReplicaReader;
 
   constructor(definition: TermDefinition, context: CoreContext, owner: GroupOwner, deps: TermDeps) {
@@ -38,11 +39,12 @@ export class Term extends TermScope {
     this.replicator = new DurableReplicator(this);
     this.leadership = new DurableLeadership(this, this.reader, this.replica, this.replicator);
     this.expiry = new Expiry(this, this.leadership, this.replicator, this.reader);
+    this.pages = new PageLoader(context, this.logReader());
     const duplicates = new DuplicateFinder(this, this.reader);
     const protocol: Omit<ReplicationProtocol, 'leader'> = {
       isDurable: true,
       streams: this.streamLogs(),
-      pages: new PageLoader(context, this.logReader()),
+      pages: this.pages,
       leadership: this.leadership,
       replicator: this.replicator,
       mustLookUp: (stream: DurableStream, publish) => duplicates.mustLookUp(stream, publish),

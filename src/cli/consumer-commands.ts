@@ -1,0 +1,55 @@
+/** `lumesh consumers`, which lists, resets and deletes named consumers. */
+import type { ConsumerPage } from '../node/admin/reports.js';
+import { call } from './api-client.js';
+import type { ApiCommandOptions } from './api-commands.js';
+import { CommandError, EXIT } from './exit.js';
+import { type ListOptions, listOf, printPages } from './list-commands.js';
+
+type Print = (text: string) => void;
+
+interface ConsumerOptions extends ApiCommandOptions {
+  readonly userId?: string;
+}
+
+export async function list(options: ListOptions, channel: string | undefined, print: Print): Promise<void> {
+  const unconfirmed = new Set<string>();
+  await printPages<ConsumerPage>(options, '/v1/consumers', { channel }, print, (page) => {
+    for (const node of page.unconfirmed) unconfirmed.add(node);
+    return listOf(
+      'consumers',
+      ['CHANNEL', 'CONSUMER', 'USER', 'TYPE', 'POSITION', 'LAG', 'PENDING', 'IDLE'],
+      page.consumers.map((one) => [
+        one.channel,
+        one.consumer,
+        one.user || '-',
+        one.type,
+        one.position,
+        `${one.lag}`,
+        `${one.pending}`,
+        `${one.idleSeconds} s`,
+      ]),
+    );
+  });
+  if (unconfirmed.size > 0) print(`The list is incomplete: no response from ${[...unconfirmed].join(', ')}.`);
+}
+
+export async function reset(
+  options: ConsumerOptions,
+  channel: string,
+  consumer: string,
+  position: string,
+  print: Print,
+) {
+  const body = { channel, consumer, user: options.userId, position };
+  const result = await call<{ position: string }>(options, '/v1/consumers/reset', body);
+  print(options.json ? JSON.stringify(result) : `${consumer} continues after ${result.position}`);
+}
+
+export async function remove(options: ConsumerOptions, channel: string, consumer: string, print: Print): Promise<void> {
+  const body = { channel, consumer, user: options.userId };
+  const result = await call<{ deleted: boolean }>(options, '/v1/consumers/delete', body);
+  if (options.json) print(JSON.stringify(result));
+  else if (result.deleted) print(`deleted ${consumer}`);
+  if (!result.deleted)
+    throw new CommandError(EXIT.refused, `${channel} has no consumer ${consumer}; a client's consumer needs --user-id`);
+}

@@ -1,0 +1,80 @@
+/** The consumers of one channel that this node leads. It lives as long as the channel's leader state. */
+
+import type { Position } from '../../message.js';
+import type { DurableLeaderState } from '../durable/durable-leader-state.js';
+import type { DurableStream } from '../durable/durable-stream.js';
+import type { Term } from '../durable/term.js';
+import { epochIndex, positionAt } from '../log/position.js';
+import type { ConsumerId, Operation, Outcome, PositionRange, Respond } from './protocol.js';
+import { attachmentName, type ConsumerRecord, decodeRecord, encodeRecord } from './record.js';
+
+const NO_VALUE = new Uint8Array(0);
+
+/** Returns the cluster's running time in whole milliseconds. */
+export const runningTime = ({ retention }: Term): number => retention.runningMs ?? 0;
+
+export class LedChannel {
+  /** The decoded records of pull consumers, by attachment name. Those of subscriptions are small and numerous. */
+  private readonly decoded = new Map<string, ConsumerRecord>();
+
+  constructor(
+    readonly term: Term,
+    readonly stream: DurableStream,
+    readonly state: DurableLeaderState,
+  ) {}
+
+  get isLed(): boolean {
+    return this.stream.leaderState === this.state;
+  }
+
+  /** The offset before the oldest message that clients can read. A leader briefly retains more than `size` messages. */
+  get beforeOldest(): number {
+    return Math.max(this.stream.firstOffset - 1, this.state.committed - this.stream.maxEntries);
+  }
+
+  positionAt(offset: number): Position {
+    return positionAt(this.stream.epochHistory, offset);
+  }
+
+  /** Returns true if the positions are in this channel's log. The epochs of removed messages may be forgotten. */
+  contains([epoch, from, to]: PositionRange): boolean {
+    const { epochHistory, firstOffset } = this.stream;
+    if (to > this.state.committed) return false;
+    if (epochIndex(epochHistory, epoch) < 0) return to < firstOffset && to < epochHistory[0].from;
+    return to === 0 || (this.positionAt(from).epoch === epoch && this.positionAt(to).epoch === epoch);
+  }
+
+  find(id: ConsumerId): ConsumerRecord | undefined {
+    const key = attachmentName(id);
+    const known = this.decoded.get(key);
+    const value = this.stream.attachments.get(key);
+    if (known !== undefined || value === undefined) return known;
+    const record = decodeRecord(value);
+    // The record was stored together with the log, so its offsets are valid after a reset, but messages may be lost.
+    if (record.offset > 0 && !this.contains([record.epoch, record.offset, record.offset])) record.gapAt = record.offset;
+    if (record.kind === 'pull') this.decoded.set(key, record);
+    return record;
+  }
+
+  /** Sends the record to all replicas. Call it in the tick of every change. */
+  save(id: ConsumerId, record: ConsumerRecord): void {
+    const name = attachmentName(id);
+    record.epoch = this.positionAt(record.offset).epoch;
+    if (record.kind === 'pull') this.decoded.set(name, record);
+    this.term.replicator.attach(this.stream, this.state, { name, value: encodeRecord(record), isRemoved: false });
+  }
+
+  remove(id: ConsumerId): void {
+    const name = attachmentName(id);
+    this.decoded.delete(name);
+    this.term.replicator.attach(this.stream, this.state, { name, value: NO_VALUE, isRemoved: true });
+  }
+
+  /**
+   * Responds once all replicas have synced the changes so far. This also proves that no other leader had replaced this
+   * one, so refusals and queries wait too.
+   */
+  confirm<Op extends Operation>(outcome: Outcome<Op>, respond: Respond<Op>): void {
+    this.term.replicator.afterSync(this.stream, this.state, (isSynced) => respond(isSynced ? outcome : null));
+  }
+}

@@ -1,0 +1,47 @@
+/** Encodes the leader's responses: the length of a JSON header, the header, and the payloads of pulled messages. */
+
+import type { LeasedMessage, Outcome } from './protocol.js';
+
+type MessageHead = [epoch: string, offset: number, attempts: number, binary: 0 | 1, bytes: number];
+
+const LENGTH_BYTES = 4;
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+export function encodeOutcome(outcome: Outcome | null): Uint8Array {
+  const messages = outcome !== null && 'messages' in outcome ? outcome.messages : null;
+  let payloadBytes = 0;
+  const heads = messages?.map(({ position, attempts, binary, data }): MessageHead => {
+    payloadBytes += data.length;
+    return [position.epoch, position.offset, attempts, binary ? 1 : 0, data.length];
+  });
+  const header = encoder.encode(JSON.stringify(heads === undefined ? outcome : { ...outcome, messages: heads }));
+  const body = new Uint8Array(LENGTH_BYTES + header.length + payloadBytes);
+  new DataView(body.buffer).setUint32(0, header.length);
+  body.set(header, LENGTH_BYTES);
+  let at = LENGTH_BYTES + header.length;
+  for (const { data } of messages ?? []) {
+    body.set(data, at);
+    at += data.length;
+  }
+  return body;
+}
+
+/** Returns null for a malformed body, so that the request fails instead of the node. */
+export function decodeOutcome(channel: string, body: Uint8Array): Outcome | null {
+  try {
+    let at = LENGTH_BYTES + new DataView(body.buffer, body.byteOffset, body.length).getUint32(0);
+    const outcome = JSON.parse(decoder.decode(body.subarray(LENGTH_BYTES, at)));
+    if (outcome?.messages === undefined) return outcome;
+    const messages = (outcome.messages as MessageHead[]).map(
+      ([epoch, offset, attempts, binary, bytes]): LeasedMessage => {
+        at += bytes;
+        const data = body.subarray(at - bytes, at);
+        return { channel, data, binary: binary === 1, position: { epoch, offset }, attempts };
+      },
+    );
+    return { ...outcome, messages };
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,82 @@
+/** The messages that a consumer's workers have pulled and not acknowledged, as runs of consecutive offsets. */
+
+export interface Run {
+  readonly from: number;
+  readonly to: number;
+  readonly attempts: number;
+  /** The end of the lease, in the cluster's running time. */
+  readonly leaseEnd: number;
+}
+
+type Lease = Pick<Run, 'attempts' | 'leaseEnd'>;
+
+export class Pending {
+  /** The runs are in ascending order and do not overlap. */
+  constructor(public runs: Run[] = []) {}
+
+  get size(): number {
+    let size = 0;
+    for (const { from, to } of this.runs) size += to - from + 1;
+    return size;
+  }
+
+  find(offset: number): Run | undefined {
+    const run = this.runs[this.indexFrom(offset)];
+    return run !== undefined && run.from <= offset ? run : undefined;
+  }
+
+  /** Adds offsets that follow all the others. */
+  append(run: Run): void {
+    push(this.runs, run);
+  }
+
+  /** Replaces the leases of the pending offsets in a range, or removes the offsets if `change` returns null. */
+  update(from: number, to: number, change: (part: Run) => Lease | null): void {
+    const { runs } = this;
+    // The neighbors are included, so that they can merge with the changed runs.
+    const first = Math.max(0, this.indexFrom(from) - 1);
+    const affected = runs.slice(first, this.indexFrom(to) + 2);
+    const changed: Run[] = [];
+    for (const run of affected) {
+      const part = { ...run, from: Math.max(from, run.from), to: Math.min(to, run.to) };
+      if (part.from > part.to) {
+        push(changed, run);
+        continue;
+      }
+      const lease = change(part);
+      if (run.from < part.from) push(changed, { ...run, to: part.from - 1 });
+      if (lease !== null) push(changed, { ...part, attempts: lease.attempts, leaseEnd: lease.leaseEnd });
+      if (run.to > part.to) push(changed, { ...run, from: part.to + 1 });
+    }
+    runs.splice(first, affected.length, ...changed);
+  }
+
+  /** Removes the offsets in a range, and returns how many of them were pending. */
+  remove(from: number, to: number): number {
+    let removed = 0;
+    this.update(from, to, (part) => {
+      removed += part.to - part.from + 1;
+      return null;
+    });
+    return removed;
+  }
+
+  /** Returns the index of the first run that ends at or after the offset. */
+  private indexFrom(offset: number): number {
+    let low = 0;
+    let high = this.runs.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (this.runs[middle].to < offset) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}
+
+function push(runs: Run[], run: Run): void {
+  const last = runs[runs.length - 1];
+  if (last?.to === run.from - 1 && last.attempts === run.attempts && last.leaseEnd === run.leaseEnd)
+    runs[runs.length - 1] = { ...last, to: run.to };
+  else runs.push(run);
+}

@@ -1,0 +1,69 @@
+/** The stored state of a consumer, which is one attachment of its channel. docs/internals/consumers.md has the format. */
+
+import { Pending, type Run } from './pending.js';
+import type { ConsumerId } from './protocol.js';
+
+/** Times are in the cluster's running time (durable/retention-clock.ts), which all nodes share. */
+export interface ConsumerRecord {
+  readonly kind: 'subscription' | 'pull';
+  /** All messages up to this offset are acknowledged, except the pending ones. */
+  offset: number;
+  /** The epoch of `offset`. If the channel no longer has it, its history was reset. */
+  epoch: string;
+  /** The consumer never had the messages up to this offset. */
+  start: number;
+  /** The consumer is told of a gap until it acknowledges a message after this offset. */
+  gapAt?: number;
+  /** The time of the creation or the last reset, and the approximate time of the last use. */
+  resetAt: number;
+  usedAt: number;
+  /** The current subscription, as the instance ID of its node and a counter. */
+  holder?: string;
+  maxAttempts?: number;
+  deadLetterChannel?: string;
+  pending: Pending;
+}
+
+const PREFIX = 'consumer/';
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+/** A consumer name has no slash, so no user ID can produce the attachment name of another user or of a backend. */
+export const attachmentName = ({ user, name }: ConsumerId): string => `${PREFIX}${name}/${user}`;
+
+/** Returns the consumers among a channel's attachments. */
+export function consumersIn(channel: string, attachments: ReadonlyMap<string, Uint8Array>): ConsumerId[] {
+  return [...attachments.keys()]
+    .filter((key) => key.startsWith(PREFIX))
+    .map((key) => {
+      const slash = key.indexOf('/', PREFIX.length);
+      return { channel, name: key.slice(PREFIX.length, slash), user: key.slice(slash + 1) };
+    });
+}
+
+/** Each run is stored as four differences from the previous run, which keeps the numbers short. */
+export function encodeRecord(record: ConsumerRecord): Uint8Array {
+  const pending: number[] = [];
+  let previous = { to: 0, leaseEnd: 0 };
+  for (const run of record.pending.runs) {
+    pending.push(run.from - previous.to, run.to - run.from, run.attempts, run.leaseEnd - previous.leaseEnd);
+    previous = run;
+  }
+  return encoder.encode(JSON.stringify({ ...record, pending }));
+}
+
+export function decodeRecord(value: Uint8Array): ConsumerRecord {
+  const stored = JSON.parse(decoder.decode(value));
+  const numbers: readonly number[] = stored.pending;
+  const runs: Run[] = [];
+  for (let i = 0; i < numbers.length; i += 4) {
+    const previous = runs.at(-1) ?? { to: 0, leaseEnd: 0 };
+    const from = previous.to + numbers[i];
+    const leaseEnd = previous.leaseEnd + numbers[i + 3];
+    runs.push({ from, to: from + numbers[i + 1], attempts: numbers[i + 2], leaseEnd });
+  }
+  return { ...stored, pending: new Pending(runs) };
+}
+
+/** Returns the offset up to which no message is left to acknowledge. */
+export const floorOf = ({ offset, pending }: ConsumerRecord): number => (pending.runs[0]?.from ?? offset + 1) - 1;

@@ -1,0 +1,106 @@
+/** The public types of named consumers. See docs/consumers.md. */
+import type { Message } from './types.js';
+
+/** The consumers of durable channels. Each promise resolves after all replicas have stored the change. */
+export interface Consumers {
+  /** Leases the next messages of a consumer to this caller. The first pull creates the consumer. */
+  pull(channel: string, consumer: string, options?: PullOptions): Promise<PullResult>;
+  /** Acknowledges a list of pulled messages, or all messages of a subscription up to one position. */
+  ack(channel: string, consumer: string, positions: readonly string[] | string, options?: UserOption): Promise<void>;
+  /** Ends leases, so that the messages are delivered again. Resolves with the number that were still leased. */
+  release(
+    channel: string,
+    consumer: string,
+    positions: readonly string[],
+    options?: { readonly delaySeconds?: number },
+  ): Promise<number>;
+  /** Renews leases. Resolves with the number of messages that were still leased. */
+  extend(
+    channel: string,
+    consumer: string,
+    positions: readonly string[],
+    options?: Pick<PullOptions, 'leaseSeconds'>,
+  ): Promise<number>;
+  /** Checks whether a consumer has acknowledged the message at a position. */
+  acknowledged(channel: string, consumer: string, position: string, options?: UserOption): Promise<boolean>;
+  /** Lists one page of the consumers of one channel or of all channels. */
+  list(options?: {
+    readonly channel?: string;
+    readonly after?: string;
+    readonly limit?: number;
+  }): Promise<ConsumerList>;
+  /** Moves a consumer to a position, `oldest` or `new`. Resolves with the new position. */
+  reset(channel: string, consumer: string, position: string, options?: UserOption): Promise<string>;
+  /** Deletes a consumer. Resolves with false if it did not exist. */
+  delete(channel: string, consumer: string, options?: UserOption): Promise<boolean>;
+}
+
+/** Selects a client's consumer instead of a backend's. */
+export interface UserOption {
+  /** The user ID of the client. */
+  readonly user?: string;
+}
+
+/** Options of {@link Consumers.pull}. */
+export interface PullOptions {
+  /** Maximum number of messages, up to 1,000. Defaults to 1. */
+  readonly max?: number;
+  /** How long to wait if no message is available. Defaults to 0. */
+  readonly waitSeconds?: number;
+  /** An unacknowledged message is delivered again after this time. Defaults to 30. */
+  readonly leaseSeconds?: number;
+  /** Where a new consumer starts. Defaults to `oldest`. */
+  readonly start?: 'oldest' | 'new';
+  /** The number of pulls after which a message moves to the dead-letter channel. The consumer remembers it. */
+  readonly maxAttempts?: number;
+  /** Defaults to the channel's name followed by `:dead`. The consumer remembers it. */
+  readonly deadLetterChannel?: string;
+  /** Ends the wait within about a second. The pull then resolves without messages. */
+  readonly signal?: AbortSignal;
+}
+
+/** A leased message. */
+export interface PulledMessage extends Message {
+  /** The position with which the message is acknowledged. */
+  readonly position: string;
+  /** Number of times that the message has been pulled, including this one. */
+  readonly attempts: number;
+}
+
+/** The result of {@link Consumers.pull}. */
+export interface PullResult {
+  /** The leased messages, oldest first. */
+  readonly messages: readonly PulledMessage[];
+  /** True if retention removed unacknowledged messages. It stays true until a later message is acknowledged. */
+  readonly gap: boolean;
+}
+
+/** The state of one consumer. */
+export interface ConsumerInfo {
+  /** The channel. */
+  readonly channel: string;
+  /** The name of the consumer. */
+  readonly consumer: string;
+  /** The user ID, or an empty string for a backend's consumer. */
+  readonly user: string;
+  /** Whether a subscribe or a pull created the consumer. */
+  readonly type: 'subscription' | 'pull';
+  /** No message up to this position is left to acknowledge. */
+  readonly position: string;
+  /** Number of retained messages that are not acknowledged. */
+  readonly lag: number;
+  /** Number of messages that workers have pulled and not acknowledged. */
+  readonly pending: number;
+  /** Approximate time since the last use. */
+  readonly idleSeconds: number;
+}
+
+/** One page of {@link Consumers.list}. */
+export interface ConsumerList {
+  /** The consumers, sorted by channel. */
+  readonly consumers: readonly ConsumerInfo[];
+  /** The `after` option for the next page, or null on the last page. */
+  readonly next: string | null;
+  /** The nodes that did not respond. The consumers of the channels that they lead are missing. */
+  readonly unconfirmed: readonly string[];
+}
