@@ -43,6 +43,13 @@ export async function publish(channel, message) {
   return response.json();
 }
 
+/** Sends a GET request to the API and returns the result. */
+export async function get(path) {
+  const { E, r } = await (await fetch(`${lumesh}${path}`)).json();
+  if (E) throw new Error(`GET ${path} failed: ${E.m}`);
+  return r;
+}
+
 /** Serves `routes`, which maps a key such as "POST /login" to `(body, url) => [status, responseBody]`. */
 export function serve(defaultPort, routes) {
   const server = createServer(async (request, response) => {

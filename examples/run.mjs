@@ -7,7 +7,8 @@
  * instead of the default ones.
  */
 import { fork } from 'node:child_process';
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -29,6 +30,9 @@ async function started(children, name, file, args, env) {
 /** Starts the backend and the node. Returns their addresses and a `stop` function that terminates both. */
 export async function startExample(name, { free = false } = {}) {
   const folder = join(here, name);
+  const config = readFileSync(join(folder, 'lumesh.yaml'), 'utf8');
+  // Each run starts with an empty data directory.
+  const data = /^storage:/m.test(config) ? mkdtempSync(join(tmpdir(), 'lumesh-example-')) : null;
   const children = [];
   const stop = async () => {
     const ends = children
@@ -36,6 +40,7 @@ export async function startExample(name, { free = false } = {}) {
       .map((child) => new Promise((resolve) => child.once('exit', resolve)));
     for (const child of children) child.kill('SIGTERM');
     await Promise.all(ends);
+    if (data !== null) rmSync(data, { recursive: true, force: true });
   };
   try {
     const backend = await started(children, 'the backend', join(folder, 'backend.mjs'), [], free ? { PORT: '0' } : {});
@@ -48,7 +53,8 @@ export async function startExample(name, { free = false } = {}) {
       'drainSeconds=0',
     ];
     const set = [
-      `servers.0.options.0.value=http://127.0.0.1:${backend.port}`,
+      ...(config.includes('options:') ? [`servers.0.options.0.value=http://127.0.0.1:${backend.port}`] : []),
+      ...(data === null ? [] : [`storage.directory=${data}`]),
       // A low limit avoids a startup warning on machines that allow few open files.
       'servers.0.maxConnections=500',
       ...(free ? ports : []),

@@ -29,7 +29,7 @@ const smallPayload = randomPayloads(128);
  * Publishes to the channels in turn, with `window` messages in flight, while `hasMore(sent)` is true. Resolves with the
  * latency of each publish, and rejects if one fails.
  */
-function publishWhile(writer, window, hasMore, payload = smallPayload) {
+export function publishWhile(writer, window, hasMore, payload = smallPayload) {
   const sentAt = [];
   const times = [];
   let scheduled = false;
@@ -54,10 +54,10 @@ function publishWhile(writer, window, hasMore, payload = smallPayload) {
 }
 
 /** Publishes once to every channel, and retries until each has accepted. Returns the lowest offset. */
-async function untilAvailable(writer) {
+export async function untilAvailable(writer, channels = CHANNELS) {
   const deadline = performance.now() + AVAILABLE_TIMEOUT_MS;
   let lowest = Number.POSITIVE_INFINITY;
-  let waiting = Array.from({ length: CHANNELS }, (_, channel) => channel);
+  let waiting = Array.from({ length: channels }, (_, channel) => channel);
   for (;;) {
     const refused = new Map();
     await new Promise((resolve) => {

@@ -11,6 +11,7 @@ import { clientTraffic } from './client-traffic.mjs';
 import { COMPATIBILITY } from './compatibility.mjs';
 import { compression } from './compression.mjs';
 import { CONNECTIONS } from './connections.mjs';
+import { consumers } from './consumers.mjs';
 import { DELIVERY } from './delivery.mjs';
 import { DURABLE } from './durable.mjs';
 import { handover } from './handover.mjs';
@@ -32,6 +33,7 @@ export const SCENARIOS = {
   history,
   handover,
   ...DURABLE,
+  consumers,
   'scale-nodes': scaleNodes,
   'scale-connections': scaleConnections,
   soak,

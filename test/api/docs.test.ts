@@ -68,12 +68,12 @@ const program = readFileSync(new URL('../../src/cli/program.ts', import.meta.url
 
 t.test('Command-line reference: lists every command and option', async (t) => {
   const page = doc('reference/cli.md');
-  const hidden = ['config', 'storage', 'docs', '--of', '--every'];
+  const hidden = ['config', 'storage', 'consumers', 'docs', '--of', '--every'];
   const commands = [...program.matchAll(/(?:command|client|list)\('([a-z]+)'/g)].map(([, name]) => name);
   const options = [...program.matchAll(/[oO]ption\(\s*'(--[a-z-]+)/g)].map(([, name]) => name);
   t.ok(commands.length > 20 && options.length > 40, 'finds the commands and options in the source');
   const undocumented = [
-    ...commands.filter((name) => !new RegExp(`^### (config |storage )?${name}$`, 'm').test(page)),
+    ...commands.filter((name) => !new RegExp(`^### (config |storage |consumers )?${name}$`, 'm').test(page)),
     ...options.filter((name) => !new RegExp(`\`${name}[ \`]`).test(page)),
   ];
   t.strictSame(
@@ -84,7 +84,7 @@ t.test('Command-line reference: lists every command and option', async (t) => {
 
 /** Dotted names that look like settings but are API methods, Lua names, fields of a result, or CONNMIX settings. */
 const OTHERS =
-  /^(access\.(lua|refusal|report|handshake|login|sse)|presence\.(un)?follow|storage\.backup|history\.\w+|node\.\w+|logging\.filename)$/;
+  /^(access\.(lua|refusal|report|handshake|login|sse)|presence\.(un)?follow|storage\.backup|consumers\.(pull|ack)|history\.\w+|node\.\w+|logging\.filename)$/;
 /** `lumesh_version` is a field of the Redis INFO reply, not a metric. */
 const METRIC = /\blumesh_(?!version)(\w+)/g;
 

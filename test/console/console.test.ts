@@ -30,6 +30,7 @@ const PAGES = [
   'events',
   'live',
   'storage',
+  'consumers',
 ];
 
 /** A script that lets clients subscribe, push to a queue and trigger errors. */
@@ -151,6 +152,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
       events: 'member joined',
       live: 'Not listening.',
       storage: 'No node has a data directory.',
+      consumers: 'There are no consumers.',
     };
     for (const [width, scheme] of [
       [1030, 'light'],

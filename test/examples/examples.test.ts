@@ -2,6 +2,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
+import { missing } from '../missing.js';
 
 const folder = new URL('../../examples/', import.meta.url);
 
@@ -47,6 +48,39 @@ const EXPECTED: Readonly<Record<string, readonly (string | RegExp)[]>> = {
     'trader 7: order 1, 2 BTC-USD, filled',
     'trader 8: order 2, 5 XAU-USD, filled',
   ],
+  'offline-inbox': [
+    'phone: online',
+    'tablet: online',
+    'phone: got "Order confirmed"',
+    'tablet: got "Order confirmed"',
+    'backend: "Order confirmed" needs no push notification',
+    'phone: offline',
+    'tablet: got "Order shipped"',
+    'backend: "Order shipped" needs a push notification',
+    'tablet: offline',
+    'backend: "Order delivered" needs a push notification',
+    'phone: online',
+    'phone: got "Order shipped"',
+    'phone: got "Order delivered"',
+    'phone: offline',
+    'tablet: online',
+    'tablet: got "Order delivered"',
+    'tablet: offline',
+    'laptop: online',
+    'laptop: got "Order confirmed"',
+    'laptop: got "Order shipped"',
+    'laptop: got "Order delivered"',
+    'laptop: offline',
+  ],
+  'python-worker': [
+    'worker 1: crashing during cat.png',
+    'worker 2: attempt 2 resized cat.png',
+    'worker 2: attempt 1 resized bird.png',
+    'worker 2: attempt 1 failed: notes.txt is not an image',
+    'worker 2: attempt 2 failed: notes.txt is not an image',
+    'worker 2: attempt 3 failed: notes.txt is not an image',
+    'jobs:dead has {"image":"notes.txt"}',
+  ],
   'iot-tcp': [
     'meter-1: welcome',
     'meter-1: reading 1 is stored',
@@ -65,7 +99,8 @@ t.test('Examples: each one has the required files and an expected output', async
   const names = readdirSync(folder).filter((name) => existsSync(new URL(`${name}/demo.mjs`, folder)));
   t.strictSame(names.sort(), Object.keys(EXPECTED).sort());
   for (const name of names) {
-    for (const file of ['README.md', 'lumesh.yaml', 'backend.mjs', 'lua/entry.lua']) {
+    const scripts = readFileSync(new URL(`${name}/lumesh.yaml`, folder), 'utf8').match(/lua\/\w+\.lua/g) ?? [];
+    for (const file of ['README.md', 'backend.mjs', ...scripts]) {
       t.ok(existsSync(new URL(`${name}/${file}`, folder)), `${name}/${file}`);
     }
     const readme = readFileSync(new URL(`${name}/README.md`, folder), 'utf8');
@@ -77,7 +112,8 @@ t.test('Examples: each one has the required files and an expected output', async
 t.jobs = 4;
 const { startExample } = await import(fileURLToPath(new URL('run.mjs', folder)));
 for (const [name, lines] of Object.entries(EXPECTED)) {
-  t.test(`Examples: the ${name} demo prints the expected output`, async (t) => {
+  const skip = name === 'python-worker' && missing('python3', '--version');
+  t.test(`Examples: the ${name} demo prints the expected output`, { skip }, async (t) => {
     const example = await startExample(name, { free: true });
     t.teardown(() => example.stop());
     const { demo } = await import(fileURLToPath(new URL(`${name}/demo.mjs`, folder)));

@@ -49,7 +49,7 @@ t.test('entry.websocket.lua: responds to invalid input with a specific error', a
     ['5', /expected an object/],
     ['"text"', /expected an object/],
     ['[]', /"op" must be one of/],
-    ['{}', /"op" must be one of subscribe, unsubscribe, publish, history, presence, login, ping/],
+    ['{}', /"op" must be one of subscribe, unsubscribe, ack, publish, history, presence, login, ping/],
     ['{"op":"history"}', /history: "channel" must be a string$/],
     ['{"op":"history","channel":["a"]}', /history: "channel" must be a string$/],
     ['{"op":"history","channel":"a b"}', /white space/],

@@ -153,7 +153,12 @@ export const CONSUMER_METHODS = {
     summary: 'Check whether a consumer has acknowledged a message.',
     route: 'GET /v1/consumers/acknowledged',
     role: 'read',
-    params: z.object({ ...anyConsumer, position: position.describe('The position of the message.') }),
+    params: z.object({
+      channel: anyConsumer.channel.meta({ example: 'user:1001' }),
+      consumer: anyConsumer.consumer.meta({ example: 'phone' }),
+      user: anyConsumer.user,
+      position: position.meta({ description: 'The position of the message.', example: '1k2f9x-3:57' }),
+    }),
     result: z.object({ acknowledged: flag('False also if the consumer does not exist or started after the message.') }),
   },
   consumers: {

@@ -106,7 +106,11 @@ function operatorPaths(): Record<string, object> {
 
 function parameters({ http }: Call, schemas: MethodDescription['query'] = {}): object {
   const channel = { name: 'channel', in: 'path', required: true, schema: CHANNEL, example: 'user:1001' };
-  const query = Object.entries(schemas).map(([name, schema]) => ({ name, in: 'query', schema }));
+  // Only a required query parameter declares an example.
+  const query = Object.entries(schemas).map(([name, declared]) => {
+    const { example, ...schema } = declared as { readonly example?: string };
+    return { name, in: 'query', schema, ...(example === undefined ? {} : { required: true, example }) };
+  });
   const all = http?.path.includes('*') ? [channel, ...query] : query;
   return all.length === 0 ? {} : { parameters: all };
 }

@@ -5,6 +5,7 @@
 import { call } from './api.js';
 import { channels } from './channels.js';
 import { connections } from './connections.js';
+import { consumers } from './consumers.js';
 import { byId, draw, element } from './dom.js';
 import { drops } from './drops.js';
 import { events } from './events.js';
@@ -23,7 +24,21 @@ import { trace } from './trace.js';
  * Each function renders its page after every poll. The third argument is true if the user has just navigated to the
  * page.
  */
-const PAGES = { overview, nodes, channels, connections, queues, lua, drops, refusals, trace, events, live, storage };
+const PAGES = {
+  overview,
+  nodes,
+  channels,
+  connections,
+  queues,
+  lua,
+  drops,
+  refusals,
+  trace,
+  events,
+  live,
+  storage,
+  consumers,
+};
 const NAMES = Object.keys(PAGES);
 
 let node = '';

@@ -16,7 +16,7 @@ interface Media {
 interface Operation {
   readonly operationId: string;
   readonly summary: string;
-  readonly parameters?: { name: string; example: string }[];
+  readonly parameters?: { name: string; in: string; example?: string }[];
   readonly requestBody?: Media;
   readonly responses: Record<string, Media & { description: string }>;
 }
@@ -48,7 +48,9 @@ async function documented(t: import('tap').Test) {
   const callOperation = async (entry: (typeof operations)[number], body: unknown, what: string): Promise<number> => {
     const path = entry.path.replace('{channel}', encodeURIComponent(entry.operation.parameters?.[0]?.example ?? ''));
     const init = body === undefined ? {} : { body: JSON.stringify(body) };
-    const response = await fetch(running.url + path, { method: entry.verb, ...init });
+    const required = (entry.operation.parameters ?? []).filter((one) => one.in === 'query' && one.example);
+    const query = required.map(({ name, example }, i) => `${i === 0 ? '?' : '&'}${name}=${example}`).join('');
+    const response = await fetch(running.url + path + query, { method: entry.verb, ...init });
     const declared = entry.operation.responses[response.status];
     t.ok(declared, `${what}: status ${response.status} is documented`);
     const [type, media] = Object.entries(declared?.content ?? {})[0] ?? [];
@@ -99,6 +101,14 @@ t.test('OpenAPI: the document is version 3.1 and describes every path once, with
       'POST /v1/storage/backup',
       'POST /v1/storage/backup/read',
       'POST /v1/storage/forget',
+      'POST /v1/consumers/pull',
+      'POST /v1/consumers/ack',
+      'POST /v1/consumers/release',
+      'POST /v1/consumers/extend',
+      'GET /v1/consumers/acknowledged',
+      'GET /v1/consumers',
+      'POST /v1/consumers/reset',
+      'POST /v1/consumers/delete',
       'GET /healthz',
       'GET /readyz',
       'GET /metrics',

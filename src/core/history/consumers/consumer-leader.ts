@@ -235,10 +235,9 @@ export class ConsumerLeader {
   private dispatcherOf({ channel, dispatchers }: Served, id: ConsumerId): Dispatcher {
     const known = dispatchers.get(id.name);
     if (known !== undefined) return known;
-    const dispatcher: Dispatcher = new Dispatcher(channel, id, {
+    const dispatcher = new Dispatcher(channel, id, {
       publish: this.deps.publish,
       finished: () => {
-        if (dispatchers.get(id.name) !== dispatcher) return;
         dispatchers.delete(id.name);
         channel.stream.pins--;
       },

@@ -26,7 +26,7 @@ interface WaitingPull {
 export interface DispatcherDeps {
   /** Publishes to a durable channel with an idempotency key, and reports whether the message is stored. */
   publish(channel: string, entry: Entry, key: string, done: (result: Pick<PublishResult, 'problem'>) => void): void;
-  /** Called when the dispatcher has nothing left to do. It must not be used afterwards. */
+  /** Called when the dispatcher has nothing left to do. */
   finished(): void;
 }
 
@@ -39,6 +39,8 @@ export class Dispatcher {
   private waiting: WaitingPull[] = [];
   private isReading = false;
   private isMoving = false;
+  /** A finished dispatcher does not keep its stream in the cache, so it must not use it. */
+  private isFinished = false;
   private moveAfter = 0;
   /** True if no pull has been told of the current gap, so that one must return even without messages. */
   private isGapNew = false;
@@ -57,11 +59,12 @@ export class Dispatcher {
 
   /** Does whatever is possible now. Call it after any change of the consumer or its channel. */
   run(): void {
+    if (this.isFinished) return;
     const record = this.channel.isLed ? this.channel.find(this.id) : undefined;
     this.cancelTimer();
     if (record?.kind !== 'pull') {
       this.refuseAll();
-      if (!this.isReading && !this.isMoving) this.deps.finished();
+      if (!this.isReading && !this.isMoving) this.finish();
       return;
     }
     const now = runningTime(this.channel.term);
@@ -189,6 +192,7 @@ export class Dispatcher {
 
   private schedule(record: ConsumerRecord, now: number): void {
     const { clock } = this.channel.term.context;
+    this.cancelTimer();
     let delay = Number.POSITIVE_INFINITY;
     for (const { deadline } of this.waiting) delay = Math.min(delay, deadline - clock.now());
     for (const run of record.pending.runs) {
@@ -199,7 +203,12 @@ export class Dispatcher {
     // The limit on the delay lets a dispatcher notice the end of its term.
     if (delay !== Number.POSITIVE_INFINITY)
       this.cancelTimer = clock.after(Math.min(RETRY_MS, Math.max(1, delay)), () => this.run());
-    else if (!this.isMoving) this.deps.finished();
+    else if (!this.isMoving) this.finish();
+  }
+
+  private finish(): void {
+    if (!this.isFinished) this.deps.finished();
+    this.isFinished = true;
   }
 
   /** A message stays pending until the dead-letter channel has stored it. The key makes a repeated move harmless. */

@@ -203,7 +203,7 @@ export class ConsumerSubscriptions {
   }
 }
 
-export const refused = ({ reason, text }: Failure): SubscribeOutcome => ({
+const refused = ({ reason, text }: Failure): SubscribeOutcome => ({
   ok: false,
   reason: SUBSCRIBE_REASONS[reason],
   problem: text,

@@ -1,0 +1,41 @@
+/** One worker crashes during a job, and another one finishes that job. A job that always fails becomes a dead letter. */
+import { spawn } from 'node:child_process';
+import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
+
+const WORKER = fileURLToPath(new URL('worker.py', import.meta.url));
+
+export async function demo({ backend, lumesh }, print) {
+  const post = async (url, body) => {
+    const headers = { 'content-type': 'application/json' };
+    return (await fetch(url, { method: 'POST', headers, body: JSON.stringify(body) })).json();
+  };
+  const startWorker = (name, ...flags) => {
+    const child = spawn('python3', [WORKER, '--api', lumesh, ...flags], { stdio: ['ignore', 'pipe', 'inherit'] });
+    const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+    return {
+      stop: () => child.kill(),
+      async printLines(count) {
+        for (let i = 0; i < count; i++) print(`${name}: ${(await lines.next()).value}`);
+      },
+    };
+  };
+
+  await post(`${backend}/jobs`, { image: 'cat.png' });
+  await startWorker('worker 1', '--crash', '--lease', '0.5').printLines(1);
+  const worker = startWorker('worker 2');
+  try {
+    await worker.printLines(1);
+    await post(`${backend}/jobs`, { image: 'bird.png' });
+    await post(`${backend}/jobs`, { image: 'notes.txt' });
+    await worker.printLines(4);
+    const { r } = await post(`${lumesh}/v1/consumers/pull`, {
+      channel: 'jobs:dead',
+      consumer: 'demo',
+      waitSeconds: 60,
+    });
+    print(`jobs:dead has ${r.messages[0].d}`);
+  } finally {
+    worker.stop();
+  }
+}

@@ -1,0 +1,14 @@
+# A single node. For a cluster, give each node its own ports and data directory, and set storage.bootstrap to 3.
+storage:
+  directory: ./data
+  bootstrap: 1
+history:
+  - channels: [jobs, "jobs:dead"]
+    size: 1000000
+    ttlSeconds: 604800
+    durable: true
+consumers:
+  maxAttempts: 3
+servers:
+  - port: 6790
+    bind: 127.0.0.1

@@ -1,0 +1,139 @@
+/** Tests named consumers in the simulator: random seeds with all durable faults, and scripted takeovers and expiry. */
+import t from 'tap';
+import { CONSUMERS } from '../../src/core/features.js';
+import type { Outcome, PullOptions } from '../../src/core/history/consumers/protocol.js';
+import { toRanges } from '../../src/core/history/consumers/protocol.js';
+import type { Position } from '../../src/core/message.js';
+import { ConsumerModel } from '../../src/sim/durable/consumer-model.js';
+import type { DurableSite } from '../../src/sim/durable/durable-cluster.js';
+import { runDurableSeed } from '../../src/sim/durable/run-seeds.js';
+import { DURABLE_PROFILES, quietScenario } from '../../src/sim/durable/scenario.js';
+import { DurableStage } from './durable-stage.js';
+
+class ConsumerStage extends DurableStage {
+  readonly id = { channel: this.model.channel.name, user: '', name: 'workers' };
+  private readonly positions = new Map<number, Position>();
+
+  private result<T>(site: DurableSite, act: (done: (result: T) => void) => void): T {
+    const results: T[] = [];
+    this.turn(site, () => act((result) => results.push(result)));
+    while (results.length === 0) this.run(10);
+    return results[0];
+  }
+
+  /** Returns each pulled message as its offset and its number of attempts, or the error. */
+  pull(site: DurableSite, options: Partial<PullOptions> = {}): string[] | string {
+    const outcome = this.result<Outcome<'pull'>>(site, (done) =>
+      site.node!.mesh.consumers.pull(this.id, { max: 100, waitMs: 0, leaseMs: 60_000, ...options }, done),
+    );
+    if (!outcome.ok) return outcome.text;
+    for (const { position } of outcome.messages) this.positions.set(position.offset, position);
+    return outcome.messages.map(({ position, attempts }) => `${position.offset}:${attempts}`);
+  }
+
+  ack(site: DurableSite, ...offsets: number[]): boolean {
+    const ranges = toRanges(offsets.map((offset) => this.positions.get(offset)!));
+    return this.result<Outcome<'ack'>>(site, (done) =>
+      site.node!.mesh.consumers.request<'ack'>({ op: 'ack', id: this.id, ranges }, done),
+    ).ok;
+  }
+
+  names(site: DurableSite): string[] {
+    return this.result<string[]>(site, (done) =>
+      site.node!.mesh.consumers.list({ channel: '', after: '', limit: 10 }, (page) =>
+        done(page.ok ? page.consumers.map(({ name }) => name) : [page.text]),
+      ),
+    );
+  }
+}
+
+t.test('Consumers: no invariant is violated in any profile of the durable simulation', async (t) => {
+  const reached = new Set<string>();
+  for (const [i, profile] of DURABLE_PROFILES.entries()) {
+    const { violations, coverage } = runDurableSeed(i + 1, { profile, consumers: true });
+    t.strictSame(violations, [], profile);
+    for (const name of coverage.keys()) reached.add(name);
+  }
+  for (const name of ['acknowledgements confirmed', 'messages pulled again']) t.ok(reached.has(name), name);
+});
+
+t.test('Consumers: acknowledgements, leases and attempts survive the loss of the leader and its disk', async (t) => {
+  const stage = new ConsumerStage();
+  const [leader, second, third] = stage.replicas;
+  for (let i = 0; i < 3; i++) stage.publish(second);
+  t.strictSame(stage.pull(second), ['1:1', '2:1', '3:1']);
+  t.ok(stage.ack(third, 2));
+  stage.cluster.loseDisk(leader, 'wipe');
+  stage.run().boot(leader).settle();
+  t.strictSame(stage.pull(leader), [], 'the leases have not ended');
+  t.ok(stage.ack(leader, 3));
+  stage.crash(leader, second, third).boot(leader, second, third).settle();
+  t.strictSame(stage.pull(third, { waitMs: 60_000 }), ['1:2']);
+  t.strictSame(stage.end(), []);
+});
+
+t.test('Consumers: a replaced leader neither confirms an acknowledgement nor leases a message', async (t) => {
+  const stage = new ConsumerStage();
+  const [leader, second] = stage.replicas;
+  stage.publish(second);
+  stage.pull(second, { leaseMs: 100 });
+  stage.cluster.split([leader]);
+  stage.run(200);
+  t.type(stage.pull(leader), 'string');
+  t.notOk(stage.ack(leader, 1));
+  stage.run();
+  t.strictSame(stage.pull(second, { leaseMs: 100 }), ['1:2']);
+  t.ok(stage.ack(second, 1));
+  stage.cluster.heal();
+  t.strictSame(stage.run().settle().pull(leader), []);
+  t.strictSame(stage.end(), []);
+});
+
+t.test('Consumers: an idle consumer expires outside the cache, and a subscribed one does not', async (t) => {
+  const stage = new ConsumerStage({
+    tuning: { ...quietScenario().tuning, consumerIdleMs: 20_000, durableCacheStreams: 0 },
+  });
+  const [leader, second] = stage.replicas;
+  const { mesh } = second.node!;
+  const subscriber = { id: 'phone', onMessage: () => true };
+  const consumer = { name: 'phone', user: 'ann', notify: t.fail };
+  stage.publish(second);
+  stage.pull(second);
+  stage.turn(second, () => mesh.subscribe(subscriber, stage.id.channel, () => {}, { consumer }));
+  t.strictSame(stage.run(19_000).names(leader), ['phone', 'workers']);
+  t.strictSame(stage.run(6000).names(leader), ['phone']);
+  stage.turn(second, () => mesh.unsubscribeAll(subscriber));
+  t.strictSame(stage.run(25_000).names(leader), []);
+  t.strictSame(stage.pull(second), ['1:1'], 'the name starts again');
+});
+
+t.test('Consumers: requests are refused while a member lacks the feature', async (t) => {
+  const stage = new ConsumerStage();
+  const [leader, , older] = stage.replicas;
+  older.lacks = [CONSUMERS];
+  stage.crash(older).run().boot(older).run();
+  t.match(stage.pull(leader), `consumers require lumesh 0.5.0 or later on all nodes; upgrade ${older.nodeId}`);
+});
+
+t.test('ConsumerModel: reports an undone acknowledgement, a second lease and a skipped message', async (t) => {
+  const stage = new DurableStage();
+  stage.publish(stage.replicas[0]);
+  const violations: string[] = [];
+  const deps = { now: () => 10, mayReset: () => false, report: (invariant: string) => void violations.push(invariant) };
+  const model = new ConsumerModel('workers', stage.model, deps);
+  const position = { epoch: stage.model.current!.epochs.get(1)!, offset: 1 };
+  const message = { channel: '', data: new Uint8Array(4), binary: true, position };
+  t.equal(model.firstUnacknowledged(), 1);
+  model.acknowledge([1])();
+  model.delivered(message, 5);
+  t.strictSame(violations, [], 'a pull that began before the confirmation');
+  model.delivered(message, 11);
+  model.leased(position, 20);
+  model.leased(position, 30);
+  model.checkContinues(null, 3);
+  t.strictSame(violations, [
+    'confirmed acknowledgements are final',
+    'a leased message has one worker',
+    'messages are delivered until acknowledged',
+  ]);
+});
