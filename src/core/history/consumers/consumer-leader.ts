@@ -5,7 +5,7 @@ import type { ConsumerEnd } from '../../message.js';
 import type { DurableLeaderState } from '../durable/durable-leader-state.js';
 import type { Term } from '../durable/term.js';
 import { formatPosition } from '../log/position.js';
-import { Dispatcher, type DispatcherDeps, deadLetterChannelOf } from './dispatcher.js';
+import { Dispatcher, type DispatcherDeps, deadLetterChannelOf, maxAttemptsOf } from './dispatcher.js';
 import { Inventory, usedAtPrecision } from './inventory.js';
 import { LedChannel, runningTime } from './led-channel.js';
 import { Pending } from './pending.js';
@@ -221,13 +221,13 @@ export class ConsumerLeader {
 
   private deadLetterProblem(id: ConsumerId, maxAttempts?: number, deadLetterChannel?: string): Failure | null {
     const { context, owner } = this.term;
-    if ((maxAttempts ?? context.tuning.consumerMaxAttempts) === 0) return null;
+    if (maxAttemptsOf(id.channel, { maxAttempts }, context.tuning) === 0) return null;
     const target = deadLetterChannelOf(id.channel, { deadLetterChannel });
     if (target !== id.channel && validateChannelName(target) === null && owner.policies.of(target)?.durable)
       return null;
     return failure(
       'invalid',
-      `the dead-letter channel ${target} must be another durable channel; add it to a history policy with durable: true, or set deadLetterChannel`,
+      `the dead-letter channel ${target} must be another durable channel; add it to a history policy with durable: true, set deadLetterChannel, or set maxAttempts to 0`,
     );
   }
 

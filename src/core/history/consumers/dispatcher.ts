@@ -3,6 +3,7 @@
  * channel. It reads one page at a time and decides only when the page has arrived, so no message is reserved meanwhile.
  */
 
+import type { Tuning } from '../../mesh-options.js';
 import type { PublishResult } from '../../message.js';
 import { hash128 } from '../../peers/hash128.js';
 import type { Cancel } from '../../ports.js';
@@ -16,6 +17,7 @@ import type { ConsumerRecord } from './record.js';
 const RETRY_MS = 1000;
 /** The maximum number of messages that one step moves to the dead-letter channel. */
 const DEAD_LETTERS_PER_STEP = 100;
+const DEAD_LETTER_SUFFIX = ':dead';
 
 interface WaitingPull {
   readonly options: PullOptions;
@@ -33,7 +35,14 @@ export interface DispatcherDeps {
 export const deadLetterChannelOf = (
   channel: string,
   { deadLetterChannel }: Pick<PullOptions, 'deadLetterChannel'>,
-): string => deadLetterChannel ?? `${channel}:dead`;
+): string => deadLetterChannel ?? channel + DEAD_LETTER_SUFFIX;
+
+/** The setting does not apply to a dead-letter channel, which would otherwise need a dead-letter channel of its own. */
+export const maxAttemptsOf = (
+  channel: string,
+  { maxAttempts }: Pick<PullOptions, 'maxAttempts'>,
+  tuning: Tuning,
+): number => maxAttempts ?? (channel.endsWith(DEAD_LETTER_SUFFIX) ? 0 : tuning.consumerMaxAttempts);
 
 export class Dispatcher {
   private waiting: WaitingPull[] = [];
@@ -81,11 +90,9 @@ export class Dispatcher {
     for (const { respond } of this.waiting.splice(0)) respond(null);
   }
 
-  private isExhausted(
-    { maxAttempts = this.channel.term.context.tuning.consumerMaxAttempts }: ConsumerRecord,
-    run: Run,
-  ) {
-    return maxAttempts > 0 && run.attempts >= maxAttempts;
+  private isExhausted(record: ConsumerRecord, { attempts }: Run): boolean {
+    const maxAttempts = maxAttemptsOf(this.id.channel, record, this.channel.term.context.tuning);
+    return maxAttempts > 0 && attempts >= maxAttempts;
   }
 
   /** Forgets the messages that retention has removed. A worker can still finish a leased one, so it stays for now. */
