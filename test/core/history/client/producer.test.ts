@@ -24,7 +24,7 @@ function setup(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueueB
       tuning: limits,
     }),
     stub({
-      groupFor: () => stub({ isDurable: false, replicasOf: () => ['there'] }),
+      groupFor: () => stub({ isDurable: false, replicasOf: () => ['there'], refusal: () => null }),
       host: { peers: { find: () => leader.peer as unknown as Peer } },
     }),
   );

@@ -71,6 +71,7 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
       receivers: { find: () => receiver },
       reader: {
         requestFor,
+        whyWaiting: () => undefined,
         read: ({ what, epoch, offset }, done) =>
           void reads.push({ after: what === 'head' ? null : { epoch, offset }, done }),
       },

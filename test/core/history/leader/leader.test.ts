@@ -152,7 +152,7 @@ t.test(
     for (const seq of [1, 2, 3]) append(seq, { by: 7, bytes: seq });
     const next = new LeaderState('f-1', 3);
     next.replicaIds = ['other'];
-    leader.resume(stream, next, 1);
+    leader.resume(next, stream.log.from(2));
     current.leaderState = next;
     append(3, { by: 7, bytes: 3 });
     append(1, { by: 7, bytes: 1 });

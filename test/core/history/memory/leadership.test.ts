@@ -56,7 +56,7 @@ function setup(slice = 1_000_000) {
         commit: () => void calls.push('commit'),
         remove: (stream, _lead, upTo) => void calls.push(`remove to ${upTo} of ${stream.name}`),
         refuse: () => void refused.push('refused'),
-        resume: (_stream, _lead, delivered) => void calls.push(`resume after ${delivered}`),
+        resume: ({ committed }, undelivered) => void calls.push(`resume after ${committed - undelivered.length}`),
         unpark: () => void calls.push('unpark'),
       },
       replicasOf: () => (view.mine ? ['me', 'a'] : ['a', 'me']),
