@@ -123,7 +123,7 @@ tests:
     alert_rule_test:
       - alertname: LumeshStorageWaiting
         eval_time: 10m
-        exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: b has durable channels that wait } }]
+        exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: b has unavailable durable channels } }]
       - alertname: LumeshStorageFull
         eval_time: 10m
         exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: b has no room for durable messages } }]

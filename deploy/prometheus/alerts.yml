@@ -70,7 +70,7 @@ groups:
         expr: lumesh_storage_waiting > 0
         for: 2m
         annotations:
-          summary: "{{ $labels.instance }} has durable channels that wait"
+          summary: "{{ $labels.instance }} has unavailable durable channels"
       - alert: LumeshStorageFull
         expr: lumesh_storage_full > 0
         for: 1m

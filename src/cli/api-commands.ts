@@ -50,8 +50,8 @@ export async function trace(options: ApiCommandOptions, channel: string, print: 
   if (options.json) return print(JSON.stringify(traced));
   for (const { ms, what, node, success, fail } of traced.way) {
     const labels: Readonly<Record<string, string>> = {
-      asked: 'lookup sent to an owner',
-      answered: 'lookup completed',
+      asked: 'asked which nodes have subscribers',
+      answered: 'received the list of nodes',
       sent: `sent to ${node}`,
       delivered: `delivered by ${node}: ${success}${fail > 0 ? `, failed: ${fail}` : ''}`,
       silent: `${node} did not confirm`,
@@ -186,7 +186,7 @@ export async function channel(options: ApiCommandOptions, name: string, print: P
   if (!report.lookup) return;
   const { answeredBy } = report.lookup;
   print(
-    `A publish on this node first sends a lookup to ${report.owners.join(', then ')}; ${answeredBy ?? 'no owner'} responded.`,
+    `A publish on this node first asks ${report.owners.join(', then ')} which nodes have subscribers; ${answeredBy ?? 'none of them'} responded.`,
   );
 }
 

@@ -132,7 +132,7 @@ export async function checkConfig(origins: Origins, print: Print, warn: Print): 
   const { storage, cluster } = loaded.config;
   if (storage.directory !== '' && storage.bootstrap > 1 && cluster.seeds.length === 0)
     warn(
-      `warning: cluster.seeds is empty, but durable channels wait until ${storage.bootstrap} nodes are connected; set storage.bootstrap to 1 for a single machine`,
+      `warning: cluster.seeds is empty, but durable channels are unavailable until ${storage.bootstrap} nodes are connected; set storage.bootstrap to 1 for a single machine`,
     );
   if (problems.length > 0) throw new ConfigError(problems, loaded.files);
   print(`${origins.file} is valid`);

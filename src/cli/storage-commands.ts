@@ -11,7 +11,7 @@ import { formatBytes, table } from './table.js';
 type Print = (text: string) => void;
 
 const POLL_INTERVAL_MS = 250;
-const HEAD = ['NODE', 'STATE', 'ROSTER', 'CHANNELS', 'WAITING', 'MESSAGES', 'MEMORY', 'DISK', 'FREE', 'MEAN SYNC'];
+const HEAD = ['NODE', 'STATE', 'MEMBERSHIP', 'CHANNELS', 'WAITING', 'MESSAGES', 'MEMORY', 'DISK', 'FREE', 'MEAN SYNC'];
 
 const fetchReports = (options: ApiCommandOptions) => call<readonly StorageReport[]>(options, '/v1/storage');
 
@@ -39,13 +39,13 @@ export async function forget(
   if (options.json) return print(JSON.stringify(reports));
   const outcome = hasResumed(reports, node)
     ? 'has been forgotten'
-    : 'will be forgotten when the next roster forms; repeat this command if the node that received it restarts first';
+    : 'will be forgotten once enough nodes with disks are running; repeat this command if the node that received it restarts first';
   print(`${escapeControlChars(node)} ${outcome}.\n\n${formatReports(reports)}`);
 }
 
 const warningFor = (node: string): string =>
   `Forgetting ${node} declares its data permanently lost. Acknowledged messages that no other node has are lost with it.
-Channels that the remaining nodes cannot prove complete restart empty, and their clients cannot recover.
+A channel restarts empty if the remaining nodes may lack its newest messages, and its clients cannot recover.
 If the disk of ${node} still exists, start a node with it instead.`;
 
 async function confirm(node: string): Promise<void> {
@@ -101,12 +101,14 @@ function problemsOf({ node, state, storage }: StorageReport): string[] {
   if (storage === null) return state === 'disabled' ? [] : [`${node} runs an older release.`];
   const { obstacle, missing, full, wasDamaged, warnings = [] } = storage;
   return [
-    ...(obstacle === null ? [] : [`Durable channels wait: ${obstacle.text}.`]),
-    ...(state === 'degraded' ? ['Some durable channels wait because all their replicas are missing.'] : []),
+    ...(obstacle === null ? [] : [`Durable channels are unavailable: ${obstacle.text}.`]),
+    ...(state === 'degraded' ? ['Some durable channels are unavailable because all their replicas are missing.'] : []),
     ...missing.map(({ nodeId, diskId }) => `${nodeId} is missing (disk ${diskId}).`),
     ...full.map((name) => `The disk of ${name} is nearly full, so its channels refuse publishes.`),
     ...warnings.map(({ text }) => `Warning: ${text}.`),
     ...(state === 'transferring' ? [progressOf(node, storage)] : []),
-    ...(wasDamaged ? [`${node} found a damaged store at startup and moved it aside; check its disk.`] : []),
+    ...(wasDamaged
+      ? [`${node} found a damaged store at startup and moved it to damaged/ in its data directory; check its disk.`]
+      : []),
   ];
 }

@@ -30,7 +30,7 @@ export async function verifyStorage(
   if (stores.some(({ damage }) => damage !== null))
     throw new CommandError(
       EXIT.refused,
-      'a damaged store is moved aside when its node starts, and other nodes then restore its data; if there are none, restore a backup',
+      'at its next start, the node moves a damaged store to damaged/ and copies its data from the other nodes; if there are none, restore a backup',
     );
 }
 

@@ -38,7 +38,7 @@ function findTests(path: string): string[] {
   return names.sort();
 }
 
-/** Skips node_modules, where the lumesh package has tests of its own and may link back to this directory. */
+/** Skips node_modules, where the lumesh package has its own tests and may link back to this directory. */
 function testsBelow(directory: string): string[] {
   return readdirSync(directory).flatMap((name) => {
     const path = join(directory, name);

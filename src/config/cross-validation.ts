@@ -50,9 +50,9 @@ function histories({ history = [], servers }: Config, report: Reporter): void {
 
 function durability({ history = [], storage, cluster }: Config, report: Reporter): void {
   history.forEach(({ durable, size }, i) => {
-    if (durable && size === 0) report(`history.${i}.size`, 'must be at least 1 in a durable policy');
+    if (durable && size === 0) report(`history.${i}.size`, 'must be at least 1 in a durable rule');
     if (!durable && size > MAX_MEMORY_SIZE)
-      report(`history.${i}.size`, `must be at most ${MAX_MEMORY_SIZE} unless the policy is durable`);
+      report(`history.${i}.size`, `must be at most ${MAX_MEMORY_SIZE} unless the rule is durable`);
     // A node with seeds may be a gateway for other nodes that have data directories.
     if (durable && storage.directory === '' && cluster.seeds.length === 0)
       report(`history.${i}.durable`, 'requires a data directory; set storage.directory');

@@ -12,9 +12,9 @@ const rule = z.strictObject({
   channels: z
     .array(channelPattern)
     .min(1)
-    .meta({ doc: 'Channel patterns that this policy applies to. `*` matches any characters.' }),
+    .meta({ doc: 'Channel patterns that this rule applies to. `*` matches any characters.' }),
   size: integer(
-    'Maximum number of messages stored for each channel. A larger history lets clients recover after longer disconnections but uses more memory or disk space on each replica. The limit is 100,000 unless the policy is durable. Use 0 for presence without history.',
+    'Maximum number of messages stored for each channel. A larger history lets clients recover after longer disconnections but uses more memory or disk space on each replica. The limit is 100,000 unless the rule is durable. Use 0 for presence without history.',
     100,
     0,
     4_000_000_000,
@@ -36,7 +36,7 @@ const rule = z.strictObject({
 });
 
 export const history = z.array(rule).optional().meta({
-  doc: 'History policies. Matching channels store their recent messages, so that reconnecting clients can recover what they missed. The first matching policy applies. Use the same policies on all nodes. A node without this setting uses the policies of the other nodes, and an empty list means that there are none.',
+  doc: 'History rules. Matching channels store their recent messages, so that reconnecting clients can recover what they missed. The first matching rule applies. Use the same rules on all nodes. A node without this setting uses the rules of the other nodes, and an empty list means that there are none.',
 });
 
 export const historyBytes = integer(

@@ -57,14 +57,14 @@ const cluster = z.strictObject({
   ring: z
     .strictObject({
       replicateAllUpTo: integer(
-        'Up to this cluster size, subscriptions are registered on every node and a publish takes one hop. Larger clusters look up inactive channels on their owners. A higher value uses more memory and traffic on every node. Must be the same on all nodes.',
+        'Up to this cluster size, subscriptions are registered on every node and a publish takes one hop. In a larger cluster, only a few nodes (the owners) track each channel, and the first publish to an idle channel asks one of them for the route. A higher value uses more memory and traffic on every node. Must be the same on all nodes.',
         8,
         0,
         1024,
         'members',
       ),
       replicas: integer(
-        'Number of owners for each channel in clusters larger than `replicateAllUpTo`. Every owner must acknowledge a subscription. Must be the same on all nodes.',
+        'Number of nodes (owners) that track the subscribers of each channel in clusters larger than `replicateAllUpTo`. Every owner must acknowledge a subscription. Must be the same on all nodes.',
         3,
         1,
         16,

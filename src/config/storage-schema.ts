@@ -10,7 +10,7 @@ export const storage = z.strictObject({
     '',
   ),
   bootstrap: integer(
-    'Number of nodes with empty data directories that must meet before a new cluster accepts durable publishes. Use 1 for a single node. It has no effect once the cluster has stored data.',
+    'Number of nodes with empty data directories that must connect to each other before a new cluster accepts durable publishes. Use 1 for a single node. It has no effect once the cluster has stored data.',
     3,
     1,
     MAX_BOOTSTRAP,

@@ -20,15 +20,18 @@ export const EVENTS = {
   script_failed: 'A Lua callback raised an error.',
   webhook_failed: 'A webhook request failed.',
   rules_differ: 'Members have different history settings. Each channel keeps the most messages that any member allows.',
-  storage_damaged: 'The store was damaged and has been moved aside.',
+  storage_damaged: 'The store was damaged, so the node moved it to damaged/ and started with an empty one.',
   storage_failed: 'The data directory failed, stalled or is damaged, and the node is stopping.',
   storage_full: 'The disk is nearly full, and durable publishes are refused.',
   storage_freed: 'The disk has enough free space again.',
   storage_slow: 'The disk syncs too slowly, and the other nodes continue without it if they can.',
-  storage_diverged: 'The cluster continued without some acknowledged messages; they were saved in set-aside/.',
-  clock_differs: 'A clock differs from the other nodes’ or shows a long downtime, which does not make messages expire.',
-  storage_waiting: 'Durable channels are waiting; the message names the missing nodes.',
-  storage_forgotten: 'An operator declared a disk permanently lost, or such a disk returned and was set aside.',
+  storage_diverged:
+    'Some acknowledged messages are missing from the history, probably because a disk was reverted; they were saved in set-aside/.',
+  clock_differs:
+    'A node’s clock differs from the other nodes’ clocks or reports a long downtime; no messages expire early as a result.',
+  storage_waiting: 'Durable channels are unavailable; the message names the cause and the missing nodes.',
+  storage_forgotten:
+    'An operator declared a disk permanently lost, or such a disk returned and its messages were saved in set-aside/.',
   scripts_reloaded: 'Changed scripts were loaded.',
   scripts_refused: 'Changed scripts failed to load, and the previous version keeps running.',
   certificate_replaced: 'New certificates were loaded for new connections.',

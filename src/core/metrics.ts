@@ -50,7 +50,7 @@ export const METRICS = {
   suspicions_total: { type: 'counter', help: 'Times that a member was suspected of having failed.' },
   refutations_total: {
     type: 'counter',
-    help: 'Times that this node refuted a report about itself, by kind: suspicion or death.',
+    help: 'Times that this node corrected a false report that it had failed, by kind: suspicion or death.',
     label: 'of',
   },
   publish_seconds: {
@@ -68,12 +68,19 @@ export const METRICS = {
     help: 'Messages to a peer that were dropped because its queue was full or it was unreachable for too long.',
     label: 'peer',
   },
-  leases: { type: 'gauge', help: 'Route leases, by side: granted to other nodes or held by this node.', label: 'side' },
+  leases: {
+    type: 'gauge',
+    help: 'Cached lists of the subscribed nodes of a channel, by side: granted to other nodes or held by this node.',
+    label: 'side',
+  },
   directory_entries: {
     type: 'gauge',
-    help: 'Directory entries, each a channel or pattern and one subscribed node.',
+    help: 'Routing entries on this node, each naming a channel or pattern and one node that subscribes to it.',
   },
-  publishes_waiting: { type: 'gauge', help: 'Publishes waiting for a lookup.' },
+  publishes_waiting: {
+    type: 'gauge',
+    help: 'Publishes that wait until this node learns which nodes have subscribers.',
+  },
   subscribes_waiting: { type: 'gauge', help: 'Subscriptions waiting for confirmation from the cluster.' },
   consumer_lag: {
     type: 'gauge',
@@ -112,7 +119,7 @@ export const METRICS = {
   history_handovers_total: { type: 'counter', help: 'Times that this node took over as the leader of a channel.' },
   history_roots_total: {
     type: 'counter',
-    help: 'History resets, which invalidate older positions, by reason: diverged (replicas disagreed), rules (publishes bypassed the history) or forgotten (an operator forgot disks).',
+    help: 'History resets, which invalidate older positions, by reason: diverged (replicas disagreed), rules (publishes bypassed the history) or forgotten (an operator declared disks lost).',
     label: 'reason',
   },
   history_evictions_total: {
@@ -136,12 +143,12 @@ export const METRICS = {
   },
   storage_disk_bytes: { type: 'gauge', help: 'Size of the store on disk.' },
   storage_free_bytes: { type: 'gauge', help: 'Free space on the disk of the data directory.' },
-  storage_waiting: { type: 'gauge', help: 'Whether some or all durable channels wait (1) or not (0).' },
+  storage_waiting: { type: 'gauge', help: 'Whether some or all durable channels are unavailable (1) or not (0).' },
   storage_waiting_channels: {
     type: 'gauge',
     help: 'Durable channels with a replica on this node that cannot be served.',
   },
-  storage_full: { type: 'gauge', help: 'Whether the disk or historyBytes of this node is full (1) or not (0).' },
+  storage_full: { type: 'gauge', help: 'Whether the disk of this node is nearly full (1) or not (0).' },
   storage_damaged: { type: 'gauge', help: 'Whether this node found a damaged store at startup (1) or not (0).' },
   storage_sync_seconds: {
     type: 'histogram',
@@ -175,7 +182,10 @@ export const METRICS = {
     help: 'Webhook requests, by outcome: delivered, failed (will be retried) or given_up (abandoned).',
     label: 'outcome',
   },
-  webhook_bytes: { type: 'gauge', help: 'Estimated memory of the webhook events that wait for a request, in bytes.' },
+  webhook_bytes: {
+    type: 'gauge',
+    help: 'Estimated memory of the webhook events that have not been sent yet, in bytes.',
+  },
   pusher_connections: { type: 'gauge', help: 'Open connections of a Pusher app.', label: 'app' },
   pusher_subscriptions: { type: 'gauge', help: 'Subscriptions of a Pusher app’s connections.', label: 'app' },
   pusher_events_total: {

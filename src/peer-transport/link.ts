@@ -210,7 +210,7 @@ export class Link {
     const now = performance.now();
     const silentMs = now - (this.dataSilentSince ?? now);
     if (silentMs < this.limits.keepaliveMs || now - this.controlReceivedAt > this.limits.keepaliveMs) return null;
-    return `the control lane works, but the data lane has had no response for ${Math.round(silentMs / 1000)} s; the network may be dropping large packets (MTU)`;
+    return `small packets arrive, but the connection for messages has had no response for ${Math.round(silentMs / 1000)} s; the network may be dropping large packets (MTU)`;
   }
 
   private fail(end: LinkEnd, text: string): void {

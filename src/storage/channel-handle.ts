@@ -73,7 +73,7 @@ export class ChannelHandle implements StoredChannel {
     const value = getRecord(this.database, this.key);
     if (value === undefined) {
       if (this.record === null) return;
-      throw new StoreDamage(`the head of ${JSON.stringify(this.channel)} is missing`);
+      throw new StoreDamage(`the metadata of ${JSON.stringify(this.channel)} is missing`);
     }
     this.record = decodeHead(value);
     this.footprint = footprintOf(value);

@@ -31,7 +31,10 @@ export class SetAsideFile {
   /** Logs the messages that were saved since the last call, if there are any. */
   report(): void {
     if (this.unreported > 0)
-      this.log.warn('saved discarded messages to a file', { file: this.file, messages: this.unreported });
+      this.log.warn('saved messages that are no longer in the history to a file', {
+        file: this.file,
+        messages: this.unreported,
+      });
     this.unreported = 0;
   }
 }

@@ -81,7 +81,7 @@ t.test('Durable history: clients that never retry can subscribe while channels w
   const subscribe = { op: 'subscribe', channel: CHANNEL };
   t.match(
     await socket.request({ ...subscribe, positions: true }),
-    { error: /is waiting: a new cluster needs 2 nodes/ },
+    { error: /is unavailable: a new cluster needs 2 nodes/ },
     'unless it needs a position',
   );
   t.match(await socket.request(subscribe), { success: true });

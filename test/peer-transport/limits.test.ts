@@ -282,7 +282,7 @@ t.test('Link: suggests an MTU problem if only the data lane stalls', async (t) =
     b.links.send(b.events.opens[0], 'control', [{ kind: 'pingNack', seq: 1 }]);
     return a.events.ends.length === 1;
   });
-  t.match(a.events.ends, [{ end: 'reset', text: /^the control lane works, .* \(MTU\)$/ }]);
+  t.match(a.events.ends, [{ end: 'reset', text: /^small packets arrive, .* \(MTU\)$/ }]);
 });
 
 t.test('Link: does not deadlock when both nodes send more than the network can buffer', async (t) => {

@@ -78,7 +78,7 @@ t.test('Durable history: a read names the reason while one node of three is runn
   t.match(await call(first.addresses.api, 'channels/orders.a/history'), {
     status: 503,
     body: {
-      E: { m: /orders.a is waiting: a majority of the disks is required, and those of node-2, node-3 are missing/ },
+      E: { m: /orders.a is unavailable: a majority of the disks is required, and those of node-2, node-3 are missing/ },
     },
   });
   await cluster.start([second, third]);

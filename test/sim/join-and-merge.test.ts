@@ -130,7 +130,7 @@ t.test(
     const node = cluster.start(joining, [stage.site(0)]);
     stage.run(20_000);
     t.equal(node.mesh.phase, 'joining');
-    t.match(reasonsOf(stage, 2), /no session with member n2: cannot connect to n2:6788 .* this node at n3:6788/);
+    t.match(reasonsOf(stage, 2), /not connected to member n2: cannot connect to n2:6788 .* this node at n3:6788/);
     cluster.unwall(joining, stage.site(1));
     stage.until('the node is ready', () => node.mesh.phase === 'ready');
     t.strictSame(stage.end(), []);

@@ -31,12 +31,12 @@ t.test('Storage settings: reach the core, whose defaults are the same', async (t
   );
 });
 
-t.test('Storage settings: a durable policy needs a directory and a size', async (t) => {
+t.test('Storage settings: a durable rule needs a directory and a size', async (t) => {
   t.strictSame(problemsOf({ history: [{ channels: ['a'], durable: true }] }), [
     'history.0.durable: requires a data directory; set storage.directory',
   ]);
   t.strictSame(problemsOf({ storage: { directory: 'data' }, history: [{ channels: ['a'], durable: true, size: 0 }] }), [
-    'history.0.size: must be at least 1 in a durable policy',
+    'history.0.size: must be at least 1 in a durable rule',
   ]);
 });
 

@@ -19,13 +19,13 @@ const report = z.object({
   channel,
   subscribers: countByNode('Subscriptions per node, including matching patterns.'),
   patterns: texts('Subscribed patterns on any node that match the channel.'),
-  owners: texts('The directory owners of the channel, in lookup order.'),
+  owners: texts('The nodes that track where the channel has subscribers, in the order in which a publisher asks them.'),
   route: z.array(z.object({ nodeId: text('The node name.'), why: text('Why a publish would be sent to this node.') })),
   lookup: z
     .object({ answeredBy: z.string().nullable() })
     .nullable()
     .describe(
-      'Null if the responding node owns the channel or holds a lease. Otherwise the route came from the owner `answeredBy`, which is null if no owner responded.',
+      'Null if the responding node already knew the route. Otherwise it asked the owner `answeredBy`, which is null if no owner responded.',
     ),
   history: z
     .object({

@@ -21,7 +21,7 @@ export type NodeStats = Infer<typeof stats>;
 
 const linkStats = {
   roundTripMs: number('Round-trip time in milliseconds.').nullable(),
-  lastCanaryMs: number('Milliseconds since the peer last answered a test message on the data link.').nullable(),
+  lastCanaryMs: number('Milliseconds since the peer last answered a test message.').nullable(),
   queueBytes: count('Bytes queued for sending.'),
   dropped: count('Number of dropped messages.'),
 };
@@ -50,7 +50,12 @@ const node = z.object({
     .nullable()
     .describe('Null for a live node.'),
   link: z
-    .object({ ...linkStats, digest: text('Digest of the last membership view that the node announced.') })
+    .object({
+      ...linkStats,
+      digest: text(
+        'Hash of the last member list that the node announced. Nodes that agree on the members have the same hash.',
+      ),
+    })
     .nullable()
     .describe('The link from the responding node. Null for the responding node itself.'),
 });

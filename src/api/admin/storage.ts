@@ -23,7 +23,7 @@ const disk = { nodeId: text('The node name.'), diskId: text("The random ID of th
 const status = {
   state: z.enum(STATES),
   diskId: disk.diskId,
-  clusterId: text('Null until the node has accepted a roster.').nullable(),
+  clusterId: text('Null until the node has joined a cluster with durable history.').nullable(),
   obstacle: z
     .object({
       reason: text('A short code, such as bootstrap, cold_start or majority.'),
@@ -31,9 +31,9 @@ const status = {
       text: text('The cause and the remedy.'),
     })
     .nullable()
-    .describe('Why all durable channels wait, or null.'),
-  term: count('The number of the newest roster that the node has accepted, or 0.'),
-  members: z.array(z.object({ ...disk, zone: text('The zone of the node.') })).describe('The members of that roster.'),
+    .describe('Why all durable channels are unavailable, or null.'),
+  term: count('The version of the list of nodes that store durable messages, or 0 if the node has no list yet.'),
+  members: z.array(z.object({ ...disk, zone: text('The zone of the node.') })).describe('The nodes on that list.'),
   missing: z.array(z.object(disk)).describe('Absent nodes that may hold acknowledged messages.'),
   full: texts('Nodes whose disk is nearly full.'),
   warnings: z
@@ -82,7 +82,9 @@ const channelList = z.object({
         channel: text('The channel name.'),
         messages: count('Number of stored messages.'),
         bytes: count('Approximate size of those messages on one replica.'),
-        oldestSeconds: count('An upper bound for the age of the oldest message, or null if there is none.').nullable(),
+        oldestSeconds: count(
+          'Age of the oldest message, which may be overestimated, or null if there is none.',
+        ).nullable(),
         newestSeconds: count('Age of the newest message, or null if there is none.').nullable(),
         replicas: count('Number of responding nodes that store the channel.'),
       }),

@@ -11,12 +11,12 @@ const pager = new Pager();
 
 const ROUTE_REASONS = {
   'subscribers here': 'Has local subscribers',
-  interest: 'Registered interest in the channel',
-  lease: 'Listed in a cached lookup result (lease)',
+  interest: 'Has announced subscribers to the channel',
+  lease: 'Has subscribers, according to a cached list',
   pattern: 'Has subscribers to a matching pattern',
-  'other view': 'Has a different membership view, so it may have subscribers',
+  'other view': 'Disagrees about the cluster’s members, so its subscribers are unknown',
   'no sync mark': 'Has not finished syncing its subscriptions',
-  'no owner answered': 'No owner responded, so all members receive the message',
+  'no owner answered': 'The subscribed nodes could not be determined, so all nodes receive the message',
 };
 
 export async function channels(root, name) {
@@ -128,13 +128,13 @@ async function details(root, name) {
       ),
       card(
         'Publish route',
-        lookup?.answeredBy ? `Looked up on ${lookup.answeredBy}` : '',
+        lookup?.answeredBy ? `According to ${lookup.answeredBy}` : '',
         table(
           ['Node', 'Reason'],
           route.map(({ nodeId, why }) => [nodeId, element('span', { class: 'wrap' }, ROUTE_REASONS[why] ?? why)]),
           'A publish would not be sent to any node.',
         ),
-        element('p', { class: 'quiet' }, `Directory owners: ${owners.join(', ')}.`),
+        element('p', { class: 'quiet' }, `Nodes that track this channel’s subscribers: ${owners.join(', ')}.`),
       ),
     ),
     settings(report),

@@ -44,7 +44,11 @@ export async function storage(root) {
     root,
     element('h1', {}, 'Storage'),
     banner(reports),
-    card('Nodes', term === 0 ? 'No roster yet' : `Roster ${term}`, table(COLUMNS, rows.map(cells))),
+    card(
+      'Nodes',
+      term === 0 ? 'The cluster has not formed yet' : `Membership version ${term}`,
+      table(COLUMNS, rows.map(cells)),
+    ),
     channels,
   );
 }
@@ -63,8 +67,12 @@ export function storageProblems(reports) {
     const { state, obstacle, missing, full, warnings = [] } = storage;
     const names = missing.map(({ nodeId }) => nodeId).join(', ');
     return [
-      ...(state === 'waiting' ? [`Durable channels wait: ${obstacle?.text ?? 'a roster is forming'}.`] : []),
-      ...(state === 'degraded' ? [`Some durable channels wait because all their replicas are missing: ${names}.`] : []),
+      ...(state === 'waiting'
+        ? [`Durable channels are unavailable: ${obstacle?.text ?? 'the nodes are agreeing on a membership change'}.`]
+        : []),
+      ...(state === 'degraded'
+        ? [`Some durable channels are unavailable because all their replicas are missing: ${names}.`]
+        : []),
       ...full.map((name) => `The disk of ${name} is nearly full, so its channels refuse publishes.`),
       ...warnings.map(({ text }) => `Warning: ${text}.`),
     ];
@@ -79,7 +87,12 @@ function banner(reports) {
     problems.length > 0
       ? ['bad', problems]
       : unsettled > 0
-        ? ['warn', [`${plural(unsettled, 'node has', 'nodes have')} not settled yet.`]]
+        ? [
+            'warn',
+            [
+              `${plural(unsettled, 'node has', 'nodes have')} not finished copying durable channels, or did not report.`,
+            ],
+          ]
         : ['good', ['All durable channels are available.']];
   return element(
     'p',

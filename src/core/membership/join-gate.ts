@@ -179,16 +179,16 @@ export class JoinGate {
     for (const peer of peers.inView) {
       const { nodeId, record } = peer;
       if (peer.session === null) yield this.describeUnreachable(nodeId, record.address);
-      else if (peer.acked !== peers.digest) yield `member ${nodeId} has not acknowledged this node's view yet`;
+      else if (peer.acked !== peers.digest) yield `member ${nodeId} has not confirmed the list of members yet`;
     }
   }
 
   /** Describes a member with which no connection has succeeded in either direction. */
   private describeUnreachable(nodeId: string, address: string): string {
     const failure = this.deps.failureAt(address);
-    if (failure === null) return `no session with member ${nodeId} at ${address} yet`;
+    if (failure === null) return `not connected to member ${nodeId} at ${address} yet`;
     const { selfAddress } = this.deps;
-    return `no session with member ${nodeId}: cannot connect to ${address} (${failure}), and the member has not connected to this node at ${selfAddress}; one address must be reachable (check cluster.advertise and firewalls)`;
+    return `not connected to member ${nodeId}: cannot connect to ${address} (${failure}), and the member has not connected to this node at ${selfAddress}; one address must be reachable (check cluster.advertise and firewalls)`;
   }
 
   /**

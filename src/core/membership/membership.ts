@@ -347,7 +347,7 @@ export class Membership {
 
   private raiseGeneration(gen: number): void {
     this.deps.log.info(
-      'this node ID was declared dead or used by an earlier process; continuing with a new generation',
+      'this node ID was declared dead or used by an earlier process; rejoining the cluster as a new instance',
       {
         gen,
       },
@@ -380,7 +380,9 @@ export class Membership {
   private expired(nodeId: string, refused: boolean): void {
     const known = this.table.get(nodeId);
     if (known === undefined) return;
-    const why = refused ? 'connection refused; the process is not running' : 'no response before the suspicion timeout';
+    const why = refused
+      ? 'connection refused; the process is not running'
+      : 'no response within the failure detection timeout';
     this.apply({ ...known, state: 'dead', accuser: this.me.nodeId }, known, why);
   }
 

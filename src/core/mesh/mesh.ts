@@ -185,7 +185,7 @@ export class Mesh implements LinkEvents {
     const silent = this.parts.peers.inView.filter((peer) => this.parts.canaries.lastEcho(peer) === null);
     this.allPeersEchoed = silent.length === 0;
     const linked = silent.filter(({ session }) => session !== null);
-    return linked.map((peer) => `waiting for the first response from ${peer.nodeId} on the data link`);
+    return linked.map((peer) => `waiting for the first response from ${peer.nodeId} to a test message`);
   }
 
   /** Returns a client ID for a new subscriber. */

@@ -52,9 +52,9 @@ export class RelayedLinks implements Links {
     const link = --this.lastLink;
     const via = this.peers.find(third);
     this.clock.defer(() => {
-      if (!via?.session) return this.events.closed(link, 'unreachable', `no session with ${third}`);
+      if (!via?.session) return this.events.closed(link, 'unreachable', `not connected to ${third}`);
       if (via.session.relayedBy !== null)
-        return this.events.closed(link, 'unreachable', `the session with ${third} is relayed`);
+        return this.events.closed(link, 'unreachable', `the connection to ${third} is also relayed`);
       // Relay frames do not name their link, so the frames of two links along one path would be mixed.
       if (this.find(via, other) !== undefined)
         return this.events.closed(link, 'unreachable', `a link through ${third} is already open`);
@@ -100,7 +100,7 @@ export class RelayedLinks implements Links {
     if (frame.to !== this.peers.selfId) return this.forward(peer, frame);
     let relayedLink = this.find(peer, frame.from);
     if (frame.frames[0]?.kind === 'hello') {
-      if (relayedLink !== undefined) this.end(relayedLink, 'the peer started a new relayed session');
+      if (relayedLink !== undefined) this.end(relayedLink, 'the peer reconnected through a relay node');
       relayedLink = { link: --this.lastLink, via: peer, other: frame.from };
       this.relayed.set(relayedLink.link, relayedLink);
       this.events.opened(relayedLink.link, null, frame.from);
@@ -112,7 +112,7 @@ export class RelayedLinks implements Links {
   onRelayEnd(peer: Peer, { from, to }: RelayEnd): void {
     if (to === this.peers.selfId) {
       const relayedLink = this.find(peer, from);
-      if (relayedLink !== undefined) this.end(relayedLink, 'the relayed session ended');
+      if (relayedLink !== undefined) this.end(relayedLink, 'the connection through the relay node ended');
       return;
     }
     const pair = this.pairs.get(`${from}>${to}`);
@@ -124,7 +124,7 @@ export class RelayedLinks implements Links {
   /** Closes the links that the peer relayed, and the links that this node relayed to or from the peer. */
   sessionLost(peer: Peer): void {
     for (const relayedLink of [...this.relayed.values()])
-      if (relayedLink.via === peer) this.end(relayedLink, 'lost the session with the relay node');
+      if (relayedLink.via === peer) this.end(relayedLink, 'lost the connection to the relay node');
     for (const [key, { from, to }] of this.pairs) {
       if (from !== peer && to !== peer) continue;
       this.pairs.delete(key);

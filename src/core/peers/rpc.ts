@@ -41,7 +41,7 @@ export class PeerRpc {
   /** Sends a request. `done` is called exactly once, and never synchronously. */
   request(peer: Peer, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
     const usage = this.usageByPeer.get(peer) ?? { count: 0, bytes: 0 };
-    if (peer.session === null) return this.refuse(done, 'unreachable', `no session with ${peer.nodeId}`);
+    if (peer.session === null) return this.refuse(done, 'unreachable', `not connected to ${peer.nodeId}`);
     if (usage.count >= this.limits.maxPendingRequests || usage.bytes >= this.limits.queueBytes)
       return this.refuse(
         done,
@@ -105,7 +105,7 @@ export class PeerRpc {
   }
 
   sessionLost(peer: Peer): void {
-    const outcome = { ok: false, reason: 'unreachable', text: `lost the session with ${peer.nodeId}` } as const;
+    const outcome = { ok: false, reason: 'unreachable', text: `lost the connection to ${peer.nodeId}` } as const;
     for (const [id, request] of [...this.pending]) if (request.peer === peer) this.end(id, outcome);
   }
 

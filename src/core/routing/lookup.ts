@@ -94,7 +94,7 @@ export class Lookups {
       if (rows !== null && this.forwarding.forwardTo(rows, queued)) return null;
     }
     if (state.queue.length >= this.limits.lookupQueue || this.queued >= this.limits.lookupQueueTotal) {
-      return overloaded(`${state.queue.length} publishes are waiting for a lookup of ${channel.name}`);
+      return overloaded(`${state.queue.length} publishes are waiting for the route to ${channel.name}`);
     }
     queued.pending?.expect(null);
     state.queue.push({ ...queued, at: now });

@@ -85,7 +85,7 @@ export function presence(host: ScriptHost): ModuleFactory {
 }
 
 const PRESENCE_ERRORS: Readonly<Record<Extract<PresenceOutcome, { ok: false }>['reason'], string>> = {
-  no_presence: 'the channel has no presence (set presence: true in its history policy)',
+  no_presence: 'the channel has no presence (set presence: true in its history rule)',
   not_ready: 'this node has not joined the cluster yet',
   unavailable: "the channel's leader did not respond in time",
 };

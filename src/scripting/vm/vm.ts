@@ -222,7 +222,9 @@ export class Vm {
     lua.luaL_where(L, 1);
     if (thrown instanceof ScriptError) this.stack.pushText(L, thrown.text);
     else {
-      this.log.error('a Lua host function failed', { error: String((thrown as Error)?.stack ?? thrown) });
+      this.log.error('internal error in a function that a script called; please report this bug', {
+        error: String((thrown as Error)?.stack ?? thrown),
+      });
       this.stack.pushText(L, `internal error: ${(thrown as Error)?.message ?? thrown}`);
     }
     lua.lua_concat(L, 2);

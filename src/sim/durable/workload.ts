@@ -94,7 +94,7 @@ export class DurableWorkload {
   }
 
   /**
-   * Returns false for a node without the durable rules that has never met the cluster. It is a cluster of its own, so no
+   * Returns false for a node without the durable rules that has never met the cluster. It is a separate cluster, so no
    * guarantee covers its clients. A node that has stored a roster must know that the channels are durable.
    */
   isInCluster({ name, mesh, site }: SimNode): boolean {

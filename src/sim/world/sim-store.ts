@@ -128,7 +128,7 @@ export class SimDisk {
     return Math.floor(WALL_CLOCK_START + this.time.now + this.wallClockOffset);
   }
 
-  /** Passes the result of a read to the process after a delay, unless the process has ended. */
+  /** Passes the result of a read to the process after a delay, unless the process has exited. */
   deliver<Result>(store: SimStore, result: Result, done: (result: Result) => void): void {
     this.time.at(this.time.now + this.readMs(), store.host, () => {
       if (store === this.store) done(result);

@@ -136,9 +136,9 @@ t.test(
     t.strictSame(gate.reasons()[0], 'no response from seed c:1 yet');
     ended('refused', 'c:1');
     const reasons = gate.reasons();
-    t.equal(reasons[0], "member a has not acknowledged this node's view yet");
-    t.equal(reasons[1], 'no session with member b at b:1 yet');
-    t.match(reasons[2], /^no session with member dead: cannot connect to dead:1 \(refused\), and .* at me:1;/);
+    t.equal(reasons[0], 'member a has not confirmed the list of members yet');
+    t.equal(reasons[1], 'not connected to member b at b:1 yet');
+    t.match(reasons[2], /^not connected to member dead: cannot connect to dead:1 \(refused\), and .* at me:1;/);
     a.acked = 'd';
     t.equal(gate.reasons().length, 2);
   },

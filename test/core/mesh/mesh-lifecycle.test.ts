@@ -188,7 +188,7 @@ t.test('Mesh: becomes ready after a canary echo from each peer, and stays ready 
     t.equal(mesh.members()[0].roundTripMs, null);
     return mesh.notReadyReasons();
   };
-  t.strictSame(newLink(), ['waiting for the first response from n2 on the data link']);
+  t.strictSame(newLink(), ['waiting for the first response from n2 to a test message']);
   stage.run(1000);
   t.strictSame(mesh.notReadyReasons(), []);
   t.strictSame(newLink(), []);

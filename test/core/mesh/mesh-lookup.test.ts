@@ -70,9 +70,9 @@ function withoutSubscribers(tuning: object): (channel: string) => string | null 
 
 t.test('Mesh lookups: enforce the per-channel and total queue limits', async (t) => {
   const publish = withoutSubscribers({ lookupQueue: 2, lookupQueueTotal: 5 });
-  t.strictSame(['a', 'a', 'a'].map(publish), [null, null, 'overloaded: 2 publishes are waiting for a lookup of a']);
-  t.strictSame(['b', 'b', 'b'].map(publish), [null, null, 'overloaded: 2 publishes are waiting for a lookup of b']);
-  t.strictSame(['c', 'c'].map(publish), [null, 'overloaded: 1 publishes are waiting for a lookup of c']);
+  t.strictSame(['a', 'a', 'a'].map(publish), [null, null, 'overloaded: 2 publishes are waiting for the route to a']);
+  t.strictSame(['b', 'b', 'b'].map(publish), [null, null, 'overloaded: 2 publishes are waiting for the route to b']);
+  t.strictSame(['c', 'c'].map(publish), [null, 'overloaded: 1 publishes are waiting for the route to c']);
 });
 
 t.test('Mesh leases: start at the third publish per second, up to maxLeases', async (t) => {

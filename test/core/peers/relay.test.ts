@@ -76,7 +76,7 @@ t.test('RelayedLinks: a relayed link opens, carries frames and closes like a dir
   const next = links.dial(viaAddress('b', 'far'));
   turn();
   links.onRelayEnd(peer('b'), { kind: 'relayEnd', from: 'far', to: 'me' });
-  t.strictSame(turn(), [`${next} closed: reset, the relayed session ended`]);
+  t.strictSame(turn(), [`${next} closed: reset, the connection through the relay node ended`]);
 });
 
 t.test('RelayedLinks: splits a large batch into relay frames that fit the frame size limit', async (t) => {
@@ -108,7 +108,7 @@ t.test('RelayedLinks: delegates direct links, and fails a dial through a node th
   t.strictSame(turn(), ['dialed a:1', 'sent on 0', 'closed direct 0: x']);
   peers.get('a')!.session = null;
   const link = links.dial(viaAddress('a', 'far'));
-  t.strictSame(turn(), [`${link} closed: unreachable, no session with a`]);
+  t.strictSame(turn(), [`${link} closed: unreachable, not connected to a`]);
   t.notOk(links.send(link, 'data', [canary]));
 });
 
@@ -118,14 +118,14 @@ t.test('RelayedLinks: a relayed HELLO opens a link, and a second one replaces th
   t.strictSame(turn(), ['-1 opened by null to far', '-1 got hello on data']);
   relay('a', 'far', 'me', hello);
   t.strictSame(turn(), [
-    '-1 closed: reset, the peer started a new relayed session',
+    '-1 closed: reset, the peer reconnected through a relay node',
     '-2 opened by null to far',
     '-2 got hello on data',
   ]);
   relay('b', 'far', 'me', hello);
   turn();
   links.sessionLost(peer('a'));
-  t.strictSame(turn(), ['-2 closed: reset, lost the session with the relay node']);
+  t.strictSame(turn(), ['-2 closed: reset, lost the connection to the relay node']);
 });
 
 t.test('RelayedLinks: forwards between directly connected peers and reports the end of the relayed link', async (t) => {
@@ -196,7 +196,7 @@ t.test('RelayedLinks: refuses a second link along the same path, and a path that
     `${first} opened by via/a/far to far`,
     `${second} closed: unreachable, a link through a is already open`,
     `${other} opened by via/b/far to far`,
-    `${nested} closed: unreachable, the session with c is relayed`,
+    `${nested} closed: unreachable, the connection to c is also relayed`,
   ]);
   t.strictSame(sent, []);
 });

@@ -30,7 +30,7 @@ function stateOf(client: CommandClient, name: string): Reply {
   return new Map(Object.entries(state));
 }
 
-const NO_SUCH = failure('ERR No such master with that name: this node is still joining its mesh');
+const NO_SUCH = failure('ERR No such master with that name: this node is still joining the cluster');
 
 /** Each subcommand's handler and its number of arguments. */
 const SUBCOMMANDS: Readonly<

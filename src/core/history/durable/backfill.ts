@@ -98,7 +98,7 @@ export class Backfill {
       if (!entries?.length && range.from >= job.stream.firstOffset)
         return this.term.deps.failed(
           this.term.context.selfId,
-          `a replica of ${job.stream.name} lacks reported entries`,
+          `a replica of ${job.stream.name} lacks messages that it reported to have`,
         );
       this.fill(job, range.from, entries ?? [], () => {
         copied();

@@ -71,7 +71,7 @@ export class ClusterState {
     // Starting the first nodes of a cluster, or stopping the last ones, is not a fault.
     const { host, policies } = this.owner;
     if (host.phase !== 'ready' || (host.ports.store === undefined && !policies.hasDurableRules)) return;
-    this.logWaiting(`durable channels are waiting: ${obstacle.text}`, obstacle.nodes);
+    this.logWaiting(`durable channels are unavailable: ${obstacle.text}`, obstacle.nodes);
   }
 
   logWaiting(message: string, nodes: readonly string[]): void {

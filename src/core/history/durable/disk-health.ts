@@ -70,7 +70,7 @@ export class DiskHealth implements SyncObserver {
     // A node that is left out of the roster writes nothing, so it tests its disk with the node record.
     if (clock.now() - this.lastSlowAt < this.backoff * tuning.slowDiskWaitMs) return this.identity.save();
     this.isSlow = false;
-    log.info('the disk syncs quickly again, so this node takes replicas of durable channels again');
+    log.info('the disk syncs quickly again, so this node stores durable channels again');
     this.changed('slow');
   }
 

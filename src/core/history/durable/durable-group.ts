@@ -134,10 +134,12 @@ export class DurableGroup implements ReplicationGroup {
   /** Returns why a publish cannot succeed soon, or null. A publish waits for a roster that is about to form. */
   refusal(channel: string): PublishRefusal | null {
     const { obstacle, term } = this;
-    if (obstacle !== null) return notReady(`the durable channel ${channel} is waiting: ${obstacle.text}`);
+    if (obstacle !== null) return notReady(`the durable channel ${channel} is unavailable: ${obstacle.text}`);
     const missing = (term ?? this.cluster.placement)?.witnesses.missing(channel) ?? [];
     if (missing.length > 0)
-      return notReady(`the durable channel ${channel} is waiting for its replicas on ${missing.join(', ')}`);
+      return notReady(
+        `the durable channel ${channel} is unavailable because its replicas on ${missing.join(', ')} are missing`,
+      );
     const full = this.fullReplicaOf(channel);
     if (full === undefined) return null;
     return overloaded(

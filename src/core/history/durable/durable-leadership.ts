@@ -215,7 +215,7 @@ export class DurableLeadership implements StreamLeadership {
     if (!isLoss) return;
     meter.count('history_roots_total', 1, 'forgotten');
     log.warn(
-      'durable history was reset because its newest replicas were forgotten; older messages were saved in set-aside/',
+      'durable history was reset because an operator declared the disks with its newest messages lost; older messages were saved in set-aside/ in the data directory',
       { channel },
     );
   }

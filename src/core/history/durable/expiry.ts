@@ -159,7 +159,7 @@ export class Expiry {
     this.search(stream, stream.firstOffset, state.committed, finish);
   }
 
-  /** Stores the current limits, because they stay in force if the rule is removed. */
+  /** Stores the current limits, because they still apply if the rule is removed. */
   private applyRule(stream: DurableStream, state: DurableLeaderState): void {
     const { head } = stream.log.stored;
     if (!state.needsEpoch || head === null || (head.size === stream.maxEntries && head.ttlMs === stream.ttlMs)) return;

@@ -86,7 +86,7 @@ export class LocalDisk {
         this.identity.renew(false);
         if (discarded > 0)
           this.context.log.warn(
-            "the cluster has forgotten this disk; the node's old messages were saved in set-aside/, and it joins with an empty store",
+            "an operator declared this disk lost; the node's old messages were saved in set-aside/ in the data directory, and it joins with an empty store",
             { event: 'storage_forgotten', channels: discarded },
           );
         done();

@@ -93,7 +93,7 @@ export class Reporter {
     const { channel, head } = stored;
     if (head.holes.length > 0 && !term.isIncremental) {
       term.context.log.error(
-        'durable channels are waiting because a copy is unfinished and a member runs a release before 0.5.0; stop that member until `lumesh storage status` shows settled',
+        'durable channels are unavailable because a copy is unfinished and a member runs a release before 0.5.0; stop that member until `lumesh storage status` shows settled',
         { event: 'storage_waiting', channel },
       );
       return false;

@@ -7,7 +7,7 @@
 import type { CoreContext } from '../../context.js';
 import type { ClockGap, ClockRecord } from './store.js';
 
-/** What a node tells the coordinator about its clocks. */
+/** The clock readings that a node reports to the coordinator. */
 export interface ClockReport {
   readonly wallTime: number;
   readonly runningMs: number | null;

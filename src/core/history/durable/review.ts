@@ -27,7 +27,7 @@ export class Review {
   private readonly incomplete = new Map<string, Reports>();
   /** The last reported name of each node that has not finished. */
   private readonly positions: Map<string, string>;
-  /** All nodes have reported the channels up to `upTo`. They have been told so up to `announced`. */
+  /** All nodes have reported the channels up to `upTo`. This progress has been sent to them up to `announced`. */
   private upTo = '';
   private announced = '';
 

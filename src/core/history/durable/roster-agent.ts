@@ -223,7 +223,7 @@ export class RosterAgent implements RosterParticipant {
     this.isCatchingUp &&= transfer === 'running';
     if (transfer === 'blocked')
       cluster.logWaiting(
-        'some durable channels are waiting because their replicas are missing; start these nodes, or run `lumesh storage forget NODE` if a disk is permanently lost',
+        'some durable channels are unavailable because their replicas are missing; start these nodes, or run `lumesh storage forget NODE` if a disk is permanently lost',
         nodeIdsOf(cluster.missing),
       );
     if (transfer !== 'complete' || term.isSettled) return;

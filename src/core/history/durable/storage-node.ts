@@ -73,12 +73,12 @@ export class StorageNode {
       setAside: (channel) => {
         this.diverged++;
         context.log.error(
-          'the cluster continued without messages that this node holds, probably because a disk was reverted to an older state; they were saved in set-aside/',
+          'this node holds messages that are missing from the history, probably because a disk was reverted to an older state; they were saved in set-aside/ in the data directory',
           { event: 'storage_diverged', channel },
         );
       },
       failed: (member, why) => {
-        context.log.warn('durable replication failed; forming a new roster', { member, why });
+        context.log.warn('durable replication failed; the nodes are comparing their replicas again', { member, why });
         agent.requestRoster();
       },
     });
@@ -164,7 +164,7 @@ export class StorageNode {
       ...warning(
         'diverged',
         this.diverged > 0 ? self : [],
-        `NODES saved messages of ${this.diverged} channels in set-aside/, because the cluster had continued without them`,
+        `NODES saved messages of ${this.diverged} channels in set-aside/ in the data directory, because they are missing from the history`,
       ),
     ];
   }

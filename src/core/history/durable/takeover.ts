@@ -29,7 +29,7 @@ interface Tail {
 export type TakenOver = (holes: Map<string, Ranges>) => void;
 
 const RESET_TEXTS: Readonly<Record<ResetCause, string>> = {
-  forgotten: 'a majority of the disks was forgotten',
+  forgotten: 'an operator declared a majority of the disks lost',
   diverged: 'a disk was reverted to an older state and the replicas diverged',
   rules: 'it was not durable for a time',
 };
@@ -99,7 +99,10 @@ export class Takeover {
     this.reader.readFrom(stream, sources, { from, to }, CHUNK_BYTES, (page) => {
       if (term.hasEnded) return;
       if (!page?.length)
-        return term.deps.failed(term.context.selfId, `a replica of ${stream.name} lacks reported entries`);
+        return term.deps.failed(
+          term.context.selfId,
+          `a replica of ${stream.name} lacks messages that it reported to have`,
+        );
       for (const entry of page) loaded.push(entry);
       this.loadRest(stream, sources, from + page.length, to, loaded, done);
     });

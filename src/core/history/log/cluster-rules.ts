@@ -14,7 +14,7 @@ import type { PeerTable } from '../../peers/peer-table.js';
 import { parseJsonOrNull } from '../../util/json.js';
 import { areRuleSets, distinctSets, HistoryPolicies, hasDurableRule, type RuleSet } from './policy.js';
 
-/** What a member tells the others. It travels as JSON in `HistoryRulesFrame.settings`. */
+/** The settings that a member sends to the others, as JSON in `HistoryRulesFrame.settings`. */
 interface Announcement extends HistorySettings {
   /** The `history` settings that a member without its own has taken from the cluster. */
   readonly inherited: readonly RuleSet[];
