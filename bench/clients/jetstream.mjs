@@ -41,3 +41,35 @@ export function openRequester(port) {
     socket.write(`CONNECT {"verbose":false,"pedantic":false,"headers":false}\r\nSUB ${INBOX}* 1\r\nPING\r\n`);
   });
 }
+
+const PULL_MESSAGES = 5000;
+
+/** Reads `count` messages from the start of a stream with a new pull consumer, and resolves with their number. */
+export async function pullAll(port, stream, count) {
+  const admin = await openRequester(port);
+  const config = { deliver_policy: 'all', ack_policy: 'none', mem_storage: true, num_replicas: 1 };
+  const { name, error } = await new Promise((resolve) => {
+    admin.onResponse = (_id, response) => resolve(response);
+    admin.send(`$JS.API.CONSUMER.CREATE.${stream}`, JSON.stringify({ stream_name: stream, config }), 0);
+    admin.flush();
+  });
+  admin.close();
+  if (error) throw new Error(`cannot create a consumer of ${stream}: ${error.description}`);
+  const socket = connect({ port, host: '127.0.0.1', noDelay: true });
+  const pull = `PUB $JS.API.CONSUMER.MSG.NEXT.${stream}.${name} pulled ${`${PULL_MESSAGES}`.length}\r\n${PULL_MESSAGES}\r\n`;
+  socket.write(`CONNECT {"verbose":false,"pedantic":false,"headers":false}\r\nSUB pulled 1\r\n${pull}${pull}`);
+  let received = 0;
+  let isPayload = false;
+  let rest = '';
+  for await (const text of socket.setEncoding('latin1')) {
+    const lines = (rest + text).split('\r\n');
+    rest = lines.pop();
+    for (const line of lines) {
+      if (isPayload && ++received % PULL_MESSAGES === 0) socket.write(pull);
+      else if (line === 'PING') socket.write('PONG\r\n');
+      isPayload = !isPayload && line.startsWith('MSG ');
+    }
+    if (received >= count) break;
+  }
+  return received;
+}

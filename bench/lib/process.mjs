@@ -35,6 +35,12 @@ export class Server {
     return pages * 4096;
   }
 
+  /** Resident memory in bytes, without the mapped files that the system can reclaim. It is 0 after the process has exited. */
+  anonymousMemory() {
+    if (!running.has(this.#child)) return 0;
+    return 1024 * Number(/^RssAnon:\s+(\d+)/m.exec(readFileSync(`/proc/${this.pid}/status`, 'latin1'))?.[1] ?? 0);
+  }
+
   async stop(signal = 'SIGTERM') {
     if (this.#child.exitCode !== null || this.#child.signalCode !== null) return;
     const ended = new Promise((resolve) => this.#child.once('exit', resolve));

@@ -1,11 +1,12 @@
 /** Named consumers: a pool of workers pulls and acknowledges a backlog. */
+
+import { publishWhile, untilAvailable } from '../lib/durable-load.mjs';
 import { higher, lower, quick } from '../lib/measure.mjs';
 import { cpuOf } from '../lib/process.mjs';
 import { using } from '../lib/workloads.mjs';
 import { jetStreamPool, lumeshPool } from '../systems/consumers.mjs';
 import { startDurableLumesh, startJetStream } from '../systems/durable.mjs';
 import { LUMESH, NATS } from '../systems/index.mjs';
-import { publishWhile, untilAvailable } from './durable.mjs';
 
 const MESSAGES = quick ? 6000 : 120_000;
 const BATCH = 100;

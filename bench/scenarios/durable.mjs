@@ -1,82 +1,13 @@
 /** Durable history: acknowledged publishes, the restart of a whole cluster, and disk use under retention. */
-import { randomBytes } from 'node:crypto';
-import { readdirSync, statSync } from 'node:fs';
-import { join } from 'node:path';
-import { sleep } from '../lib/fanout.mjs';
+import { CHANNELS, directoryBytes, publishWhile, randomPayloads, untilAvailable } from '../lib/durable-load.mjs';
 import { higher, lower, MEASURE_MS, percentile, quick, WARM_UP_MS } from '../lib/measure.mjs';
 import { using } from '../lib/workloads.mjs';
 import { startBareSync, startDurableLumesh, startJetStream } from '../systems/durable.mjs';
 import { LUMESH, NATS } from '../systems/index.mjs';
 
-const CHANNELS = 1000;
 const RETAINED = quick ? 10 : 1000;
 const WINDOW = 256;
 const STREAMS = 1;
-const AVAILABLE_TIMEOUT_MS = 60_000;
-const RETRY_MS = 50;
-
-/** Returns a function that returns a new random payload. Repeated text would be compressed on disk. */
-function randomPayloads(bytes) {
-  const pool = randomBytes(1 << 22).toString('base64');
-  return () => {
-    const from = Math.floor(Math.random() * (pool.length - bytes));
-    return pool.slice(from, from + bytes);
-  };
-}
-const smallPayload = randomPayloads(128);
-
-/**
- * Publishes to the channels in turn, with `window` messages in flight, while `hasMore(sent)` is true. Resolves with the
- * latency of each publish, and rejects if one fails.
- */
-export function publishWhile(writer, window, hasMore, payload = smallPayload) {
-  const sentAt = [];
-  const times = [];
-  let scheduled = false;
-  return new Promise((resolve, reject) => {
-    const fill = () => {
-      scheduled = false;
-      while (sentAt.length - times.length < window && hasMore(sentAt.length)) {
-        writer.send(sentAt.length % CHANNELS, payload(), sentAt.length);
-        sentAt.push(performance.now());
-      }
-      if (sentAt.length === times.length) resolve(times);
-      else writer.flush();
-    };
-    writer.onResult = (id, error) => {
-      if (error !== null) return reject(new Error(`a durable publish failed: ${error}`));
-      times.push(performance.now() - sentAt[id]);
-      if (!scheduled) queueMicrotask(fill);
-      scheduled = true;
-    };
-    fill();
-  });
-}
-
-/** Publishes once to every channel, and retries until each has accepted. Returns the lowest offset. */
-export async function untilAvailable(writer, channels = CHANNELS) {
-  const deadline = performance.now() + AVAILABLE_TIMEOUT_MS;
-  let lowest = Number.POSITIVE_INFINITY;
-  let waiting = Array.from({ length: channels }, (_, channel) => channel);
-  for (;;) {
-    const refused = new Map();
-    await new Promise((resolve) => {
-      let left = waiting.length;
-      writer.onResult = (channel, error, offset) => {
-        if (error === null) lowest = Math.min(lowest, offset);
-        else refused.set(channel, error);
-        if (--left === 0) resolve();
-      };
-      for (const channel of waiting) writer.send(channel, smallPayload(), channel);
-      writer.flush();
-    });
-    waiting = [...refused.keys()];
-    if (waiting.length === 0) return lowest;
-    if (performance.now() > deadline)
-      throw new Error(`${waiting.length} channels still refuse publishes: ${refused.get(waiting[0])}`);
-    await sleep(RETRY_MS);
-  }
-}
 
 async function publishFor(ms, writer, window) {
   const began = performance.now();
@@ -126,14 +57,6 @@ async function coldStart() {
 }
 
 const DISK = { retained: 5, messageBytes: 2000, messagesPerQuarter: quick ? 1000 : 25_000 };
-
-function directoryBytes(directory) {
-  // Compaction can delete a file between the listing and its stat call.
-  const stats = readdirSync(directory, { recursive: true }).map((file) =>
-    statSync(join(directory, file), { throwIfNoEntry: false }),
-  );
-  return stats.reduce((sum, stat) => sum + (stat?.isFile() ? stat.size : 0), 0);
-}
 
 async function diskUse(system) {
   const writer = await system.writer();

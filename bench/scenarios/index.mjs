@@ -17,9 +17,11 @@ import { DURABLE } from './durable.mjs';
 import { handover } from './handover.mjs';
 import { history } from './history.mjs';
 import { httpPublish } from './http-publish.mjs';
+import { replay, stalledReplays } from './replay.mjs';
 import { scaleConnections } from './scale-connections.mjs';
 import { scaleNodes } from './scale-nodes.mjs';
 import { soak } from './soak.mjs';
+import { STORED } from './stored.mjs';
 import { subscribeGuarantee } from './subscribe-guarantee.mjs';
 
 export const SCENARIOS = {
@@ -34,6 +36,9 @@ export const SCENARIOS = {
   handover,
   ...DURABLE,
   consumers,
+  ...STORED,
+  replay,
+  'stalled-replays': stalledReplays,
   'scale-nodes': scaleNodes,
   'scale-connections': scaleConnections,
   soak,

@@ -29,7 +29,7 @@ export async function startDurableLumesh(size) {
   };
 }
 
-async function openLumeshWriter(port) {
+export async function openLumeshWriter(port) {
   const client = await RawClient.open({ port, path: '/ws/v1' });
   let batch = [];
   const writer = {

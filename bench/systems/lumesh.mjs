@@ -2,20 +2,27 @@
 import { fileURLToPath } from 'node:url';
 import { RawClient, textFrame } from '../clients/websocket.mjs';
 import { accepts, freePorts, startProgram } from '../lib/process.mjs';
+import { waitFor } from '../lib/wait.mjs';
 
 const MAIN = process.env.BENCH_MAIN ?? fileURLToPath(new URL('../../dist/main.js', import.meta.url));
 const FOLDER = fileURLToPath(new URL('../..', import.meta.url));
 
 /**
  * Starts a cluster and resolves when it is ready. `settings` are passed with `--set`, and can be a function of the node's
- * number. `server` extends the client listener's settings.
+ * number. `server` extends the client listener's settings. `spares` further nodes get ports, but are not started.
  */
-export async function startLumesh(count = 1, settings = {}, server = {}) {
-  const [peers, apis, grpcs, redis, clients] = await freePorts(5, count);
+export async function startLumesh(count = 1, settings = {}, server = {}, spares = 0) {
+  const [peers, apis, grpcs, redis, clients] = await freePorts(5, count + spares);
   const settingsOf = (node) => ({
     'node.id': `bench-${node + 1}`,
     'cluster.port': peers[node],
-    'cluster.seeds': count > 1 ? peers.map((port) => `127.0.0.1:${port}`).join(',') : '',
+    'cluster.seeds':
+      count > 1
+        ? peers
+            .slice(0, count)
+            .map((port) => `127.0.0.1:${port}`)
+            .join(',')
+        : '',
     'cluster.profile': 'local',
     'api.port': apis[node],
     'api.grpcPort': grpcs[node],
@@ -28,9 +35,9 @@ export async function startLumesh(count = 1, settings = {}, server = {}) {
   const servers = [];
   const start = async () => {
     for (let node = 0; node < count; node++) servers[node] = await launch(settingsOf(node));
-    for (const api of apis) await ready(api, count);
+    for (const api of apis.slice(0, count)) await ready(api, count);
     // The client port opens shortly after the node reports ready.
-    for (const port of clients) await accepts(port);
+    for (const port of clients.slice(0, count)) await accepts(port);
   };
   await start();
   return {
@@ -47,6 +54,13 @@ export async function startLumesh(count = 1, settings = {}, server = {}) {
     stop: () => Promise.all(servers.map((server) => server.stop())),
     /** Starts a stopped cluster again, with the same ports and settings. */
     restart: start,
+    /** Starts one stopped or spare node, and resolves when its API port is open. */
+    async startNode(node) {
+      servers[node] = await launch(settingsOf(node));
+      await waitFor(`node ${node + 1} to start`, () =>
+        fetch(`http://127.0.0.1:${apis[node]}/healthz`).catch(() => null),
+      );
+    },
   };
 }
 

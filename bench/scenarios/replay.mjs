@@ -1,0 +1,148 @@
+/** Replays of durable history from disk: the speed of one, and the cost of many that stall. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { fileURLToPath } from 'node:url';
+import { pullAll } from '../clients/jetstream.mjs';
+import { RawClient } from '../clients/websocket.mjs';
+import { CHANNELS, publishDuring, publishWhile, smallPayload } from '../lib/durable-load.mjs';
+import { sleep } from '../lib/fanout.mjs';
+import { higher, lower, quick } from '../lib/measure.mjs';
+import { cpuOf, Server } from '../lib/process.mjs';
+import { waitFor } from '../lib/wait.mjs';
+import { using } from '../lib/workloads.mjs';
+import { startJetStream } from '../systems/durable.mjs';
+import { LUMESH, NATS } from '../systems/index.mjs';
+import { equalChannels, scaled, startStored } from '../systems/stored.mjs';
+
+const LIMIT_MS = 10 * 60_000;
+const REPLAYED = scaled(500_000);
+const STALLED = scaled(1000);
+const STALLED_MESSAGES = 10_000;
+const OBSERVE_MS = quick ? 500 : 5000;
+const STALLED_CLIENTS = fileURLToPath(new URL('../clients/stalled.py', import.meta.url));
+
+const subscribeFromStart = (channel) => JSON.stringify({ op: 'subscribe', channel: `orders.${channel}`, since: '0' });
+
+/** Replays a channel from its first message, and resolves with the number of messages. */
+async function replayLumesh(system, node, channel) {
+  const client = await RawClient.open(system.address(node));
+  let received = 0;
+  const response = await new Promise((resolve, reject) => {
+    client.onClose = (_client, code) => reject(new Error(`the connection was closed with code ${code}`));
+    client.listen((_client, buffer, start, end) => {
+      if (buffer[start] === '{'.charCodeAt(0)) resolve(buffer.toString('utf8', start, end));
+      else received++;
+    });
+    client.send(subscribeFromStart(channel));
+  });
+  client.close();
+  if (JSON.parse(response).recovered !== true) throw new Error(`the replay failed: ${response}`);
+  return received;
+}
+
+/** Replays the channel once through each node to warm them up, and measures a second pass. */
+async function replaySpeed(system) {
+  const writer = await system.writer();
+  await publishWhile(writer, 1024, (sent) => sent < REPLAYED, smallPayload, 1);
+  writer.close();
+  const replayThroughAll = async () => {
+    for (let node = 0; node < 3; node++) {
+      const isNats = system.name === NATS.name;
+      const received = await (isNats
+        ? pullAll(system.ports[node], 'orders0', REPLAYED)
+        : replayLumesh(system, node, 0));
+      if (received !== REPLAYED) throw new Error(`expected ${REPLAYED} replayed messages, received ${received}`);
+    }
+  };
+  await replayThroughAll();
+  const [began, cpu] = [performance.now(), cpuOf(system.servers)];
+  await replayThroughAll();
+  const messages = 3 * REPLAYED;
+  return { rate: (1000 * messages) / (performance.now() - began), cpu: (cpuOf(system.servers) - cpu) / messages };
+}
+
+export const replay = {
+  title: 'Replay from disk',
+  description:
+    "One client reads a durable channel with 500,000 messages of 128 bytes from its start, once through each of three nodes. The files are in the operating system's cache.",
+  caveat:
+    'The lumesh client subscribes over WebSocket with `since`. The NATS client uses TCP and a JetStream pull consumer without acknowledgments, and keeps two requests for 5,000 messages open.',
+  systems: [
+    { ...LUMESH, start: startStored },
+    { ...NATS, start: () => startJetStream(REPLAYED, 1) },
+  ],
+  metrics: { rate: higher('Messages per second'), cpu: lower('CPU µs per message') },
+  run: (start) => using(start, replaySpeed, LIMIT_MS),
+};
+
+/** Starts one replay per channel on the first node, and resolves when none of them makes progress. */
+async function stallReplays(system) {
+  const args = [STALLED_CLIENTS, system.address(0).port];
+  const child = spawn('python3', args, { stdio: ['pipe', 'pipe', 'inherit'] });
+  const clients = new Server(child);
+  child.stdin.end(Array.from({ length: STALLED }, (_, channel) => subscribeFromStart(channel)).join('\n'));
+  const [output] = await Promise.race([once(child.stdout, 'data'), once(child, 'exit')]);
+  if (!Buffer.isBuffer(output)) throw new Error('the stalled clients could not connect');
+  let before = 0;
+  const hasStalled = async () => {
+    const received = await system.metric(0, 'peer_received_bytes_total');
+    const isQuiet = received - before < 16_384;
+    before = received;
+    return isQuiet;
+  };
+  await waitFor('the replays to stall', hasStalled, 1000);
+  return clients;
+}
+
+async function stalled(system) {
+  await system.fill(equalChannels(STALLED, STALLED_MESSAGES));
+  await system.startAll();
+  await system.settled();
+  const writer = await system.writer();
+  const observe = () =>
+    publishDuring(
+      writer,
+      () => Math.floor(Math.random() * Math.min(CHANNELS, STALLED)),
+      () => sleep(OBSERVE_MS),
+    );
+  // The baseline is a node that has served replays before, so that the growth of a new heap does not count.
+  for (let channel = 0; channel < Math.min(30, STALLED); channel++) await replayLumesh(system, 0, channel);
+  const before = await observe();
+  const memoryBefore = system.servers.map((server) => server.anonymousMemory());
+  const finished = await system.metric(0, 'history_recoveries_total');
+  const clients = await stallReplays(system);
+  const during = await observe();
+  const growth = Math.max(...system.servers.map((server, node) => server.anonymousMemory() - memoryBefore[node]));
+  const ended = (await system.metric(0, 'history_recoveries_total')) - finished;
+  const connected = await system.metric(0, 'connections');
+  await clients.stop();
+  writer.close();
+  if (ended > 0 || connected < STALLED)
+    throw new Error(`expected ${STALLED} stalled replays, but ${ended} ended and ${connected} clients are connected`);
+  return {
+    growth: growth / 1e6,
+    failed: during.failed,
+    p50Before: before.p50,
+    p50: during.p50,
+    slowdown: during.p50 / before.p50,
+    p99Before: before.p99,
+    p99: during.p99,
+    peak: system.peakMemory(),
+  };
+}
+
+export const stalledReplays = {
+  title: '1,000 stalled replays',
+  description:
+    '1,000 WebSocket clients of one node each request the 10,000 stored messages of a different durable channel at the same time, and never read. 100 messages per second are published to those channels, before the clients connect and after they have stalled. The stores are [filled offline](../bench/README.md#large-stores).',
+  systems: [LUMESH],
+  rounds: 1,
+  metrics: {
+    growth: lower('Additional anonymous memory of a node, MB', { aim: { limit: 64 } }),
+    failed: lower('Failed publishes', { aim: { limit: 0 } }),
+    slowdown: lower('Median publish latency, as a multiple of that without replays', { aim: { limit: 1.5 } }),
+    p99Before: lower('p99 ms without replays'),
+    p99: lower('p99 ms with stalled replays'),
+  },
+  run: () => using(startStored, stalled, LIMIT_MS),
+};
