@@ -29,7 +29,7 @@ export interface MessageSink {
   /** Reports lost messages. A null channel means that any channel may be affected. */
   gap(channel: string | null, pattern: string | null): void;
   /** Returns false while the send buffer is too full for a replay to continue. */
-  hasRoom(): boolean;
+  hasRoom(maxBytes?: number): boolean;
   /** Reports that the cluster has ended the subscription of a named consumer. */
   consumerEnded(channel: string, reason: ConsumerEnd): void;
 }
@@ -77,7 +77,7 @@ export class SubscriberSession {
       id: this.backplane.newClientId(),
       onMessage: (message) => outlet.take(message, pattern, false),
       gap: (channel) => outlet.gap(channel, pattern),
-      hasRoom: () => outlet.hasRoom(),
+      hasRoom: (maxBytes) => outlet.hasRoom(maxBytes),
       replay: (messages) => {
         for (const message of messages) outlet.take(message, pattern, true);
       },

@@ -13,6 +13,7 @@ export const EXCLUDE = 'exclude';
 export const IDEMPOTENCY = 'idempotency';
 export const JOINT_LEAVE = 'joint-leave';
 export const OCCUPANCY = 'occupancy';
+export const PAGE_BYTES = 'page-bytes';
 export const PAGED_REPORTS = 'paged-reports';
 export const PRESENCE_SYNC = 'presence-sync';
 export const PUSHER = 'pusher';
@@ -34,6 +35,7 @@ export const FEATURES: readonly string[] = [
   IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.
   JOINT_LEAVE, // The request with which a leaving node waits for the history transfer of another.
   OCCUPANCY, // Presence reports and streams under occupancy keys (presence-stream-name.ts).
+  PAGE_BYTES, // A `Read` can limit the size of its response.
   PAGED_REPORTS, // Replica reports can follow the sync barrier (ReportProgress and ReportRequest).
   PRESENCE_SYNC, // The requests that confirm presence members and correct reported events, and correction entries in presence streams.
   PUSHER, // The request that counts the subscribers of Pusher channels.

@@ -92,8 +92,8 @@ export interface Subscriber {
   wants?(message: Message): boolean;
   /** Called instead of `onMessage` for a message that excludes this subscriber. It is not called for WebSocket topics. */
   skipped?(message: Message): void;
-  /** Returns false while the subscriber is lagging, which postpones its replays. Defaults to true. */
-  hasRoom?(): boolean;
+  /** Returns false while the send buffer exceeds its limit or `maxBytes`, which postpones replays. Defaults to true. */
+  hasRoom?(maxBytes?: number): boolean;
   /**
    * Delivers a message synchronously. Returns false on failure, after counting the drop. `name` is the pattern or
    * channel that matched.

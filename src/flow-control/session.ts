@@ -51,8 +51,8 @@ export abstract class Session implements BufferedConnection {
   }
 
   /** Returns false while history replay should wait for the client to read. */
-  hasRoom(): boolean {
-    return this.bufferedBytes <= this.limit.maxBytes;
+  hasRoom(maxBytes = Number.POSITIVE_INFINITY): boolean {
+    return this.bufferedBytes <= Math.min(maxBytes, this.limit.maxBytes);
   }
 
   /**

@@ -198,6 +198,8 @@ export interface Read {
   readonly epoch: string;
   readonly offset: number;
   readonly limit: number;
+  /** The response ends once its entries exceed this size. 0 means the largest page. */
+  readonly maxBytes: number;
   /** The requesting node's history policy for the channel. */
   readonly size: number;
   readonly ttlMs: number;

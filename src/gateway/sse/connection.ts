@@ -65,13 +65,11 @@ export class SseConnection extends StreamConnection {
     this.response.begin(this.head);
   }
 
-  /**
-   * Replays messages. If they fill the send buffer, the response starts early, because the subscribe cannot finish
-   * until the client reads.
-   */
-  override replay(messages: readonly Message[]): void {
-    super.replay(messages);
-    if (!this.hasRoom()) this.startResponse();
+  /** If a replay has to wait for the client, the response starts early, because the client has nothing to read otherwise. */
+  override hasRoom(maxBytes?: number): boolean {
+    const hasRoom = super.hasRoom(maxBytes);
+    if (!hasRoom) this.startResponse();
+    return hasRoom;
   }
 
   private get lastId(): string | undefined {

@@ -4,6 +4,7 @@
  */
 
 import type { CoreContext } from '../../context.js';
+import { PAGE_BYTES } from '../../features.js';
 import type { ReadAnswer } from '../../frames/history.js';
 import type { Position } from '../../message.js';
 import type { Peer, Session } from '../../peers/peer.js';
@@ -50,9 +51,10 @@ export class Reader {
     const { size, ttlMs } = rule ?? { size: 0, ttlMs: 0 };
     const durable = this.history.groupFor(channel, rule).isDurable;
     const { epoch, offset } = position ?? { epoch: '', offset: 0 };
-    if (offset < 0) return { channel, what: 'newest', epoch, offset: 0, limit: -offset, size, ttlMs, durable };
+    const shared = { channel, epoch, maxBytes: 0, size, ttlMs, durable };
+    if (offset < 0) return { ...shared, what: 'newest', offset: 0, limit: -offset };
     const what = position === null ? 'head' : 'after';
-    return { channel, what, epoch, offset, limit: NO_LIMIT, size, ttlMs, durable };
+    return { ...shared, what, offset, limit: NO_LIMIT };
   }
 
   /** Requests the state of an internal stream from the consumer on its leader (`LogConsumer.snapshot`). */
@@ -71,8 +73,8 @@ export class Reader {
 
   /** Calls `done` asynchronously with the response, or with null on timeout. */
   read(request: ReadRequest, done: (response: ReadReply | null) => void): void {
-    const { channel, what, epoch, offset, limit } = request;
-    const key = `${what} ${epoch} ${offset} ${limit} ${channel}`;
+    const { channel, what, epoch, offset, limit, maxBytes } = request;
+    const key = `${what} ${epoch} ${offset} ${limit} ${maxBytes} ${channel}`;
     const existing = this.batch.get(key);
     // A read that `retry` sent early may already be finished.
     if (existing !== undefined && this.pendingReads.has(existing)) {
@@ -115,7 +117,8 @@ export class Reader {
   private sendTo(pending: PendingRead, peer: Peer | undefined): void {
     if (!peer?.session) return;
     const id = this.startAttempt(pending, peer);
-    peer.outbox.sendUnsequenced({ kind: 'read', id, ...pending.request });
+    const maxBytes = peer.supports(PAGE_BYTES) ? pending.request.maxBytes : 0;
+    peer.outbox.sendUnsequenced({ kind: 'read', id, ...pending.request, maxBytes });
   }
 
   private startAttempt(pending: PendingRead, peer: Peer | null): number {

@@ -8,7 +8,7 @@ import type { Clock, Subscriber } from '../../ports.js';
 /** The maximum number of concurrent recoveries per subscriber. */
 const MAX_CONCURRENT = 8;
 /** The interval at which a full send buffer is polled. */
-export const BUFFER_POLL_MS = 20;
+const BUFFER_POLL_MS = 20;
 
 interface QueuedRecovery {
   readonly name: string;

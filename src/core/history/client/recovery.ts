@@ -20,10 +20,8 @@ import type { SubscriptionRegistry } from '../../routing/subscription-registry.j
 import { exceedsSize, messagesOf, type ReadReply } from '../leader/read-handler.js';
 import { type EpochHistory, positionAt, positionIn } from '../log/position.js';
 import type { ClientParts } from './parts.js';
-import { BUFFER_POLL_MS, RecoveryLimiter } from './recovery-limiter.js';
-
-/** A streamed replay is abandoned when the subscriber's send buffer stays full for this long. */
-const STALL_TIMEOUT_MS = 60_000;
+import { RecoveryLimiter } from './recovery-limiter.js';
+import { MIN_PAGE_BYTES, ReplayBudget } from './replay-budget.js';
 
 type Done = (outcome: SubscribeOutcome) => void;
 
@@ -42,6 +40,10 @@ interface Recovery {
    */
   streamed: number;
   streamedTo: Position | null;
+  /** The part of the replay budget that the current page holds. */
+  reservedBytes: number;
+  /** True while the subscriber's send buffer has to drain before the next page is read. */
+  isWaiting: boolean;
   /** Cancels the read timeout, or the timer that polls the subscriber's send buffer. */
   cancelTimer: Cancel;
   /** The offset at which the replay ends, or null while it is still being read. */
@@ -58,6 +60,7 @@ export class RecoveryCoordinator {
   private readonly names = new Map<Subscriber, Set<string>>();
   private readonly subscribers: SubscriptionRegistry;
   private readonly queue: RecoveryLimiter;
+  private readonly budget: ReplayBudget;
 
   constructor(
     private readonly context: CoreContext,
@@ -65,6 +68,7 @@ export class RecoveryCoordinator {
   ) {
     this.subscribers = history.host.subscribers;
     this.queue = new RecoveryLimiter(context.clock);
+    this.budget = new ReplayBudget(context.clock);
   }
 
   get waiting(): number {
@@ -113,6 +117,8 @@ export class RecoveryCoordinator {
       bytes: 0,
       streamed: 0,
       streamedTo: null,
+      reservedBytes: 0,
+      isWaiting: false,
       cancelTimer: () => {},
       lastOffset: null,
       epochHistory: [],
@@ -180,7 +186,7 @@ export class RecoveryCoordinator {
   private currentPosition(name: string, done: (position: Position | null) => void): void {
     const known = this.history.receivers.find(name)?.position;
     if (known) return done(known);
-    this.read(name, null, (response) => {
+    this.read(name, null, 0, (response) => {
       const receiver = this.history.receivers.find(name);
       if (response?.outcome === 'ok') receiver?.begin(response.epochHistory, response.lastOffset);
       done(receiver?.position ?? null);
@@ -201,20 +207,25 @@ export class RecoveryCoordinator {
   }
 
   /** Reads the page after `after` from the leader. If `after` is null, reads only the channel's position. */
-  private read(name: string, after: Position | null, done: (response: ReadReply | null) => void): void {
+  private read(name: string, after: Position | null, maxBytes: number, done: (response: ReadReply | null) => void): void {
     const request = this.history.reader.requestFor(name, after);
     // A durable channel can wait indefinitely. Fail at once, because centrifuge-js drops its whole connection when a
     // subscribe takes longer than its own timeout.
     if (this.history.reader.whyWaiting(name) !== undefined) return void this.context.clock.defer(() => done(null));
     const limit = request.what === 'after' ? this.context.tuning.historyHeld : request.limit;
-    this.history.reader.read({ ...request, limit }, done);
+    this.history.reader.read({ ...request, limit, maxBytes }, done);
   }
 
   private readMore(recovery: Recovery, after: Since): void {
     const { name, subscriber, since } = recovery;
     // Internal streams are consumed by the node itself, and their leader decides how much they retain.
     const isInternal = this.history.host.logConsumer.owns(name);
-    this.read(name, after, (response) => {
+    // A caller that asked for the newest messages may select among them, so it cannot use a partial replay.
+    const isHeld = recovery.options.hold !== undefined;
+    const isPaged = !isInternal && (isHeld ? since.offset >= 0 : subscriber.replay !== undefined);
+    this.budget.release(recovery.reservedBytes);
+    recovery.reservedBytes = isPaged ? this.budget.reserve() : 0;
+    this.read(name, after, recovery.reservedBytes, (response) => {
       if (recovery.finished) return;
       if (response === null) return this.fail(recovery, 'unavailable');
       const resolved = response.outcome === 'unknown_epoch' && after.anyEpoch ? positionIn(response, after) : null;
@@ -231,12 +242,9 @@ export class RecoveryCoordinator {
       const isTooLarge =
         recovery.replay.length > this.context.tuning.historyHeld ||
         recovery.bytes > this.context.tuning.historyHeldBytes;
-      if (!isInternal && recovery.replay.length > 0 && (reached < response.lastOffset || isTooLarge)) {
+      if (isPaged && recovery.replay.length > 0 && (reached < response.lastOffset || isTooLarge)) {
         this.history.receivers.find(name)?.begin(response.epochHistory, response.lastOffset);
-        const isHeld = recovery.options.hold !== undefined;
-        if (!isHeld && subscriber.replay !== undefined) return this.streamPage(recovery);
-        // A caller that asked for the newest messages may select among them, so it cannot use a partial replay.
-        if (isHeld && since.offset >= 0) return this.endPartial(recovery);
+        return isHeld ? this.endPartial(recovery) : this.streamPage(recovery);
       }
       if (isTooLarge) return this.fail(recovery, 'held_too_much', response);
       // The leader answers a `newest` read without verifying the stream, so follow it with an `after` read from the
@@ -250,10 +258,9 @@ export class RecoveryCoordinator {
     });
   }
 
-  /** Gives the buffered messages to the subscriber, and reads the next page when its send buffer has room. */
+  /** Gives the buffered messages to the subscriber, and reads the next page when its send buffer has drained. */
   private streamPage(recovery: Recovery): void {
-    const { subscriber } = recovery;
-    const { clock } = this.context;
+    const { name, subscriber } = recovery;
     const position = recovery.replay.at(-1)!.position!;
     const replay = replayOf(recovery);
     recovery.replay = [];
@@ -261,16 +268,18 @@ export class RecoveryCoordinator {
     recovery.streamed += replay.length;
     recovery.streamedTo = position;
     subscriber.replay!(replay);
-    const deadline = clock.now() + STALL_TIMEOUT_MS;
-    const resume = (): void => {
-      if (recovery.finished) return;
-      if (subscriber.hasRoom?.() !== false) {
-        this.startTimeout(recovery);
-        this.readMore(recovery, position);
-      } else if (clock.now() < deadline) this.setTimer(recovery, BUFFER_POLL_MS, resume);
-      else this.fail(recovery, 'held_too_much');
-    };
-    resume();
+    if (recovery.finished) return;
+    recovery.cancelTimer();
+    recovery.isWaiting = true;
+    // Live messages would pile up for as long as the subscribers stall. The next read returns them anyway.
+    if (everyWaiting(this.active.get(name)!)) this.history.receivers.find(name)?.endRecent();
+    recovery.cancelTimer = this.budget.whenDrained(subscriber, (isDrained) => {
+      if (!isDrained) return this.fail(recovery, 'held_too_much');
+      recovery.isWaiting = false;
+      this.history.receivers.find(name)?.startRecent();
+      this.startTimeout(recovery);
+      this.readMore(recovery, position);
+    });
   }
 
   /** Answers with the first page and does not subscribe. The caller subscribes again from the end of that page. */
@@ -357,15 +366,18 @@ export class RecoveryCoordinator {
   }
 
   private remove(recovery: Recovery): void {
-    const { subscriber, name } = recovery;
+    const { subscriber, name, reservedBytes } = recovery;
     recovery.finished = true;
     recovery.cancelTimer();
+    // The last page goes to the subscriber after this call, and may stay in its send buffer.
+    const release = (): void => this.budget.release(reservedBytes);
+    if (reservedBytes > 0 && recovery.bytes > MIN_PAGE_BYTES) this.budget.whenDrained(subscriber, release);
+    else release();
     this.untrack(subscriber, name);
     const others = this.active.get(name)!;
     others.delete(recovery);
-    if (others.size > 0) return;
-    this.active.delete(name);
-    this.history.receivers.find(name)?.endRecent();
+    if (others.size === 0) this.active.delete(name);
+    if (everyWaiting(others)) this.history.receivers.find(name)?.endRecent();
   }
 
   private untrack(subscriber: Subscriber, name: string): void {
@@ -405,6 +417,11 @@ const NO_NAMES: ReadonlySet<string> = new Set();
  */
 function replayOf({ subscriber, since, replay }: Recovery): readonly Message[] {
   return since.offset < 0 ? replay : replay.filter((message) => !isExcluded(subscriber, message));
+}
+
+function everyWaiting(recoveries: Iterable<Recovery>): boolean {
+  for (const { isWaiting } of recoveries) if (!isWaiting) return false;
+  return true;
 }
 
 const streamedOf = ({ streamed }: Recovery): { streamed?: number } => (streamed > 0 ? { streamed } : {});

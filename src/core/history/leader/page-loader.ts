@@ -25,7 +25,7 @@ export interface LoadedEntries {
 }
 
 /** `replaced`: the log has other epochs now, or was truncated. `unavailable`: the page is damaged, or the queue is full. */
-type PageResult = LoadedEntries | 'replaced' | 'unavailable';
+export type PageResult = LoadedEntries | 'replaced' | 'unavailable';
 
 interface PageRequest {
   readonly stream: AnyStream;
@@ -33,6 +33,7 @@ interface PageRequest {
   readonly epochHistory: EpochHistory;
   readonly from: number;
   readonly to: number;
+  readonly maxBytes: number;
   readonly done: (result: PageResult) => void;
 }
 
@@ -49,10 +50,10 @@ export class PageLoader {
   ) {}
 
   /** Loads the first page of the offsets `from` to `to`. Calls `done` once, possibly before it returns. */
-  loadPage(stream: AnyStream, from: number, to: number, done: PageRequest['done']): void {
+  loadPage(stream: AnyStream, from: number, to: number, done: PageRequest['done'], maxBytes = CHUNK_BYTES): void {
     if (from > to) return done({ first: from, entries: [] });
     if (this.queue.length >= MAX_QUEUED_PAGES) return done('unavailable');
-    const request = { stream, epochHistory: stream.epochHistory, from, to, done };
+    const request = { stream, epochHistory: stream.epochHistory, from, to, maxBytes, done };
     stream.pins++;
     if (this.outstanding < MAX_OUTSTANDING_PAGES && this.queue.length === 0) this.start(request);
     else this.queue.push(request);
@@ -85,9 +86,9 @@ export class PageLoader {
   }
 
   private start(request: PageRequest): void {
-    const { stream, from, to, done } = request;
+    const { stream, from, to, maxBytes, done } = request;
     this.outstanding++;
-    this.reader.read(stream, { from, limit: to - from + 1, maxBytes: CHUNK_BYTES }, (page) => {
+    this.reader.read(stream, { from, limit: to - from + 1, maxBytes }, (page) => {
       this.outstanding--;
       stream.pins--;
       done(this.check(request, page));

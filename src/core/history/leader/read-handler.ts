@@ -11,8 +11,9 @@ import { NO_DEDUP_KEY } from '../log/entry-log.js';
 import type { LeaderState } from '../log/leader-state.js';
 import { endOf, epochIndex, positionAt, positionIn } from '../log/position.js';
 import type { AnyStream } from '../log/stream.js';
-import { chunks, toWireEntries } from '../log/wire-entries.js';
+import { CHUNK_BYTES, chunks, toWireEntries } from '../log/wire-entries.js';
 import type { HistoryHost } from '../ports.js';
+import type { PageResult } from './page-loader.js';
 import type { ReplicationProtocol, StreamLogs } from './protocol.js';
 
 export type ReadRequest = Omit<Read, 'kind' | 'id'>;
@@ -151,17 +152,19 @@ export class ReadHandler {
       what === 'newest'
         ? Math.max(stream.firstOffset, committed - Math.min(limit, stream.maxEntries) + 1)
         : request.offset + 1;
-    this.protocol.pages.loadPage(stream, from, Math.min(committed, from + limit - 1), (page) => {
+    const maxBytes = Math.min(request.maxBytes || CHUNK_BYTES, CHUNK_BYTES);
+    const loaded = (page: PageResult): void => {
       // The requester retries a refused read until its timeout, so an unreadable page never looks like an expired one.
       if (typeof page === 'string' || this.protocol.leadership.leaderStateOf(stream) !== leaderState)
         return reply(READ_REFUSED);
       // Entries were removed while the page was being read. The reply must not skip them silently.
       if (page.first > from && what === 'after') return reply(withoutEntries('too_old', stream, leaderState.committed));
       if (page.first > from && page.entries.length === 0) return reply(READ_REFUSED);
-      const [entries] = chunks(toWireEntries(page.entries, this.context.clock.now()));
+      const [entries] = chunks(toWireEntries(page.entries, this.context.clock.now()), maxBytes);
       const { epochHistory } = stream;
       reply({ outcome: 'ok', epochHistory, lastOffset: leaderState.committed, firstOffset: page.first, entries });
-    });
+    };
+    this.protocol.pages.loadPage(stream, from, Math.min(committed, from + limit - 1), loaded, maxBytes);
   }
 
   /** Returns the reason why the position cannot be recovered, or null if it can. */

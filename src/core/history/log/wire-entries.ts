@@ -15,16 +15,16 @@ export function toWireEntries(entries: readonly Entry[], now: number): StoredEnt
 }
 
 /** Splits the entries into one chunk per frame. Returns at least one chunk, which may be empty. */
-export function chunks(entries: readonly StoredEntry[]): readonly (readonly StoredEntry[])[] {
+export function chunks(entries: readonly StoredEntry[], maxBytes = CHUNK_BYTES): readonly (readonly StoredEntry[])[] {
   let bytes = 0;
   for (const entry of entries) bytes += entryBytes(entry);
-  if (bytes <= CHUNK_BYTES) return [entries];
+  if (bytes <= maxBytes) return [entries];
   const parts: StoredEntry[][] = [[]];
-  let room = CHUNK_BYTES;
+  let room = maxBytes;
   for (const entry of entries) {
     if (room <= 0) {
       parts.push([]);
-      room = CHUNK_BYTES;
+      room = maxBytes;
     }
     parts[parts.length - 1].push(entry);
     room -= entryBytes(entry);

@@ -13,6 +13,7 @@ const request = (channel: string): ReadRequest => ({
   epoch: 'a-1',
   offset: 1,
   limit: 9,
+  maxBytes: 0,
   size: 1,
   ttlMs: 1,
   durable: false,

@@ -1,0 +1,51 @@
+/**
+ * Limits the memory that replays use on the subscribers' node. A page counts from its request until the subscriber's send
+ * buffer has drained, and pages get smaller as the budget fills. No replay waits for another, so stalled subscribers
+ * cannot block the others, and each holds only one page.
+ */
+import type { Cancel, Clock, Subscriber } from '../../ports.js';
+import { CHUNK_BYTES } from '../log/wire-entries.js';
+
+const BUDGET_BYTES = 8_388_608;
+/** A page takes at most this share of the free budget, unless it has the smallest size. */
+const SHARE = 1 / 8;
+export const MIN_PAGE_BYTES = 16_384;
+/** A send buffer counts as drained at this size, so that live messages on other channels do not hold up a replay. */
+const DRAINED_BYTES = 4096;
+/** A send buffer is polled at intervals that double from 1 ms to this length. */
+const MAX_POLL_MS = 128;
+const STALL_TIMEOUT_MS = 60_000;
+
+export class ReplayBudget {
+  private usedBytes = 0;
+
+  constructor(private readonly clock: Pick<Clock, 'after' | 'now'>) {}
+
+  /** Returns the size of the next page. It is a power of two, so that the reads of several subscribers can be merged. */
+  reserve(): number {
+    let bytes = CHUNK_BYTES;
+    while (bytes > MIN_PAGE_BYTES && bytes > SHARE * (BUDGET_BYTES - this.usedBytes)) bytes /= 2;
+    this.usedBytes += bytes;
+    return bytes;
+  }
+
+  release(bytes: number): void {
+    this.usedBytes -= bytes;
+  }
+
+  /** Calls `done` later, when the subscriber's send buffer has drained, or with false if it stays full for too long. */
+  whenDrained(subscriber: Subscriber, done: (isDrained: boolean) => void): Cancel {
+    const { clock } = this;
+    const deadline = clock.now() + STALL_TIMEOUT_MS;
+    let cancel: Cancel;
+    const pollAfter = (ms: number): void => {
+      cancel = clock.after(ms, () => {
+        const isDrained = subscriber.hasRoom?.(DRAINED_BYTES) ?? true;
+        if (isDrained || clock.now() >= deadline) done(isDrained);
+        else pollAfter(Math.min(MAX_POLL_MS, 2 * ms));
+      });
+    };
+    pollAfter(1);
+    return () => cancel();
+  }
+}
