@@ -41,12 +41,12 @@ export class Server {
     return 1024 * Number(/^RssAnon:\s+(\d+)/m.exec(readFileSync(`/proc/${this.pid}/status`, 'latin1'))?.[1] ?? 0);
   }
 
-  async stop(signal = 'SIGTERM') {
+  async stop(signal = 'SIGTERM', killAfterMs = 5000) {
     if (this.#child.exitCode !== null || this.#child.signalCode !== null) return;
     const ended = new Promise((resolve) => this.#child.once('exit', resolve));
     this.#child.stopping = true;
     this.#child.kill(signal);
-    const timer = setTimeout(() => this.#child.kill('SIGKILL'), 5000);
+    const timer = setTimeout(() => this.#child.kill('SIGKILL'), killAfterMs);
     await ended;
     clearTimeout(timer);
   }

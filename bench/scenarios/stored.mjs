@@ -73,7 +73,7 @@ async function manyChannels(system) {
     writer,
     () => Math.floor(Math.random() * channels),
     async () => {
-      await system.servers[2].stop();
+      await system.servers[2].stop('SIGTERM', LIMIT_MS);
       await sleep(2000);
       await system.startNode(2);
       await system.settled();
@@ -121,7 +121,7 @@ async function copies(system) {
   };
   const add = await copyTo(3, async () => {});
   const replace = await copyTo(2, async () => {
-    await system.servers[2].stop();
+    await system.servers[2].stop('SIGTERM', LIMIT_MS);
     rmSync(system.directories[2], { recursive: true });
   });
   writer.close();

@@ -7,6 +7,7 @@ import type {
   OffsetRange,
   Publisher,
   ReplicaSummary,
+  ReportDigest,
 } from '../core/frames/durable.js';
 import { ENTRY, EPOCH } from './fast-codec-history.js';
 import * as to from './protobuf.js';
@@ -112,6 +113,21 @@ const ATTACHMENT: MessageCodec<Attachment> = {
   },
 };
 
+const DIGEST: MessageCodec<ReportDigest> = {
+  size: ({ upTo, hash }) => to.textSize(upTo) + to.numberSize(hash),
+  write: (bytes, at, { upTo, hash }) => to.putNumber(bytes, to.putText(bytes, at, to.BYTES_1, upTo), to.VARINT_2, hash),
+  read(from, stop) {
+    const digest = { upTo: '', hash: 0 };
+    while (from.at < stop) {
+      const tag = from.varint();
+      if (tag === to.BYTES_1) digest.upTo = from.text();
+      else if (tag === to.VARINT_2) digest.hash = from.varint();
+      else from.skip(tag);
+    }
+    return endMessage(from, stop, 'report digest', digest);
+  },
+};
+
 const SEGMENT: Omit<MessageCodec<LogSegment>, 'read'> = {
   size: (segment) =>
     to.numberSize(ACTIONS.indexOf(segment.action)) +
@@ -198,6 +214,7 @@ const SUMMARY: Omit<MessageCodec<ReplicaSummary>, 'read'> = {
 export function durableSize(frame: DurableBatch): number {
   let size = 0;
   for (const channel of frame.queries) size += to.elementSize(utf8Length(channel));
+  for (const upTo of frame.wanted) size += to.elementSize(utf8Length(upTo));
   return (
     size +
     to.numberSize(frame.term) +
@@ -208,7 +225,8 @@ export function durableSize(frame: DurableBatch): number {
     to.flagSize(frame.hasReported) +
     to.textSize(frame.reportedUpTo) +
     to.textSize(frame.reviewedUpTo) +
-    listSize(frame.answers, SUMMARY)
+    listSize(frame.answers, SUMMARY) +
+    listSize(frame.digests, DIGEST)
   );
 }
 
@@ -223,7 +241,10 @@ export function writeDurable(bytes: Buffer, start: number, frame: DurableBatch):
   at = to.putText(bytes, at, to.BYTES_7, frame.reportedUpTo);
   at = to.putText(bytes, at, to.BYTES_8, frame.reviewedUpTo);
   for (const channel of frame.queries) at = to.putElement(bytes, at, to.BYTES_9, channel);
-  return putList(bytes, at, to.BYTES_10, frame.answers, SUMMARY);
+  at = putList(bytes, at, to.BYTES_10, frame.answers, SUMMARY);
+  at = putList(bytes, at, to.BYTES_11, frame.digests, DIGEST);
+  for (const upTo of frame.wanted) at = to.putElement(bytes, at, to.BYTES_12, upTo);
+  return at;
 }
 
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
@@ -242,6 +263,8 @@ export function readDurable(from: ByteReader, names: ChannelInterner): DurableBa
     reviewedUpTo: '',
     queries: NONE,
     answers: NONE,
+    digests: NONE,
+    wanted: NONE,
   };
   while (from.at < from.end) {
     const tag = from.varint();
@@ -255,6 +278,8 @@ export function readDurable(from: ByteReader, names: ChannelInterner): DurableBa
     else if (tag === to.BYTES_8) frame.reviewedUpTo = from.text();
     else if (tag === to.BYTES_9) frame.queries = added(frame.queries, from.text());
     else if (tag === to.BYTES_10) frame.answers = added(frame.answers, readSummary(from, from.span()));
+    else if (tag === to.BYTES_11) frame.digests = added(frame.digests, DIGEST.read(from, from.span()));
+    else if (tag === to.BYTES_12) frame.wanted = added(frame.wanted, from.text());
     else from.skip(tag);
   }
   return frame;

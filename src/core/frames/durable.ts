@@ -52,6 +52,12 @@ export interface ReplicaSummary {
   readonly lastAgeMs: number;
 }
 
+/** Stands for the sender's reports after its previous digest. A `hash` of 0 says that they have been sent in full. */
+export interface ReportDigest {
+  readonly upTo: string;
+  readonly hash: number;
+}
+
 /** One step in the replication of a channel. Fields that the action does not use are zero or empty. */
 export interface LogSegment {
   /**
@@ -120,4 +126,7 @@ export interface DurableBatch {
   /** Incremental: channels whose reports the sender needs at once, and the reports that the receiver asked for. */
   readonly queries: readonly string[];
   readonly answers: readonly ReplicaSummary[];
+  /** Incremental: digests that stand for reports, and the `upTo` of the receiver's digests whose reports the sender needs. */
+  readonly digests: readonly ReportDigest[];
+  readonly wanted: readonly string[];
 }

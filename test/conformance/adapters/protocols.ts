@@ -26,7 +26,7 @@ export interface TestClient {
   destroy(): void;
 }
 
-type OnFrame = (frame: string) => void;
+export type OnFrame = (frame: string) => void;
 
 export interface Protocol {
   readonly name: string;
@@ -43,7 +43,7 @@ export interface Protocol {
 
 const ignore = (): void => {};
 
-function webSocket(url: string, requests: readonly object[], onFrame: OnFrame): TestClient {
+export function webSocket(url: string, requests: readonly object[], onFrame: OnFrame): TestClient {
   const socket = new WebSocket(url).on('error', ignore);
   socket.on('open', () => socket.send(requests.map((request) => JSON.stringify(request)).join('\n')));
   socket.on('message', (data) => String(data).split('\n').forEach(onFrame));
@@ -55,7 +55,7 @@ function webSocket(url: string, requests: readonly object[], onFrame: OnFrame): 
   };
 }
 
-function tcp(address: string, request: string, onFrame: OnFrame): TestClient {
+export function tcp(address: string, request: string, onFrame: OnFrame): TestClient {
   const socket = connect(Number(address.split(':').at(-1)), '127.0.0.1');
   createInterface(socket).on('line', onFrame).on('error', ignore);
   socket.write(request);
@@ -67,7 +67,7 @@ function tcp(address: string, request: string, onFrame: OnFrame): TestClient {
   };
 }
 
-function sse(url: string, onFrame: OnFrame): TestClient {
+export function sse(url: string, onFrame: OnFrame): TestClient {
   let response: IncomingMessage | undefined;
   const request = get(url, { agent: false }, (received) => {
     response = received;
@@ -81,9 +81,9 @@ function sse(url: string, onFrame: OnFrame): TestClient {
   };
 }
 
-function grpc({ addresses }: RunningNode, channel: string, onFrame: OnFrame): TestClient {
+export function grpc({ addresses }: RunningNode, channel: string, onFrame: OnFrame, since = {}): TestClient {
   const client = lumeshClient(addresses.grpc);
-  const call = subscribe(client, [channel]).on('error', ignore);
+  const call = subscribe(client, [channel], undefined, [], since).on('error', ignore);
   call.on('metadata', () => onFrame('metadata'));
   call.on('data', (message) => onFrame(String((message as { data: Buffer }).data)));
   const ended = new Promise<string>((resolve) => call.once('status', ({ code }) => resolve(String(code))));

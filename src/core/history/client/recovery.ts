@@ -207,7 +207,12 @@ export class RecoveryCoordinator {
   }
 
   /** Reads the page after `after` from the leader. If `after` is null, reads only the channel's position. */
-  private read(name: string, after: Position | null, maxBytes: number, done: (response: ReadReply | null) => void): void {
+  private read(
+    name: string,
+    after: Position | null,
+    maxBytes: number,
+    done: (response: ReadReply | null) => void,
+  ): void {
     const request = this.history.reader.requestFor(name, after);
     // A durable channel can wait indefinitely. Fail at once, because centrifuge-js drops its whole connection when a
     // subscribe takes longer than its own timeout.

@@ -35,13 +35,12 @@ export class ReplayBudget {
 
   /** Calls `done` later, when the subscriber's send buffer has drained, or with false if it stays full for too long. */
   whenDrained(subscriber: Subscriber, done: (isDrained: boolean) => void): Cancel {
-    const { clock } = this;
-    const deadline = clock.now() + STALL_TIMEOUT_MS;
+    const deadline = this.clock.now() + STALL_TIMEOUT_MS;
     let cancel: Cancel;
     const pollAfter = (ms: number): void => {
-      cancel = clock.after(ms, () => {
+      cancel = this.clock.after(ms, () => {
         const isDrained = subscriber.hasRoom?.(DRAINED_BYTES) ?? true;
-        if (isDrained || clock.now() >= deadline) done(isDrained);
+        if (isDrained || this.clock.now() >= deadline) done(isDrained);
         else pollAfter(Math.min(MAX_POLL_MS, 2 * ms));
       });
     };

@@ -12,6 +12,7 @@ import type { DurableReplicator } from './durable-replicator.js';
 import type { DurableStream } from './durable-stream.js';
 import type { Ranges } from './ranges.js';
 import type { ReplicaReader } from './replica-reader.js';
+import { DigestMatcher } from './report-digests.js';
 import { Reporter } from './reporter.js';
 import { Review } from './review.js';
 import type { NodeState } from './roster-plan.js';
@@ -29,6 +30,7 @@ const MAX_BACKFILLS = 64;
 export class DurableLeadership implements StreamLeadership {
   readonly planner: TakeoverPlanner;
   readonly review: Review;
+  readonly matcher: DigestMatcher;
   readonly reporter: Reporter;
   readonly takeover: Takeover;
   readonly backfill: Backfill;
@@ -59,7 +61,8 @@ export class DurableLeadership implements StreamLeadership {
       compared: () => this.progressed(),
       reviewed: (name) => this.reporter.onReviewed(selfId, name),
     });
-    this.reporter = new Reporter(term, this.review);
+    this.matcher = new DigestMatcher(term, this.review);
+    this.reporter = new Reporter(term, this.matcher);
     this.takeover = new Takeover(term, reader, replica, replicator);
     this.backfill = new Backfill(term, reader, replicator, this.window, () => this.progressed());
   }

@@ -29,7 +29,7 @@ export class Expiry {
   private readonly startedAt: number;
   private walk: Iterator<DurableStream> | null = null;
   /** The earliest time at which a channel outside the cache needs a visit, and the earliest start of the next scan. */
-  private dueAt = Number.NEGATIVE_INFINITY;
+  private dueAt = Number.POSITIVE_INFINITY;
   private restUntil = Number.NEGATIVE_INFINITY;
   private isScanning = false;
   /** The number of empty channels that remained after the unused ones were last removed. */
@@ -75,7 +75,12 @@ export class Expiry {
     });
   }
 
-  /** Schedules a scan, because all messages have become older. */
+  /** Notes when a channel is due. The reports of a term list all channels, so the term needs no first scan. */
+  listed(stored: ChannelSummary): void {
+    if (this.isDue(stored)) this.rescan();
+  }
+
+  /** Schedules a scan, for example because all messages have become older. */
   rescan(): void {
     this.dueAt = Number.NEGATIVE_INFINITY;
   }

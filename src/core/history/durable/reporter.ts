@@ -6,11 +6,13 @@
 import type { ReplicaSummary } from '../../frames/durable.js';
 import { compareNames } from '../../util/compare-names.js';
 import { NO_RANGES } from './ranges.js';
-import type { Review } from './review.js';
+import { type DigestMatcher, DigestSender } from './report-digests.js';
 import type { ChannelSummary, Head } from './store.js';
 import type { TermScope } from './term-scope.js';
 
 const MAX_PAGE = 500;
+/** The next page waits as long as the last one took, up to this limit, which leaves time for requests. */
+const MAX_PAUSE_MS = 10;
 
 const ABSENT: Omit<ReplicaSummary, 'channel'> = {
   term: 0,
@@ -35,20 +37,26 @@ export const absentSummary = (channel: string): ReplicaSummary => ({ ...ABSENT, 
 export class Reporter {
   /** The reported channels that wait for missing replicas. */
   waiting = 0;
+  /** Called for each stored channel that this node leads. */
+  listed: (stored: ChannelSummary) => void = () => {};
   /** The last name of the latest page, and of the page before it. */
   private sentUpTo = '';
   private previousUpTo = '';
   private isPaused = false;
   /** The name up to which each leader has dealt with the reports. */
   private readonly reviewed: Map<string, string>;
+  /** By leader. It is empty on a restored disk, whose effective terms a leader cannot derive. */
+  private readonly senders = new Map<string, DigestSender>();
   private readonly diskId: string;
 
   constructor(
     private readonly term: TermScope,
-    private readonly review: Review,
+    private readonly matcher: DigestMatcher,
   ) {
     this.reviewed = new Map(term.isIncremental ? term.roster.members.map(({ nodeId }) => [nodeId, '']) : []);
     this.diskId = term.participant(term.context.selfId).diskId;
+    if (term.isIncremental && !term.deps.isRestored)
+      for (const [nodeId, link] of term.links) this.senders.set(nodeId, new DigestSender(link));
   }
 
   /** Describes the channel's replica as it is now. Its term is 0 if there is none. */
@@ -62,23 +70,34 @@ export class Reporter {
   sendPage(): void {
     const { term } = this;
     const limit = Math.min(MAX_PAGE, term.context.tuning.walkChannels);
+    const { clock } = term.context;
+    const startedAt = clock.now();
     term.deps.store.list(this.sentUpTo, limit, (page) => {
       if (term.hasEnded || !page.every((stored) => this.report(stored))) return;
+      for (const sender of this.senders.values()) sender.endGroup();
       if (page.length < limit) return this.end();
       this.previousUpTo = this.sentUpTo;
       this.sentUpTo = page.at(-1)!.channel;
-      this.isPaused = true;
       if (term.isIncremental) {
         for (const link of term.links.values()) link.reportedUpTo(this.sentUpTo);
-        this.review.onProgress(term.context.selfId, this.sentUpTo);
+        this.matcher.onOwnProgress(this.sentUpTo);
       }
-      this.resume();
+      clock.after(Math.min(MAX_PAUSE_MS, clock.now() - startedAt), () => {
+        this.isPaused = !term.hasEnded;
+        this.resume();
+      });
     });
   }
 
   onReviewed(nodeId: string, name: string): void {
     if (this.reviewed.has(nodeId)) this.reviewed.set(nodeId, name);
+    this.senders.get(nodeId)?.onReviewed(name);
     this.resume();
+  }
+
+  /** Sends the reports of a digest that did not match. Returns false if there is no such digest. */
+  sendInFull(nodeId: string, upTo: string): boolean {
+    return this.senders.get(nodeId)?.sendInFull(upTo) ?? false;
   }
 
   private resume(): void {
@@ -99,15 +118,22 @@ export class Reporter {
       return false;
     }
     if (term.witnesses.missing(channel).length > 0) this.waiting++;
-    const link = term.links.get(term.replicasOf(channel)[0]);
-    if (link === undefined) this.review.onReport(term.context.selfId, this.summarize(stored));
-    else link.report(this.summarize(stored));
+    const replicas = term.replicasOf(channel);
+    const summary = this.summarize(stored);
+    const link = term.links.get(replicas[0]);
+    const sender = this.senders.get(replicas[0]);
+    if (sender !== undefined) sender.add(summary);
+    else if (link !== undefined) link.report(summary);
+    else {
+      this.matcher.onOwnReport(summary, replicas);
+      this.listed(stored);
+    }
     return true;
   }
 
   private end(): void {
     for (const link of this.term.links.values()) link.endReports();
-    this.review.onProgress(this.term.context.selfId, null);
+    this.matcher.onOwnProgress(null);
   }
 
   private summarize({ channel, head, bytes }: ChannelSummary): ReplicaSummary {

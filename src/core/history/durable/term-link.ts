@@ -3,7 +3,7 @@
  * batch is missing, the term ends and the next one repairs all replicas.
  */
 
-import type { DurableBatch, LogSegment, ReplicaSummary } from '../../frames/durable.js';
+import type { DurableBatch, LogSegment, ReplicaSummary, ReportDigest } from '../../frames/durable.js';
 import type { StoredEntry } from '../../frames/history.js';
 import type { Peer, Session } from '../../peers/peer.js';
 import { Fifo } from '../../util/fifo.js';
@@ -46,6 +46,8 @@ export class TermLink {
   /** The contents of the next batch, and the callbacks that wait for the peer to sync it. */
   private segments: LogSegment[] = [];
   private reports: ReplicaSummary[] = [];
+  private digests: ReportDigest[] = [];
+  private wanted: string[] = [];
   private hasReported = false;
   private reported = '';
   private reviewed = '';
@@ -89,6 +91,17 @@ export class TermLink {
   report(summary: ReplicaSummary): void {
     this.reserve(summary, 0);
     this.reports.push(summary);
+  }
+
+  /** Digests never start a new batch, so a batch has all digests of a page together with its progress. */
+  digest(digest: ReportDigest): void {
+    this.digests.push(digest);
+    this.markDirty();
+  }
+
+  requestReports(upTo: string): void {
+    this.wanted.push(upTo);
+    this.markDirty();
   }
 
   reportedUpTo(name: string): void {
@@ -145,7 +158,7 @@ export class TermLink {
 
   flush(): void {
     if (!this.isDirty) return;
-    const { segments, reports, queries, answers } = this;
+    const { segments, reports, queries, answers, digests, wanted } = this;
     const id = segments.length === 0 ? 0 : ++this.lastSent;
     if (id !== 0) this.inFlight.push(this.callbacks);
     if (this.session !== null && this.peer.session === this.session)
@@ -161,6 +174,8 @@ export class TermLink {
         reviewedUpTo: this.reviewed,
         queries,
         answers,
+        digests,
+        wanted,
       });
     this.segments = [];
     this.reports = [];
@@ -170,6 +185,8 @@ export class TermLink {
     this.reviewed = '';
     this.queries = [];
     this.answers = [];
+    this.digests = [];
+    this.wanted = [];
     this.bytes = 0;
     this.isDirty = false;
   }

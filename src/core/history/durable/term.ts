@@ -40,6 +40,7 @@ export class Term extends TermScope {
     this.leadership = new DurableLeadership(this, this.reader, this.replica, this.replicator);
     this.expiry = new Expiry(this, this.leadership, this.replicator, this.reader);
     this.pages = new PageLoader(context, this.logReader());
+    this.leadership.reporter.listed = (stored) => this.expiry.listed(stored);
     const duplicates = new DuplicateFinder(this, this.reader);
     const protocol: Omit<ReplicationProtocol, 'leader'> = {
       isDurable: true,
@@ -115,12 +116,15 @@ export class Term extends TermScope {
     }
     if (this.hasEnded) return;
     if (batch.id !== 0) this.journal.afterSync(() => link.acknowledge(batch.id));
-    const { review, reporter } = this.leadership;
+    const { review, matcher, reporter } = this.leadership;
     for (const channel of batch.queries) link.answer(reporter.summaryOf(channel));
     for (const summary of batch.answers) this.leadership.onAnswer(nodeId, summary);
     for (const summary of batch.reports) review.onReport(nodeId, summary);
+    for (const digest of batch.digests) matcher.receive(nodeId, digest);
     if (batch.hasReported || batch.reportedUpTo !== '')
-      review.onProgress(nodeId, batch.hasReported ? null : batch.reportedUpTo);
+      matcher.receive(nodeId, batch.hasReported ? null : batch.reportedUpTo);
+    if (!batch.wanted.every((upTo) => reporter.sendInFull(nodeId, upTo)))
+      return this.deps.failed(nodeId, 'it requested reports that were not offered');
     if (batch.reviewedUpTo !== '') reporter.onReviewed(nodeId, batch.reviewedUpTo);
   }
 
