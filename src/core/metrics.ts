@@ -103,7 +103,7 @@ export const METRICS = {
   history_entries: { type: 'gauge', help: 'Messages in the history replicas on this node.' },
   history_bytes: {
     type: 'gauge',
-    help: 'Approximate size of the history replicas on this node, in bytes; limited by historyBytes.',
+    help: 'Approximate memory of the history replicas on this node, in bytes; limited by historyBytes.',
   },
   history_leading: { type: 'gauge', help: 'Channels with history for which this node is the leader.' },
   history_appends_total: { type: 'counter', help: 'Messages that this node appended to a history as leader.' },
