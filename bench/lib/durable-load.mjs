@@ -105,3 +105,22 @@ export async function publishDuring(writer, nextChannel, action) {
   const slowest = times.reduce((a, b) => Math.max(a, b), 0);
   return { failed: errors.length, slowest, p50: percentile(times, 0.5), p99: percentile(times, 0.99) };
 }
+
+/** Returns a writer that repeats failed publishes, for scenarios that measure space rather than time. */
+export function retrying(writer) {
+  const pending = new Map();
+  const outer = {
+    ...writer,
+    send(channel, payload, id) {
+      pending.set(id, [channel, payload]);
+      writer.send(channel, payload, id);
+    },
+  };
+  writer.onResult = async (id, error, offset) => {
+    if (error === null) return pending.delete(id) && outer.onResult(id, null, offset);
+    await sleep(RETRY_MS);
+    writer.send(...pending.get(id), id);
+    writer.flush();
+  };
+  return outer;
+}

@@ -6,6 +6,7 @@ import {
   publishDuring,
   publishWhile,
   randomPayloads,
+  retrying,
   smallPayload,
   untilAvailable,
 } from '../lib/durable-load.mjs';
@@ -58,7 +59,7 @@ async function fillAndStart(system, channels, messages) {
 
 async function manyMessages(system) {
   const start = await fillAndStart(system, CHANNELS, scaled(20_000));
-  const writer = await system.writer();
+  const writer = retrying(await system.writer());
   await publishWhile(writer, WINDOW, (sent) => sent < scaled(100_000));
   writer.close();
   return { ...start, memory: system.peakMemory() };
@@ -132,7 +133,7 @@ async function copies(system) {
 const memoryAfter = (messages, channels, payload) =>
   withCluster(
     async (system) => {
-      const writer = await system.writer();
+      const writer = retrying(await system.writer());
       await publishWhile(writer, WINDOW, (sent) => sent < messages, payload, channels);
       writer.close();
       for (const { entries } of await system.settled()) expectAtLeast('stored messages', entries, messages);
@@ -149,8 +150,7 @@ async function smallLimit() {
 const RETENTION = { seconds: scaled(600), ttlSeconds: Math.max(2, scaled(60)), perSecond: 10_000 };
 
 async function steadyRetention(system) {
-  const writer = await system.writer();
-  await untilAvailable(writer);
+  const writer = retrying(await system.writer());
   const peaks = { disk: 0, live: 0, share: 0 };
   const began = performance.now();
   let published = 0;
