@@ -26,6 +26,7 @@ function setup() {
   const peerOf = (nodeId: string) => ({
     nodeId,
     session: {} as object | null,
+    supports: () => true,
     outbox: { sendUnsequenced: (frame: Read) => sent.push({ ...frame, to: nodeId }) },
   });
   const peers = new Map(['x', 'y'].map((nodeId) => [nodeId, peerOf(nodeId)]));

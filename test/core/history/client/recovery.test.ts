@@ -4,7 +4,7 @@ import { StreamReceiver } from '../../../../src/core/history/client/receiver.js'
 import { RecoveryCoordinator } from '../../../../src/core/history/client/recovery.js';
 import type { ReadReply } from '../../../../src/core/history/leader/read-handler.js';
 import type { Message, Position, Since, SubscribeOutcome } from '../../../../src/core/message.js';
-import type { Subscriber } from '../../../../src/core/ports.js';
+import type { ReplaySubscriber, Subscriber } from '../../../../src/core/ports.js';
 import { testClock } from '../../test-clock.js';
 import { entry, epoch, recordingClock, requestFor, stub, testContext } from '../fixtures.js';
 
@@ -79,7 +79,7 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
     }),
   );
   const outcomes: SubscribeOutcome[] = [];
-  const subscriber = { id: '1', onMessage: () => true };
+  const subscriber: ReplaySubscriber = { id: '1', onMessage: () => true };
   const subscribe = (since: Since | null, degraded = false): void =>
     recoveries.subscribe(subscriber, 'c', { since: since ?? undefined, allowDegraded: degraded }, (outcome) =>
       outcomes.push(outcome),
@@ -106,6 +106,7 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
   return {
     recoveries,
     receiver,
+    subscriber,
     subscribed,
     pendingAcks,
     reads,
@@ -323,4 +324,24 @@ t.test('RecoveryCoordinator: starts no recovery for a subscriber whose send buff
     [countStarted({}), countStarted({ hasRoom: () => true }), countStarted({ hasRoom: () => false })],
     [3, 3, 0],
   );
+});
+
+t.test('RecoveryCoordinator: reads and keeps nothing while the subscriber stalls, and misses nothing', async (t) => {
+  const { subscriber, receiver, reads, subscribe, acknowledge, respond, live, results, run } = setup();
+  const streamed: number[] = [];
+  let isDrained = true;
+  subscriber.hasRoom = () => isDrained;
+  subscriber.replay = (messages) => void streamed.push(...messages.map(({ position }) => position!.offset));
+  subscribe(at(0));
+  acknowledge();
+  isDrained = false;
+  respond(1, 2, 3);
+  live(4, 5);
+  run(5000);
+  t.strictSame([streamed, reads.length, receiver.recent], [[1, 2], 0, null]);
+  isDrained = true;
+  run(200);
+  live(6);
+  respond(3, 3, 5);
+  t.strictSame(results(), [[6, true, null, [3, 4, 5, 6]]]);
 });
