@@ -24,8 +24,9 @@ t.test('Consumers: every message is delivered until acknowledged, and never afte
   const processed = new Set<string>();
   const confirmed = new Set<string>();
   const undone: string[] = [];
-  const work = async ({ isUp, addresses: { api } }: NodeProcess): Promise<void> => {
-    if (!isUp) return;
+  const work = async (node: NodeProcess): Promise<void> => {
+    if (!node.isUp) return;
+    const { api } = node.addresses;
     const before = new Set(confirmed);
     const { body } = await call(api, 'consumers/pull', { ...id, max: 4, leaseSeconds: 1 });
     const pulled: { d: string; position: string; attempts: number }[] = body?.r?.messages ?? [];

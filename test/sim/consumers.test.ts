@@ -110,8 +110,9 @@ t.test('Consumers: an idle consumer expires outside the cache, and a subscribed 
 t.test('Consumers: requests are refused while a member lacks the feature', async (t) => {
   const stage = new ConsumerStage();
   const [leader, , older] = stage.replicas;
+  stage.crash(older).run();
   older.lacks = [CONSUMERS];
-  stage.crash(older).run().boot(older).run();
+  stage.boot(older).run();
   t.match(stage.pull(leader), `consumers require lumesh 0.5.0 or later on all nodes; upgrade ${older.nodeId}`);
 });
 
