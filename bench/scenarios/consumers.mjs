@@ -8,7 +8,7 @@ import { jetStreamPool, lumeshPool } from '../systems/consumers.mjs';
 import { startDurableLumesh, startJetStream } from '../systems/durable.mjs';
 import { LUMESH, NATS } from '../systems/index.mjs';
 
-const MESSAGES = quick ? 6000 : 120_000;
+const MESSAGES = quick ? 3000 : 60_000;
 const BATCH = 100;
 const WORKERS = 6;
 
@@ -55,7 +55,7 @@ const withPool = (start, pool) => async () => {
 export const consumers = {
   title: 'Worker pools',
   description:
-    'Six workers drain a backlog of 120,000 messages of 128 bytes from one durable channel on three nodes. Each worker pulls 100 messages, acknowledges them, and waits for the confirmation. Two workers connect to each node.',
+    'Six workers drain a backlog of 60,000 messages of 128 bytes from one durable channel on three nodes. Each worker pulls 100 messages, acknowledges them, and waits for the confirmation. Two workers connect to each node.',
   caveat:
     'NATS runs a JetStream pull consumer with three replicas, explicit acknowledgments and `sync_interval: always`. A worker acknowledges each message, and waits for the confirmation of the last one in its batch. lumesh uses the WebSocket API, and syncs both the pull and the acknowledgment on all three replicas before it responds.',
   systems: [

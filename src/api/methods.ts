@@ -81,7 +81,9 @@ function adminCall([method, { route, role, params: schema, isUnordered }]: reado
     effect: verb === 'POST' && !isUnordered ? 'change' : undefined,
     http: { verb, path, query: Object.fromEntries(query) },
     run(operations, request, respond) {
-      const params = parseParams(schema, request.exact());
+      // Parsing again is slow for a long list of positions, and only a client ID can be a long integer.
+      const isRounded = Object.values(request.params).some((value) => typeof value === 'number' && mayBeRounded(value));
+      const params = parseParams(schema, isRounded ? request.exact() : request.params);
       if (typeof params === 'string') return respond(invalid(params), '');
       const handler = operations.admin[method] as Handler;
       handler(

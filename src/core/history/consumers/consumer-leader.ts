@@ -19,6 +19,7 @@ import {
   type Request,
   type Respond,
 } from './protocol.js';
+import { ReadAhead } from './read-ahead.js';
 import { type ConsumerRecord, consumersIn } from './record.js';
 
 export interface LeaderDeps extends Pick<DispatcherDeps, 'publish'> {
@@ -38,6 +39,7 @@ const OK = { ok: true } as const;
 
 export class ConsumerLeader {
   readonly inventory: Inventory;
+  private readonly readAhead = new ReadAhead();
   private readonly served = new WeakMap<DurableLeaderState, Served>();
 
   constructor(
@@ -237,6 +239,7 @@ export class ConsumerLeader {
     if (known !== undefined) return known;
     const dispatcher = new Dispatcher(channel, id, {
       publish: this.deps.publish,
+      readAhead: this.readAhead,
       finished: () => {
         dispatchers.delete(id.name);
         channel.stream.pins--;

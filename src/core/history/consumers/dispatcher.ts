@@ -11,6 +11,7 @@ import type { Entry } from '../log/entry-log.js';
 import { type LedChannel, runningTime } from './led-channel.js';
 import type { Run } from './pending.js';
 import type { ConsumerId, LeasedMessage, PullOptions, Respond } from './protocol.js';
+import type { ReadAhead } from './read-ahead.js';
 import type { ConsumerRecord } from './record.js';
 
 /** The delay before a failed read or a failed move to the dead-letter channel is repeated. */
@@ -26,6 +27,7 @@ interface WaitingPull {
 }
 
 export interface DispatcherDeps {
+  readonly readAhead: ReadAhead;
   /** Publishes to a durable channel with an idempotency key, and reports whether the message is stored. */
   publish(channel: string, entry: Entry, key: string, done: (result: Pick<PublishResult, 'problem'>) => void): void;
   /** Called when the dispatcher has nothing left to do. */
@@ -138,11 +140,11 @@ export class Dispatcher {
   private read({ from, to }: { from: number; to: number }): void {
     const { channel } = this;
     this.isReading = true;
-    channel.term.pages.loadPage(channel.stream, from, to, (page) => {
+    this.deps.readAhead.read(channel, this.id.name, from, to, (entries) => {
       this.isReading = false;
       const record = channel.isLed ? channel.find(this.id) : undefined;
-      if (typeof page === 'string') this.refuseAll();
-      else if (record?.kind === 'pull') this.lease(record, page.entries);
+      if (entries === null) this.refuseAll();
+      else if (record?.kind === 'pull') this.lease(record, entries);
       this.run();
     });
   }

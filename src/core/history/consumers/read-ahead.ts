@@ -1,0 +1,43 @@
+/**
+ * Reads more messages than the waiting pulls need, and keeps the rest for the next ones. A read from the store costs
+ * much more than a typical batch, and committed entries do not change while their channel keeps its leader state.
+ */
+
+import type { Entry } from '../log/entry-log.js';
+import type { LedChannel } from './led-channel.js';
+
+/** A read covers this many times the requested offsets, as far as they fit in one page. */
+const FACTOR = 10;
+const MAX_ENTRIES = 4000;
+/** The maximum number of pages that one node keeps. The least recently read one is dropped first. */
+const MAX_PAGES = 16;
+
+export class ReadAhead {
+  private readonly pages = new Map<string, { readonly channel: LedChannel; readonly entries: readonly Entry[] }>();
+
+  /** Reads consecutive retained entries for a consumer. `done` may be called at once, and receives null on failure. */
+  read(
+    channel: LedChannel,
+    name: string,
+    from: number,
+    to: number,
+    done: (entries: readonly Entry[] | null) => void,
+  ): void {
+    const { stream, state, term } = channel;
+    const key = `${stream.name} ${name}`;
+    const kept = this.pages.get(key);
+    const start = kept?.channel === channel ? from - kept.entries[0].offset : -1;
+    const count = to - from + 1;
+    if (kept !== undefined && start >= 0 && start + count <= kept.entries.length && from >= stream.firstOffset)
+      return done(kept.entries.slice(start, start + count));
+    this.pages.delete(key);
+    const last = Math.min(state.committed, Math.max(to, from + Math.min(MAX_ENTRIES, FACTOR * count) - 1));
+    term.pages.loadPage(stream, from, last, (page) => {
+      if (typeof page === 'string') return done(null);
+      const { entries } = page;
+      if (entries.length > count) this.pages.set(key, { channel, entries });
+      if (this.pages.size > MAX_PAGES) this.pages.delete(this.pages.keys().next().value!);
+      done(entries);
+    });
+  }
+}
