@@ -21,6 +21,7 @@ const MAX_FILES_PER_PROCESS = 15;
 const EXTERNAL = [
   /^test\/(console|deploy|examples|upgrade)\//,
   /^test\/adapters\/(centrifuge\/(failover|libraries)|pusher\/(echo|java)|redis\/(clients|django-channels))\./,
+  /^test\/adapters\/durable-streams\/(conformance|clients)\./,
   /^test\/api\/(nginx|openapi\/generated-client)\./,
   /^test\/(bench|gateway\/sse\/readers|library\/packed|net\/documented-proxies|processes\/streamed-response)\./,
 ];

@@ -24,6 +24,7 @@ export interface ScriptUsage {
 }
 
 const SHARED_OPTIONS = [...KEY_OPTIONS, ...CLAIM_OPTIONS, ...RULE_OPTIONS];
+const STREAM_OPTIONS = [...KEY_OPTIONS, ...CLAIM_OPTIONS, 'publishes_per_second'];
 const PROXY_OPTIONS = ['connect', 'refresh', 'subscribe', 'sub_refresh', 'publish'].map((name) => `${name}_proxy`);
 const ANONYMOUS_OPTIONS = [
   'allow_anonymous_connect_without_token',
@@ -55,6 +56,12 @@ export function checkEnforcement(
     if (option === undefined || (option.value === '' && !RULE_OPTIONS.includes(name))) continue;
     if (protocol === 'pusher') {
       (option.inherited ? warnings : errors).push(describeForPusher(option));
+      continue;
+    }
+    if (protocol === 'durable-streams') {
+      // The channel rules of the `clients` section do not concern streams.
+      if (!option.inherited && !STREAM_OPTIONS.includes(name))
+        errors.push(`${option.label} does not apply to streams; use the listener's read, write and anonymous settings`);
       continue;
     }
     if (protocol === 'centrifuge' && [...ACCESS_OPTIONS, ...ANONYMOUS_OPTIONS].includes(name)) continue;

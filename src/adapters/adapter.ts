@@ -22,6 +22,8 @@ export interface NodeContext {
   readonly backplane: Backplane;
   /** Changes the subscriptions of any connection, and lets the connection's adapter notify its client. */
   readonly subscribing: Pick<Mesh, 'subscribe' | 'unsubscribe' | 'unsubscribeAll'>;
+  /** Returns the API's authentication for a client listener. Calls are counted under the given transport name. */
+  apiHost(transport: string): AdapterHost;
   readonly budgets: HeapBudgets;
   readonly clock: Clock;
   readonly log: Log;
@@ -34,7 +36,14 @@ export interface NodeContext {
 }
 
 /** How a listener authenticates clients, for the startup log. `script` means that the listener's own script decides. */
-export type AccessMode = 'token' | 'token or anonymous' | 'connect proxy' | 'app signature' | 'script' | 'anonymous';
+export type AccessMode =
+  | 'token'
+  | 'token or anonymous'
+  | 'connect proxy'
+  | 'app signature'
+  | 'stream rules'
+  | 'script'
+  | 'anonymous';
 
 /** A value of `servers[].protocol`. */
 export interface ClientProtocol {

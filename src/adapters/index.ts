@@ -1,8 +1,10 @@
 /** The registry of protocol adapters. */
+
 import type { ServerConfig } from '../config/schema.js';
 import { combineHandlers } from '../gateway/combined-handler.js';
 import type { Adapter, ClientProtocol } from './adapter.js';
 import { centrifuge, centrifugeHandler } from './centrifuge/index.js';
+import { durableStreams } from './durable-streams/index.js';
 import { pusher } from './pusher/index.js';
 import { redis } from './redis/index.js';
 
@@ -21,7 +23,7 @@ const scripted: Adapter = {
   },
 };
 
-export const ADAPTERS: readonly Adapter[] = [scripted, centrifuge, pusher, redis];
+export const ADAPTERS: readonly Adapter[] = [scripted, centrifuge, pusher, redis, durableStreams];
 
 export function clientProtocol({ protocol }: Pick<ServerConfig, 'protocol'>): ClientProtocol {
   const [found] = ADAPTERS.flatMap(({ protocols }) => protocols?.[protocol] ?? []);

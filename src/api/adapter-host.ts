@@ -19,6 +19,8 @@ export interface AdapterHost {
   readonly open: boolean;
   /** Authenticates a user. Calls `done` once, possibly synchronously. */
   login(name: string, password: string, address: string, done: LoginDone): void;
+  /** Like `login`, for the value of an Authorization header. */
+  loginByHeader(header: string, address: string, done: LoginDone): void;
   /** Counts a request and returns the error to reject it with, or null if it is allowed. */
   refusal(caller: Principal, address: string, role: Role): MeshError | null;
   /** Returns true if the principal is still valid after a reload and has `role`, if one is given. */
@@ -61,6 +63,7 @@ export function createAdapterHost(
       return guard.access.open;
     },
     login: (name, password, address, done) => guard.access.loginAs({ name, password }, address, done),
+    loginByHeader: (header, address, done) => guard.access.login(header, address, done),
     refusal: (caller, address, role) => guard.refusal(transport, caller, address, role),
     isValid: (caller, role) => guard.access.isValid(caller, role),
     failed: (error) => guard.failed(error),

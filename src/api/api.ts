@@ -69,6 +69,8 @@ export interface Api {
   readonly grpcPort: number;
   /** Returns an adapter's port, or 0 if there is no such adapter. */
   portOf(transport: Transport): number;
+  /** Returns the API's services for an adapter that opens its port later. */
+  hostFor(transport: Transport): AdapterHost;
   /** Exposed for the queue_depth and queue_age_seconds gauges. */
   readonly queue: Queue;
   /** Returns the number of open connections per transport, for the api_connections gauge. */
@@ -116,9 +118,10 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const grpcAdapters = (options.httpAdapters ?? []).flatMap((adapter) => adapter.grpc ?? []);
   const rpc = new GrpcApi({ ...deps, certificate, http1, adapters: grpcAdapters });
   listener.ticking.add(sockets);
-  const adapters =
-    options.adapters?.((transport) => createAdapterHost(guard, certificate, scheduler, outbound, transport)) ?? [];
+  const hostFor: Api['hostFor'] = (transport) => createAdapterHost(guard, certificate, scheduler, outbound, transport);
+  const adapters = options.adapters?.(hostFor) ?? [];
   return {
+    hostFor,
     queue,
     async listen(open = (_setting, listen) => listen()) {
       await listener.listen();

@@ -7,6 +7,7 @@ import { MAX_MEMORY_SIZE } from './history-schema.js';
 import { pusherHistory, validatePusherApps } from './pusher-schema.js';
 import type { Config } from './schema.js';
 import { storage as storageSchema } from './storage-schema.js';
+import { validateStreams } from './streams-validation.js';
 
 export interface ConfigViolation {
   readonly path: string;
@@ -29,6 +30,7 @@ export function crossValidate(config: Config): ConfigViolation[] {
   proxies(config, report);
   pemFiles(config, report);
   validatePusherApps(config.servers, report);
+  validateStreams(config, report);
   return violations;
 }
 
@@ -218,6 +220,7 @@ function frames(config: Config, report: Reporter): void {
   must('presence.maxInfoBytes', config.presence.maxInfoBytes);
   for (const [i, server] of servers.entries()) {
     must(`servers.${i}.maxPayloadBytes`, server.maxPayloadBytes);
+    if (server.protocol === 'durable-streams') must('streams.maxBodyBytes', config.streams.maxBodyBytes);
     for (const [j, { limits }] of server.apps.entries())
       must(`servers.${i}.apps.${j}.limits.maxDataBytes`, limits.maxDataBytes);
   }

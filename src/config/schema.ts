@@ -28,6 +28,7 @@ import { occupancy } from './occupancy-schema.js';
 import { presence } from './presence-schema.js';
 import { apps } from './pusher-schema.js';
 import { storage } from './storage-schema.js';
+import { streamListenerFields, streams } from './streams-schema.js';
 import { webhookBytes } from './webhook-schema.js';
 
 const cluster = z.strictObject({
@@ -117,10 +118,10 @@ const server = z.strictObject({
   port: port('Port on which to listen for clients.', 6790),
   bind: text('Address on which to listen for clients.', '0.0.0.0'),
   protocol: z
-    .enum(['websocket', 'socket', 'centrifuge', 'pusher'])
+    .enum(['websocket', 'socket', 'centrifuge', 'pusher', 'durable-streams'])
     .default('websocket')
     .meta({
-      doc: 'Client protocol: `websocket`, `tcp` (raw TCP with a protocol written in Lua), `centrifuge` (Centrifugo clients) or `pusher` (Pusher clients and server SDKs). `socket`, the former name of `tcp`, is also accepted.',
+      doc: 'Client protocol: `websocket`, `tcp` (raw TCP with a protocol written in Lua), `centrifuge` (Centrifugo clients), `pusher` (Pusher clients and server SDKs) or `durable-streams` (resumable streams over HTTP). `socket`, the former name of `tcp`, is also accepted.',
       shownAs: { socket: 'tcp' },
     }),
   entry: text(
@@ -216,6 +217,7 @@ const server = z.strictObject({
   ),
   tls: serverTls('clients'),
   apps,
+  ...streamListenerFields,
 });
 
 const addresses = (doc: string) => z.array(hostPort()).default([]).meta({ doc });
@@ -370,6 +372,7 @@ export const schema = z.strictObject({
   historyBytes,
   historyMetaTtlSeconds,
   storage: storage.prefault({}),
+  streams: streams.prefault({}),
   presence: presence.prefault({}),
   occupancy: occupancy.prefault({}),
   consumers: consumers.prefault({}),

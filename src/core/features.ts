@@ -22,6 +22,7 @@ export const PUSHER_CONNECTIONS = 'pusher-connections';
 export const REVOCATIONS = 'revocations';
 export const STORAGE_ADMIN = 'storage-admin';
 export const STORAGE_REPORT = 'storage-report';
+export const STREAMS = 'streams';
 export const ZONES = 'zones';
 
 export const FEATURES: readonly string[] = [
@@ -44,5 +45,6 @@ export const FEATURES: readonly string[] = [
   REVOCATIONS, // The requests that distribute and compare token revocations.
   STORAGE_ADMIN, // The requests that list stored channels and read a backup.
   STORAGE_REPORT, // The request that returns a node's storage status for the admin API.
+  STREAMS, // The request for resumable streams, and channel names that begin with `stream `.
   ZONES, // Member records carry a zone, and replicas are placed by zone. Older nodes ignore the field.
 ];

@@ -154,6 +154,11 @@ export interface Tuning {
   readonly historyRecent: number;
   /** How long the position of a channel without messages is retained. Higher values use memory for unused channels. */
   readonly historyMetaTtlMs: number;
+  /** The lifetime of an unused resumable stream that was created without an expiry, or 0 for no limit. */
+  readonly streamTtlMs: number;
+  /** The size limits of one resumable stream, and of all those in this node's store. */
+  readonly streamBytes: number;
+  readonly allStreamsBytes: number;
   /**
    * A stream is packed after it has been idle for this long (history/memory/idle-streams.ts). Higher values use more
    * memory and less CPU.
@@ -258,6 +263,9 @@ export const DEFAULTS: Tuning = {
   historyBytes: 268_435_456,
   historyRecent: 100,
   historyMetaTtlMs: 3_600_000,
+  streamTtlMs: 86_400_000,
+  streamBytes: 16_777_216,
+  allStreamsBytes: 1_073_741_824,
   historyAwakeMs: 1000,
   historyCompressMs: 10_000,
   historyQueue: 65_536,

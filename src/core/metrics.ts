@@ -141,6 +141,18 @@ export const METRICS = {
     help: 'Idempotency keys, by outcome: new, duplicate, failed (not published) or evicted (forgotten before the window ended).',
     label: 'outcome',
   },
+  streams: { type: 'gauge', help: 'Durable Streams streams of which this node stores a replica.' },
+  stream_bytes: { type: 'gauge', help: 'Size of the streams on this node, which streams.maxBytes limits.' },
+  stream_changes_total: {
+    type: 'counter',
+    help: 'Changes of the streams that this node leads, by kind: created, appended, closed, deleted or expired.',
+    label: 'kind',
+  },
+  stream_responses_total: {
+    type: 'counter',
+    help: 'Responses of Durable Streams listeners, by status.',
+    label: 'status',
+  },
   storage_disk_bytes: { type: 'gauge', help: 'Size of the store on disk.' },
   storage_free_bytes: { type: 'gauge', help: 'Free space on the disk of the data directory.' },
   storage_waiting: { type: 'gauge', help: 'Whether some or all durable channels are unavailable (1) or not (0).' },

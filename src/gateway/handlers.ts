@@ -2,9 +2,11 @@
  * The interfaces through which the client listeners call scripts and adapters. core/connection.ts defines the
  * interfaces for calls in the opposite direction.
  */
+
 import type { Connection, ContextStore, FramedConnection, HandshakeRequest } from '../core/connection.js';
 import type { ClientSubscribeOptions, Message, SubscribeOutcome } from '../core/message.js';
 import type { CloseReason } from './close-reasons.js';
+import type { ExchangeRoute } from './http/exchange-handler.js';
 
 /** Transforms a channel message for a group of subscribers. */
 export interface MessageEncoder {
@@ -79,6 +81,8 @@ export interface HttpEndpoints {
   /** Paths that serve streaming responses. `handshake` admits these clients and must choose a StreamCodec. */
   readonly streams: readonly string[];
   readonly routes: readonly HttpRoute[];
+  /** The requests of an HTTP protocol that the adapter implements itself. */
+  readonly exchanges?: ExchangeRoute;
 }
 
 /**

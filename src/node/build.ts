@@ -156,8 +156,10 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
     state: { open: false, leaving: false },
   };
   const backplane = buildBackplane(components, queue, options);
-  const adapterContext = createAdapterContext(meshComponents, backplane, subscribing, cleanup);
-  const api = await buildApi(adapterContext, unfinished, queue, options);
+  const adapterContext = createAdapterContext(meshComponents, backplane, subscribing, cleanup, (name) =>
+    api.hostFor(name),
+  );
+  const api: Api = await buildApi(adapterContext, unfinished, queue, options);
   cleanup.add(() => logDiscardedValues(queue, log));
   cleanup.add(() => api.close());
   const openPort = createPortOpener(loaded, log);
@@ -173,6 +175,7 @@ function createAdapterContext(
   backplane: Backplane,
   subscribing: NodeContext['subscribing'],
   cleanup: CleanupStack,
+  apiHost: NodeContext['apiHost'],
 ): NodeContext {
   const webhookBudget = new WebhookBudget(limits.webhookBytes);
   const onClose = (step: () => void): void => cleanup.add(step);
@@ -182,6 +185,7 @@ function createAdapterContext(
     gateway,
     backplane,
     subscribing,
+    apiHost,
     budgets,
     clock,
     log,

@@ -9,7 +9,7 @@ import { scriptSlots } from '../config/script-slots.js';
 import { MeshError } from '../errors.js';
 import { packagePath } from '../runtime/package-path.js';
 import { usedNames } from '../scripting/api-usage-scanner.js';
-import { callbacksOf } from '../scripting/callback-names.js';
+import { callbacksOf, hasConnectionCallbacks } from '../scripting/callback-names.js';
 import type { ScriptHost } from '../scripting/host.js';
 import { createScript, type Script } from '../scripting/script.js';
 import { ScriptFiles } from '../scripting/script-files.js';
@@ -67,7 +67,7 @@ async function tryLoad(
   try {
     const script = await createScript({ ...lua, ...server, reloadSeconds: 0, entry }, host);
     const callbacks = callbacksOf(server.protocol);
-    if (server.protocol !== 'pusher' && !callbacks.some((name) => script.defines(name)))
+    if (hasConnectionCallbacks(server.protocol) && !callbacks.some((name) => script.defines(name)))
       host.log.warn(`the script defines no callback; expected a global function named one of ${callbacks.join(', ')}`);
     script.close();
     clientProtocol(server).validate?.(server, script);

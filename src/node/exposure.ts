@@ -46,7 +46,9 @@ function scriptAccessMode({ access: { listener, usage } }: Script): AccessMode {
 }
 
 /** Returns at most one finding for each listener. */
-export function findExposures(listeners: readonly ListenerAccess[]): Exposure[] {
+export function findExposures(all: readonly ListenerAccess[]): Exposure[] {
+  // Streams are separate from channels.
+  const listeners = all.filter(({ access }) => access !== 'stream rules');
   return listeners.flatMap((open) => {
     const [message] = listeners.flatMap((other) => (other === open ? [] : (exposure(open, other) ?? [])));
     return message === undefined ? [] : { address: open.address, message };

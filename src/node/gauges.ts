@@ -34,6 +34,8 @@ export function registerGauges(components: NodeComponents): void {
   metrics.gauge('directory_entries', () => mesh.counts().directory);
   metrics.gauge('publishes_waiting', () => mesh.counts().publishesWaiting);
   metrics.gauge('history_streams', () => mesh.historyCounts()?.streams ?? 0);
+  metrics.gauge('streams', () => mesh.streamTotals().streams);
+  metrics.gauge('stream_bytes', () => mesh.streamTotals().bytes);
   metrics.gauge('history_entries', () => mesh.historyCounts()?.entries ?? 0);
   metrics.gauge('history_bytes', () => mesh.historyCounts()?.bytes ?? 0);
   metrics.gauge('history_leading', () => mesh.historyCounts()?.leading ?? 0);

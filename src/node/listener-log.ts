@@ -17,7 +17,10 @@ export function logListeners(listeners: readonly OpenListener[], log: Log): stri
   const described = listeners.map(({ server, port, script }) => describeAccess(server, script, port));
   for (const [i, { address, server, access }] of described.entries()) {
     const { options } = listeners[i].script.access.listener;
-    const rules = { subscribe: options.get('subscribe')?.value, publish: options.get('publish')?.value };
+    const rules =
+      access === 'stream rules'
+        ? { read: server.read, write: server.write, anonymous: server.anonymous }
+        : { subscribe: options.get('subscribe')?.value, publish: options.get('publish')?.value };
     log.info('listening for clients', { address, protocol: server.protocol, access, ...rules });
     for (const warning of clientProtocol(server).warnings?.(server) ?? []) log.warn(warning, { address });
   }

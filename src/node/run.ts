@@ -5,7 +5,7 @@
 
 import { clientProtocol } from '../adapters/index.js';
 import { scriptSlots } from '../config/script-slots.js';
-import { channelOfPresenceStream } from '../core/presence-stream-name.js';
+import { isInternalChannel } from '../core/internal-names.js';
 import { MeshError } from '../errors.js';
 import { DescriptorWatch, descriptorLimit, descriptorShares } from '../runtime/file-descriptors.js';
 import { reachable } from './advertise.js';
@@ -28,8 +28,8 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   mesh.onPresence(createPresenceSink(components, cleanup));
   addOccupancySinks(components, cleanup, options);
   mesh.onGap((channel, peer) => {
-    // Presence watchers recover from gaps on their own.
-    if (channel !== null && channelOfPresenceStream(channel) !== null) return;
+    // Presence watchers and stream readers recover from gaps on their own.
+    if (channel !== null && isInternalChannel(channel)) return;
     // A gap without a peer means that the messages are no longer in history. Other gaps on channels with history are
     // filled by replaying from history.
     const inHistory = channel !== null && peer === '';

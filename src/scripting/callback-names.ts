@@ -5,19 +5,23 @@ import type { ServerConfig } from '../config/schema.js';
 type Protocol = ServerConfig['protocol'];
 
 const SHARED = ['on_message', 'on_close', 'on_publish', 'on_gap', 'on_presence', 'on_occupancy', 'on_consumer_event'];
-/** The shared callbacks that a Pusher listener does not call, because its script never sees connections. */
+/** The shared callbacks that are not called if a listener's script never sees its connections. */
 const PER_CONNECTION = ['on_message', 'on_close', 'on_publish', 'on_consumer_event'];
 const BY_PROTOCOL: Readonly<Record<Protocol, readonly string[]>> = {
   websocket: ['on_handshake', 'on_sse'],
   socket: ['on_connect', 'protocol_input', 'protocol_decode', 'protocol_encode'],
   centrifuge: ['on_connect', 'on_disconnect', 'on_subscribe', 'on_rpc', 'on_refresh', 'on_sub_refresh'],
   pusher: [],
+  'durable-streams': [],
 };
 const KNOWN = new Set([...SHARED, ...Object.values(BY_PROTOCOL).flat()]);
 
+/** Returns false if the listener implements its whole protocol, so that its script never sees connections. */
+export const hasConnectionCallbacks = (protocol: Protocol): boolean => BY_PROTOCOL[protocol].length > 0;
+
 /** Returns the callbacks that a listener of this protocol calls. */
 export function callbacksOf(protocol: Protocol): string[] {
-  const shared = protocol === 'pusher' ? SHARED.filter((name) => !PER_CONNECTION.includes(name)) : SHARED;
+  const shared = !hasConnectionCallbacks(protocol) ? SHARED.filter((name) => !PER_CONNECTION.includes(name)) : SHARED;
   return [...shared, ...BY_PROTOCOL[protocol]];
 }
 

@@ -3,7 +3,9 @@
  * validated once and then looked up by its bytes. Returning the same string object also lets V8 reuse its hash in later
  * map lookups.
  */
+
 import { validateChannelName } from '../core/channel-name.js';
+import { isResumableChannel, RESUMABLE_PREFIX } from '../core/internal-names.js';
 import { channelOfOccupancyKey, channelOfPresenceStream } from '../core/presence-stream-name.js';
 import { type ByteReader, MalformedBatch } from './protobuf.js';
 
@@ -42,7 +44,7 @@ export class StringInterner {
   }
 }
 
-/** Interns the names of channels and presence streams. */
+/** Interns the names of channels and internal channels. */
 export class ChannelInterner extends StringInterner {
   readonly epochs = new StringInterner(() => null);
   /** The names in replicated segments. They come from disks, so they are not checked against today's naming rules. */
@@ -50,6 +52,7 @@ export class ChannelInterner extends StringInterner {
 
   constructor() {
     super((text) => {
+      if (isResumableChannel(text)) return validateChannelName(text.slice(RESUMABLE_PREFIX.length));
       const channel = channelOfPresenceStream(text);
       return validateChannelName(channel === null ? text : (channelOfOccupancyKey(channel) ?? channel));
     });

@@ -10,6 +10,8 @@ import { IDEMPOTENCY } from '../features.js';
 import type { Frame, MemberRecord } from '../frames/index.js';
 import type { HistoryQuery } from '../history/client/query.js';
 import type { Consumers } from '../history/consumers/consumers.js';
+import type { ResumableClient } from '../history/durable/resumable/resumable-client.js';
+import type { StreamTotals } from '../history/durable/resumable/sweeper.js';
 import type { StorageStatus, StoredChannelInfo } from '../history/durable/status.js';
 import type { HistoryCounts, StreamReport } from '../history/status.js';
 import type { HistoryRule, HistorySettings, MeshOptions } from '../mesh-options.js';
@@ -398,6 +400,14 @@ export class Mesh implements LinkEvents {
   /** The named consumers of durable channels. */
   get consumers(): Consumers {
     return this.parts.needHistory().consumers;
+  }
+
+  /** Reads and writes resumable streams. To follow one, subscribe to its channel (`resumableChannelOf`). */
+  get streams(): Pick<ResumableClient, 'read' | 'write'> {
+    return this.parts.needHistory().durable.resumable;
+  }
+  streamTotals(): StreamTotals {
+    return this.parts.history?.durable.streamTotals ?? { streams: 0, bytes: 0 };
   }
 
   /** Returns the state of durable history, or null if the node has no store. */

@@ -1,6 +1,7 @@
 /** Holds one ChannelState per channel, so that a publish needs only one map lookup. */
+
+import { isInternalChannel } from '../internal-names.js';
 import { patternOf } from '../pattern.js';
-import { channelOfPresenceStream } from '../presence-stream-name.js';
 import { ChannelState } from './channel-state.js';
 import { PatternIndex } from './pattern-index.js';
 
@@ -47,7 +48,7 @@ export class ChannelTable {
   /** Yields each channel and pattern that has local subscribers, with its subscriber count. */
   *subscriberCounts(): Iterable<readonly [name: string, subscribers: number]> {
     for (const { name, localSubscribers } of this.byName.values())
-      if (localSubscribers !== null && channelOfPresenceStream(name) === null) yield [name, localSubscribers.size];
+      if (localSubscribers !== null && !isInternalChannel(name)) yield [name, localSubscribers.size];
   }
   /** Returns the patterns that match the channel, whichever node subscribed to them. */
   matching(name: string): readonly ChannelState[] {

@@ -1,5 +1,5 @@
 /** Indexes the cluster's patterns by prefix, so that a channel name is compared with only a few patterns. */
-import { channelOfPresenceStream } from '../presence-stream-name.js';
+import { isInternalChannel } from '../internal-names.js';
 import type { ChannelState } from './channel-state.js';
 
 export class PatternIndex {
@@ -50,7 +50,7 @@ export class PatternIndex {
 
   private find(name: string): ChannelState[] {
     const found: ChannelState[] = [];
-    if (channelOfPresenceStream(name) !== null) return found;
+    if (isInternalChannel(name)) return found;
     for (const [length, byPrefix] of this.byLength) {
       const alike = length <= name.length ? byPrefix.get(name.slice(0, length)) : undefined;
       if (alike === undefined) continue;

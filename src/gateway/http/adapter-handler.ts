@@ -2,6 +2,7 @@
  * Serves an adapter's HTTP streams and command requests on its WebSocket port. If the listener is full or draining, the
  * connection is closed without a response so that the client retries.
  */
+
 import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import { endpointText } from '../../net/address.js';
 import type { HandshakeOutcome, HttpEndpoints, HttpRoute, StreamCodec, WebSocketHandler } from '../handlers.js';
@@ -9,33 +10,40 @@ import type { ListenerContext, ServerOptions } from '../listener-context.js';
 import { headerSizeRefusal, originRefusal, remoteOf, requestOf } from '../websocket/handshake.js';
 import { HttpStreamConnection } from './adapter-connection.js';
 import { readBody, whenAdmitted } from './body.js';
+import type { ExchangeHost } from './exchange.js';
+import { serveExchange } from './exchange-handler.js';
 import { corsHeaders, type HeaderList, preflightHeaders, STREAM_HEADERS } from './response-headers.js';
-import { remover } from './stream-connection.js';
+import { remover, type StreamConnection } from './stream-connection.js';
 
 /** An HTTP request handler. */
 export type Serve = (app: TemplatedApp, res: HttpResponse, req: HttpRequest) => void;
 
-export class HttpStreamHandler {
+export class HttpStreamHandler implements ExchangeHost {
   readonly protocol = 'http_stream';
-  readonly connections = new Map<string, HttpStreamConnection>();
+  readonly connections = new Map<string, StreamConnection>();
 
   constructor(
     private readonly http: HttpEndpoints,
-    private readonly options: ServerOptions<WebSocketHandler>,
-    private readonly shared: ListenerContext<WebSocketHandler>,
+    readonly options: ServerOptions<WebSocketHandler>,
+    readonly shared: ListenerContext<WebSocketHandler>,
     /** Returns true if the listener is full or draining. */
-    private readonly isUnavailable: (address: string) => boolean,
+    readonly isUnavailable: (address: string) => boolean,
+    readonly isDraining: () => boolean,
   ) {}
 
   get paths(): readonly string[] {
-    return this.http.streams;
+    const { streams, exchanges } = this.http;
+    return exchanges === undefined ? streams : [...streams, exchanges.path];
   }
 
   /** Request handlers by path. */
   get routes(): readonly (readonly [string, Serve])[] {
     const open: Serve = (...args) => this.open(...args);
+    const { streams, exchanges } = this.http;
+    const exchange: Serve = (...args) => serveExchange(this, exchanges!, ...args);
     return [
-      ...this.paths.map((path) => [path, open] as const),
+      ...streams.map((path) => [path, open] as const),
+      ...(exchanges === undefined ? [] : [[exchanges.path, exchange] as const]),
       ...this.http.routes.map((route): [string, Serve] => [
         route.path,
         (_app, res, req) => this.serve(route, res, req),

@@ -22,6 +22,15 @@ interface Response {
   readonly close: boolean;
 }
 
+/** A response of an adapter that implements an HTTP protocol. `body` is null if the response must not have one. */
+export interface Reply {
+  readonly status: number;
+  readonly headers: HeaderList;
+  readonly body: Buffer | null;
+}
+
+/** The share of the replies without a body that are replaced while responses are being checked. */
+const SUBSTITUTE_SHARE = 1 / 256;
 const MAX_UNCHECKED_BYTES = 4 * 1024 * 1024;
 /** Longer than the library's idle timeout. */
 const CHECK_ALL_MS = 15_000;
@@ -34,6 +43,7 @@ const KEEP_ALIVE = ['keep-alive', 'timeout=7'] as const;
  * request. One read can contain thousands of requests, and answering them would block the event loop.
  */
 const RESPONSES_PER_TICK = 500;
+const CLOSE = ['connection', 'close'] as const;
 const JSON_TYPE = ['content-type', 'application/json'] as const;
 const TEXT_TYPE = ['content-type', 'text/plain; charset=utf-8'] as const;
 
@@ -68,14 +78,36 @@ export class Responder {
     this.send(res, { status, headers: [...headers, TEXT_TYPE], body, close: true });
   }
 
+  /**
+   * Sends a response whose status and body cannot be changed freely. If it has no body, `substitute` is sent instead of a
+   * random few while responses are being checked. A client without a `substitute` is trusted to read.
+   */
+  reply(res: HttpResponse, reply: Reply, close: boolean, substitute?: Reply): void {
+    this.inTurn(res, () => {
+      const { status, body } = reply;
+      const headers = [...reply.headers, close ? CLOSE : KEEP_ALIVE];
+      if (body?.length) return this.writeChecked(res, status, headers, body);
+      if (substitute === undefined || this.admitUnchecked({ headers, body: null }) || Math.random() > SUBSTITUTE_SHARE)
+        res.cork(() =>
+          body === null ? writeHead(res, status, headers).endWithoutBody() : writeHead(res, status, headers).end(),
+        );
+      else if (substitute.body === null) res.close();
+      else this.writeChecked(res, substitute.status, [...substitute.headers, CLOSE], substitute.body);
+    });
+  }
+
   private send(res: HttpResponse, response: Response): void {
+    this.inTurn(res, () => this.write(res, response));
+  }
+
+  private inTurn(res: HttpResponse, write: () => void): void {
     if (this.responsesInTick++ === 0) this.batcher.atEnd(this.resetCount);
-    if (this.responsesInTick <= RESPONSES_PER_TICK) return this.write(res, response);
+    if (this.responsesInTick <= RESPONSES_PER_TICK) return write();
     let isAborted = false;
     res.onAborted(() => {
       isAborted = true;
     });
-    this.batcher.atEnd(() => isAborted || this.write(res, response));
+    this.batcher.atEnd(() => isAborted || write());
   }
 
   private readonly resetCount = (): void => {
@@ -88,11 +120,11 @@ export class Responder {
     if (this.admitUnchecked(response)) {
       res.cork(() => writeHead(res, status, headers).end(body ?? '', close));
     } else if (body === null) res.close();
-    else if (close) this.writeChecked(res, status, [...headers, ['connection', 'close']], body || '\n');
+    else if (close) this.writeChecked(res, status, [...headers, CLOSE], body || '\n');
     else this.writeChecked(res, status === 204 ? 200 : status, [...headers, JSON_TYPE], '{}');
   }
 
-  private admitUnchecked({ headers, body }: Response): boolean {
+  private admitUnchecked({ headers, body }: Pick<Response, 'headers' | 'body'>): boolean {
     const now = this.clock.now();
     if (now < this.checkAllUntil) return false;
     this.uncheckedBytes += FIXED_BYTES + (body?.length ?? 0);
@@ -103,8 +135,8 @@ export class Responder {
     return false;
   }
 
-  private writeChecked(res: HttpResponse, status: number, headers: HeaderList, text: string): void {
-    const body = Buffer.from(text);
+  private writeChecked(res: HttpResponse, status: number, headers: HeaderList, data: string | Buffer): void {
+    const body = typeof data === 'string' ? Buffer.from(data) : data;
     let isDone = false;
     res.cork(() => {
       [, isDone] = writeHead(res, status, headers).tryEnd(body, body.length);

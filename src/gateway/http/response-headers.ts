@@ -25,10 +25,10 @@ export function corsHeaders(origin: string, { origins }: ServerConfig): HeaderLi
 }
 
 /** Returns the headers of a CORS preflight response. All request headers are allowed, because `origins` controls access. */
-export function preflightHeaders(req: HttpRequest, config: ServerConfig): HeaderList {
+export function preflightHeaders(req: HttpRequest, config: ServerConfig, methods = 'GET, POST, OPTIONS'): HeaderList {
   return [
     ...corsHeaders(req.getHeader('origin'), config),
-    ['access-control-allow-methods', 'GET, POST, OPTIONS'],
+    ['access-control-allow-methods', methods],
     ['access-control-allow-headers', req.getHeader('access-control-request-headers')],
     ['access-control-max-age', '300'],
   ];

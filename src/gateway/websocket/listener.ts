@@ -95,7 +95,9 @@ export class WebSocketListener {
     const isUnavailable = (address: string): boolean => this.draining || this.isFull(address);
     this.streams = new SseHandler(options, this.shared, isUnavailable);
     const http = options.script.http?.(path);
-    this.adapterHttp = http ? new HttpStreamHandler(http, options, this.shared, isUnavailable) : null;
+    this.adapterHttp = http
+      ? new HttpStreamHandler(http, options, this.shared, isUnavailable, () => this.draining)
+      : null;
     this.others = this.adapterHttp === null ? [this.streams] : [this.streams, this.adapterHttp];
     this.gate = new SocketGate(config.maxConnections, () => this.port, options);
     this.app = this.createApp();
@@ -257,8 +259,10 @@ export class WebSocketListener {
 
   private notFoundMessage(url: string): string {
     const plain = [this.options.script.events ? [EVENTS_PATH] : [], this.adapterHttp?.paths ?? []].flat();
-    const also = plain.length > 0 ? `, HTTP at ${plain.join(' and ')}` : '';
-    return `No endpoint at ${url.slice(0, 200)}: this listener serves WebSocket at ${this.paths.join(' and ')}${also}.\n`;
+    const at = (kind: string, paths: readonly string[]) =>
+      paths.length > 0 ? `${kind} at ${paths.join(' and ')}` : [];
+    const served = [at('WebSocket', this.paths), at('HTTP', plain)].flat().join(', ');
+    return `No endpoint at ${url.slice(0, 200)}: this listener serves ${served}.\n`;
   }
 
   private beginSweep(tick: number): void {

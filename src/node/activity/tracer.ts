@@ -11,8 +11,8 @@ import type {
 import type { Refusal } from '../../core/client-refusal.js';
 import { DROPS } from '../../core/drop-reasons.js';
 import { formatPosition } from '../../core/history/log/position.js';
+import { isInternalChannel } from '../../core/internal-names.js';
 import type { Message } from '../../core/message.js';
-import { channelOfPresenceStream } from '../../core/presence-stream-name.js';
 import { addressText } from './client-text.js';
 import type { Trace } from './trace.js';
 
@@ -35,19 +35,19 @@ export class Tracer implements ClientTracer {
   /** Records a connection that was already open when the trace started. */
   found(trace: Trace, client: ObservedClient, names: readonly string[]): void {
     if (!this.running.has(trace) || trace.clients.has(client)) return;
-    const channels = names.filter((name) => !isInternal(name)).map((name) => name.trimStart());
+    const channels = names.filter((name) => !isInternalChannel(name)).map((name) => name.trimStart());
     const subscriptions = channels.length === 0 ? 'no subscriptions' : `subscribed to ${channels.join(', ')}`;
     introduce(trace, 'existing', client, `${describeClient(client)}; ${subscriptions}`);
   }
 
   subscribed(client: ObservedClient, channel: string): void {
-    if (isInternal(channel)) return;
+    if (isInternalChannel(channel)) return;
     for (const trace of this.running)
       if (trace.matchesClient(client) || trace.matchesChannel(channel)) trace.record('subscribe', client, { channel });
   }
 
   unsubscribed(client: ObservedClient, channel: string): void {
-    if (isInternal(channel)) return;
+    if (isInternalChannel(channel)) return;
     for (const trace of this.running) {
       // A closing connection leaves all its channels. Its disconnect, which has the reason, is recorded instead.
       const isListed = trace.matchesChannel(channel)
@@ -71,7 +71,7 @@ export class Tracer implements ClientTracer {
 
   delivered({ message, name, subscribers, misses, success, fail }: ObservedDelivery): void {
     const { channel } = message;
-    if (isInternal(channel)) return;
+    if (isInternalChannel(channel)) return;
     for (const trace of this.running) {
       if (trace.target.channel === channel && trace.sample()) {
         const counts = `sent to ${counted(success, 'subscriber')}${fail > 0 ? `, failed for ${fail}` : ''}`;
@@ -105,8 +105,6 @@ function introduce(trace: Trace, event: 'connect' | 'existing', client: Observed
   const note = trace.follow(client) ? '' : 'deliveries are not traced, because the user has too many connections; ';
   trace.record(event, client, { text: note + text });
 }
-
-const isInternal = (name: string): boolean => channelOfPresenceStream(name) !== null;
 
 export const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
 

@@ -4,8 +4,9 @@
  */
 
 import type { CoreContext } from '../../context.js';
-import { DURABLE_INCREMENTAL } from '../../features.js';
+import { DURABLE_INCREMENTAL, STREAMS } from '../../features.js';
 import type { DurableBatch } from '../../frames/durable.js';
+import { resumableChannelOf } from '../../internal-names.js';
 import { JsonRequest } from '../../peers/json-requests.js';
 import type { Peer } from '../../peers/peer.js';
 import { notReady, overloaded, type PublishRefusal } from '../../publish-refusal.js';
@@ -14,6 +15,10 @@ import { APPEND_REFUSED, type AppendRequest } from '../leader/leader.js';
 import { READ_REFUSED, type ReadReply, type ReadRequest } from '../leader/read-handler.js';
 import type { AppendCallback } from '../log/leader-state.js';
 import { ClusterState } from './cluster-state.js';
+import type { StreamRequest } from './resumable/requests.js';
+import { ResumableClient } from './resumable/resumable-client.js';
+import type { Respond } from './resumable/resumable-leader.js';
+import type { StreamTotals } from './resumable/sweeper.js';
 import type { RosterUpdate } from './roster-coordinator.js';
 import { obstacleOf } from './roster-plan.js';
 import type { RosterObstacle } from './status.js';
@@ -25,6 +30,7 @@ export class DurableGroup implements ReplicationGroup {
   readonly cluster: ClusterState;
   /** Null on a gateway, which is a node without a data directory. */
   readonly storage: StorageNode | null;
+  readonly resumable: ResumableClient;
   /** The coordinator sends its updates to the gateways, and a gateway asks for one when it connects. */
   private readonly gatewayUpdate: JsonRequest<{ readonly from: string; readonly update: RosterUpdate }, null>;
   private readonly gatewayJoined: JsonRequest<null, null>;
@@ -47,6 +53,11 @@ export class DurableGroup implements ReplicationGroup {
     this.subscribed = new JsonRequest(rpc, peers, DURABLE_INCREMENTAL, 'subscribed', (channel, respond) =>
       respond(channels.hasSubscribers(channel) || peers.unsynced().length > 0),
     );
+    this.resumable = new ResumableClient(context, owner.host, {
+      leaderOf: (channel) => this.replicasOf(channel)[0],
+      whyWaiting: (channel) => this.streamsUnsupported() ?? this.refusal(channel)?.text,
+      serve: (...request) => this.serveResumable(...request),
+    });
     this.storage = ports.store
       ? new StorageNode(context, owner, this.cluster, ports.store, {
           updateGateway: (nodeId, update) =>
@@ -116,11 +127,13 @@ export class DurableGroup implements ReplicationGroup {
   /** Returns true once a leaving node has transferred its channels, or all that can be transferred. */
   handedOver(): boolean {
     const { obstacle, transfer, placement } = this.cluster;
+    if (this.resumable.writes > 0 && obstacle === null) return false;
     if (this.storage === null || (placement !== null && this.term === null)) return true;
     return transfer !== 'running' || (obstacle !== null && obstacle.reason !== 'unreachable');
   }
 
   stop(): void {
+    this.resumable.stop();
     this.storage?.stop();
   }
 
@@ -175,6 +188,25 @@ export class DurableGroup implements ReplicationGroup {
     const hasNoRoom = this.fullReplicaOf(channel) !== undefined && term?.streams.get(channel).term === 0;
     if (term === null || (hasNoRoom && term.leadership.transfer !== 'running')) reply(READ_REFUSED);
     else term.readHandler.read(request, reply);
+  }
+
+  private serveResumable(request: StreamRequest, data: Uint8Array, respond: Respond): void {
+    const { term } = this;
+    if (!term?.isIncremental || this.streamsUnsupported() !== undefined) return respond(null);
+    const full = this.fullReplicaOf(resumableChannelOf(request.name));
+    const diskProblem = full === undefined ? null : `the disk of ${full} has less free space than storage.minFreeBytes`;
+    term.needResumable().serve(request, data, diskProblem, respond);
+  }
+
+  private streamsUnsupported(): string | undefined {
+    const lacking = this.owner.host.peers.lacking(STREAMS);
+    if (lacking.length === 0) return undefined;
+    return `streams need release 0.5.0 on all nodes; upgrade ${lacking.map(({ nodeId }) => nodeId).join(', ')}`;
+  }
+
+  /** The resumable streams in this node's store, as of the last scan. */
+  get streamTotals(): StreamTotals {
+    return this.term?.resumable?.sweeper.totals ?? { streams: 0, bytes: 0 };
   }
 
   receive(peer: Peer, batch: DurableBatch): void {

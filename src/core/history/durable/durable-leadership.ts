@@ -105,6 +105,14 @@ export class DurableLeadership implements StreamLeadership {
     return term.witnesses.missing(name).length === 0 && !this.stale.has(name);
   }
 
+  /** Returns true if the reports show that no node holds the channel. */
+  isAbsent({ name, term }: DurableStream): boolean {
+    const { review } = this;
+    return (
+      term === 0 && this.term.isActive && review.covers(name) && !review.backlog.has(name) && !this.starting.has(name)
+    );
+  }
+
   activate(): void {
     this.reporter.sendPage();
     this.startRequested();

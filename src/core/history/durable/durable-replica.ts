@@ -46,7 +46,9 @@ export class DurableReplica {
     stream.committed = Math.max(stream.committed, segment.committed);
     for (const entry of segment.entries) stream.append(entry);
     stream.remove(segment.firstOffset - 1);
-    if (segment.attachments.length > 0) stream.attach(segment.attachments, segment.revision, false);
+    if (segment.attachments.length === 0) return true;
+    stream.attach(segment.attachments, segment.revision, false);
+    stream.touchedAt = this.term.context.clock.now();
     return true;
   }
 

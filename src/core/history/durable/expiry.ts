@@ -3,6 +3,8 @@
  * Cached channels are visited every few seconds, and the others are found by a scan of the store when one of them is due.
  */
 
+import { isResumableChannel } from '../../internal-names.js';
+import { RESUMABLE_RULE } from '../log/policy.js';
 import { type DurableLeaderState, stateOf } from './durable-leader-state.js';
 import type { DurableLeadership } from './durable-leadership.js';
 import type { DurableReplicator } from './durable-replicator.js';
@@ -26,6 +28,8 @@ const CROWDED_TTL_MS = 10_000;
 type Retained = Pick<Head, 'firstOffset' | 'lastOffset' | 'firstTime' | 'lastTime'>;
 
 export class Expiry {
+  /** True once a scan has found a resumable stream. Those expire as a whole (resumable/lifetime.ts). */
+  hasResumable = false;
   private readonly startedAt: number;
   private walk: Iterator<DurableStream> | null = null;
   /** The earliest time at which a channel outside the cache needs a visit, and the earliest start of the next scan. */
@@ -91,7 +95,8 @@ export class Expiry {
     if (stream.leaderState === null) return;
     this.dueAt = Math.min(this.dueAt, clock.now() + this.dueIn(stream));
     const isOutdated = stream.touchedAt - stream.savedTouchedAt > tuning.historyMetaTtlMs / 4;
-    if (isOutdated && stream.log.first === undefined) stream.save();
+    const isRead = isResumableChannel(stream.name) && stream.touchedAt > stream.savedTouchedAt;
+    if (isRead || (isOutdated && stream.log.first === undefined)) stream.save();
   }
 
   private scan(after: string, done: () => void): void {
@@ -117,6 +122,7 @@ export class Expiry {
 
   private isDue({ channel, head }: ChannelSummary): boolean {
     const { term } = this;
+    this.hasResumable ||= isResumableChannel(channel);
     if (term.replicasOf(channel)[0] !== term.context.selfId || term.streams.find(channel)?.leaderState) return false;
     const { size, ttlMs } = term.ruleFor(channel, head);
     const dueIn = this.timeUntilDue(head, size, ttlMs, term.retention.ageOf(head.touchedAt));
@@ -143,7 +149,9 @@ export class Expiry {
     if (lastOffset === 0 && this.crowdedAt !== null) return Math.min(historyMetaTtlMs, CROWDED_TTL_MS) - idleMs;
     const graceIn = this.startedAt + Math.min(RECONNECT_MS, historyMetaTtlMs) - context.clock.now();
     // A channel outlives its purged entries, so that they have expired on a returning disk when the channel is gone.
-    return Math.max(graceIn, historyMetaTtlMs - idleMs, lastOffset === 0 ? 0 : ttlMs - lastAgeMs);
+    // The entries of a resumable stream never expire, so its channel stays only for `historyMetaTtlMs`.
+    const purgedMs = ttlMs === RESUMABLE_RULE.ttlMs ? 0 : ttlMs;
+    return Math.max(graceIn, historyMetaTtlMs - idleMs, lastOffset === 0 ? 0 : purgedMs - lastAgeMs);
   }
 
   private visit(stream: DurableStream, done: () => void): void {

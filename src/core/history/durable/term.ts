@@ -19,6 +19,7 @@ import type { DurableStream } from './durable-stream.js';
 import { Expiry } from './expiry.js';
 import type { TermDefinition } from './placement.js';
 import { ReplicaReader } from './replica-reader.js';
+import { ResumableLeader } from './resumable/resumable-leader.js';
 import type { TermLink } from './term-link.js';
 import { type TermDeps, TermScope } from './term-scope.js';
 
@@ -30,6 +31,8 @@ export class Term extends TermScope {
   readonly readHandler: ReadHandler;
   readonly expiry: Expiry;
   readonly pages: PageLoader;
+  /** Null until this node is known to store or lead a resumable stream. */
+  resumable: ResumableLeader | null = null;
   private readonly reader: ReplicaReader;
 
   constructor(definition: TermDefinition, context: CoreContext, owner: GroupOwner, deps: TermDeps) {
@@ -90,6 +93,13 @@ export class Term extends TermScope {
   tick(): void {
     this.leadership.backfill.tick();
     this.expiry.step();
+    if (this.isIncremental && (this.expiry.hasResumable || this.resumable)) this.needResumable().sweeper.tick();
+  }
+
+  needResumable(): ResumableLeader {
+    const { leadership, replicator, reader, readHandler } = this;
+    this.resumable ??= new ResumableLeader({ term: this, leadership, replicator, reader, readHandler });
+    return this.resumable;
   }
 
   end(): void {

@@ -142,13 +142,15 @@ export class Leader {
     return true;
   }
 
-  private isFull(leaderState: LeaderState): boolean {
+  /** Returns true if too many entries are uncommitted. */
+  isFull(leaderState: LeaderState): boolean {
     return (
       leaderState.uncommitted.length >= MAX_UNCOMMITTED || this.uncommittedBytes > this.context.tuning.historyQueueBytes
     );
   }
 
-  private add(stream: AnyStream, leaderState: LeaderState, entry: StoredEntry, respond: AppendCallback): void {
+  /** Appends an entry without any check. */
+  add(stream: AnyStream, leaderState: LeaderState, entry: StoredEntry, respond = IGNORE_RESULT): void {
     const offset = this.streams.append(stream, entry);
     leaderState.uncommitted.push(new UncommittedEntry(offset, entry, respond));
     this.uncommittedBytes += uncommittedBytesOf(entry);

@@ -1,10 +1,15 @@
 /** Maps channels to history policies. */
+
 import { validateChannelName } from '../../channel-name.js';
+import { isResumableChannel } from '../../internal-names.js';
 import type { HistoryRule } from '../../mesh-options.js';
 import { Pattern } from '../../pattern.js';
 
 /** The rules of one node, in the order in which they apply. */
 export type RuleSet = readonly HistoryRule[];
+
+/** The rule of every channel that stores a resumable stream. Its limits are never reached. */
+export const RESUMABLE_RULE: HistoryRule = { channels: [], size: 1e9, ttlMs: 3e12, presence: false, durable: true };
 
 type Patterns = readonly { readonly pattern: Pattern; readonly rule: HistoryRule }[];
 
@@ -45,6 +50,7 @@ export class HistoryPolicies {
 
   /** Returns the channel's policy, even if it retains no messages. */
   match(channel: string): HistoryRule | null {
+    if (isResumableChannel(channel)) return RESUMABLE_RULE;
     // Invalid channel names, such as the internal names of patterns, have no history. A peer closes the link if a
     // request contains such a name.
     if (this.sets.length === 0 || validateChannelName(channel) !== null) return null;
@@ -58,6 +64,7 @@ export class HistoryPolicies {
 
   /** Returns true if the channel is durable in every set. */
   isDurableInAll(channel: string): boolean {
+    if (isResumableChannel(channel)) return true;
     return this.sets.length > 0 && this.sets.every((patterns) => firstMatch(patterns, channel)?.durable);
   }
 }

@@ -1,0 +1,5 @@
+-- The default script for a Durable Streams listener. It is empty because the listener implements the whole protocol, and
+-- its `read` and `write` settings authorize clients.
+--
+-- A script on this listener can run timers and define the callbacks that concern the whole node, such as on_presence.
+-- Callbacks for single connections, such as on_message, are not called.

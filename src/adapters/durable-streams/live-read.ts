@@ -1,0 +1,122 @@
+/** A long poll or an event stream. It ends when the stream is closed or deleted, or when the reader's access ends. */
+import type { AdapterSession } from '../../core/connection.js';
+import type { Failure, Page } from '../../core/history/durable/resumable/requests.js';
+import type { Cancel } from '../../core/ports.js';
+import type { Exchange } from '../../gateway/http/exchange.js';
+import type { HeldRequest, HeldRequestEvents } from '../../gateway/http/held-request.js';
+import type { Reply } from '../../gateway/http/responder.js';
+import { ConnectionState } from '../../scripting/connection-state.js';
+import type { ScriptLogins } from '../../scripting/script-logins.js';
+import type { Caller, StreamAccess } from './access.js';
+import { encodeEvents, eventHeaders } from './events.js';
+import { Follower, type FollowerDeps, type PageSink } from './follower.js';
+import { Refused } from './refused.js';
+import type { ParsedRead } from './requests.js';
+import { failureReply, pageReply } from './responses.js';
+
+export interface LiveReadDeps extends FollowerDeps {
+  readonly access: StreamAccess;
+  readonly logins: ScriptLogins;
+  readonly longPollMs: number;
+  /** `isPaced` is true if the client had to wait for the response, so that it cannot request many of them. */
+  respond(exchange: Exchange, reply: Reply, isPaced?: boolean): void;
+  count(status: number): void;
+}
+
+/** The interval of keep-alive comments and of the check of a backend's login. */
+const CHECK_MS = 15_000;
+const UNAVAILABLE = new Refused(503, 'This node is full or shutting down; retry, possibly on another node.');
+
+/** The API cannot subscribe a stream's reader to channels. */
+const SESSION: AdapterSession = {
+  protocol: 'durable-streams',
+  subscribe: (_channel, done) => done({ ok: false, reason: 'limit' }),
+  unsubscribe: () => false,
+  unsubscribeAll() {},
+};
+
+export class LiveRead implements PageSink, HeldRequestEvents {
+  private readonly follower: Follower;
+  private connection!: HeldRequest;
+  private hasBegun = false;
+  private cancelTimer: Cancel = () => {};
+
+  constructor(
+    private readonly deps: LiveReadDeps,
+    private readonly exchange: Exchange,
+    name: string,
+    private readonly request: ParsedRead,
+    private readonly caller: Caller,
+  ) {
+    this.follower = new Follower(deps, name, request.from, this);
+  }
+
+  start(): void {
+    const { deps, exchange } = this;
+    const { token } = this.caller;
+    const connection = exchange.hold(this);
+    if (connection === null) return deps.respond(exchange, UNAVAILABLE);
+    this.connection = connection;
+    connection.adapter = SESSION;
+    // Logins are tracked by this state, although no script sees the connection.
+    connection.scriptState = new ConnectionState(connection, 0);
+    connection.user = token?.user ?? '';
+    if (token !== null) deps.logins.checkToken(token, connection);
+    const refusal = deps.logins.admit(connection, connection.user);
+    if (refusal !== null) return deps.respond(exchange, new Refused(429, `The user has ${refusal}.`));
+    this.checkLater(this.request.live === 'sse' ? Number.POSITIVE_INFINITY : deps.clock.now() + deps.longPollMs);
+    this.follower.start();
+  }
+
+  private checkLater(deadline: number): void {
+    const { clock, access } = this.deps;
+    const { backend, token } = this.caller;
+    const expiresAt = typeof token?.claims.exp === 'number' ? token.claims.exp * 1000 : Number.POSITIVE_INFINITY;
+    const ms = Math.max(0, Math.min(CHECK_MS, deadline - clock.now(), expiresAt - Date.now()));
+    this.cancelTimer = clock.after(ms, () => {
+      const isValid = backend === null || (!access.backends.open && access.backends.isValid(backend, 'read'));
+      if (!isValid || clock.now() >= deadline || Date.now() >= expiresAt) return this.connection.close();
+      this.checkLater(deadline);
+      this.connection.ping();
+    });
+  }
+
+  hasRoom(): boolean {
+    return this.connection.hasRoom();
+  }
+
+  onPage(page: Page): void {
+    const { connection, deps, request } = this;
+    const isNews = page.chunks.length > 0 || page.closed;
+    if (request.live === 'long-poll') return isNews ? deps.respond(this.exchange, this.replyOf(page)) : undefined;
+    if (!this.hasBegun) {
+      this.hasBegun = true;
+      deps.count(200);
+      connection.beginEvents(eventHeaders(page.settings), encodeEvents(page, request.cursor));
+    } else if (isNews) connection.writeMissed(encodeEvents(page, request.cursor));
+    if (page.closed) connection.close();
+  }
+
+  /** An event stream ends cleanly, and the client learns the reason when it reconnects. */
+  onFailure(failure: Failure): void {
+    if (this.hasBegun) this.connection.close();
+    else this.deps.respond(this.exchange, failureReply(failure));
+  }
+
+  interrupted(): void {
+    const { latest } = this.follower;
+    this.deps.respond(this.exchange, latest === null ? UNAVAILABLE : this.replyOf(latest), true);
+  }
+
+  closed(): void {
+    const state = this.connection.scriptState as ConnectionState;
+    state.closed = true;
+    this.deps.logins.release(state);
+    this.follower.stop();
+    this.cancelTimer();
+  }
+
+  private replyOf(page: Page): Reply {
+    return pageReply(page, { isCacheable: this.request.from !== 'end', cursor: this.request.cursor });
+  }
+}

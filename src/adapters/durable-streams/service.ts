@@ -1,0 +1,154 @@
+/** Serves the requests of one Durable Streams listener: it authorizes and parses them, and passes them to the core. */
+import type { ServerConfig } from '../../config/schema.js';
+import type { Write, Written } from '../../core/history/durable/resumable/requests.js';
+import { REQUESTS_FULL } from '../../flow-control/heap-budget.js';
+import type { Exchange } from '../../gateway/http/exchange.js';
+import type { Reply } from '../../gateway/http/responder.js';
+import type { Script } from '../../scripting/script.js';
+import type { NodeContext } from '../adapter.js';
+import { type Caller, type Permission, StreamAccess } from './access.js';
+import { LiveRead, type LiveReadDeps } from './live-read.js';
+import { Refused } from './refused.js';
+import { type ParsedWrite, parseAppend, parseCreate, parseName, parseRead } from './requests.js';
+import { failureReply, headReply, NO_BODY, pageReply, writeReply } from './responses.js';
+import { Watches } from './watches.js';
+
+export const METHODS = 'GET, HEAD, PUT, POST, DELETE, OPTIONS';
+const PERMISSIONS: ReadonlyMap<string, Permission> = new Map([
+  ['get', 'read'],
+  ['head', 'read'],
+  ['put', 'write'],
+  ['post', 'write'],
+  ['delete', 'delete'],
+]);
+/** The approximate memory of a request, apart from its headers and body. */
+const REQUEST_BYTES = 1024;
+const NO_QUERY = new URLSearchParams();
+const NO_MEMORY = new Refused(429, `Cannot accept the request: ${REQUESTS_FULL}.`);
+const RETRY_READ = new Refused(503, 'Send the request again.');
+const NEWLINE = Buffer.from('\n');
+
+export class StreamService {
+  private readonly access: StreamAccess;
+  private readonly live: LiveReadDeps;
+
+  constructor(
+    private readonly node: NodeContext,
+    private readonly server: ServerConfig,
+    script: Script,
+    /** The path before a stream's name, with the final slash. */
+    private readonly prefix: string,
+  ) {
+    const { mesh, clock } = node;
+    this.access = new StreamAccess(server, script.access, node.apiHost('durable-streams'));
+    this.live = {
+      streams: mesh.streams,
+      watches: new Watches(mesh, clock),
+      clock,
+      access: this.access,
+      logins: script.access.logins,
+      longPollMs: server.longPollSeconds * 1000,
+      respond: (...response) => this.respond(...response),
+      count: (status) => this.count(status),
+    };
+  }
+
+  serve(exchange: Exchange): void {
+    const wanted = PERMISSIONS.get(exchange.method);
+    if (wanted === undefined) return this.respond(exchange, new Refused(405, `Use ${METHODS}.`, [['allow', METHODS]]));
+    const name = parseName(exchange.path.slice(this.prefix.length));
+    if (name instanceof Refused) return this.respond(exchange, name);
+    let bytes = REQUEST_BYTES + exchange.body.length + exchange.query.length;
+    for (const [header, value] of exchange.headers) {
+      bytes += 64 + header.length + value.length;
+      if (header.startsWith('stream-fork'))
+        return this.respond(exchange, new Refused(400, 'This server does not support forks.'));
+    }
+    // A request can wait for a key set, a password check or a new leader, even after its client has disconnected.
+    const reservation = this.node.budgets.requests.reserve(bytes);
+    if (reservation === null) return this.respond(exchange, NO_MEMORY);
+    const query = exchange.query === '' ? NO_QUERY : new URLSearchParams(exchange.query);
+    this.access.authorize(exchange, name, wanted, query.get('token'), (caller) => {
+      const done = (reply: Reply | null): void => {
+        reservation.release();
+        if (reply !== null) this.respond(exchange, reply, !(caller instanceof Refused) && caller.backend !== null);
+      };
+      if (caller instanceof Refused) done(caller);
+      else if (wanted === 'read') this.read(exchange, name, query, caller, done);
+      else this.write(exchange, name, done);
+    });
+  }
+
+  /** `done` receives null if the request has become a live read. */
+  private read(
+    exchange: Exchange,
+    name: string,
+    query: URLSearchParams,
+    caller: Caller,
+    done: (reply: Reply | null) => void,
+  ): void {
+    const { streams } = this.live;
+    if (exchange.method === 'head')
+      return streams.read(name, 'head', (page) => done(page.outcome === 'page' ? headReply(page) : failureReply(page)));
+    const request = parseRead(query);
+    if (request instanceof Refused) return done(request);
+    if (request.live !== null) {
+      done(null);
+      exchange.forgetRequest();
+      return new LiveRead(this.live, exchange, name, request, caller).start();
+    }
+    const options = { isCacheable: request.from !== 'end', ifNoneMatch: exchange.headers.get('if-none-match') };
+    streams.read(name, request.from, (page) =>
+      done(page.outcome === 'page' ? pageReply(page, options) : failureReply(page)),
+    );
+  }
+
+  private write(exchange: Exchange, name: string, done: (reply: Reply) => void): void {
+    const { method } = exchange;
+    const parsed: ParsedWrite<Write> | Refused =
+      method === 'put' ? parseCreate(exchange) : method === 'post' ? parseAppend(exchange) : DELETE;
+    if (parsed instanceof Refused) return done(parsed);
+    const { action, data } = parsed;
+    this.node.mesh.streams.write(name, action, data, (result) => {
+      if (result.outcome === 'written' || result.outcome === 'unchanged') done(this.written(exchange, parsed, result));
+      else
+        done(failureReply(result as Exclude<typeof result, Written>, action.op === 'append' ? action.producer : null));
+    });
+  }
+
+  private written(exchange: Exchange, { action, data }: ParsedWrite<Write>, result: Written): Reply {
+    const isNew = result.outcome === 'written';
+    if (action.op === 'delete') return { status: 204, headers: [], body: NO_BODY };
+    if (action.op === 'append') return writeReply(isNew && action.producer && data.length > 0 ? 200 : 204, result);
+    const type = ['content-type', action.settings.contentType] as const;
+    return writeReply(isNew ? 201 : 200, result, isNew ? [type, ['location', this.urlOf(exchange)]] : [type]);
+  }
+
+  /** Returns the request's absolute URL without its query, which may contain a token. */
+  private urlOf({ headers, isProxied, path }: Exchange): string {
+    const forwarded = (name: string, pattern: RegExp): string | undefined => {
+      const value = headers.get(`x-forwarded-${name}`) ?? headers.get('forwarded')?.split(`${name}=`)[1];
+      return isProxied ? pattern.exec(value ?? '')?.[1] : undefined;
+    };
+    const scheme = forwarded('proto', /^"?(https?)\b/i) ?? (this.server.tls.cert === '' ? 'http' : 'https');
+    const host = forwarded('host', /^"?([\w.:[\]-]+)/) ?? headers.get('host') ?? 'localhost';
+    return `${scheme.toLowerCase()}://${host}${path}`;
+  }
+
+  /** Unless `isTrusted`, a response without a body is sometimes replaced by one that shows whether the client reads. */
+  private respond(exchange: Exchange, reply: Reply, isTrusted = false): void {
+    if (exchange.isOver) return;
+    const { method } = exchange;
+    this.count(reply.status);
+    if (isTrusted) return exchange.respond(reply);
+    const isWritten = method !== 'get' && method !== 'head';
+    const status = reply.status === 204 ? 200 : reply.status;
+    exchange.respond(reply, isWritten ? { status, headers: reply.headers, body: NEWLINE } : RETRY_READ);
+  }
+
+  private count(status: number): void {
+    this.node.meter.count('stream_responses_total', 1, `${status}`);
+  }
+}
+
+const DELETE: ParsedWrite<Write> = { action: { op: 'delete' }, data: NO_BODY };

@@ -1,0 +1,54 @@
+/** The settings of the Durable Streams protocol: the `streams` section, and those of its listeners. */
+import * as z from 'zod';
+import { flag, integer } from './fields.js';
+
+export const streams = z.strictObject({
+  defaultTtlSeconds: integer(
+    'A stream that was created without an expiry is deleted after this long without a read or write. 0 keeps it until it is deleted. Must be the same on all nodes.',
+    86_400,
+    0,
+    315_360_000,
+    's',
+  ),
+  maxBodyBytes: integer(
+    'Maximum size of one write to a stream. A larger request gets status 413.',
+    2_097_152,
+    16,
+    8_388_608,
+    'bytes',
+  ),
+  maxStreamBytes: integer(
+    'Maximum size of one stream. Further appends get status 413. Must be the same on all nodes.',
+    16_777_216,
+    1024,
+    1_099_511_627_776,
+    'bytes',
+  ),
+  maxBytes: integer(
+    'Maximum size of all streams in this node’s data directory. Above it, the streams that this node leads refuse new data with status 429. Keep it well below the size of the disk, so that durable channels keep working.',
+    1_073_741_824,
+    1024,
+    1_125_899_906_842_624,
+    'bytes',
+  ),
+});
+
+const patterns = (doc: string) =>
+  z.array(z.string().regex(/^\S+$/, 'a pattern without white space')).default([]).meta({ doc });
+
+export const streamListenerFields = {
+  read: patterns(
+    'With protocol `durable-streams`, the streams that clients may read. `*` matches any characters and `{user}` is the user ID. Empty: none.',
+  ),
+  write: patterns(
+    'With protocol `durable-streams`, the streams that clients may create, append to and close, written like `read`. Empty: none.',
+  ),
+  anonymous: flag('With protocol `durable-streams`, also apply `read` and `write` to clients without a token.', false),
+  longPollSeconds: integer(
+    'With protocol `durable-streams`, how long a long poll waits for data. Keep it below the timeout of your proxy.',
+    20,
+    1,
+    300,
+    's',
+  ),
+};

@@ -1,0 +1,110 @@
+/**
+ * The requests for resumable streams and their results. A resumable stream is a durable log that is created explicitly,
+ * is never trimmed, checks conditions on each append, and can be closed. See docs/internals/resumable-streams.md.
+ */
+
+import type { Position } from '../../../message.js';
+
+export interface StreamSettings {
+  /** Describes the data to readers. The core only stores it. */
+  readonly contentType: string;
+  /** Every append must name the same format. */
+  readonly format: string;
+  /** The stream expires after this long without a read or write, or at `expiresAt` (Unix time in milliseconds). */
+  readonly ttlSeconds: number | null;
+  readonly expiresAt: number | null;
+}
+
+/** Identifies one write of a producer. A higher epoch fences the producer's earlier instances. */
+export interface ProducerStamp {
+  readonly id: string;
+  readonly epoch: number;
+  readonly seq: number;
+}
+
+export interface Create {
+  readonly op: 'create';
+  readonly settings: StreamSettings;
+  readonly close: boolean;
+}
+
+export interface Append {
+  readonly op: 'append';
+  /** Ignored if there is no data. */
+  readonly format: string;
+  readonly close: boolean;
+  readonly producer: ProducerStamp | null;
+  /** Must sort after the `seq` of all earlier appends. */
+  readonly seq: string | null;
+}
+
+export type Write = Create | Append | { readonly op: 'delete' };
+
+export interface Read {
+  readonly op: 'read';
+  /** `end` and `head` return no data, and `head` does not count as a use of the stream. */
+  readonly from: Position | 'start' | 'end' | 'head';
+}
+
+/** A request as the leader receives it. `by` is the sender's instance ID, and `id` is the same in each retry. */
+export interface StreamRequest {
+  readonly name: string;
+  readonly by: number;
+  readonly id: number;
+  readonly action: Write | Read;
+}
+
+export interface Written {
+  /** `unchanged`: the stream was created, closed or given this producer's write before. */
+  readonly outcome: 'written' | 'unchanged';
+  /** The end of the stream's data. */
+  readonly tail: Position;
+  readonly closed: boolean;
+  /** The producer's latest write. */
+  readonly producer?: ProducerStamp;
+}
+
+export interface Page {
+  readonly outcome: 'page';
+  readonly settings: StreamSettings;
+  /** The stream expires after this long without a use, or never if it is 0. */
+  readonly idleLimitMs: number;
+  /** The chunks are the appends after `from`, up to `next`. */
+  readonly from: Position;
+  readonly next: Position;
+  readonly chunks: readonly Uint8Array[];
+  readonly isAtEnd: boolean;
+  /** True if `next` is the end of a closed stream. */
+  readonly closed: boolean;
+}
+
+export interface Failure {
+  /**
+   * - `gone`: the position is not in the stream. It may be from an earlier stream of that name.
+   * - `stale_epoch`, `epoch_start`, `producer_gap`: the producer was fenced, did not start an epoch at 0, or skipped a write.
+   * - `unavailable`: no leader responded in time. A write may still take effect.
+   */
+  readonly outcome:
+    | 'not_found'
+    | 'gone'
+    | 'settings_differ'
+    | 'closed'
+    | 'format_differs'
+    | 'stale_epoch'
+    | 'epoch_start'
+    | 'producer_gap'
+    | 'stale_seq'
+    | 'stream_full'
+    | 'node_full'
+    | 'unavailable';
+  readonly tail?: Position;
+  /** The producer's latest write. Its `seq` is -1 if there was none. */
+  readonly producer?: ProducerStamp;
+  /** The cause of `stream_full`, `node_full` and `unavailable`. */
+  readonly problem?: string;
+}
+
+export type StreamResult = Written | Page | Failure;
+
+/** The `headers` of the entries that are not plain appends. Only a closing entry can have data. */
+export const MARKS = { create: 'create', close: 'close', delete: 'delete' } as const;

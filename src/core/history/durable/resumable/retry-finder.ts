@@ -1,0 +1,41 @@
+/** Finds the entry that an earlier attempt of a write has stored, possibly under another leader. */
+
+import type { DurableStream } from '../durable-stream.js';
+import type { ReplicaReader } from '../replica-reader.js';
+import type { StreamRequest } from './requests.js';
+
+/** A write is retried for less than this time, so older entries need not be searched. */
+const SEARCH_MS = 60_000;
+const STEP_ENTRIES = 256;
+const PAGE_BYTES = 262_144;
+
+/** `unknown`: the entry may have been purged. `unreadable`: the term has ended, or the replica with the entries is missing. */
+export type Found = number | 'none' | 'unknown' | 'unreadable';
+
+/** Calls `done` with the entry's offset. The call is synchronous unless a later write of the same node came first. */
+export function findEarlierAttempt(
+  reader: ReplicaReader,
+  stream: DurableStream,
+  { by, id }: StreamRequest,
+  done: (found: Found) => void,
+): void {
+  const latest = stream.log.publishers.find((publisher) => publisher.by === by);
+  if (latest === undefined || latest.seq < id) return done('none');
+  if (latest.seq === id) return done(latest.offset);
+  const searchBefore = (end: number): void => {
+    const first = Math.max(stream.firstOffset, end - STEP_ENTRIES);
+    if (first >= end) done(stream.firstOffset === 1 ? 'none' : 'unknown');
+    else search(first, first, end - 1, false);
+  };
+  const search = (first: number, from: number, to: number, isOldEnough: boolean): void =>
+    reader.read(stream, { from, to }, PAGE_BYTES, (page) => {
+      if (page === null || page.length === 0) return done('unreadable');
+      const at = page.findIndex((entry) => entry.by === by && entry.seq === id);
+      const isLast = isOldEnough || page[0].ageMs > SEARCH_MS;
+      if (at >= 0) done(from + at);
+      else if (from + page.length <= to) search(first, from + page.length, to, isLast);
+      else if (isLast) done('none');
+      else searchBefore(first);
+    });
+  searchBefore(stream.lastOffset + 1);
+}

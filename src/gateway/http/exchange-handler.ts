@@ -1,0 +1,57 @@
+/** Passes all requests under one path to an adapter, after the listener's origin, header and body limits. */
+import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
+import { headerSizeRefusal, originRefusal } from '../websocket/handshake.js';
+import { readBody, whenAdmitted } from './body.js';
+import { Exchange, type ExchangeHost } from './exchange.js';
+import { corsHeaders, type HeaderList, preflightHeaders } from './response-headers.js';
+
+export interface ExchangeRoute {
+  /** Ends in `/*`. */
+  readonly path: string;
+  /** The methods that a preflight allows, and the response headers that a page may read. */
+  readonly methods: string;
+  readonly exposedHeaders: string;
+  /** The headers of every response. */
+  readonly headers: HeaderList;
+  readonly maxBodyBytes: number;
+  /** Names the setting of `maxBodyBytes`, for the error message. */
+  readonly maxBodySource: string;
+  serve(exchange: Exchange): void;
+}
+
+export function serveExchange(
+  host: ExchangeHost,
+  route: ExchangeRoute,
+  app: TemplatedApp,
+  res: HttpResponse,
+  req: HttpRequest,
+): void {
+  const { shared } = host;
+  const { config } = shared;
+  const origin = req.getHeader('origin');
+  const forbidden = originRefusal(req, config);
+  const refusal = headerSizeRefusal(req, config) ?? forbidden;
+  const head: HeaderList =
+    origin === '' || forbidden !== null
+      ? route.headers
+      : [...route.headers, ...corsHeaders(origin, config), ['access-control-expose-headers', route.exposedHeaders]];
+  const exchange = new Exchange(host, app, res, req, head);
+  const refuse = (why: { readonly status: number; readonly body: string; readonly drop: string | null }): void => {
+    shared.refused(exchange.remoteAddress, why);
+    shared.responder.refuse(res, why.status, exchange.method === 'head' ? null : why.body, head);
+  };
+  if (refusal !== null) return readBody(res, req, 0, () => refuse(refusal));
+  if (exchange.method === 'options')
+    return shared.responder.respond(res, 204, preflightHeaders(req, config, route.methods));
+  const serve = (body: Buffer): void => {
+    shared.countReceived();
+    exchange.begin(body);
+    route.serve(exchange);
+  };
+  const read = (body: Buffer | null): void => {
+    if (body !== null) return whenAdmitted(shared, res, body, serve);
+    const text = `The request body exceeds ${route.maxBodyBytes} bytes (${route.maxBodySource}).\n`;
+    refuse({ status: 413, body: text, drop: 'too_large' });
+  };
+  readBody(res, req, route.maxBodyBytes, read, shared.unfinished);
+}

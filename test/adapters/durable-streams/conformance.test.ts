@@ -1,0 +1,58 @@
+/** Runs the protocol's own conformance suite through a proxy that alternates between three nodes. */
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, request } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import t from 'tap';
+import { BACKEND, startStreamNodes } from './nodes.js';
+import { lacksPackages, packagesOf } from './packages.js';
+
+const cwd = packagesOf('durable-streams');
+/** The suite's tests of subscriptions stay off, because they register webhook addresses. */
+const SUITE = `
+  import { runConformanceTests } from '@durable-streams/server-conformance-tests';
+  runConformanceTests({ baseUrl: process.env.STREAMS_URL });`;
+
+interface Report {
+  readonly testResults: {
+    readonly assertionResults: { status: string; fullName: string; failureMessages: string[] }[];
+  }[];
+}
+
+const options = { skip: lacksPackages('durable-streams'), timeout: 300_000 };
+
+t.test('Durable Streams: passes the conformance suite, except for forks', options, async (t) => {
+  const nodes = await startStreamNodes(t, { storing: 3, listener: { longPollSeconds: 2 } });
+  let turn = 0;
+  // The suite sends no credentials.
+  const proxy = createServer((incoming, outgoing) => {
+    const [host, port] = nodes[turn++ % nodes.length].addresses.clients[0].split(':');
+    const { method, url: path } = incoming;
+    const upstream = request({ host, port, method, path, headers: { ...incoming.headers, ...BACKEND } }, (response) => {
+      outgoing.writeHead(response.statusCode!, response.rawHeaders).flushHeaders();
+      response.pipe(outgoing);
+    });
+    upstream.on('error', () => outgoing.destroy());
+    outgoing.on('close', () => outgoing.writableFinished || upstream.destroy());
+    incoming.pipe(upstream);
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => void proxy.close().closeAllConnections());
+
+  writeFileSync(`${cwd}suite.test.js`, SUITE);
+  writeFileSync(`${cwd}vitest.config.js`, 'export default { test: { testTimeout: 30_000 } };');
+  rmSync(`${cwd}report.json`, { force: true });
+  const env = { PATH: process.env.PATH, STREAMS_URL: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}` };
+  const args = ['node_modules/vitest/vitest.mjs', 'run', '-t', '^(?!Fork)', '--reporter=json', '--outputFile=report.json'];
+  await new Promise((resolve) => execFile(process.execPath, args, { cwd, env }, resolve));
+
+  const report: Report = JSON.parse(readFileSync(`${cwd}report.json`, 'utf8'));
+  const results = report.testResults.flatMap(({ assertionResults }) => assertionResults);
+  const failures = results.filter(({ status }) => status === 'failed');
+  t.strictSame(
+    failures.map(({ fullName, failureMessages }) => `${fullName}: ${failureMessages[0].slice(0, 300)}`),
+    [],
+  );
+  t.equal(results.filter(({ status }) => status === 'passed').length, 250);
+});
