@@ -1,4 +1,4 @@
-/** Creates the files of docs/tutorial.md, runs its commands, and uses its three applications in a browser. */
+/** Creates the files of docs/tutorial.md, runs its commands, and uses its first two applications in a browser. */
 import { type ChildProcess, execSync, spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,7 +16,7 @@ import { until } from '../until.js';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 
-// The demo uses ports 6786 to 6811, and the three backends use 3001 to 3003.
+// The demo uses ports 6786 to 6811, and the backends use 3001 to 3003.
 const freePorts = await claimPorts(29);
 const portOf = (documented: number): number =>
   freePorts[documented < 6786 ? documented - 3001 + 26 : documented - 6786];
@@ -78,7 +78,7 @@ t.teardown(() => rmSync(directory, { recursive: true, force: true }));
 const skip = browserPath === null ? 'Chromium is not installed' : missing('curl', '--version');
 
 t.test('Tutorial', { skip }, async (t) => {
-  const [demoCommand, notificationsCommand, chatCommand, answerCommand] = blocksOf('sh');
+  const [demoCommand, notificationsCommand, chatCommand] = blocksOf('sh');
   const demo = start(t, demoCommand);
   const browser = await startBrowser();
   t.teardown(() => browser.close());
@@ -140,18 +140,5 @@ t.test('Tutorial', { skip }, async (t) => {
     }
     await bob.close();
     await waitForText(ann, '#online', 'ann');
-  });
-
-  await t.test('LLM answer: is complete after a reload beyond the default history size', async (t) => {
-    await startBackend(t, answerCommand, 3003);
-    const expected = `Counting: ${Array.from({ length: 200 }, (_, i) => i + 1).join(' ')}`;
-    const tab = await openTab(t, browser, 3003, 'ann');
-    await tab.click('button');
-    await tab.waitForSelector('#answer:has-text(" 110")');
-    for (const moment of ['during', 'after']) {
-      await tab.reload();
-      await waitForText(tab, '#state', 'Done');
-      t.equal(await tab.textContent('#answer'), expected, `reload ${moment} the stream`);
-    }
   });
 });

@@ -1,4 +1,5 @@
 /** Converts a stopped node's store back to format 1, so that release 0.3.0 or 0.4.0 can open it. */
+import { isResumableChannel } from '../../core/internal-names.js';
 import { join } from 'node:path';
 import { wallTimeOf } from '../../core/history/durable/retention-clock.js';
 import { ringOf } from '../../core/history/durable/roster.js';
@@ -34,6 +35,7 @@ const RECORD_BYTES = 100;
 const ENTRY_MEMORY = 48;
 const CHANNEL_MEMORY = 1000;
 const BATCH_RECORDS = 4096;
+const STREAM_OBSTACLE = 'stores a stream (delete all streams, and keep the cluster running for historyMetaTtlSeconds)';
 
 /** Resolves with null if the store has format 1 already. Rejects with a StorageError, and the store then stays usable. */
 export async function downgradeStore(
@@ -86,7 +88,7 @@ async function* headsOf(database: Database): AsyncIterable<[channel: string, rec
 async function checkFits(database: Database, node: NodeRecord | null, isBypassed: boolean): Promise<void> {
   const examples = new Map<string, string>();
   for await (const [channel, record] of headsOf(database))
-    for (const obstacle of obstaclesOf(record)) if (!examples.has(obstacle)) examples.set(obstacle, channel);
+    for (const obstacle of isResumableChannel(channel) ? [STREAM_OBSTACLE] : obstaclesOf(record)) if (!examples.has(obstacle)) examples.set(obstacle, channel);
   const reasons = [...examples].map(([obstacle, channel]) => `the channel ${JSON.stringify(channel)} ${obstacle}`);
   if (isBypassed || node?.wasBypassed)
     reasons.push(
