@@ -1,4 +1,4 @@
-/** The paginated table of stored channels on the Storage page. */
+/** The paginated tables of stored channels and streams on the Storage page. */
 import { call, withQuery } from './api.js';
 import { card, element, table } from './dom.js';
 import { age, bytes, count } from './format.js';

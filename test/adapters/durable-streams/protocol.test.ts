@@ -3,8 +3,9 @@ import { request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import t from 'tap';
 import { loadConfig } from '../../../src/config/load.js';
+import type { Message } from '../../../src/core/message.js';
+import { patternName } from '../../../src/core/pattern.js';
 import type { RunningNode } from '../../../src/node/running-node.js';
-import { Client } from '../../node/cluster.js';
 import { TOKEN_SECRET, tokenOf, unixSeconds } from '../../node/tokens.js';
 import { until } from '../../until.js';
 import { BACKEND, startStreamNodes } from './nodes.js';
@@ -23,10 +24,7 @@ const nodes = await startStreamNodes(t, {
     clients: { token: { hmacSecret: TOKEN_SECRET } },
     streams: { maxBodyBytes: 1_000_000, maxStreamBytes: 4_000_000, maxBytes: 6_000_000 },
     trustedProxies: ['127.0.0.1'],
-    servers: [
-      { port: 0, bind: '127.0.0.1' },
-      { port: 0, bind: '127.0.0.1', protocol: 'durable-streams', options: [{ name: 'path', value: '/s/' }] },
-    ],
+    servers: [{ port: 0, bind: '127.0.0.1', protocol: 'durable-streams', options: [{ name: 'path', value: '/s/' }] }],
   },
 });
 const gateway = nodes[2];
@@ -82,7 +80,7 @@ t.test('Durable Streams access: clients need a rule, and backends a role', async
     ['a write without the role', 403, 'DELETE', 'chat/ann/1', { authorization: 'Bearer viewer:secret' }],
   ];
   for (const [what, status, ...args] of cases) t.equal(await statusOf(...args), status, what);
-  const closed = `http://${gateway.addresses.clients[2]}/s/chat/ann/1`;
+  const closed = `http://${gateway.addresses.clients[1]}/s/chat/ann/1`;
   const statuses = [{}, ann, BACKEND].map(async (headers) => (await fetch(closed, { headers })).status);
   t.strictSame(await Promise.all(statuses), [401, 403, 200], 'a listener without rules serves only backends');
 });
@@ -90,7 +88,10 @@ t.test('Durable Streams access: clients need a rule, and backends a role', async
 t.test('Durable Streams access: a live read ends when its token expires or is revoked', async (t) => {
   await call('PUT', 'public/live');
   const read = (headers: Headers) => call('GET', 'public/live?offset=-1&live=sse', headers);
-  const [expiring, revoked] = [await read(await bearer('ann', { exp: unixSeconds() + 2 })), await read(await bearer('eve'))];
+  const [expiring, revoked] = [
+    await read(await bearer('ann', { exp: unixSeconds() + 2 })),
+    await read(await bearer('eve')),
+  ];
   const headers = { ...BACKEND, 'content-type': 'application/json' };
   await fetch(`http://${gateway.addresses.api}/v1/tokens/revoke`, { method: 'POST', headers, body: '{"user":"eve"}' });
   for (const response of [expiring, revoked]) t.match(await response.text(), /^event: control\n/);
@@ -98,9 +99,12 @@ t.test('Durable Streams access: a live read ends when its token expires or is re
 });
 
 t.test('Durable Streams access: a pattern subscriber receives nothing from streams', async (t) => {
-  const client = await Client.open(gateway.addresses.clients[1], `/?token=${await tokenOf('bob')}`);
-  t.teardown(() => client.close());
-  t.notOk((await client.request({ op: 'subscribe', pattern: '*' })).code);
+  const channels: string[] = [];
+  const subscriber = {
+    id: gateway.mesh.newClientId(),
+    onMessage: ({ channel }: Message) => channels.push(channel) > 0,
+  };
+  await new Promise((resolve) => gateway.mesh.subscribe(subscriber, patternName('*'), resolve));
   await call('PUT', 'hidden');
   const polled = call('GET', 'hidden?offset=-1&live=long-poll');
   await held(gateway, 1);
@@ -108,7 +112,8 @@ t.test('Durable Streams access: a pattern subscriber receives nothing from strea
   t.equal(await (await polled).text(), 'secret');
   t.notMatch([...gateway.mesh.subscriberCounts()].join(), 'hidden');
   gateway.mesh.publish('visible', Buffer.from('last'), false, null);
-  t.match(await client.text(), 'last');
+  await until(() => channels.length > 0);
+  t.strictSame(channels, ['visible']);
 });
 
 t.test('Durable Streams: refuses invalid names, forks, subscriptions and long headers', async (t) => {
@@ -214,8 +219,10 @@ t.test('Durable Streams: a draining node ends live reads cleanly', async (t) => 
 });
 
 t.test('Durable Streams settings: are refused where they have no effect', async (t) => {
-  const load = (server: object, directory = 'data') => () =>
-    loadConfig({ settings: { storage: { directory }, servers: [server] } });
+  const load =
+    (server: object, directory = 'data') =>
+    () =>
+      loadConfig({ settings: { storage: { directory }, servers: [server] } });
   t.throws(load({ protocol: 'durable-streams' }, ''), /requires a data directory/);
   t.throws(load({ read: ['*'] }), /requires protocol: durable-streams/);
   t.throws(load({ protocol: 'durable-streams', maxPayloadBytes: 1000 }), /set streams.maxBodyBytes instead/);
