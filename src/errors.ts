@@ -42,6 +42,12 @@ export const ERRORS = {
     grpc: 'UNIMPLEMENTED',
     cure: 'Check the method name against the API reference.',
   },
+  conflict: {
+    code: 106,
+    status: 409,
+    grpc: 'ABORTED',
+    cure: "Read the channel's newer messages, and publish again with its current position.",
+  },
   consume_failed: {
     code: 201,
     status: 400,

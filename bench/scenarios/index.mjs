@@ -22,6 +22,7 @@ import { scaleConnections } from './scale-connections.mjs';
 import { scaleNodes } from './scale-nodes.mjs';
 import { soak } from './soak.mjs';
 import { STORED } from './stored.mjs';
+import { streams } from './streams.mjs';
 import { subscribeGuarantee } from './subscribe-guarantee.mjs';
 
 export const SCENARIOS = {
@@ -39,6 +40,7 @@ export const SCENARIOS = {
   ...STORED,
   replay,
   'stalled-replays': stalledReplays,
+  streams,
   'scale-nodes': scaleNodes,
   'scale-connections': scaleConnections,
   soak,

@@ -7,6 +7,8 @@ import { validateChannelName } from '../core/channel-name.js';
 import { bootOfClientId } from '../core/client-id.js';
 import { validateExclude } from '../core/exclusion.js';
 import { parseHistoryQuery, validateKey } from '../core/history/client/query.js';
+import { validateCondition } from '../core/history/log/condition.js';
+import { parsePosition } from '../core/history/log/position.js';
 import type {
   CallOutcome,
   HistoryOutcome,
@@ -58,7 +60,7 @@ export class Operations {
   /**
    * Publishes to one channel. Takes ownership of `data`, which must be UTF-8 unless `binary` is set. If `wait` is
    * false, `done` receives zero counts as soon as the message is accepted. `key` is an idempotency key and works on any
-   * channel. `exclude` is the client ID of a connection that must not receive the message.
+   * channel. `exclude` is the client ID of a connection that must not receive the message. With `ifPosition`, the channel must end at that position.
    */
   publish(
     channel: unknown,
@@ -68,11 +70,13 @@ export class Operations {
     done: Done<PublishResult>,
     key?: unknown,
     exclude?: unknown,
+    ifPosition?: unknown,
   ): void {
-    const problem = validateChannel(channel) ?? validateKey(key, 'k') ?? validateExclude(exclude);
+    const problem =
+      validateChannel(channel) ?? validateKey(key, 'k') ?? validateExclude(exclude) ?? validateCondition(ifPosition);
     if (problem !== null) return done(invalid(problem), EMPTY);
     const counted = (result: PublishResult): void => done(storageError(result), result);
-    const options = publishOptions(key, exclude);
+    const options = publishOptions(key, exclude, ifPosition);
     // A durable publish must not report success before the message is stored.
     const mustWait = wait || this.backplane.isDurable(channel as string);
     const refused = this.backplane.publish(channel as string, data, binary, mustWait ? counted : null, options);
@@ -190,8 +194,9 @@ export class Operations {
 }
 
 /** Returns an error if the message was not confirmed as stored, because the publisher must not assume that it was. */
-function storageError({ problem }: PublishResult): MeshError | null {
-  return problem === undefined ? null : new MeshError('overloaded', problem, 1);
+export function storageError({ problem, isConflict }: PublishResult): MeshError | null {
+  if (problem === undefined) return null;
+  return isConflict ? new MeshError('conflict', problem) : new MeshError('overloaded', problem, 1);
 }
 
 /** Converts a failed presence query to an API error. */
@@ -218,8 +223,9 @@ export function validateList({ kind, problem }: SubscriptionKind, list: unknown)
   return null;
 }
 
-function publishOptions(key: unknown, exclude: unknown): PublishOptions | undefined {
-  const options = typeof key === 'string' ? { key } : undefined;
+function publishOptions(key: unknown, exclude: unknown, ifPosition?: unknown): PublishOptions | undefined {
+  const keyed = typeof key === 'string' ? { key } : undefined;
+  const options = typeof ifPosition === 'string' ? { ...keyed, ifPosition: parsePosition(ifPosition)! } : keyed;
   return typeof exclude === 'string' ? { ...options, exclude } : options;
 }
 

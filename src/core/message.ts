@@ -62,6 +62,8 @@ export interface PublishResult {
    * True if the idempotency key was seen before, so this message was not delivered. `position` is that of the original.
    */
   readonly known?: boolean;
+  /** True if the channel did not end at `ifPosition`. `problem` is then set, and the message is never delivered. */
+  readonly isConflict?: boolean;
 }
 
 /** Options for `Mesh.subscribe`. */
@@ -152,6 +154,8 @@ export interface PublishOptions {
    * it has one.
    */
   readonly key?: string;
+  /** Publishes only if this is the last position of the channel, which must have history. */
+  readonly ifPosition?: Position;
   /** See `Message.headers`. */
   readonly headers?: string;
   /** Delivers to current subscribers without storing the message in the channel's history. */

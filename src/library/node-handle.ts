@@ -1,11 +1,12 @@
 /** Implements the promise-based LumeshNode interface on top of the mesh's callbacks. */
 
-import { presenceError } from '../api/operations.js';
+import { presenceError, storageError } from '../api/operations.js';
 import { notSubscribed } from '../api/subscriber-session.js';
 import { validateChannelName } from '../core/channel-name.js';
 import { validateExclude } from '../core/exclusion.js';
 import { parseHistoryQuery, validateKey } from '../core/history/client/query.js';
 import { validateConsumerOptions } from '../core/history/consumers/protocol.js';
+import { validateCondition } from '../core/history/log/condition.js';
 import { formatPosition, parsePosition, validatePosition } from '../core/history/log/position.js';
 import type {
   ConsumerEnd,
@@ -46,10 +47,14 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
     publish: (channel, payload, options) =>
       new Promise((resolve, reject) => {
         const { bytes, binary } = encodePayload(payload, maxBytes);
-        const invalid = validateChannelName(channel) ?? validateKey(options?.key) ?? validateExclude(options?.exclude);
+        const invalid =
+          validateChannelName(channel) ??
+          validateKey(options?.key) ??
+          validateExclude(options?.exclude) ??
+          validateCondition(options?.ifPosition);
         if (invalid) return reject(new MeshError('invalid_argument', invalid));
         const done = ({ problem, position, ...counts }: MeshPublishResult): void => {
-          if (problem !== undefined) return reject(new MeshError('overloaded', problem, 1));
+          if (problem !== undefined) return reject(storageError({ ...counts, problem }));
           resolve({
             ...counts,
             ...(counts.known === undefined ? {} : { duplicate: counts.known }),
@@ -59,6 +64,7 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
         const refusal = mesh.publish(channel, bytes, binary, done, {
           key: options?.key,
           exclude: options?.exclude ?? undefined,
+          ifPosition: parsePosition(options?.ifPosition ?? '') ?? undefined,
         });
         if (refusal !== null) reject(new MeshError(refusal.reason, refusal.text));
       }),

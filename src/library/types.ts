@@ -109,6 +109,8 @@ export interface PublishOptions {
   readonly key?: string;
   /** The client ID of a connection, on any node, that does not receive the message and is not counted. */
   readonly exclude?: string;
+  /** Publishes only if this is the channel's last position, or `'0'` if it never had a message. Otherwise rejects with `conflict`. */
+  readonly ifPosition?: string;
 }
 
 /** The delivery counts of a publish. */

@@ -2,10 +2,12 @@
  * Tests the rows of docs/reference/limits.md on each listener that they apply to. A row is either checked here, at its limit and
  * just above it, or is listed in ELSEWHERE with the tests that cover it.
  */
+
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import t from 'tap';
+import { startStreamNodes } from '../adapters/durable-streams/nodes.js';
 import { backend } from '../adapters/pusher/harness.js';
 import { startNode } from '../node/cluster.js';
 import { upgrade } from '../raw-web-socket.js';
@@ -25,6 +27,11 @@ const [node, tight] = await Promise.all([
 ]);
 t.teardown(() => Promise.all([node.close(), tight.close()]));
 const on = new EntryPoints(node);
+const [streamNode] = await startStreamNodes(t, {
+  storing: 1,
+  listener: { anonymous: true, read: ['*'], write: ['*'], maxHeaderBytes: 4096, maxConnections: 2 },
+});
+const [streams] = streamNode.addresses.clients;
 const { lua, centrifugo, pusher } = on.addresses;
 
 const x = (length: number): string => 'x'.repeat(length);
@@ -65,6 +72,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
       WebSocket: (n) => on.lua({ op: 'subscribe', channel: x(n) }),
       SSE: (n) => on.http(lua, `/sse?channel=${x(n)}`),
       TCP: (n) => on.tcp(`subscribe ${x(n)}`),
+      'Durable Streams': (n) => on.http(streams, `/v1/stream/${x(n)}`),
       Centrifugo: (n) => on.centrifugo({ id: 2, subscribe: { channel: x(n) } }),
       'Centrifugo API': (n) => on.api('/api/publish', { channel: x(n), data: 1 }),
       HTTP: (n) => on.api('/v1/publish', { channel: x(n), data: 1 }),
@@ -272,6 +280,7 @@ t.test('Limits: Request headers', async (t) => {
     [centrifugo, 'GET /connection/uni_sse'],
     [centrifugo, 'POST /emulation'],
     [pusher, 'GET /apps/1/channels'],
+    [streams, 'GET /v1/stream/a'],
   ])
     t.match(await on.raw(address, cookie(`${line} HTTP/1.1\r\nHost: x\r\n\r\n`), refusal), refusal, line);
 });
@@ -282,6 +291,7 @@ t.test('Limits: Connections', async (t) => {
   const stream = `POST /connection/http_stream HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: ${command.length}\r\n\r\n`;
   const isIdle = async (): Promise<boolean> =>
     !/^lumesh_connections\S* [1-9]/m.test(await on.http(addresses.api, '/metrics'));
+  await fetch(`http://${streams}/v1/stream/a`, { method: 'PUT' });
   // The second part is sent after all clients have had a response to the first.
   for (const [name, address, accepted, first, second] of [
     ['WebSocket', addresses.lua, /^HTTP\/1.1 101/, '', upgrade()],
@@ -290,6 +300,13 @@ t.test('Limits: Connections', async (t) => {
     ['Centrifugo', addresses.centrifugo, /^HTTP\/1.1 101/, '', upgrade(PATHS.centrifugo)],
     ['Centrifugo streams with late bodies', addresses.centrifugo, /^HTTP\/1.1 200/, stream, command],
     ['Pusher', addresses.pusher, /^HTTP\/1.1 101/, '', upgrade(PATHS.pusher)],
+    [
+      'Durable Streams',
+      streams,
+      /^HTTP\/1.1 200/,
+      '',
+      'GET /v1/stream/a?offset=-1&live=sse HTTP/1.1\r\nHost: x\r\n\r\n',
+    ],
   ] as const) {
     const sockets = names(10).map(() => connect(Number(address.split(':')[1]), '127.0.0.1').on('error', () => {}));
     const exchange = (text: string): Promise<string[]> =>

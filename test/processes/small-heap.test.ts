@@ -8,7 +8,7 @@ import fc from '../property.js';
 import { until } from '../until.js';
 import type { Addresses } from './process.js';
 
-/** The callbacks of the last listener never return, as if a proxy's backend were stalled. */
+/** The callbacks of the second Centrifugo listener never return, as if a proxy's backend were stalled. */
 const STALLED = `
 function on_connect(id, request)
   if request.name == "stalled" then mix.http.request("GET", request.version, { timeout = 600 }) end
@@ -23,12 +23,14 @@ const servers = [
   { ...listener, protocol: 'centrifuge', options: [{ name: 'delta', value: true }] },
   { ...listener, protocol: 'pusher', compression: true, apps: [{ id: '1', key: 'key', secret: 'secret' }] },
   { ...listener, protocol: 'centrifuge', entry: `${folder}/stalled.lua` },
+  { ...listener, protocol: 'durable-streams', anonymous: true, read: ['*'], write: ['*'] },
 ];
 const history = [{ channels: ['history.*'] }, { channels: ['presence.*'], presence: true }];
 const settings = [
   ...['cluster.port', 'api.port', 'api.grpcPort', 'api.redisPort'].map((name) => `${name}=0`),
   `servers=${JSON.stringify(servers)}`,
   `history=${JSON.stringify(history)}`,
+  `storage={directory: ${folder}/data, bootstrap: 1}`,
   'maxBufferedBytes=33554432',
 ];
 const child = fork(MAIN, ['start', ...settings.flatMap((setting) => ['--set', setting])], {

@@ -11,7 +11,7 @@ import { clientId, type JsonCallback, requestOfText } from '../methods.js';
 import { invalid, type Operations } from '../operations.js';
 
 export const PUBLISH_PATH = '/v1/publish';
-const FIELDS: readonly string[] = ['channel', 'data', 'idempotencyKey', 'exclude'];
+const FIELDS: readonly string[] = ['channel', 'data', 'idempotencyKey', 'exclude', 'ifPosition'];
 
 /** Validates the request body and publishes it. `answer` receives the complete response body. */
 export function publishBody(operations: Operations, body: string, answer: JsonCallback): void {
@@ -32,6 +32,7 @@ export function publishBody(operations: Operations, body: string, answer: JsonCa
     (error, result) => answer(error, JSON.stringify(responseOf(result))),
     idempotencyKey,
     clientId(request, 'exclude'),
+    params.ifPosition,
   );
 }
 

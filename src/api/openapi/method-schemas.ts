@@ -54,6 +54,11 @@ export const PUBLISH_REQUEST: Schema = {
       data: { description: 'A string is delivered as its text. Any other JSON value is delivered exactly as written.' },
       idempotencyKey: key,
       exclude,
+      ifPosition: {
+        type: ['string', 'null'],
+        description:
+          'Publish only if this is the last position of the channel, or "0" if it never had a message. Otherwise the status is 409.',
+      },
     },
     ['channel', 'data'],
   ),

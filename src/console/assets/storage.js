@@ -49,7 +49,7 @@ export async function storage(root) {
       term === 0 ? 'The cluster has not formed yet' : `Membership version ${term}`,
       table(COLUMNS, rows.map(cells)),
     ),
-    channels,
+    ...channels,
   );
 }
 

@@ -13,28 +13,62 @@ const COLUMNS = [
   ['Newest', 'number'],
   ['Replicas', 'number'],
 ];
+const STREAM_COLUMNS = [
+  'Stream',
+  ['Writes', 'number'],
+  ['Size', 'number'],
+  ['Created', 'number'],
+  ['Last write', 'number'],
+  ['Replicas', 'number'],
+];
+/** A stream is stored as a channel whose name has this prefix. All such names sort before `AFTER_STREAMS`. */
+const STREAM_PREFIX = 'stream ';
+const AFTER_STREAMS = 'stream \u{10ffff}';
 const pager = new Pager();
+const streamPager = new Pager();
 
-/** Resolves with the card, or with null if the user has turned the page meanwhile. `redraw` loads the page again. */
+const isStream = (name) => name?.startsWith(STREAM_PREFIX) ?? false;
+const list = (after) => call(withQuery('/v1/storage/channels', { after, limit: PAGE }));
+
+/** Resolves with the cards, or with null if the user has turned a page meanwhile. `redraw` loads the page again. */
 export async function storedChannels(root, redraw) {
-  const { after } = pager;
-  const { channels, next, matching } = await call(withQuery('/v1/storage/channels', { after, limit: PAGE }));
-  if (after !== pager.after) return null;
+  const [after, streamsAfter] = [pager.after, streamPager.after];
+  const [{ channels, next, matching }, streamPage] = await Promise.all([
+    list(after),
+    list(streamsAfter || STREAM_PREFIX),
+  ]);
+  if (after !== pager.after || streamsAfter !== streamPager.after) return null;
   root.onclick ??= ({ target }) => {
-    if (pager.turn(target)) redraw().catch(() => {});
+    if ((target.closest('.streams') ? streamPager : pager).turn(target)) redraw().catch(() => {});
   };
   const silent = Object.keys(matching).filter((node) => matching[node] === null);
-  return card(
-    'Stored channels',
-    silent.length === 0 ? null : `Not included: ${silent.join(', ')}`,
-    table(COLUMNS, channels.map(cells), 'No channels are stored.'),
-    pager.draw(next),
-  );
+  const rows = channels.filter(({ channel }) => !isStream(channel)).map(cells);
+  return [
+    card(
+      'Stored channels',
+      silent.length === 0 ? null : `Not included: ${silent.join(', ')}`,
+      table(COLUMNS, rows, next === null ? 'No channels are stored.' : 'No channels on this page.'),
+      pager.draw(isStream(next) ? AFTER_STREAMS : next),
+    ),
+    streamsCard(streamPage),
+  ];
+}
+
+/** Returns null if there are no streams. A deleted stream leaves an empty channel for a while, which is not shown. */
+function streamsCard({ channels, next }) {
+  const rows = channels.filter(({ channel, messages }) => isStream(channel) && messages > 0).map(cells);
+  const pages = streamPager.draw(isStream(next) ? next : null);
+  if (rows.length === 0 && pages === null) return null;
+  const streams = card('Streams', null, table(STREAM_COLUMNS, rows, 'No streams on this page.'), pages);
+  streams.classList.add('streams');
+  return streams;
 }
 
 function cells({ channel, messages, bytes: size, oldestSeconds, newestSeconds, replicas }) {
   return [
-    element('a', { href: `#channels/${encodeURIComponent(channel)}`, class: 'mono' }, channel),
+    isStream(channel)
+      ? element('span', { class: 'mono' }, channel.slice(STREAM_PREFIX.length))
+      : element('a', { href: `#channels/${encodeURIComponent(channel)}`, class: 'mono' }, channel),
     count(messages),
     bytes(size),
     ...[oldestSeconds, newestSeconds].map((seconds) => (seconds === null ? '–' : age(seconds))),

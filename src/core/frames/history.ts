@@ -93,8 +93,9 @@ export interface Appended {
    * - `accepted`: all replicas have the entry.
    * - `known`: the publish is a duplicate.
    * - `refused`: the sender should retry.
+   * - `conflict`: the channel ends at `epoch` and `offset`, which is not where the publish's condition requires.
    */
-  readonly outcome: 'accepted' | 'known' | 'refused';
+  readonly outcome: 'accepted' | 'known' | 'refused' | 'conflict';
   readonly epoch: string;
   readonly offset: number;
   readonly success: number;

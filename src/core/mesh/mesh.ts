@@ -13,6 +13,7 @@ import type { Consumers } from '../history/consumers/consumers.js';
 import type { ResumableClient } from '../history/durable/resumable/resumable-client.js';
 import type { StreamTotals } from '../history/durable/resumable/sweeper.js';
 import type { StorageStatus, StoredChannelInfo } from '../history/durable/status.js';
+import { encodeCondition } from '../history/log/condition.js';
 import type { HistoryCounts, StreamReport } from '../history/status.js';
 import type { HistoryRule, HistorySettings, MeshOptions } from '../mesh-options.js';
 import type { ChannelExplanation, DepartedMember, MeshCounts, PeerReport, Phase } from '../mesh-status.js';
@@ -41,6 +42,7 @@ import { notReady, type PublishRefusal } from '../publish-refusal.js';
 import type { ChannelTraffic } from '../routing/channel-stats.js';
 import { explain } from '../routing/explain.js';
 import { MeshComponents } from './components.js';
+import { conditionRefusal } from './condition-refusal.js';
 import { exclusionRefusal } from './exclusion-refusal.js';
 import { GracefulLeave } from './graceful-leave.js';
 import { NotReadyLogger } from './not-ready-logger.js';
@@ -305,6 +307,10 @@ export class Mesh implements LinkEvents {
       if (refusal !== null) return refusal;
       headers = encodeExclusion(options.exclude, headers);
     }
+    if (options.ifPosition !== undefined) {
+      const refusal = conditionRefusal(channel, !options.skipHistory && this.hasHistory(channel), this.parts.peers);
+      if (refusal !== null) return refusal;
+    }
     this.parts.traffic.published(channel);
     this.onPublish?.(channel, data.length);
     const message = { channel, data, binary, headers };
@@ -329,7 +335,7 @@ export class Mesh implements LinkEvents {
 
   private send(
     message: Message,
-    { key, skipHistory, steps, allNodes }: PublishOptions,
+    { key, skipHistory, steps, allNodes, ifPosition }: PublishOptions,
     done: ((result: PublishResult) => void) | null,
   ): PublishRefusal | null {
     const { history, router } = this.parts;
@@ -337,9 +343,12 @@ export class Mesh implements LinkEvents {
     // A durable channel that refuses publishes also refuses those that bypass its history.
     const refusal = skipHistory && history?.groupFor(message.channel).refusal(message.channel);
     if (refusal) return refusal;
+    // The rule can be removed while a publish waits for its idempotency key.
+    if (!rule && ifPosition) return conditionRefusal(message.channel, false, this.parts.peers);
     if (!rule) return router.publish(message, done, steps, allNodes);
     router.entered();
-    return history!.publish(message, rule, key, done);
+    const sent = ifPosition ? { ...message, headers: encodeCondition(ifPosition, message.headers) } : message;
+    return history!.publish(sent, rule, key, done);
   }
 
   private isServing(): boolean {

@@ -37,6 +37,8 @@ t.test('Durable Streams: passes the conformance suite, except for forks', option
     outgoing.on('close', () => outgoing.writableFinished || upstream.destroy());
     incoming.pipe(upstream);
   });
+  // The suite can block for seconds, and would then reuse a connection that the proxy has closed.
+  proxy.keepAliveTimeout = 120_000;
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => void proxy.close().closeAllConnections());
 
@@ -44,7 +46,14 @@ t.test('Durable Streams: passes the conformance suite, except for forks', option
   writeFileSync(`${cwd}vitest.config.js`, 'export default { test: { testTimeout: 30_000 } };');
   rmSync(`${cwd}report.json`, { force: true });
   const env = { PATH: process.env.PATH, STREAMS_URL: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}` };
-  const args = ['node_modules/vitest/vitest.mjs', 'run', '-t', '^(?!Fork)', '--reporter=json', '--outputFile=report.json'];
+  const args = [
+    'node_modules/vitest/vitest.mjs',
+    'run',
+    '-t',
+    '^(?!Fork)',
+    '--reporter=json',
+    '--outputFile=report.json',
+  ];
   await new Promise((resolve) => execFile(process.execPath, args, { cwd, env }, resolve));
 
   const report: Report = JSON.parse(readFileSync(`${cwd}report.json`, 'utf8'));

@@ -12,6 +12,7 @@ import type { Peer, Session } from '../../peers/peer.js';
 import { overloaded, type PublishRefusal } from '../../publish-refusal.js';
 import { Fifo } from '../../util/fifo.js';
 import type { AppendResult } from '../log/leader-state.js';
+import { formatPosition } from '../log/position.js';
 import type { ClientParts } from './parts.js';
 import { type PendingPublish, PublishQueue } from './publish-queue.js';
 
@@ -188,6 +189,10 @@ export class Producer {
     }
     const position = { epoch, offset };
     if (outcome === 'accepted') return this.finish(item, { success, fail, unconfirmed, position });
+    if (outcome === 'conflict') {
+      const problem = `the message was not published because ${queue.channel} is at position ${formatPosition(position)}, which differs from ifPosition`;
+      return this.finish(item, { success, fail, unconfirmed, problem, isConflict: true });
+    }
     if (attempts === 1) return this.finish(item, { success, fail, unconfirmed, position, known: true });
     // An earlier attempt succeeded. If its delivery counts are lost, report a failure so that callers who see only
     // `success` and `fail` know that some deliveries are unconfirmed (rule 13).

@@ -8,6 +8,7 @@ import type { CoreContext } from '../../context.js';
 import type { Append, StoredEntry } from '../../frames/history.js';
 import { bytesOf, type PublishResult } from '../../message.js';
 import type { Peer } from '../../peers/peer.js';
+import { decodeCondition, endsAt } from '../log/condition.js';
 import { NO_DEDUP_KEY } from '../log/entry-log.js';
 import {
   type AppendCallback,
@@ -99,9 +100,18 @@ export class Leader {
     const isSame = seq <= last;
     if (!isSame && after > last) return respond(APPEND_REFUSED);
     if (this.isFull(leaderState)) return respond(APPEND_REFUSED);
+    const condition = decodeCondition(request.headers);
+    // The retry of a stored publish no longer meets its condition, and must be reported as a duplicate.
+    const isNew =
+      condition !== null && !isSame && (key === '' || stream.log.find({ key, by: 0, seq: 0 }) === undefined);
+    if (isNew && !endsAt(stream, condition.position))
+      return leaderState.ready
+        ? this.reportConflict(stream, leaderState, respond)
+        : this.appendLater(stream, peer, request, respond);
     if (!isSame && known === undefined) this.pruneDeparted(stream, leaderState.lastSeqs);
     if (!isSame) leaderState.lastSeqs.set(by, seq);
-    const { binary, data, headers } = request;
+    const { binary, data } = request;
+    const { headers } = condition ?? request;
     const entry =
       key === ''
         ? { key, by, seq, binary, data, ageMs: 0, headers }
@@ -120,6 +130,15 @@ export class Leader {
     // inherited log is fully replicated.
     else if (!leaderState.ready) this.appendLater(stream, peer, request, respond);
     else respond({ ...APPEND_REFUSED, outcome: 'known', ...positionAt(stream.epochHistory, offset) });
+  }
+
+  /** Responds with the channel's last position, once that is committed. */
+  private reportConflict(stream: AnyStream, { uncommitted }: LeaderState, respond: AppendCallback): void {
+    const end = positionAt(stream.epochHistory, stream.lastOffset);
+    const conflict: AppendResult = { ...APPEND_REFUSED, outcome: 'conflict', ...end };
+    const last = uncommitted.last();
+    if (last === undefined) respond(conflict);
+    else last.join(({ outcome }) => respond(outcome === 'refused' ? APPEND_REFUSED : conflict), false);
   }
 
   /**
