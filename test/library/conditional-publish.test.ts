@@ -20,8 +20,10 @@ t.test('Conditional publish: one of several racing publishes succeeds, on any no
   for (const channel of ['memory', 'disk']) {
     let ifPosition = '0';
     for (let round = 1; round <= 3; round++) {
-      const results = await Promise.all([0, 1, 2, 3, 4, 5].map((node) => publish(node, { channel, ifPosition })));
-      t.strictSame(results.map(({ status }) => status).sort(), [200, 409, 409, 409, 409, 409], channel);
+      const results = await Promise.all(
+        Array.from({ length: 20 }, (_, node) => publish(node, { channel, ifPosition })),
+      );
+      t.strictSame(results.map(({ status }) => status).sort(), [200, ...Array(19).fill(409)], channel);
       ifPosition = results.find(({ status }) => status === 200)!.position;
       t.match(ifPosition, new RegExp(`:${round}$`));
     }

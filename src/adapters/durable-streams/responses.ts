@@ -9,7 +9,7 @@ import { formatOffset, JSON_FORMAT } from './requests.js';
 type Header = HeaderList[number];
 
 export const NO_BODY = Buffer.alloc(0);
-export const NO_STORE: Header = ['cache-control', 'no-store'];
+const NO_STORE: Header = ['cache-control', 'no-store'];
 /** A shared cache must never store a response, because it would serve it without checking the reader's token. */
 const REVALIDATE: Header = ['cache-control', 'private, no-cache'];
 const CLOSED: Header = ['stream-closed', 'true'];

@@ -101,13 +101,7 @@ export class Leader {
     if (!isSame && after > last) return respond(APPEND_REFUSED);
     if (this.isFull(leaderState)) return respond(APPEND_REFUSED);
     const condition = decodeCondition(request.headers);
-    // The retry of a stored publish no longer meets its condition, and must be reported as a duplicate.
-    const isNew =
-      condition !== null && !isSame && (key === '' || stream.log.find({ key, by: 0, seq: 0 }) === undefined);
-    if (isNew && !endsAt(stream, condition.position))
-      return leaderState.ready
-        ? this.reportConflict(stream, leaderState, respond)
-        : this.appendLater(stream, peer, request, respond);
+    if (condition !== null && !leaderState.ready) return this.appendLater(stream, peer, request, respond);
     if (!isSame && known === undefined) this.pruneDeparted(stream, leaderState.lastSeqs);
     if (!isSame) leaderState.lastSeqs.set(by, seq);
     const { binary, data } = request;
@@ -119,8 +113,12 @@ export class Leader {
     // A publish without a key and with a new sequence number cannot be a duplicate, so skip the lookup.
     const offset = key === '' && !isSame ? undefined : stream.log.find(entry);
     if (offset === undefined) {
-      // This is a retry of a publish whose entry has already been trimmed from the log.
-      if (isSame) return respond({ ...APPEND_REFUSED, outcome: 'known' });
+      // This is a retry of a publish whose entry has already been trimmed from the log. A conditional publish can only have
+      // been stored right after its position, so if that entry is retained, it was a conflict.
+      if (isSame && stream.firstOffset > (condition?.position?.offset ?? -1) + 1)
+        return respond({ ...APPEND_REFUSED, outcome: 'known' });
+      if (condition !== null && !endsAt(stream, condition.position))
+        return this.reportConflict(stream, leaderState, respond);
       this.streams.applyRule(stream, request);
       return this.add(stream, leaderState, entry, respond);
     }
