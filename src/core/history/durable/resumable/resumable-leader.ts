@@ -8,6 +8,7 @@ import type { Position } from '../../../message.js';
 import { NO_DEDUP_KEY } from '../../log/entry-log.js';
 import { RESUMABLE_RULE } from '../../log/policy.js';
 import { positionAt } from '../../log/position.js';
+import { CHUNK_BYTES } from '../../log/wire-entries.js';
 import { type DurableLeaderState, stateOf } from '../durable-leader-state.js';
 import type { DurableStream } from '../durable-stream.js';
 import { Lifetime, NO_DATA } from './lifetime.js';
@@ -218,12 +219,15 @@ export class ResumableLeader {
       if (result === null || from.offset === tail) return respond(result);
       const { size, ttlMs } = RESUMABLE_RULE;
       const request = { ...from, channel: stream.name, limit: tail - from.offset, size, ttlMs, durable: true };
-      this.parts.readHandler.read({ ...request, what: 'after' }, ({ outcome, entries, epochHistory }) => {
-        if (outcome !== 'ok') return respond(outcome === 'refused' ? null : { outcome: 'gone' });
-        const next = positionAt(epochHistory, from.offset + entries.length);
-        const isAtEnd = next.offset === tail;
-        respond({ ...end, next, chunks: entries.map(({ data }) => data), isAtEnd, closed: closed && isAtEnd });
-      });
+      this.parts.readHandler.read(
+        { ...request, what: 'after', maxBytes: CHUNK_BYTES },
+        ({ outcome, entries, epochHistory }) => {
+          if (outcome !== 'ok') return respond(outcome === 'refused' ? null : { outcome: 'gone' });
+          const next = positionAt(epochHistory, from.offset + entries.length);
+          const isAtEnd = next.offset === tail;
+          respond({ ...end, next, chunks: entries.map(({ data }) => data), isAtEnd, closed: closed && isAtEnd });
+        },
+      );
     });
   }
 }
