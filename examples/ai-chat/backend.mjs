@@ -19,7 +19,12 @@ const USER = 'ann';
 
 const pathOf = (name) => fileURLToPath(new URL(name, import.meta.url));
 const page = readFileSync(pathOf('index.html'));
-const [script] = buildSync({ entryPoints: [pathOf('app.jsx')], bundle: true, write: false, jsx: 'automatic' }).outputFiles;
+const [script] = buildSync({
+  entryPoints: [pathOf('app.jsx')],
+  bundle: true,
+  write: false,
+  jsx: 'automatic',
+}).outputFiles;
 
 /** The messages and the URL of the latest answer. A real backend keeps them in its database. */
 const chat = { messages: [], streamUrl: null };
@@ -56,7 +61,9 @@ const routes = {
       ? answer(await json(request))
       : new Response('The conversation is too long.', { status: 413 }),
   'GET /api/resume': async () =>
-    chat.streamUrl ? Response.json({ streamUrl: await withToken(chat.streamUrl) }) : new Response(null, { status: 204 }),
+    chat.streamUrl
+      ? Response.json({ streamUrl: await withToken(chat.streamUrl) })
+      : new Response(null, { status: 204 }),
 };
 
 createServer(async (request, outgoing) => {

@@ -38,7 +38,9 @@ t.test('AI chat example: an answer continues after a reload, and is complete', {
     await Promise.all(processes.map(({ ended }) => ended));
     rmSync(cwd, { recursive: true, force: true });
   });
-  await until(async () => processes[1].output.includes('Open') && (await status(`127.0.0.1:${api}`, '/readyz')) === 200);
+  await until(
+    async () => processes[1].output.includes('Open') && (await status(`127.0.0.1:${api}`, '/readyz')) === 200,
+  );
 
   const page = await browser.newPage();
   page.on('pageerror', (error) => t.fail(`the page threw ${error.message}`));

@@ -1,9 +1,10 @@
 /** Converts a stopped node's store back to format 1, so that release 0.3.0 or 0.4.0 can open it. */
-import { isResumableChannel } from '../../core/internal-names.js';
+
 import { join } from 'node:path';
 import { wallTimeOf } from '../../core/history/durable/retention-clock.js';
 import { ringOf } from '../../core/history/durable/roster.js';
 import type { Head, NodeRecord } from '../../core/history/durable/store.js';
+import { isResumableChannel } from '../../core/internal-names.js';
 import { checkRecords } from '../checks.js';
 import type { Database } from '../database.js';
 import { damageOf, StorageError, storageError } from '../errors.js';
@@ -88,7 +89,8 @@ async function* headsOf(database: Database): AsyncIterable<[channel: string, rec
 async function checkFits(database: Database, node: NodeRecord | null, isBypassed: boolean): Promise<void> {
   const examples = new Map<string, string>();
   for await (const [channel, record] of headsOf(database))
-    for (const obstacle of isResumableChannel(channel) ? [STREAM_OBSTACLE] : obstaclesOf(record)) if (!examples.has(obstacle)) examples.set(obstacle, channel);
+    for (const obstacle of isResumableChannel(channel) ? [STREAM_OBSTACLE] : obstaclesOf(record))
+      if (!examples.has(obstacle)) examples.set(obstacle, channel);
   const reasons = [...examples].map(([obstacle, channel]) => `the channel ${JSON.stringify(channel)} ${obstacle}`);
   if (isBypassed || node?.wasBypassed)
     reasons.push(
