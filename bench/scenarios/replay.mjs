@@ -15,7 +15,7 @@ import { LUMESH, NATS } from '../systems/index.mjs';
 import { equalChannels, scaled, startStored } from '../systems/stored.mjs';
 
 const LIMIT_MS = 10 * 60_000;
-const REPLAYED = scaled(500_000);
+const REPLAYED = scaled(200_000);
 const STALLED = scaled(1000);
 const STALLED_MESSAGES = 10_000;
 const OBSERVE_MS = quick ? 500 : 5000;
@@ -64,7 +64,7 @@ async function replaySpeed(system) {
 export const replay = {
   title: 'Replay from disk',
   description:
-    "One client reads a durable channel with 500,000 messages of 128 bytes from its start, once through each of three nodes. The files are in the operating system's cache.",
+    "One client reads a durable channel with 200,000 messages of 128 bytes from its start, once through each of three nodes. The files are in the operating system's cache.",
   caveat:
     'The lumesh client subscribes over WebSocket with `since`. The NATS client uses TCP and a JetStream pull consumer without acknowledgments, and keeps two requests for 5,000 messages open.',
   systems: [
