@@ -102,7 +102,7 @@ export class TokenVerifier {
   async verifyConnection(token: string): Promise<VerifiedToken | Rejected> {
     const verified = await this.verify(token, this.connection);
     if (verified instanceof Rejected || (verified.claims.channel ?? '') === '') return verified;
-    return new Rejected('the token is for a subscription');
+    return new Rejected('the token has a channel claim, so it is valid only for a subscription');
   }
 
   verifySubscription(token: string): Promise<VerifiedToken | Rejected> {

@@ -30,7 +30,7 @@ export async function signClientToken({ servers, clients }: Config, request: Tok
     );
   const key = importKey(Buffer.from(secret));
   if (key instanceof Rejected) throw fail(key.error);
-  if (key.key.type !== 'secret') throw fail('the HMAC secret is a public key');
+  if (key.key.type !== 'secret') throw fail('the HMAC secret contains a public key; set it to a random secret');
   const now = Math.floor(Date.now() / 1000);
   return new SignJWT({
     [option('token_user_id_claim') ?? 'sub']: request.user,

@@ -64,7 +64,10 @@ export class ChannelHandle implements StoredChannel {
   /** Reads the attachments, which the channel must have. */
   readAttachments(): { attachments: Map<string, Uint8Array>; footprint: Footprint } {
     const value = getRecord(this.database, attachmentsKey(this.channel));
-    if (value === undefined) throw new StoreDamage(`the attachments of ${JSON.stringify(this.channel)} are missing`);
+    if (value === undefined)
+      throw new StoreDamage(
+        `the state that is stored with ${JSON.stringify(this.channel)}, such as its consumers, is missing`,
+      );
     const pairs = new ByteReader(value).list((reader) => [reader.text(), reader.bytes()] as const);
     return { attachments: new Map(pairs), footprint: footprintOf(value) };
   }

@@ -12,11 +12,13 @@ import { decodeTotals, Tally, type Totals } from './totals.js';
 /** Returns the totals, after checking that no batch up to `marker` was lost. It reads no other records. */
 export async function checkBatches(database: Database, marker: number): Promise<Totals> {
   const found = (await readPage(database, rangeOf('totals'))).map(([, value]) => decodeTotals(value));
-  if (found.length === 0) throw new StoreDamage('the record with the totals is missing');
+  if (found.length === 0) throw new StoreDamage('the record that counts the contents of the database is missing');
   const [totals] = found;
-  if (found.length > 1) throw new StoreDamage(`the database has lost batch ${totals.batch + 1}`);
+  if (found.length > 1) throw new StoreDamage(`the database has lost a write (batch ${totals.batch + 1})`);
   if (totals.batch < marker)
-    throw new StoreDamage(`the database ends with batch ${totals.batch}, but batch ${marker} was synced`);
+    throw new StoreDamage(
+      `the newest writes are missing: the database ends with batch ${totals.batch}, but batch ${marker} was synced`,
+    );
   return totals;
 }
 

@@ -201,7 +201,7 @@ for (const raised of [false, true]) {
       stage.until('the old process resumes and exits', () => !old.alive, 60_000);
       t.match(
         old.mesh.publish('news', new Uint8Array(8), false, null)?.text,
-        /its name is taken by another process, at n4:6788/,
+        /this node ID is in use by another process at n4:6788/,
       );
       t.ok(next.alive && next.mesh.phase === 'ready');
       t.equal(stage.published(0, 'news').success, 1);

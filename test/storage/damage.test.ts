@@ -155,7 +155,7 @@ const HIDDEN_DAMAGES: Record<string, Damage> = {
 };
 
 const EVIDENT_DAMAGES: Record<string, Damage> = {
-  'missing totals': [remove(totalsKey(15)), /totals is missing/],
+  'missing totals': [remove(totalsKey(15)), /counts the contents of the database is missing/],
   'a lost log': [(directory) => rmSync(fileOf(directory, /\.log$/)), /ends with batch 10, but batch 15 was synced/],
   'a lost table': [(directory) => rmSync(fileOf(directory, /\.ldb$/)), /LevelDB reports: .*1 missing files/],
   'a lost database': [(directory) => rmSync(join(directory, 'db'), { recursive: true }), /directory db is missing/],
@@ -202,7 +202,7 @@ t.test('Damage: the start of a large store reports a batch that is lost in the m
   flip(fileOf(directory, /\.log$/), 8 * 120_000);
   const lines: LogLine[] = [];
   t.strictSame(await reopen(directory, lines, LARGE), DAMAGED);
-  t.match(lines, [{ reason: 'the database has lost batch 17' }]);
+  t.match(lines, [{ reason: 'the database has lost a write (batch 17)' }]);
 });
 
 /** Checks that `detect` stops a running store, and that the next start moves the store aside. */

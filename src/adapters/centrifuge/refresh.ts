@@ -22,7 +22,7 @@ export class RefreshHandler {
   connection(client: Client, id: number, { token }: Requests['refresh']): void {
     if (token === '') return client.refuse('refresh without a token');
     if (this.context.tokens.none) return client.fail(id, ERRORS.notAvailable);
-    if (this.context.hasRefreshProxy()) return client.refuse('the server refreshes this connection');
+    if (this.context.hasRefreshProxy()) return client.refuse('a client cannot send refresh while refresh_proxy is set');
     this.renew(client, id, 'refresh', client, this.context.tokens.connect(token, client.socket, client.tokenSubject), {
       token,
     });
@@ -33,7 +33,8 @@ export class RefreshHandler {
     if (!this.context.tokens.verifiesSubscriptions) return client.fail(id, ERRORS.notAvailable);
     const subscription = client.subscriptions.get(channel);
     if (subscription === undefined) return client.fail(id, ERRORS.permissionDenied);
-    if (this.context.hasSubRefreshProxy()) return client.refuse('the server refreshes this subscription');
+    if (this.context.hasSubRefreshProxy())
+      return client.refuse('a client cannot send sub_refresh while sub_refresh_proxy is set');
     const granted = this.context.tokens.subscribe(token, channel, client.tokenSubject, client.socket);
     this.renew(client, id, 'sub_refresh', subscription, granted, { channel, token });
   }

@@ -51,7 +51,7 @@ export class Tokens {
   /** Explains to operators why `allows` returned false. */
   explainDenial(action: ChannelAction, user: string): string {
     if (this.access.isSuspended())
-      return 'the listener is suspended, because servers.0 has its own script or access settings';
+      return 'this default listener is disabled, because it would bypass the script or access settings of servers.0';
     if (user === '' && !this.allowsAnonymous[action])
       return `the client is anonymous, and allow_${action}_for_anonymous is off`;
     return `clients.${action} does not allow the channel`;

@@ -97,14 +97,14 @@ export type StoredChannelList = Infer<typeof channelList>;
 
 const backup = z.object({
   node: text('The node whose store is copied.'),
-  id: text('The ID with which the parts are read.'),
+  id: text('The ID of the snapshot, for `storage.backup.read`.'),
   bytes: count('Approximate size of the backup.'),
 });
 export type BackupStart = Infer<typeof backup>;
 
 const backupPart = z.object({
-  data: text('A part of a page of records, in Base64. It is empty after the last page.'),
-  continues: flag('True if the next part belongs to the same page.'),
+  data: text('The next part of the snapshot, in Base64. It is empty at the end of the snapshot.'),
+  continues: flag('True if `data` is incomplete and must be joined with the next part before it is decoded.'),
 });
 export type BackupPart = Infer<typeof backupPart>;
 

@@ -115,7 +115,7 @@ export class Queue {
       return new MeshError('invalid_argument', `k must be an integer from 1 to ${MAX_WINDOW}, or omitted`);
     }
     if ((this.states.get(consumer)?.topics.length ?? 0) > 0)
-      return new MeshError('already_consuming', 'this connection is already consuming');
+      return new MeshError('already_consuming', 'this connection has already called queue.pop; call queue.unpop first');
     const names = [...new Set(topics as string[])];
     const added = names.filter((name) => !this.topics.has(name)).length;
     if (this.topics.size + added > this.limits.maxTopics) {
@@ -208,7 +208,10 @@ export class Queue {
     const state = this.states.get(consumer);
     const list = Array.isArray(numbers) ? numbers : [numbers];
     if (!list.every(Number.isSafeInteger)) {
-      return new MeshError('invalid_argument', 'q must be the number of a value, or a list of numbers');
+      return new MeshError(
+        'invalid_argument',
+        'q must be the sequence number that a queued value arrived with, or a list of them',
+      );
     }
     const unknown = list.filter((number) => !acknowledged(state, number));
     if (state !== undefined) this.resume(state);

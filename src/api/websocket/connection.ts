@@ -317,7 +317,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
 
   unpop(respond: JsonCallback): void {
     const done = this.deps.queue.cancel(this);
-    respond(done ? null : new MeshError('cancel_failed', 'this connection is not consuming'), SUCCESS);
+    respond(done ? null : new MeshError('cancel_failed', 'this connection has not called queue.pop'), SUCCESS);
   }
 
   buffered(): number {

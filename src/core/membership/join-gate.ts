@@ -272,7 +272,7 @@ const DESCRIPTIONS: Readonly<Record<DialEnd, string>> = {
   ended: 'closed the connection',
   open: 'was connected but has disconnected',
   redirect: 'answered',
-  accused: 'responded and knows an earlier process with this node ID',
+  accused: 'responded, but still lists an earlier process with this node ID',
   denied: 'rejected this node',
   rejected: 'rejected this node',
 };

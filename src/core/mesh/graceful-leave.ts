@@ -133,7 +133,7 @@ export class GracefulLeave {
     interests.withdrawAll();
     if (history !== null) this.awaitOtherTransfers();
     this.wait(
-      'unregistrations and pending publishes to finish',
+      'unsubscribes and pending publishes to finish',
       () =>
         this.otherTransfers === 0 &&
         interests.quiet() &&

@@ -178,7 +178,7 @@ export class Mesh implements LinkEvents {
 
   /** Returns the reasons why this node is not ready, or an empty array if it is ready. */
   notReadyReasons(): string[] {
-    if (this.replacedBy !== null) return [`its name is taken by another process, at ${this.replacedBy.address}`];
+    if (this.replacedBy !== null) return [`this node ID is in use by another process at ${this.replacedBy.address}`];
     if (this.phase === 'joining') {
       const reasons = this.parts.gate.reasons();
       return reasons.length > 0 ? reasons : ['this node is about to finish joining'];

@@ -186,14 +186,19 @@ export class SessionManager {
       return this.reject(handshake, rejection.reason, rejection.text, hello.self.nodeId);
     }
     this.lastNumber = Math.max(this.lastNumber, hello.session);
-    if (this.isSuperseded(hello)) return this.reject(handshake, 'duplicate', 'a newer session has already begun');
+    if (this.isSuperseded(hello))
+      return this.reject(handshake, 'duplicate', 'a newer connection between these nodes already exists');
     const { nodeId } = hello.self;
     this.merge(hello);
     if (this.peers.selfId < nodeId && this.hasSentHello(nodeId)) {
-      return this.reject(handshake, 'redirect', 'both nodes dialed; using the link from the lower node ID');
+      return this.reject(
+        handshake,
+        'redirect',
+        'both nodes connected at once; keeping the connection from the lower node ID',
+      );
     }
     if (!this.isMember(hello.self))
-      return this.reject(handshake, 'accused', 'a newer member record exists for this node ID', nodeId);
+      return this.reject(handshake, 'accused', 'the cluster has a newer record of this node ID', nodeId);
     const peer = this.events.adopt(hello.self);
     const number = this.nextNumber(nodeId < this.peers.selfId);
     this.ports.links.send(handshake.link, 'control', [{ kind: 'accept', ...this.handshakeFields(number, peer) }]);
@@ -228,11 +233,12 @@ export class SessionManager {
     // The peer believes that this node is still joining, so it would not check for missed publishes (rule 12).
     if (handshake.sentReady !== this.events.isReady())
       return this.abort(handshake, 'this node became ready during the handshake', 'redirect');
-    if (this.isSuperseded(accept)) return this.abort(handshake, 'a newer session has already begun', 'redirect');
+    if (this.isSuperseded(accept))
+      return this.abort(handshake, 'a newer connection between these nodes already exists', 'redirect');
     this.merge(accept);
     if (!this.isMember(accept.self)) {
-      this.reject(handshake, 'accused', 'a newer member record exists for this node ID', accept.self.nodeId);
-      this.events.dialEnded(handshake.dialed!, 'rejected', 'a newer member record exists for this node ID');
+      this.reject(handshake, 'accused', 'the cluster has a newer record of this node ID', accept.self.nodeId);
+      this.events.dialEnded(handshake.dialed!, 'rejected', 'the cluster has a newer record of this node ID');
       return;
     }
     this.establish(this.events.adopt(accept.self), handshake, accept);
@@ -325,7 +331,7 @@ export class SessionManager {
   }
 
   private establish(peer: Peer, handshake: PendingHandshake, remote: Omit<Accept, 'kind'>): void {
-    this.close(peer, 'replaced by a newer session', 'ended');
+    this.close(peer, 'replaced by a newer connection', 'ended');
     this.drop(handshake);
     const session = {
       link: handshake.link,

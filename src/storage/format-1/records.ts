@@ -69,9 +69,11 @@ export async function readFormat1(
     }
     await onPage(records, bytes);
   }
-  if (stored === null) throw new StoreDamage('the record with the totals is missing');
+  if (stored === null) throw new StoreDamage('the record that counts the contents of the database is missing');
   if (stored.batch < marker)
-    throw new StoreDamage(`the database ends with batch ${stored.batch}, but batch ${marker} was synced`);
+    throw new StoreDamage(
+      `the newest writes are missing: the database ends with batch ${stored.batch}, but batch ${marker} was synced`,
+    );
   if (found.count !== stored.count)
     throw new StoreDamage(`the database has ${found.count} records instead of ${stored.count}`);
   if (found.checksum !== stored.checksum)

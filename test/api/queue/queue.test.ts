@@ -229,7 +229,7 @@ t.test('Queue: reports an unknown acknowledgment number and applies the valid on
   turn();
   t.match(queue.acknowledge(one, 77), { code: 101, message: /value 77 is not awaiting acknowledgement/ });
   for (const wrong of ['1', null, undefined, {}, 1.5, [one.numbers.get(1), '1']]) {
-    t.match(queue.acknowledge(one, wrong), { code: 101, message: /^q must be the number of a value/ });
+    t.match(queue.acknowledge(one, wrong), { code: 101, message: /^q must be the sequence number/ });
   }
   t.match(queue.acknowledge(one, [one.numbers.get(1), one.numbers.get(1)]), { code: 101 }, 'twice');
   t.strictSame([...queue.unacknowledged()], [['a', 1]]);

@@ -149,7 +149,7 @@ t.test('Mesh: stops and reports the address when another process takes its node 
   stage.sim.time.turn(stage.node(0), () => {
     for (const gen of [5000, 5001])
       mesh.received(endpoint.openLinks()[0].link, 'control', [{ kind: 'gossip', updates: [{ ...other, gen }] }]);
-    const reason = 'its name is taken by another process, at other:1';
+    const reason = 'this node ID is in use by another process at other:1';
     t.strictSame(mesh.notReadyReasons(), [reason]);
     t.equal(mesh.publish('c', bytes('x'), false, null)?.text, `not ready: ${reason}`);
     t.equal(mesh.phase, 'ready', 'the phase changes only at the end of the iteration');

@@ -140,14 +140,14 @@ t.test('SessionManager: reports the reason for each rejected HELLO', async (t) =
   ]);
   t.strictSame(sendHello(record('dead', 3)), ['accused: the process was declared dead', 'closed 2: accused']);
   t.strictSame(sendHello(record('unknown', 4)), [
-    'accused: a newer member record exists for this node ID',
+    'accused: the cluster has a newer record of this node ID',
     'closed 2: accused',
   ]);
   t.strictSame(sendHello(record('x', 5)), [
-    'redirect: both nodes dialed; using the link from the lower node ID',
+    'redirect: both nodes connected at once; keeping the connection from the lower node ID',
     'closed 2: redirect',
   ]);
-  t.match(sendHello(record('a', 5)), ['accused: a newer member record exists for this node ID']);
+  t.match(sendHello(record('a', 5)), ['accused: the cluster has a newer record of this node ID']);
   left.has = true;
   t.strictSame(sendHello(record('x', 5)), [false, 'closed 2: this node has left']);
 });
@@ -198,18 +198,18 @@ t.test(
     const { sessions, hears: receive, run } = createManager(a, z);
     t.strictSame(receive(1, a, { session: 4 }), ['accepted as 5', 'met a']);
     t.strictSame(receive(2, z, { session: 5 }), ['accepted as 6', 'met z']);
-    const replaced = ['closed 1: replaced by a newer session', 'lost a: ended'];
+    const replaced = ['closed 1: replaced by a newer connection', 'lost a: ended'];
     t.strictSame(receive(3, a, { session: 7 }), ['accepted as 9', ...replaced, 'met a']);
     t.strictSame(receive(4, z, { session: 8 })[0], 'accepted as 10');
     t.strictSame(receive(5, a, { session: 9 }), [
-      'duplicate: a newer session has already begun',
+      'duplicate: a newer connection between these nodes already exists',
       'closed 5: duplicate',
     ]);
     sessions.closed(3, 'reset', '');
     t.strictSame(run(0), ['lost a: reset']);
     t.strictSame(
       receive(6, a, { session: 9 })[0],
-      'duplicate: a newer session has already begun',
+      'duplicate: a newer connection between these nodes already exists',
       'an old number is rejected even after the newer session is lost',
     );
     t.strictSame(receive(7, a, { session: 10 }), ['accepted as 11', 'met a']);
@@ -282,7 +282,10 @@ t.test('SessionManager: validates the identity and session number in ACCEPT', as
   t.strictSame(receive(4, z, { session: 50 }), ['accepted as 52', 'met z']);
   sessions.closed(4, 'reset', '');
   run(0);
-  t.strictSame(finds(5, z, 52), ['closed 5: a newer session has already begun', 'dial of x:1 ended: redirect']);
+  t.strictSame(finds(5, z, 52), [
+    'closed 5: a newer connection between these nodes already exists',
+    'dial of x:1 ended: redirect',
+  ]);
   t.strictSame(finds(6, z, 53).at(-1), 'dial of x:1 ended: open');
 });
 
@@ -298,7 +301,7 @@ t.test(
     sessions.closed(1, 'reset', '');
     run(0);
     t.strictSame(receive(2, z, { session: 8 }).slice(1), [
-      'closed -1: replaced by a newer session',
+      'closed -1: replaced by a newer connection',
       'lost z: ended',
       'met z',
     ]);

@@ -151,7 +151,7 @@ export class StreamReceiver {
       this.bufferedBytes > this.context.tuning.historyHeldBytes
     ) {
       // Keep the buffered messages, and restart the channel at the oldest of them.
-      this.skipTo(null, 'the buffer limit was exceeded while missing messages were being backfilled');
+      this.skipTo(null, 'too many new messages arrived while this node was fetching missed ones from the history');
       this.drain();
       return;
     }
@@ -211,7 +211,10 @@ export class StreamReceiver {
     this.buffered = [];
     this.bufferedBytes = 0;
     this.reads = 0;
-    this.history.host.raiseGap(this.name, 'received messages that are not in the history of the leader');
+    this.history.host.raiseGap(
+      this.name,
+      'this node delivered messages that are no longer in the history of the channel',
+    );
   }
 
   /** Handles a failed backfill by continuing from the buffered messages or from the leader's last offset. */

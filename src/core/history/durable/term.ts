@@ -118,11 +118,14 @@ export class Term extends TermScope {
   receive(nodeId: string, batch: DurableBatch): void {
     const link = this.links.get(nodeId);
     if (link === undefined || batch.term !== this.number) return;
-    if (!link.receive(batch)) return this.deps.failed(nodeId, 'a batch is missing');
+    if (!link.receive(batch)) return this.deps.failed(nodeId, 'a batch of replicated messages did not arrive');
     for (const segment of batch.segments) {
       if (this.hasEnded) return;
       if (!this.apply(nodeId, link, segment))
-        return this.deps.failed(nodeId, `a segment (${segment.action}) does not fit the replica of ${segment.channel}`);
+        return this.deps.failed(
+          nodeId,
+          `a replicated change (${segment.action}) cannot be applied to the replica of ${segment.channel}`,
+        );
     }
     if (this.hasEnded) return;
     if (batch.id !== 0) this.journal.afterSync(() => link.acknowledge(batch.id));

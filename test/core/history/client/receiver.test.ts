@@ -201,7 +201,7 @@ t.test('StreamReceiver: discards buffered messages that the leader does not have
   for (let i = 0; i < 3; i++) respond();
   t.strictSame(gaps, []);
   respond();
-  t.strictSame(gaps, ['received messages that are not in the history of the leader']);
+  t.strictSame(gaps, ['this node delivered messages that are no longer in the history of the channel']);
   t.strictSame(delays, [50, 50, 50]);
   t.equal(requested.length, 0);
   receiver.receive(message(2));
