@@ -3,8 +3,10 @@ import { format, median } from './measure.mjs';
 
 const quotient = (a, b) => (a === b ? 1 : a / b);
 
-/** Bare programs show the limit that a library or the disk sets. They lack most features, so they are not ranked. */
-export const isRanked = ([system]) => !system.startsWith('Bare ');
+/** Bare programs show the limit that a library or the disk sets. */
+const isBare = ([system]) => system.startsWith('Bare ');
+/** Bare programs lack most features and earlier releases are not competitors, so neither is ranked. */
+export const isRanked = (entry) => !isBare(entry) && !entry[0].startsWith('lumesh ');
 
 export const overlaps = (a, b) => Math.min(...a) <= Math.max(...b) && Math.min(...b) <= Math.max(...a);
 
@@ -52,7 +54,7 @@ export function checkAim({ aim, lowerIsBetter }, samples) {
   const unit = aim.of ? `× ${aim.of}` : '';
   const describe = (values) => `${aim.of ? resultOf(values).toFixed(2) : format(resultOf(values))}${unit}`;
   const value = resultOf(samples.lumesh);
-  const bare = Object.entries(samples).find((entry) => !isRanked(entry) && entry[0] !== aim.of);
+  const bare = Object.entries(samples).find((entry) => isBare(entry) && entry[0] !== aim.of);
   return {
     aim: `${lowerIsBetter ? 'at most' : 'at least'} ${aim.limit}${unit}`,
     measured: describe(samples.lumesh),

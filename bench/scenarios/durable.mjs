@@ -1,30 +1,12 @@
-/** Durable history: acknowledged publishes, the restart of a whole cluster, and disk use under retention. */
+/** Durable history: the restart of a whole cluster, and disk use under retention. */
 import { CHANNELS, directoryBytes, publishWhile, randomPayloads, untilAvailable } from '../lib/durable-load.mjs';
-import { higher, lower, MEASURE_MS, percentile, quick, WARM_UP_MS } from '../lib/measure.mjs';
+import { lower, quick } from '../lib/measure.mjs';
 import { using } from '../lib/workloads.mjs';
-import { startBareSync, startDurableLumesh, startJetStream } from '../systems/durable.mjs';
-import { LUMESH, NATS } from '../systems/index.mjs';
+import { startDurableLumesh } from '../systems/durable.mjs';
+import { LUMESH } from '../systems/index.mjs';
 
 const RETAINED = quick ? 10 : 1000;
 const WINDOW = 256;
-const STREAMS = 1;
-
-async function publishFor(ms, writer, window) {
-  const began = performance.now();
-  const times = await publishWhile(writer, window, () => performance.now() < began + ms);
-  return { rate: (times.length * 1000) / (performance.now() - began), p99: percentile(times, 0.99) };
-}
-
-async function acknowledgedPublishes(system) {
-  const writer = await system.writer();
-  await untilAvailable(writer);
-  await publishFor(2 * WARM_UP_MS, writer, WINDOW);
-  const many = await publishFor(MEASURE_MS, writer, WINDOW);
-  await publishFor(WARM_UP_MS / 4, writer, 1);
-  const one = await publishFor(MEASURE_MS, writer, 1);
-  writer.close();
-  return { oneRate: one.rate, oneP99: one.p99, manyRate: many.rate, manyP99: many.p99 };
-}
 
 /** The cluster of the cold start scenario. All rounds share it, because filling it takes longer than restarting it. */
 let filled = null;
@@ -78,36 +60,7 @@ async function diskUse(system) {
   return peaks;
 }
 
-const TWICE_NATS = { limit: 2, of: NATS.name };
-const NO_WORSE = { limit: 1, of: NATS.name };
-
 export const DURABLE = {
-  durable: {
-    title: 'Durable publishes',
-    description:
-      'One connection publishes 128-byte messages to 1,000 channels in turn and waits for the acknowledgments. Three nodes sync every message to disk, and all use the same device.',
-    caveat:
-      'NATS runs JetStream with three replicas and `sync_interval: always`. It has one stream with 1,000 subjects, and the publisher connects to its leader. JetStream acknowledges when two replicas have the message, and lumesh when all three have it. "Bare disk syncs" appends each batch to three files and syncs them, without servers or a network.',
-    systems: [
-      { ...LUMESH, start: () => startDurableLumesh(RETAINED) },
-      { ...NATS, start: () => startJetStream(RETAINED, STREAMS) },
-      { name: 'Bare disk syncs', start: startBareSync },
-    ],
-    metrics: {
-      oneRate: higher('Publishes per second, 1 in flight', {
-        aim: TWICE_NATS,
-        headline: 'Durable publishes per second, 1 in flight',
-      }),
-      oneP99: lower('p99 ms, 1 in flight', { aim: NO_WORSE }),
-      manyRate: higher('Publishes per second, 256 in flight', {
-        aim: TWICE_NATS,
-        headline: 'Durable publishes per second, 256 in flight',
-        inReadme: true,
-      }),
-      manyP99: lower('p99 ms, 256 in flight', { aim: NO_WORSE }),
-    },
-    run: (start) => using(start, acknowledgedPublishes),
-  },
   'durable-restart': {
     title: 'Cold start',
     description:

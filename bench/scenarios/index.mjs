@@ -14,6 +14,7 @@ import { CONNECTIONS } from './connections.mjs';
 import { consumers } from './consumers.mjs';
 import { DELIVERY } from './delivery.mjs';
 import { DURABLE } from './durable.mjs';
+import { DURABLE_PUBLISHES } from './durable-publishes.mjs';
 import { handover } from './handover.mjs';
 import { history } from './history.mjs';
 import { httpPublish } from './http-publish.mjs';
@@ -35,6 +36,7 @@ export const SCENARIOS = {
   ...COMPATIBILITY,
   history,
   handover,
+  ...DURABLE_PUBLISHES,
   ...DURABLE,
   consumers,
   ...STORED,

@@ -8,24 +8,13 @@
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { promisify } from 'node:util';
-import grpc from '@grpc/grpc-js';
 import { uws } from '../../dist/src/gateway/uws.js';
+import { openPeerStreams } from './peer-streams.mjs';
 
-const PATH = '/bare.Peer/Data';
-const OPTIONS = {
-  'grpc.enable_retries': 0,
-  'grpc.enable_channelz': 0,
-  'grpc.enable_http_proxy': 0,
-  'grpc-node.flow_control_window': 4 << 20,
-};
 /** The first byte of a batch. */
 const [PUBLISHES, REGISTRATIONS, COUNTS] = [0, 1, 2];
 /** A topic is the cheapest way to send a smaller message to several sockets. */
 const LARGE_BYTES = 16 * 1024;
-
-const same = (bytes) => bytes;
-const ignore = () => {};
 
 /** Maps each channel to its local sockets and its interested peers. */
 const channels = new Map();
@@ -95,7 +84,7 @@ class Peer {
   #unanswered = [];
 
   constructor(stream) {
-    this.stream = stream.on('error', ignore).on('data', (batch) => this.#receive(batch));
+    this.stream = stream.on('data', (batch) => this.#receive(batch));
     peers.push(this);
   }
 
@@ -166,17 +155,7 @@ function serveWebSocket(ws, message) {
   else publish(p.c, p.d, (count) => send(ws, `{"E":null,"r":{"s":${count},"f":0},"i":${i}}`));
 }
 
-const server = new grpc.Server(OPTIONS);
-const method = { requestStream: true, responseStream: true, requestDeserialize: same, responseSerialize: same };
-server.addService(
-  { Data: { path: PATH, ...method } },
-  { Data: (stream) => new Peer(stream).stream.sendMetadata(new grpc.Metadata()) },
-);
-const peerPort = await promisify(server.bindAsync).call(server, '127.0.0.1:0', grpc.ServerCredentials.createInsecure());
-for (const port of process.argv.slice(2)) {
-  const client = new grpc.Client(`127.0.0.1:${port}`, grpc.credentials.createInsecure(), OPTIONS);
-  await once(new Peer(client.makeBidiStreamRequest(PATH, same, same)).stream, 'metadata');
-}
+const peerPort = await openPeerStreams(process.argv.slice(2), (stream) => new Peer(stream));
 
 const api = createServer(serveHttp).listen(0, '127.0.0.1');
 await once(api, 'listening');

@@ -2,23 +2,21 @@
  * Starts three nodes that sync every message to three disks, on lumesh or NATS JetStream. `writer()` opens a connection
  * with `send(channel, payload, id)`, `flush()` and `onResult(id, error, offset)`, where `channel` is a number.
  */
-import { open } from 'node:fs/promises';
-import { join } from 'node:path';
 import { openRequester } from '../clients/jetstream.mjs';
 import { RawClient, textFrame } from '../clients/websocket.mjs';
 import { until } from '../lib/fanout.mjs';
-import { temporaryFolder } from '../lib/process.mjs';
+import { startScript, temporaryFolder } from '../lib/process.mjs';
 import { startLumesh } from './lumesh.mjs';
 import { startNats } from './nats.mjs';
 
 const NODES = 3;
 const TTL_SECONDS = 3600;
 
-/** Each channel retains `size` messages. */
-export async function startDurableLumesh(size) {
+/** Each channel retains `size` messages. `main` selects another build. */
+export async function startDurableLumesh(size, main) {
   const directories = Array.from({ length: NODES }, temporaryFolder);
   const history = JSON.stringify([{ channels: ['orders.*'], size, ttlSeconds: TTL_SECONDS, durable: true }]);
-  const settings = (node) => ({ history, historyBytes: 1e9, 'storage.directory': directories[node] });
+  const settings = (node) => ({ main, history, historyBytes: 1e9, 'storage.directory': directories[node] });
   const lumesh = await startLumesh(NODES, settings);
   return {
     ...lumesh,
@@ -94,20 +92,17 @@ async function openJetStreamWriter(port, streams) {
   return writer;
 }
 
-/** The limit that the disk sets: appends each batch to three files and syncs them in parallel, without any server. */
-export async function startBareSync() {
-  const files = await Promise.all(Array.from({ length: NODES }, () => open(join(temporaryFolder(), 'log'), 'a')));
-  let batch = [];
-  const writer = {
-    send: (_channel, payload, id) => batch.push({ payload, id }),
-    async flush() {
-      const messages = batch;
-      batch = [];
-      const text = messages.map(({ payload }) => payload).join('');
-      await Promise.all(files.map((file) => file.write(text).then(() => file.datasync())));
-      for (const { id } of messages) writer.onResult(id, null, 0);
-    },
-    close: () => {},
+/** Starts three nodes of servers/bare-durable.mjs, each of which connects to the earlier ones. */
+export async function startBareDurable() {
+  const script = new URL('../servers/bare-durable.mjs', import.meta.url);
+  const nodes = [];
+  while (nodes.length < NODES)
+    nodes.push(await startScript(script, [temporaryFolder(), ...nodes.map(({ peerPort }) => peerPort)]));
+  const servers = nodes.map(({ server }) => server);
+  return {
+    name: 'Bare cluster',
+    servers,
+    writer: () => openLumeshWriter(nodes[0].port),
+    stop: () => Promise.all(servers.map((server) => server.stop())),
   };
-  return { writer: () => writer, stop: () => Promise.all(files.map((file) => file.close())) };
 }

@@ -64,13 +64,13 @@ export async function startLumesh(count = 1, settings = {}, server = {}, spares 
   };
 }
 
-/** Starts one process with `settings` and further command-line `flags`, without waiting for it. */
-export function launch(settings, flags = []) {
+/** Starts one process with `settings` and further command-line `flags`, without waiting for it. `main` selects another build. */
+export function launch({ main = MAIN, ...settings }, flags = []) {
   const sets = Object.entries(settings)
     .filter(([, value]) => value !== '')
     .flatMap(([key, value]) => ['--set', `${key}=${value}`]);
   const nodeArgs = process.env.BENCH_NODE_ARGS?.split(' ') ?? [];
-  return startProgram(process.execPath, [...nodeArgs, MAIN, 'start', ...flags, ...sets], null, { cwd: FOLDER });
+  return startProgram(process.execPath, [...nodeArgs, main, 'start', ...flags, ...sets], null, { cwd: FOLDER });
 }
 
 /** Waits until a node is ready and knows at least `members` members. */
