@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { watchBackgroundLoad } from './lib/background-load.mjs';
-import { describeEnvironment, isSameProduct, uncommittedFiles } from './lib/environment.mjs';
+import { describeBuild, describeMachine, uncommittedFiles } from './lib/environment.mjs';
 import { format, median } from './lib/measure.mjs';
 import { renderReport } from './lib/report.mjs';
 import { checkAim, compare, describeComparison } from './lib/results.mjs';
@@ -122,24 +122,24 @@ function checkFullRun() {
 }
 
 /** Returns the results to add to: none for a complete run, and the existing ones if scenarios are named. */
-async function startRecording(recorded) {
+function startRecording(recorded) {
   const manual = names.find((name) => SCENARIOS[name].manual);
   if (manual) fail(`scenario ${manual} is not part of the recording; run it without --record`);
   if (options.output === undefined) checkFullRun();
-  const environment = await describeEnvironment();
+  const environment = describeMachine();
   if (names.length === 0 || recorded.environment === null) return { environment, scenarios: {} };
-  const { commit, machine, runtime } = recorded.environment;
-  const advice = 'run --record without scenario names to replace them';
-  if (commit !== environment.commit && !isSameProduct(commit))
-    fail(`cannot add to the results: lumesh has changed since commit ${commit}; ${advice}`);
-  if (machine !== environment.machine || runtime !== environment.runtime)
-    fail(`cannot add to the results: they were recorded on ${machine} with ${runtime}; ${advice}`);
+  const { machine } = recorded.environment;
+  if (machine !== environment.machine)
+    fail(
+      `cannot add to the results: they were recorded on ${machine}; run --record without scenario names to replace them`,
+    );
   return recorded;
 }
 
 async function runAll() {
   const recorded = readResults();
-  const results = options.record ? await startRecording(recorded) : null;
+  const results = options.record ? startRecording(recorded) : null;
+  const build = options.record ? await describeBuild() : null;
   const failed = [];
   for (const name of selected) {
     console.log(`${name}: ${SCENARIOS[name].title}`);
@@ -155,7 +155,7 @@ async function runAll() {
     const seconds = Math.round((performance.now() - began) / 1000);
     console.log(`  took ${seconds} s; other programs used ${backgroundPercent}% of the CPU`);
     if (results === null) continue;
-    results.scenarios[name] = { backgroundPercent, ...result };
+    results.scenarios[name] = { ...build, backgroundPercent, ...result };
     // The results are saved first, so that an error in the report cannot lose them.
     writeFiles({ [RESULTS]: `${JSON.stringify(results, null, 2)}\n` });
     writeFiles(renderReport(SCENARIOS, results));

@@ -1,7 +1,7 @@
 /** Checks that the benchmark runner records results and that the published figures are generated from them. */
 
 import { execFile } from 'node:child_process';
-import { chmodSync, readFileSync } from 'node:fs';
+import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
@@ -15,7 +15,7 @@ const read = (...path: string[]) => readFileSync(join(...path), 'utf8');
 const { renderReport } = await load('bench/lib/report.mjs');
 const { higher, lower } = await load('bench/lib/measure.mjs');
 
-t.test('bench: a failed scenario keeps the other results and can be recorded later', async (t) => {
+t.test('bench: a failed scenario keeps the other results and can be recorded later with another build', async (t) => {
   const output = t.testdir({ 'broken-nats': '#!/bin/sh\n[ "$1" = --version ]\n' });
   const record = ['--record', '--quick', `--output=${output}`];
   const recorded = () => Object.keys(JSON.parse(read(output, 'bench/results.json')).scenarios);
@@ -27,7 +27,13 @@ t.test('bench: a failed scenario keeps the other results and can be recorded lat
   t.strictSame(recorded(), ['redis']);
   t.match(read(output, 'docs/performance.md'), 'Not recorded. Run `npm run bench -- --record fanout`.');
 
+  const path = join(output, 'bench/results.json');
+  const results = JSON.parse(read(path));
+  Object.assign(results.scenarios.redis, { commit: 'older', runtime: 'Node.js 18.0.0' });
+  writeFileSync(path, JSON.stringify(results));
   await bench([...record, '--only-lumesh', 'fanout']);
+  t.match(read(output, 'docs/performance.md'), /-- redis`, 1 round, commit `older`, Node\.js 18\.0\.0/);
+  t.match(JSON.parse(read(path)).scenarios.fanout, { commit: /^(?!older)/, runtime: process.versions.node });
   t.strictSame(recorded(), ['redis', 'fanout']);
   t.notMatch(read(output, 'docs/performance.md'), '--record fanout`');
 });

@@ -1,4 +1,4 @@
-/** Describes the machine and the commit that a recording belongs to. */
+/** Describes the machine and the build that a result belongs to. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -16,16 +16,6 @@ const versionOf = (path) => JSON.parse(readFileSync(path, 'utf8')).version;
 export const uncommittedFiles = () =>
   lines(git('status', '--porcelain', '--', ...PRODUCT, 'bench', ':!bench/results.json', ':!*.md'));
 
-/** Returns true if lumesh's code is the same at HEAD and at `commit`. */
-export function isSameProduct(commit) {
-  try {
-    return git('diff', '--name-only', commit, 'HEAD', '--', ...PRODUCT) === '';
-  } catch {
-    // The commit is not in this clone.
-    return false;
-  }
-}
-
 function currentCommit() {
   try {
     return git('rev-parse', '--short=8', 'HEAD');
@@ -35,15 +25,19 @@ function currentCommit() {
   }
 }
 
-export async function describeEnvironment() {
+export const describeMachine = () => ({
+  cores: cpus().length,
+  machine: `${cpus().length} cores (${cpus()[0].model.trim()}), ${Math.round(totalmem() / 2 ** 30)} GB, Linux`,
+});
+
+/** Each scenario is recorded with its own build, so that some can be repeated without the others. */
+export async function describeBuild() {
   const { uws } = await import('../../dist/src/gateway/uws.js');
   uws();
   const binary = Object.keys(createRequire(import.meta.url).cache).find((path) => /uws.*\.node$/.test(path));
   return {
     release: versionOf(new URL('../../package.json', import.meta.url)),
     commit: currentCommit(),
-    cores: cpus().length,
-    machine: `${cpus().length} cores (${cpus()[0].model.trim()}), ${Math.round(totalmem() / 2 ** 30)} GB, Linux`,
     runtime: `Node.js ${process.versions.node}, uWebSockets.js ${versionOf(join(dirname(binary), 'package.json'))}`,
   };
 }

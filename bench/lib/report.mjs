@@ -42,6 +42,7 @@ function section(name, { title, description, caveat }, result, rows) {
     return new Set(values).size > 1 ? `${medianCell(row, system)} (${range(values)})` : medianCell(row, system);
   };
   const source = [`\`npm run bench -- ${name}\``, result.rounds === 1 ? '1 round' : `${result.rounds} rounds`];
+  source.push(`commit \`${result.commit}\``, result.runtime);
   if (result.backgroundPercent > QUIET_PERCENT)
     source.push(`while other programs used ${result.backgroundPercent}% of the CPU`);
   const cells = rows.map((row) => [row.metric.label, ...systems.map((system) => cell(row, system))]);
@@ -59,12 +60,14 @@ function aimsSummary(rows) {
 }
 
 function renderPage(scenarios, results, rows) {
-  const versions = Object.values(results.scenarios).flatMap((result) => result.versions);
+  const distinct = (valuesOf) => [...new Set(Object.values(results.scenarios).flatMap(valuesOf))];
   const fields = {
     ...results.environment,
     summary: summary(rows),
     aimsSummary: aimsSummary(rows),
-    versions: [...new Set(versions)].join(', ') || 'None',
+    builds: distinct(({ release, commit }) => `${release}, commit \`${commit}\``).join('; '),
+    runtimes: distinct(({ runtime }) => runtime).join('; '),
+    versions: distinct(({ versions }) => versions).join(', ') || 'None',
     losses: table(
       ['Scenario', 'Metric', 'Best system', 'lumesh is'],
       worstFirst(rows.filter(isLoss)).map((row) => [
