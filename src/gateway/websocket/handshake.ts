@@ -132,6 +132,10 @@ export function requestOf(req: HttpRequest, remoteAddress: string): HandshakeReq
  * freed response state and may close the new socket. Allocating a buffer of the same size reclaims that memory and
  * fills it with "response pending". Any earlier allocation, even for compiling a function, could take the memory first,
  * so `opened` runs afterwards.
+ *
+ * The order of the two buffers matters. If glibc's per-thread cache is full, only a zero-filled allocation gets the
+ * memory, and it must do so before a large allocation writes pointers there. Otherwise the memory goes to the second
+ * buffer or to V8's record of the first one, whose bytes at that position are zero.
  */
 const STATE_BYTES = 72;
 const RESPONSE_PENDING = 0x08;
@@ -175,9 +179,10 @@ export class Handshake {
     const { protocol = '', codec = null, first } = decision;
     this.connection.codec = codec;
     this.connection.pauser.prime(res);
-    const reclaimed: Buffer[] = [];
+    const reclaimed: Uint8Array[] = [];
     res.cork(() => {
       res.upgrade(attached, this.key, protocol, this.extensions, this.context);
+      reclaimed.push(new Uint8Array(STATE_BYTES).fill(RESPONSE_PENDING));
       reclaimed.push(Buffer.allocUnsafeSlow(STATE_BYTES).fill(RESPONSE_PENDING));
     });
     reclaimed.length = 0;
