@@ -1,7 +1,7 @@
 /** Named consumers: a pool of workers pulls and acknowledges a backlog. */
 
 import { publishWhile, untilAvailable } from '../lib/durable-load.mjs';
-import { higher, lower, quick } from '../lib/measure.mjs';
+import { higher, lower, quick, WARM_UP_MS } from '../lib/measure.mjs';
 import { cpuOf } from '../lib/process.mjs';
 import { using } from '../lib/workloads.mjs';
 import { jetStreamPool, lumeshPool } from '../systems/consumers.mjs';
@@ -11,6 +11,8 @@ import { LUMESH, NATS } from '../systems/index.mjs';
 const MESSAGES = quick ? 3000 : 60_000;
 const BATCH = 100;
 const WORKERS = 6;
+/** Each warm-up creates a consumer, and a channel can have only a few dozen. */
+const MAX_WARM_UPS = 16;
 
 /** Drains the channel with a new consumer. Each worker has its own connection, and they use the nodes in turn. */
 async function drain(system, consumer) {
@@ -43,7 +45,8 @@ async function pullAndAcknowledge(system) {
   writer.send = (_channel, payload, id) => send(0, payload, id);
   await publishWhile(writer, 1000, (sent) => sent < MESSAGES);
   writer.close();
-  await drain(system, 'warm-up');
+  const warmAt = performance.now() + 2 * WARM_UP_MS;
+  for (let i = 0; i < MAX_WARM_UPS && performance.now() < warmAt; i++) await drain(system, `warm-up-${i}`);
   return drain(system, 'measured');
 }
 

@@ -39,7 +39,7 @@ export const deadLetterChannelOf = (
   { deadLetterChannel }: Pick<PullOptions, 'deadLetterChannel'>,
 ): string => deadLetterChannel ?? channel + DEAD_LETTER_SUFFIX;
 
-/** The setting does not apply to a dead-letter channel, which would otherwise need a dead-letter channel of its own. */
+/** The setting does not apply to a dead-letter channel, which would otherwise need its own dead-letter channel. */
 export const maxAttemptsOf = (
   channel: string,
   { maxAttempts }: Pick<PullOptions, 'maxAttempts'>,
@@ -53,7 +53,7 @@ export class Dispatcher {
   /** A finished dispatcher does not keep its stream in the cache, so it must not use it. */
   private isFinished = false;
   private moveAfter = 0;
-  /** True if no pull has been told of the current gap, so that one must return even without messages. */
+  /** True if no pull has been notified of the current gap, so that one must return even without messages. */
   private isGapNew = false;
   private cancelTimer: Cancel = () => {};
 

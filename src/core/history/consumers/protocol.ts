@@ -20,7 +20,7 @@ export interface PullOptions {
   readonly waitMs: number;
   readonly leaseMs: number;
   readonly start?: 'oldest' | 'new';
-  /** These two are stored with the consumer, and stay in force if a later pull omits them. */
+  /** These two are stored with the consumer, and stay in effect if a later pull omits them. */
   readonly maxAttempts?: number;
   readonly deadLetterChannel?: string;
 }

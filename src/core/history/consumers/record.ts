@@ -12,7 +12,7 @@ export interface ConsumerRecord {
   epoch: string;
   /** The consumer never had the messages up to this offset. */
   start: number;
-  /** The consumer is told of a gap until it acknowledges a message after this offset. */
+  /** The consumer is notified of a gap until it acknowledges a message after this offset. */
   gapAt?: number;
   /** The time of the creation or the last reset, and the approximate time of the last use. */
   resetAt: number;
