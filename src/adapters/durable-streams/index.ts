@@ -18,7 +18,7 @@ export const durableStreams: Adapter = {
         const hasClients = server.anonymous || script.access.listener.policy.tokens.enabled;
         if (node.config.access.users.length === 0 && !(hasClients && server.write.length > 0))
           node.log.warn(
-            "nobody can create a stream; add a backend to access.users, or allow clients with the listener's write setting",
+            "no backend or client can create a stream; add a backend to access.users, or allow clients with the listener's write setting",
             { port: server.port },
           );
         return node.gateway.listenWebSocket(server, createHandler(node, server, script));
