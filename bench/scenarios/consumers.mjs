@@ -43,7 +43,7 @@ async function pullAndAcknowledge(system) {
   const { send } = writer;
   await untilAvailable(writer, 1);
   writer.send = (_channel, payload, id) => send(0, payload, id);
-  await publishWhile(writer, 1000, (sent) => sent < MESSAGES);
+  await publishWhile(writer, 256, (sent) => sent < MESSAGES);
   writer.close();
   const warmAt = performance.now() + 2 * WARM_UP_MS;
   for (let i = 0; i < MAX_WARM_UPS && performance.now() < warmAt; i++) await drain(system, `warm-up-${i}`);
