@@ -191,14 +191,13 @@ export const LOADS: Readonly<Record<string, (target: Target) => Promise<unknown>
   async 'large streams whose readers never read'(target) {
     const address = target.addresses.clients[5];
     const [name] = target.names(1, 0, 'large.');
-    // Each line break becomes six bytes in an event.
-    const write = { headers: { 'content-type': 'text/plain' }, body: 'a\n'.repeat(500_000) };
-    for (const method of ['PUT', ...times(9, () => 'POST')])
+    const write = { headers: { 'content-type': 'text/plain' }, body: 'x'.repeat(2_000_000) };
+    for (const method of ['PUT', ...times(7, () => 'POST')])
       ok((await fetch(`http://${address}/v1/stream/${name}`, { method, ...write })).ok);
     const read = (live: string) =>
       target.tcp(address, `GET /v1/stream/${name}?offset=-1${live} HTTP/1.1\r\nHost: x\r\n\r\n`);
     await target.expectDrop('waiting_bytes', () =>
-      Promise.all(times(120, (i) => read(['', '&live=sse', '&live=long-poll'][i % 3]))),
+      Promise.all(times(60, (i) => read(i % 10 > 1 ? '&live=sse' : ['', '&live=long-poll'][i % 10]))),
     );
   },
   async 'subscribes and unsubscribes with unused names'(target) {

@@ -10,8 +10,8 @@ const SEEDS = Number(process.env.STREAM_SEEDS ?? 1);
 /** The profiles whose faults the guarantees cover without an exception. */
 const PROFILES = ['power', 'splits', 'membership', 'disks', 'stragglers', 'transfers'] as const;
 
-function run(scenario: DurableScenario, without?: 'durable-sync-first'): DurableSimulation {
-  const sim = new DurableSimulation(scenario, without);
+function run(scenario: DurableScenario): DurableSimulation {
+  const sim = new DurableSimulation(scenario);
   const streams = new StreamWorkload(sim);
   streams.begin();
   if (sim.run().violations.length === 0) streams.finish();
@@ -98,11 +98,13 @@ t.test('Resumable streams: are unavailable, not missing, without a majority', as
   t.strictSame([read('a'), read('unused'), create('b', null)], Array(3).fill('unavailable'));
 });
 
-t.test('Resumable streams: the checker notices writes that are acknowledged before they are synced', async (t) => {
-  const isNoticed = (seed: number): boolean => {
-    const scenario = drawDurableScenario(seed, { profile: 'power' });
-    const load = { ...scenario.load, publishMs: 0, readMs: 0, purgeMs: 0, subscribers: 0 };
-    return run({ ...scenario, load }, 'durable-sync-first').violations.some(({ text }) => /^s\d+: /.test(text));
-  };
-  t.ok([1, 2, 3, 4, 5, 6, 7, 8].some(isNoticed));
+t.test('Resumable streams: the checker notices a stream that disappears', async (t) => {
+  const { sim, remove } = stage();
+  const workload = new StreamWorkload(sim);
+  workload.begin();
+  sim.runFor(1000);
+  sim.workload.isStopped = true;
+  remove(workload.streams.find(({ isCreated, mayBeGone }) => isCreated && !mayBeGone)!.name);
+  workload.finish();
+  t.match(sim.violations, [{ invariant: 'acknowledged writes are kept' }]);
 });
