@@ -1,6 +1,9 @@
 /**
  * Keeps the recently used durable streams in memory. A stream with unsynced changes, waiting requests or work in progress
  * is never evicted, and eviction runs only between ticks, so a caller can keep a stream until it returns.
+ *
+ * Once the cache is full, most loaded streams stay only briefly. A pass over more channels than fit therefore leaves most
+ * of the cache intact, and its streams are collected in V8's young generation. A busy channel soon gets a lasting place.
  */
 
 import type { Tuning } from '../../mesh-options.js';
@@ -11,6 +14,11 @@ import { DurableStream, type StreamDeps } from './durable-stream.js';
 const STREAM_BYTES = 1500;
 /** The share of `historyBytes` that the cache may use. */
 const SHARE = 0.25;
+/** The share of the cache for the streams that stay briefly, and its maximum size. */
+const BRIEF_SHARE = 1 / 16;
+const MAX_BRIEF_STREAMS = 512;
+/** In a full cache, one in this many loaded streams gets a lasting place at once. */
+const ADMISSION_INTERVAL = 16;
 
 export class StreamCache {
   /** Called before a stream is evicted. It can prevent the eviction by changing the stream. */
@@ -19,6 +27,10 @@ export class StreamCache {
   /** The streams in the order in which they are considered for eviction. */
   private readonly queue = new Fifo<DurableStream>();
   private readonly capacity: number;
+  /** The streams that stay briefly, oldest first. They are not in `queue`. */
+  private readonly brief = new Fifo<DurableStream>();
+  private readonly briefCapacity: number;
+  private loads = 0;
   /** The number of streams that the next eviction considers. Each loaded stream adds to it. */
   private budget = 0;
 
@@ -26,7 +38,9 @@ export class StreamCache {
     private readonly deps: StreamDeps,
     { historyBytes, durableCacheStreams }: Pick<Tuning, 'historyBytes' | 'durableCacheStreams'>,
   ) {
-    this.capacity = Math.min(durableCacheStreams, Math.ceil((SHARE * historyBytes) / STREAM_BYTES));
+    const streams = Math.min(durableCacheStreams, Math.ceil((SHARE * historyBytes) / STREAM_BYTES));
+    this.briefCapacity = Math.min(MAX_BRIEF_STREAMS, Math.floor(BRIEF_SHARE * streams));
+    this.capacity = streams - this.briefCapacity;
   }
 
   get bytes(): number {
@@ -51,8 +65,10 @@ export class StreamCache {
     }
     stream = new DurableStream(name, this.deps);
     this.byName.set(name, stream);
-    this.queue.push(stream);
-    if (this.byName.size <= this.capacity) return stream;
+    const isFull = this.queue.length >= this.capacity;
+    if (isFull && ++this.loads % ADMISSION_INTERVAL !== 0) this.brief.push(stream);
+    else this.queue.push(stream);
+    if (!isFull) return stream;
     if (this.budget === 0) this.deps.clock.defer(() => this.evict());
     this.budget += 4;
     return stream;
@@ -60,20 +76,27 @@ export class StreamCache {
 
   /** Evicts the streams that exceed the capacity, as far as they are idle. */
   trim(): void {
-    this.budget = 2 * this.queue.length;
+    this.budget = 2 * this.byName.size;
     this.evict();
   }
 
   private evict(): void {
-    const { queue, byName } = this;
-    for (let left = this.budget; left > 0 && byName.size > this.capacity; left--) {
+    const { queue, brief } = this;
+    while (brief.length > this.briefCapacity) {
+      const stream = brief.shift()!;
+      if (!this.evictIfIdle(stream)) queue.push(stream);
+    }
+    for (let left = this.budget; left > 0 && queue.length > this.capacity; left--) {
       const stream = queue.shift()!;
-      if (!stream.isUsed && isIdle(stream)) this.evicting(stream);
-      if (!stream.isUsed && isIdle(stream)) byName.delete(stream.name);
-      else queue.push(stream);
+      if (stream.isUsed || !this.evictIfIdle(stream)) queue.push(stream);
       stream.isUsed = false;
     }
     this.budget = 0;
+  }
+
+  private evictIfIdle(stream: DurableStream): boolean {
+    if (isIdle(stream)) this.evicting(stream);
+    return isIdle(stream) && this.byName.delete(stream.name);
   }
 }
 
