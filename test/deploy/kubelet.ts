@@ -19,6 +19,8 @@ import { Volume } from '../volume.js';
 import { type ServicePort, serviceVariables } from './service-variables.js';
 
 const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url));
+/** The installation of the Node.js that runs the tests. It stands in for the image's, and need not be under /usr. */
+const NODE_PREFIX = dirname(dirname(process.execPath));
 
 /** The fields of a pod spec that the emulation uses. */
 export interface PodSpec {
@@ -112,7 +114,7 @@ export class Pod {
       env: {
         PATH: process.env.PATH,
         ROOT: join(this.folder, 'root'),
-        COPIED: copied,
+        COPIED: `${NODE_PREFIX}:${NODE_PREFIX} ${copied}`,
         MOUNTED: this.mounted(),
         USER_ID: `${runAsUser}`,
         GROUP_ID: `${runAsGroup}`,
