@@ -75,7 +75,7 @@ export class Exchange {
     this.body = NO_BODY;
   }
 
-  /** Does nothing if the request is over. See `Responder.reply` for `substitute`. */
+  /** Does nothing if the request has ended. See `Responder.reply` for `substitute`. */
   respond(reply: Reply, substitute?: Reply): void {
     if (this.isOver) return;
     this.isOver = true;

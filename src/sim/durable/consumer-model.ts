@@ -1,6 +1,6 @@
 /**
  * The oracle for one named consumer (docs/guarantees.md "Named consumers"). A confirmed acknowledgement is final, and
- * every other message is delivered again unless retention removes it, which the consumer must be told.
+ * every other message is delivered again unless retention removes it, which must be reported to the consumer.
  */
 
 import type { Message, Position } from '../../core/message.js';

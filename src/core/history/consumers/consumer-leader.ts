@@ -229,7 +229,7 @@ export class ConsumerLeader {
       return null;
     return failure(
       'invalid',
-      `the dead-letter channel ${target} must be another durable channel; add it to a history policy with durable: true, set deadLetterChannel, or set maxAttempts to 0`,
+      `the dead-letter channel ${target} must be another durable channel; add it to a history rule with durable: true, set deadLetterChannel, or set maxAttempts to 0`,
     );
   }
 

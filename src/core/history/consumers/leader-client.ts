@@ -119,5 +119,5 @@ export class LeaderClient {
 export const notDurable = (channel: string): Failure =>
   failure(
     'invalid',
-    `consumers require a durable channel, but ${channel} is not durable; add it to a history policy with durable: true`,
+    `consumers require a durable channel, but ${channel} is not durable; add it to a history rule with durable: true`,
   );
