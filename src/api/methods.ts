@@ -59,7 +59,8 @@ function publishing(operation: 'publish' | 'broadcast'): Call['run'] {
     const data = payload(params);
     const wait = params.a ?? true;
     if (typeof data === 'string') return respond(invalid(data), '');
-    if (typeof wait !== 'boolean') return respond(invalid('a must be true (wait for the counts) or false'), '');
+    if (typeof wait !== 'boolean')
+      return respond(invalid('the field "a" must be true (wait for the counts) or false'), '');
     const done = (error: MeshError | null, result: PublishResult): void =>
       respond(error, wait ? countsJson(result) : ACCEPTED);
     const binary = params.t === 'binary';
@@ -175,18 +176,19 @@ export const API_METHODS: readonly Call[] = [
 /** Decodes the payload from `d` and `t`, or returns a validation error message. */
 function payload(params: Params): Buffer | string {
   const { d, t } = params;
-  if (d === undefined) return 'd is required: the message data as a string';
+  if (d === undefined) return 'the field d is required: the message data as a string';
   if (typeof d !== 'string')
-    return `d must be a string, not ${d === null ? 'null' : typeof d}; serialize JSON data first`;
+    return `the field d must be a string, not ${d === null ? 'null' : typeof d}; serialize JSON data first`;
   // CONNMIX clients use all of these values for the default type.
   if (t === undefined || t === null || t === '' || t === 'text') {
     const bytes = Buffer.from(d);
     // An unpaired surrogate has no UTF-8 encoding, and Buffer.from would silently replace it with U+FFFD.
-    if (bytes.length !== d.length && /\p{Surrogate}/u.test(d)) return 'd must not contain an unpaired surrogate';
+    if (bytes.length !== d.length && /\p{Surrogate}/u.test(d))
+      return 'the field d must not contain an unpaired surrogate';
     return bytes;
   }
-  if (t !== 'binary') return `t must be "text" or "binary", not ${excerpt(t)}`;
-  if (!isBase64(d)) return 'd must be base64 when t is "binary"';
+  if (t !== 'binary') return `the field t must be "text" or "binary", not ${excerpt(t)}`;
+  if (!isBase64(d)) return 'the field d must be base64 when t is "binary"';
   return Buffer.from(d, 'base64');
 }
 

@@ -246,8 +246,8 @@ function callError(outcome: CallOutcome, kind: 'send_failed' | 'call_failed'): M
 /** Validates the method name and arguments of `conn.call`. Returns an error message, or null. */
 function validateCall(name: unknown, args: unknown): string | null {
   if (!CONNECTION_CALLS.includes(name as ConnectionCall))
-    return `f must be one of ${CONNECTION_CALLS.join(', ')}, not ${excerpt(name)}`;
-  if (args !== undefined && args !== null && !Array.isArray(args)) return 'a must be a list of arguments';
+    return `the field f must be one of ${CONNECTION_CALLS.join(', ')}, not ${excerpt(name)}`;
+  if (args !== undefined && args !== null && !Array.isArray(args)) return 'the field "a" must be a list of arguments';
   const list: readonly unknown[] = args ?? [];
   switch (name as ConnectionCall) {
     case 'set_context_value':
@@ -277,7 +277,7 @@ function validateClose(list: readonly unknown[]): string | null {
 
 /** Validates the channel parameter `c`. Returns an error message, or null. */
 const validateChannel = (c: unknown): string | null =>
-  c === undefined ? 'c is required: the channel name as a string' : validateChannelName(c);
+  c === undefined ? 'the field c is required: the channel name as a string' : validateChannelName(c);
 
 /** Returns true for an object or an empty array, which is how PHP encodes an empty object. */
 const isObject = (value: unknown): boolean =>

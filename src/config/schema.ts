@@ -150,7 +150,7 @@ const server = z.strictObject({
     's',
   ),
   minBytesPerSecond: integer(
-    'Slowest transfer rate to allow for. The idle timeout is extended by the time needed to read the data sent to the client at this rate. An idle timeout of 8 s or more is also at least half its value plus the time needed to upload the largest message. A lower rate keeps dead connections open longer.',
+    'Slowest client connection to allow for. The idle timeout is extended by the time that a client at this rate needs to read the data sent to it. If `idleTimeoutSeconds` is 8 or more, the node also waits at least half of it plus the time that such a client needs to upload the largest message. A lower rate keeps dead connections open longer.',
     8192,
     1,
     1073741824,
@@ -168,7 +168,7 @@ const server = z.strictObject({
     false,
   ),
   compressionMinBytes: integer(
-    'With `compression`, smaller messages are sent uncompressed.',
+    'With `compression`, messages below this size are sent uncompressed.',
     COMPRESSION_MIN_BYTES,
     0,
     1073741824,

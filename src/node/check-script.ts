@@ -17,6 +17,8 @@ import { guardImplicitListener } from './implicit-listener.js';
 import { listenerWarnings } from './listener-log.js';
 import { entryFile } from './scripts.js';
 
+const NO_NODE = 'the script is only being checked, so no node is running';
+
 export interface ScriptCheck {
   /** The load error with file and line, or null if the script loads. */
   readonly problem: string | null;
@@ -129,10 +131,10 @@ const NULL_HOST: ScriptHost = {
   history: (_channel, _question, done) => done({ ok: false, reason: 'not_ready' }),
   unsubscribe: noop,
   unsubscribeAll: noop,
-  publish: () => ({ reason: 'not_ready', text: 'no node is running' }),
-  send: (_client, _payload, _binary, done) => done('no node is running'),
+  publish: () => ({ reason: 'not_ready', text: NO_NODE }),
+  send: (_client, _payload, _binary, done) => done(NO_NODE),
   presence: (_channel, _limit, done) => done({ ok: false, reason: 'not_ready' }),
   shown: () => {},
   connection: () => undefined,
-  queuePush: () => ({ ok: false, error: 'no node is running' }),
+  queuePush: () => ({ ok: false, error: NO_NODE }),
 };

@@ -91,5 +91,7 @@ export class Subscription implements Participant {
 
 function errorOf(reason: Extract<SubscribeOutcome, { ok: false }>['reason']): SubscriptionError {
   if (reason === 'limit') return limitReached('the connection has too many subscriptions (maxSubscriptions)');
-  return reason === 'node_limit' ? limitReached('the node has too many subscriptions') : unavailable(reason);
+  return reason === 'node_limit'
+    ? limitReached('this node has reached its memory limit for subscriptions')
+    : unavailable(reason);
 }

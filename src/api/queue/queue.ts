@@ -106,13 +106,13 @@ export class Queue {
    */
   consume(consumer: Consumer, topics: unknown, window?: unknown): MeshError | null {
     if (!Array.isArray(topics) || topics.length === 0)
-      return new MeshError('invalid_argument', 't must be a list of topics');
+      return new MeshError('invalid_argument', 'the field t must be a list of topics');
     for (const name of topics) {
       const problem = validateTopic(name);
       if (problem !== null) return new MeshError('invalid_argument', problem);
     }
     if (!isWindow(window)) {
-      return new MeshError('invalid_argument', `k must be an integer from 1 to ${MAX_WINDOW}, or omitted`);
+      return new MeshError('invalid_argument', `the field k must be an integer from 1 to ${MAX_WINDOW}, or omitted`);
     }
     if ((this.states.get(consumer)?.topics.length ?? 0) > 0)
       return new MeshError('already_consuming', 'this connection has already called queue.pop; call queue.unpop first');
@@ -210,7 +210,7 @@ export class Queue {
     if (!list.every(Number.isSafeInteger)) {
       return new MeshError(
         'invalid_argument',
-        'q must be the sequence number that a queued value arrived with, or a list of them',
+        'the field q must be the sequence number that a queued value arrived with, or a list of them',
       );
     }
     const unknown = list.filter((number) => !acknowledged(state, number));

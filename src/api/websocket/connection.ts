@@ -200,11 +200,12 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     const { m, p } = envelope;
     const method = typeof m === 'string' ? METHODS.get(m) : undefined;
     if (method === undefined) {
-      const text = m === undefined ? 'm must name a method' : `no such method: ${excerpt(m)}`;
+      const text = m === undefined ? 'the field m must name a method' : `no such method: ${excerpt(m)}`;
       return this.refuse(new MeshError('no_such_method', text), id);
     }
     const params = paramsOf(m, p);
-    if (typeof params !== 'object' || Array.isArray(params)) return this.refuse(invalid('p must be an object'), id);
+    if (typeof params !== 'object' || Array.isArray(params))
+      return this.refuse(invalid('the field p must be an object'), id);
     const refused = this.refusal(method.role);
     if (refused !== null) return this.refuse(refused, id);
     this.inFlight++;

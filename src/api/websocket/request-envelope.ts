@@ -20,7 +20,7 @@ export function requestId(envelope: Params, text: string): string | null | MeshE
   const id = envelope.i ?? envelope.id;
   if (id === undefined || id === null) return null;
   if (typeof id === 'string') return JSON.stringify(id);
-  if (typeof id !== 'number' || !Number.isFinite(id)) return invalid('i must be a string or a number');
+  if (typeof id !== 'number' || !Number.isFinite(id)) return invalid('the field i must be a string or a number');
   if (!mayBeRounded(id)) return String(id);
   const exact = parseObject(withLongIntegersAsText(text));
   return String(exact?.i ?? exact?.id ?? id);

@@ -198,7 +198,12 @@ export class SessionManager {
       );
     }
     if (!this.isMember(hello.self))
-      return this.reject(handshake, 'accused', 'the cluster has a newer record of this node ID', nodeId);
+      return this.reject(
+        handshake,
+        'accused',
+        'the process was declared dead, or a newer one has used its node ID',
+        nodeId,
+      );
     const peer = this.events.adopt(hello.self);
     const number = this.nextNumber(nodeId < this.peers.selfId);
     this.ports.links.send(handshake.link, 'control', [{ kind: 'accept', ...this.handshakeFields(number, peer) }]);
@@ -237,8 +242,17 @@ export class SessionManager {
       return this.abort(handshake, 'a newer connection between these nodes already exists', 'redirect');
     this.merge(accept);
     if (!this.isMember(accept.self)) {
-      this.reject(handshake, 'accused', 'the cluster has a newer record of this node ID', accept.self.nodeId);
-      this.events.dialEnded(handshake.dialed!, 'rejected', 'the cluster has a newer record of this node ID');
+      this.reject(
+        handshake,
+        'accused',
+        'the process was declared dead, or a newer one has used its node ID',
+        accept.self.nodeId,
+      );
+      this.events.dialEnded(
+        handshake.dialed!,
+        'rejected',
+        'the process was declared dead, or a newer one has used its node ID',
+      );
       return;
     }
     this.establish(this.events.adopt(accept.self), handshake, accept);

@@ -118,7 +118,7 @@ const BAD: readonly (readonly [string, string, string, RegExp])[] = [
   ['a deeply nested type', '/v1/mesh/publish', `{"c":"a","d":"x","t":${DEEP}}`, /not a list/],
   ['JSON over the depth limit', '/v1/conn/call', `{"c":1,"f":${nested(100_000)}}`, /more than 1000 levels/],
   ['a long type', '/v1/mesh/publish', `{"c":"a","d":"x","t":"${'x'.repeat(9999)}"}`, /^.{100,200}$/],
-  ['a non-boolean wait flag', '/v1/mesh/publish', '{"c":"a","d":"x","a":"no"}', /a must be true/],
+  ['a non-boolean wait flag', '/v1/mesh/publish', '{"c":"a","d":"x","a":"no"}', /"a" must be true/],
   [
     'more channels than one call may have',
     '/v1/mesh/broadcast',

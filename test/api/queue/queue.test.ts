@@ -229,14 +229,14 @@ t.test('Queue: reports an unknown acknowledgment number and applies the valid on
   turn();
   t.match(queue.acknowledge(one, 77), { code: 101, message: /value 77 is not awaiting acknowledgement/ });
   for (const wrong of ['1', null, undefined, {}, 1.5, [one.numbers.get(1), '1']]) {
-    t.match(queue.acknowledge(one, wrong), { code: 101, message: /^q must be the sequence number/ });
+    t.match(queue.acknowledge(one, wrong), { code: 101, message: /^the field q must be the sequence number/ });
   }
   t.match(queue.acknowledge(one, [one.numbers.get(1), one.numbers.get(1)]), { code: 101 }, 'twice');
   t.strictSame([...queue.unacknowledged()], [['a', 1]]);
   for (const window of [0, -1, 1.5, 10_001, '5', true]) {
     t.match(queue.consume(new FakeConsumer(), ['a'], window), {
       code: 101,
-      message: /^k must be an integer from 1/,
+      message: /^the field k must be an integer from 1/,
     });
   }
 });

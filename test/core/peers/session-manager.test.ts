@@ -140,14 +140,14 @@ t.test('SessionManager: reports the reason for each rejected HELLO', async (t) =
   ]);
   t.strictSame(sendHello(record('dead', 3)), ['accused: the process was declared dead', 'closed 2: accused']);
   t.strictSame(sendHello(record('unknown', 4)), [
-    'accused: the cluster has a newer record of this node ID',
+    'accused: the process was declared dead, or a newer one has used its node ID',
     'closed 2: accused',
   ]);
   t.strictSame(sendHello(record('x', 5)), [
     'redirect: both nodes connected at once; keeping the connection from the lower node ID',
     'closed 2: redirect',
   ]);
-  t.match(sendHello(record('a', 5)), ['accused: the cluster has a newer record of this node ID']);
+  t.match(sendHello(record('a', 5)), ['accused: the process was declared dead, or a newer one has used its node ID']);
   left.has = true;
   t.strictSame(sendHello(record('x', 5)), [false, 'closed 2: this node has left']);
 });
