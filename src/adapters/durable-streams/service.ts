@@ -25,7 +25,7 @@ const PERMISSIONS: ReadonlyMap<string, Permission> = new Map([
 const REQUEST_BYTES = 1024;
 const NO_QUERY = new URLSearchParams();
 const NO_MEMORY = new Refused(429, `Cannot accept the request: ${REQUESTS_FULL}.`);
-const RETRY_READ = new Refused(503, 'Send the request again.');
+const RETRY_READ = new Refused(503, 'The listener is busy; send the request again.');
 const NEWLINE = Buffer.from('\n');
 
 export class StreamService {
