@@ -33,3 +33,11 @@ t.test('runDurableSim: prints the violation and the command to reproduce a faili
   );
   t.equal(runDurableSim({ seeds: 1, profile: 'races' }, print), 'unknown-profile');
 });
+
+t.test(
+  'Durable simulation: keeps the first message of a channel that both branches of a cluster created',
+  async (t) => {
+    const { violations } = runDurableSeed(772_086, {});
+    t.strictSame(violations, []);
+  },
+);

@@ -69,12 +69,11 @@ export class TakeoverPlanner {
 
   plan(channel: string, reports: Reports): TakeoverPlan {
     const { placement } = this;
-    const isMistaken = this.mistakenCreations(reports);
     const isDiverged = (nodeId: string): boolean =>
       placement.isDiverged(placement.participant(nodeId).diskId, writtenTermOf(reports.get(nodeId)!));
-    const descendant = this.newestOf(
-      new Map([...reports].filter(([nodeId, report]) => !isDiverged(nodeId) && !isMistaken(report))),
-    );
+    const descendants = [...reports].filter(([nodeId]) => !isDiverged(nodeId));
+    const isMistaken = this.mistakenCreations(descendants.map(([, report]) => report));
+    const descendant = this.newestOf(new Map(descendants.filter(([, report]) => !isMistaken(report))));
     let holder = descendant ?? this.newestOf(reports);
     if (holder === undefined) return 'absent';
     const { term } = reports.get(holder)!;
@@ -121,9 +120,9 @@ export class TakeoverPlanner {
    * A leader whose store has lost a head creates the channel again, which its replicas refuse. Returns a test for such a
    * log, whose higher term must not replace the messages of a current replica.
    */
-  private mistakenCreations(reports: Reports): (report: ReplicaSummary) => boolean {
+  private mistakenCreations(reports: readonly ReplicaSummary[]): (report: ReplicaSummary) => boolean {
     const { settled, forgotten } = this.placement.definition.log;
-    const current = [...reports.values()].filter(
+    const current = reports.filter(
       ({ term, committed, firstOffset, lastOffset }) =>
         term >= (settled?.number ?? 0) && committed > 0 && firstOffset <= lastOffset,
     );
