@@ -8,8 +8,14 @@ t.test('Configuration reference: matches the schema (regenerate it with npm run 
   t.equal(file, configurationDoc());
 });
 
-/** These durations are compared with the clock and never passed to a timer. */
-const FOR_NO_TIMER = ['clients.revocations.ttlSeconds', 'history.0.ttlSeconds', 'historyMetaTtlSeconds'];
+/** These durations are compared with the clock and never passed to a timer. A delay that is derived from one is capped. */
+const FOR_NO_TIMER = [
+  'clients.revocations.ttlSeconds',
+  'history.0.ttlSeconds',
+  'historyMetaTtlSeconds',
+  'streams.defaultTtlSeconds',
+  'consumers.idleSeconds',
+];
 
 t.test('schema: timer durations are below 2^31 ms, above which a timer fires immediately', async (t) => {
   const times = settings().filter(({ unit }) => unit === 's' || unit === 'ms');

@@ -1,17 +1,18 @@
 import t from 'tap';
 import type { StreamDeps } from '../../../../src/core/history/durable/durable-stream.js';
 import { StreamCache } from '../../../../src/core/history/durable/stream-cache.js';
+import { DEFAULTS } from '../../../../src/core/mesh-options.js';
 
 const CAPACITY = 160;
 
 /** Returns a cache over an empty store. `hitsOf` uses one channel per tick, and counts those that were cached. */
-function openCache() {
+function openCache(tuning = { historyBytes: 1e9, durableCacheStreams: CAPACITY }) {
   const deferred: (() => void)[] = [];
   const deps = {
     store: { open: (channel: string) => ({ channel, head: null }) },
     clock: { now: () => 0, defer: (run: () => void) => deferred.push(run) },
   };
-  const cache = new StreamCache(deps as unknown as StreamDeps, { historyBytes: 1e9, durableCacheStreams: CAPACITY });
+  const cache = new StreamCache(deps as unknown as StreamDeps, tuning);
   const use = (name: string): boolean => {
     const isCached = cache.find(name) !== undefined;
     cache.get(name);
@@ -46,4 +47,15 @@ t.test('StreamCache: a stream that is in use is not evicted from a full cache', 
   stream.pins++;
   hitsOf('pass', 100 * CAPACITY);
   t.equal(cache.find('pinned'), stream);
+});
+
+t.test('StreamCache: holds at most a quarter of historyBytes, and at most 32,768 channels', async (t) => {
+  const filled = (historyBytes: number, channels: number): StreamCache => {
+    const { cache, hitsOf } = openCache({ ...DEFAULTS, historyBytes });
+    hitsOf('channel', channels);
+    cache.trim();
+    return cache;
+  };
+  t.equal(filled(600_000, 1000).bytes, 150_000);
+  t.equal([...filled(1e9, 34_000).values()].length, 32_768);
 });
