@@ -41,3 +41,7 @@ t.test(
     t.strictSame(violations, []);
   },
 );
+
+t.test('Durable simulation: does not activate a roster that a slow disk has not synced', async (t) => {
+  t.strictSame(runDurableSeed(20_000_097, {}).violations, []);
+});

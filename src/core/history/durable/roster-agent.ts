@@ -32,6 +32,8 @@ export class RosterAgent implements RosterParticipant {
   isCatchingUp = true;
   readonly coordinator: RosterCoordinator;
   private version = 0;
+  /** The number of the last accepted roster that is on disk. */
+  private syncedTerm = 0;
   private wasActive = false;
   private isDiscarding = false;
   /** The value of `ClusterRules.durableKey` when this node last described itself. */
@@ -143,7 +145,11 @@ export class RosterAgent implements RosterParticipant {
       transfer: term?.leadership.transfer ?? 'running',
     };
     this.describedRules = policies.durableKey;
-    disk.afterSyncOrSlow(() => respond({ ...state, isSlow: disk.health.isSlow }));
+    disk.afterSyncOrSlow(() => {
+      // Rule D2: a coordinator activates a term that all participants report, so a term counts only once it is on disk.
+      const pending = state.term > this.syncedTerm ? { term: 0, pendingTerm: state.term } : null;
+      respond({ ...state, ...pending, isSlow: disk.health.isSlow });
+    });
   }
 
   accept(proposal: Proposal, respond: (isAccepted: boolean) => void): void {
@@ -171,7 +177,10 @@ export class RosterAgent implements RosterParticipant {
     this.cluster.missing = missingDisks(log, participants);
     this.forgetting.clear();
     this.owner.policies.setRosterSets(this.term.durableRuleSets);
-    journal.afterSync(() => respond(true));
+    journal.afterSync(() => {
+      this.syncedTerm = lastTerm(log);
+      respond(true);
+    });
   }
 
   update(update: RosterUpdate): void {

@@ -183,6 +183,8 @@ export class RosterCoordinator {
       if (plan.kind === 'form' && new Witnesses(plan.log, healthy).isComplete) return this.form(healthy, plan);
     }
     if (this.continueTerm(states)) return;
+    // Another roster would have to wait for the same sync.
+    if (states.some(({ pendingTerm }) => pendingTerm !== undefined)) return this.pollAfter(RETRY_MS);
     const plan = this.planner.plan(states, number, view.isIncremental);
     if (plan.kind === 'form') return this.form(states, plan);
     if (plan.kind === 'discard') return this.conclude({ discard: plan.diskIds }, RETRY_MS);

@@ -45,6 +45,8 @@ export interface NodeState extends RosterMember, StorageOptions {
   readonly isSlow?: boolean;
   /** The number of the roster that the node has accepted and not abandoned, or 0. */
   readonly term: number;
+  /** Replaces `term` while a slow disk has not synced that roster. */
+  readonly pendingTerm?: number;
   /** The number of nodes that take part in that term. */
   readonly participants?: number;
   /** Increases while the node compares or copies channels. */
