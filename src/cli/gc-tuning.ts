@@ -23,3 +23,11 @@ export function stopYoungGenerationGrowth(): void {
 export function allowYoungGenerationGrowth(): void {
   setFlagsFromString('--semi-space-growth-factor=2');
 }
+
+/**
+ * On a machine with much memory, V8 lets the heap grow to four times its live size between full collections. A node with
+ * a data directory fills the heap with channels that have left its cache, so it collects earlier.
+ */
+export function limitHeapGrowth(): void {
+  setFlagsFromString('--heap-growing-percent=60');
+}

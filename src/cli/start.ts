@@ -3,7 +3,7 @@ import { type Loaded, loadConfig, type Origins } from '../config/load.js';
 import { watchConfig } from '../config/watch.js';
 import { type RunningNode, StartError } from '../node/running-node.js';
 import { CommandError, EXIT, startFailure } from './exit.js';
-import { allowYoungGenerationGrowth } from './gc-tuning.js';
+import { allowYoungGenerationGrowth, limitHeapGrowth } from './gc-tuning.js';
 import { onHangup, onSignals, requestShutdown } from './signals.js';
 import { checkDataDirectory, storageFlags } from './supervisor/data-directories.js';
 import { type Report, SHARING, WORKER_INDEX } from './supervisor/ipc-messages.js';
@@ -40,6 +40,7 @@ export async function start(options: StartOptions): Promise<void> {
     });
     siblings?.reportLoading(false);
     allowYoungGenerationGrowth();
+    if (loaded.config.storage.directory !== '') limitHeapGrowth();
     if (loaded.file === undefined)
       node.log.info(
         'no configuration file is in use; settings have their defaults unless a variable or flag sets them',
