@@ -50,8 +50,8 @@ for (const nodes of [1, 3]) {
     const stage = new DurableStage({ nodes, channels: [channel({ ttlMs: MINUTE_MS })] });
     const [site] = stage.cluster.sites;
     stage.publish(site);
-    t.strictSame(restart(stage, 0, 30_000).read(site), [0]);
-    t.strictSame(restart(stage, 0, 30_000).read(site), []);
+    t.strictSame(restart(stage, 0, 31_000).read(site), [0]);
+    t.strictSame(restart(stage, 0, 31_000).read(site), []);
   });
 }
 
@@ -59,8 +59,8 @@ t.test('Retention: a long outage counts after 30 minutes, and only for the messa
   const stage = new DurableStage({ nodes: 1, tuning: SLOW });
   const [site] = stage.cluster.sites;
   stage.publish(site);
-  restart(stage, 0, 2 * HOUR_MS).publish(site);
-  t.match(statusOf(site.node).warnings, [{ reason: 'downtime', text: /2 hours/ }]);
+  restart(stage, 0, 3 * HOUR_MS).publish(site);
+  t.match(statusOf(site.node).warnings, [{ reason: 'downtime', text: /3 hours/ }]);
   t.strictSame(stage.run(29 * MINUTE_MS).read(site), [0, 1]);
   t.strictSame(stored(stage.run(2 * MINUTE_MS)), [1], 'the message is removed without a read');
   t.strictSame(statusOf(site.node).warnings, []);

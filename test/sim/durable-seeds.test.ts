@@ -45,3 +45,7 @@ t.test(
 t.test('Durable simulation: does not activate a roster that a slow disk has not synced', async (t) => {
   t.strictSame(runDurableSeed(20_000_097, {}).violations, []);
 });
+
+t.test('Durable simulation: does not count the drift of a clock before a crash as downtime', async (t) => {
+  t.strictSame(runDurableSeed(20_001_535, {}).violations, []);
+});

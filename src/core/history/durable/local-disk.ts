@@ -6,14 +6,13 @@ import { DiskHealth } from './disk-health.js';
 import { DiskIdentity } from './disk-identity.js';
 import { Journal } from './journal.js';
 import { countOffsets } from './ranges.js';
-import { RetentionClock } from './retention-clock.js';
+import { RetentionClock, STEP_MS } from './retention-clock.js';
 import type { StoredChannelInfo } from './status.js';
 import type { Store } from './store.js';
 import { StreamCache } from './stream-cache.js';
 
 /** The interval at which the clock is saved. After a crash, the node seems to have stopped up to this much earlier. */
 const CHECKPOINT_MS = 60_000;
-const STEP_MS = 1000;
 const DISCARD_PAGE = 500;
 
 export class LocalDisk {

@@ -34,6 +34,8 @@ const MAX_OUTAGE_MS = 90 * DAY_MS;
 /** The highest `ttlSeconds`. No message is older than a gap of this age. */
 const MAX_TTL_MS = 365 * DAY_MS;
 const MAX_GAPS = 16;
+/** A node saves its clock when the wall clock has moved against it by more than this. */
+export const STEP_MS = 1000;
 
 export function agreeOnTime(
   nodes: readonly { readonly nodeId: string; readonly clock: ClockReport }[],
@@ -115,7 +117,8 @@ export class RetentionClock {
   }
 
   report(): ClockReport {
-    const downtimeMs = Math.max(0, this.offset - (this.offsetBeforeStart ?? Number.POSITIVE_INFINITY));
+    // A smaller step may not have been saved before a crash, and counting it would expire messages early.
+    const downtimeMs = Math.max(0, this.offset - (this.offsetBeforeStart ?? Number.POSITIVE_INFINITY) - STEP_MS);
     return { wallTime: this.wall.wallTime(), runningMs: this.runningMs, downtimeMs };
   }
 
