@@ -69,10 +69,11 @@ t.test('bench report: shows medians, ranges, ties and aims, and the largest loss
   t.match(page, '| [Sample](#sample) | Rate | NATS | 2.00× worse |');
   t.match(page, '| Delay | 2 (1–5) | 6 (5–7) |', 'a tie has no bold value');
   t.match(page, '| Size | Centrifugo | 1.22× worse |', 'a tie with one system does not hide a loss to another');
-  t.match(page, 'meets 2 of its 3 performance aims');
-  t.match(page, '| Cost | at most 0.5× NATS | 0.40× NATS | Met |');
-  t.match(page, '| Rate | at least 2× NATS | 0.50× NATS | **Not met** |');
-  t.match(page, '| Failures | at most 0 | 0 | Met |');
+  const aims = files['bench/aims.md'];
+  t.match(aims, 'meets 2 of its 3 performance aims');
+  t.match(aims, '| Cost | at most 0.5× NATS | 0.40× NATS | Met |');
+  t.match(aims, '| Rate | at least 2× NATS | 0.50× NATS | **Not met** |');
+  t.match(aims, '| Failures | at most 0 | 0 | Met |');
   t.match(page, 'other programs used 40% of the CPU');
   t.match(files['README.md'], 'is ahead in 1, tied in 1 and behind in 2.');
   t.match(files['README.md'], '| Headline cost | **2** | 5 | 9 | 2.50× better |');

@@ -31,9 +31,9 @@ async function busyChannels(system) {
     return publishFor(MEASURE_MS, load);
   };
   await untilAvailable(writer, BUSY_CHANNELS);
-  const many = await warmedUp(2 * WARM_UP_MS, {});
-  const single = await warmedUp(WARM_UP_MS / 4, { channels: 1 });
-  const one = await warmedUp(WARM_UP_MS / 2, { window: 1 });
+  const many = await warmedUp(3 * WARM_UP_MS, {});
+  const single = await warmedUp(WARM_UP_MS / 2, { channels: 1 });
+  const one = await warmedUp(1.5 * WARM_UP_MS, { window: 1 });
   writer.close();
   return {
     manyRate: many.rate,
@@ -68,7 +68,7 @@ export const DURABLE_PUBLISHES = {
   durable: {
     title: 'Durable publishes',
     description:
-      'One connection publishes 128-byte messages to 12 channels in turn and waits for the acknowledgments. Each channel retains 1,000 messages. Three nodes sync every message to disk, and all use the same device.',
+      'One connection publishes 128-byte messages to 12 channels in turn and waits for the acknowledgments. Each channel retains 1,000 messages. Three nodes sync every message to disk, and all use the same device. The three workloads run one after another, with warm-ups of 6, 1 and 3 seconds.',
     caveat:
       'NATS runs JetStream with three replicas and `sync_interval: always`. "NATS" has one stream for all subjects, and the publisher connects to its leader. "NATS, 12 streams" has one stream per channel, so it forwards most publishes to another node, as lumesh does. JetStream acknowledges when two replicas have the message, and lumesh when all three have it. The bare cluster has three leaders and waits for all three syncs, but it writes each batch as one LevelDB record that cannot be read by channel.',
     systems: [CURRENT, PREVIOUS, ONE_STREAM, MANY_STREAMS, BARE],
