@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type ClientReadableStream, status } from '@grpc/grpc-js';
+import { type ClientReadableStream, Metadata, status } from '@grpc/grpc-js';
 import type { PublicationContext } from 'centrifuge';
 import t, { type Test } from 'tap';
 import { createHandle } from '../../src/library/node-handle.js';
@@ -271,6 +271,40 @@ t.test('Consumers: gRPC offers every call', async (t) => {
   t.match(await once(second, 'data'), [{ position: b }]);
   t.match(await failed, { code: status.ABORTED, details: /replaced/ });
   second.cancel();
+});
+
+t.test('Consumers: a backend needs the write role to subscribe with a consumer', async (t) => {
+  const channel = 'd.roles';
+  const users = [
+    { username: 'reader', password: 'r', roles: ['read' as const] },
+    { username: 'writer', password: 'w' },
+  ];
+  const node = await startNode('node-3', {
+    ...settings,
+    access: { users },
+    cluster: { seeds: [leader.addresses.peers] },
+  });
+  const client = lumeshClient(node.addresses.grpc!);
+  t.teardown(() => {
+    client.close();
+    return node.close();
+  });
+  const overWebSocket = async (login: string, fields: object) => {
+    const socket = await Client.open(node.addresses.api, '/ws/v1', { headers: { authorization: `Bearer ${login}` } });
+    const response = await socket.request({ m: 'mesh.subscribe', p: { c: [channel], ...fields } });
+    socket.close();
+    return response;
+  };
+  t.match(await overWebSocket('reader:r', {}), { r: { s: true } });
+  t.match(await overWebSocket('reader:r', { consumer: 's' }), { E: { m: /write/ } });
+
+  const metadata = new Metadata();
+  metadata.set('authorization', 'Bearer reader:r');
+  const methods = client as unknown as Record<string, (...args: object[]) => ClientReadableStream<object>>;
+  const stream = methods.Subscribe({ channels: [channel], consumer: 's' }, metadata);
+  t.match(await once(stream, 'error'), [{ code: status.PERMISSION_DENIED }]);
+  t.strictSame((await library.consumers.list({ channel })).consumers, [], 'a refused subscribe creates no consumer');
+  t.match(await overWebSocket('writer:w', { consumer: 's' }), { r: { s: true } });
 });
 
 t.test('Consumers: centrifuge-js names a consumer in its data and acknowledges with an RPC', async (t) => {
