@@ -22,9 +22,9 @@ class ConsumerStage extends DurableStage {
   }
 
   /** Returns each pulled message as its offset and its number of attempts, or the error. */
-  pull(site: DurableSite, options: Partial<PullOptions> = {}): string[] | string {
+  pull(site: DurableSite, options: Partial<PullOptions> = {}, id = this.id): string[] | string {
     const outcome = this.result<Outcome<'pull'>>(site, (done) =>
-      site.node!.mesh.consumers.pull(this.id, { max: 100, waitMs: 0, leaseMs: 60_000, ...options }, done),
+      site.node!.mesh.consumers.pull(id, { max: 100, waitMs: 0, leaseMs: 60_000, ...options }, done),
     );
     if (!outcome.ok) return outcome.text;
     for (const { position } of outcome.messages) this.positions.set(position.offset, position);
@@ -36,6 +36,16 @@ class ConsumerStage extends DurableStage {
     return this.result<Outcome<'ack'>>(site, (done) =>
       site.node!.mesh.consumers.request<'ack'>({ op: 'ack', id: this.id, ranges }, done),
     ).ok;
+  }
+
+  /** Acknowledges without waiting, and adds the offset to `confirmed` when the confirmation arrives. */
+  sendAck(site: DurableSite, offset: number, confirmed: number[]): void {
+    const ranges = toRanges([this.positions.get(offset)!]);
+    this.turn(site, () =>
+      site.node!.mesh.consumers.request<'ack'>({ op: 'ack', id: this.id, ranges }, ({ ok }) => {
+        if (ok) confirmed.push(offset);
+      }),
+    );
   }
 
   names(site: DurableSite): string[] {
@@ -70,6 +80,41 @@ t.test('Consumers: acknowledgements, leases and attempts survive the loss of the
   stage.crash(leader, second, third).boot(leader, second, third).settle();
   t.strictSame(stage.pull(third, { waitMs: 60_000 }), ['1:2']);
   t.strictSame(stage.end(), []);
+});
+
+t.test('Consumers: acknowledgements that arrive during a sync are confirmed only after their own sync', async (t) => {
+  const stage = new ConsumerStage();
+  const { replicas } = stage;
+  const [leader] = replicas;
+  for (let i = 0; i < 3; i++) stage.publish(leader);
+  stage.pull(leader, { leaseMs: 100 });
+  const confirmed: number[] = [];
+  stage.sendAck(leader, 1, confirmed);
+  stage.run(0.1);
+  for (const offset of [2, 3]) stage.sendAck(leader, offset, confirmed);
+  for (let i = 0; i < 10_000 && confirmed.length < 3; i++) stage.run(0.1);
+  t.strictSame(confirmed, [1, 2, 3]);
+  stage
+    .crash(...replicas)
+    .boot(...replicas)
+    .settle();
+  t.strictSame(stage.pull(leader, { waitMs: 1000 }), []);
+  t.strictSame(stage.end(), []);
+});
+
+t.test('Consumers: a dead letter is stored once, whenever the leader fails around its move', async (t) => {
+  const [channel] = quietScenario().channels;
+  const dead = { ...channel, name: `${channel.name}:dead` };
+  const leaseMs = 100;
+  for (const delayMs of [0, 90, 95, 100, 105, 200]) {
+    const stage = new ConsumerStage({ channels: [channel, dead] });
+    const [leader, second] = stage.replicas;
+    stage.publish(second);
+    t.strictSame(stage.pull(second, { leaseMs, maxAttempts: 1 }), ['1:1']);
+    stage.run(delayMs).crash(leader).run();
+    t.strictSame(stage.pull(second, { waitMs: 2000 }), [], `no further attempt after a crash at ${delayMs} ms`);
+    t.strictSame(stage.pull(second, {}, { ...stage.id, channel: dead.name }), ['1:1']);
+  }
 });
 
 t.test('Consumers: a replaced leader neither confirms an acknowledgement nor leases a message', async (t) => {

@@ -195,7 +195,7 @@ export class Dispatcher {
     const outcome = { ok: true, messages: [], gap: record.gapAt !== undefined } as const;
     // An idle worker must not cause writes, but the creation of its consumer must be confirmed.
     for (const { respond } of ended)
-      if (channel.state.isIdle()) respond(outcome);
+      if (channel.isIdle) respond(outcome);
       else channel.confirm<'pull'>(outcome, respond);
   }
 

@@ -16,6 +16,11 @@ export const runningTime = ({ retention }: Term): number => retention.runningMs 
 export class LedChannel {
   /** The decoded records of pull consumers, by attachment name. Those of subscriptions are small and numerous. */
   private readonly decoded = new Map<string, ConsumerRecord>();
+  /** The records whose changes wait for the sync in progress, and the responses that depend on them. */
+  private readonly held = new Map<string, ConsumerRecord>();
+  private readonly heldResponses: ((isSynced: boolean) => void)[] = [];
+  /** The number of responses whose sync has been requested and has not ended. */
+  private syncing = 0;
 
   constructor(
     readonly term: Term,
@@ -25,6 +30,11 @@ export class LedChannel {
 
   get isLed(): boolean {
     return this.stream.leaderState === this.state;
+  }
+
+  /** True if all changes of the channel and its consumers are synced. */
+  get isIdle(): boolean {
+    return this.held.size === 0 && this.state.isIdle();
   }
 
   /** The offset before the oldest message that clients can read. A leader briefly retains more than `size` messages. */
@@ -56,16 +66,22 @@ export class LedChannel {
     return record;
   }
 
-  /** Sends the record to all replicas. Call it in the tick of every change. */
+  /**
+   * Sends the record to all replicas. Call it in the tick of every change. While a sync is in progress, the changes of a
+   * worker pool wait for it and are then sent together, because the cost of a sync hardly depends on its size.
+   */
   save(id: ConsumerId, record: ConsumerRecord): void {
     const name = attachmentName(id);
     record.epoch = this.positionAt(record.offset).epoch;
+    const canWait = this.syncing > 0 && !this.state.isDirty && this.decoded.has(name);
     if (record.kind === 'pull') this.decoded.set(name, record);
-    this.term.replicator.attach(this.stream, this.state, { name, value: encodeRecord(record), isRemoved: false });
+    this.held.set(name, record);
+    if (!canWait) this.sendHeld();
   }
 
   remove(id: ConsumerId): void {
     const name = attachmentName(id);
+    this.sendHeld();
     this.decoded.delete(name);
     this.term.replicator.attach(this.stream, this.state, { name, value: NO_VALUE, isRemoved: true });
   }
@@ -75,6 +91,30 @@ export class LedChannel {
    * one, so refusals and queries wait too.
    */
   confirm<Op extends Operation>(outcome: Outcome<Op>, respond: Respond<Op>): void {
-    this.term.replicator.afterSync(this.stream, this.state, (isSynced) => respond(isSynced ? outcome : null));
+    const done = (isSynced: boolean): void => respond(isSynced ? outcome : null);
+    if (this.held.size > 0) this.heldResponses.push(done);
+    else this.afterSync(done);
+  }
+
+  private afterSync(done: (isSynced: boolean) => void): void {
+    this.syncing++;
+    this.term.replicator.afterSync(this.stream, this.state, (isSynced) => {
+      this.syncing--;
+      if (isSynced && this.isLed) this.sendHeld();
+      else this.dropHeld();
+      done(isSynced);
+    });
+  }
+
+  private sendHeld(): void {
+    for (const [name, record] of this.held)
+      this.term.replicator.attach(this.stream, this.state, { name, value: encodeRecord(record), isRemoved: false });
+    this.held.clear();
+    for (const done of this.heldResponses.splice(0)) this.afterSync(done);
+  }
+
+  private dropHeld(): void {
+    this.held.clear();
+    for (const done of this.heldResponses.splice(0)) done(false);
   }
 }
