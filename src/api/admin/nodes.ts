@@ -15,6 +15,7 @@ const stats = z.object({
   bounds: z.object({
     historyBytes: count('Memory limit for history, either configured or derived from the available memory.'),
     waitingBytes: count('Memory limit for all send buffers, either configured or derived from the available memory.'),
+    webhookBytes: count('Memory limit for undelivered webhook events. Releases before 0.5.0 omit it.').optional(),
   }),
 });
 export type NodeStats = Infer<typeof stats>;

@@ -130,7 +130,9 @@ t.test("Script and queue lists: report each node's script version, recent errors
 });
 
 t.test('Admin methods: real results have exactly the declared fields', async (t) => {
-  for (const [name, { route, result }] of ADMIN_METHODS.filter(([, { route }]) => route.startsWith('GET'))) {
+  // This method needs a durable channel, so the tests of consumers cover it.
+  const isListed = (route: string) => route.startsWith('GET') && route !== 'GET /v1/consumers/acknowledged';
+  for (const [name, { route, result }] of ADMIN_METHODS.filter(([, { route }]) => isListed(route))) {
     const response = await get(route.slice('GET '.length).replace('*', 'a'));
     t.strictSame(result.parse(response), response, name);
   }
