@@ -34,6 +34,9 @@ const FAILURE_METRICS = [
   'budget_bytes',
 ];
 
+/** Metrics of features that this workload does not use. The tests of those features read them. */
+const FEATURE_METRICS = /^(storage_|consumer|stream|pusher_|webhook_|refusals_)/;
+
 /** Channels with and without history, with owners on both nodes, and one invalid name. */
 const CHANNELS = ['stored.a', 'plain', 'p1', 'p2', 'p3', 'a b'];
 
@@ -98,7 +101,9 @@ t.test('Metrics: every metric is exported and increases with the activity that i
   let missing: string[] = [];
   const isWhole = async () => {
     const found = await sums(nodes);
-    const expected = Object.keys(METRICS).filter((name) => !FAILURE_METRICS.includes(name) && !/^storage_/.test(name));
+    const expected = Object.keys(METRICS).filter(
+      (name) => !FAILURE_METRICS.includes(name) && !FEATURE_METRICS.test(name),
+    );
     missing = expected.filter((name) => !(Number(found.get(name)) > 0));
     return missing.length === 0;
   };

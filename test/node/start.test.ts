@@ -132,6 +132,7 @@ t.test('Startup: the maximum value of every duration setting causes no timer ove
     api: { ...longest('api.'), http: longest('api.http.') },
     servers: ['websocket', 'centrifuge'].map((protocol) => ({
       ...longest('servers.0.'),
+      longPollSeconds: undefined,
       port: 0,
       bind: '127.0.0.1',
       protocol,
