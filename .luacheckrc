@@ -9,7 +9,7 @@ exclude_files = { "node_modules", "test/connmix", "lua/meta" }
 globals = {
   "on_handshake", "on_connect", "on_message", "on_close", "on_gap", "on_sse", "protocol_input", "protocol_decode", "protocol_encode",
   "on_subscribe", "on_publish", "on_rpc", "on_refresh", "on_sub_refresh", "on_disconnect", "on_presence",
-  "on_occupancy",
+  "on_occupancy", "on_consumer_event",
 }
 read_globals = { "mix", "bit" }
 

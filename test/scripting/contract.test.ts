@@ -145,6 +145,7 @@ const CONNECTION: readonly Row[] = [
   ],
   ['return conn:subscribe("a", "ü")', 'nil'],
   ['return conn:subscribe("a b")', /^"/],
+  ['return conn:ack("a", "1k2f9x-3:58")', /^".*consumer/],
   ['return conn:unsubscribe("a")', 'nil'],
   ['return conn:unsubscribe()', 'nil'],
   ['return conn:psubscribe("a.*", "*ü")', 'nil'],
