@@ -145,7 +145,7 @@ const CONNECTION: readonly Row[] = [
   ],
   ['return conn:subscribe("a", "ü")', 'nil'],
   ['return conn:subscribe("a b")', /^"/],
-  ['return conn:ack("a", "1k2f9x-3:58")', /^".*consumer/],
+  ['return conn:ack("a", "58")', /^"the position must be that of a message/],
   ['return conn:unsubscribe("a")', 'nil'],
   ['return conn:unsubscribe()', 'nil'],
   ['return conn:psubscribe("a.*", "*ü")', 'nil'],
