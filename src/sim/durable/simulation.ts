@@ -241,6 +241,9 @@ export class DurableSimulation {
       if (needed.has(site.nodeId) || (isNew && site.index < scenario.nodes)) cluster.boot(site);
     for (const site of cluster.sites)
       if (cluster.storingNodes.length < 2 && scenario.nodes + needed.size > 2) cluster.boot(site);
+    // After a disaster, the only disk that knows the cluster may belong to a node that has left.
+    const holders = cluster.sites.filter(({ disk }) => disk.nodeRecord?.rosters?.settled);
+    if (!holders.some((site) => cluster.isUp(site))) for (const site of holders) cluster.boot(site);
   }
 
   /** Returns null if no node is paused or has a pending request, otherwise the reason. */
