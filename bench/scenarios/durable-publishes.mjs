@@ -70,7 +70,7 @@ export const DURABLE_PUBLISHES = {
     description:
       'One connection publishes 128-byte messages to 12 channels in turn and waits for the acknowledgments. Each channel retains 1,000 messages. Three nodes sync every message to disk, and all use the same device. The three workloads run one after another, with warm-ups of 6, 1 and 3 seconds.',
     caveat:
-      'NATS runs JetStream with three replicas and `sync_interval: always`. "NATS" has one stream for all subjects, and the publisher connects to its leader. "NATS, 12 streams" has one stream per channel, so it forwards most publishes to another node, as lumesh does. JetStream acknowledges when two replicas have the message, and lumesh when all three have it. The bare cluster has three leaders and waits for all three syncs, but it writes each batch as one LevelDB record that cannot be read by channel.',
+      'NATS runs JetStream with three replicas and `sync_interval: always`. "NATS" has one stream for all subjects, and the publisher connects to its leader. "NATS, 12 streams" has one stream per channel, so it forwards most publishes to another node, as lumesh does. JetStream acknowledges when two replicas have the message, and lumesh when all three have it. The bare cluster has three leaders and waits for all three syncs, but it writes each batch as one LevelDB record that cannot be read by channel. With 256 in flight on 12 channels, the 2-second measurement can include the first deletion of trimmed messages on the lumesh nodes, which delays publishes.',
     systems: [CURRENT, PREVIOUS, ONE_STREAM, MANY_STREAMS, BARE],
     metrics: {
       manyRate: higher('Publishes per second, 256 in flight', {
