@@ -3,7 +3,7 @@ std = "lua54"
 max_line_length = 140
 -- Callbacks declare all their parameters, used or not.
 unused_args = false
-exclude_files = { "node_modules", "test/connmix", "lua/meta" }
+exclude_files = { "node_modules", ".tap", "test/connmix", "lua/meta" }
 
 -- Callbacks that scripts define, and the libraries that lumesh provides.
 globals = {
