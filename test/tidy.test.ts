@@ -389,7 +389,7 @@ t.test('Source: has no TODO markers, focused tests, machine-specific paths or #p
 });
 
 /** The documents that comments may cite. */
-const DOCUMENTS = ['README.md', 'CHANGELOG.md', ...existing('CONTRIBUTING.md', 'bench/PROFILE.md'), ...folder('docs')];
+const DOCUMENTS = ['README.md', 'CHANGELOG.md', ...existing('CONTRIBUTING.md', 'bench/aims.md'), ...folder('docs')];
 
 function existing(...paths: string[]): string[] {
   return paths.filter((path) => existsSync(join(root, path)));
