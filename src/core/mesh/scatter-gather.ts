@@ -2,7 +2,9 @@
  * Sends one request to every node, including this one, and gathers the responses. The admin API uses this for
  * cluster-wide queries.
  */
+
 import type { RpcOutcome } from '../message.js';
+import { parseJsonOrNull } from '../util/json.js';
 
 /** The subset of the mesh that scatter-gather needs. */
 export interface Surveyed {
@@ -50,12 +52,7 @@ const decoder = new TextDecoder();
 
 /** Parses a JSON response. Returns null if the request failed or the response is not valid JSON. */
 export function readAnswer(outcome: RpcOutcome): unknown {
-  if (!outcome.ok) return null;
-  try {
-    return JSON.parse(decoder.decode(outcome.body));
-  } catch {
-    return null;
-  }
+  return outcome.ok ? parseJsonOrNull(decoder.decode(outcome.body)) : null;
 }
 
 /** A cluster-wide JSON request that each node handles for itself. */
