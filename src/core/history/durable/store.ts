@@ -111,7 +111,7 @@ export interface StoredChannel {
 }
 
 export type LogOperation =
-  /** Stores consecutive entries at offsets that hold none: after the last entry, beyond it, or in a hole. */
+  /** Stores consecutive entries at offsets that hold none: directly after the last entry, after a gap, or in a hole. */
   | { readonly kind: 'add'; readonly from: number; readonly entries: readonly EntryRecord[] }
   /** Removes the entries after this offset, with their keys. 0 removes the whole log, however large it is. */
   | { readonly kind: 'truncate'; readonly after: number }
