@@ -99,9 +99,8 @@ export function startProgram(command, args, until, options = {}) {
     let ready = until === null;
     if (ready) resolve(new Server(child));
     const onOutput = (chunk) => {
-      if (ready) return;
-      output += chunk;
-      if (!until(output)) return;
+      output = ready ? `${output}${chunk}`.slice(-2000) : output + chunk;
+      if (ready || !until(output)) return;
       ready = true;
       resolve(new Server(child));
     };
@@ -110,7 +109,7 @@ export function startProgram(command, args, until, options = {}) {
     child.once('error', reject);
     child.once('exit', (code) => {
       if (!ready) reject(new Error(`${command} exited with status ${code}:\n${output.slice(-2000)}`));
-      else if (code && !child.stopping) console.error(`${command} ${args[0]} exited with status ${code}`);
+      else if (code && !child.stopping) console.error(`${command} ${args[0]} exited with status ${code}:\n${output}`);
     });
   });
 }
