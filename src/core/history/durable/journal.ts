@@ -18,6 +18,13 @@ export interface SyncObserver {
   syncEnded(): void;
 }
 
+/**
+ * After a batch with this many entries, the next one stays open for a few more iterations of the event loop. Frames that
+ * have already arrived then share its sync. The iterations do not wait, so they take only microseconds if nothing arrives.
+ */
+const BUSY_ENTRIES = 8;
+const GATHER_ITERATIONS = 8;
+
 class Batch {
   node: NodeRecord | null = null;
   readonly channels: ChangedChannel[] = [];
@@ -29,6 +36,8 @@ export class Journal {
   private open: Batch | null = null;
   private inFlight: Batch | null = null;
   private isStopped = false;
+  /** The number of event-loop iterations for which the open batch may still collect changes. */
+  private gathering = 0;
 
   constructor(
     private readonly store: Pick<Store, 'write'>,
@@ -65,12 +74,15 @@ export class Journal {
   private readonly write = (): void => {
     const { open } = this;
     if (open === null || this.inFlight !== null || this.isStopped) return;
+    if (this.gathering-- > 0) return this.clock.defer(this.write);
     this.open = null;
     this.inFlight = open;
     const { node, channels } = open;
     if (node === null && channels.length === 0) return this.finish();
     this.observer?.syncStarted();
-    this.store.write({ node, changes: channels.map((channel) => channel.takeChange()) }, this.synced);
+    const changes = channels.map((channel) => channel.takeChange());
+    this.gathering = countEntries(changes) >= BUSY_ENTRIES ? GATHER_ITERATIONS : 0;
+    this.store.write({ node, changes }, this.synced);
   };
 
   private readonly synced = (): void => {
@@ -87,4 +99,11 @@ export class Journal {
     for (const channel of channels) channel.changeSynced();
     for (const done of callbacks) done();
   }
+}
+
+function countEntries(changes: readonly ChannelChange[]): number {
+  let count = 0;
+  for (const { operations } of changes)
+    for (const operation of operations) if (operation.kind === 'add') count += operation.entries.length;
+  return count;
 }
