@@ -9,6 +9,8 @@ export type Database = ClassicLevel<Buffer, Buffer>;
 const MAX_OPEN_FILES = 266;
 /** The size of the block cache, and of each of the two tables that LevelDB builds in memory. */
 const BUFFER_BYTES = 4_194_304;
+/** LevelDB makes one system call to write each block of a table. It reads a mapped block without copying it. */
+const BLOCK_BYTES = 32_768;
 
 export interface Table {
   readonly name: string;
@@ -28,6 +30,7 @@ export async function openDatabase(path: string, { createIfMissing = false } = {
     maxOpenFiles: MAX_OPEN_FILES,
     cacheSize: BUFFER_BYTES,
     writeBufferSize: BUFFER_BYTES,
+    blockSize: BLOCK_BYTES,
   });
   await database.open();
   return database;
