@@ -114,6 +114,11 @@ export class ByteReader {
     return new Uint8Array(this.buffer.buffer, this.buffer.byteOffset + this.at - length, length);
   }
 
+  skipBytes(): void {
+    const length = this.number();
+    this.at += length;
+  }
+
   /** Reads a count and that many items. */
   list<T>(read: (reader: ByteReader) => T): T[] {
     const items: T[] = [];

@@ -41,16 +41,19 @@ export class ChannelUpdate implements LogState {
   }
 
   /** Deletes the entries of a stored chunk that are outside `kept`, with their keys. */
-  cut({ record: [key, value], from, entries }: Chunk, kept: OffsetRange): void {
+  cut(chunk: Chunk, kept: OffsetRange): void {
+    const { record, from, length } = chunk;
+    const [key, value] = record;
     const start = Math.max(0, kept.from - from);
-    const end = Math.min(entries.length, kept.to - from + 1);
-    if (start === 0 && end === entries.length) return;
+    const end = Math.min(length, kept.to - from + 1);
+    if (start === 0 && end === length) return;
+    const entries = start < end || chunk.hasKeys() ? chunk.decode() : [];
     for (let i = 0; i < entries.length; i++) {
       if (entries[i].key === '' || (i >= start && i < end)) continue;
       this.indexUpdate().remove(entries[i].key, from + i);
     }
     this.batch.remove(key, footprintOf(value));
-    this.countChunk(-entries.length, -value.length);
+    this.countChunk(-length, -value.length);
     if (start < end) this.putChunk(from, entries, start, end);
   }
 

@@ -16,10 +16,45 @@ const HAS_HEADERS = 4;
 const HAS_BY = 8;
 const HAS_TIME = 16;
 
-export interface Chunk {
-  readonly record: StoredRecord;
+/** A stored chunk. Most sweeps delete whole chunks, so the entries are decoded only on request. */
+export class Chunk {
+  /** The offset of the first entry, and the number of entries. */
   readonly from: number;
-  readonly entries: EntryRecord[];
+  readonly length: number;
+
+  constructor(readonly record: StoredRecord) {
+    this.length = new ByteReader(record[1]).number();
+    this.from = lastOffsetOf(record[0]) - this.length + 1;
+  }
+
+  /** Returns the entries. Their payloads are views of the record. */
+  decode(): EntryRecord[] {
+    let by = 0;
+    let time = 0;
+    return new ByteReader(this.record[1]).list((reader): EntryRecord => {
+      const flags = reader.number();
+      const key = flags & HAS_KEY ? reader.text() : '';
+      const headers = flags & HAS_HEADERS ? reader.text() : '';
+      if (flags & HAS_BY) by = reader.number();
+      if (flags & HAS_TIME) time = reader.number();
+      return { key, by, seq: reader.number(), binary: (flags & BINARY) !== 0, data: reader.bytes(), headers, time };
+    });
+  }
+
+  /** Returns true if any entry has an idempotency key. */
+  hasKeys(): boolean {
+    const reader = new ByteReader(this.record[1]);
+    for (let left = reader.number(); left > 0; left--) {
+      const flags = reader.number();
+      if (flags & HAS_KEY) return true;
+      if (flags & HAS_HEADERS) reader.skipBytes();
+      if (flags & HAS_BY) reader.number();
+      if (flags & HAS_TIME) reader.number();
+      reader.number();
+      reader.skipBytes();
+    }
+    return false;
+  }
 }
 
 /** Returns the index after the last entry of a chunk that begins with the entry at `start`. */
@@ -60,20 +95,4 @@ export function writeChunk(
     lastTime = time;
   }
   return writer;
-}
-
-/** Decodes a chunk. The payloads are views of the record. */
-export function decodeChunk(record: StoredRecord): Chunk {
-  const [recordKey, value] = record;
-  let by = 0;
-  let time = 0;
-  const entries = new ByteReader(value).list((reader): EntryRecord => {
-    const flags = reader.number();
-    const key = flags & HAS_KEY ? reader.text() : '';
-    const headers = flags & HAS_HEADERS ? reader.text() : '';
-    if (flags & HAS_BY) by = reader.number();
-    if (flags & HAS_TIME) time = reader.number();
-    return { key, by, seq: reader.number(), binary: (flags & BINARY) !== 0, data: reader.bytes(), headers, time };
-  });
-  return { record, from: lastOffsetOf(recordKey) - entries.length + 1, entries };
 }

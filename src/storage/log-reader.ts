@@ -1,6 +1,6 @@
 /** Reads entries and heads. An entry that a head lists and no chunk holds is damage, never a shorter result. */
 import type { ChannelSummary, EntryRecord, Head, OffsetRange } from '../core/history/durable/store.js';
-import { type Chunk, decodeChunk } from './chunk.js';
+import { Chunk } from './chunk.js';
 import type { Database } from './database.js';
 import { StoreDamage } from './errors.js';
 import { decodeHead, type HeadRecord, retainedBytes } from './head-record.js';
@@ -67,7 +67,7 @@ export class LogReader {
     channel: string,
     { head, logId }: HeadRecord,
     range: OffsetRange,
-  ): AsyncIterable<Omit<Chunk, 'record'>> {
+  ): AsyncIterable<{ from: number; entries: EntryRecord[] }> {
     const last = Math.min(range.to, head.lastOffset);
     for (let from = Math.max(range.from, head.firstOffset); from <= last; ) {
       const hole = head.holes.find((one) => one.from <= from && from <= one.to);
@@ -88,7 +88,7 @@ export class LogReader {
       const page = await this.queue.run(() => readPage(this.database, chunksFrom(logId, next), { ...PAGE, records }));
       if (page.length === 0) return;
       const last = page.findIndex(([key]) => lastOffsetOf(key) >= to);
-      yield (last < 0 ? page : page.slice(0, last + 1)).map(decodeChunk);
+      yield (last < 0 ? page : page.slice(0, last + 1)).map((record) => new Chunk(record));
       next = lastOffsetOf(page[page.length - 1][0]) + 1;
     }
   }
@@ -106,11 +106,12 @@ export class LogReader {
     const limits = { records: Math.min(to - from + 1, PAGE.records), bytes: Math.min(maxBytes, PAGE.bytes) };
     for await (const page of new Scan(this.database, { ...chunksFrom(logId, from), snapshot }, limits)) {
       for (const record of page) {
-        const chunk = decodeChunk(record);
+        const chunk = new Chunk(record);
         if (chunk.from > from + found.length) throw missingEntry(channel, from + found.length);
-        for (let i = from + found.length - chunk.from; i < chunk.entries.length; i++) {
-          found.push(chunk.entries[i]);
-          bytes += chunk.entries[i].data.length;
+        const entries = chunk.decode();
+        for (let i = from + found.length - chunk.from; i < entries.length; i++) {
+          found.push(entries[i]);
+          bytes += entries[i].data.length;
           if (bytes > maxBytes || from + found.length > to) return found;
         }
       }

@@ -4,7 +4,7 @@
  */
 import { ChannelHandle, type LogVersions } from './channel-handle.js';
 import { ChannelUpdate } from './channel-update.js';
-import { type Chunk, decodeChunk } from './chunk.js';
+import { Chunk } from './chunk.js';
 import type { Committer } from './committer.js';
 import type { Database } from './database.js';
 import { retainedEntries } from './head-record.js';
@@ -42,7 +42,7 @@ class Deletions {
     for (const chunk of chunks) {
       trim.chunks.push(chunk);
       this.count(chunk.record);
-      for (const { key } of chunk.entries) if (key !== '') this.records++;
+      if (chunk.hasKeys()) this.records += chunk.length;
     }
   }
 
@@ -122,7 +122,7 @@ export class Sweeper {
       let at = 0;
       for (const { before, keys } of group) {
         const chunks = keys.flatMap((key) => chunkOrNone(key, values[at++]));
-        if (chunks.reduce((sum, { entries }) => sum + entries.length, 0) < keys.length) remaining.push(before.channel);
+        if (chunks.reduce((sum, { length }) => sum + length, 0) < keys.length) remaining.push(before.channel);
         else this.deletions.addTrimmed(before, chunks);
       }
       if (this.deletions.isFull) await this.flush();
@@ -191,5 +191,5 @@ function trimmedKeysOf({ record, bytes }: ChannelHandle): { keys: Buffer[]; esti
 function chunkOrNone(key: Buffer, value: Buffer | undefined): Chunk[] {
   if (value === undefined) return [];
   verifyRecord(key, value);
-  return [decodeChunk([key, value])];
+  return [new Chunk([key, value])];
 }

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { NodeRecord } from '../core/history/durable/store.js';
 import { checkRecords } from './checks.js';
-import { decodeChunk } from './chunk.js';
+import { Chunk } from './chunk.js';
 import type { Database } from './database.js';
 import { StorageError, StoreDamage, storageError } from './errors.js';
 import { namesIn, removeTree } from './files.js';
@@ -120,9 +120,9 @@ async function countFormat2(database: Database, marker: number): Promise<Content
         const { isTrimmed, logId, head } = decodeHead(value);
         if (isTrimmed) firstOffsets.set(logId, head.firstOffset);
       } else if (isChunkKey(key)) {
-        const chunk = decodeChunk(record);
+        const chunk = new Chunk(record);
         const trimmed = Math.max(0, (firstOffsets.get(logIdOf(key)) ?? 0) - chunk.from);
-        for (const { data } of chunk.entries.slice(trimmed)) payloadBytes += data.length;
+        for (const { data } of chunk.decode().slice(trimmed)) payloadBytes += data.length;
       }
     }
   });

@@ -9,7 +9,7 @@ import type { Log } from '../../core/ports.js';
 import { ChannelHandle, LogVersions } from '../channel-handle.js';
 import { ChannelUpdate } from '../channel-update.js';
 import { checkRecords } from '../checks.js';
-import { decodeChunk } from '../chunk.js';
+import { Chunk } from '../chunk.js';
 import type { Database } from '../database.js';
 import { StorageError } from '../errors.js';
 import { sizeOfFiles } from '../files.js';
@@ -118,8 +118,8 @@ class Converter {
     let digest = 0;
     const totals = await checkRecords(this.database, this.totals.batch, (page) => {
       for (const record of page.filter(([key]) => isChunkKey(key))) {
-        const { from, entries } = decodeChunk(record);
-        digest = addToDigest(digest, logIdOf(record[0]), from, entries);
+        const chunk = new Chunk(record);
+        digest = addToDigest(digest, logIdOf(record[0]), chunk.from, chunk.decode());
       }
     });
     const expected = this.expected;
