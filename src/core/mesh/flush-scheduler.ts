@@ -21,6 +21,7 @@ export class FlushScheduler {
   private flushScheduled = false;
   private checking = false;
   private historyPending = false;
+  private isFlushingHistory = false;
 
   constructor(
     private readonly clock: Clock,
@@ -41,7 +42,8 @@ export class FlushScheduler {
     if (peer.due.awake) return;
     peer.due.awake = true;
     this.awake.push(peer);
-    this.endSoon();
+    // The flush of the outboxes follows that of the history, so another iteration would have nothing to do.
+    if (!this.isFlushingHistory) this.endSoon();
   }
 
   /** Schedules sending the delivery counts for the peer's messages. */
@@ -94,7 +96,9 @@ export class FlushScheduler {
     }
     if (this.historyPending) {
       this.historyPending = false;
+      this.isFlushingHistory = true;
       this.flushHistory();
+      this.isFlushingHistory = false;
     }
     const { awake } = this;
     this.awake = [];
