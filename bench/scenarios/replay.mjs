@@ -1,6 +1,7 @@
 /** Replays of durable history from disk: the speed of one, and the cost of many that stall. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { pullAll } from '../clients/jetstream.mjs';
 import { RawClient } from '../clients/websocket.mjs';
@@ -75,6 +76,16 @@ export const replay = {
   run: (start) => using(start, replaySpeed, LIMIT_MS),
 };
 
+/** Returns the number of bytes that the kernel has queued for sending on the connections to a local port. */
+function queuedBytes(port) {
+  let bytes = 0;
+  for (const line of readFileSync('/proc/net/tcp', 'latin1').trim().split('\n').slice(1)) {
+    const [, local, , , queues] = line.trim().split(/\s+/);
+    if (Number.parseInt(local.split(':')[1], 16) === port) bytes += Number.parseInt(queues, 16);
+  }
+  return bytes;
+}
+
 /** Starts one replay per channel on the first node, and resolves when none of them makes progress. */
 async function stallReplays(system) {
   const args = [STALLED_CLIENTS, system.address(0).port];
@@ -84,10 +95,10 @@ async function stallReplays(system) {
   const [output] = await Promise.race([once(child.stdout, 'data'), once(child, 'exit')]);
   if (!Buffer.isBuffer(output)) throw new Error('the stalled clients could not connect');
   let before = 0;
-  const hasStalled = async () => {
-    const received = await system.metric(0, 'peer_received_bytes_total');
-    const isQuiet = received - before < 16_384;
-    before = received;
+  const hasStalled = () => {
+    const queued = queuedBytes(system.address(0).port);
+    const isQuiet = queued > 0 && queued === before;
+    before = queued;
     return isQuiet;
   };
   await waitFor('the replays to stall', hasStalled, 1000);
