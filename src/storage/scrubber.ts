@@ -2,7 +2,7 @@
  * Verifies a running store in the background: first the checksums of its tables, and then every record against the totals.
  * It runs after a start that did not verify the store, and then once a day.
  */
-import { readFile } from 'node:fs/promises';
+import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Committer } from './committer.js';
@@ -31,10 +31,13 @@ export class Scrubber {
 
   /** Rejects with StoreDamage if a table is damaged. It ends early if the store stops. */
   async checkTables(): Promise<void> {
-    for (const { name } of tablesOf(this.database)) {
+    const tables = tablesOf(this.database);
+    // A buffer for each table would leave tens of megabytes to the garbage collector. The extra byte reveals a longer file.
+    const buffer = Buffer.allocUnsafeSlow(tables.reduce((most, { bytes }) => Math.max(most, bytes), 0) + 1);
+    for (const { name } of tables) {
       if (this.committer.isStopped) return;
       const startedAt = performance.now();
-      const bytes = await this.reads.run(() => unlessMissing(readFile(join(this.database.location, name))));
+      const bytes = await this.reads.run(() => unlessMissing(readInto(buffer, join(this.database.location, name))));
       if (bytes !== null) checkTable(name, bytes);
       // A compaction may have replaced the table.
       else if (tablesOf(this.database).some((table) => table.name === name))
@@ -71,6 +74,19 @@ export class Scrubber {
     } finally {
       committer.observer = null;
     }
+  }
+}
+
+/** Reads as much of a file as fits, and returns that part of the buffer. */
+async function readInto(buffer: Buffer, path: string): Promise<Buffer> {
+  const file = await open(path);
+  try {
+    let length = 0;
+    for (let bytesRead = -1; bytesRead !== 0 && length < buffer.length; length += bytesRead)
+      ({ bytesRead } = await file.read(buffer, length, buffer.length - length, length));
+    return buffer.subarray(0, length);
+  } finally {
+    await file.close();
   }
 }
 
