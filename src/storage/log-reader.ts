@@ -14,6 +14,8 @@ interface WaitingRead {
   to: number;
 }
 
+const TYPICAL_RECORD_BYTES = 256;
+
 export class LogReader {
   readonly queue = new ReadQueue();
   private readonly waiting = new Set<WaitingRead>();
@@ -103,7 +105,9 @@ export class LogReader {
   ): Promise<EntryRecord[]> {
     const found: EntryRecord[] = [];
     let bytes = 0;
-    const limits = { records: Math.min(to - from + 1, PAGE.records), bytes: Math.min(maxBytes, PAGE.bytes) };
+    // classic-level reserves memory for every record that a page may have, so a small page must not allow thousands.
+    const records = Math.min(to - from + 1, Math.ceil(maxBytes / TYPICAL_RECORD_BYTES) + 1, PAGE.records);
+    const limits = { records, bytes: Math.min(maxBytes, PAGE.bytes) };
     for await (const page of new Scan(this.database, { ...chunksFrom(logId, from), snapshot }, limits)) {
       for (const record of page) {
         const chunk = new Chunk(record);

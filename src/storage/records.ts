@@ -24,6 +24,9 @@ type ScanRange = KeyRange & { readonly snapshot?: ReturnType<Database['snapshot'
 const CHECKSUM_BYTES = 4;
 /** The CRC-32 of any bytes that are followed by their own CRC-32. */
 const RESIDUE = 0x2144df1c;
+/** A page of up to this size is left to the garbage collector. */
+const MAX_LEFT_BYTES = 4096;
+const AFTER_ALL_KEYS = Buffer.of(0xff);
 /** The limits of a page that can be processed without a noticeable pause. */
 export const PAGE: PageLimits = { records: 2048, bytes: 1_048_576 };
 
@@ -50,6 +53,8 @@ export function getRecord(database: Database, key: Buffer): Buffer | undefined {
 /** Reads the verified records of a range in pages. It sees the database as it was when the scan was created. */
 export class Scan {
   private readonly iterator: ReturnType<typeof iterate>;
+  /** The size of the last page, or 0 while a page is being read. */
+  private pageBytes = 0;
 
   constructor(
     database: Database,
@@ -61,13 +66,30 @@ export class Scan {
 
   /** Resolves with an empty page at the end of the range. */
   async next(): Promise<StoredRecord[]> {
+    this.pageBytes = 0;
     const page = await this.iterator.nextv(this.limits.records);
-    for (const [key, value] of page) verifyRecord(key, value);
+    for (const [key, value] of page) {
+      verifyRecord(key, value);
+      this.pageBytes += value.length;
+    }
     return page;
   }
 
-  close(): Promise<void> {
-    return this.iterator.close();
+  async close(): Promise<void> {
+    if (this.pageBytes > MAX_LEFT_BYTES) await this.releasePage();
+    await this.iterator.close();
+  }
+
+  /**
+   * classic-level keeps a native copy of the last page until a full garbage collection, and V8 does not know its size.
+   * Reading an empty page frees the copy. An error does not matter, because the caller already has its records.
+   */
+  private async releasePage(): Promise<void> {
+    this.pageBytes = 0;
+    try {
+      this.iterator.seek(AFTER_ALL_KEYS);
+      await this.iterator.nextv(1);
+    } catch {}
   }
 
   async *[Symbol.asyncIterator](): AsyncIterator<StoredRecord[]> {
