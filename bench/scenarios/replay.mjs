@@ -116,8 +116,8 @@ async function stalled(system) {
       () => Math.floor(Math.random() * Math.min(CHANNELS, STALLED)),
       () => sleep(OBSERVE_MS),
     );
-  // The baseline is a node that has served replays before, so that the growth of a new heap does not count.
-  for (let channel = 0; channel < Math.min(30, STALLED); channel++) await replayLumesh(system, 0, channel);
+  // Each node has served replays before the baseline, so that the growth of a new heap does not count.
+  for (let channel = 0; channel < Math.min(90, STALLED); channel++) await replayLumesh(system, channel % 3, channel);
   const before = await observe();
   const memoryBefore = system.servers.map((server) => server.anonymousMemory());
   const finished = await system.metric(0, 'history_recoveries_total');
@@ -145,7 +145,7 @@ async function stalled(system) {
 export const stalledReplays = {
   title: '1,000 stalled replays',
   description:
-    '1,000 WebSocket clients of one node each request the 10,000 stored messages of a different durable channel at the same time, and never read. 100 messages per second are published to those channels, before the clients connect and after they have stalled. The stores are [filled offline](../bench/README.md#large-stores).',
+    '1,000 WebSocket clients of one node each request the 10,000 stored messages of a different durable channel at the same time, and never read. 100 messages per second are published to those channels, before the clients connect and after they have stalled. Each node has served 30 complete replays before. The stores are [filled offline](../bench/README.md#large-stores).',
   systems: [LUMESH],
   rounds: 1,
   metrics: {
