@@ -1,5 +1,5 @@
 /** Checks the conversion from format 1 and the downgrade to it, also if the process is killed at any step. */
-import { execFile } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import files from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
@@ -78,7 +78,7 @@ t.test('Conversion: keeps offsets, headers, keys and times, and sets the clock t
   t.strictSame({ ...after.summary, batches: 0 }, { ...before.summary, batches: 0, format: 2 });
 });
 
-t.test('Conversion: a kill at any step leaves a store that opens whole', async (t) => {
+t.test('Conversion: every intermediate state of the directory opens whole', async (t) => {
   const directory = copyOf(t, FIXTURE);
   const original = fingerprint(join(directory, 'db'));
   const states = await statesDuring(t, directory, async () => (await open(directory)).close());
@@ -93,6 +93,24 @@ t.test('Conversion: a kill at any step leaves a store that opens whole', async (
   }
   t.strictSame(wrong, []);
   t.strictSame([...seen], ['format 1 with db', 'format 2 with db', 'format 2 without db']);
+});
+
+t.test('Conversion: a process that receives SIGKILL at any step leaves a store that opens whole', async (t) => {
+  const script = join(NODE, '../test/storage/killed-process.js');
+  const formats = new Set<number>();
+  const wrong: number[] = [];
+  for (let step = 1; ; step++) {
+    const directory = copyOf(t, FIXTURE);
+    const { signal, status } = spawnSync(NODE, [script, directory, String(step)]);
+    if (signal !== 'SIGKILL') {
+      t.equal(status, 0, `the start has ${step - 1} steps`);
+      break;
+    }
+    formats.add(await readFormat(directory));
+    if (!isDeepStrictEqual(await reopen(directory), EXPECTED)) wrong.push(step);
+  }
+  t.strictSame(wrong, []);
+  t.strictSame([...formats], [1, 2]);
 });
 
 t.test('Conversion: a damaged store of format 1 is moved aside unchanged', async (t) => {
