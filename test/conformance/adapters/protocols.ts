@@ -1,5 +1,5 @@
 /** A minimal client for each protocol, over a real socket. Add an entry here to run the conformance suite against a new protocol. */
-import { get, type IncomingMessage } from 'node:http';
+import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
 import { createInterface } from 'node:readline';
 import { WebSocket } from 'ws';
@@ -67,12 +67,14 @@ export function tcp(address: string, request: string, onFrame: OnFrame): TestCli
   };
 }
 
-export function sse(url: string, onFrame: OnFrame): TestClient {
+/** Reads a streamed HTTP response by lines. The request is a POST if it has a body. */
+export function sse(url: string, onFrame: OnFrame, body?: string): TestClient {
   let response: IncomingMessage | undefined;
-  const request = get(url, { agent: false }, (received) => {
+  const request = httpRequest(url, { agent: false, method: body === undefined ? 'GET' : 'POST' }, (received) => {
     response = received;
     createInterface(received).on('line', onFrame).on('error', ignore);
-  }).on('error', ignore);
+  });
+  request.on('error', ignore).end(body);
   return {
     ended: new Promise((resolve) => request.once('close', () => resolve(response?.complete ? 'complete' : 'aborted'))),
     pause: () => response?.pause(),

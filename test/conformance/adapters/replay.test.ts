@@ -64,6 +64,8 @@ Session.prototype.hasRoom = function (maxBytes) {
 };
 
 const recover = { recover: true, epoch, offset: 0 };
+const connect = { subs: { [CHANNEL]: recover } };
+const CONNECT = JSON.stringify({ id: 1, connect });
 const CLIENTS: Record<string, (node: RunningNode, onFrame: OnFrame) => TestClient> = {
   WebSocket: ({ addresses }, onFrame) =>
     webSocket(`ws://${addresses.clients[0]}/`, [{ op: 'subscribe', channel: CHANNEL, since: '0' }], onFrame),
@@ -76,6 +78,12 @@ const CLIENTS: Record<string, (node: RunningNode, onFrame: OnFrame) => TestClien
     ];
     return webSocket(`ws://${addresses.clients[2]}/connection/websocket`, commands, onFrame);
   },
+  'Centrifugo over HTTP streaming': ({ addresses }, onFrame) =>
+    sse(`http://${addresses.clients[2]}/connection/http_stream`, onFrame, CONNECT),
+  'Centrifugo over SSE': ({ addresses }, onFrame) =>
+    sse(`http://${addresses.clients[2]}/connection/sse?cf_connect=${encodeURIComponent(CONNECT)}`, onFrame),
+  'Centrifugo, unidirectional': ({ addresses }, onFrame) =>
+    sse(`http://${addresses.clients[2]}/connection/uni_http_stream`, onFrame, JSON.stringify(connect)),
   'WebSocket API'({ addresses }, onFrame) {
     const request = { m: 'mesh.subscribe', p: { c: [CHANNEL], since: { [CHANNEL]: '0' } }, i: 1 };
     return webSocket(`ws://${addresses.api}/ws/v1`, [request], onFrame);
@@ -83,12 +91,12 @@ const CLIENTS: Record<string, (node: RunningNode, onFrame: OnFrame) => TestClien
   gRPC: (node, onFrame) => grpc(node, CHANNEL, onFrame, { [CHANNEL]: '0' }),
 };
 
-for (const [i, [name, connect]] of Object.entries(CLIENTS).entries()) {
+for (const [i, [name, openClient]] of Object.entries(CLIENTS).entries()) {
   t.test(`${name}: a long durable replay waits for a stalled client and joins the live messages`, async (t) => {
     Object.assign(polls, { full: 0, maxBufferedBytes: 0 });
     const received = new Arrivals<number>();
     // The nodes take turns, so that some replays come from the other node.
-    const client = connect(nodes[i % 2], (frame) => {
+    const client = openClient(nodes[i % 2], (frame) => {
       for (const [, number] of frame.matchAll(/message-(\d+)-/g)) {
         if (received.all.length === 0) client.pause();
         received.push(Number(number));
