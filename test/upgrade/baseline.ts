@@ -12,6 +12,7 @@ const COMMITS = {
   '0.2.0': '50a59d6801b8013d54ec78409ca29010fed4118d',
   '0.3.0': 'fddc799a2a2bfecf0e9c3214ab812300a9918c9f',
   '0.4.0': 'c5f6583fde5e214d661a00a929e47809d9941f6f',
+  '0.5.0': '521cd71d68825681c4ef988f60f0c6908f547070',
 };
 
 export type Release = keyof typeof COMMITS;

@@ -1,4 +1,4 @@
-/** A rolling upgrade from the latest release, with durable history. */
+/** A rolling upgrade from the last release with storage format 1, with durable history. */
 import t from 'tap';
 import { baselineMissing } from './baseline.js';
 import { upgradeAndRollBack } from './rolling.js';

@@ -18,6 +18,7 @@ import { DURABLE_RULE, DurableLedger } from './durable-ledger.js';
 const HISTORY_SIZE = 10_000;
 const RULES = `{channels: ['h*'], size: ${HISTORY_SIZE}}, {channels: [room.*], presence: true}`;
 const WITHOUT_STORAGE: readonly Release[] = ['0.1.0', '0.2.0'];
+const WITH_FORMAT_1: readonly Release[] = ['0.3.0', '0.4.0'];
 /** Several channels, so that the ring assigns some of them to each node. */
 const ROOMS = Array.from({ length: 6 }, (_, i) => `room.${i}`);
 
@@ -101,7 +102,7 @@ export async function upgradeAndRollBack(t: Test, release: Release): Promise<voi
 
   const restart = async (node: NodeProcess, program: string, step: string): Promise<void> => {
     t.equal(await node.end('SIGTERM'), 0, `${step}: the previous process exits cleanly`);
-    if (root !== null && program === baseline)
+    if (root !== null && program === baseline && WITH_FORMAT_1.includes(release))
       await promisify(execFile)(NODE, [MAIN, 'storage', 'downgrade', join(root, node.id)]);
     // A node that cannot read its store copies the channels from its peers, which would hide the incompatibility.
     if (root !== null && node === nodes[0]) {
