@@ -50,9 +50,10 @@ async function measure(scenario) {
   const rounds = Number(options.rounds ?? (options.quick ? 1 : (scenario.rounds ?? ROUNDS)));
   const runs = new Map(systems.map(({ name }) => [name, []]));
   for (let round = 0; round < rounds; round++) {
-    for (const i of systems.keys()) {
-      const { name, start } = systems[(i + round) % systems.length];
-      const result = await scenario.run(start, name);
+    const ordered = systems.map((_, i) => systems[(i + round) % systems.length]);
+    const together = await scenario.runTogether?.(ordered.map(({ start }) => start));
+    for (const [i, { name, start }] of ordered.entries()) {
+      const result = together?.[i] ?? (await scenario.run(start, name));
       const invalid = Object.keys(scenario.metrics).find((key) => key in result && !Number.isFinite(result[key]));
       if (invalid) throw new Error(`${name}: expected a number for "${invalid}", received ${result[invalid]}`);
       runs.get(name).push(result);

@@ -30,14 +30,17 @@ export const CONNECTIONS = {
     description:
       'Clients connect to two newly started nodes, 400 at a time, and each subscribes to its own channel. Memory is resident memory, without kernel socket buffers.',
     caveat: 'NATS confirms a subscription before the other node has registered it.',
-    systems: [LUMESH, NATS, CENTRIFUGO],
+    systems: [LUMESH, NATS, CENTRIFUGO, BARE_CLUSTER],
     metrics: {
       'us CPU/connection': lower('CPU µs per connection', {
         aim: { limit: 1, of: NATS.name },
         headline: '10,000 connections arriving: CPU µs each',
       }),
       'arrival p99 ms': lower('Connect and subscribe, p99 ms'),
-      'MB before': lower('Memory without connections, MB', { headline: 'No connections: memory of all servers, MB' }),
+      'MB before': lower('Memory without connections, MB', {
+        aim: { limit: NODES * 80 },
+        headline: 'No connections: memory of all servers, MB',
+      }),
       'MB after': lower('Memory with connections, MB', {
         headline: '10,000 connections: memory of all servers, MB',
         inReadme: true,

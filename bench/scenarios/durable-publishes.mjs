@@ -1,6 +1,6 @@
 /** Acknowledged publishes to durable channels: a few busy channels, and more channels than a node keeps in memory. */
 import { publishWhile, smallPayload, untilAvailable } from '../lib/durable-load.mjs';
-import { higher, lower, MEASURE_MS, percentile, quick, WARM_UP_MS } from '../lib/measure.mjs';
+import { higher, lower, percentile, quick } from '../lib/measure.mjs';
 import { cpuOf } from '../lib/process.mjs';
 import { using } from '../lib/workloads.mjs';
 import { startBareDurable, startDurableLumesh, startJetStream } from '../systems/durable.mjs';
@@ -12,43 +12,62 @@ const MANY_CHANNELS = quick ? 2000 : 100_000;
 const RETAINED = 1000;
 const WINDOW = 256;
 
-/** Publishes while `hasMore(sent)` is true. Resolves with the rate, the CPU time per message and the p99 latency. */
-async function measure({ servers }, writer, { window = WINDOW, channels = BUSY_CHANNELS }, hasMore) {
-  const [began, cpu] = [performance.now(), cpuOf(servers)];
-  const times = await publishWhile(writer, window, hasMore, smallPayload, channels);
-  const rate = (times.length * 1000) / (performance.now() - began);
-  return { rate, cpu: (cpuOf(servers) - cpu) / times.length, p99: percentile(times, 0.99) };
+const TURN_MS = quick ? 100 : 500;
+/** The workloads in their order. A turn of each system lasts `TURN_MS`. */
+const WORKLOADS = {
+  many: { window: WINDOW, channels: BUSY_CHANNELS, warmUpTurns: 24, turns: 12 },
+  single: { window: WINDOW, channels: 1, warmUpTurns: 2, turns: 4 },
+  one: { window: 1, channels: BUSY_CHANNELS, warmUpTurns: 12, turns: 8 },
+};
+
+/**
+ * Lets the systems publish in turns, so that a change in the machine's speed affects all of them alike. The CPU time of a
+ * system includes the other systems' turns, because it may defer work such as compaction.
+ */
+async function takeTurns(systems, { window, channels }, turns) {
+  const tallies = systems.map(({ servers }) => ({ cpu: cpuOf(servers), ms: 0, times: [] }));
+  for (let turn = 0; turn < (quick ? 1 : turns); turn++) {
+    for (const [i, { writer }] of systems.entries()) {
+      const began = performance.now();
+      const hasTime = () => performance.now() < began + TURN_MS;
+      const times = await publishWhile(writer, window, hasTime, smallPayload, channels);
+      tallies[i].ms += performance.now() - began;
+      tallies[i].times = tallies[i].times.concat(times);
+    }
+  }
+  return tallies.map(({ cpu, ms, times }, i) => ({
+    Rate: (times.length * 1000) / ms,
+    Cpu: (cpuOf(systems[i].servers) - cpu) / times.length,
+    P99: percentile(times, 0.99),
+  }));
 }
 
-async function busyChannels(system) {
-  const writer = await system.writer();
-  const publishFor = (ms, load) => {
-    const end = performance.now() + ms;
-    return measure(system, writer, load, () => performance.now() < end);
-  };
-  const warmedUp = async (warmUpMs, load) => {
-    await publishFor(warmUpMs, load);
-    return publishFor(MEASURE_MS, load);
-  };
-  await untilAvailable(writer, BUSY_CHANNELS);
-  const many = await warmedUp(3 * WARM_UP_MS, {});
-  const single = await warmedUp(WARM_UP_MS / 2, { channels: 1 });
-  const one = await warmedUp(1.5 * WARM_UP_MS, { window: 1 });
-  writer.close();
-  return {
-    manyRate: many.rate,
-    manyCpu: many.cpu,
-    manyP99: many.p99,
-    oneRate: one.rate,
-    oneCpu: one.cpu,
-    oneP99: one.p99,
-    singleRate: single.rate,
-  };
+async function busyChannels(starts) {
+  const systems = [];
+  for (const start of starts) {
+    const system = await start();
+    systems.push({ ...system, writer: await system.writer() });
+    await untilAvailable(systems.at(-1).writer, BUSY_CHANNELS);
+  }
+  const results = systems.map(() => ({}));
+  for (const [name, workload] of Object.entries(WORKLOADS)) {
+    await takeTurns(systems, workload, workload.warmUpTurns);
+    for (const [i, figures] of (await takeTurns(systems, workload, workload.turns)).entries())
+      for (const [figure, value] of Object.entries(figures)) results[i][name + figure] = value;
+  }
+  for (const { writer } of systems) writer.close();
+  await Promise.all(systems.map((system) => system.stop()));
+  return results;
 }
 
 async function manyChannels(system) {
   const writer = await system.writer();
-  const pass = () => measure(system, writer, { channels: MANY_CHANNELS }, (sent) => sent < MANY_CHANNELS);
+  const pass = async () => {
+    const [began, cpu] = [performance.now(), cpuOf(system.servers)];
+    await publishWhile(writer, WINDOW, (sent) => sent < MANY_CHANNELS, smallPayload, MANY_CHANNELS);
+    const rate = (MANY_CHANNELS * 1000) / (performance.now() - began);
+    return { rate, cpu: (cpuOf(system.servers) - cpu) / MANY_CHANNELS };
+  };
   await untilAvailable(writer, BUSY_CHANNELS);
   const first = await pass();
   const second = await pass();
@@ -60,7 +79,8 @@ const CURRENT = { ...LUMESH, start: () => startDurableLumesh(RETAINED) };
 const PREVIOUS = { name: 'lumesh 0.4.0', start: async () => startDurableLumesh(RETAINED, await buildRelease('0.4.0')) };
 const ONE_STREAM = { ...NATS, start: () => startJetStream(RETAINED, 1) };
 const MANY_STREAMS = { ...NATS, name: 'NATS, 12 streams', start: () => startJetStream(RETAINED, BUSY_CHANNELS) };
-const BARE = { name: 'Bare cluster', start: startBareDurable };
+const BARE = { name: 'Bare cluster', start: () => startBareDurable('batch') };
+const BARE_BY_CHANNEL = { ...BARE, start: () => startBareDurable('channel') };
 
 const aim = (limit, { name }) => ({ limit, of: name });
 
@@ -68,9 +88,9 @@ export const DURABLE_PUBLISHES = {
   durable: {
     title: 'Durable publishes',
     description:
-      'One connection publishes 128-byte messages to 12 channels in turn and waits for the acknowledgments. Each channel retains 1,000 messages. Three nodes sync every message to disk, and all use the same device. The three workloads run one after another, with warm-ups of 6, 1 and 3 seconds.',
+      'One connection publishes 128-byte messages to 12 channels in turn and waits for the acknowledgments. Each channel retains 1,000 messages. Three nodes sync every message to disk, and all use the same device. All systems run at the same time and publish in turns of half a second, so that changes in the speed of the machine affect them alike. Each system warms up for 12, 1 and 6 seconds before the three workloads, and is measured for 6, 2 and 4 seconds.',
     caveat:
-      'NATS runs JetStream with three replicas and `sync_interval: always`. "NATS" has one stream for all subjects, and the publisher connects to its leader. "NATS, 12 streams" has one stream per channel, so it forwards most publishes to another node, as lumesh does. JetStream acknowledges when two replicas have the message, and lumesh when all three have it. The bare cluster has three leaders and waits for all three syncs, but it writes each batch as one LevelDB record that cannot be read by channel. With 256 in flight on 12 channels, the 2-second measurement can include the first deletion of trimmed messages on the lumesh nodes, which delays publishes.',
+      'NATS runs JetStream with three replicas and `sync_interval: always`. "NATS" has one stream for all subjects, and the publisher connects to its leader. "NATS, 12 streams" has one stream per channel, so it forwards most publishes to another node, as lumesh does. JetStream acknowledges when two replicas have the message, and lumesh when all three have it. The bare cluster has three leaders and waits for all three syncs, but it writes each batch as one LevelDB record that cannot be read by channel. Work that a system defers, such as deleting trimmed messages, counts toward its CPU time, but can fall into the turn of another system. The long warm-ups favor the Node.js programs, which reach their full speed only after JIT compilation.',
     systems: [CURRENT, PREVIOUS, ONE_STREAM, MANY_STREAMS, BARE],
     metrics: {
       manyRate: higher('Publishes per second, 256 in flight', {
@@ -88,14 +108,15 @@ export const DURABLE_PUBLISHES = {
       oneP99: lower('p99 ms, 1 in flight'),
       singleRate: higher('Publishes per second to one channel, 256 in flight', { aim: aim(0.6, ONE_STREAM) }),
     },
-    run: (start) => using(start, busyChannels),
+    runTogether: busyChannels,
   },
   'durable-channels': {
     title: 'Durable publishes to 100,000 channels',
     description:
       'One connection publishes one 128-byte message to each of 100,000 channels in turn, with 256 in flight. The first pass creates the channels. A node keeps 32,768 channels in memory, so most publishes of the second pass read their channel from the store.',
-    caveat: 'The systems are set up as in [Durable publishes](#durable-publishes).',
-    systems: [CURRENT, ONE_STREAM, MANY_STREAMS, BARE],
+    caveat:
+      'The systems are set up as in [Durable publishes](#durable-publishes), but run one after another. Here the bare cluster stores messages by channel, as lumesh does: it reads the last offset of the channel from LevelDB, and writes that offset and the message as two records. JetStream appends all subjects of a stream to one log, and keeps its index of subjects in memory.',
+    systems: [CURRENT, ONE_STREAM, MANY_STREAMS, BARE_BY_CHANNEL],
     metrics: {
       rate: higher('Publishes per second, existing channels', { aim: aim(0.6, ONE_STREAM) }),
       cpu: lower('CPU µs per publish, existing channels'),
