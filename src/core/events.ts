@@ -26,12 +26,12 @@ export const EVENTS = {
   storage_freed: 'The disk has enough free space again.',
   storage_slow: 'The disk syncs too slowly, and the other nodes continue without it if they can.',
   storage_diverged:
-    'Some acknowledged messages are missing from the history, probably because a disk was reverted; they were saved in set-aside/.',
+    'Some acknowledged messages are missing from the history, because a disk was reverted or forgotten; they were saved in set-aside/.',
   clock_differs:
     'A node’s clock differs from the other nodes’ clocks or reports a long downtime; no messages expire early as a result.',
   storage_waiting: 'Durable channels are unavailable; the message names the cause and the missing nodes.',
   storage_forgotten:
-    'An operator declared a disk permanently lost, or such a disk returned and its messages were saved in set-aside/.',
+    'An operator declared a disk permanently lost. The event also reports a channel that lost its oldest messages with that disk, and a forgotten disk that returned and whose messages were saved in set-aside/.',
   scripts_reloaded: 'Changed scripts were loaded.',
   scripts_refused: 'Changed scripts failed to load, and the previous version keeps running.',
   certificate_replaced: 'New certificates were loaded for new connections.',

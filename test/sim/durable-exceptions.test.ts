@@ -15,6 +15,7 @@ function setUp(overrides = {}) {
     clockDriftMs: () => 0,
     hasReplacedLeader: () => false,
     mayReset: () => false,
+    lastUncopied: () => undefined,
     report: (invariant) => violations.push(invariant),
     expiresStreams: false,
     ...overrides,
@@ -91,4 +92,13 @@ t.test('Durable oracle: forgetting one of three disks excuses no reset, but forg
     return cluster.rosters.mayReset('orders');
   });
   t.strictSame(results, [false, true]);
+});
+
+t.test('Durable oracle: forgotten disks excuse only the messages that had not been copied', async (t) => {
+  for (const [uncopied, expected] of [
+    [at(2), []],
+    [at(1), LOST],
+    [at(2, 'y-1'), LOST],
+  ])
+    t.strictSame(setUp({ lastUncopied: () => uncopied }).readNothing(), expected, JSON.stringify(uncopied));
 });

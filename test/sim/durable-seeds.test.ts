@@ -49,3 +49,7 @@ t.test('Durable simulation: does not activate a roster that a slow disk has not 
 t.test('Durable simulation: does not count the drift of a clock before a crash as downtime', async (t) => {
   t.strictSame(runDurableSeed(20_001_535, {}).violations, []);
 });
+
+t.test('Durable simulation: a channel continues after the entries that only forgotten disks held', async (t) => {
+  t.strictSame(runDurableSeed(32_001_270, {}).violations, []);
+});

@@ -47,6 +47,8 @@ export interface LogModelDeps {
   clockDriftMs(): number;
   hasReplacedLeader(channel: string): boolean;
   mayReset(channel: string): boolean;
+  /** Returns the newest entry whose only copies an operator has forgotten while a replica was receiving it. */
+  lastUncopied(channel: string): Position | undefined;
   report(invariant: string, text: string, channel: string): void;
   /** True if empty streams can expire during the run. */
   readonly expiresStreams: boolean;
@@ -146,7 +148,9 @@ export class LogModel {
 
   /** Returns the first offset from `from` to `to` that a log ending at `head` must hold, or null. */
   firstRequired(log: ReferenceLog, from: number, to: number, head = to): number | null {
-    for (let offset = Math.max(from, head - this.channel.size + 1); offset <= to; offset++) {
+    const uncopied = this.deps.lastUncopied(this.channel.name);
+    const lostUpTo = uncopied !== undefined && this.byEpoch.get(uncopied.epoch) === log ? uncopied.offset : 0;
+    for (let offset = Math.max(from, head - this.channel.size + 1, lostUpTo + 1); offset <= to; offset++) {
       const publication = log.messages.get(offset);
       if (publication !== undefined && this.isRetained(publication)) return offset;
     }

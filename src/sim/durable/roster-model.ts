@@ -5,6 +5,7 @@
 
 import type { Disk, Roster, RosterLog } from '../../core/history/durable/roster.js';
 import type { StoreBatch } from '../../core/history/durable/store.js';
+import type { Position } from '../../core/message.js';
 import { Ring } from '../../core/peers/ring.js';
 import type { DurableSite } from './durable-cluster.js';
 
@@ -29,6 +30,9 @@ export class RosterModel {
   private readonly forgotten = new Set<string>();
   /** Every roster that a node has written, without regard to duplicates. */
   private readonly written: Roster[] = [];
+
+  /** The newest entry of each channel that a remaining replica lacked when its only copies were forgotten. */
+  readonly uncopied = new Map<string, Position>();
 
   constructor(private readonly sites: readonly DurableSite[]) {}
 
@@ -86,6 +90,18 @@ export class RosterModel {
   forget(nodeId: string): void {
     for (const { voters } of this.written)
       for (const voter of voters) if (voter.nodeId === nodeId && !this.exists(voter)) this.forgotten.add(voter.diskId);
+    if (this.forgotten.size > 0) this.noteUncopied();
+  }
+
+  private noteUncopied(): void {
+    const disks = this.sites.filter(({ isRetired }) => !isRetired).map(({ disk }) => disk);
+    for (const [channel, { head }] of disks.flatMap(({ logs }) => [...logs]))
+      for (const { from, to } of head.holes)
+        for (let offset = from; offset <= to; offset++) {
+          const isHeld = disks.some(({ logs }) => logs.get(channel)?.entries.has(offset));
+          if (!isHeld && offset > (this.uncopied.get(channel)?.offset ?? 0))
+            this.uncopied.set(channel, { epoch: head.epochHistory[0].epoch, offset });
+        }
   }
 
   isForgotten({ diskId }: Disk): boolean {

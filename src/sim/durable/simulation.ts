@@ -67,6 +67,7 @@ export class DurableSimulation {
       clockDriftMs: () => (cluster.hadWrongClock ? (1 - scenario.slowestClock) * this.time.now : 0),
       hasReplacedLeader: (channel: string) => cluster.hasReplacedLeader(channel),
       mayReset: (channel: string) => cluster.rosters.mayReset(channel),
+      lastUncopied: (channel: string) => cluster.rosters.uncopied.get(channel),
       report: this.report,
       expiresStreams: scenario.tuning.historyMetaTtlMs !== undefined,
     };

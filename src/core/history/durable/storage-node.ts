@@ -73,7 +73,7 @@ export class StorageNode {
       setAside: (channel) => {
         this.diverged++;
         context.log.error(
-          'this node holds messages that are missing from the history, probably because a disk was reverted to an older state; they were saved in set-aside/ in the data directory',
+          'this node holds messages that are missing from the history, because a disk was reverted to an older state or was declared lost; they were saved in set-aside/ in the data directory',
           { event: 'storage_diverged', channel },
         );
       },

@@ -22,6 +22,8 @@ export interface Adoption {
   /** Acknowledged entries that the log does not continue, by the node that must save them for the operator. */
   readonly setAside: readonly { readonly nodeId: string; readonly from: number; readonly to: number }[];
   readonly reset: ResetCause | null;
+  /** The last offset whose only copies were on forgotten disks. The log then begins after it. */
+  readonly lostUpTo?: number;
 }
 
 /** `unproven`, `obsolete` and `stale` are the verdicts of `Witnesses.judge`. */
@@ -154,15 +156,19 @@ export class TakeoverPlanner {
       // If the previous leader is gone, all entries count as delivered.
       if (report.lastOffset === lastOffset) undelivered = Math.max(undelivered, report.undelivered);
     }
-    const lost = without(rangeOf(firstOffset, lastOffset), [...sources.values()].flat()).at(-1);
-    if (lost !== undefined && !this.awaitsDisks) {
+    const unheld = without(rangeOf(firstOffset, lastOffset), [...sources.values()].flat());
+    const lostUpTo = this.awaitsDisks ? undefined : unheld.at(-1)?.to;
+    if (lostUpTo !== undefined) {
       // The only copies were on forgotten disks. A log has no gaps, so the entries before them leave it too.
-      for (const nodeId of reports.keys()) setAside.push({ nodeId, from: firstOffset, to: lost.to });
-      firstOffset = lost.to + 1;
+      for (const [nodeId, report] of reports)
+        if (within(heldBy(report), firstOffset, lostUpTo).length > 0)
+          setAside.push({ nodeId, from: firstOffset, to: lostUpTo });
+      firstOffset = lostUpTo + 1;
     }
     const idleMs = Math.min(...[...reports.values()].map((report) => report.idleMs));
     undelivered = Math.min(undelivered, lastOffset - firstOffset + 1);
-    return { holder, log: { ...newest, firstOffset, committed, undelivered, idleMs }, sources, setAside, reset };
+    const log = { ...newest, firstOffset, committed, undelivered, idleMs };
+    return { holder, log, sources, setAside, reset, lostUpTo };
   }
 }
 

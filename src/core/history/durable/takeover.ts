@@ -114,6 +114,11 @@ export class Takeover {
     const { log } = adoption;
     const { selfId, meter } = term.context;
     for (const { nodeId, from, to } of adoption.setAside) this.send(nodeId, segmentOf('setAside', name, { from, to }));
+    if (adoption.lostUpTo !== undefined)
+      term.context.log.warn(
+        'the oldest messages of a durable channel were lost, because an operator declared their disks lost before the messages had been copied',
+        { event: 'storage_forgotten', channel: name, firstOffset: log.firstOffset },
+      );
     const epoch = this.replicator.newEpoch(name, log.lastOffset + 1);
     const { size, ttlMs } = term.ruleFor(name, log);
     const head = { epochHistory: this.epochsOf(adoption, epoch), size, ttlMs, attachments: tail.attachments };
