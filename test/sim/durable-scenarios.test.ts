@@ -231,3 +231,36 @@ t.test(
     t.strictSame(stage.end(), []);
   },
 );
+
+t.test('A leaving coordinator stays until the other nodes know that the roster has settled', async (t) => {
+  const stage = new DurableStage({ nodes: 4 });
+  const { cluster } = stage;
+  const [coordinator, ...others] = cluster.sites;
+  t.equal(stage.publish(others[0]), 0);
+  // The goodbye travels on the control lane, and so could overtake the coordinator's last update.
+  for (const site of others) cluster.slow(coordinator, site, 250, ['data']);
+  cluster.crash(others[2], false);
+  cluster.leave(
+    coordinator,
+    () => {},
+    () => {},
+  );
+  stage.run();
+  t.equal(stage.publish(others[0]), 1, 'the remaining nodes do not need a majority of the former four');
+  t.strictSame(stage.end(), []);
+});
+
+t.test('A slow disk is not left out while the only other replica may have been reverted', async (t) => {
+  const stage = new DurableStage({ tuning: { ...quietScenario().tuning, replicas: 2 } });
+  const [reverted, slow] = stage.replicas;
+  t.equal(stage.publish(reverted), 0);
+  const snapshot = reverted.disk.snapshot();
+  t.equal(stage.publish(reverted), 1);
+  stage.crash(reverted);
+  slow.disk.stall(20_000);
+  reverted.disk.restore(snapshot);
+  stage.boot(reverted).run();
+  t.equal(stage.read(reverted), null, 'the channel waits for the slow disk');
+  t.strictSame(stage.run().settle().read(reverted), [0, 1]);
+  t.strictSame(stage.end(), []);
+});

@@ -129,6 +129,8 @@ export class DurableGroup implements ReplicationGroup {
     const { obstacle, transfer, placement } = this.cluster;
     if (this.resumable.writes > 0 && obstacle === null) return false;
     if (this.storage === null || (placement !== null && this.term === null)) return true;
+    // A goodbye could overtake the update that settles the roster, and the others would then still need this disk.
+    if (transfer === 'complete' && this.storage.agent.coordinator.unconfirmedUpdates > 0) return false;
     return transfer !== 'running' || (obstacle !== null && obstacle.reason !== 'unreachable');
   }
 

@@ -35,6 +35,7 @@ export class RosterAgent implements RosterParticipant {
   /** The number of the last accepted roster that is on disk. */
   private syncedTerm = 0;
   private wasActive = false;
+  private hasSettled = false;
   private isDiscarding = false;
   /** The value of `ClusterRules.durableKey` when this node last described itself. */
   private describedRules = '';
@@ -136,6 +137,7 @@ export class RosterAgent implements RosterParticipant {
       forgetting: [...this.forgetting],
       uptimeMs: clock.now() - this.startedAt,
       wasActive: this.wasActive,
+      hasSettled: this.hasSettled,
       role: membership.self().role === 'full' ? 'member' : phase === 'joining' ? 'joining' : 'leaving',
       isFull: disk.health.isFull,
       isRetired: disk.health.isRetired,
@@ -237,6 +239,7 @@ export class RosterAgent implements RosterParticipant {
       );
     if (transfer !== 'complete' || term.isSettled) return;
     term.isSettled = true;
+    this.hasSettled = true;
     identity.save({ rosters: { ...identity.record.rosters!, settled: term.roster, unsettled: [] }, isRestored: false });
     cluster.missing = [];
     cluster.logSettled(term);

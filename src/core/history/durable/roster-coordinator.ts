@@ -11,7 +11,7 @@ import type { HistoryHost } from '../ports.js';
 import type { Ancestry } from './ancestry.js';
 import type { TermDefinition } from './placement.js';
 import { agreeOnTime, type ClockAgreement } from './retention-clock.js';
-import { type Disk, lastTerm, missingDisks, nodeIdsOf, ruleSetsOf } from './roster.js';
+import { type Disk, lastTerm, missingDisks, nodeIdsOf, type RosterLog, ruleSetsOf } from './roster.js';
 import { type NodeState, obstacleOf, type RosterPlan, type RosterPlanner } from './roster-plan.js';
 import type { RosterObstacle } from './status.js';
 import type { StorageView } from './storage-view.js';
@@ -81,6 +81,9 @@ export class RosterCoordinator {
   private readonly propose: JsonRequest<Addressed<Proposal>, boolean | null>;
   private readonly update: JsonRequest<Addressed<RosterUpdate>, null>;
   private readonly notify: JsonRequest<Addressed<null>, null>;
+  /** The number of updates that their receivers have not confirmed yet. */
+  unconfirmedUpdates = 0;
+  private readonly flusher: HistoryHost['flusher'];
   private polling: Poll | null = null;
   private isPollRequested = false;
   private cancelTimer = (): void => {};
@@ -91,10 +94,11 @@ export class RosterCoordinator {
 
   constructor(
     private readonly context: CoreContext,
-    { rpc, peers }: Pick<HistoryHost, 'rpc' | 'peers'>,
+    { rpc, peers, flusher }: Pick<HistoryHost, 'rpc' | 'peers' | 'flusher'>,
     readonly planner: RosterPlanner,
     private readonly self: RosterParticipant,
   ) {
+    this.flusher = flusher;
     // A node answers only requests that were made for its own view.
     const request = <Body, Response>(
       name: string,
@@ -178,9 +182,8 @@ export class RosterCoordinator {
     const healthy = states.filter(({ isSlow }) => !isSlow);
     if (view.isIncremental && healthy.length > 0 && healthy.length < states.length) {
       if (this.continueTerm(healthy)) return;
-      // Slow nodes are left out only if no channel has to wait for them.
       const plan = this.planner.plan(healthy, number, true);
-      if (plan.kind === 'form' && new Witnesses(plan.log, healthy).isComplete) return this.form(healthy, plan);
+      if (plan.kind === 'form' && isSufficient(plan.log, healthy)) return this.form(healthy, plan);
     }
     if (this.continueTerm(states)) return;
     // Another roster would have to wait for the same sync.
@@ -238,7 +241,12 @@ export class RosterCoordinator {
     this.pollAfter(nextPollMs);
     for (const nodeId of view.nodeIds) {
       const takesPart = definition?.participants.some((disk) => disk.nodeId === nodeId);
-      this.update.send(nodeId, { digest: view.digest, body: takesPart ? update : { ...update, definition } }, () => {});
+      const body = takesPart ? update : { ...update, definition };
+      this.unconfirmedUpdates++;
+      this.update.send(nodeId, { digest: view.digest, body }, () => {
+        // A graceful leave may be waiting for this response.
+        if (--this.unconfirmedUpdates === 0) this.flusher.checkSoon();
+      });
     }
     for (const nodeId of this.self.view.gateways) this.self.updateGateway(nodeId, { ...update, definition });
   }
@@ -262,6 +270,16 @@ export class RosterCoordinator {
         else this.pollAfter(0);
       });
   }
+}
+
+/**
+ * Returns true if no channel depends on the slow disks that `healthy` omits. A restarted node does not suffice as the only
+ * witness, because only the slow replicas could reveal that its disk was reverted.
+ */
+function isSufficient(log: RosterLog, healthy: readonly NodeState[]): boolean {
+  const restarted = healthy.filter(({ hasSettled }) => hasSettled === false);
+  const candidates = [healthy, ...restarted.map((omitted) => healthy.filter((state) => state !== omitted))];
+  return candidates.every((present) => new Witnesses(log, present).isComplete);
 }
 
 function clockOf(states: readonly NodeState[]): ClockAgreement {

@@ -37,6 +37,8 @@ export interface NodeState extends RosterMember, StorageOptions {
   readonly uptimeMs: number;
   /** True once this process has had an active roster. */
   readonly wasActive: boolean;
+  /** True once a roster has settled with this process. Until then, its disk may be a reverted one. */
+  readonly hasSettled?: boolean;
   /** A leaving node takes part in a roster to hand over its replicas. A joining node does not take part yet. */
   readonly role: 'joining' | 'member' | 'leaving';
   /** `isFull` is true while the disk is nearly full. `isRetired` is true if the disk has stayed full. */
