@@ -4,8 +4,8 @@
  */
 import { bootOfClientId } from '../core/client-id.js';
 import type { Mesh } from '../core/mesh/mesh.js';
-import { readAnswer } from '../core/mesh/scatter-gather.js';
 import type { CallOutcome, RpcOutcome } from '../core/message.js';
+import { readAnswer } from '../core/peers/json-requests.js';
 
 /** Operations on this node's own connections. */
 export interface LocalConnections {

@@ -1,7 +1,7 @@
 /** Counts the connections that an app has on the other nodes. */
 import { PUSHER, PUSHER_CONNECTIONS } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { readAnswer } from '../../core/mesh/scatter-gather.js';
+import { readAnswer } from '../../core/peers/json-requests.js';
 import type { NodeContext } from '../adapter.js';
 
 const REQUEST = `${PUSHER_CONNECTIONS}.count`;

@@ -1,7 +1,8 @@
 /** Counts the subscribers of channels across the cluster. Pattern subscriptions do not count. */
 import { PUSHER } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { readAnswer, requestAll } from '../../core/mesh/scatter-gather.js';
+import { requestAll } from '../../core/mesh/scatter-gather.js';
+import { readAnswer } from '../../core/peers/json-requests.js';
 import { HttpError } from './http-error.js';
 
 const REQUEST = `${PUSHER}.count`;

@@ -4,7 +4,7 @@
  */
 
 import type { RpcOutcome } from '../message.js';
-import { parseJsonOrNull } from '../util/json.js';
+import { readAnswer } from '../peers/json-requests.js';
 
 /** The subset of the mesh that scatter-gather needs. */
 export interface Surveyed {
@@ -49,11 +49,6 @@ export function queryRows<Row>(
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
-
-/** Parses a JSON response. Returns null if the request failed or the response is not valid JSON. */
-export function readAnswer(outcome: RpcOutcome): unknown {
-  return outcome.ok ? parseJsonOrNull(decoder.decode(outcome.body)) : null;
-}
 
 /** A cluster-wide JSON request that each node handles for itself. */
 export class ScatterGather<Question, Answer> {

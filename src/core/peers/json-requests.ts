@@ -1,11 +1,17 @@
 /** Requests between nodes whose bodies are JSON and that belong to one protocol feature (features.ts). */
 
+import type { RpcOutcome } from '../message.js';
 import { parseJsonOrNull } from '../util/json.js';
 import type { PeerTable } from './peer-table.js';
 import type { PeerRpc } from './rpc.js';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
+
+/** Parses a JSON response. Returns null if the request failed or the response is not valid JSON. */
+export function readAnswer(outcome: RpcOutcome): unknown {
+  return outcome.ok ? parseJsonOrNull(decoder.decode(outcome.body)) : null;
+}
 
 export class JsonRequest<Request, Response> {
   private readonly op: string;
@@ -32,7 +38,7 @@ export class JsonRequest<Request, Response> {
     const peer = this.peers.find(nodeId);
     if (!peer?.supports(this.feature)) return done(null);
     this.rpc.request(peer, this.op, encoder.encode(JSON.stringify(request)), (outcome) =>
-      done(outcome.ok ? (parseJsonOrNull(decoder.decode(outcome.body)) as Response | null) : null),
+      done(readAnswer(outcome) as Response | null),
     );
   }
 }

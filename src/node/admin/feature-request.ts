@@ -1,6 +1,7 @@
 /** A JSON request to all nodes that belongs to a feature (core/features.ts), which older nodes must not receive. */
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { readAnswer, requestAll } from '../../core/mesh/scatter-gather.js';
+import { requestAll } from '../../core/mesh/scatter-gather.js';
+import { readAnswer } from '../../core/peers/json-requests.js';
 
 /** `unconfirmed` lists the nodes that lack the feature or did not respond in time. */
 type Done<Response> = (responses: ReadonlyMap<string, Response>, unconfirmed: string[]) => void;

@@ -4,7 +4,8 @@ import type { StoredChannelList } from '../../api/admin/storage.js';
 import { STORAGE_ADMIN } from '../../core/features.js';
 import type { StoredChannelInfo } from '../../core/history/durable/status.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { readAnswer, requestAll } from '../../core/mesh/scatter-gather.js';
+import { requestAll } from '../../core/mesh/scatter-gather.js';
+import { readAnswer } from '../../core/peers/json-requests.js';
 
 const REQUEST = 'storage.channels';
 

@@ -6,7 +6,7 @@ import * as z from 'zod';
 import { BUCKETS, type Revocation, revocationRecord } from '../../access/revocation-list.js';
 import { REVOCATIONS } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { readAnswer } from '../../core/mesh/scatter-gather.js';
+import { readAnswer } from '../../core/peers/json-requests.js';
 import type { LocalRevocations } from './local-revocations.js';
 
 /** Half of the smallest `cluster.maxFrameBytes`. */
