@@ -71,7 +71,7 @@ function access.handshake(headers, server)
 end
 
 -- Lists a refused "subscribe" or "publish" in the console and in traces, and returns `text`. access.refusal calls this
--- function. Call it yourself if your script has rules of its own.
+-- function. Call it yourself if your script has custom rules.
 function access.report(action, channel, text, reason)
   mix.access.report(action, channel, reason or "script", text)
   return text

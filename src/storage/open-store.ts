@@ -125,7 +125,7 @@ async function recoverInPlace({
   else if (isLarge)
     log.warn('verifying the whole store before starting, which takes about as long as reading it', {
       directory,
-      reason: suspicion ?? `the last ${MAX_UNCHECKED_STARTS} starts of this node ended abruptly`,
+      reason: suspicion ?? `this node crashed or was killed after each of its last ${MAX_UNCHECKED_STARTS} starts`,
     });
   const recovery = { workingCopy, link: linkOrCopy, skipsTables: !isVerified };
   const totals = await recover(directory, recovery, (copy, marker) =>

@@ -37,7 +37,7 @@ t.teardown(async () => {
 });
 await until(async () => (await failure(library.publish('d.ready', 'x'))) === null);
 
-/** Publishes the texts in order, and returns their positions. */
+/** Publishes the strings in order, and returns their positions. */
 async function publish(channel: string, ...texts: string[]): Promise<string[]> {
   return (await Promise.all(texts.map((text) => library.publish(channel, text)))).map(({ position }) => position!);
 }
@@ -54,7 +54,7 @@ async function pull(channel: string, body: object = {}): Promise<string[]> {
   return messages.map(({ d, attempts }: { d: string; attempts: number }) => `${d}:${attempts}`);
 }
 
-/** Subscribes a new connection, and returns it with the texts or operations that precede the response. */
+/** Subscribes a new connection, and returns it with the payloads or operations that precede the response. */
 async function device(t: Test, user: string, channel: string, fields: object = {}, node = gateway) {
   const client = await openWith(node, await tokenOf(user));
   t.teardown(() => client.close());

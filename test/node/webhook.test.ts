@@ -70,7 +70,7 @@ t.test('Webhook: no request is sent before Retry-After has passed', async (t) =>
   t.strictSame(outcomes, ['failed', 'delivered']);
 });
 
-t.test('Webhook: status 413 splits a request, and drops only an event that is too large by itself', async (t) => {
+t.test('Webhook: status 413 splits a request, and drops only a single event that is too large', async (t) => {
   const accepted: string[] = [];
   const { send, outcomes } = await setUp(t, (response, _attempt, body) => {
     if (body.length > 1000) return response.writeHead(413).end();

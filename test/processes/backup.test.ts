@@ -9,7 +9,7 @@ import { DurableCluster } from './durable-cluster.js';
 
 const run = promisify(execFile);
 
-/** Runs the guide's code block that begins with `start`, with the given paths in place of its own. */
+/** Runs the guide's code block that begins with `start`, with the given paths in place of the examples. */
 function follow(start: string, directory: string, backup: string): Promise<unknown> {
   const guide = readFileSync(new URL('../../docs/storage-recovery.md', import.meta.url), 'utf8');
   const block = guide.split(/```(?:sh\n)?/).find((text) => text.startsWith(start))!;

@@ -323,7 +323,7 @@ t.test('Simulator: a delivery may be missed only between two nodes that were sep
   t.strictSame(missedDelivery(VICTIM, nothing, [], reportsGap), ['coverage']);
 });
 
-t.test('Simulator: a missed delivery needs a gap unless one of its two ends has gone', async (t) => {
+t.test('Simulator: a missed delivery needs a gap unless one of its two ends has disconnected', async (t) => {
   const crashOf =
     (index: number): Event =>
     (scene) =>

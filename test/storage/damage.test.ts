@@ -31,7 +31,7 @@ const original = temporaryDirectory(t);
 const model = new Model();
 for (let run = 0; run < 3; run++) {
   const store = await open(original);
-  // The store would sweep the trimmed entries, and write batches of its own.
+  // The store would sweep the trimmed entries, and write additional batches.
   t.capture(store, 'tick');
   for (let batch = 0; batch < 5; batch++) {
     const offsets = Array.from({ length: 20 }, (_, i) => run * 100 + batch * 20 + i + 1);

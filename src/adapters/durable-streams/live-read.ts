@@ -97,7 +97,7 @@ export class LiveRead implements PageSink, HeldRequestEvents {
     if (page.closed) connection.close();
   }
 
-  /** An event stream ends cleanly, and the client learns the reason when it reconnects. */
+  /** An event stream closes cleanly, and the client learns the reason when it reconnects. */
   onFailure(failure: Failure): void {
     if (this.hasBegun) this.connection.close();
     else this.deps.respond(this.exchange, failureReply(failure));

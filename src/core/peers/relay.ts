@@ -112,7 +112,7 @@ export class RelayedLinks implements Links {
   onRelayEnd(peer: Peer, { from, to }: RelayEnd): void {
     if (to === this.peers.selfId) {
       const relayedLink = this.find(peer, from);
-      if (relayedLink !== undefined) this.end(relayedLink, 'the connection through the relay node ended');
+      if (relayedLink !== undefined) this.end(relayedLink, 'the connection through the relay node was closed');
       return;
     }
     const pair = this.pairs.get(`${from}>${to}`);

@@ -207,7 +207,7 @@ t.test('Durable Streams: limits the size of a body, of a stream and of all strea
   for (const name of ['big', 'big2']) t.equal(await statusOf('DELETE', name), 204);
 });
 
-t.test('Durable Streams: a draining node ends live reads cleanly', async (t) => {
+t.test('Durable Streams: a draining node closes live reads cleanly', async (t) => {
   const offset = offsetOf(await call('HEAD', 'used'));
   const [events, poll] = ['sse', 'long-poll'].map((live) => call('GET', `used?offset=${offset}&live=${live}`));
   await Promise.all([events, held(gateway, 2)]);
@@ -218,7 +218,7 @@ t.test('Durable Streams: a draining node ends live reads cleanly', async (t) => 
   await closing;
 });
 
-t.test('Durable Streams settings: are refused where they have no effect', async (t) => {
+t.test('Durable Streams settings: are refused if they have no effect', async (t) => {
   const load =
     (server: object, directory = 'data') =>
     () =>

@@ -76,7 +76,7 @@ t.test('RelayedLinks: a relayed link opens, carries frames and closes like a dir
   const next = links.dial(viaAddress('b', 'far'));
   turn();
   links.onRelayEnd(peer('b'), { kind: 'relayEnd', from: 'far', to: 'me' });
-  t.strictSame(turn(), [`${next} closed: reset, the connection through the relay node ended`]);
+  t.strictSame(turn(), [`${next} closed: reset, the connection through the relay node was closed`]);
 });
 
 t.test('RelayedLinks: splits a large batch into relay frames that fit the frame size limit', async (t) => {

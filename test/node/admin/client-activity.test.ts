@@ -295,7 +295,7 @@ t.test('Trace: retains a limited number of events and returns them in pages', as
   t.strictSame([trace.events.length, trace.events.at(-1)?.channel, trace.state.omitted], [1000, 'denied.1100', 101]);
 });
 
-t.test('Trace: ends by itself, and then disconnects from the publish path', async (t) => {
+t.test('Trace: ends automatically, and then disconnects from the publish path', async (t) => {
   const trace = await startTrace(t, { channel: 'short', seconds: 1 });
   await until(async () => (await trace.read()).next === null);
   t.strictSame(

@@ -49,7 +49,7 @@ export interface StoredChannelInfo {
   readonly channel: string;
   readonly messages: number;
   readonly bytes: number;
-  /** An upper bound for the age of the oldest message, and the age of the newest. Both are null without messages. */
+  /** The maximum age of the oldest message, and the age of the newest. Both are null without messages. */
   readonly oldestAgeMs: number | null;
   readonly newestAgeMs: number | null;
 }

@@ -2,7 +2,7 @@
  * Keeps the recently used durable streams in memory. A stream with unsynced changes, waiting requests or work in progress
  * is never evicted, and eviction runs only between ticks, so a caller can keep a stream until it returns.
  *
- * Once the cache is full, most loaded streams stay only briefly. A pass over more channels than fit therefore leaves most
+ * Once the cache is full, most loaded streams stay only briefly. A scan of more channels than fit therefore leaves most
  * of the cache intact, and its streams are collected in V8's young generation. A busy channel soon gets a lasting place.
  */
 

@@ -24,7 +24,7 @@ function openCache(tuning = { historyBytes: 1e9, durableCacheStreams: CAPACITY }
   return { cache, hitsOf };
 }
 
-t.test('StreamCache: a pass over more channels than fit leaves most cached channels in place', async (t) => {
+t.test('StreamCache: a scan of more channels than fit leaves most cached channels in place', async (t) => {
   const { cache, hitsOf } = openCache();
   hitsOf('used', 100);
   hitsOf('pass', 3 * CAPACITY);
@@ -49,7 +49,7 @@ t.test('StreamCache: a stream that is in use is not evicted from a full cache', 
   t.equal(cache.find('pinned'), stream);
 });
 
-t.test('StreamCache: holds at most a quarter of historyBytes, and at most 32,768 channels', async (t) => {
+t.test('StreamCache: holds at most 25% of historyBytes, and at most 32,768 channels', async (t) => {
   const filled = (historyBytes: number, channels: number): StreamCache => {
     const { cache, hitsOf } = openCache({ ...DEFAULTS, historyBytes });
     hitsOf('channel', channels);
