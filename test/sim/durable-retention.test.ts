@@ -1,5 +1,6 @@
 /** Retention of durable channels under wrong clocks, changing rules and many empty channels. */
 import t from 'tap';
+import { DEFAULTS } from '../../src/core/mesh-options.js';
 import { statusOf } from '../../src/sim/durable/durable-cluster.js';
 import { quietScenario } from '../../src/sim/durable/scenario.js';
 import { DurableStage } from './durable-stage.js';
@@ -85,6 +86,15 @@ t.test('Retention: idle channels outside the cache expire message by message', a
   t.strictSame(stored(stage.run(8000)), [2, 2, 2]);
   t.strictSame(stored(stage.run(6000)), [1, 1, 1]);
   t.strictSame(stored(stage.run(15_000)), [undefined, undefined, undefined]);
+});
+
+t.test('Retention: a channel that is never quiet keeps messages beyond its size only for retries', async (t) => {
+  const stage = new DurableStage({ channels: [channel({ size: 2 })] });
+  const [site] = stage.cluster.sites;
+  const intervalMs = DEFAULTS.publishTimeoutMs;
+  for (let i = 0; i < 30; i++) stage.run(intervalMs).publish(site);
+  for (const count of stored(stage)) t.ok(count > 2 && count <= 6, `a replica has ${count} of 30 messages`);
+  t.strictSame(stage.end(), []);
 });
 
 t.test('Retention: channels that never had a message expire after historyMetaTtlMs, whatever their TTL', async (t) => {

@@ -32,6 +32,9 @@ export class DurableLeaderState extends LeaderState {
   /** True while publishes wait for duplicate-finder.ts or expiry.ts is searching for expired entries. */
   isLookingUp = false;
   isExpiring = false;
+  /** The offset that was committed at the time `markedAt`. It tells expiry.ts the age of entries without a read. */
+  markedOffset = 0;
+  markedAt = Number.NEGATIVE_INFINITY;
   /** Called after new entries were committed. */
   onCommit: (() => void) | null = null;
 

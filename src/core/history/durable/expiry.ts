@@ -158,6 +158,7 @@ export class Expiry {
     const state = this.leadership.leaderStateOf(stream);
     if (state === null || !state.ready || state.isExpiring) return done();
     this.applyRule(stream, state);
+    this.trimExcess(stream, state);
     if (this.dueIn(stream) > 0) return done();
     state.isExpiring = true;
     const finish = (): void => {
@@ -170,6 +171,16 @@ export class Expiry {
     this.trim(stream);
     if (this.term.retention.ageOf(stream.firstTime) < stream.ttlMs) return finish();
     this.search(stream, stream.firstOffset, state.committed, finish);
+  }
+
+  /** Removes the entries beyond `size` that no retry can need any more, also if the channel never becomes quiet. */
+  private trimExcess(stream: DurableStream, state: DurableLeaderState): void {
+    const { clock, tuning } = this.term.context;
+    const now = clock.now();
+    if (now - state.markedAt < 2 * tuning.publishTimeoutMs) return;
+    this.remove(stream, Math.min(state.markedOffset, state.committed - stream.maxEntries));
+    state.markedOffset = state.committed;
+    state.markedAt = now;
   }
 
   /** Stores the current limits, because they still apply if the rule is removed. */
