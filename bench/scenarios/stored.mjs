@@ -220,7 +220,7 @@ export const STORED = {
   'stored-retention': scenario({
     title: 'Ten minutes of retention',
     description:
-      '1,000 durable channels retain their messages for 60 seconds, while 10,000 messages of 128 bytes per second are published for ten minutes. The live bytes are the payloads of the last 60 seconds.',
+      '1,000 durable channels retain their messages for 60 seconds, while up to 10,000 messages of 128 bytes per second are published for ten minutes, as fast as the nodes accept them. The live bytes are the payloads of the last 60 seconds.',
     metrics: {
       published: lower('MB published'),
       live: lower('Live MB'),
