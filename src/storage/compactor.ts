@@ -9,6 +9,7 @@ import type { Log } from '../core/ports.js';
 import { type Database, type Table, tablesOf } from './database.js';
 import { namesIn, unlessMissing } from './files.js';
 import type { FreeSpace } from './free-space.js';
+import { FIRST_KEY, LAST_KEY } from './keys.js';
 
 const MIB = 1_048_576;
 /** The space that removed records may occupy on a disk with room, so that a small database is not compacted constantly. */
@@ -29,9 +30,6 @@ const MAX_WRITTEN_PER_SLICE = 16 * MIB;
 const CATCH_UP_MS = 5000;
 const MAX_UPPER_BYTES = 32 * MIB;
 const POLL_MS = 100;
-/** All keys are between these two. */
-const FIRST_KEY = Buffer.alloc(1);
-const LAST_KEY = Buffer.alloc(1, 0xff);
 /** No key ends with these bytes, because UTF-8 has no byte 0xff and the keys that end with a number are shorter. */
 const UNUSED_SUFFIX = Buffer.alloc(17, 0xff).fill(0, 0, 1);
 

@@ -26,6 +26,10 @@ const readNumber = (key: Buffer, at: number): number => key.readUIntBE(at + 1, 3
 const numbered = (kind: Kind, value: number, extraBytes = 0): Buffer =>
   writeNumber(Buffer.allocUnsafe(PREFIX_BYTES + extraBytes), 0, KINDS[kind].charCodeAt(0), value);
 
+/** All keys are between these two. */
+export const FIRST_KEY = Buffer.of(0);
+export const LAST_KEY = Buffer.of(0xff);
+
 export const NODE_KEY = Buffer.from(KINDS.node);
 export const totalsKey = (batch: number): Buffer => numbered('totals', batch);
 export const headKey = (channel: string): Buffer => Buffer.from(KINDS.head + channel);

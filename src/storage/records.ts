@@ -2,7 +2,7 @@
 import { crc32 } from 'node:zlib';
 import type { Database } from './database.js';
 import { StoreDamage } from './errors.js';
-import type { KeyRange } from './keys.js';
+import { type KeyRange, LAST_KEY } from './keys.js';
 
 export type StoredRecord = readonly [key: Buffer, value: Buffer];
 
@@ -26,7 +26,6 @@ const CHECKSUM_BYTES = 4;
 const RESIDUE = 0x2144df1c;
 /** A page of up to this size is left to the garbage collector. */
 const MAX_LEFT_BYTES = 4096;
-const AFTER_ALL_KEYS = Buffer.of(0xff);
 /** The limits of a page that can be processed without a noticeable pause. */
 export const PAGE: PageLimits = { records: 2048, bytes: 1_048_576 };
 
@@ -87,7 +86,7 @@ export class Scan {
   private async releasePage(): Promise<void> {
     this.pageBytes = 0;
     try {
-      this.iterator.seek(AFTER_ALL_KEYS);
+      this.iterator.seek(LAST_KEY);
       await this.iterator.nextv(1);
     } catch {}
   }

@@ -9,7 +9,7 @@ import type { Committer } from './committer.js';
 import { type Database, tablesOf } from './database.js';
 import { StoreDamage } from './errors.js';
 import { unlessMissing } from './files.js';
-import { isKind } from './keys.js';
+import { FIRST_KEY, isKind } from './keys.js';
 import type { ReadQueue } from './read-queue.js';
 import { Scan } from './records.js';
 import { checkTable } from './table-checksums.js';
@@ -54,7 +54,7 @@ export class Scrubber {
     const { committer } = this;
     const tally = new Tally();
     let changes: Change[] = [];
-    let cursor: Buffer = Buffer.alloc(1);
+    let cursor: Buffer = FIRST_KEY;
     const openPage = () => {
       for (const [key, checksum, sign] of changes) if (key.compare(cursor) <= 0) tally.count(checksum, sign);
       changes = [];
