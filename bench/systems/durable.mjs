@@ -93,7 +93,7 @@ async function openJetStreamWriter(port, streams) {
 }
 
 /** Starts three nodes of servers/bare-durable.mjs, each of which connects to the earlier ones. */
-export async function startBareDurable(layout = 'batch') {
+export async function startBareDurable(layout) {
   const script = new URL('../servers/bare-durable.mjs', import.meta.url);
   const nodes = [];
   while (nodes.length < NODES)
