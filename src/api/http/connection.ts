@@ -238,6 +238,7 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
   runSlice(): boolean {
     if (!this.canRead()) return false;
     if (!this.started) {
+      if (this.skipEmptyLines()) return this.canRead();
       this.started = true;
       this.deadline = this.deps.now() + this.deps.limits.requestMs;
     }
@@ -252,6 +253,18 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
       else this.dispatch(this.request);
     }
     return this.canRead();
+  }
+
+  /**
+   * Discards line breaks between requests (RFC 9112, 2.2), so that they do not start the request timeout. Returns true
+   * if there were any.
+   */
+  private skipEmptyLines(): boolean {
+    const { unread } = this;
+    let count = 0;
+    while (count < SLICE_BYTES && (unread[count] === CR || unread[count] === LF)) count++;
+    if (count > 0) this.unread = unread.subarray(count);
+    return count > 0;
   }
 
   /** Returns how many unread bytes can be parsed without passing the end of the headers or of the request. */

@@ -322,3 +322,23 @@ t.test('HTTP server: gives a slow reader time to receive a large final response'
   slow.socket.resume();
   t.equal((await slow.answer()).body.length, body.length);
 });
+
+t.test('HTTP server: ignores empty lines between requests instead of timing them out', async (t) => {
+  let now = 0;
+  const { api } = await live(t, { now: () => now, api: { http: { requestSeconds: 1, keepAliveSeconds: 60 } } });
+  const clients = await Promise.all(
+    ['\r\n', '\n', '\r', '\r\n'.repeat(5000)].map(async (blank) => {
+      const client = await RawHttp.open(api.httpPort);
+      t.teardown(() => client.close());
+      t.match(await client.request(publish('x') + blank), { status: 200 });
+      return client;
+    }),
+  );
+  // A request that really is incomplete shows when the timeouts have been checked.
+  const stalled = await RawHttp.open(api.httpPort);
+  t.teardown(() => stalled.close());
+  await stalled.request(`${publish('x')}GET /`);
+  now = 5000;
+  t.match(await stalled.answer(), { status: 408 });
+  for (const client of clients) t.match(await client.request(publish('y')), { status: 200, body: OK });
+});
