@@ -119,17 +119,17 @@ export class Operations {
     let success = 0;
     let fail = 0;
     const unconfirmed = new Set<string>();
-    const problems: string[] = [];
+    const problems: MeshError[] = [];
     let pending = names.length;
     const collect = (result: PublishResult): void => {
       success += result.success;
       fail += result.fail;
       for (const node of result.unconfirmed) unconfirmed.add(node);
-      if (result.problem !== undefined) problems.push(result.problem);
+      if (result.problem !== undefined) problems.push(storageError(result)!);
       if (--pending > 0) return;
       if (problems.length === 0) return done(null, { success, fail, unconfirmed: [...unconfirmed] });
-      const text = `broadcast failed on ${problems.length} of ${names.length} channels: ${problems[0]}`;
-      done(new MeshError('overloaded', text, 1), EMPTY);
+      const text = `broadcast failed on ${problems.length} of ${names.length} channels: ${problems[0].message}`;
+      done(new MeshError(problems[0].kind, text, problems[0].retryAfter), EMPTY);
     };
     for (const [index, name] of names.entries()) {
       const refused = this.backplane.publish(name, data, binary, mustWait ? collect : null, options);
@@ -194,8 +194,9 @@ export class Operations {
 }
 
 /** Returns an error if the message was not confirmed as stored, because the publisher must not assume that it was. */
-export function storageError({ problem, isConflict }: PublishResult): MeshError | null {
+export function storageError({ problem, isConflict, refusal }: PublishResult): MeshError | null {
   if (problem === undefined) return null;
+  if (refusal !== undefined) return notAccepted({ reason: refusal, text: problem });
   return isConflict ? new MeshError('conflict', problem) : new MeshError('overloaded', problem, 1);
 }
 
@@ -308,4 +309,5 @@ function validateContext(value: unknown): string | null {
 const losesDigits = (value: number): boolean =>
   Number.isInteger(value) && !Number.isSafeInteger(value) && Math.abs(value) <= 2 ** 64;
 
-const notAccepted = ({ reason, text }: PublishRefusal): MeshError => new MeshError(reason, text, 1);
+const notAccepted = ({ reason, text }: PublishRefusal): MeshError =>
+  new MeshError(reason, text, reason === 'invalid_argument' ? undefined : 1);

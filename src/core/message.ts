@@ -1,4 +1,5 @@
 /** The types of messages, and the options and results of publishing and subscribing. */
+import type { PublishRefusal } from './publish-refusal.js';
 
 /** A published message. It owns `data`, so the creator must copy borrowed bytes. */
 export interface Message {
@@ -64,6 +65,8 @@ export interface PublishResult {
   readonly known?: boolean;
   /** True if the channel did not end at `ifPosition`. `problem` is then set, and the message is never delivered. */
   readonly isConflict?: boolean;
+  /** Why the node refused a publish that had waited for its idempotency key. `problem` is then set. */
+  readonly refusal?: PublishRefusal['reason'];
 }
 
 /** Options for `Mesh.subscribe`. */

@@ -59,6 +59,39 @@ t.test('Durable history: every kind of publisher gets a retryable error while ch
   await node.close();
 });
 
+const KEYED_SCRIPT = `
+function on_message(msg)
+  local success, fail, err, _, code = mix.mesh.publish("${CHANNEL}", "x", "text", { key = "k" })
+  mix.websocket():send(mix.json_encode({ success, fail, err, code }))
+end`;
+
+t.test('Durable history: an idempotency key does not change the error of a waiting channel', async (t) => {
+  const servers = [scripted(t, KEYED_SCRIPT, { protocol: 'websocket' })];
+  const node = await embeddedNode(t, { history, servers, storage: { directory: t.testdir() } });
+  const { api, grpc, clients } = node.addresses;
+  for (const [path, body] of [
+    ['/v1/publish', { channel: CHANNEL, data: 'x', idempotencyKey: 'k' }],
+    ['/v1/mesh/publish', { c: CHANNEL, d: 'x', k: 'k' }],
+    ['/v1/mesh/broadcast', { c: ['news', CHANNEL], d: 'x', k: 'k' }],
+  ] as const) {
+    const response = await fetch(`http://${api}${path}`, { method: 'POST', body: JSON.stringify(body) });
+    t.match([response.status, await response.text()], [503, /not ready: /], path);
+  }
+
+  const client = lumeshClient(grpc!);
+  const unary = client as unknown as { publish(request: object, done: (error: unknown) => void): void };
+  const refused = await new Promise((done) => unary.publish({ channel: CHANNEL, key: 'k' }, done));
+  t.match(refused, { code: status.UNAVAILABLE }, 'gRPC');
+  client.close();
+
+  const lua = await Client.open(clients[0]);
+  t.match(await lua.request('publish'), [0, 0, NOT_READY, 'unavailable'], 'Lua');
+  lua.close();
+
+  t.match(await failure(node.publish(CHANNEL, 'x', { key: 'k' })), { kind: 'not_ready' }, 'library');
+  await node.close();
+});
+
 t.test('Durable history: clients that never retry can subscribe while channels wait', async (t) => {
   const root = t.testdir();
   const start = async (id: string, seeds: string[]) => {

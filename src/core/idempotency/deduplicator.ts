@@ -6,7 +6,7 @@
 import type { Tuning } from '../mesh-options.js';
 import { bytesOf, type Message, type PublishResult } from '../message.js';
 import type { Ports } from '../ports.js';
-import { overloaded, type PublishRefusal } from '../publish-refusal.js';
+import { notReady, overloaded, type PublishRefusal } from '../publish-refusal.js';
 import type { Claim, KeyReplicas } from './key-replicas.js';
 import { type ClaimResult, RESERVATION_MS } from './key-store.js';
 
@@ -71,7 +71,7 @@ export class Deduplicator {
   stop(): void {
     const items = [...this.queues.values()].flatMap((queue) => this.take(queue, queue.length));
     this.queues.clear();
-    for (const item of items) this.fail(item, 'the message was not published because the node stopped');
+    for (const item of items) this.fail(item, notReady('the message was not published because the node stopped'));
   }
 
   private take(queue: QueuedPublish[], count: number): QueuedPublish[] {
@@ -157,7 +157,7 @@ export class Deduplicator {
     if (!item.stored) {
       const refusal = item.send(item.done);
       settle({ problem: refusal?.text });
-      if (refusal !== null) this.fail(item, refusal.text);
+      if (refusal !== null) this.fail(item, refusal);
       return;
     }
     const finished = (result: PublishResult): void => {
@@ -169,7 +169,7 @@ export class Deduplicator {
 
   private send(item: QueuedPublish): void {
     const refusal = item.send(item.done);
-    if (refusal !== null) this.fail(item, refusal.text);
+    if (refusal !== null) this.fail(item, refusal);
   }
 
   /**
@@ -184,18 +184,16 @@ export class Deduplicator {
       if (item.key === undefined) this.send(item);
       else {
         const nodes = this.replicas.of(channel).join(', ');
-        this.fail(
-          item,
-          `the message was not published because its idempotency key could not be reserved on ${nodes} in time; retry with the same key`,
-        );
+        const text = `the message was not published because its idempotency key could not be reserved on ${nodes} in time; retry with the same key`;
+        this.fail(item, { reason: 'overloaded', text });
       }
     }
     this.take(queue, count);
   }
 
-  private fail({ done }: QueuedPublish, problem: string): void {
+  private fail({ done }: QueuedPublish, { reason, text }: PublishRefusal): void {
     this.ports.meter.count('idempotency_keys_total', 1, 'failed');
-    done?.({ success: 0, fail: 1, unconfirmed: [], problem });
+    done?.({ success: 0, fail: 1, unconfirmed: [], problem: text, refusal: reason });
   }
 }
 

@@ -5,6 +5,7 @@ import { validateExclude } from '../../core/exclusion.js';
 import { type HistoryQuery, parseHistoryQuery, validateKey } from '../../core/history/client/query.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { HistoryOutcome, PublishResult } from '../../core/message.js';
+import type { PublishRefusal } from '../../core/publish-refusal.js';
 import type { ConnectionState } from '../connection-state.js';
 import type { ScriptHost } from '../host.js';
 import type { Stack } from '../vm/stack.js';
@@ -26,15 +27,13 @@ export function mesh(host: ScriptHost): ModuleFactory {
         const args = readPublish(stack, L);
         if (typeof args === 'string') return pushPublishError(stack, L, args);
         return wait(L, (resume) => {
-          const done = (result: PublishResult): void => resume((L) => pushResult(stack, L, result));
+          const refuse = (refusal: PublishRefusal): void => resume((L) => pushRefusal(stack, L, refusal));
+          const done = (result: PublishResult): void => {
+            if (result.refusal === undefined) resume((L) => pushResult(stack, L, result));
+            else refuse({ reason: result.refusal, text: result.problem! });
+          };
           const refused = host.publish(args.to, args.payload, args.binary, done, args);
-          if (refused !== null)
-            resume(
-              (L) =>
-                pushPublishError(stack, L, refused.text) +
-                stack.pushTextOrNil(L, null) +
-                pushFailureCode(stack, L, refused.reason),
-            );
+          if (refused !== null) refuse(refused);
         });
       },
       'mix.mesh.publish_nowait'(L) {
@@ -96,6 +95,10 @@ function pushResult(stack: Stack, L: number, { success, fail, problem, position 
   stack.pushTextOrNil(L, problem ?? null);
   stack.pushTextOrNil(L, position === undefined ? null : formatPosition(position));
   return problem === undefined ? 4 : 4 + pushFailureCode(stack, L, 'unavailable');
+}
+
+function pushRefusal(stack: Stack, L: number, { reason, text }: PublishRefusal): number {
+  return pushPublishError(stack, L, text) + stack.pushTextOrNil(L, null) + pushFailureCode(stack, L, reason);
 }
 
 /**
