@@ -17,6 +17,7 @@ export const EVENTS = {
   gap: 'Messages may have been lost, and subscribers were notified (on_gap).',
   limit: 'A message, request or connection was dropped; the reason field has the cause.',
   stalled: 'The process stalled for more than a second; the logged CPU time shows whether it was busy or paused.',
+  internal_error: 'A bug in lumesh caused an exception; the log has the stack trace.',
   script_failed: 'A Lua callback raised an error.',
   webhook_failed: 'A webhook request failed.',
   rules_differ: 'Members have different history settings. Each channel keeps the most messages that any member allows.',

@@ -287,13 +287,14 @@ export type PresenceOutcome =
   | { readonly ok: false; readonly reason: 'no_presence' | 'not_ready' | 'unavailable' };
 
 /** The result of a request to a node. */
-export type RpcOutcome =
-  | { readonly ok: true; readonly body: Uint8Array }
-  | {
-      readonly ok: false;
-      readonly reason: 'no_such_node' | 'unreachable' | 'timeout' | 'queue_full' | 'refused';
-      readonly text: string;
-    };
+export type RpcOutcome = { readonly ok: true; readonly body: Uint8Array } | RpcFailure;
+
+/** After `timeout`, `unreachable` and `refused`, the other node may have carried out the request. */
+export interface RpcFailure {
+  readonly ok: false;
+  readonly reason: 'no_such_node' | 'unsupported' | 'unreachable' | 'timeout' | 'queue_full' | 'refused';
+  readonly text: string;
+}
 
 /** The result of a send or call to one connection. */
 export type CallOutcome =

@@ -33,6 +33,7 @@ export const METRICS = {
   publishes_total: { type: 'counter', help: 'Publishes that entered the cluster at this node.' },
   deliveries_total: { type: 'counter', help: 'Messages delivered to local subscribers.' },
   drops_total: { type: 'counter', help: 'Dropped messages, requests and connections, by reason.', label: 'reason' },
+  internal_errors_total: { type: 'counter', help: 'Unexpected exceptions, each of which is a bug in lumesh.' },
   tokens_rejected_total: { type: 'counter', help: 'Client tokens that were rejected, by reason.', label: 'reason' },
   refusals_total: {
     type: 'counter',

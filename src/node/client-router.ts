@@ -5,7 +5,8 @@
 import { bootOfClientId } from '../core/client-id.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { CallOutcome, RpcOutcome } from '../core/message.js';
-import { readAnswer } from '../core/peers/json-requests.js';
+import { jsonCodec } from '../core/peers/request.js';
+import { MalformedRequest } from '../core/peers/rpc.js';
 
 /** Operations on this node's own connections. */
 export interface LocalConnections {
@@ -17,6 +18,8 @@ export interface LocalConnections {
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
+const CALL = jsonCodec<{ readonly id: string; readonly name: string; readonly args: readonly unknown[] }>();
+const OUTCOME = jsonCodec<CallOutcome>();
 
 /** Header size of a `send` request: one byte of flags and one byte for the length of the ID. */
 const SEND_HEADER_BYTES = 2;
@@ -33,11 +36,12 @@ export class ClientRouter {
         body.subarray(idEnd),
         body[0] === 1,
       );
-      reply(true, encodeJson(outcome));
+      reply(true, OUTCOME.encode(outcome));
     });
     mesh.handle('call', (body, reply) => {
-      const { id, name, args } = JSON.parse(decoder.decode(body)) as { id: string; name: string; args: unknown[] };
-      this.callLocal(id, name, args, (outcome) => reply(true, encodeJson(outcome)));
+      const call = CALL.decode(body);
+      if (!call) throw new MalformedRequest('its body is malformed');
+      this.callLocal(call.id, call.name, call.args, (outcome) => reply(true, OUTCOME.encode(outcome)));
     });
   }
 
@@ -60,7 +64,7 @@ export class ClientRouter {
     const boot = bootOfClientId(clientId);
     if (boot === null) return done(invalidId(clientId));
     if (boot === this.mesh.boot) return this.callLocal(clientId, name, args, done);
-    this.mesh.request(boot, 'call', encodeJson({ id: clientId, name, args }), (response) =>
+    this.mesh.request(boot, 'call', CALL.encode({ id: clientId, name, args }), (response) =>
       done(outcomeOf(response, clientId)),
     );
   }
@@ -80,8 +84,8 @@ export class ClientRouter {
 }
 
 function outcomeOf(response: RpcOutcome, clientId: string): CallOutcome {
-  const outcome = readAnswer(response) as CallOutcome | null;
-  if (outcome !== null) return outcome;
+  const outcome = response.ok && OUTCOME.decode(response.body);
+  if (outcome) return outcome;
   if (!response.ok && response.reason === 'no_such_node')
     return {
       ok: false,
@@ -102,8 +106,4 @@ function invalidId(clientId: string): CallOutcome {
     reason: 'no_connection',
     text: `invalid client ID ${JSON.stringify(clientId.slice(0, 40))}: expected the decimal ID assigned to the connection`,
   };
-}
-
-function encodeJson(value: unknown): Uint8Array {
-  return encoder.encode(JSON.stringify(value));
 }

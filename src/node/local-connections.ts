@@ -1,7 +1,9 @@
 /** Implements sends and calls on this node's connections, for the API and for other nodes. */
+
 import type { ConnectionCall } from '../api/backplane.js';
 import type { Connection, SendOutcome } from '../core/connection.js';
 import type { CallOutcome } from '../core/message.js';
+import { MalformedRequest } from '../core/peers/rpc.js';
 import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../core/subscription-kind.js';
 import type { LocalConnections } from './client-router.js';
 import type { SubscriptionDispatch } from './subscription-dispatch.js';
@@ -33,6 +35,7 @@ export function createLocalConnections(deps: LocalConnectionDeps): LocalConnecti
     call(clientId, name, args, done) {
       const connection = deps.connection(clientId);
       if (!connection) return false;
+      if (!Object.hasOwn(CALLS, name)) throw new MalformedRequest(`this release has no call "${name}"`);
       CALLS[name as ConnectionCall](connection, args, deps, done);
       return true;
     },

@@ -4,8 +4,10 @@ import { pusherApps } from '../../config/pusher-schema.js';
 import { Pattern } from '../../core/pattern.js';
 import type { NodeContext } from '../adapter.js';
 import { App } from './app.js';
-import { AppService } from './app-service.js';
+import { AppService, type PeerCounts } from './app-service.js';
 import { isPresence } from './channels.js';
+import { connectionCountRequest } from './connection-counts.js';
+import { subscriberCounts } from './subscriber-counts.js';
 
 /** Pusher waits up to this long, so that a page reload causes no events. */
 const DEFAULT_GRACE_SECONDS = 3;
@@ -15,9 +17,14 @@ export class AppRegistry {
   /** By app ID. */
   readonly services = new Map<string, AppService>();
   private readonly occupancyPatterns: readonly Pattern[];
+  private readonly counts: PeerCounts;
 
   constructor(private readonly node: NodeContext) {
     this.occupancyPatterns = node.config.occupancy.channels.map((text) => new Pattern(text));
+    this.counts = {
+      subscribers: subscriberCounts(node.mesh),
+      connections: connectionCountRequest(node.mesh, (id) => this.services.get(id)?.clients.size ?? 0),
+    };
     this.configure();
     node.onClose(() => {
       for (const { webhooks } of this.services.values()) webhooks.stop();
@@ -32,7 +39,7 @@ export class AppRegistry {
     for (const config of configs) {
       const known = before.get(config.id);
       const isSame = known?.app.config.channelPrefix === config.channelPrefix;
-      const service = isSame ? known : new AppService(this.node, new App(config));
+      const service = isSame ? known : new AppService(this.node, new App(config), this.counts);
       service.app.configure(config, configs);
       service.webhooks.configure(config.webhooks);
       this.services.set(config.id, service);

@@ -4,8 +4,9 @@ import type { LogFields } from '../../core/ports.js';
 import type { NodeContext } from '../adapter.js';
 import type { App } from './app.js';
 import { PusherCodec } from './codec.js';
-import { ConnectionCounter } from './connection-counts.js';
+import { ConnectionCounter, type ConnectionCountRequest } from './connection-counts.js';
 import { PresenceChannel } from './presence-channel.js';
+import type { CountSubscribers } from './subscriber-counts.js';
 import { AppWebhooks } from './webhooks.js';
 
 /** An open connection of an app. */
@@ -14,6 +15,12 @@ export interface AppClient {
   readonly channels: ReadonlyMap<string, unknown>;
   /** Disconnects the client if a reload has withdrawn its key or one of its channels. */
   closeIfOutdated(): void;
+}
+
+/** The queries to other nodes, which all apps share. */
+export interface PeerCounts {
+  readonly subscribers: CountSubscribers;
+  readonly connections: ConnectionCountRequest;
 }
 
 type AppCounter = `pusher_${'events' | 'client_events' | 'requests' | 'refusals'}_total`;
@@ -29,10 +36,16 @@ export class AppService {
   constructor(
     readonly node: NodeContext,
     readonly app: App,
+    private readonly counts: PeerCounts,
   ) {
     this.codec = new PusherCodec(app);
     this.webhooks = new AppWebhooks(node, app);
-    this.remoteConnections = new ConnectionCounter(node, app.config.id);
+    this.remoteConnections = new ConnectionCounter(node, counts.connections, app.config.id);
+  }
+
+  /** Counts the subscribers that one of the app's channels has in the cluster. */
+  countSubscribers(name: string): Promise<number> {
+    return this.counts.subscribers(this.app.toMesh(name));
   }
 
   count(name: AppCounter): void {

@@ -1,10 +1,9 @@
 /** Counts the connections that an app has on the other nodes. */
 import { PUSHER, PUSHER_CONNECTIONS } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { readAnswer } from '../../core/peers/json-requests.js';
+import { ofFeature, type PeerRequest, TEXT } from '../../core/peers/request.js';
 import type { NodeContext } from '../adapter.js';
 
-const REQUEST = `${PUSHER_CONNECTIONS}.count`;
 /** How long a count waits for a node. A connecting client waits for the count. */
 const TIMEOUT_MS = 2000;
 
@@ -14,8 +13,12 @@ export interface RemoteCount {
   readonly missing: readonly string[];
 }
 
-export function serveConnectionCounts(mesh: Mesh, countOf: (appId: string) => number): void {
-  mesh.handle(REQUEST, (body, reply) => reply(true, Buffer.from(String(countOf(Buffer.from(body).toString())))));
+/** Asks a node for the number of connections of the app with an ID. */
+export type ConnectionCountRequest = PeerRequest<string, number>;
+
+export function connectionCountRequest(mesh: Mesh, countOf: (appId: string) => number): ConnectionCountRequest {
+  const type = { ...ofFeature(PUSHER_CONNECTIONS, 'count'), request: TEXT };
+  return mesh.defineRequest<string, number>(type, (appId, respond) => respond(countOf(appId)));
 }
 
 export class ConnectionCounter {
@@ -25,6 +28,7 @@ export class ConnectionCounter {
 
   constructor(
     private readonly node: Pick<NodeContext, 'mesh' | 'clock'>,
+    private readonly request: ConnectionCountRequest,
     private readonly appId: string,
   ) {}
 
@@ -38,9 +42,9 @@ export class ConnectionCounter {
     const callers = this.waiting;
     this.waiting = [];
     this.isCounting = true;
-    const [unable, withoutPusher] = [mesh.membersLacking(PUSHER_CONNECTIONS), mesh.membersLacking(PUSHER)];
+    const withoutPusher = mesh.membersLacking(PUSHER);
     const missing = new Set(mesh.members().flatMap(({ nodeId }) => (withoutPusher.includes(nodeId) ? [] : nodeId)));
-    const asked = [...missing].filter((nodeId) => !unable.includes(nodeId));
+    const asked = [...missing];
     let connections = 0;
     let remaining = asked.length;
     const finish = (): void => {
@@ -54,9 +58,9 @@ export class ConnectionCounter {
     const cancelTimeout = clock.after(TIMEOUT_MS, finish);
     if (asked.length === 0) return finish();
     for (const nodeId of asked)
-      mesh.request(nodeId, REQUEST, Buffer.from(this.appId), (outcome) => {
-        if (outcome.ok || outcome.reason === 'no_such_node') missing.delete(nodeId);
-        connections += Number(readAnswer(outcome));
+      this.request.send(nodeId, this.appId, (count, failure) => {
+        if (count !== null || failure?.reason === 'no_such_node') missing.delete(nodeId);
+        connections += count ?? 0;
         if (--remaining === 0) finish();
       });
   }

@@ -3,11 +3,9 @@ import type { ServerConfig } from '../../config/schema.js';
 import type { Adapter, NodeContext } from '../adapter.js';
 import { AppRegistry } from './app-registry.js';
 import type { AppService } from './app-service.js';
-import { serveConnectionCounts } from './connection-counts.js';
 import { createHandler } from './listener.js';
 import { memberSink } from './member-webhooks.js';
 import { occupancySink } from './occupancy-webhooks.js';
-import { serveSubscriberCounts } from './subscriber-counts.js';
 
 /** The apps of each node in this process. */
 const registries = new WeakMap<NodeContext, AppRegistry>();
@@ -17,8 +15,6 @@ export const pusher: Adapter = {
     const { mesh } = node;
     const apps = new AppRegistry(node);
     registries.set(node, apps);
-    serveSubscriberCounts(mesh);
-    serveConnectionCounts(mesh, (id) => apps.services.get(id)?.clients.size ?? 0);
     mesh.onOccupancy(occupancySink(apps));
     mesh.setGracePolicy((channel, kind) => apps.graceOf(channel, kind));
     const byApp = (read: (service: AppService) => number) => () =>

@@ -8,7 +8,7 @@ import type { RemoteCount } from './connection-counts.js';
 import { tagsOf, textOf } from './events.js';
 import { CODES } from './frames.js';
 import { check, HttpError } from './http-error.js';
-import { countSubscribers, noResponse } from './subscriber-counts.js';
+import { noResponse } from './subscriber-counts.js';
 
 /** The number of channels to request from each node at a time. */
 const PAGE_SIZE = 10_000;
@@ -20,7 +20,7 @@ const ATTRIBUTES = {
   subscription_count: {
     appliesTo: () => true,
     kind: 'all channels',
-    read: ({ app, node }: AppService, name: string) => countSubscribers(node.mesh, app.toMesh(name)),
+    read: (service: AppService, name: string) => service.countSubscribers(name),
   },
   cache: { appliesTo: isCache, kind: 'cache channels', read: cachedEvent },
 };
@@ -52,7 +52,7 @@ export async function getChannel(service: AppService, name: string, query: URLSe
   check(service.app.validateChannel(name));
   const wanted = parseInfo(query.get('info'));
   requireApplicable(wanted, name);
-  const count = await countSubscribers(service.node.mesh, service.app.toMesh(name));
+  const count = await service.countSubscribers(name);
   return { occupied: count > 0, ...(await attributesWithCount(service, name, wanted, count)) };
 }
 

@@ -1,33 +1,28 @@
 /** Counts the subscribers of channels across the cluster. Pattern subscriptions do not count. */
 import { PUSHER } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { requestAll } from '../../core/mesh/scatter-gather.js';
-import { readAnswer } from '../../core/peers/json-requests.js';
+import { TEXT } from '../../core/peers/request.js';
 import { HttpError } from './http-error.js';
 
-const REQUEST = `${PUSHER}.count`;
+export type CountSubscribers = (channel: string) => Promise<number>;
 
-export function serveSubscriberCounts(mesh: Mesh): void {
-  mesh.handle(REQUEST, (body, reply) =>
-    reply(true, Buffer.from(JSON.stringify(mesh.subscribersOf(Buffer.from(body).toString())))),
+/**
+ * Registers this node's request handler and returns a function that queries all nodes. Nodes of older releases have no
+ * Pusher clients and are not asked.
+ */
+export function subscriberCounts(mesh: Mesh): CountSubscribers {
+  const request = mesh.defineRequest<string, number>(
+    { op: `${PUSHER}.count`, feature: PUSHER, request: TEXT },
+    (channel, respond) => respond(mesh.subscribersOf(channel)),
   );
-}
-
-/** Nodes of older releases have no Pusher clients and are not asked. */
-export function countSubscribers(mesh: Mesh, channel: string): Promise<number> {
-  const older = mesh.membersLacking(PUSHER);
-  const nodes = [mesh.nodeId, ...mesh.members().map(({ nodeId }) => nodeId)].filter((id) => !older.includes(id));
-  return new Promise((resolve, reject) => {
-    const sum: Parameters<typeof requestAll>[3] = (outcomes) => {
-      let total = 0;
-      for (const [nodeId, outcome] of outcomes) {
-        if (!outcome.ok && outcome.reason !== 'no_such_node') return reject(noResponse([nodeId]));
-        total += Number(readAnswer(outcome));
-      }
-      resolve(total);
-    };
-    requestAll(mesh, REQUEST, Buffer.from(channel), sum, nodes);
-  });
+  return (channel) =>
+    new Promise((resolve, reject) =>
+      request.sendToAll(channel, (counts, failures) => {
+        const silent = [...failures].filter(([, { reason }]) => reason !== 'no_such_node' && reason !== 'unsupported');
+        if (silent.length > 0) reject(noResponse(silent.map(([nodeId]) => nodeId)));
+        else resolve([...counts.values()].reduce<number>((sum, count) => sum + (count ?? 0), 0));
+      }),
+    );
 }
 
 export const noResponse = (nodes: readonly string[]): HttpError =>

@@ -13,6 +13,7 @@ type MeshMembers =
   | 'release'
   | 'unsubscribe'
   | 'newClientId'
+  | 'defineRequest'
   | 'subscriberCounts'
   | 'subscribersOf';
 
@@ -22,10 +23,6 @@ export interface Mesh extends Pick<FullMesh, MeshMembers> {
   isJoining(): boolean;
   /** Returns the number of channels with subscribers on this node. */
   channelCount(): number;
-  /** Sends a query to every node, including this one, and calls `done` once. Unreachable nodes are omitted. */
-  queryAll(query: Uint8Array, done: (error: string | null, responses: readonly Uint8Array[]) => void): void;
-  /** Registers the handler for queries from any node. */
-  onQuery(response: (query: Uint8Array, reply: (response: Uint8Array) => void) => void): void;
 }
 
 export interface RedisDeps {

@@ -1,14 +1,9 @@
 /** Connects the Redis adapter to the mesh and to the API's authentication. */
 
 import type { AdapterHost } from '../../api/adapter-host.js';
-import type { Mesh } from '../../core/mesh/mesh.js';
-import { requestAll } from '../../core/mesh/scatter-gather.js';
 import { version } from '../../runtime/version.js';
 import type { Adapter, NodeContext } from '../adapter.js';
 import { RedisListener } from './listener.js';
-
-/** The name of the peer request for PUBSUB queries. */
-const PEER_REQUEST = 'redis';
 
 export const redis: Adapter = { apiListener: (node, host) => createListener(node, host('redis')) };
 
@@ -39,31 +34,8 @@ function createListener({ config: { api }, mesh, budgets, log, meter }: NodeCont
         subscriberCounts: mesh.subscriberCounts.bind(mesh),
         subscribersOf: mesh.subscribersOf.bind(mesh),
         channelCount: () => mesh.counts().channels,
-        queryAll: (query, done) => queryAllNodes(mesh, query, done),
-        onQuery: (handler) =>
-          mesh.handle(PEER_REQUEST, (query, reply) => handler(query, (response) => reply(true, response))),
+        defineRequest: mesh.defineRequest.bind(mesh),
       },
     },
   );
-}
-
-/**
- * Skips unreachable nodes, whose subscribers could not receive messages either. A timeout is an error, because that
- * node may have some.
- */
-function queryAllNodes(
-  mesh: Mesh,
-  query: Uint8Array,
-  done: (error: string | null, responses: readonly Uint8Array[]) => void,
-): void {
-  requestAll(mesh, PEER_REQUEST, query, (outcomes) => {
-    const responses: Uint8Array[] = [];
-    let error: string | null = null;
-    for (const [nodeId, outcome] of outcomes) {
-      if (outcome.ok) responses.push(outcome.body);
-      else if (outcome.reason !== 'unreachable' && outcome.reason !== 'no_such_node')
-        error = `${nodeId}: ${outcome.text}`;
-    }
-    done(error, responses);
-  });
 }

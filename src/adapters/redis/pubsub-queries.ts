@@ -3,6 +3,7 @@
  * identified by their escaped names, and patterns by their original bytes in base64.
  */
 import { isPatternName } from '../../core/pattern.js';
+import type { PeerRequest } from '../../core/peers/request.js';
 import { forEachBatched } from '../../runtime/for-each-batched.js';
 import { bytesOf } from './channel-escaping.js';
 import type { Mesh } from './deps.js';
@@ -26,13 +27,13 @@ type PubSubResponse =
 export type Done<T> = (error: string | null, result: T) => void;
 
 export class PubSubQueries {
+  private readonly request: PeerRequest<PubSubQuery, PubSubResponse>;
+
   constructor(
     private readonly mesh: Mesh,
     private readonly registry: SubscriptionCounts,
   ) {
-    mesh.onQuery((query, reply) =>
-      this.handle(JSON.parse(Buffer.from(query).toString()) as PubSubQuery, (response) => reply(encode(response))),
-    );
+    this.request = mesh.defineRequest({ op: 'redis' }, (query, respond) => this.handle(query, respond));
   }
 
   /** Lists the escaped names of channels that have a subscriber on any node and match `pattern`, if given. */
@@ -56,11 +57,17 @@ export class PubSubQueries {
     this.queryAll({ of: 'patterns' }, (error, responses) => done(error, namesOf(responses).length));
   }
 
+  /**
+   * Skips unreachable nodes, whose subscribers could not receive messages either. A timeout is an error, because that
+   * node may have some.
+   */
   private queryAll(query: PubSubQuery, done: Done<readonly PubSubResponse[]>): void {
-    this.mesh.queryAll(encode(query), (error, bodies) => {
-      const responses = bodies.map((body) => JSON.parse(Buffer.from(body).toString()) as PubSubResponse);
-      const failed = responses.find((response) => 'error' in response) as { error: string } | undefined;
-      done(error ?? failed?.error ?? null, responses);
+    this.request.sendToAll(query, (byNode, failures) => {
+      const responses = [...byNode.values()].filter((response) => response !== null);
+      const errors = [...failures]
+        .filter(([, { reason }]) => reason !== 'unreachable' && reason !== 'no_such_node')
+        .map(([nodeId, { text }]) => `${nodeId}: ${text}`);
+      done(errors[0] ?? responses.find((response) => 'error' in response)?.error ?? null, responses);
     });
   }
 
@@ -120,8 +127,4 @@ function listed(names: readonly string[]): PubSubResponse {
 
 function namesOf(responses: readonly PubSubResponse[]): string[] {
   return [...new Set(responses.flatMap((response) => ('names' in response ? response.names : [])))];
-}
-
-function encode(value: unknown): Uint8Array {
-  return Buffer.from(JSON.stringify(value));
 }

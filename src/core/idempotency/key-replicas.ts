@@ -4,8 +4,8 @@
  */
 import { IDEMPOTENCY } from '../features.js';
 import type { Tuning } from '../mesh-options.js';
-import { JsonRequest } from '../peers/json-requests.js';
 import type { PeerTable } from '../peers/peer-table.js';
+import { ofFeature, PeerRequest } from '../peers/request.js';
 import type { PeerRpc } from '../peers/rpc.js';
 import type { Cancel, Ports } from '../ports.js';
 import { timeoutAfterIo } from '../util/timeout.js';
@@ -30,9 +30,9 @@ const ignore = (): void => {};
 
 export class KeyReplicas {
   readonly store: KeyStore;
-  private readonly reserveRequest: JsonRequest<Claim, ClaimResult[]>;
-  private readonly releaseRequest: JsonRequest<Claim, true>;
-  private readonly commitRequest: JsonRequest<Commit, true>;
+  private readonly reserveRequest: PeerRequest<Claim, ClaimResult[]>;
+  private readonly releaseRequest: PeerRequest<Claim, true>;
+  private readonly commitRequest: PeerRequest<Commit, true>;
   /** The commits batched in this event-loop iteration, by node ID. */
   private readonly commits = new Map<string, Commit[number][]>();
   private readonly bootLists = new WeakMap<readonly string[], { digest: string; boots: readonly number[] }>();
@@ -45,22 +45,22 @@ export class KeyReplicas {
   constructor(
     private readonly boot: number,
     private readonly peers: PeerTable,
-    asks: PeerRpc,
+    rpc: PeerRpc,
     private readonly ports: Pick<Ports, 'clock' | 'log' | 'meter'>,
     private readonly tuning: Tuning,
   ) {
     const isAlive = (process: number): boolean => peers.view.members.some((member) => member.boot === process);
     const store = new KeyStore(ports.clock, tuning, isAlive, (count) => this.evicted(count));
     this.store = store;
-    this.reserveRequest = new JsonRequest(asks, peers, IDEMPOTENCY, 'reserve', (claim, respond) => {
+    this.reserveRequest = new PeerRequest(rpc, ofFeature(IDEMPOTENCY, 'reserve'), (claim, respond) => {
       const { channel, keys, ...claimant } = claim;
       respond(keys.map((key) => store.reserve(channel, key, claimant)));
     });
-    this.releaseRequest = new JsonRequest(asks, peers, IDEMPOTENCY, 'release', (claim, respond) => {
+    this.releaseRequest = new PeerRequest(rpc, ofFeature(IDEMPOTENCY, 'release'), (claim, respond) => {
       for (const key of claim.keys) store.release(claim.channel, key, claim);
       respond(true);
     });
-    this.commitRequest = new JsonRequest(asks, peers, IDEMPOTENCY, 'commit', (keys, respond) => {
+    this.commitRequest = new PeerRequest(rpc, ofFeature(IDEMPOTENCY, 'commit'), (keys, respond) => {
       for (const used of keys) store.commit(used, used.ttlMs, this.instanceIdsOf(this.of(used.channel)));
       respond(true);
     });

@@ -127,7 +127,7 @@ export class MeshComponents implements HistoryHost {
     this.router = new Router(this.channels, this.peers, this.owners, this, ports, tuning);
     this.lookups = new Lookups(this.channels, this.peers, this.owners, this.router, ports, tuning);
     this.traffic = new ChannelStats(clock);
-    this.rpc = new PeerRpc(clock, tuning);
+    this.rpc = new PeerRpc(this.peers, ports, tuning);
     this.keyReplicas = new KeyReplicas(mesh.boot, this.peers, this.rpc, ports, tuning);
     this.deduplicator = new Deduplicator(mesh.boot, this.keyReplicas, ports, tuning);
     this.canaries = new Canaries(this.peers, clock, tuning.canaryEveryMs);

@@ -31,6 +31,7 @@ import type {
   SubscribeOutcome,
 } from '../message.js';
 import type { Peer } from '../peers/peer.js';
+import { PeerRequest, type RequestHandler, type RequestType } from '../peers/request.js';
 import type { RpcHandler } from '../peers/rpc.js';
 import type { Cancel, Lane, LinkEnd, LinkEvents, LinkId, Ports, PresenceIdentity, Subscriber } from '../ports.js';
 import type { PresenceChangeEntry } from '../presence/entry-codec.js';
@@ -511,11 +512,18 @@ export class Mesh implements LinkEvents {
    * once, asynchronously.
    */
   request(target: string | number, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
-    if (target === this.nodeId || target === this.boot) return this.parts.rpc.requestSelf(op, body, done);
-    const nodeId = typeof target === 'string' ? target : this.parts.membership.memberByBoot(target)?.nodeId;
-    const peer = nodeId === undefined ? undefined : this.parts.peers.find(nodeId);
-    if (peer === undefined) return this.parts.rpc.refuse(done, 'no_such_node', `no node ${target} in this cluster`);
-    this.parts.rpc.request(peer, op, body, done);
+    const { rpc, membership } = this.parts;
+    const other = typeof target === 'string' ? target : membership.memberByBoot(target)?.nodeId;
+    const nodeId = target === this.boot ? this.nodeId : other;
+    if (nodeId === undefined) rpc.refuse(done, 'no_such_node', `no node ${target} in this cluster`);
+    else rpc.requestTo(nodeId, op, body, done);
+  }
+  /** Registers this node's handler of a request, and returns the object that sends the request. */
+  defineRequest<Request, Response>(
+    type: RequestType<Request, Response>,
+    handler: RequestHandler<Request, Response>,
+  ): PeerRequest<Request, Response> {
+    return new PeerRequest(this.parts.rpc, type, handler);
   }
   handle(op: string, fn: RpcHandler): void {
     this.parts.rpc.handle(op, fn);

@@ -1,10 +1,16 @@
-/** Request and response between nodes, with a timeout. The caller defines the meaning of `op` and the body. */
+/** Request and response between nodes, with a timeout. request.ts adds types and encodings. */
+import { InvariantError } from '../../errors.js';
 import type { RpcRequest, RpcResponse } from '../frames/index.js';
+import { recordInternalError } from '../internal-error.js';
 import type { Tuning } from '../mesh-options.js';
-import type { RpcOutcome } from '../message.js';
-import type { Clock } from '../ports.js';
+import type { RpcFailure, RpcOutcome } from '../message.js';
+import type { Ports } from '../ports.js';
 import { timeoutAfterIo } from '../util/timeout.js';
 import type { Peer } from './peer.js';
+import type { PeerTable } from './peer-table.js';
+
+/** A handler throws this error for a request that it does not understand, such as one from a later release. */
+export class MalformedRequest extends Error {}
 
 export type RpcHandler = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void;
 
@@ -29,7 +35,8 @@ export class PeerRpc {
   private timerRunning = false;
 
   constructor(
-    private readonly clock: Clock,
+    readonly peers: PeerTable,
+    private readonly ports: Pick<Ports, 'clock' | 'log' | 'meter'>,
     /** `queueBytes` limits the pending request bytes per peer. The last accepted request may exceed it. */
     private readonly limits: Pick<Tuning, 'requestTimeoutMs' | 'maxPendingRequests' | 'queueBytes'>,
   ) {}
@@ -52,52 +59,66 @@ export class PeerRpc {
     usage.bytes += body.length;
     this.usageByPeer.set(peer, usage);
     const id = ++this.lastId;
-    this.pending.set(id, { peer, bytes: body.length, deadline: this.clock.now() + this.limits.requestTimeoutMs, done });
+    this.pending.set(id, {
+      peer,
+      bytes: body.length,
+      deadline: this.ports.clock.now() + this.limits.requestTimeoutMs,
+      done,
+    });
     peer.outbox.sendUnsequenced({ kind: 'rpcRequest', id, op, body });
     if (!this.timerRunning) this.startTimer(this.limits.requestTimeoutMs);
   }
 
-  /** Sends a request to this node's own handler. */
-  requestSelf(op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
-    this.clock.defer(() =>
+  /** Like `request`, but takes a node ID, which may be this node's. */
+  requestTo(nodeId: string, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
+    if (nodeId === this.peers.selfId) return this.requestSelf(op, body, done);
+    const peer = this.peers.find(nodeId);
+    if (peer === undefined) this.refuse(done, 'no_such_node', `no node ${nodeId} in this cluster`);
+    else this.request(peer, op, body, done);
+  }
+
+  private requestSelf(op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
+    this.ports.clock.defer(() =>
       this.dispatch(op, body, (ok, response) =>
         done(ok ? { ok, body: response } : { ok, reason: 'refused', text: decoder.decode(response) }),
       ),
     );
   }
 
-  refuse(
-    done: (outcome: RpcOutcome) => void,
-    reason: 'no_such_node' | 'unreachable' | 'queue_full',
-    text: string,
-  ): void {
-    this.clock.defer(() => done({ ok: false, reason, text }));
+  /** Fails a request without sending it. */
+  refuse(done: (outcome: RpcOutcome) => void, reason: RpcFailure['reason'], text: string): void {
+    this.ports.clock.defer(() => done({ ok: false, reason, text }));
+  }
+
+  onRequest(peer: Peer, { id, op, body }: RpcRequest): void {
+    const { session } = peer;
+    this.dispatch(op, body, (ok, response) => {
+      if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'rpcResponse', id, ok, body: response });
+    });
   }
 
   /**
-   * Handles a peer's request. A handler error becomes an error response, because another version may send a body that
-   * this one cannot parse. `requestSelf` does not catch errors, so handler bugs still surface there.
+   * Runs a handler. An exception fails only its request, because the caller may repeat the request on every node. A
+   * violated invariant is not contained here, because it puts the node's state in doubt.
    */
-  onRequest(peer: Peer, { id, op, body }: RpcRequest): void {
-    const { session } = peer;
-    const reply = (ok: boolean, response: Uint8Array): void => {
-      if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'rpcResponse', id, ok, body: response });
-    };
-    try {
-      this.dispatch(op, body, reply);
-    } catch (error) {
-      reply(false, encoder.encode(`cannot handle request "${op}": ${(error as Error).message}`));
-    }
-  }
-
   private dispatch(op: string, body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void): void {
     const handler = this.handlers.get(op);
     if (handler === undefined) return reply(false, encoder.encode(`unknown request "${op}"`));
     let replied = false;
-    handler(body, (ok, response) => {
-      if (!replied) reply(ok, response);
+    const replyOnce = (ok: boolean, response: Uint8Array): void => {
+      if (replied) return;
       replied = true;
-    });
+      reply(ok, response);
+    };
+    try {
+      handler(body, replyOnce);
+    } catch (error) {
+      if (error instanceof InvariantError) throw error;
+      const isMalformed = error instanceof MalformedRequest;
+      if (!isMalformed) recordInternalError(this.ports, `the handler of the request "${op}"`, error);
+      const cause = isMalformed ? error.message : `${this.peers.selfId} had an internal error; see its log`;
+      replyOnce(false, encoder.encode(`cannot handle request "${op}": ${cause}`));
+    }
   }
 
   onResponse({ id, ok, body }: RpcResponse): void {
@@ -122,8 +143,8 @@ export class PeerRpc {
   /** Starts the single timeout timer. One is enough because requests are stored in deadline order. */
   private startTimer(ms: number): void {
     this.timerRunning = true;
-    timeoutAfterIo(this.clock, ms, () => {
-      const now = this.clock.now();
+    timeoutAfterIo(this.ports.clock, ms, () => {
+      const now = this.ports.clock.now();
       for (const [id, { peer, deadline }] of this.pending) {
         if (deadline > now) return this.startTimer(deadline - now);
         this.end(id, { ok: false, reason: 'timeout', text: `request to ${peer.nodeId} timed out` });

@@ -13,9 +13,9 @@ import type { PresenceFrame } from '../frames/presence.js';
 import type { InternalStreams } from '../history/memory/internal-streams.js';
 import type { OccupancyOptions, Tuning } from '../mesh-options.js';
 import type { Position, PresenceOutcome, SubscribeOutcome } from '../message.js';
-import { JsonRequest } from '../peers/json-requests.js';
 import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
+import { ofFeature, PeerRequest } from '../peers/request.js';
 import type { PeerRpc } from '../peers/rpc.js';
 import type { Cancel, Ports, PresenceIdentity, Subscriber } from '../ports.js';
 import {
@@ -87,8 +87,8 @@ export class Presence {
   readonly reconciler: PresenceReconciler;
   readonly consumer: PresenceConsumer;
   private readonly confirmations: Confirmations;
-  private readonly recordedRequest: JsonRequest<{ channel: string; clients: string[] }, readonly string[]>;
-  private readonly correctRequest: JsonRequest<CorrectionRequest, CorrectionResponse>;
+  private readonly recordedRequest: PeerRequest<{ channel: string; clients: string[] }, readonly string[]>;
+  private readonly correctRequest: PeerRequest<CorrectionRequest, CorrectionResponse>;
   /** The instance IDs of the members in the view `digest`. */
   private liveInstances = new Set<number>();
   private digest = '';
@@ -114,10 +114,10 @@ export class Presence {
       list: (channel, done) => this.list(channel, tuning.presenceChangesUpTo, done),
       isSubscribed: subscriptions.isSubscribed,
     });
-    this.recordedRequest = new JsonRequest(rpc, peers, PRESENCE_SYNC, 'recorded', ({ channel, clients }, respond) =>
+    this.recordedRequest = new PeerRequest(rpc, ofFeature(PRESENCE_SYNC, 'recorded'), ({ channel, clients }, respond) =>
       this.whenLeading(channel, () => this.reconciler.recorded(channel, clients, respond)),
     );
-    this.correctRequest = new JsonRequest(rpc, peers, PRESENCE_SYNC, 'correct', (request, respond) =>
+    this.correctRequest = new PeerRequest(rpc, ofFeature(PRESENCE_SYNC, 'correct'), (request, respond) =>
       this.whenLeading(request.channel, () => this.reconciler.correct(request, respond)),
     );
     this.localPresence = new LocalPresence({

@@ -5,7 +5,6 @@
 import type { ChannelQuery } from '../../api/admin/channels.js';
 import type { Admin } from '../../api/admin/methods.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { ScatterGather } from '../../core/mesh/scatter-gather.js';
 import { isPatternName, patternName, patternOf } from '../../core/pattern.js';
 import { forEachBatched } from '../../runtime/for-each-batched.js';
 import { TopK } from './top-k.js';
@@ -23,11 +22,11 @@ const byName = ([a]: Row, [b]: Row): number => (a < b ? -1 : a > b ? 1 : 0);
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
 export function listChannels(mesh: Mesh): Admin['channels'] {
-  const scatterGather = new ScatterGather<ChannelQuery, ChannelPage>(mesh, 'channels', (query, reply) =>
+  const request = mesh.defineRequest<ChannelQuery, ChannelPage>({ op: 'channels' }, (query, reply) =>
     listLocalChannels(mesh.subscriberCounts(), query, reply),
   );
   return (query, done) =>
-    scatterGather.ask(query, (responses) => {
+    request.sendToAll(query, (responses) => {
       const page = new TopK<Row>(query.limit, byName);
       const nodesOf = new Map<string, number>();
       const sums = new Map<string, number>();

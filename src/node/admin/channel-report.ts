@@ -5,8 +5,8 @@ import type { Admin } from '../../api/admin/methods.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { StreamReport } from '../../core/history/status.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { type Answers, ScatterGather } from '../../core/mesh/scatter-gather.js';
 import type { ChannelExplanation } from '../../core/mesh-status.js';
+import type { Responses } from '../../core/peers/request.js';
 import { explainLookup } from '../../core/routing/explain.js';
 
 /** One node's report on a channel. Older versions omit `history`. */
@@ -14,18 +14,18 @@ type NodeChannelReport = ChannelExplanation & { readonly history?: StreamReport 
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
 export function reportChannel(mesh: Mesh): Admin['channel'] {
-  const scatterGather = new ScatterGather<string, NodeChannelReport>(mesh, 'channel', (name, reply) =>
+  const request = mesh.defineRequest<string, NodeChannelReport>({ op: 'channel' }, (name, reply) =>
     reply({ ...mesh.explain(name), history: mesh.explainHistory(name) }),
   );
   return ({ c: channel }, done) =>
-    scatterGather.ask(channel, (responses) => done(channelReport(mesh, channel, responses)));
+    request.sendToAll(channel, (responses) => done(channelReport(mesh, channel, responses)));
 }
 
 /**
  * Combines the responses into the route and the subscriber counts. The channel's directory owners are among the
  * responding nodes, so no separate lookup is needed.
  */
-function channelReport(mesh: Mesh, channel: string, responses: Answers<NodeChannelReport>): ChannelReport {
+function channelReport(mesh: Mesh, channel: string, responses: Responses<NodeChannelReport>): ChannelReport {
   const local = mesh.explain(channel);
   const subscribers = [...responses].map(([nodeId, report]) => [nodeId, report?.subscribers ?? null] as const);
   const owed = mesh
@@ -49,7 +49,7 @@ function channelReport(mesh: Mesh, channel: string, responses: Answers<NodeChann
 }
 
 /** Lists the replicas and their message counts. The position and size come from the leader. */
-function historyReport(mesh: Mesh, channel: string, responses: Answers<NodeChannelReport>): ChannelReport['history'] {
+function historyReport(mesh: Mesh, channel: string, responses: Responses<NodeChannelReport>): ChannelReport['history'] {
   const replicaOf = (nodeId: string): StreamReport | null => responses.get(nodeId)?.history ?? null;
   const replicas = mesh.explainHistory(channel)?.keepers ?? [];
   const leader = replicaOf(replicas[0]);

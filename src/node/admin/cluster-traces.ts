@@ -7,10 +7,10 @@ import type { Admin } from '../../api/admin/methods.js';
 import type { TraceResult, TraceTarget } from '../../api/admin/traces.js';
 import { CLIENT_ACTIVITY } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
+import { silentNodes } from '../../core/peers/request.js';
 import { MeshError } from '../../errors.js';
 import { type LocalTraces, MAX_RUNNING_TRACES } from '../activity/local-traces.js';
 import type { TracePage } from '../activity/trace.js';
-import { featureRequest } from './feature-request.js';
 
 /** The number of the last event that has been read, by buffer ID. */
 type Cursor = Readonly<Record<string, number>>;
@@ -29,16 +29,19 @@ interface NodePage extends TracePage {
 
 /** Registers this node's request handlers and returns the cluster-wide methods. */
 export function traceMethods(mesh: Mesh, local: LocalTraces): Pick<Admin, 'trace.start' | 'trace.read' | 'trace.stop'> {
-  const start = featureRequest(mesh, CLIENT_ACTIVITY, 'trace.start', ({ id, target, ms }: StartRequest) => ({
-    started: local.start(id, target, ms),
-  }));
-  const stop = featureRequest(mesh, CLIENT_ACTIVITY, 'trace.stop', (id: string) => {
+  const feature = CLIENT_ACTIVITY;
+  const start = mesh.defineRequest<StartRequest, { readonly started: boolean }>(
+    { op: 'trace.start', feature },
+    ({ id, target, ms }, respond) => respond({ started: local.start(id, target, ms) }),
+  );
+  const stop = mesh.defineRequest<string, object>({ op: 'trace.stop', feature }, (id, respond) => {
     local.stop(id);
-    return {};
+    respond({});
   });
-  const read = featureRequest(mesh, CLIENT_ACTIVITY, 'trace.read', ([id, cursor]: readonly [string, Cursor]) => ({
-    page: localPage(local, id, cursor),
-  }));
+  const read = mesh.defineRequest<readonly [string, Cursor], { readonly page: NodePage | null }>(
+    { op: 'trace.read', feature },
+    ([id, cursor], respond) => respond({ page: localPage(local, id, cursor) }),
+  );
   return {
     'trace.start'({ seconds, ...target }, done, fail) {
       const id = randomUUID();
@@ -46,24 +49,26 @@ export function traceMethods(mesh: Mesh, local: LocalTraces): Pick<Admin, 'trace
         const text = `${MAX_RUNNING_TRACES} traces are already running; stop one, or wait until one ends`;
         return fail(new MeshError('overloaded', text));
       }
-      start({ id, target, ms: seconds * 1000 }, (responses, silent) => {
-        const full = [...responses].filter(([, { started }]) => !started).map(([node]) => node);
-        done({ id, seconds, unconfirmed: [...silent, ...full] });
+      start.sendToAll({ id, target, ms: seconds * 1000 }, (responses) => {
+        const full = [...responses].filter(([, response]) => response?.started === false).map(([node]) => node);
+        done({ id, seconds, unconfirmed: [...silentNodes(responses), ...full] });
       });
     },
     'trace.read'({ id, after }, done, fail) {
       const cursor = parseCursor(after);
-      read([id, cursor], (responses, silent) => {
-        const pages = new Map([...responses].flatMap(([node, { page }]) => (page ? [[node, page] as const] : [])));
+      read.sendToAll([id, cursor], (responses) => {
+        const pages = new Map(
+          [...responses].flatMap(([node, response]) => (response?.page ? [[node, response.page] as const] : [])),
+        );
         if (pages.size === 0) return fail(new MeshError('invalid_argument', 'no node has a trace with this id'));
-        const absent = [...responses.keys()].filter((node) => !pages.has(node));
+        const absent = [...responses].flatMap(([node, response]) => (response?.page === null ? node : []));
         const ms = Math.min(...[...pages.values()].map(({ remainingMs }) => remainingMs));
         // A node that has joined or restarted since the start runs the trace for the remaining time.
-        if (absent.length > 0 && ms > 0) start({ id, target: [...pages.values()][0].target, ms }, () => {});
-        done({ ...mergePages(pages, cursor), unconfirmed: [...silent, ...absent] });
+        if (absent.length > 0 && ms > 0) start.sendToAll({ id, target: [...pages.values()][0].target, ms }, () => {});
+        done({ ...mergePages(pages, cursor), unconfirmed: [...silentNodes(responses), ...absent] });
       });
     },
-    'trace.stop': ({ id }, done) => stop(id, (_, unconfirmed) => done({ unconfirmed })),
+    'trace.stop': ({ id }, done) => stop.sendToAll(id, (responses) => done({ unconfirmed: silentNodes(responses) })),
   };
 }
 

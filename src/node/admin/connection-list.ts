@@ -7,7 +7,6 @@ import type { ConnectionList, ConnectionReport } from '../../api/admin/connectio
 import type { Admin } from '../../api/admin/methods.js';
 import type { Connection } from '../../core/connection.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { ScatterGather } from '../../core/mesh/scatter-gather.js';
 import { patternName, patternOf } from '../../core/pattern.js';
 import type { Subscriber } from '../../core/ports.js';
 import { forEachBatched } from '../../runtime/for-each-batched.js';
@@ -54,7 +53,7 @@ const byId = (a: { readonly id: string }, b: { readonly id: string }): number =>
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
 export function listConnections(mesh: Mesh, clients: Clients): Admin['connections'] {
-  const lists = new ScatterGather<ConnectionQuery, ConnectionPage>(mesh, 'connections', (query, reply) => {
+  const lists = mesh.defineRequest<ConnectionQuery, ConnectionPage>({ op: 'connections' }, (query, reply) => {
     const page = new TopK<Connection>(query.limit, byId);
     const after = { id: query.after };
     let matching = 0;
@@ -67,12 +66,16 @@ export function listConnections(mesh: Mesh, clients: Clients): Admin['connection
     );
   });
   return ({ c: id, ...query }, done) =>
-    lists.ask({ id, ...query }, (responses) => done(listOf(responses, query.limit)), query.node || undefined);
+    lists.sendToAll(
+      { id, ...query },
+      (responses) => done(listOf(responses, query.limit)),
+      query.node ? [query.node] : undefined,
+    );
 }
 
 /** Registers this node's request handler and returns a function that closes connections on all nodes. */
 export function closeConnections(mesh: Mesh, clients: Clients): Admin['connections.close'] {
-  const closeRequests = new ScatterGather<CloseRequest, number>(mesh, 'close', ({ filter, code, reason }, reply) => {
+  const closeRequests = mesh.defineRequest<CloseRequest, number>({ op: 'close' }, ({ filter, code, reason }, reply) => {
     let closed = 0;
     const close = (connection: Connection): void => {
       connection.close(code, reason);
@@ -86,7 +89,11 @@ export function closeConnections(mesh: Mesh, clients: Clients): Admin['connectio
       const unconfirmed = [...responses].filter(([, count]) => count === null).map(([nodeId]) => nodeId);
       done({ closed: counts.reduce<number>((sum, count) => sum + (count ?? 0), 0), unconfirmed });
     };
-    closeRequests.ask({ filter: { id, ...filter }, code, reason }, reply, filter.node || undefined);
+    closeRequests.sendToAll(
+      { filter: { id, ...filter }, code, reason },
+      reply,
+      filter.node ? [filter.node] : undefined,
+    );
   };
 }
 

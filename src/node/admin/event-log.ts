@@ -7,7 +7,6 @@ import type { EventReport } from '../../api/admin/events.js';
 import type { Admin } from '../../api/admin/methods.js';
 import type { EventName } from '../../core/events.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { ScatterGather } from '../../core/mesh/scatter-gather.js';
 import type { LogFields } from '../../core/ports.js';
 import type { NodeLog } from '../../observability/log.js';
 import type { NodeEvent } from '../running-node.js';
@@ -111,11 +110,11 @@ const firstLine = (value: unknown): unknown =>
 
 /** Registers this node's request handler and returns a function that collects recent events from all nodes. */
 export function listEvents(mesh: Mesh, events: EventLog): Admin['events'] {
-  const scatterGather = new ScatterGather<number, readonly RecordedEvent[]>(mesh, 'events', (limit, reply) =>
+  const request = mesh.defineRequest<number, readonly RecordedEvent[]>({ op: 'events' }, (limit, reply) =>
     reply(events.newest(limit)),
   );
   return ({ limit }, done) =>
-    scatterGather.ask(limit, (responses) => {
+    request.sendToAll(limit, (responses) => {
       const all = [...responses].flatMap(([node, recorded]) => (recorded ?? []).map((one) => ({ node, one })));
       done(
         mergeEvents(all.sort((a, b) => a.one.at - b.one.at))

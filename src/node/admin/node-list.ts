@@ -2,8 +2,9 @@
 import type { Admin } from '../../api/admin/methods.js';
 import type { LinkReport, NodeReport } from '../../api/admin/nodes.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { type Answers, queryRows, ScatterGather } from '../../core/mesh/scatter-gather.js';
 import type { DepartedMember, PeerReport } from '../../core/mesh-status.js';
+import type { Responses } from '../../core/peers/request.js';
+import { queryRows } from './query-rows.js';
 
 /** The status that a node reports about itself. */
 export type SelfReport = {
@@ -15,10 +16,10 @@ export type SelfReport = {
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
 export function listNodes(mesh: Mesh, self: () => SelfReport): Admin['nodes'] {
-  const scatterGather = new ScatterGather<null, SelfReport>(mesh, 'self', (_, reply) => reply(self()));
+  const request = mesh.defineRequest<null, SelfReport>({ op: 'self' }, (_, reply) => reply(self()));
   return ({ gone }, done) => {
     const members = mesh.members();
-    scatterGather.ask(null, (responses) => {
+    request.sendToAll(null, (responses) => {
       const current = nodeReports(mesh, members, responses);
       const departed = gone ? mesh.departedMembers().map(departedReport) : [];
       done([...current, ...departed].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1)));
@@ -31,7 +32,7 @@ export function listLinks(mesh: Mesh): Admin['links'] {
 }
 
 /** Combines the member list with each member's own status. */
-function nodeReports(mesh: Mesh, members: readonly PeerReport[], responses: Answers<SelfReport>): NodeReport[] {
+function nodeReports(mesh: Mesh, members: readonly PeerReport[], responses: Responses<SelfReport>): NodeReport[] {
   const me = mesh.self();
   const report = responses.get(me.nodeId) ?? null;
   const own: NodeReport = {

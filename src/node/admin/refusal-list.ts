@@ -3,8 +3,8 @@ import type { Admin } from '../../api/admin/methods.js';
 import type { RefusalTotal } from '../../api/admin/refusals.js';
 import { CLIENT_ACTIVITY } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
+import { silentNodes } from '../../core/peers/request.js';
 import type { RecordedRefusal, RefusalFilter, RefusalLog } from '../activity/refusal-log.js';
-import { featureRequest } from './feature-request.js';
 
 interface NodeRefusals {
   readonly totals: readonly RefusalTotal[];
@@ -13,27 +13,26 @@ interface NodeRefusals {
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
 export function listRefusals(mesh: Mesh, log: RefusalLog): Admin['refusals'] {
-  const queryNodes = featureRequest(
-    mesh,
-    CLIENT_ACTIVITY,
-    'refusals',
-    (query: RefusalFilter & { readonly limit: number }): NodeRefusals => ({
-      totals: log.totals(),
-      recent: log.newest(query, query.limit),
-    }),
+  const request = mesh.defineRequest<RefusalFilter & { readonly limit: number }, NodeRefusals>(
+    { op: 'refusals', feature: CLIENT_ACTIVITY },
+    (query, respond) => respond({ totals: log.totals(), recent: log.newest(query, query.limit) }),
   );
   return (query, done) =>
-    queryNodes(query, (responses, unconfirmed) => {
+    request.sendToAll(query, (responses) => {
       const totals = new Map<string, RefusalTotal>();
-      for (const total of [...responses.values()].flatMap((response) => response.totals)) {
+      for (const total of [...responses.values()].flatMap((response) => response?.totals ?? [])) {
         const key = `${total.action} ${total.reason}`;
         totals.set(key, { ...total, count: total.count + (totals.get(key)?.count ?? 0) });
       }
       const refusals = [...responses]
-        .flatMap(([node, { recent }]) => recent.map((refusal) => ({ ...refusal, node })))
+        .flatMap(([node, response]) => (response?.recent ?? []).map((refusal) => ({ ...refusal, node })))
         .sort((a, b) => b.at - a.at)
         .slice(0, query.limit)
         .map((refusal) => ({ ...refusal, at: new Date(refusal.at).toISOString() }));
-      done({ totals: [...totals.values()].sort((a, b) => b.count - a.count), refusals, unconfirmed });
+      done({
+        totals: [...totals.values()].sort((a, b) => b.count - a.count),
+        refusals,
+        unconfirmed: silentNodes(responses),
+      });
     });
 }

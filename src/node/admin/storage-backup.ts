@@ -4,7 +4,7 @@ import type { Admin } from '../../api/admin/methods.js';
 import type { BackupPart, BackupStart } from '../../api/admin/storage.js';
 import { STORAGE_ADMIN } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { ScatterGather, type Surveyed } from '../../core/mesh/scatter-gather.js';
+import type { PeerRequest } from '../../core/peers/request.js';
 import { MeshError } from '../../errors.js';
 import type { BackupSource } from '../../storage/backup.js';
 import type { LevelStore } from '../../storage/level-store.js';
@@ -53,11 +53,11 @@ class Snapshot {
 
 /** Registers this node's request handlers, and returns the methods that forward a call to the node that it names. */
 export function serveBackups(
-  mesh: Surveyed & Pick<Mesh, 'membersLacking'>,
+  mesh: Mesh,
   store: Pick<LevelStore, 'snapshot'> | undefined,
 ): Pick<Admin, 'storage.backup' | 'storage.backup.read'> {
   let snapshot: Snapshot | undefined;
-  const start = new ScatterGather<null, Reply<BackupStart>>(mesh, 'storage.backup', (_, reply) => {
+  const start = mesh.defineRequest<null, Reply<BackupStart>>({ op: 'storage.backup' }, (_, reply) => {
     if (store === undefined)
       return reply('it has no data directory; name a node that lumesh storage status lists with one');
     snapshot?.close();
@@ -65,12 +65,12 @@ export function serveBackups(
     snapshot = new Snapshot(source);
     reply({ node: mesh.nodeId, id: snapshot.id, bytes: source.totalBytes });
   });
-  const read = new ScatterGather<string, Reply<BackupPart>>(mesh, 'storage.backup.read', (id, reply) => {
+  const read = mesh.defineRequest<string, Reply<BackupPart>>({ op: 'storage.backup.read' }, (id, reply) => {
     if (snapshot?.id === id && !snapshot.isClosed) void snapshot.read().then(reply);
     else reply(`the snapshot has ended, was replaced by another backup, or was not read for ${IDLE_SECONDS} seconds`);
   });
   function forward<Question, Result extends object>(
-    request: ScatterGather<Question, Reply<Result>>,
+    request: PeerRequest<Question, Reply<Result>>,
     node: string,
     question: Question,
     done: (result: Result) => void,
@@ -82,7 +82,7 @@ export function serveBackups(
       return refuse('invalid_argument', 'it is not a member of the cluster');
     if (node !== mesh.nodeId && mesh.membersLacking(STORAGE_ADMIN).includes(node))
       return refuse('invalid_argument', 'it runs a release before 0.5.0');
-    request.ask(
+    request.sendToAll(
       question,
       (replies) => {
         const reply = replies.get(node) ?? null;
@@ -90,7 +90,7 @@ export function serveBackups(
         else if (typeof reply === 'string') refuse('invalid_argument', reply);
         else done(reply);
       },
-      node,
+      [node],
     );
   }
   return {

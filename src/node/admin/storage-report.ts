@@ -3,13 +3,11 @@ import type { Admin } from '../../api/admin/methods.js';
 import type { NodeStorage, StorageReport } from '../../api/admin/storage.js';
 import { STORAGE_REPORT } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { requestAll } from '../../core/mesh/scatter-gather.js';
-import { readAnswer } from '../../core/peers/json-requests.js';
+import { NO_BODY } from '../../core/peers/request.js';
 import { MeshError } from '../../errors.js';
 import type { Metrics } from '../../observability/prometheus.js';
 import type { LevelStore } from '../../storage/level-store.js';
 
-const REQUEST = 'storage.report';
 /** The state of a member that did not report one. */
 type NoReport = 'unsupported' | 'unknown';
 
@@ -31,28 +29,20 @@ function localStorage({ mesh, metrics, store }: StorageDeps): NodeStorage | null
 /** Registers this node's request handler and returns a function that queries all nodes. */
 export function listStorage(deps: StorageDeps): Admin['storage'] {
   const { mesh } = deps;
-  mesh.handle(REQUEST, (_, reply) => reply(true, Buffer.from(JSON.stringify({ storage: localStorage(deps) }))));
-  return (_, done) => {
-    const nodes = [mesh.nodeId, ...mesh.members().map(({ nodeId }) => nodeId)].sort();
-    const outdated = mesh.membersLacking(STORAGE_REPORT);
-    const queried = nodes.filter((node) => node === mesh.nodeId || !outdated.includes(node));
-    requestAll(
-      mesh,
-      REQUEST,
-      new Uint8Array(),
-      (outcomes) => {
-        const reports = nodes.map((node): StorageReport => {
-          const outcome = outcomes.get(node);
-          const response = outcome && (readAnswer(outcome) as { storage: NodeStorage | null } | null);
-          const absent: NoReport = outcome === undefined ? 'unsupported' : 'unknown';
-          const state = response ? (response.storage?.state ?? 'disabled') : absent;
-          return { node, self: node === mesh.nodeId, state, storage: response?.storage ?? null };
-        });
-        done(reports);
-      },
-      queried,
-    );
-  };
+  const request = mesh.defineRequest<null, { readonly storage: NodeStorage | null }>(
+    { op: 'storage.report', feature: STORAGE_REPORT, request: NO_BODY },
+    (_, respond) => respond({ storage: localStorage(deps) }),
+  );
+  return (_, done) =>
+    request.sendToAll(null, (responses, failures) => {
+      const reports = [...responses.keys()].sort().map((node): StorageReport => {
+        const response = responses.get(node);
+        const absent: NoReport = failures.get(node)?.reason === 'unsupported' ? 'unsupported' : 'unknown';
+        const state = response ? (response.storage?.state ?? 'disabled') : absent;
+        return { node, self: node === mesh.nodeId, state, storage: response?.storage ?? null };
+      });
+      done(reports);
+    });
 }
 
 export function forgetStorageNode(mesh: Mesh): Admin['storage.forget'] {

@@ -4,10 +4,6 @@ import type { StoredChannelList } from '../../api/admin/storage.js';
 import { STORAGE_ADMIN } from '../../core/features.js';
 import type { StoredChannelInfo } from '../../core/history/durable/status.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { requestAll } from '../../core/mesh/scatter-gather.js';
-import { readAnswer } from '../../core/peers/json-requests.js';
-
-const REQUEST = 'storage.channels';
 
 interface NodePage {
   /** The node's first channels after the cursor. There is one more than the limit if the page is not its last. */
@@ -17,29 +13,15 @@ interface NodePage {
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
 export function listStoredChannels(mesh: Mesh): Admin['storage.channels'] {
-  mesh.handle(REQUEST, (body, reply) => {
-    const { after, limit } = JSON.parse(Buffer.from(body).toString());
-    const send = (page: NodePage): void => reply(true, Buffer.from(JSON.stringify(page)));
-    const status = mesh.storageStatus();
-    if (status === null) send({ replicas: [], total: 0 });
-    else mesh.listStoredChannels(after, limit + 1, (replicas) => send({ replicas, total: status.channels }));
-  });
-  return (query, done) => {
-    const nodes = [mesh.nodeId, ...mesh.members().map(({ nodeId }) => nodeId)].sort();
-    const outdated = mesh.membersLacking(STORAGE_ADMIN);
-    const queried = nodes.filter((node) => node === mesh.nodeId || !outdated.includes(node));
-    requestAll(
-      mesh,
-      REQUEST,
-      Buffer.from(JSON.stringify(query)),
-      (outcomes) => {
-        const pageOf = (node: string) =>
-          outcomes.has(node) ? (readAnswer(outcomes.get(node)!) as NodePage | null) : null;
-        done(mergePages(new Map(nodes.map((node) => [node, pageOf(node)])), query.limit));
-      },
-      queried,
-    );
-  };
+  const request = mesh.defineRequest<{ after: string; limit: number }, NodePage>(
+    { op: 'storage.channels', feature: STORAGE_ADMIN },
+    ({ after, limit }, respond) => {
+      const status = mesh.storageStatus();
+      if (status === null) respond({ replicas: [], total: 0 });
+      else mesh.listStoredChannels(after, limit + 1, (replicas) => respond({ replicas, total: status.channels }));
+    },
+  );
+  return (query, done) => request.sendToAll(query, (pages) => done(mergePages(pages, query.limit)));
 }
 
 /** Lists each channel once. A replica can lag or be incomplete, so the one with the most messages describes it. */

@@ -6,7 +6,14 @@ import * as z from 'zod';
 import { BUCKETS, type Revocation, revocationRecord } from '../../access/revocation-list.js';
 import { REVOCATIONS } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { readAnswer } from '../../core/peers/json-requests.js';
+import {
+  type Codec,
+  jsonCodec,
+  ofFeature,
+  type PeerRequest,
+  type Responses,
+  silentNodes,
+} from '../../core/peers/request.js';
 import type { LocalRevocations } from './local-revocations.js';
 
 /** Half of the smallest `cluster.maxFrameBytes`. */
@@ -42,21 +49,24 @@ export class RevocationReplication {
   private fetched = new Set<number>();
   private readonly fetching = new Map<number, Promise<void>>();
   private round = 0;
+  private readonly requests: { readonly [N in Name]: PeerRequest<Request<N>, Response<N>> };
 
   constructor(
-    private readonly mesh: Pick<Mesh, 'nodeId' | 'members' | 'membersLacking' | 'request' | 'handle'>,
+    private readonly mesh: Pick<Mesh, 'nodeId' | 'members' | 'membersLacking' | 'defineRequest'>,
     private readonly local: LocalRevocations,
   ) {
     const { list } = local;
-    this.handle('store', async (record) => {
-      const { closed, isSaved } = await local.apply([record]);
-      return { closed: closed.filter((user) => user === record.user).length, isSaved };
-    });
-    this.handle('get', (user) => [list.get(user)].filter((record) => record !== undefined));
-    this.handle('compare', (digest) =>
-      digest === list.digest() ? [] : Array.from({ length: BUCKETS }, (_, bucket) => list.digest(bucket)),
-    );
-    this.handle('read', ({ bucket, after }) => firstPage(list.inBucket(bucket, after)));
+    this.requests = {
+      store: this.define('store', async (record) => {
+        const { closed, isSaved } = await local.apply([record]);
+        return { closed: closed.filter((user) => user === record.user).length, isSaved };
+      }),
+      get: this.define('get', (user) => [list.get(user)].filter((record) => record !== undefined)),
+      compare: this.define('compare', (digest) =>
+        digest === list.digest() ? [] : Array.from({ length: BUCKETS }, (_, bucket) => list.digest(bucket)),
+      ),
+      read: this.define('read', ({ bucket, after }) => firstPage(list.inBucket(bucket, after))),
+    };
   }
 
   /** Applies a record on every member, including this node. */
@@ -130,34 +140,33 @@ export class RevocationReplication {
 
   private async sendToAll<N extends Name>(name: N, request: Request<N>) {
     const unsupported = this.mesh.membersLacking(REVOCATIONS).sort();
-    const members = [this.mesh.nodeId, ...this.mesh.members().map(({ nodeId }) => nodeId)];
-    const responses: [string, Response<N>][] = [];
-    const unconfirmed: string[] = [];
-    const sendTo = async (nodeId: string): Promise<void> => {
-      const response = await this.send(nodeId, name, request);
-      if (response === null) unconfirmed.push(nodeId);
-      else responses.push([nodeId, response]);
-    };
-    await Promise.all(members.filter((nodeId) => !unsupported.includes(nodeId)).map(sendTo));
+    const byNode = await new Promise<Responses<Response<N>>>((resolve) =>
+      this.requests[name].sendToAll(request, resolve),
+    );
+    const responses = [...byNode].filter((entry): entry is [string, Response<N>] => entry[1] !== null);
+    const unconfirmed = silentNodes(byNode).filter((nodeId) => !unsupported.includes(nodeId));
     return { responses, unconfirmed, unsupported };
   }
 
   /** Resolves with null if the request fails or the response is malformed. */
   private send<N extends Name>(nodeId: string, name: N, request: Request<N>): Promise<Response<N> | null> {
-    return new Promise((resolve) =>
-      this.mesh.request(nodeId, `${REVOCATIONS}.${name}`, Buffer.from(JSON.stringify(request)), (outcome) =>
-        resolve((REQUESTS[name].response.safeParse(readAnswer(outcome)).data as Response<N> | undefined) ?? null),
-      ),
-    );
+    return new Promise((resolve) => this.requests[name].send(nodeId, request, resolve));
   }
 
-  /** A malformed request throws, which the mesh turns into an error response. */
-  private handle<N extends Name>(name: N, handler: (request: Request<N>) => Response<N> | Promise<Response<N>>): void {
-    this.mesh.handle(`${REVOCATIONS}.${name}`, (body, reply) => {
-      const request = REQUESTS[name].request.parse(JSON.parse(Buffer.from(body).toString())) as Request<N>;
-      void Promise.resolve(handler(request)).then((response) => reply(true, Buffer.from(JSON.stringify(response))));
-    });
+  private define<N extends Name>(
+    name: N,
+    handler: (request: Request<N>) => Response<N> | Promise<Response<N>>,
+  ): PeerRequest<Request<N>, Response<N>> {
+    const { request, response } = REQUESTS[name];
+    return this.mesh.defineRequest<Request<N>, Response<N>>(
+      { ...ofFeature(REVOCATIONS, name), request: codecOf(request), response: codecOf(response) },
+      (body, respond) => void Promise.resolve(handler(body)).then(respond),
+    );
   }
+}
+
+function codecOf<Value>(schema: z.ZodType): Codec<Value> {
+  return jsonCodec((value) => schema.safeParse(value).data as Value | undefined);
 }
 
 function firstPage(records: readonly Revocation[]): Response<'read'> {

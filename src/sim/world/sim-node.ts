@@ -4,7 +4,7 @@ import { FEATURES, ZONES } from '../../core/features.js';
 import type { Frame } from '../../core/frames/index.js';
 import type { HistoryRule, MeshOptions, Tuning } from '../../core/mesh-options.js';
 import type { Message } from '../../core/message.js';
-import type { ChannelSubscribers, Delivered, Log, Meter, Ports } from '../../core/ports.js';
+import type { ChannelSubscribers, Delivered, Log, LogFields, Meter, Ports } from '../../core/ports.js';
 import type { PresenceEvent } from '../../core/presence/entry-codec.js';
 import type { OccupancySink } from '../../core/presence/occupancy.js';
 import type { SafetyRule } from '../safety-rules.js';
@@ -185,10 +185,16 @@ export class SimNode implements Host {
 
   private log(): Log {
     const { time, trace } = this.world;
-    if (!trace.recording) return { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
-    const note = (message: string, fields?: Readonly<Record<string, unknown>>): void =>
-      trace.note(time.now, this.name, `log: ${message} ${fields === undefined ? '' : JSON.stringify(fields)}`);
-    return { debug: () => {}, info: note, warn: note, error: note };
+    const note = (message: string, fields?: LogFields): void => {
+      if (trace.recording)
+        trace.note(time.now, this.name, `log: ${message} ${fields === undefined ? '' : JSON.stringify(fields)}`);
+    };
+    const error = (message: string, fields?: LogFields): void => {
+      note(message, fields);
+      // A real node continues after such an error, but the run must fail.
+      if (fields?.event === 'internal_error') throw new Error(`${this.name}: ${message}\n${fields.stack}`);
+    };
+    return { debug: () => {}, info: note, warn: note, error };
   }
 
   private meter(): Meter {

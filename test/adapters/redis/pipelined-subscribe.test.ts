@@ -18,7 +18,7 @@ const reply = (verb: string, name: string, count: number): string =>
 async function start(t: Test, overrides: Partial<AdapterHost> = {}) {
   const local = new LocalMesh(() => true);
   const { subscribe, release, unsubscribe } = local;
-  const mesh = { newClientId: () => '1', onQuery() {}, subscribe, release, unsubscribe } as unknown as Mesh;
+  const mesh = { newClientId: () => '1', defineRequest() {}, subscribe, release, unsubscribe } as unknown as Mesh;
   const host: AdapterHost = {
     scheduler: new FairScheduler(() => 0),
     outbound: { track() {}, recordWrite() {} },

@@ -14,7 +14,7 @@ const empty = new Uint8Array();
  */
 function createRpc(limits = { maxPendingRequests: 2, queueBytes: 100 }) {
   const { time, clock, pass } = testClock();
-  const rpc = new PeerRpc(clock, { requestTimeoutMs: 2000, ...limits });
+  const rpc = new PeerRpc(null, { clock }, { requestTimeoutMs: 2000, ...limits });
   const sent: RpcRequest[] = [];
   const peer = (nodeId: string) =>
     ({

@@ -177,7 +177,7 @@ t.test('Channel list: scans a million channels in batches and excludes patterns'
   t.ok(turns >= 50, 'the scan yields to the event loop');
 });
 
-t.test('ScatterGather: refuses a request that it does not understand', async (t) => {
+t.test('Peer requests: a node refuses a request that it does not understand', async (t) => {
   const sendRequest = (op: string, body: string) =>
     new Promise((resolve) => nodes[1].mesh.request(nodes[0].mesh.nodeId, op, Buffer.from(body), resolve));
   const { id } = await join(0, null, []);
@@ -189,3 +189,17 @@ t.test('ScatterGather: refuses a request that it does not understand', async (t)
   ])
     t.match(await sendRequest(op, body), { ok: false, reason: 'refused', text: `cannot handle request "${op}"` });
 });
+
+t.test('Peer requests: a bug in a handler is counted, fails its request and leaves the node running', async (t) => {
+  const [, request] = nodes.map(({ mesh }) => mesh.defineRequest({ op: 'bug' }, (body) => body.missing.field));
+  const { nodeId } = nodes[0].mesh;
+  const before = await internalErrors(nodes[0]);
+  const failure = await new Promise((resolve) => request.send(nodeId, {}, (_, failure) => resolve(failure)));
+  t.equal(failure.text, `cannot handle request "bug": ${nodeId} had an internal error; see its log`);
+  t.equal(await internalErrors(nodes[0]), before + 1);
+});
+
+async function internalErrors(node) {
+  const text = await (await fetch(`http://${node.addresses.api}/metrics`)).text();
+  return Number(/^lumesh_internal_errors_total\S* (\d+)/m.exec(text)[1]);
+}

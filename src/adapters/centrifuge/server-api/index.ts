@@ -1,7 +1,8 @@
 /** Connects Centrifugo's server API to the mesh, and applies control commands from any node to local connections. */
 
 import type { Connection } from '../../../core/connection.js';
-import { ScatterGather } from '../../../core/mesh/scatter-gather.js';
+import type { RpcFailure } from '../../../core/message.js';
+import type { Responses } from '../../../core/peers/request.js';
 import { forEachBatched } from '../../../runtime/for-each-batched.js';
 import type { NodeContext } from '../../adapter.js';
 import { applyCommand, type ControlCommand, matchesTarget } from './control-commands.js';
@@ -14,7 +15,7 @@ interface ControlResult {
 }
 
 export function createServerApi({ config, budgets, mesh, backplane, gateway, subscribing }: NodeContext): ServerApi {
-  const commands = new ScatterGather<ControlCommand, ControlResult>(mesh, 'centrifuge', (order, respond) => {
+  const commands = mesh.defineRequest<ControlCommand, ControlResult>({ op: 'centrifuge' }, (order, respond) => {
     let problem: string | null = null;
     let remaining = 1;
     const done = (cause: string | null): void => {
@@ -43,7 +44,7 @@ export function createServerApi({ config, budgets, mesh, backplane, gateway, sub
     channels: (match, limit, done) =>
       backplane.admin.channels({ prefix: '', match, after: '', limit }, done, unexpected),
     nodes: (done) => backplane.admin.nodes({ gone: false }, done, unexpected),
-    control: (order, done) => commands.ask(order, (results) => done(problemOf(results))),
+    control: (order, done) => commands.sendToAll(order, (results, failures) => done(problemOf(results, failures))),
   });
   return new ServerApi(calls, new ServerGrpc(calls));
 }
@@ -53,9 +54,9 @@ function unexpected(error: Error): never {
   throw error;
 }
 
-function problemOf(results: ReadonlyMap<string, ControlResult | null>): string | null {
+function problemOf(results: Responses<ControlResult>, failures: ReadonlyMap<string, RpcFailure>): string | null {
   for (const [nodeId, result] of results) {
-    if (result === null) return `request to ${nodeId} timed out`;
+    if (result === null) return failures.get(nodeId)?.text ?? `${nodeId} did not respond`;
     if (result.problem !== null) return `${nodeId}: ${result.problem}`;
   }
   return null;

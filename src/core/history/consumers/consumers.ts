@@ -6,7 +6,7 @@
 import type { CoreContext } from '../../context.js';
 import { CONSUMERS } from '../../features.js';
 import { type ConsumerEnd, READ_ERRORS } from '../../message.js';
-import { JsonRequest } from '../../peers/json-requests.js';
+import { ofFeature, PeerRequest } from '../../peers/request.js';
 import type { ClientParts } from '../client/parts.js';
 import type { DurableGroup } from '../durable/durable-group.js';
 import type { GroupOwner } from '../leader/group.js';
@@ -44,8 +44,8 @@ export class Consumers {
   readonly subscriptions: ConsumerSubscriptions;
   private readonly client: LeaderClient;
   private current: ConsumerLeader | null = null;
-  private readonly ended: JsonRequest<{ readonly holder: string; readonly why: ConsumerEnd }, null>;
-  private readonly listed: JsonRequest<ListQuery, InventoryPage | null>;
+  private readonly ended: PeerRequest<{ readonly holder: string; readonly why: ConsumerEnd }, null>;
+  private readonly listed: PeerRequest<ListQuery, InventoryPage | null>;
 
   constructor(
     private readonly context: CoreContext,
@@ -58,11 +58,11 @@ export class Consumers {
       else leader.handle(request, respond);
     });
     this.subscriptions = new ConsumerSubscriptions(context, history, this.client);
-    this.ended = new JsonRequest(host.rpc, host.peers, CONSUMERS, 'ended', ({ holder, why }, respond) => {
+    this.ended = new PeerRequest(host.rpc, ofFeature(CONSUMERS, 'ended'), ({ holder, why }, respond) => {
       this.subscriptions.end(holder, why);
       respond(null);
     });
-    this.listed = new JsonRequest(host.rpc, host.peers, CONSUMERS, 'list', (query, respond) => {
+    this.listed = new PeerRequest(host.rpc, ofFeature(CONSUMERS, 'list'), (query, respond) => {
       const { leader } = this;
       if (leader === null) respond(durable.cluster.placement === null ? null : { consumers: [], upTo: null });
       else leader.inventory.list(query, respond);

@@ -7,8 +7,8 @@ import type { CoreContext } from '../../context.js';
 import { DURABLE_INCREMENTAL, STREAMS } from '../../features.js';
 import type { DurableBatch } from '../../frames/durable.js';
 import { resumableChannelOf } from '../../internal-names.js';
-import { JsonRequest } from '../../peers/json-requests.js';
 import type { Peer } from '../../peers/peer.js';
+import { ofFeature, PeerRequest } from '../../peers/request.js';
 import { notReady, overloaded, type PublishRefusal } from '../../publish-refusal.js';
 import type { GroupCounts, GroupOwner, ReplicationGroup } from '../leader/group.js';
 import { APPEND_REFUSED, type AppendRequest } from '../leader/leader.js';
@@ -32,9 +32,9 @@ export class DurableGroup implements ReplicationGroup {
   readonly storage: StorageNode | null;
   readonly resumable: ResumableClient;
   /** The coordinator sends its updates to the gateways, and a gateway asks for one when it connects. */
-  private readonly gatewayUpdate: JsonRequest<{ readonly from: string; readonly update: RosterUpdate }, null>;
-  private readonly gatewayJoined: JsonRequest<null, null>;
-  private readonly subscribed: JsonRequest<string, boolean>;
+  private readonly gatewayUpdate: PeerRequest<{ readonly from: string; readonly update: RosterUpdate }, null>;
+  private readonly gatewayJoined: PeerRequest<null, null>;
+  private readonly subscribed: PeerRequest<string, boolean>;
 
   constructor(
     private readonly context: CoreContext,
@@ -42,15 +42,15 @@ export class DurableGroup implements ReplicationGroup {
   ) {
     const { rpc, peers, ports, channels } = owner.host;
     this.cluster = new ClusterState(context, owner);
-    this.gatewayUpdate = new JsonRequest(rpc, peers, DURABLE_INCREMENTAL, 'update', ({ from, update }, respond) => {
+    this.gatewayUpdate = new PeerRequest(rpc, ofFeature(DURABLE_INCREMENTAL, 'update'), ({ from, update }, respond) => {
       if (from === this.cluster.view.nodeIds[0]) this.followAsGateway(update);
       respond(null);
     });
-    this.gatewayJoined = new JsonRequest(rpc, peers, DURABLE_INCREMENTAL, 'joined', (_, respond) => {
+    this.gatewayJoined = new PeerRequest(rpc, ofFeature(DURABLE_INCREMENTAL, 'joined'), (_, respond) => {
       this.storage?.agent.coordinator.requestPoll();
       respond(null);
     });
-    this.subscribed = new JsonRequest(rpc, peers, DURABLE_INCREMENTAL, 'subscribed', (channel, respond) =>
+    this.subscribed = new PeerRequest(rpc, ofFeature(DURABLE_INCREMENTAL, 'subscribed'), (channel, respond) =>
       respond(channels.hasSubscribers(channel) || peers.unsynced().length > 0),
     );
     this.resumable = new ResumableClient(context, owner.host, {

@@ -5,7 +5,7 @@
 
 import type { CoreContext } from '../../context.js';
 import { DURABLE } from '../../features.js';
-import { JsonRequest } from '../../peers/json-requests.js';
+import { ofFeature, PeerRequest } from '../../peers/request.js';
 import { distinctSets } from '../log/policy.js';
 import type { HistoryHost } from '../ports.js';
 import type { Ancestry } from './ancestry.js';
@@ -77,10 +77,10 @@ interface Poll {
 }
 
 export class RosterCoordinator {
-  private readonly describe: JsonRequest<Addressed<null>, NodeState | null>;
-  private readonly propose: JsonRequest<Addressed<Proposal>, boolean | null>;
-  private readonly update: JsonRequest<Addressed<RosterUpdate>, null>;
-  private readonly notify: JsonRequest<Addressed<null>, null>;
+  private readonly describe: PeerRequest<Addressed<null>, NodeState | null>;
+  private readonly propose: PeerRequest<Addressed<Proposal>, boolean | null>;
+  private readonly update: PeerRequest<Addressed<RosterUpdate>, null>;
+  private readonly notify: PeerRequest<Addressed<null>, null>;
   /** The number of updates that their receivers have not confirmed yet. */
   unconfirmedUpdates = 0;
   private readonly flusher: HistoryHost['flusher'];
@@ -94,7 +94,7 @@ export class RosterCoordinator {
 
   constructor(
     private readonly context: CoreContext,
-    { rpc, peers, flusher }: Pick<HistoryHost, 'rpc' | 'peers' | 'flusher'>,
+    { rpc, flusher }: Pick<HistoryHost, 'rpc' | 'flusher'>,
     readonly planner: RosterPlanner,
     private readonly self: RosterParticipant,
   ) {
@@ -104,7 +104,7 @@ export class RosterCoordinator {
       name: string,
       handle: (body: Body, respond: (response: Response | null) => void) => void,
     ) =>
-      new JsonRequest<Addressed<Body>, Response | null>(rpc, peers, DURABLE, name, ({ digest, body }, respond) =>
+      new PeerRequest<Addressed<Body>, Response | null>(rpc, ofFeature(DURABLE, name), ({ digest, body }, respond) =>
         digest === self.view.digest && !this.isStopped ? handle(body, respond) : respond(null),
       );
     this.describe = request('describe', (_, respond) => self.describe(respond));
@@ -253,7 +253,7 @@ export class RosterCoordinator {
 
   /** Sends a request to each of the nodes. `done` receives the responses in order, unless the poll has been abandoned. */
   private sendToAll<Body, Response>(
-    request: JsonRequest<Addressed<Body>, Response | null>,
+    request: PeerRequest<Addressed<Body>, Response | null>,
     nodeIds: readonly string[],
     bodyFor: (index: number) => Body,
     done: (responses: (Response | null)[]) => void,
