@@ -32,7 +32,7 @@ t.test('bench: a failed scenario keeps the other results and can be recorded lat
   Object.assign(results.scenarios.redis, { commit: 'older', runtime: 'Node.js 18.0.0' });
   writeFileSync(path, JSON.stringify(results));
   await bench([...record, '--only-lumesh', 'fanout']);
-  t.match(read(output, 'docs/performance.md'), /-- redis`, 1 round, commit `older`, Node\.js 18\.0\.0/);
+  t.match(read(output, 'docs/performance.md'), /commit `older`; .*\n\| Runtime \| Node\.js 18\.0\.0; /);
   t.match(JSON.parse(read(path)).scenarios.fanout, { commit: /^(?!older)/, runtime: process.versions.node });
   t.strictSame(recorded(), ['redis', 'fanout']);
   t.notMatch(read(output, 'docs/performance.md'), '--record fanout`');
@@ -45,42 +45,49 @@ t.test('bench: rejects invalid arguments', async (t) => {
   await rejects(['--record', '--rounds=2'], /--record needs a full run of at least 3 rounds/);
 });
 
-t.test('bench report: shows medians, ranges, ties and aims, and the largest loss in the README', async (t) => {
-  const metrics = {
-    cost: lower('Cost', { aim: { limit: 0.5, of: 'NATS' }, headline: 'Headline cost', inReadme: true }),
-    rate: higher('Rate', { aim: { limit: 2, of: 'NATS' } }),
-    delay: lower('Delay', { inReadme: true }),
-    size: lower('Size'),
-    failures: lower('Failures', { aim: { limit: 0 } }),
-  };
-  const values = {
-    cost: { lumesh: [3, 1, 2], NATS: [4, 5, 6], Centrifugo: [9, 9, 9] },
-    rate: { lumesh: [10, 20, 30], NATS: [40, 40, 31] },
-    delay: { lumesh: [1, 2, 5], NATS: [5, 6, 7] },
-    size: { lumesh: [10, 11, 12], NATS: [1, 2, 10], Centrifugo: [9, 9, 9] },
-    failures: { lumesh: [0, 0, 0] },
-  };
-  const files = renderReport(
-    { sample: { title: 'Sample', description: 'A sample.', metrics } },
-    { environment: { cores: 2 }, scenarios: { sample: { rounds: 3, backgroundPercent: 40, versions: [], values } } },
-  );
-  const page = files['docs/performance.md'];
-  t.match(page, '| Cost | **2** (1–3) | 5 (4–6) | 9 |');
-  t.match(page, '| [Sample](#sample) | Rate | NATS | 2.00× worse |');
-  t.match(page, '| Delay | 2 (1–5) | 6 (5–7) |', 'a tie has no bold value');
-  t.match(page, '| Size | Centrifugo | 1.22× worse |', 'a tie with one system does not hide a loss to another');
-  const aims = files['bench/aims.md'];
-  t.match(aims, 'meets 2 of its 3 performance aims');
-  t.match(aims, '| Cost | at most 0.5× NATS | 0.40× NATS | Met |');
-  t.match(aims, '| Rate | at least 2× NATS | 0.50× NATS | **Not met** |');
-  t.match(aims, '| Failures | at most 0 | 0 | Met |');
-  t.match(page, 'other programs used 40% of the CPU');
-  t.match(files['README.md'], 'is ahead in 1, tied in 1 and behind in 2.');
-  t.match(files['README.md'], '| Headline cost | **2** | 5 | 9 | 2.50× better |');
-  t.match(files['README.md'], '| Sample: Rate | 20 | **40** |  | 2.00× worse |');
-  t.match(files['README.md'], '| Sample: Delay | 2 | 6 |  | tie |');
-  t.notMatch(files['README.md'], /performance aims|Sample: Size/);
-});
+t.test(
+  'bench report: shows medians, ranges and aims, judges by paired rounds, and has the largest loss in the README',
+  async (t) => {
+    const metrics = {
+      cost: lower('Cost', { aim: { limit: 0.5, of: 'NATS' }, headline: 'Headline cost', inReadme: true }),
+      rate: higher('Rate', { aim: { limit: 2, of: 'NATS' } }),
+      delay: lower('Delay', { inReadme: true }),
+      size: lower('Size'),
+      failures: lower('Failures', { aim: { limit: 0 } }),
+    };
+    const values = {
+      cost: { lumesh: [3, 1, 2], NATS: [4, 5, 6], Centrifugo: [9, 9, 9] },
+      rate: { lumesh: [10, 20, 30], NATS: [11, 40, 40], 'lumesh 0.1.0': [1, 1, 1] },
+      delay: { lumesh: [1, 2, 5], NATS: [7, 6, 4] },
+      size: { lumesh: [10, 11, 12], NATS: [1, 2, 13], Centrifugo: [9, 9, 9] },
+      failures: { lumesh: [0, 0, 0] },
+    };
+    const files = renderReport(
+      { sample: { title: 'Sample', description: 'A sample.', metrics } },
+      { environment: { cores: 2 }, scenarios: { sample: { rounds: 3, versions: [], values } } },
+    );
+    const page = files['docs/performance.md'];
+    t.match(page, '| Cost | **2** (1–3) | 5 (4–6) | 9 |');
+    t.match(
+      page,
+      '| [Sample](#sample) | Rate | NATS | 2.00× worse |',
+      'a loss in every round, with overlapping ranges',
+    );
+    t.match(page, '| Delay | 2 (1–5) | 6 (4–7) |', 'a tie has no bold value');
+    t.match(page, '| Size | Centrifugo | 1.22× worse |', 'a tie with one system does not hide a loss to another');
+    const aims = files['bench/aims.md'];
+    t.match(aims, 'meets 2 of its 3 performance aims');
+    t.match(aims, '| Cost | at most 0.5× NATS | 0.40× NATS | Met |');
+    t.match(aims, '| Rate | at least 2× NATS | 0.50× NATS | **Not met** |');
+    t.match(aims, '| Failures | at most 0 | 0 | Met |');
+    t.match(page, '| `sample`, 3 rounds | lumesh | NATS | Centrifugo |\n', 'an earlier release has no column');
+    t.match(files['README.md'], 'is ahead in 1, tied in 1 and behind in 2.');
+    t.match(files['README.md'], '| Headline cost | **2** | 5 | 9 | 2.50× better |');
+    t.match(files['README.md'], '| Sample: Rate | 20 | **40** |  | 2.00× worse |');
+    t.match(files['README.md'], '| Sample: Delay | 2 | 6 |  | tie |');
+    t.notMatch(files['README.md'], /performance aims|Sample: Size/);
+  },
+);
 
 t.test('bench report: the page, the charts and the README are up to date (npm run bench -- --report)', async (t) => {
   const { SCENARIOS } = await load('bench/scenarios/index.mjs');

@@ -5,10 +5,14 @@ const quotient = (a, b) => (a === b ? 1 : a / b);
 
 /** Bare programs show the limit that a library or the disk sets. */
 const isBare = ([system]) => system.startsWith('Bare ');
+/** Earlier releases are measured only to check aims. */
+export const isEarlierRelease = (system) => system.startsWith('lumesh ');
 /** Bare programs lack most features and earlier releases are not competitors, so neither is ranked. */
-export const isRanked = (entry) => !isBare(entry) && !entry[0].startsWith('lumesh ');
+export const isRanked = (entry) => !isBare(entry) && !isEarlierRelease(entry[0]);
 
-export const overlaps = (a, b) => Math.min(...a) <= Math.max(...b) && Math.min(...b) <= Math.max(...a);
+/** Returns true if `own` is better than `other` in every round. Values of one round were measured under the same conditions. */
+export const winsEveryRound = ({ lowerIsBetter }, own, other) =>
+  own.every((value, round) => (lowerIsBetter ? value < other[round] : value > other[round]));
 
 const OUTCOMES = ['loss', 'tie', 'win'];
 /** Orders comparisons from the largest loss to the largest win. A clear loss comes before a tie with a worse median. */
@@ -16,21 +20,20 @@ const byOutcome = (a, b) => OUTCOMES.indexOf(a.outcome) - OUTCOMES.indexOf(b.out
 
 /**
  * Compares lumesh with the best other system, or returns null if there is none. `advantage` is the ratio of the medians,
- * and is above 1 if lumesh is better. `rounds` has the same ratio for each round. `outcome` is `tie` if the ranges of the two
- * systems overlap, and otherwise `win` or `loss`.
+ * and is above 1 if lumesh is better. `rounds` has the same ratio for each round. `outcome` is `win` or `loss` if the same
+ * system is better in every round, and otherwise `tie`.
  */
-export function compare({ lowerIsBetter }, { lumesh, ...others }) {
+export function compare(metric, { lumesh, ...others }) {
   if (!lumesh) return null;
-  const advantage = (own, other) => (lowerIsBetter ? quotient(other, own) : quotient(own, other));
+  const advantage = (own, other) => (metric.lowerIsBetter ? quotient(other, own) : quotient(own, other));
   const all = Object.entries(others)
     .filter(isRanked)
     .map(([system, values]) => {
-      const ratio = advantage(median(lumesh), median(values));
-      const outcome = overlaps(lumesh, values) ? 'tie' : ratio > 1 ? 'win' : 'loss';
+      const isLoss = winsEveryRound(metric, values, lumesh);
       return {
         system,
-        advantage: ratio,
-        outcome,
+        advantage: advantage(median(lumesh), median(values)),
+        outcome: isLoss ? 'loss' : winsEveryRound(metric, lumesh, values) ? 'win' : 'tie',
         rounds: values.map((value, round) => advantage(lumesh[round], value)),
       };
     });

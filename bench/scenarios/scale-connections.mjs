@@ -129,9 +129,9 @@ async function run() {
 }
 
 export const scaleConnections = {
-  title: '100,000 connections on 8 workers',
+  title: '100,000 connections on 8 worker processes',
   description:
-    'Eight client processes open 100,000 WebSocket connections to 8 workers with 8 listeners and the default `lan` profile, and subscribe them to one channel. The broadcast time is the median of three, from the HTTP publish to the last delivery. One worker is then killed with SIGKILL. Its clients reconnect at once, 800 at a time, and a final broadcast must reach every connection. Memory is resident memory, without kernel socket buffers.',
+    'Eight client processes open 100,000 WebSocket connections to 8 worker processes with 8 listeners and the default `lan` profile, and subscribe them to one channel. The broadcast time is the median of three, from the HTTP publish to the last delivery. One of them is then killed with SIGKILL. Its clients reconnect at once, 800 at a time, and a final broadcast must reach every connection. Memory is resident memory, without kernel socket buffers.',
   systems: [LUMESH],
   metrics: {
     beforeMb: lower('Memory without connections, MB'),
