@@ -177,7 +177,7 @@ const user = z.strictObject({
     .array(z.enum(['read', 'write']))
     .default(['read', 'write'])
     .meta({
-      doc: '`read` allows inspecting, subscribing and consuming. `write` allows publishing, sending and calling.',
+      doc: '`read` allows inspecting, subscribing and reading queues. `write` allows publishing, sending, calling, and pulling from consumers.',
     }),
   host: text('Pattern for the addresses that this user may connect from, such as `172.16.*.*` or `2001:db8:*`.', '*'),
 });

@@ -65,7 +65,7 @@ const cluster = z.strictObject({
         'members',
       ),
       replicas: integer(
-        'Number of nodes (owners) that track the subscribers of each channel in clusters larger than `replicateAllUpTo`. Every owner must acknowledge a subscription. Must be the same on all nodes.',
+        'Number of nodes (replicas) that store a copy of each channel’s history, presence and idempotency keys, including durable history. In clusters larger than `replicateAllUpTo`, it is also the number of nodes (owners) that track a channel’s subscribers and must acknowledge a subscription. Must be the same on all nodes.',
         3,
         1,
         16,

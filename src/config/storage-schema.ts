@@ -6,7 +6,7 @@ export const MAX_BOOTSTRAP = 1024;
 
 export const storage = z.strictObject({
   directory: text(
-    'Data directory for durable history, relative to the configuration file. It is created if necessary and must be empty at first. Each node needs its own directory. A node without one is a gateway, which forwards requests for durable channels to the others.',
+    'Data directory for durable history, relative to the configuration file. It is created if necessary and must be empty at first. Each node needs its own directory. A node without one is a diskless node, which forwards requests for durable channels to the others.',
     '',
   ),
   bootstrap: integer(

@@ -178,7 +178,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
       Redis: (n) => on.redis(['PUBLISH', 'c', x(n === 65_536 ? 65_000 : n)]),
     },
   },
-  'Patterns per connection or stream': {
+  'Patterns per connection or streaming call': {
     limit: 2,
     refusal: /api\.maxPatterns/,
     probes: {
@@ -192,7 +192,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
     refusal: /api\.maxSubscriptions/,
     probes: { Redis: (n) => on.redis(['SUBSCRIBE', ...names(n)]) },
   },
-  'Subscriptions per WebSocket connection or gRPC stream': {
+  'Subscriptions per WebSocket connection or streaming gRPC call': {
     limit: 10_000,
     refusal: /at most 10000 channels/,
     probes: {
@@ -366,7 +366,7 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
   Delivery: 'gateway/websocket/compression',
   'Results of a Centrifugo batch or a Redis transaction': 'processes/small-heap',
   'Calls per second per user, or per address if there are no users': 'api/limits',
-  'Calls per second per connection or stream': 'api/limits',
+  'Calls per second per connection or streaming call': 'api/limits',
   'HTTP connections': 'api/http/requests',
   'WebSocket, gRPC and Redis connections, each': 'api/websocket/server api/grpc/server adapters/redis/connections',
   'Send buffer per backend': 'conformance/adapters/adapters',

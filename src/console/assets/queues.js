@@ -1,4 +1,4 @@
-/** The Queues page: messages that scripts pushed with mix.queue, and their consumers. */
+/** The Queues page: messages that scripts pushed with mix.queue, and their readers. */
 import { call } from './api.js';
 import { card, draw, element, table } from './dom.js';
 import { age, count } from './format.js';
@@ -23,7 +23,7 @@ export async function queues(root) {
     ['Queued', 'number'],
     ['Oldest', 'number'],
     ['Unacknowledged', 'number'],
-    ['Consumers', 'number'],
+    ['Readers', 'number'],
   ];
   draw(
     root,
@@ -31,7 +31,7 @@ export async function queues(root) {
     card(
       'Topics',
       'Messages from mix.queue.push that no backend has consumed yet',
-      table(columns, rows, 'No queued messages or consumers.'),
+      table(columns, rows, 'No queued messages or queue readers.'),
     ),
   );
 }

@@ -12,7 +12,7 @@ const TONES = {
   waiting: 'bad',
   unknown: 'warn',
 };
-const NOTES = { disabled: 'gateway without a data directory', unsupported: 'older release', unknown: 'no response' };
+const NOTES = { disabled: 'diskless node', unsupported: 'older release', unknown: 'no response' };
 const COLUMNS = [
   'Node',
   'State',
