@@ -2,8 +2,10 @@
  * Holds the running script version and replaces it when a file changes. The new version is compiled and run in its own
  * environment, and takes over only if that succeeds. Suspended callbacks finish in the old version.
  */
+
 import { sep } from 'node:path';
 import { FilePoller, type Stamps } from '../config/file-poller.js';
+import { recordInternalError } from '../core/internal-error.js';
 import type { Log } from '../core/ports.js';
 import { neverCalled } from './callback-names.js';
 import type { Timers } from './lua-api/timer.js';
@@ -139,6 +141,8 @@ export class Reloader {
         loaded = loadVersion(this.deps, generation, files);
       });
     } catch (error) {
+      // A script's own errors are plain errors. The reload fails either way, so the running version stays in use.
+      if ((error as Error).name !== 'Error') recordInternalError(this.deps.vm, 'the loading of a script', error);
       loaded = (error as Error).message;
     }
     const unenforced = this.access.endLoad(typeof loaded === 'string' ? null : files.sources);

@@ -4,6 +4,7 @@
  * suspends or finishes. Only the outbound hooks run nested inside another callback.
  */
 
+import { recordInternalError } from '../core/internal-error.js';
 import { JsonEncoder } from './lua-api/json-encode.js';
 import type { PushResults, Resume } from './lua-api/module.js';
 import { withDialect } from './vm/dialect.js';
@@ -219,9 +220,7 @@ export class Scheduler<Owner> {
       return lua.lua_resume(thread.L, from === 0 ? this.vm.L : from, args, this.out);
     } catch (thrown) {
       lua.stackRestore(stack);
-      this.vm.log.error('unexpected JavaScript exception in the Lua VM', {
-        error: String((thrown as Error).stack ?? thrown),
-      });
+      recordInternalError(this.vm, 'the Lua VM', thrown);
       return LUA_BROKEN;
     }
   }

@@ -36,7 +36,7 @@ const COUNT_MS = 1000;
  */
 export async function createScript(options: ScriptOptions, host: ScriptHost): Promise<Script> {
   const access = createAccess(options, host);
-  const vm = await Vm.create(options, host.log);
+  const vm = await Vm.create(options, host);
   const scheduler = new Scheduler<ConnectionState>(vm, options.waitingCallbacks, (ms) =>
     host.meter.observe('lua_callback_seconds', ms / 1000),
   );

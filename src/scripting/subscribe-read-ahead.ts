@@ -4,8 +4,10 @@
  * channels early lets them share one round trip. The client is not subscribed until its request is handled, so the order
  * of replies and messages does not change.
  */
+
 import type { ClientAccess } from '../access/client-access.js';
 import { validateChannelName } from '../core/channel-name.js';
+import { parseJsonOrNull } from '../core/util/json.js';
 import type { ConnectionState } from './connection-state.js';
 
 /** Maximum number of queued messages to inspect at once. */
@@ -31,12 +33,7 @@ export function queuedChannels({ queue, connection }: ConnectionState, access: P
 /** Returns the channel of `{"op":"subscribe","channel":"…"}`, or null for any other message. */
 function requestedChannel(payload: Buffer): string | null {
   if (payload.length > MAX_MESSAGE_BYTES) return null;
-  let request: { readonly op?: unknown; readonly channel?: unknown } | null;
-  try {
-    request = JSON.parse(payload.toString());
-  } catch {
-    return null;
-  }
+  const request = parseJsonOrNull(payload.toString()) as { readonly op?: unknown; readonly channel?: unknown } | null;
   if (request?.op !== 'subscribe' || typeof request.channel !== 'string') return null;
   return validateChannelName(request.channel) === null ? request.channel : null;
 }

@@ -65,7 +65,8 @@ export class TestFile {
   /** Runs the file's top level, which declares the tests. Returns the error if that fails. `onPrint` receives `print` output. */
   static async load(path: string, loaded: Loaded, onPrint: (text: string) => void): Promise<TestFile | string> {
     const log = { debug: onPrint, info: onPrint, warn: onPrint, error: onPrint };
-    const file = new TestFile(await Vm.create(loaded.config.lua, log));
+    const meter = { count: () => undefined, observe: () => undefined };
+    const file = new TestFile(await Vm.create(loaded.config.lua, { log, meter }));
     const { vm } = file;
     const env = file.pushGlobals(loaded.folder);
     const source = new ScriptFiles(path).entry();
@@ -93,7 +94,7 @@ export class TestFile {
     const host: ModuleHost = {
       stack,
       log: vm.log,
-      meter: { count: () => undefined, observe: () => undefined },
+      meter: vm.meter,
       where: (L) => vm.where(L),
       wait: (L, start) => scheduler.wait(L, start),
       connection: () => null,

@@ -266,7 +266,7 @@ t.test('VM: unbounded recursion raises a Lua error and leaves the VM usable', as
   ];
   for (const code of deep) t.match(run(code), /stack overflow|too many captures|deeper than 128|^true$/, code);
   t.equal(run('return 1 + 1'), '2');
-  t.notMatch(host.errors.join('\n'), /unexpected JavaScript exception|internal error in a function/);
+  t.notMatch(host.errors.join('\n'), /internal error in/);
 });
 
 t.test('Memory limit: a full VM rejects allocations and recovers when memory is freed', async (t) => {
@@ -293,7 +293,7 @@ t.test('Memory limit: a full VM rejects allocations and recovers when memory is 
   // Memory is checked every 32 callbacks. A nearly full VM collects garbage at every second check, then backs off.
   for (let i = 0; i < 128; i++) run('return 1');
   t.equal(run('return #string.rep("x", 1000000)'), '1000000');
-  t.notMatch(host.errors.join(), /unexpected JavaScript exception|internal error in a function/);
+  t.notMatch(host.errors.join(), /internal error in/);
 });
 
 t.test('Allocator: reuses freed small blocks for other sizes without overlap and within the limit', async (t) => {

@@ -2,8 +2,10 @@
  * Encodes the entries of a presence stream: changes, each with the resulting counts, and periodic snapshots, so that
  * the stream alone determines the member list. Entries are JSON because users and backends can read them.
  */
+
 import type { Message } from '../message.js';
 import { channelOfPresenceStream } from '../presence-stream-name.js';
+import { parseJsonOrNull } from '../util/json.js';
 
 /** A client that is present on a channel. */
 export interface PresenceMember {
@@ -53,12 +55,8 @@ export function writeCorrection(change: PresenceChangeEntry): Uint8Array {
 }
 
 export function readCorrection(data: Uint8Array): PresenceChangeEntry | null {
-  try {
-    const { correction } = JSON.parse(decoder.decode(data));
-    return isMember(correction) ? correction : null;
-  } catch {
-    return null;
-  }
+  const entry = parseJsonOrNull(decoder.decode(data)) as { readonly correction?: PresenceChangeEntry } | null;
+  return entry?.correction && isMember(entry.correction) ? entry.correction : null;
 }
 
 export function writeSnapshot({ members, more, clients, users }: PresenceSnapshot): Uint8Array {
@@ -70,12 +68,7 @@ export function writeSnapshot({ members, more, clients, users }: PresenceSnapsho
  * Decodes a change or snapshot. Returns null for anything else, so that one malformed entry cannot crash its readers.
  */
 export function readEntry(data: Uint8Array): PresenceChangeEntry | PresenceSnapshot | null {
-  let entry: Partial<PresenceChangeEntry & { readonly members: unknown }> | null;
-  try {
-    entry = JSON.parse(decoder.decode(data));
-  } catch {
-    return null;
-  }
+  const entry = parseJsonOrNull(decoder.decode(data)) as Partial<PresenceChangeEntry & { members: unknown }> | null;
   if (entry?.event !== undefined) return isMember(entry) ? (entry as PresenceChangeEntry) : null;
   if (!Array.isArray(entry?.members)) return null;
   const members = entry.members.map((row) => ({ client: row?.[0], user: row?.[1], info: row?.[2] }));

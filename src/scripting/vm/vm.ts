@@ -2,7 +2,8 @@
  * One Lua VM: its state, its limits, and the binding of host functions. It knows nothing about connections, script
  * versions or the cluster. Scripts never see its global table, because environment.ts builds one for each version.
  */
-import type { Log } from '../../core/ports.js';
+import { recordInternalError } from '../../core/internal-error.js';
+import type { Log, Meter, Ports } from '../../core/ports.js';
 import type { HostFunction } from '../lua-api/module.js';
 import { CpuLimit } from './cpu-limit.js';
 import type { Dialect } from './dialect.js';
@@ -43,6 +44,7 @@ export class Vm {
     readonly cpu: CpuLimit,
     private readonly memoryLimitBytes: number,
     readonly log: Log,
+    readonly meter: Meter,
     readonly dialect: Dialect,
   ) {
     this.collectAbove = memoryLimitBytes / 2;
@@ -58,7 +60,7 @@ export class Vm {
     this.openLibraries();
   }
 
-  static async create(options: VmOptions, log: Log): Promise<Vm> {
+  static async create(options: VmOptions, { log, meter }: Pick<Ports, 'log' | 'meter'>): Promise<Vm> {
     const cpu = new CpuLimit(options.cpuLimitMs);
     const memoryBytes = options.memoryLimitMb * 1024 * 1024;
     let vm: Vm | undefined;
@@ -73,7 +75,7 @@ export class Vm {
       },
       options.dialect,
     );
-    vm = new Vm(wasm, cpu, memoryBytes, log, options.dialect);
+    vm = new Vm(wasm, cpu, memoryBytes, log, meter, options.dialect);
     return vm;
   }
 
@@ -222,9 +224,7 @@ export class Vm {
     lua.luaL_where(L, 1);
     if (thrown instanceof ScriptError) this.stack.pushText(L, thrown.text);
     else {
-      this.log.error('internal error in a function that a script called; please report this bug', {
-        error: String((thrown as Error)?.stack ?? thrown),
-      });
+      recordInternalError(this, 'a function that a script called', thrown);
       this.stack.pushText(L, `internal error: ${(thrown as Error)?.message ?? thrown}`);
     }
     lua.lua_concat(L, 2);

@@ -13,7 +13,7 @@ const silent = { debug() {}, info() {}, warn() {}, error() {} };
 async function createComparer(): Promise<
   (call: string, args: readonly (string | number | boolean)[]) => { ours: string; native: string }
 > {
-  const vm = await Vm.create({ dialect: 'lua54', cpuLimitMs: 60_000, memoryLimitMb: 64 }, silent);
+  const vm = await Vm.create({ dialect: 'lua54', cpuLimitMs: 60_000, memoryLimitMb: 64 }, { log: silent });
   const { L, stack } = vm;
   const run = (text: string, args: number, results: number): void => {
     const problem = vm.compile(L, Buffer.from(text), '=test');
