@@ -1,6 +1,7 @@
 /** File operations that survive a power loss, and small text files with a checksum. */
 import { unlinkSync } from 'node:fs';
-import { mkdir, open, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
+import { mkdir, mkdtemp, open, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { StorageError, StoreDamage } from './errors.js';
@@ -53,6 +54,10 @@ export async function createDirectory(path: string): Promise<void> {
   if (first === undefined) return;
   for (let created = path; created.length >= first.length; created = dirname(created)) await sync(dirname(created));
 }
+
+/** Creates a temporary directory outside the data directory. A container with a read-only root can still use /dev/shm. */
+export const createScratchDirectory = (): Promise<string> =>
+  mkdtemp(join(tmpdir(), 'lumesh-')).catch(() => mkdtemp('/dev/shm/lumesh-'));
 
 export const removeTree = (path: string): Promise<void> => rm(path, { recursive: true, force: true });
 

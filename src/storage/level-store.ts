@@ -72,6 +72,7 @@ export class LevelStore implements Store {
     const { database, isVerified } = opened;
     const { versions } = this;
     const fail = (error: unknown): void => this.fail('write to', error);
+    const reserve = (bytes: number): Promise<void> | undefined => this.maintenance.reserve(bytes);
     this.directory = directory;
     this.database = database;
     this.node = opened.node;
@@ -84,13 +85,13 @@ export class LevelStore implements Store {
     const reader = new LogReader(database);
     const committer = new Committer(database, opened.totals, {
       directory,
-      reserve: (bytes) => this.maintenance.reserve(bytes),
+      reserve,
       onWritten: (bytes) => this.maintenance.noteWritten(bytes),
       fail,
     });
     this.reader = reader;
     this.committer = committer;
-    const setAside = new SetAsideFile(directory, options.log);
+    const setAside = new SetAsideFile(directory, options.log, reserve);
     this.writer = new LogWriter({ reader, versions, setAside, onProgress: () => committer.noteProgress() });
     this.maintenance = new Maintenance(
       { database, reader, committer, versions, isVerified, fail: (error) => this.fail('read from', error) },

@@ -6,8 +6,8 @@
 import { mkdir, stat, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Database, openDatabase } from './database.js';
-import { DirectoryInUse, rootCause } from './errors.js';
-import { namesIn, removeTree } from './files.js';
+import { DirectoryInUse, isOutOfSpace, rootCause } from './errors.js';
+import { createScratchDirectory, namesIn, removeTree } from './files.js';
 import { NAMES } from './layout.js';
 
 export type Unlock = () => Promise<void>;
@@ -26,11 +26,23 @@ export function lockDirectory(directory: string): Promise<Unlock> {
       return await openDatabase(path, { createIfMissing: true });
     } catch (error) {
       if (isHeld(error)) throw error;
+      if (isOutOfSpace(error) && (await namesIn(path)).includes('LOCK')) return openOnFullDisk(path);
       // The database has no contents, so damage to it is repaired by creating it again.
       for (const name of await namesIn(path)) if (name !== 'LOCK') await removeTree(join(path, name));
       return openDatabase(path, { createIfMissing: true });
     }
   });
+}
+
+/** Locks the file without writing to its disk, so that a start can free space there. The lock outlasts the link. */
+async function openOnFullDisk(path: string): Promise<Database> {
+  const scratch = await createScratchDirectory();
+  try {
+    await symlink(join(path, 'LOCK'), join(scratch, 'LOCK'));
+    return await openDatabase(scratch, { createIfMissing: true });
+  } finally {
+    await removeTree(scratch);
+  }
 }
 
 /**

@@ -3,12 +3,11 @@
  * read, so LevelDB only opens a working copy, which consists mostly of links to the original files.
  */
 import { linkSync } from 'node:fs';
-import { copyFile, mkdir, mkdtemp, readFile, symlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { copyFile, mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { type Database, openDatabase } from './database.js';
 import { damageOf, StoreDamage } from './errors.js';
-import { namesIn, removeDatabase, removeTree } from './files.js';
+import { createScratchDirectory, namesIn, removeDatabase, removeTree } from './files.js';
 import { currentDatabase, NAMES, readFormat, readMarker } from './layout.js';
 import { checkTable } from './table-checksums.js';
 
@@ -68,8 +67,7 @@ export async function deleteUnfinishedTables(directory: string, check: RecordChe
     return symlink(from, to);
   };
   try {
-    // A container with a read-only root file system can still write to /dev/shm.
-    const scratch = await mkdtemp(join(tmpdir(), 'lumesh-')).catch(() => mkdtemp('/dev/shm/lumesh-'));
+    const scratch = await createScratchDirectory();
     const workingCopy = join(scratch, NAMES.database);
     await recover(directory, { workingCopy, link }, check).finally(() => removeTree(scratch));
   } catch {

@@ -16,14 +16,18 @@ export class SetAsideFile {
   constructor(
     private readonly directory: string,
     private readonly log: Log,
+    /** Accounts for a write. It rejects if the write would use the space that a restart needs. */
+    private readonly reserve: (bytes: number) => Promise<void> | undefined,
   ) {}
 
   /** Resolves once the entries are on disk. */
   async append(channel: string, entries: readonly NumberedEntry[]): Promise<void> {
     const parent = join(this.directory, NAMES.setAside);
+    const text = entries.map((entry) => toLine(channel, entry)).join('');
+    await this.reserve(Buffer.byteLength(text));
     await createDirectory(parent);
     this.file ??= join(parent, `${timestampName()}.jsonl`);
-    await writeSynced(this.file, entries.map((entry) => toLine(channel, entry)).join(''), 'a');
+    await writeSynced(this.file, text, 'a');
     await sync(parent);
     this.unreported += entries.length;
   }

@@ -3,7 +3,7 @@ import { appendFileSync, readdirSync, rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { LevelStore } from '../../src/storage/level-store.js';
 import { Model } from './model.js';
-import { entry, type LogLine, open, reopen } from './stores.js';
+import { entry, type LogLine, open, reopen, write } from './stores.js';
 
 const MIB = 1_048_576;
 const [disk] = process.argv.slice(2);
@@ -58,6 +58,9 @@ function fill(path: string, freeBytes: number): void {
 }
 
 async function startAfterFailedCompaction(): Promise<object> {
+  // Otherwise, opening the lock could reuse the space of its earlier files.
+  for (const name of readdirSync(join(disk, 'lumesh.lock')))
+    if (name !== 'LOCK') rmSync(join(disk, 'lumesh.lock', name));
   fill(join(disk, 'db', '999999.ldb'), 0);
   return { isComplete: await isComplete(), isDeleted: !readdirSync(join(disk, 'db')).includes('999999.ldb') };
 }
@@ -78,8 +81,22 @@ async function postponeCompaction(): Promise<object> {
   rmSync(join(disk, '.filler'));
   await store.tick();
   const isErased = store.bytesOnDisk < 4 * large.data.length;
+  expectedEntries = model.totals.entries;
   await store.close();
   return { warnings, isErased, failure: store.failure?.message ?? null };
+}
+
+/** The saved copy of the messages does not fit beside them. */
+async function setAsideTooMuch(): Promise<object> {
+  const store = await openStore();
+  await change(store, 10, 0);
+  fill(join(disk, '.filler'), 18 * MIB);
+  await store.measure();
+  const stored = store.open('large');
+  const operations = Array(3).fill({ kind: 'setAside', from: 1, to: stored.head!.lastOffset, since: 0 });
+  await Promise.race([write(store, { changes: [{ stored, operations, head: null }] }), store.failed]);
+  await store.close();
+  return { failure: store.failure?.message, isComplete: await isComplete() };
 }
 
 const results = {
@@ -87,5 +104,6 @@ const results = {
   largeWrite: await writeTooMuch(),
   failedCompaction: await startAfterFailedCompaction(),
   noRoom: await postponeCompaction(),
+  setAside: await setAsideTooMuch(),
 };
 process.stdout.write(JSON.stringify(results));

@@ -32,18 +32,23 @@ export class Backfill {
   private readonly running = new Set<Job>();
   /** The channels whose missing entries no present node holds. They continue if retention removes those entries. */
   private blockedJobs: Job[] = [];
+  /** The channels with a replica that lacks entries and whose disk is nearly full. */
+  private pausedJobs: Job[] = [];
 
   constructor(
     private readonly term: TermScope,
     private readonly reader: ReplicaReader,
     private readonly replicator: DurableReplicator,
     private readonly window: TransferWindow,
-    /** Called when a channel turns out to be blocked. */
+    /** Called when a channel turns out to be blocked or paused. */
     private readonly changed: () => void,
   ) {}
 
   get blocked(): number {
     return this.blockedJobs.length;
+  }
+  get paused(): number {
+    return this.pausedJobs.length;
   }
   get active(): number {
     return this.queue.length + this.running.size;
@@ -58,10 +63,13 @@ export class Backfill {
 
   /** Runs about once per second. */
   tick(): void {
-    const jobs = this.blockedJobs;
+    const jobs = [...this.blockedJobs, ...this.pausedJobs];
     this.blockedJobs = [];
+    this.pausedJobs = [];
     for (const job of jobs) {
-      if (this.nextRange(job) === 'blocked') this.blockedJobs.push(job);
+      const range = this.nextRange(job);
+      if (range === 'blocked') this.blockedJobs.push(job);
+      else if (range === 'paused') this.pausedJobs.push(job);
       else this.queue.push(job);
     }
     this.pump();
@@ -71,8 +79,8 @@ export class Backfill {
     while (this.running.size < MAX_RUNNING && this.queue.length > 0 && !this.term.hasEnded) {
       const job = this.queue.shift()!;
       const range = this.nextRange(job);
-      if (range === 'blocked') {
-        this.blockedJobs.push(job);
+      if (range === 'blocked' || range === 'paused') {
+        (range === 'blocked' ? this.blockedJobs : this.pausedJobs).push(job);
         this.changed();
         continue;
       }
@@ -83,11 +91,15 @@ export class Backfill {
   }
 
   /** Returns the first missing range that a present node holds. */
-  private nextRange({ stream, holes }: Job): OffsetRange | 'complete' | 'blocked' {
+  private nextRange({ stream, holes }: Job): OffsetRange | 'complete' | 'blocked' | 'paused' {
     const missing = within([...holes.values()].flat(), stream.firstOffset, stream.lastOffset);
     const held = [...stateOf(stream)!.sources!.values()].flat();
     const available = held.flatMap(({ from, to }) => within(missing, from, to));
-    return available.sort((a, b) => a.from - b.from)[0] ?? (missing.length === 0 ? 'complete' : 'blocked');
+    if (available.length === 0) return missing.length === 0 ? 'complete' : 'blocked';
+    for (const [nodeId, ranges] of holes)
+      if (this.term.deps.isFull(nodeId) && within(ranges, stream.firstOffset, stream.lastOffset).length > 0)
+        return 'paused';
+    return available.sort((a, b) => a.from - b.from)[0];
   }
 
   private copy(job: Job, range: OffsetRange): void {
@@ -137,6 +149,6 @@ export class Backfill {
 
   end(): void {
     for (let job = this.queue.shift(); job !== undefined; job = this.queue.shift()) job.stream.pins--;
-    for (const { stream } of [...this.running, ...this.blockedJobs]) stream.pins--;
+    for (const { stream } of [...this.running, ...this.blockedJobs, ...this.pausedJobs]) stream.pins--;
   }
 }

@@ -58,7 +58,14 @@ export class DiskHealth implements SyncObserver {
     this.fullChangedAt = this.context.clock.now();
     const { isRetired } = this;
     this.startedFull = false;
+    if (this.isFull && this.isFirstCopy() && !isRetired) return this.setRetired(true);
     this.changed(isRetired === this.isRetired ? 'full' : 'retired');
+  }
+
+  /** Returns true while the disk receives its share. If that does not fit, waiting would only refuse publishes. */
+  private isFirstCopy(): boolean {
+    const { diskId, rosters } = this.identity.record;
+    return rosters?.settled?.members.every((disk) => disk.diskId !== diskId) ?? false;
   }
 
   /** Runs about once per second. */
@@ -77,10 +84,14 @@ export class DiskHealth implements SyncObserver {
   private checkRetirement(): void {
     const lastedMs = this.context.clock.now() - this.fullChangedAt;
     if (this.isRetired === this.isFull || lastedMs < (this.isFull ? RETIRE_MS : RETURN_MS)) return;
-    this.identity.save({ isRetired: this.isFull });
-    if (this.isFull)
+    this.setRetired(this.isFull);
+  }
+
+  private setRetired(isRetired: boolean): void {
+    this.identity.save({ isRetired });
+    if (isRetired)
       this.context.log.warn(
-        'the disk is still nearly full; durable channels move to other nodes if at least two have room',
+        'the disk is too full for its durable channels, so they move to other nodes if at least two have room; free some space or enlarge the disk',
         { event: 'storage_full' },
       );
     this.changed('retired');

@@ -26,6 +26,8 @@ import { TransferWindow } from './transfer-window.js';
 const HEAD_BYTES = 256;
 /** No further takeovers start in the background while this many channels are being copied in pages. */
 const MAX_BACKFILLS = 64;
+/** The same applies while this many copies wait for disk space, because each keeps its channel in memory. */
+const MAX_PAUSED_BACKFILLS = 10_000;
 
 export class DurableLeadership implements StreamLeadership {
   readonly planner: TakeoverPlanner;
@@ -70,9 +72,9 @@ export class DurableLeadership implements StreamLeadership {
   /** Once the transfer is complete, further takeovers only create channels, so it stays complete. */
   get transfer(): NodeState['transfer'] {
     const { review, backfill } = this;
-    const pending = review.backlog.size + this.starting.size + backfill.active + this.dropping;
+    const pending = review.pending + this.starting.size + backfill.active + backfill.paused + this.dropping;
     if (this.reportedTransfer === 'running' && (!review.isComplete || pending > 0)) return 'running';
-    const isWhole = this.stale.size + backfill.blocked + backfill.active + this.dropping === 0;
+    const isWhole = this.stale.size + backfill.blocked + backfill.active + backfill.paused + this.dropping === 0;
     return this.term.witnesses.isComplete && isWhole ? 'complete' : 'blocked';
   }
 
@@ -82,7 +84,7 @@ export class DurableLeadership implements StreamLeadership {
     const { name } = stream;
     if (term.hasEnded) return null;
     if (stream.leaderState !== null || stream.term === 0) return stateOf(stream);
-    const isCurrent = stream.term === term.number || (review.covers(name) && !review.backlog.has(name));
+    const isCurrent = stream.term === term.number || review.isDone(name);
     if (isCurrent && !this.starting.has(name) && this.isAssigned(stream)) this.lead(stream);
     return stateOf(stream);
   }
@@ -108,14 +110,18 @@ export class DurableLeadership implements StreamLeadership {
   /** Returns true if the reports show that no node holds the channel. */
   isAbsent({ name, term }: DurableStream): boolean {
     const { review } = this;
-    return (
-      term === 0 && this.term.isActive && review.covers(name) && !review.backlog.has(name) && !this.starting.has(name)
-    );
+    return term === 0 && this.term.isActive && review.isDone(name) && !this.starting.has(name);
   }
 
   activate(): void {
     this.reporter.sendPage();
     this.startRequested();
+  }
+
+  /** Runs about once per second. */
+  tick(): void {
+    this.review.resumePostponed();
+    this.backfill.tick();
   }
 
   start(stream: DurableStream): void {
@@ -126,7 +132,7 @@ export class DurableLeadership implements StreamLeadership {
     if (!term.isActive || !(isCovered || term.isIncremental)) return void this.requested.add(stream);
     if (this.leaderStateOf(stream) !== null) return term.leader.unpark(stream);
     this.markStarting(stream);
-    if (isCovered) return this.takeOver(stream, this.takeFromBacklog(name) ?? new Map());
+    if (isCovered) return this.takeOver(stream, review.take(name) ?? new Map());
     this.queries.set(name, { reports: new Map(), remaining: term.links.size + 1 });
     for (const link of term.links.values()) link.query(name);
     this.onAnswer(term.context.selfId, this.reporter.summaryOf(name));
@@ -157,12 +163,6 @@ export class DurableLeadership implements StreamLeadership {
     this.progressed();
   }
 
-  private takeFromBacklog(channel: string): Reports | undefined {
-    const reports = this.review.backlog.get(channel);
-    this.review.backlog.delete(channel);
-    return reports;
-  }
-
   private startRequested(): void {
     const streams = [...this.requested];
     this.requested.clear();
@@ -177,17 +177,19 @@ export class DurableLeadership implements StreamLeadership {
   }
 
   private startInBackground(): void {
-    const { term, review, window } = this;
+    const { term, review, window, backfill } = this;
     const { historyCopies, durableInlineBytes } = term.context.tuning;
     this.isScheduled = false;
     if (term.hasEnded) return;
     if (review.isComplete) this.startRequested();
     for (const [channel, reports] of review.backlog) {
-      if (this.starting.size >= historyCopies || !window.hasRoom || this.backfill.active >= MAX_BACKFILLS) break;
+      if (this.starting.size >= historyCopies || !window.hasRoom) break;
+      if (backfill.active >= MAX_BACKFILLS || backfill.paused >= MAX_PAUSED_BACKFILLS) break;
       review.backlog.delete(channel);
       const stream = term.streams.get(channel);
       // A request has caused the takeover already, so the reports may be outdated.
       if (stream.term === term.number || this.starting.has(channel) || this.stale.has(channel)) continue;
+      if (review.postponeIfFull(channel, reports)) continue;
       const bytes = Math.max(...[...reports.values()].map((report) => report.bytes));
       const copied = window.begin(HEAD_BYTES + (term.isIncremental ? Math.min(bytes, durableInlineBytes) : bytes));
       this.markStarting(stream);
@@ -213,17 +215,18 @@ export class DurableLeadership implements StreamLeadership {
       takenOver(new Map());
       return this.term.leader.unpark(stream);
     }
-    if (plan !== 'absent') this.discard(stream, reports, plan === 'unproven');
+    if (plan !== 'absent') this.discard(stream, reports, plan);
     this.takeover.create(stream, takenOver);
   }
 
-  /** Makes each holder set its entries aside, because no replica is provably complete. */
-  private discard(stream: DurableStream, reports: Reports, isLoss: boolean): void {
+  /** Makes each holder drop its replica. Unless the channel was deleted, the holder first saves the entries. */
+  private discard(stream: DurableStream, reports: Reports, verdict: 'deleted' | 'obsolete' | 'unproven'): void {
     const { name: channel } = stream;
     const { meter, log } = this.term.context;
     stream.setRule([...reports.values()][0]);
-    for (const nodeId of reports.keys()) this.takeover.send(nodeId, segmentOf('discard', channel));
-    if (!isLoss) return;
+    const segment = segmentOf(verdict === 'deleted' ? 'drop' : 'discard', channel);
+    for (const nodeId of reports.keys()) this.takeover.send(nodeId, segment);
+    if (verdict !== 'unproven') return;
     meter.count('history_roots_total', 1, 'forgotten');
     log.warn(
       'durable history was reset because an operator declared the disks with its newest messages lost; older messages were saved in set-aside/ in the data directory',

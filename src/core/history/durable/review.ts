@@ -10,6 +10,8 @@ import type { TermScope } from './term-scope.js';
 
 /** The nodes send no further reports while this many channels wait for their takeover. */
 const MAX_BACKLOG = 1000;
+/** The same applies while this many channels wait for disk space. */
+const MAX_POSTPONED = 10_000;
 
 export interface ReviewListener {
   /** Called when more channels have been compared. */
@@ -23,6 +25,9 @@ export class Review {
   readonly backlog = new Map<string, Reports>();
   /** The number of channels that have been compared. */
   count = 0;
+  /** The channels whose takeover would copy entries to a nearly full disk, and the nodes with those disks. */
+  private readonly postponed = new Map<string, Reports>();
+  private readonly awaitedNodes = new Set<string>();
   /** The channels that some nodes have yet to report. */
   private readonly incomplete = new Map<string, Reports>();
   /** The last reported name of each node that has not finished. */
@@ -43,7 +48,47 @@ export class Review {
     return this.positions.size === 0;
   }
 
-  /** Returns true if all nodes have reported the channel. Unless it is in the backlog, it needs no takeover. */
+  /** The number of channels that are known to need a takeover which has not started. */
+  get pending(): number {
+    return this.backlog.size + this.postponed.size;
+  }
+
+  /** Returns true if all nodes have reported the channel, and it needs no takeover or that takeover has started. */
+  isDone(channel: string): boolean {
+    return this.covers(channel) && !this.backlog.has(channel) && !this.postponed.has(channel);
+  }
+
+  /** Removes a channel whose takeover starts, and returns its reports. */
+  take(channel: string): Reports | undefined {
+    const reports = this.backlog.get(channel) ?? this.postponed.get(channel);
+    this.backlog.delete(channel);
+    this.postponed.delete(channel);
+    return reports;
+  }
+
+  /** Keeps the channel for later and returns true if one of its replicas is behind and has a nearly full disk. */
+  postponeIfFull(channel: string, reports: Reports): boolean {
+    const { term } = this;
+    const lastOffset = Math.max(...[...reports.values()].map((report) => report.lastOffset));
+    const full = term
+      .replicasOf(channel)
+      .find((nodeId) => term.deps.isFull(nodeId) && (reports.get(nodeId)?.lastOffset ?? 0) < lastOffset);
+    if (full === undefined) return false;
+    this.postponed.set(channel, reports);
+    this.awaitedNodes.add(full);
+    return true;
+  }
+
+  /** Returns the postponed channels to the backlog if one of the disks has room again. */
+  resumePostponed(): void {
+    if ([...this.awaitedNodes].every((nodeId) => this.term.deps.isFull(nodeId))) return;
+    for (const [channel, reports] of this.postponed) this.backlog.set(channel, reports);
+    this.postponed.clear();
+    this.awaitedNodes.clear();
+    this.listener.compared();
+  }
+
+  /** Returns true if all nodes have reported the channel. */
   covers(channel: string): boolean {
     return this.isComplete || compareNames(channel, this.upTo) <= 0;
   }
@@ -73,7 +118,8 @@ export class Review {
 
   /** Lets the nodes send further reports if the backlog has room. */
   announce(): void {
-    if (this.announced === this.upTo || this.backlog.size >= MAX_BACKLOG) return;
+    if (this.announced === this.upTo || this.backlog.size >= MAX_BACKLOG || this.postponed.size >= MAX_POSTPONED)
+      return;
     this.announced = this.upTo;
     for (const link of this.term.links.values()) link.reviewedUpTo(this.upTo);
     this.listener.reviewed(this.upTo);

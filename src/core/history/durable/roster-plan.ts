@@ -18,6 +18,7 @@ import {
   type RosterMember,
 } from './roster.js';
 import type { RosterObstacle } from './status.js';
+import { Witnesses } from './witnesses.js';
 
 /** The state that a node reports to the coordinator. A release before 0.5.0 omits the optional fields. */
 export interface NodeState extends RosterMember, StorageOptions {
@@ -119,13 +120,15 @@ export class RosterPlanner {
     const nextMin = members.length >= MIN_VOTERS ? 2 : minMembers;
     const voters = votersOf(members, nextMin === 1 ? null : log, states);
     const isOutvoted = openRosters(log).some((open) => isMajorityAbsent(open, diskIdsOf(states)));
+    const term = isOutvoted ? number + OUTVOTED_JUMP : number;
+    const losslessSince = isOutvoted || mayOverlookChannels(base, states) ? term : lastLosslessSince(base, term);
     const roster: Roster = {
-      number: isOutvoted ? number + OUTVOTED_JUMP : number,
+      number: term,
       members,
       voters,
       replicas: this.replicas,
       minMembers: nextMin,
-      ...(isIncremental ? { ...historyOf(states), diverged } : {}),
+      ...(isIncremental ? { ...historyOf(states), diverged, losslessSince } : {}),
     };
     const ancestry = isIncremental ? this.ancestryOf(roster, descendants) : undefined;
     return { kind: 'form', log: mergeLogs([base, { ...base, unsettled: [roster] }]), ancestry };
@@ -180,6 +183,24 @@ function historyOf(states: readonly NodeState[]): Pick<Roster, 'rules' | 'follow
     rules: JSON.stringify(distinctSets(states.flatMap(({ durableRuleSets = [] }) => durableRuleSets))),
     followsBypass: holders.length > 0 && holders.every(({ wasBypassed }) => wasBypassed),
   };
+}
+
+/**
+ * Returns true if the next roster could settle without a channel that an absent disk holds, because the channel's
+ * replicas were forgotten, or because those that are present have restarted and may have been reverted.
+ */
+function mayOverlookChannels(log: RosterLog, states: readonly NodeState[]): boolean {
+  const withAllDisks = { ...log, forgotten: [] };
+  const trusted = states.filter(({ hasSettled }) => hasSettled);
+  const present = diskIdsOf(states);
+  const isAnyAbsent = openRosters(log).some(({ members }) => members.some(({ diskId }) => !present.has(diskId)));
+  return isAnyAbsent && !new Witnesses(withAllDisks, trusted).isComplete;
+}
+
+/** Returns the highest `losslessSince` of the open rosters, or `term` for the first roster. */
+function lastLosslessSince(log: RosterLog, term: number): number {
+  const numbers = openRosters(log).map(({ number, losslessSince }) => losslessSince || number);
+  return numbers.length === 0 ? term : Math.max(...numbers);
 }
 
 /** Returns true if the node's roster log may have been used. An interrupted bootstrap leaves one that never was. */

@@ -34,6 +34,11 @@ export interface Roster {
   readonly followsBypass?: boolean;
   /** The IDs of the participating disks that were written on another branch of the cluster (ancestry.ts). */
   readonly diverged?: readonly string[];
+  /**
+   * No roster after the one with this number, up to this one, can have overlooked a channel. A channel that existed then
+   * and is gone now was therefore deleted. It is 0 or absent if a release before 0.6.0 formed or stored the roster.
+   */
+  readonly losslessSince?: number;
 }
 
 export function ruleSetsOf({ rules }: Roster): RuleSet[] | null {

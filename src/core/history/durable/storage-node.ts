@@ -67,6 +67,7 @@ export class StorageNode {
       journal,
       retention,
       isRestored: identity.record.isRestored,
+      isFull: (nodeId) => (nodeId === context.selfId ? disk.health.isFull : this.cluster.full.includes(nodeId)),
       hasSubscribers: this.deps.hasSubscribers,
       transferred: () => agent.coordinator.stateChanged(),
       progressed: () => void agent.progress++,
@@ -86,7 +87,9 @@ export class StorageNode {
 
   private healthChanged(what: 'full' | 'retired' | 'slow'): void {
     const { agent } = this;
-    if (what === 'retired') return agent.requestRoster();
+    // Ending the term stops all copies to this node at once. The leaders of the next one know that its disk is full.
+    const stopsCopies = what === 'full' && this.disk.health.isFull && agent.term?.isSettled === false;
+    if (what === 'retired' || stopsCopies) return agent.requestRoster();
     if (what === 'slow') agent.coordinator.restart();
     agent.coordinator.stateChanged();
   }

@@ -6,6 +6,7 @@ import { sharedOffset, sharePositions } from './epoch-names.js';
 import type { Placement } from './placement.js';
 import { type Ranges, rangeOf, within, without } from './ranges.js';
 import { missingDisks } from './roster.js';
+import type { Verdict } from './witnesses.js';
 
 /** The replicas of one channel, by node ID. */
 export type Reports = Map<string, ReplicaSummary>;
@@ -26,8 +27,7 @@ export interface Adoption {
   readonly lostUpTo?: number;
 }
 
-/** `unproven`, `obsolete` and `stale` are the verdicts of `Witnesses.judge`. */
-export type TakeoverPlan = Adoption | 'absent' | 'unproven' | 'obsolete' | 'stale';
+export type TakeoverPlan = Adoption | 'absent' | Exclude<Verdict, 'current'>;
 
 const writtenTermOf = ({ writtenTerm, term }: ReplicaSummary): number => writtenTerm || term;
 const lastEpochOf = ({ epochHistory }: ReplicaSummary): string => epochHistory.at(-1)!.epoch;
@@ -80,7 +80,8 @@ export class TakeoverPlanner {
     if (holder === undefined) return 'absent';
     const { term } = reports.get(holder)!;
     const verdict = placement.witnesses.judge(channel, term, placement.participant(holder).diskId);
-    if (verdict !== 'current' && !(verdict === 'obsolete' && [...reports.keys()].some(isDiverged))) return verdict;
+    const isLeftOver = verdict === 'deleted' || verdict === 'obsolete';
+    if (verdict !== 'current' && !(isLeftOver && [...reports.keys()].some(isDiverged))) return verdict;
     // A rival has entries that the adopted log lacks, although they were, or may have been, acknowledged.
     const rivalsOf = (log: ReplicaSummary) =>
       [...reports].filter(([nodeId, report]) => {

@@ -72,7 +72,8 @@ export class Takeover {
   private loadEntries(stream: DurableStream, reports: Reports, { log, sources }: Adoption, done: Loaded): void {
     const { term } = this;
     const { firstOffset, lastOffset, undelivered } = log;
-    const kept = term.replicasOf(stream.name).map((nodeId) => keptOffset(reports.get(nodeId), log));
+    const replicas = term.replicasOf(stream.name);
+    const kept = replicas.map((nodeId) => keptOffset(reports.get(nodeId), log));
     const undeliveredFrom = lastOffset - undelivered + 1;
     const wanted = Math.min(undeliveredFrom, Math.max(firstOffset, Math.min(...kept) + 1));
     const required = Math.min(undeliveredFrom, Math.max(wanted, this.requiredFrom(log)));
@@ -80,6 +81,8 @@ export class Takeover {
     const loadRequired = (): void => this.loadRest(stream, sources, required, lastOffset, [], done);
     const estimatedBytes = (log.bytes * (lastOffset - wanted + 1)) / (lastOffset - firstOffset + 1);
     if (wanted === required || estimatedBytes > durableInlineBytes) return loadRequired();
+    // The backfill copies the other entries, and waits until the replicas that lack them have room.
+    if (replicas.some((nodeId, i) => kept[i] < required - 1 && term.deps.isFull(nodeId))) return loadRequired();
     this.reader.readFrom(stream, sources, { from: wanted, to: lastOffset }, durableInlineBytes, (page) => {
       if (page?.length === lastOffset - wanted + 1) done(page);
       else if (!term.hasEnded) loadRequired();

@@ -20,6 +20,8 @@ export interface TermDeps {
   readonly retention: RetentionClock;
   /** True if this disk may lack what it had when the settled roster settled. */
   readonly isRestored: boolean;
+  /** Returns true if the node's disk is known to be nearly full. */
+  isFull(nodeId: string): boolean;
   /** Reports whether any node has subscribers on the channel. In doubt, it reports true. */
   hasSubscribers(channel: string, done: (hasSubscribers: boolean) => void): void;
   /** Called when this node has taken over all channels that it can, and when it gets a step further. */

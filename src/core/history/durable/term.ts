@@ -91,7 +91,7 @@ export class Term extends TermScope {
 
   /** Runs about once per second. */
   tick(): void {
-    this.leadership.backfill.tick();
+    this.leadership.tick();
     this.expiry.step();
     if (this.isIncremental && (this.expiry.hasResumable || this.resumable)) this.needResumable().sweeper.tick();
   }

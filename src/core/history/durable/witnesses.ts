@@ -35,6 +35,8 @@ class OpenRoster {
   }
 }
 
+export type Verdict = 'current' | 'unproven' | 'deleted' | 'obsolete' | 'stale';
+
 const NONE: readonly string[] = [];
 
 export class Witnesses {
@@ -73,11 +75,12 @@ export class Witnesses {
    *
    * - `current`: it has all acknowledged entries.
    * - `unproven`: newer entries may have been on forgotten disks.
-   * - `obsolete`: a roster settled without the channel while the holder was away. The channel had expired or been
-   *   reset, or its creation was never acknowledged.
+   * - `deleted`: a roster settled without the channel while the holder was away. The channel had been deleted, or its
+   *   creation was never acknowledged.
+   * - `obsolete`: like `deleted`, but the cluster may instead have lost the channel with forgotten or reverted disks.
    * - `stale`: the holder was restored from a backup, and an absent replica may have newer entries.
    */
-  judge(channel: string, term: number, holder: string): 'current' | 'unproven' | 'obsolete' | 'stale' {
+  judge(channel: string, term: number, holder: string): Verdict {
     // A replica that was written in a later term includes everything from the earlier rosters.
     const isLost = (placement: OpenRoster): boolean =>
       placement.roster.number > term && placement.replicasOf(channel).every(({ diskId }) => this.forgotten.has(diskId));
@@ -85,7 +88,9 @@ export class Witnesses {
     if (this.settled === null || term >= this.settled.roster.number) return 'current';
     // When a roster settles, every replica has its effective term. An older replica is therefore left over or restored.
     const replicas = this.settled.replicasOf(channel);
-    if (!replicas.some(({ diskId }) => diskId === holder)) return 'obsolete';
+    const { number, losslessSince } = this.settled.roster;
+    if (!replicas.some(({ diskId }) => diskId === holder))
+      return term >= (losslessSince || number) ? 'deleted' : 'obsolete';
     return this.absentOf(replicas).every(({ diskId }) => this.forgotten.has(diskId)) ? 'current' : 'stale';
   }
 
