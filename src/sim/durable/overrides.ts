@@ -70,7 +70,7 @@ export const DURABLE_OVERRIDES: Readonly<Record<DurableRule, (storage: StorageNo
   'durable-confirmed-downtime': ({ disk: { retention } }) =>
     override(retention, 'resume', (resume) => (agreement) => {
       const { runningMs, downtimeMs } = retention.report();
-      resume({ ...agreement, runningMs: (runningMs ?? 0) + downtimeMs });
+      resume(agreement && { ...agreement, runningMs: (runningMs ?? 0) + downtimeMs });
     }),
   'durable-generous-rules': (storage, { options }) => {
     const own = new HistoryPolicies(options.history ?? []);

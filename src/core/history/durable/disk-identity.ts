@@ -36,11 +36,13 @@ export class DiskIdentity {
   load({ node, wasDamaged, wasBypassed }: Store): void {
     if (node === null) return this.renew(wasDamaged);
     this.record = node;
+    if (node.rosters === null) this.clock.reset();
     if (wasBypassed) this.save({ wasBypassed });
   }
 
   /** Rule D6: a disk without its earlier contents gets a new ID, so it is neither voter nor witness for earlier rosters. */
   renew(replacesDamaged: boolean): void {
+    this.clock.reset();
     this.save({ ...BLANK, diskId: randomId(this.random), replacesDamaged });
   }
 

@@ -236,7 +236,7 @@ export class DurableStream extends Stream<DurableLog> implements ChangedChannel 
   }
 
   private add(offset: number, { key, by, seq, binary, data, headers, ageMs }: StoredEntry): number {
-    const record: EntryRecord = { key, by, seq, binary, data, headers, time: this.deps.retention.timeAt(ageMs) };
+    const record: EntryRecord = { key, by, seq, binary, data, headers, time: this.deps.retention.timeOfCopy(ageMs) };
     const change = this.save();
     const last = change.operations.at(-1);
     if (last?.kind === 'add' && last.from + last.entries.length === offset)
@@ -292,7 +292,7 @@ export class DurableStream extends Stream<DurableLog> implements ChangedChannel 
     log.located = null;
     this.setLastOffset(from - 1);
     if (log.holes.length > 0) this.firstTime = 0;
-    if (!isWhole) this.lastTime = this.deps.retention.timeAt(segment.lastAgeMs);
+    if (!isWhole) this.lastTime = this.deps.retention.timeOfCopy(segment.lastAgeMs);
     this.markTime = this.lastTime;
     this.markOffset = this.lastOffset;
     log.publishers = log.publishers.filter(({ offset }) => offset <= kept);

@@ -37,20 +37,29 @@ const MAX_GAPS = 16;
 /** A node saves its clock when the wall clock has moved against it by more than this. */
 export const STEP_MS = 1000;
 
-export function agreeOnTime(
-  nodes: readonly { readonly nodeId: string; readonly clock: ClockReport }[],
-): ClockAgreement {
-  const counting = nodes.map(({ clock }) => clock).filter(({ runningMs }) => runningMs !== null);
-  const runningMs = Math.max(0, ...counting.map((clock) => clock.runningMs!));
-  const shortest = Math.min(...counting.map((clock) => clock.runningMs! + clock.downtimeMs - runningMs));
+/** One node's clock readings, and the number of the newest roster that it has accepted. */
+export interface NodeClock {
+  readonly nodeId: string;
+  readonly lastTerm: number;
+  readonly clock: ClockReport;
+}
+
+/**
+ * Combines the clocks of the nodes of one term. Leases were issued under the newest roster, so only its nodes determine
+ * the running time. `participants` includes the nodes of older releases, which report no clock.
+ */
+export function agreeOnTime(nodes: readonly NodeClock[], participants: number): ClockAgreement {
+  const counting = nodes.filter(({ lastTerm, clock }) => lastTerm > 0 && clock.runningMs !== null);
+  const newest = Math.max(...counting.map(({ lastTerm }) => lastTerm));
+  const runningMs = Math.max(0, ...counting.map(({ lastTerm, clock }) => (lastTerm === newest ? clock.runningMs! : 0)));
+  const shortest = Math.min(...counting.map(({ clock }) => clock.runningMs! + clock.downtimeMs - runningMs));
+  const isConfirmed = counting.length >= Math.min(2, participants);
+  return { runningMs, outageMs: isConfirmed ? Math.max(0, shortest) : 0, differing: differingClocks(nodes) };
+}
+
+export function differingClocks(nodes: readonly NodeClock[]): string[] {
   const median = nodes.map(({ clock }) => clock.wallTime).sort((a, b) => a - b)[nodes.length >> 1];
-  return {
-    runningMs,
-    outageMs: counting.length === 0 ? 0 : Math.max(0, shortest),
-    differing: nodes
-      .filter(({ clock }) => Math.abs(clock.wallTime - median) > TOLERANCE_MS)
-      .map(({ nodeId }) => nodeId),
-  };
+  return nodes.filter(({ clock }) => Math.abs(clock.wallTime - median) > TOLERANCE_MS).map(({ nodeId }) => nodeId);
 }
 
 function ageAt(now: number, gaps: readonly ClockGap[], time: number): number {
@@ -70,6 +79,7 @@ export class RetentionClock {
   /** This clock and the shared running time, each minus the monotonic clock. */
   private base: number;
   private runningBase: number | null;
+  private reportedRunningMs = 0;
   private gaps: readonly ClockGap[];
   /** The wall clock minus this clock before the restart, or null once the downtime has been dealt with. */
   private offsetBeforeStart: number | null;
@@ -94,11 +104,24 @@ export class RetentionClock {
     return Math.max(0, ageAt(this.now(), this.gaps, time));
   }
 
-  /** Returns the time of a message with this age. */
+  /** Returns the time that has this age now. It is the inverse of `ageOf`. */
   timeAt(ageMs: number): number {
+    return this.timeBefore(this.gaps, ageMs);
+  }
+
+  /**
+   * Rule D8: returns the time for a message whose age another node has measured. That age may already include an outage
+   * that this node has yet to confirm, so the message is dated as if the outage had been confirmed. It is then never
+   * older than it was on the other node, whatever becomes of the outage.
+   */
+  timeOfCopy(ageMs: number): number {
+    const { gaps } = this;
+    return this.timeBefore(gaps.length === 0 ? gaps : gaps.filter(({ confirmAt }) => confirmAt === 0), ageMs);
+  }
+
+  private timeBefore(gaps: readonly ClockGap[], ageMs: number): number {
     let time = this.now() - ageMs;
-    for (let i = this.gaps.length - 1; i >= 0; i--)
-      if (this.gaps[i].to > time) time -= this.gaps[i].to - this.gaps[i].from;
+    for (let i = gaps.length - 1; i >= 0; i--) if (gaps[i].to > time) time -= gaps[i].to - gaps[i].from;
     return Math.max(0, Math.round(time));
   }
 
@@ -116,10 +139,16 @@ export class RetentionClock {
     return this.wall.wallTime() - this.now();
   }
 
-  report(): ClockReport {
+  /** The downtime that the wall clock shows and that has not been counted. */
+  private get downtimeMs(): number {
     // A smaller step may not have been saved before a crash, and counting it would expire messages early.
-    const downtimeMs = Math.max(0, this.offset - (this.offsetBeforeStart ?? Number.POSITIVE_INFINITY) - STEP_MS);
-    return { wallTime: this.wall.wallTime(), runningMs: this.runningMs, downtimeMs };
+    return Math.max(0, this.offset - (this.offsetBeforeStart ?? Number.POSITIVE_INFINITY) - STEP_MS);
+  }
+
+  report(): ClockReport {
+    const { runningMs, downtimeMs } = this;
+    this.reportedRunningMs = runningMs ?? 0;
+    return { wallTime: this.wall.wallTime(), runningMs, downtimeMs };
   }
 
   record(): ClockRecord {
@@ -128,17 +157,34 @@ export class RetentionClock {
     return { time, wallTime, runningMs: this.runningMs, gaps: this.gaps };
   }
 
-  /** Counts the node's downtime, as far as its own clock and the others agree. No message is stamped before this. */
-  resume(agreement: ClockAgreement): void {
-    const { downtimeMs, runningMs } = this.report();
-    const provenMs = Math.min(downtimeMs, Math.max(0, agreement.runningMs - (runningMs ?? agreement.runningMs)));
-    // A store from an older release has no running time, so only this node's clock can measure its downtime.
-    const outageMs = Math.min(downtimeMs - provenMs, runningMs === null ? downtimeMs : agreement.outageMs);
+  /** Forgets the running time and all downtime. They mean nothing for a store that belongs to no cluster. */
+  reset(): void {
+    this.runningBase = null;
     this.offsetBeforeStart = null;
+    this.gaps = [];
+  }
+
+  /**
+   * Rule D8: counts the node's downtime, as far as its own clock and the others agree. No message is stamped before this.
+   * A coordinator of a release before 0.5.0 sends no agreement, and a store of such a release has no running time. No
+   * other node can then confirm the downtime, so it does not count.
+   */
+  resume(agreement: ClockAgreement | undefined): void {
+    const { downtimeMs, runningMs } = this;
+    this.offsetBeforeStart = null;
+    if (agreement === undefined) return;
+    if (runningMs !== null) this.countDowntime(downtimeMs, runningMs, agreement);
+    // A node that kept running without a roster may be ahead of the cluster, and would end leases early.
+    if (this.runningBase !== null) this.runningBase -= Math.max(0, this.reportedRunningMs - agreement.runningMs);
+    this.follow(agreement.runningMs + (agreement.outageMs <= SHORT_OUTAGE_MS ? agreement.outageMs : 0));
+    this.setDiffering(agreement.differing);
+  }
+
+  private countDowntime(downtimeMs: number, runningMs: number, agreement: ClockAgreement): void {
+    const provenMs = Math.min(downtimeMs, Math.max(0, agreement.runningMs - runningMs));
+    const outageMs = Math.min(downtimeMs - provenMs, agreement.outageMs);
     this.base += provenMs;
     this.countOutage(outageMs);
-    const shortMs = agreement.outageMs <= SHORT_OUTAGE_MS ? agreement.outageMs : 0;
-    this.follow({ ...agreement, runningMs: agreement.runningMs + shortMs });
     if (downtimeMs - provenMs - outageMs > TOLERANCE_MS)
       this.warn(
         `this node's clock shows a downtime of ${formatDuration(downtimeMs)}, which the other nodes do not confirm; durable messages age by ${formatDuration(provenMs + outageMs)} instead`,
@@ -164,10 +210,12 @@ export class RetentionClock {
     );
   }
 
-  /** Keeps the running time equal on all nodes. It does not affect the age of messages on a running node. */
-  follow({ runningMs, differing }: ClockAgreement): void {
-    if (this.offsetBeforeStart === null && (this.runningMs ?? -1) < runningMs)
-      this.runningBase = runningMs - this.context.clock.now();
+  /** Keeps the running time equal on the nodes of a term. It does not affect the age of messages on a running node. */
+  follow(runningMs: number): void {
+    if ((this.runningMs ?? -1) < runningMs) this.runningBase = runningMs - this.context.clock.now();
+  }
+
+  setDiffering(differing: readonly string[]): void {
     if (differing.length > 0 && differing.join() !== this.differing.join())
       this.warn(`the clock of ${differing.join(', ')} differs from the other nodes' by more than a minute`);
     this.differing = differing;

@@ -11,7 +11,6 @@ import type { ClusterState } from './cluster-state.js';
 import { randomId } from './disk-identity.js';
 import type { LocalDisk } from './local-disk.js';
 import type { TermDefinition } from './placement.js';
-import { agreeOnTime } from './retention-clock.js';
 import { diskIdsOf, lastTerm, mergeLogs, missingDisks, nodeIdsOf, openRosters } from './roster.js';
 import { type Proposal, RosterCoordinator, type RosterParticipant, type RosterUpdate } from './roster-coordinator.js';
 import { type NodeState, obstacleOf, RosterPlanner } from './roster-plan.js';
@@ -163,7 +162,7 @@ export class RosterAgent implements RosterParticipant {
     const isDiverged = log.unsettled.at(-1)!.diverged?.includes(diskId) ?? false;
     // Every member of a roster accepts it, so a member that does not know it has been reverted to an older state.
     const isBehind = diskIdsOf(log.settled?.members ?? []).has(diskId) && lastTerm(rosters) < log.settled!.number;
-    retention.resume(proposal.clock ?? agreeOnTime([{ nodeId: this.context.selfId, clock: retention.report() }]));
+    retention.resume(proposal.clock);
     identity.save({
       rosters: mergeLogs(rosters === null || isDiverged ? [log] : [log, rosters]),
       ancestry: proposal.ancestry
@@ -193,7 +192,9 @@ export class RosterAgent implements RosterParticipant {
       slow: update.slow ?? [],
       progress: update.progress ?? cluster.progress,
     });
-    if (clock !== undefined) disk.retention.follow(clock);
+    if (clock !== undefined) disk.retention.setDiffering(clock.differing);
+    // Any other update may reflect the running time of a node of another cluster.
+    if (clock !== undefined && term?.number === update.term) disk.retention.follow(clock.runningMs);
     if (update.discard.includes(disk.identity.record.diskId)) this.discardDisk();
     else if (definition !== undefined) {
       // The node is still joining, or the others have left it out because its disk is slow.

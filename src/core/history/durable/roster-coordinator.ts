@@ -10,8 +10,8 @@ import { distinctSets } from '../log/policy.js';
 import type { HistoryHost } from '../ports.js';
 import type { Ancestry } from './ancestry.js';
 import type { TermDefinition } from './placement.js';
-import { agreeOnTime, type ClockAgreement } from './retention-clock.js';
-import { type Disk, lastTerm, missingDisks, nodeIdsOf, type RosterLog, ruleSetsOf } from './roster.js';
+import { agreeOnTime, type ClockAgreement, differingClocks, type NodeClock } from './retention-clock.js';
+import { type Disk, diskIdsOf, lastTerm, missingDisks, nodeIdsOf, type RosterLog, ruleSetsOf } from './roster.js';
 import { type NodeState, obstacleOf, type RosterPlan, type RosterPlanner } from './roster-plan.js';
 import type { RosterObstacle } from './status.js';
 import type { StorageView } from './storage-view.js';
@@ -215,7 +215,7 @@ export class RosterCoordinator {
       ruleSets: ruleSetsOf(log.unsettled.at(-1)!) ?? distinctSets(states.map(({ rules }) => rules)),
       isIncremental,
     };
-    const clock = clockOf(states);
+    const clock = agreeOnTime(clocksOf(states), states.length);
     this.proposed = definition;
     this.sendToAll(
       this.propose,
@@ -235,7 +235,7 @@ export class RosterCoordinator {
       full: nodeIdsOf(states.filter(({ isFull }) => isFull)),
       slow: nodeIdsOf(states.filter(({ isSlow }) => isSlow)),
       progress: states.reduce((sum, { progress = 0 }) => sum + progress, 0),
-      clock: clockOf(states),
+      clock: clockUpdate(states, definition),
       ...fields,
     };
     this.pollAfter(nextPollMs);
@@ -282,6 +282,13 @@ function isSufficient(log: RosterLog, healthy: readonly NodeState[]): boolean {
   return candidates.every((present) => new Witnesses(log, present).isComplete);
 }
 
-function clockOf(states: readonly NodeState[]): ClockAgreement {
-  return agreeOnTime(states.flatMap(({ nodeId, clock }) => (clock === undefined ? [] : [{ nodeId, clock }])));
+function clocksOf(states: readonly NodeState[]): NodeClock[] {
+  return states.flatMap(({ nodeId, rosters, clock }) => (clock ? [{ nodeId, lastTerm: lastTerm(rosters), clock }] : []));
+}
+
+/** Only the participants of the term count for the running time, because another node may belong to another cluster. */
+function clockUpdate(states: readonly NodeState[], definition: TermDefinition | undefined): ClockAgreement {
+  const diskIds = diskIdsOf(definition?.participants ?? []);
+  const { runningMs } = agreeOnTime(clocksOf(states.filter(({ diskId }) => diskIds.has(diskId))), diskIds.size);
+  return { runningMs, outageMs: 0, differing: differingClocks(clocksOf(states)) };
 }
