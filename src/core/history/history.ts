@@ -207,6 +207,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost {
   /** Called at the end of a tick in which views or acknowledgements were received. */
   check(): void {
     this.memory.check();
+    this.durable.cluster.checkMissed();
   }
   /** Passes batched entries and acknowledgements to the outboxes at the end of a tick. */
   flush(): void {

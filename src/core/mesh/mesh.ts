@@ -432,8 +432,7 @@ export class Mesh implements LinkEvents {
   }
   /** True while this node receives its first replicas. It serves clients, but no other node should be stopped yet. */
   get isCatchingUp(): boolean {
-    const { history } = this.parts;
-    return (history?.policies.hasDurableRules && history.durable.storage?.agent.isCatchingUp) ?? false;
+    return this.parts.history?.durable.storage?.agent.readiness.isCatchingUp ?? false;
   }
   /**
    * Declares the missing disk of a node permanently lost, so that durable channels stop waiting for it. Returns an error

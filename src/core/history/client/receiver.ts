@@ -40,6 +40,8 @@ export class StreamReceiver {
   private bufferedBytes = 0;
   private recentBytes = 0;
   private reading = false;
+  /** True if a check was requested after the read in flight had been sent. */
+  private isCheckDue = false;
   private reads = 0;
 
   constructor(
@@ -176,16 +178,24 @@ export class StreamReceiver {
 
   // ── backfill ──
 
+  /** Backfills with a new read, because the response to an earlier one may predate the messages that were lost. */
+  check(): void {
+    this.isCheckDue = this.reading;
+    this.backfill();
+  }
+
   /** Reads the messages after the last delivered one from the leader and delivers them. */
   backfill(): void {
     if (this.reading || this.closed || this.position === null) return;
     this.reading = true;
+    this.isCheckDue = false;
     this.reads++;
     this.history.reader.read(this.history.reader.requestFor(this.name, this.position), (response) => {
       this.reading = false;
       if (this.closed) return;
       if (response === null) return void this.context.clock.after(RETRY_MS * 4, () => this.backfill());
       this.apply(response);
+      if (this.isCheckDue) this.backfill();
     });
   }
 
@@ -328,7 +338,7 @@ export class StreamReceivers {
 
   /** Backfills after messages from `peer` may have been lost: on one channel, or on all channels that it leads. */
   check(peer: Peer, channel: string | null): void {
-    if (channel !== null) return this.byName.get(channel)?.backfill();
+    if (channel !== null) return this.byName.get(channel)?.check();
     this.backfill(({ name }) => this.leaderIdOf(name) === peer.nodeId);
   }
 
@@ -357,7 +367,7 @@ export class StreamReceivers {
     for (const receiver of this.unchecked) {
       if (room-- <= 0) return void this.context.clock.after(PAUSE_MS, () => this.checkNext());
       this.unchecked.delete(receiver);
-      receiver.backfill();
+      receiver.check();
     }
   }
 
@@ -377,8 +387,8 @@ export class StreamReceivers {
     for (const receiver of this.byName.values()) {
       if (!predicate(receiver)) continue;
       const wait = Math.floor(count++ / BACKFILL_BATCH_SIZE) * PAUSE_MS;
-      if (wait === 0) receiver.backfill();
-      else this.context.clock.after(wait, () => receiver.backfill());
+      if (wait === 0) receiver.check();
+      else this.context.clock.after(wait, () => receiver.check());
     }
   }
 

@@ -21,6 +21,8 @@ export class ClusterState {
   transfer: RosterUpdate['transfer'] = 'running';
   /** Changes while the transfer makes progress. */
   progress = 0;
+  /** True if leaders may have published without knowing of this node's subscribers. */
+  private mayHaveMissed = false;
   /** The last reason to wait that was logged, or an empty string. */
   private logged = '';
 
@@ -40,11 +42,29 @@ export class ClusterState {
 
   /** Sends publishes and reads to the leaders of this placement. */
   use(placement: Placement): void {
+    const skipsTerm = placement.number > (this.lastPlacement?.number ?? 0) + 1;
     this.placement = placement;
     this.lastPlacement = placement;
     this.obstacle = null;
     this.owner.policies.setRosterSets(placement.durableRuleSets);
     this.owner.retryRequests();
+    if (skipsTerm) this.wasCutOff();
+  }
+
+  /**
+   * Called when this node may have been cut off from leaders. It cannot know which nodes led a channel meanwhile, and a
+   * leader that does not own the channel cannot tell it, so it checks all channels that have subscribers.
+   */
+  wasCutOff(): void {
+    this.mayHaveMissed = true;
+    this.owner.host.flusher.checkSoon();
+  }
+
+  /** The check waits until all members know this node's view, because a later publish could miss it too. */
+  checkMissed(): void {
+    if (!this.mayHaveMissed || !this.owner.host.peers.isViewAcked()) return;
+    this.mayHaveMissed = false;
+    this.owner.checkSubscribed(() => true);
   }
 
   clear(): void {

@@ -4,7 +4,7 @@
  */
 
 import type { CoreContext } from '../../context.js';
-import { DURABLE_INCREMENTAL, STREAMS } from '../../features.js';
+import { DURABLE, DURABLE_INCREMENTAL, STREAMS } from '../../features.js';
 import type { DurableBatch } from '../../frames/durable.js';
 import { resumableChannelOf } from '../../internal-names.js';
 import type { Peer } from '../../peers/peer.js';
@@ -84,6 +84,8 @@ export class DurableGroup implements ReplicationGroup {
 
   sessionBegan(peer: Peer): void {
     const hasChanged = this.cluster.refreshView();
+    // A joining node leads nothing, and it becomes ready only after it has a session with this one.
+    if (peer.session!.peerReady && peer.offered.includes(DURABLE)) this.cluster.wasCutOff();
     // Frames of the peer's previous session may have been lost.
     if (hasChanged || (peer.inView && this.cluster.view.nodeIds.includes(peer.nodeId))) this.storageChanged();
   }
@@ -180,7 +182,7 @@ export class DurableGroup implements ReplicationGroup {
   append(peer: Peer | null, request: AppendRequest, respond: AppendCallback): void {
     const { term } = this;
     if (term === null || this.fullReplicaOf(request.channel) !== undefined) respond(APPEND_REFUSED);
-    else term.leader.append(peer, request, respond);
+    else term.append(peer, request, respond);
   }
 
   read(request: ReadRequest, reply: (response: ReadReply) => void): void {
@@ -189,7 +191,7 @@ export class DurableGroup implements ReplicationGroup {
     // A read creates the channel, which needs room too.
     const hasNoRoom = this.fullReplicaOf(channel) !== undefined && term?.streams.get(channel).term === 0;
     if (term === null || (hasNoRoom && term.leadership.transfer !== 'running')) reply(READ_REFUSED);
-    else term.readHandler.read(request, reply);
+    else term.read(request, reply);
   }
 
   private serveResumable(request: StreamRequest, data: Uint8Array, respond: Respond): void {

@@ -146,9 +146,9 @@ export class RetentionClock {
   }
 
   report(): ClockReport {
-    const { runningMs, downtimeMs } = this;
+    const { runningMs } = this;
     this.reportedRunningMs = runningMs ?? 0;
-    return { wallTime: this.wall.wallTime(), runningMs, downtimeMs };
+    return { wallTime: this.wall.wallTime(), runningMs, downtimeMs: this.downtimeMs };
   }
 
   record(): ClockRecord {

@@ -11,7 +11,8 @@ import type { ClusterState } from './cluster-state.js';
 import { randomId } from './disk-identity.js';
 import type { LocalDisk } from './local-disk.js';
 import type { TermDefinition } from './placement.js';
-import { diskIdsOf, lastTerm, mergeLogs, missingDisks, nodeIdsOf, openRosters } from './roster.js';
+import { Readiness } from './readiness.js';
+import { diskIdsOf, lastTerm, mergeLogs, missingDisks, nodeIdsOf } from './roster.js';
 import { type Proposal, RosterCoordinator, type RosterParticipant, type RosterUpdate } from './roster-coordinator.js';
 import { type NodeState, obstacleOf, RosterPlanner } from './roster-plan.js';
 import type { StorageView } from './storage-view.js';
@@ -27,8 +28,7 @@ export class RosterAgent implements RosterParticipant {
   term: Term | null = null;
   /** Increases while this node compares or copies channels. */
   progress = 0;
-  /** True until stopping another node is known to be as safe as it was before this node started. */
-  isCatchingUp = true;
+  readonly readiness: Readiness;
   readonly coordinator: RosterCoordinator;
   private version = 0;
   /** The number of the last accepted roster that is on disk. */
@@ -51,6 +51,7 @@ export class RosterAgent implements RosterParticipant {
     const { host } = owner;
     const planner = new RosterPlanner(context.tuning.replicas, () => randomId(host.ports.random));
     this.coordinator = new RosterCoordinator(context, host, planner, this);
+    this.readiness = new Readiness(disk.identity);
     this.startedAt = context.clock.now();
   }
 
@@ -72,7 +73,7 @@ export class RosterAgent implements RosterParticipant {
     this.endTerm();
     this.cluster.obstacle = null;
     if (isIncremental || gateways.length === 0) return this.coordinator.stateChanged();
-    this.isCatchingUp = false;
+    this.readiness.clusterWaits();
     this.cluster.wait(obstacleOf('no_storage', gateways));
   }
 
@@ -185,7 +186,7 @@ export class RosterAgent implements RosterParticipant {
   }
 
   update(update: RosterUpdate): void {
-    const { term, cluster, disk } = this;
+    const { term, cluster, disk, readiness } = this;
     const { transfer, obstacle, definition, clock } = update;
     Object.assign(cluster, {
       full: update.full,
@@ -195,17 +196,17 @@ export class RosterAgent implements RosterParticipant {
     if (clock !== undefined) disk.retention.setDiffering(clock.differing);
     // Any other update may reflect the running time of a node of another cluster.
     if (clock !== undefined && term?.number === update.term) disk.retention.follow(clock.runningMs);
+    if (update.term !== 0 || update.missing.length > 0 || obstacle?.reason === 'foreign') readiness.clusterSeen();
     if (update.discard.includes(disk.identity.record.diskId)) this.discardDisk();
     else if (definition !== undefined) {
       // The node is still joining, or the others have left it out because its disk is slow.
       if (term !== null && term.number < update.term) this.endTerm();
       if (this.term === null) cluster.follow(update);
-      this.isCatchingUp &&= !disk.health.isSlow;
+      if (disk.health.isSlow) readiness.clusterWaits();
     } else if (term?.number === update.term) this.advance(term, transfer);
     else if (obstacle !== null && !term?.isActive) {
       cluster.follow(update);
-      // A waiting cluster needs its nodes to start, and a rollout that waits for readiness would not start them.
-      this.isCatchingUp &&= obstacle.reason === 'unreachable';
+      if (obstacle.reason !== 'unreachable') readiness.clusterWaits();
     }
     // A graceful leave may be waiting for this update.
     this.owner.host.flusher.checkSoon();
@@ -217,11 +218,7 @@ export class RosterAgent implements RosterParticipant {
     const { ancestry } = identity.record;
     this.wasActive = true;
     if (ancestry !== null) identity.save({ ancestry: { ...ancestry, activated: ancestry.known.at(-1)! } });
-    // If all open rosters have the same members, every replica is where the cluster expects it.
-    const members = diskIdsOf(term.roster.members);
-    this.isCatchingUp &&= openRosters(term.definition.log).some(
-      (roster) => roster.members.length !== members.size || roster.members.some(({ diskId }) => !members.has(diskId)),
-    );
+    this.readiness.termActivated(term.definition.log);
     term.activate();
     this.cluster.use(term);
   }
@@ -232,15 +229,17 @@ export class RosterAgent implements RosterParticipant {
     if (!term.isActive) this.activate(term);
     if (term.hasEnded) return;
     cluster.transfer = transfer;
-    this.isCatchingUp &&= transfer === 'running';
-    if (transfer === 'blocked')
+    if (transfer === 'blocked') {
+      this.readiness.clusterWaits();
       cluster.logWaiting(
         'some durable channels are unavailable because their replicas are missing; start these nodes, or run `lumesh storage forget NODE` if a disk is permanently lost',
         nodeIdsOf(cluster.missing),
       );
+    }
     if (transfer !== 'complete' || term.isSettled) return;
     term.isSettled = true;
     this.hasSettled = true;
+    this.readiness.rosterSettled(term.roster);
     identity.save({ rosters: { ...identity.record.rosters!, settled: term.roster, unsettled: [] }, isRestored: false });
     cluster.missing = [];
     cluster.logSettled(term);
@@ -252,6 +251,7 @@ export class RosterAgent implements RosterParticipant {
     this.endTerm();
     this.disk.discard(() => {
       this.isDiscarding = false;
+      this.readiness.storeOpened();
       this.requestRoster();
     });
   }

@@ -283,7 +283,9 @@ function isSufficient(log: RosterLog, healthy: readonly NodeState[]): boolean {
 }
 
 function clocksOf(states: readonly NodeState[]): NodeClock[] {
-  return states.flatMap(({ nodeId, rosters, clock }) => (clock ? [{ nodeId, lastTerm: lastTerm(rosters), clock }] : []));
+  return states.flatMap(({ nodeId, rosters, clock }) =>
+    clock ? [{ nodeId, lastTerm: lastTerm(rosters), clock }] : [],
+  );
 }
 
 /** Only the participants of the term count for the running time, because another node may belong to another cluster. */

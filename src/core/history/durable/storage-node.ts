@@ -45,6 +45,7 @@ export class StorageNode {
   /** Reads the node record. The node must not join a cluster before this. */
   start(): void {
     this.disk.start();
+    this.agent.readiness.storeOpened();
     const { rosters, replacesDamaged } = this.disk.identity.record;
     const sets = openRosters(rosters).map(ruleSetsOf).at(-1);
     this.wasDamaged = replacesDamaged;

@@ -5,11 +5,13 @@
 
 import type { CoreContext } from '../../context.js';
 import type { DurableBatch, LogSegment } from '../../frames/durable.js';
+import type { Peer } from '../../peers/peer.js';
 import type { GroupOwner } from '../leader/group.js';
-import { Leader } from '../leader/leader.js';
+import { APPEND_REFUSED, type AppendRequest, Leader } from '../leader/leader.js';
 import { PageLoader } from '../leader/page-loader.js';
 import type { ReplicationProtocol, StreamLogs } from '../leader/protocol.js';
-import { ReadHandler } from '../leader/read-handler.js';
+import { READ_REFUSED, ReadHandler, type ReadReply, type ReadRequest } from '../leader/read-handler.js';
+import type { AppendCallback } from '../log/leader-state.js';
 import type { LogReader } from '../ports.js';
 import { DuplicateFinder } from './duplicate-finder.js';
 import { DurableLeadership } from './durable-leadership.js';
@@ -17,6 +19,7 @@ import { DurableReplica } from './durable-replica.js';
 import { DurableReplicator } from './durable-replicator.js';
 import type { DurableStream } from './durable-stream.js';
 import { Expiry } from './expiry.js';
+import { LeaderCheck } from './leader-check.js';
 import type { TermDefinition } from './placement.js';
 import { ReplicaReader } from './replica-reader.js';
 import { ResumableLeader } from './resumable/resumable-leader.js';
@@ -29,6 +32,7 @@ export class Term extends TermScope {
   readonly replica: DurableReplica;
   readonly leader: Leader;
   readonly readHandler: ReadHandler;
+  readonly leaderCheck: LeaderCheck;
   readonly expiry: Expiry;
   readonly pages: PageLoader;
   /** Null until this node is known to store or lead a resumable stream. */
@@ -41,6 +45,7 @@ export class Term extends TermScope {
     this.replica = new DurableReplica(this);
     this.replicator = new DurableReplicator(this);
     this.leadership = new DurableLeadership(this, this.reader, this.replica, this.replicator);
+    this.leaderCheck = new LeaderCheck(this, this.reader, this.replicator);
     this.expiry = new Expiry(this, this.leadership, this.replicator, this.reader);
     this.pages = new PageLoader(context, this.logReader());
     this.leadership.reporter.listed = (stored) => this.expiry.listed(stored);
@@ -82,6 +87,29 @@ export class Term extends TermScope {
           done(page.map((entry, i) => ({ ...entry, offset: from + i, at: now - entry.ageMs })));
         }),
     };
+  }
+
+  append(peer: Peer | null, request: AppendRequest, respond: AppendCallback): void {
+    // A condition travels in the headers.
+    if (request.headers === '') return this.leader.append(peer, request, respond);
+    this.leader.append(peer, request, (result) => {
+      if (result.outcome !== 'conflict') return respond(result);
+      // Rule D11: the position may be the latest one of a later term.
+      this.leaderCheck.confirm(this.streams.get(request.channel), (isLeader) =>
+        respond(isLeader ? result : APPEND_REFUSED),
+      );
+    });
+  }
+
+  /** Rule D11: a read reflects every publish and purge that was acknowledged before it arrived. */
+  read(request: ReadRequest, reply: (response: ReadReply) => void): void {
+    const stream = this.streams.get(request.channel);
+    if (!this.leadership.isAssigned(stream)) return reply(READ_REFUSED);
+    // A purge waits for all replicas anyway, and a read before the activation waits for their reports.
+    if (request.what === 'remove' || !this.isActive) return this.readHandler.read(request, reply);
+    this.leaderCheck.confirm(stream, (isLeader) =>
+      isLeader ? this.readHandler.read(request, reply) : reply(READ_REFUSED),
+    );
   }
 
   activate(): void {

@@ -1,0 +1,60 @@
+/** A node that lacks its copies must not look ready, whatever happens to the other nodes during the copy. */
+import t from 'tap';
+import { DurableStage } from './durable-stage.js';
+
+const isReady = ({ node }) => node.mesh.phase === 'ready' && !node.mesh.isCatchingUp;
+
+/** Returns a cluster whose last site has a new disk, on which the copy has begun and takes several seconds. */
+function copying() {
+  const stage = new DurableStage();
+  const [first, second, site] = stage.cluster.sites;
+  for (let i = 0; i < 12; i++) {
+    stage.turn(first, () => first.node.mesh.publish('orders', new Uint8Array(40_000), true, () => {}));
+    stage.run(50);
+  }
+  stage.cluster.loseDisk(site, 'wipe');
+  site.disk.extraSyncMs = 300;
+  stage.boot(site).sim.waitFor(() => (site.disk.logs.has('orders') ? null : 'the copy has not begun'));
+  return { stage, second, site };
+}
+
+/** Runs for ten seconds, and returns true if the site was ready at any time. */
+function wasEverReady(stage, site) {
+  for (let ms = 0; ms < 10_000; ms += 20) if (isReady(stage.run(20) && site)) return true;
+  return false;
+}
+
+t.test('Readiness: a new disk is not ready while another node is down during its copy', async (t) => {
+  const { stage, second, site } = copying();
+  t.equal(wasEverReady(stage.crash(second), site), false);
+  stage.boot(second).sim.waitFor(() => (isReady(site) ? null : 'the node is not ready'));
+  t.equal(site.disk.logs.get('orders').entries.size, 12);
+});
+
+t.test('Readiness: a new disk is not ready while it is cut off during its copy', async (t) => {
+  const { stage, site } = copying();
+  stage.cluster.split([site]);
+  t.equal(wasEverReady(stage, site), false);
+  stage.cluster.heal();
+  stage.sim.waitFor(() => (isReady(site) ? null : 'the node is not ready'));
+  t.equal(site.disk.logs.get('orders').entries.size, 12);
+});
+
+t.test('Readiness: a node that restarts during its copy is not ready while the cluster waits', async (t) => {
+  const { stage, second, site } = copying();
+  t.equal(wasEverReady(stage.crash(second, site).boot(site), site), false);
+});
+
+t.test('Readiness: a new disk that is too slow to take part is not ready', async (t) => {
+  const { stage, site } = copying();
+  site.disk.extraSyncMs = 60_000;
+  t.equal(wasEverReady(stage, site), false);
+});
+
+t.test('Readiness: the first node of a restarting cluster is ready, so that a rollout starts the others', async (t) => {
+  const stage = new DurableStage();
+  const { sites } = stage.cluster;
+  stage.cluster.powerLoss();
+  for (const site of sites) stage.cluster.world.network.kill(stage.cluster.place(site), false);
+  t.equal(wasEverReady(stage.boot(sites[0]), sites[0]), true);
+});

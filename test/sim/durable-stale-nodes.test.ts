@@ -1,0 +1,77 @@
+/** Nodes that were paused or cut off while the cluster continued without them. */
+import t from 'tap';
+import { quietScenario } from '../../src/sim/durable/scenario.js';
+import { DurableStage } from './durable-stage.js';
+
+const { tuning } = quietScenario();
+const DATA = new Uint8Array(4);
+
+/** Starts a request, and returns the array that receives its result. */
+function begin(stage, site, act) {
+  const results = [];
+  stage.sim.time.at(stage.sim.time.now, site.node, () => act(site.node.mesh, (result) => results.push(result)));
+  return results;
+}
+
+function resultOf(stage, results) {
+  stage.sim.waitFor(() => (results.length > 0 ? null : 'the request has no result'));
+  return results[0];
+}
+
+const call = (stage, site, act) => resultOf(stage, begin(stage, site, act));
+
+/** Returns a cluster with one message, whose former leader is cut off and has yet to notice that. */
+function replacedLeader() {
+  const stage = new DurableStage();
+  const [leader, other] = stage.replicas;
+  stage.publish(leader);
+  stage.cluster.split([leader]);
+  stage.cluster.stall(leader, 15_000);
+  return { stage, leader, other };
+}
+
+t.test('Replaced leader: it serves no purged messages when it resumes', async (t) => {
+  const { stage, leader, other } = replacedLeader();
+  const read = begin(stage, leader, (mesh, done) => mesh.history('orders', {}, done));
+  stage.run(10_000);
+  t.equal(
+    call(stage, other, (mesh, done) => mesh.removeHistory('orders', done)),
+    null,
+  );
+  stage.run(5100).cluster.heal();
+  t.strictSame(resultOf(stage, read).messages ?? [], []);
+});
+
+t.test('Replaced leader: it reports no conflict for a position of the next leader', async (t) => {
+  const { stage, leader, other } = replacedLeader();
+  stage.run(10_000);
+  const { position } = call(stage, other, (mesh, done) => mesh.publish('orders', DATA, true, done));
+  const published = begin(stage, leader, (mesh, done) =>
+    mesh.publish('orders', DATA, true, done, { ifPosition: position }),
+  );
+  stage.run(5100).cluster.heal();
+  t.equal(resultOf(stage, published).isConflict, undefined);
+});
+
+t.test('Cut off: subscribers receive what they missed, although the leaders do not own their channels', async (t) => {
+  const stage = new DurableStage({ tuning: { ...tuning, replicateAllUpTo: 0 } });
+  const { cluster } = stage;
+  const history = [{ channels: ['*'], size: 10, ttlMs: 3_600_000, durable: true }];
+  for (const site of [...cluster.sites, ...cluster.gateways]) site.history = history;
+  stage.crash(...cluster.sites).boot(...cluster.sites);
+  for (const site of cluster.gateways) cluster.start(site, cluster.sites);
+  stage.run().settle();
+  const [first, , last] = cluster.sites;
+  const [gateway] = cluster.gateways;
+  const channels = Array.from({ length: 120 }, (_, i) => `inbox.${i}`);
+  const missed = new Set(channels);
+  const subscriber = { id: 'client', onMessage: ({ channel }) => missed.delete(channel) };
+  for (const name of channels)
+    call(stage, gateway, (mesh, done) => mesh.subscribe(subscriber, name, done, { positions: true }));
+  cluster.split([last], [gateway]);
+  stage.run();
+  for (const name of channels) call(stage, first, (mesh, done) => mesh.publish(name, DATA, true, done));
+  cluster.heal();
+  stage.run().settle();
+  t.strictSame([...missed], []);
+});
