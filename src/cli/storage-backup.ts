@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import type { BackupPart, BackupStart } from '../node/admin/reports.js';
 import { escapeControlChars } from '../observability/escape-control-chars.js';
-import { type BackupSource, writeBackup } from '../storage/backup.js';
+import { type BackupSource, writeBackup } from '../storage/offline/backup.js';
 import { call } from './api-client.js';
 import type { ApiCommandOptions } from './api-commands.js';
 import { CommandError, EXIT } from './exit.js';

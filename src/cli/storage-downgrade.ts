@@ -1,8 +1,8 @@
 /** `lumesh storage downgrade`: prepares the data directory of a stopped node for a rollback. */
 import { resolve } from 'node:path';
-import { StorageError } from '../storage/errors.js';
-import { downgradeStore } from '../storage/format-1/downgrade.js';
-import { storesIn } from '../storage/verify.js';
+import { StorageError } from '../storage/files/errors.js';
+import { downgradeStore } from '../storage/offline/format-1/downgrade.js';
+import { storesIn } from '../storage/offline/verify.js';
 import { CommandError, EXIT } from './exit.js';
 import { progressPrinter } from './storage-progress.js';
 import { formatBytes } from './table.js';

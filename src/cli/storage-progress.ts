@@ -1,5 +1,5 @@
 /** Prints the progress of a backup or downgrade. */
-import type { ProgressReport } from '../storage/progress.js';
+import type { ProgressReport } from '../storage/offline/progress.js';
 import { formatBytes } from './table.js';
 
 const INTERVAL_MS = 2000;

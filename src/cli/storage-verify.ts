@@ -1,8 +1,8 @@
 /** `lumesh storage verify`: checks the data directory of a stopped node. */
 import { resolve } from 'node:path';
 import { loadConfig } from '../config/load.js';
-import { StorageError } from '../storage/errors.js';
-import { storesIn, type Verification, verifyStore } from '../storage/verify.js';
+import { StorageError } from '../storage/files/errors.js';
+import { storesIn, type Verification, verifyStore } from '../storage/offline/verify.js';
 import { configFile } from './config-file.js';
 import { CommandError, EXIT } from './exit.js';
 

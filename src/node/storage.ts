@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import type { Loaded } from '../config/load.js';
 import type { Log, Meter } from '../core/ports.js';
-import { claimStore, markBypassedStores, type StoreOwner } from '../storage/bypass.js';
+import { claimStore, markBypassedStores, type StoreOwner } from '../storage/files/bypass.js';
 import type { LevelStore } from '../storage/level-store.js';
 import type { CleanupStack } from './cleanup-stack.js';
 import { StartError } from './running-node.js';

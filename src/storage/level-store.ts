@@ -12,23 +12,23 @@ import type {
 import type { Meter } from '../core/ports.js';
 import { invariant } from '../errors.js';
 import { setSharedInterval } from '../runtime/timers.js';
-import { type BackupSource, type BackupSummary, encodePage, writeBackup } from './backup.js';
-import { ChannelHandle, LogVersions } from './channel-handle.js';
-import { Committer } from './committer.js';
-import type { Database } from './database.js';
-import { damageOf, type StorageError, StoreDamage, storageError } from './errors.js';
-import { findOffset } from './key-index.js';
-import type { Unlock } from './lock.js';
-import { LogReader } from './log-reader.js';
-import { copyOf, LogWriter } from './log-writer.js';
-import { Maintenance, type MaintenanceOptions } from './maintenance.js';
-import { markSuspect, unmarkBypassed, writeUncheckedStarts } from './marks.js';
-import { putNode } from './node-record.js';
-import type { ProgressReport } from './progress.js';
-import type { RecordBatch } from './record-batch.js';
-import { Scan } from './records.js';
-import { SetAsideFile } from './set-aside.js';
-import type { Totals } from './totals.js';
+import type { Database } from './files/database.js';
+import { damageOf, type StorageError, StoreDamage, storageError } from './files/errors.js';
+import type { Unlock } from './files/lock.js';
+import { markSuspect, unmarkBypassed, writeUncheckedStarts } from './files/marks.js';
+import { ChannelHandle, LogVersions } from './log/channel-handle.js';
+import { Committer } from './log/committer.js';
+import { LogReader } from './log/log-reader.js';
+import { copyOf, LogWriter } from './log/log-writer.js';
+import { SetAsideFile } from './log/set-aside.js';
+import { Maintenance, type MaintenanceOptions } from './maintenance/maintenance.js';
+import { type BackupSource, type BackupSummary, encodePage, writeBackup } from './offline/backup.js';
+import type { ProgressReport } from './offline/progress.js';
+import { findOffset } from './records/key-index.js';
+import { putNode } from './records/node-record.js';
+import type { RecordBatch } from './records/record-batch.js';
+import { Scan } from './records/records.js';
+import type { Totals } from './records/totals.js';
 
 /** `directory` is an absolute path. */
 export interface StoreOptions extends MaintenanceOptions {

@@ -1,10 +1,8 @@
 /** Opens a data directory: locks it, then creates a store, recovers or converts the existing one, or replaces a damaged one. */
 import { access, constants, rename } from 'node:fs/promises';
 import { join } from 'node:path';
-import { checkBatches, checkRecords } from './checks.js';
-import { moveDamagedStore } from './damaged.js';
-import { openDatabase, openWithoutDiagnostics } from './database.js';
-import { isOutOfSpace, StoreDamage, storageError } from './errors.js';
+import { openDatabase, openWithoutDiagnostics } from './files/database.js';
+import { isOutOfSpace, StoreDamage, storageError } from './files/errors.js';
 import {
   createDirectory,
   namesIn,
@@ -14,11 +12,9 @@ import {
   sizeOfFiles,
   sync,
   syncFiles,
-} from './files.js';
-import { convertFormat1 } from './format-1/convert.js';
-import { holdsStore, NAMES, readFormat, removeLeftovers, writeMarker, writePendingFormat } from './layout.js';
-import { LevelStore, type OpenedDatabase, type StoreOptions } from './level-store.js';
-import { lockDirectory } from './lock.js';
+} from './files/files.js';
+import { holdsStore, NAMES, readFormat, removeLeftovers, writeMarker, writePendingFormat } from './files/layout.js';
+import { lockDirectory } from './files/lock.js';
 import {
   isMarkedSynced,
   markSynced,
@@ -26,12 +22,16 @@ import {
   readSuspicion,
   readUncheckedStarts,
   writeUncheckedStarts,
-} from './marks.js';
-import { readNode } from './node-record.js';
-import { RecordBatch } from './record-batch.js';
-import { deleteUnfinishedTables, linkOrCopy, recover } from './recovery.js';
-import { emptyTotals } from './totals.js';
-import { summarize } from './verify.js';
+} from './files/marks.js';
+import { LevelStore, type OpenedDatabase, type StoreOptions } from './level-store.js';
+import { moveDamagedStore } from './offline/damaged.js';
+import { convertFormat1 } from './offline/format-1/convert.js';
+import { deleteUnfinishedTables, linkOrCopy, recover } from './offline/recovery.js';
+import { summarize } from './offline/verify.js';
+import { checkBatches, checkRecords } from './records/checks.js';
+import { readNode } from './records/node-record.js';
+import { RecordBatch } from './records/record-batch.js';
+import { emptyTotals } from './records/totals.js';
 
 export interface OpenOptions extends StoreOptions {
   /** The size of the largest database that is verified completely before it is used. */

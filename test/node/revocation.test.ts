@@ -8,7 +8,7 @@ import { Centrifuge, UnauthorizedError } from 'centrifuge';
 import t from 'tap';
 import { WebSocket } from 'ws';
 import { revocations, revoke } from '../../src/cli/revocation-commands.js';
-import { RevocationFile } from '../../src/storage/revocation-file.js';
+import { RevocationFile } from '../../src/storage/files/revocation-file.js';
 import { until } from '../until.js';
 import { Client, startMesh, startNode } from './cluster.js';
 import { accepts, callTokens, openWith, TOKEN_SECRET, tokenOf, unixSeconds } from './tokens.js';

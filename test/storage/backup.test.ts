@@ -3,8 +3,8 @@ import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { SeededRandom } from '../../src/sim/world/random.js';
-import { writeBackup } from '../../src/storage/backup.js';
-import { verifyStore } from '../../src/storage/verify.js';
+import { writeBackup } from '../../src/storage/offline/backup.js';
+import { verifyStore } from '../../src/storage/offline/verify.js';
 import { Model } from './model.js';
 import { entry, holdsText, maintain, NODE_RECORD, open, reopen, temporaryDirectory, write } from './stores.js';
 

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
 import type { Head, LogOperation } from '../../src/core/history/durable/store.js';
-import { verifyStore } from '../../src/storage/verify.js';
+import { verifyStore } from '../../src/storage/offline/verify.js';
 import { missing } from '../missing.js';
 import { NODE } from '../program.js';
 import { Model } from './model.js';

@@ -1,7 +1,7 @@
 /** Opens a copy of a data directory that format 2 wrote. If this test fails, fix the code and not the fixture. */
 import { cpSync, readFileSync } from 'node:fs';
 import t from 'tap';
-import { verifyStore } from '../../src/storage/verify.js';
+import { verifyStore } from '../../src/storage/offline/verify.js';
 import { contentsOf } from './model.js';
 import { holdsText, maintain, open, temporaryDirectory } from './stores.js';
 

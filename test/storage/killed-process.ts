@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import files from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
-import { RecordBatch } from '../../src/storage/record-batch.js';
+import { RecordBatch } from '../../src/storage/records/record-batch.js';
 import { open } from './stores.js';
 
 const [directory, lastStep] = process.argv.slice(2);

@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import t from 'tap';
 import { SeededRandom } from '../../src/sim/world/random.js';
-import { checkRecords } from '../../src/storage/checks.js';
-import { openDatabase } from '../../src/storage/database.js';
-import { FreeSpace } from '../../src/storage/free-space.js';
-import { readMarker } from '../../src/storage/layout.js';
+import { openDatabase } from '../../src/storage/files/database.js';
+import { readMarker } from '../../src/storage/files/layout.js';
+import { FreeSpace } from '../../src/storage/maintenance/free-space.js';
+import { checkRecords } from '../../src/storage/records/checks.js';
 import { contentsOf, Model, read } from './model.js';
 import { entry, filesIn, type LogLine, logTo, maintain, open, reopen, temporaryDirectory, write } from './stores.js';
 

@@ -4,9 +4,9 @@ import { chmodSync, cpSync, mkdirSync, readdirSync, rmSync, statSync, symlinkSyn
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
-import { numberFileText } from '../../src/storage/files.js';
-import { isMarkedSynced } from '../../src/storage/marks.js';
-import { verifyStore } from '../../src/storage/verify.js';
+import { numberFileText } from '../../src/storage/files/files.js';
+import { isMarkedSynced } from '../../src/storage/files/marks.js';
+import { verifyStore } from '../../src/storage/offline/verify.js';
 import { NODE } from '../program.js';
 import { Model } from './model.js';
 import { entry, filesIn, fingerprint, open, reopen, temporaryDirectory } from './stores.js';

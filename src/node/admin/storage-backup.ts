@@ -6,8 +6,8 @@ import { STORAGE_ADMIN } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { PeerRequest } from '../../core/peers/request.js';
 import { MeshError } from '../../errors.js';
-import type { BackupSource } from '../../storage/backup.js';
 import type { LevelStore } from '../../storage/level-store.js';
+import type { BackupSource } from '../../storage/offline/backup.js';
 
 const PART_BYTES = 524_288;
 /** A snapshot prevents erasing, so it is released once it has not been read for this long. */

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Revocation, RevocationList } from '../../access/revocation-list.js';
 import type { Log } from '../../core/ports.js';
 import type { ScriptLogins } from '../../scripting/script-logins.js';
-import type { RevocationFile } from '../../storage/revocation-file.js';
+import type { RevocationFile } from '../../storage/files/revocation-file.js';
 
 /** Each batch inspects all connections and rewrites the file, so batches are followed by a pause. */
 const MIN_PAUSE_MS = 20;

@@ -10,7 +10,7 @@ import type { Log, Meter } from '../../core/ports.js';
 import { MeshError } from '../../errors.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import type { Script } from '../../scripting/script.js';
-import { RevocationFile } from '../../storage/revocation-file.js';
+import { RevocationFile } from '../../storage/files/revocation-file.js';
 import type { CleanupStack } from '../cleanup-stack.js';
 import { StartError } from '../running-node.js';
 import { LocalRevocations } from './local-revocations.js';

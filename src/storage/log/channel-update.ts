@@ -1,0 +1,140 @@
+/** Turns the changes of one channel into records of a batch. */
+import type { EntryRecord, Head, OffsetRange } from '../../core/history/durable/store.js';
+import { type Chunk, chunkEnd, writeChunk } from '../records/chunk.js';
+import { type HeadRecord, type LogState, retainedBytes, retainedEntries, writeHead } from '../records/head-record.js';
+import { IndexUpdate } from '../records/key-index.js';
+import { attachmentsKey, chunkKey, droppedKey, trimmedKey } from '../records/keys.js';
+import { newValue, type RecordBatch } from '../records/record-batch.js';
+import { emptyFootprintOf, footprintOf } from '../records/records.js';
+import type { Totals } from '../records/totals.js';
+import type { ChannelHandle } from './channel-handle.js';
+
+export class ChannelUpdate implements LogState {
+  logId: number;
+  storedEntries: number;
+  chunkBytes: number;
+  isTrimmed: boolean;
+  private hasAttachments: boolean;
+  private index: IndexUpdate | null = null;
+
+  /** The handle must be up to date. `finish` must be called last. */
+  constructor(
+    private readonly batch: RecordBatch,
+    private readonly handle: ChannelHandle,
+  ) {
+    const { record } = handle;
+    this.logId = record?.logId ?? 0;
+    this.storedEntries = record?.storedEntries ?? 0;
+    this.chunkBytes = record?.chunkBytes ?? 0;
+    this.isTrimmed = record?.isTrimmed ?? false;
+    this.hasAttachments = record?.hasAttachments ?? false;
+  }
+
+  /** Leaves the whole log to the sweeper. It must precede the other changes. */
+  dropLog(): void {
+    if (this.storedEntries === 0) return;
+    this.batch.put(droppedKey(this.logId), newValue(), null);
+    this.batch.totals.unsweptLogs++;
+    this.logId = 0;
+    this.storedEntries = 0;
+    this.chunkBytes = 0;
+  }
+
+  /** Deletes the entries of a stored chunk that are outside `kept`, with their keys. */
+  cut(chunk: Chunk, kept: OffsetRange): void {
+    const { record, from, length } = chunk;
+    const [key, value] = record;
+    const start = Math.max(0, kept.from - from);
+    const end = Math.min(length, kept.to - from + 1);
+    if (start === 0 && end === length) return;
+    const entries = start < end || chunk.hasKeys() ? chunk.decode() : [];
+    for (let i = 0; i < entries.length; i++) {
+      if (entries[i].key === '' || (i >= start && i < end)) continue;
+      this.indexUpdate().remove(entries[i].key, from + i);
+    }
+    this.batch.remove(key, footprintOf(value));
+    this.countChunk(-length, -value.length);
+    if (start < end) this.putChunk(from, entries, start, end);
+  }
+
+  add(from: number, entries: readonly EntryRecord[]): void {
+    if (this.logId === 0) this.logId = ++this.batch.totals.lastLogId;
+    for (let start = 0, end = 0; start < entries.length; start = end) {
+      end = chunkEnd(entries, start);
+      this.putChunk(from, entries, start, end);
+    }
+    for (let i = 0; i < entries.length; i++)
+      if (entries[i].key !== '') this.indexUpdate().add(entries[i].key, from + i);
+  }
+
+  /** Sets attachments, and removes those whose value is null. Null in place of the map removes them all. */
+  attach(changes: ReadonlyMap<string, Uint8Array | null> | null): void {
+    const stored = this.hasAttachments ? this.handle.readAttachments() : null;
+    const attachments = new Map(changes === null ? [] : stored?.attachments);
+    for (const [name, value] of changes ?? []) {
+      if (value !== null) attachments.set(name, value);
+      // The old record must be erased like a removed one.
+      else if (attachments.delete(name)) this.batch.totals.removedBytes += name.length + 1;
+    }
+    const key = attachmentsKey(this.handle.channel);
+    this.hasAttachments = attachments.size > 0;
+    if (this.hasAttachments) {
+      const writer = newValue().number(attachments.size);
+      for (const [name, value] of attachments) writer.text(name).bytes(value);
+      this.batch.put(key, writer, stored?.footprint ?? null);
+    } else if (stored !== null) this.batch.remove(key, stored.footprint);
+  }
+
+  /** Writes the head, or deletes the channel if it is null, and updates the handle. */
+  finish(head: Head | null): void {
+    const { batch, handle } = this;
+    this.index?.finish();
+    this.noteTrimmed(head !== null && this.storedEntries > retainedEntries(head));
+    if (handle.record !== null) countHead(batch.totals, handle.record, -1);
+    if (head === null) {
+      if (this.hasAttachments) this.attach(null);
+      if (handle.footprint !== null) batch.remove(handle.key, handle.footprint);
+      handle.record = null;
+      handle.footprint = null;
+      return;
+    }
+    const { logId, storedEntries, chunkBytes, isTrimmed, hasAttachments } = this;
+    handle.record = { logId, storedEntries, chunkBytes, isTrimmed, hasAttachments, head };
+    handle.footprint = batch.put(handle.key, writeHead(newValue(), handle.record), handle.footprint);
+    countHead(batch.totals, handle.record, 1);
+  }
+
+  private noteTrimmed(isTrimmed: boolean): void {
+    if (isTrimmed === this.isTrimmed) return;
+    this.isTrimmed = isTrimmed;
+    this.batch.totals.unsweptLogs += isTrimmed ? 1 : -1;
+    const key = trimmedKey(this.handle.channel);
+    if (isTrimmed) this.batch.put(key, newValue(), null);
+    else this.batch.remove(key, emptyFootprintOf(key));
+  }
+
+  /** Stores the entries from index `start` up to `end`. The entry at index 0 has the offset `from`. */
+  private putChunk(from: number, entries: readonly EntryRecord[], start: number, end: number): void {
+    const key = chunkKey(this.logId, from + end - 1);
+    this.countChunk(end - start, this.batch.put(key, writeChunk(newValue(), entries, start, end), null).length);
+  }
+
+  private countChunk(entries: number, bytes: number): void {
+    this.storedEntries += entries;
+    this.chunkBytes += bytes;
+    this.batch.totals.chunkBytes += bytes;
+  }
+
+  private indexUpdate(): IndexUpdate {
+    this.index ??= new IndexUpdate(this.batch, this.logId);
+    return this.index;
+  }
+}
+
+function countHead(totals: Totals, record: HeadRecord, sign: 1 | -1): void {
+  const { head } = record;
+  totals.channels += sign;
+  if (head.lastOffset === 0 && head.revision === 0) totals.emptyChannels += sign;
+  totals.entries += sign * retainedEntries(head);
+  totals.bytes += sign * retainedBytes(record);
+}

@@ -1,0 +1,134 @@
+/** Reads entries and heads. An entry that a head lists and no chunk holds is damage, never a shorter result. */
+import type { ChannelSummary, EntryRecord, Head, OffsetRange } from '../../core/history/durable/store.js';
+import type { Database } from '../files/database.js';
+import { StoreDamage } from '../files/errors.js';
+import { Chunk } from '../records/chunk.js';
+import { decodeHead, type HeadRecord, retainedBytes } from '../records/head-record.js';
+import { channelOf, chunksFrom, headKey, lastOffsetOf, rangeOf } from '../records/keys.js';
+import { PAGE, readPage, Scan, verifyRecord } from '../records/records.js';
+import { ReadQueue } from './read-queue.js';
+
+/** A read that has not begun. A truncation lowers `to`, so that the read does not return the entries of a later batch. */
+interface WaitingRead {
+  readonly channel: string;
+  to: number;
+}
+
+const TYPICAL_RECORD_BYTES = 256;
+
+export class LogReader {
+  readonly queue = new ReadQueue();
+  private readonly waiting = new Set<WaitingRead>();
+
+  constructor(private readonly database: Database) {}
+
+  /** Implements `Store.read`. */
+  read(channel: string, { from, to }: OffsetRange, maxBytes: number): Promise<EntryRecord[]> {
+    const request = { channel, to };
+    this.waiting.add(request);
+    return this.queue.run(async () => {
+      this.waiting.delete(request);
+      // The head and the chunks must be those of the same batch.
+      const snapshot = this.database.snapshot();
+      try {
+        const key = headKey(channel);
+        const value = this.database.getSync<Buffer, Buffer>(key, { snapshot });
+        if (value === undefined) return [];
+        verifyRecord(key, value);
+        const { head, logId } = decodeHead(value);
+        const range = { from, to: Math.min(request.to, endOfRun(head, from)) };
+        return range.to < from ? [] : await this.readRun(channel, logId, range, maxBytes, snapshot);
+      } finally {
+        await snapshot.close();
+      }
+    });
+  }
+
+  noteTruncation(channel: string, after: number): void {
+    for (const read of this.waiting) if (read.channel === channel) read.to = Math.min(read.to, after);
+  }
+
+  /** Implements `Store.list`. */
+  list(after: string, limit: number): Promise<ChannelSummary[]> {
+    return this.queue.run(async () => {
+      const summaries: ChannelSummary[] = [];
+      const limits = { ...PAGE, records: Math.min(limit, PAGE.records) };
+      for await (const page of new Scan(this.database, rangeOf('head', headKey(after)), limits)) {
+        for (const [key, value] of page.slice(0, limit - summaries.length)) {
+          const record = decodeHead(value);
+          summaries.push({ channel: channelOf(key), head: record.head, bytes: retainedBytes(record) });
+        }
+        if (summaries.length >= limit) break;
+      }
+      return summaries;
+    });
+  }
+
+  /** Yields the retained entries in a range, in pages. The log must not change meanwhile. */
+  async *retained(
+    channel: string,
+    { head, logId }: HeadRecord,
+    range: OffsetRange,
+  ): AsyncIterable<{ from: number; entries: EntryRecord[] }> {
+    const last = Math.min(range.to, head.lastOffset);
+    for (let from = Math.max(range.from, head.firstOffset); from <= last; ) {
+      const hole = head.holes.find((one) => one.from <= from && from <= one.to);
+      if (hole !== undefined) from = hole.to + 1;
+      else {
+        const run = { from, to: Math.min(last, endOfRun(head, from)) };
+        const entries = await this.queue.run(() => this.readRun(channel, logId, run, PAGE.bytes));
+        yield { from, entries };
+        from += entries.length;
+      }
+    }
+  }
+
+  /** Yields pages of chunks, from the first that ends in or after a range to the first that reaches its end. */
+  async *chunks(logId: number, { from, to }: OffsetRange): AsyncIterable<Chunk[]> {
+    // A sweep often needs only one or two chunks, so the pages start small.
+    for (let next = from, records = 4; next <= to; records = Math.min(8 * records, PAGE.records)) {
+      const page = await this.queue.run(() => readPage(this.database, chunksFrom(logId, next), { ...PAGE, records }));
+      if (page.length === 0) return;
+      const last = page.findIndex(([key]) => lastOffsetOf(key) >= to);
+      yield (last < 0 ? page : page.slice(0, last + 1)).map((record) => new Chunk(record));
+      next = lastOffsetOf(page[page.length - 1][0]) + 1;
+    }
+  }
+
+  /** Reads entries that must all exist, until their payloads exceed `maxBytes`. */
+  private async readRun(
+    channel: string,
+    logId: number,
+    { from, to }: OffsetRange,
+    maxBytes: number,
+    snapshot?: ReturnType<Database['snapshot']>,
+  ): Promise<EntryRecord[]> {
+    const found: EntryRecord[] = [];
+    let bytes = 0;
+    // classic-level reserves memory for every record that a page may have, so a small page must not allow thousands.
+    const records = Math.min(to - from + 1, Math.ceil(maxBytes / TYPICAL_RECORD_BYTES) + 1, PAGE.records);
+    const limits = { records, bytes: Math.min(maxBytes, PAGE.bytes) };
+    for await (const page of new Scan(this.database, { ...chunksFrom(logId, from), snapshot }, limits)) {
+      for (const record of page) {
+        const chunk = new Chunk(record);
+        if (chunk.from > from + found.length) throw missingEntry(channel, from + found.length);
+        const entries = chunk.decode();
+        for (let i = from + found.length - chunk.from; i < entries.length; i++) {
+          found.push(entries[i]);
+          bytes += entries[i].data.length;
+          if (bytes > maxBytes || from + found.length > to) return found;
+        }
+      }
+    }
+    throw missingEntry(channel, from + found.length);
+  }
+}
+
+const missingEntry = (channel: string, offset: number): StoreDamage =>
+  new StoreDamage(`the entry at offset ${offset} of ${JSON.stringify(channel)} is missing`);
+
+/** Returns the last of the consecutive retained offsets that begin at `from`. It precedes `from` if there are none. */
+function endOfRun({ firstOffset, lastOffset, holes }: Head, from: number): number {
+  if (from < firstOffset) return from - 1;
+  return (holes.find(({ to }) => to >= from)?.from ?? lastOffset + 1) - 1;
+}

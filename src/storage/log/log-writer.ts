@@ -1,0 +1,164 @@
+/** Applies the core's changes to a batch. Appending, trimming and dropping a log read no entries. */
+import type { ChannelChange, LogOperation, OffsetRange } from '../../core/history/durable/store.js';
+import type { Chunk } from '../records/chunk.js';
+import { type HeadRecord, retainedEntries } from '../records/head-record.js';
+import type { RecordBatch } from '../records/record-batch.js';
+import type { ChannelHandle, LogVersions } from './channel-handle.js';
+import { ChannelUpdate } from './channel-update.js';
+import type { LogReader } from './log-reader.js';
+import type { SetAsideFile } from './set-aside.js';
+
+type Operation<Kind> = Extract<LogOperation, { kind: Kind }>;
+
+/** The net effect of a channel's operations. */
+interface Plan {
+  /** The stored entries after this offset are removed before any are added. */
+  keepUpTo: number;
+  adds: Operation<'add'>[];
+  setAside: Operation<'setAside'>[] | null;
+  attachments: Map<string, Uint8Array | null> | null;
+}
+
+export interface LogWriterDeps {
+  readonly reader: LogReader;
+  readonly versions: LogVersions;
+  readonly setAside: SetAsideFile;
+  /** Reports that a slow change is making progress, so that it does not count as a stalled write. */
+  onProgress(): void;
+}
+
+export class LogWriter {
+  /** The logs from which the current batch deletes entries. */
+  private cutLogs: number[] = [];
+
+  constructor(private readonly deps: LogWriterDeps) {}
+
+  /** Returns a promise if a change has to read entries first. The caller may reuse its payloads either way. */
+  apply(batch: RecordBatch, changes: readonly ChannelChange[]): Promise<void> | undefined {
+    let slow: ChannelChange[] | undefined;
+    for (const change of changes) {
+      const handle = change.stored as ChannelHandle;
+      handle.refresh();
+      const plan = planOf(change.operations);
+      if (plan.keepUpTo !== Number.POSITIVE_INFINITY || change.head === null)
+        this.deps.reader.noteTruncation(handle.channel, change.head === null ? 0 : plan.keepUpTo);
+      if (plan.setAside === null && keptRange(change, plan) === null) this.update(batch, change, plan, []);
+      else {
+        slow ??= [];
+        slow.push(copyOf(change));
+      }
+    }
+    return slow && this.applyAfterReading(batch, slow);
+  }
+
+  /** Must be called when the batch has been written. */
+  noteWritten(): void {
+    if (this.cutLogs.length === 0) return;
+    for (const logId of this.cutLogs) this.deps.versions.advance(logId);
+    this.cutLogs = [];
+  }
+
+  private async applyAfterReading(batch: RecordBatch, changes: readonly ChannelChange[]): Promise<void> {
+    for (const change of changes) {
+      const { channel, record } = change.stored as ChannelHandle;
+      const plan = planOf(change.operations);
+      if (record !== null) for (const range of plan.setAside ?? []) await this.setAside(channel, record, range);
+      const kept = keptRange(change, plan);
+      this.update(batch, change, plan, kept === null ? [] : await this.chunksOutside(record!.logId, kept));
+      this.deps.onProgress();
+    }
+    this.deps.setAside.report();
+  }
+
+  private update(batch: RecordBatch, change: ChannelChange, plan: Plan, chunksToCut: readonly Chunk[]): void {
+    const handle = change.stored as ChannelHandle;
+    const { logId } = handle;
+    const update = new ChannelUpdate(batch, handle);
+    if (dropsLog(change, plan)) update.dropLog();
+    for (const chunk of chunksToCut) update.cut(chunk, keptRange(change, plan)!);
+    if (chunksToCut.length > 0) this.cutLogs.push(logId);
+    if (change.head !== null) {
+      for (const { from, entries } of plan.adds) update.add(from, entries);
+      if (plan.attachments !== null) update.attach(plan.attachments);
+    }
+    update.finish(change.head);
+    if (handle.logId !== logId) handle.version = this.deps.versions.of(handle.logId);
+  }
+
+  /** Reads the chunks that may have entries outside a range. */
+  private async chunksOutside(logId: number, { from, to }: OffsetRange): Promise<Chunk[]> {
+    const chunks = new Map<number, Chunk>();
+    const ranges = [
+      { from: 0, to: from - 1 },
+      { from: to + 1, to: Number.MAX_SAFE_INTEGER },
+    ];
+    for (const range of ranges.filter((one) => one.from <= one.to))
+      for await (const page of this.deps.reader.chunks(logId, range)) {
+        for (const chunk of page) chunks.set(chunk.from, chunk);
+        this.deps.onProgress();
+      }
+    return [...chunks.values()];
+  }
+
+  private async setAside(channel: string, record: HeadRecord, range: Operation<'setAside'>): Promise<void> {
+    for await (const { from, entries } of this.deps.reader.retained(channel, record, range)) {
+      const saved = entries
+        .map((entry, i) => ({ ...entry, offset: from + i }))
+        .filter(({ time }) => time > range.since);
+      if (saved.length > 0) await this.deps.setAside.append(channel, saved);
+      this.deps.onProgress();
+    }
+  }
+}
+
+function planOf(operations: readonly LogOperation[]): Plan {
+  const plan: Plan = { keepUpTo: Number.POSITIVE_INFINITY, adds: [], setAside: null, attachments: null };
+  for (const operation of operations) {
+    if (operation.kind === 'add') {
+      if (operation.entries.length > 0) plan.adds.push(operation);
+    } else if (operation.kind === 'truncate') {
+      const { after } = operation;
+      plan.keepUpTo = Math.min(plan.keepUpTo, after);
+      plan.adds = plan.adds
+        .filter(({ from }) => from <= after)
+        .map((add) => ({ ...add, entries: add.entries.slice(0, after - add.from + 1) }));
+    } else if (operation.kind === 'setAside') plan.setAside = [...(plan.setAside ?? []), operation];
+    else plan.attachments = (plan.attachments ?? new Map()).set(operation.name, operation.value);
+  }
+  return plan;
+}
+
+/** Returns true if the change uses offsets again whose trimmed entries have not been swept yet. */
+function reusesTrimmedOffsets({ stored, head }: ChannelChange, { adds }: Plan): boolean {
+  const { record } = stored as ChannelHandle;
+  if (record === null || head === null || !record.isTrimmed) return false;
+  const { firstOffset } = record.head;
+  return head.firstOffset < firstOffset || adds.some(({ from }) => from < firstOffset);
+}
+
+/** Returns true if the change keeps none of the stored entries, and cannot leave them to a sweep of the trimmed ones. */
+function dropsLog(change: ChannelChange, plan: Plan): boolean {
+  const { record } = change.stored as ChannelHandle;
+  if (record === null) return false;
+  if (change.head === null || plan.keepUpTo < record.head.firstOffset) return true;
+  return reusesTrimmedOffsets(change, plan) && retainedEntries(record.head) === 0;
+}
+
+/** Returns the stored offsets that remain if this batch has to delete the others, and otherwise null. */
+function keptRange(change: ChannelChange, plan: Plan): OffsetRange | null {
+  const { record } = change.stored as ChannelHandle;
+  if (record === null || record.storedEntries === 0 || dropsLog(change, plan)) return null;
+  const from = reusesTrimmedOffsets(change, plan) ? record.head.firstOffset : 0;
+  const isTruncated = plan.keepUpTo < record.head.lastOffset;
+  return from > 0 || isTruncated ? { from, to: isTruncated ? plan.keepUpTo : Number.MAX_SAFE_INTEGER } : null;
+}
+
+/** Copies the payloads of a change that is encoded after `Store.write` has returned. */
+export function copyOf(change: ChannelChange): ChannelChange {
+  const operations = change.operations.map((one): LogOperation => {
+    if (one.kind === 'attach') return { ...one, value: one.value && Buffer.from(one.value) };
+    if (one.kind !== 'add') return one;
+    return { ...one, entries: one.entries.map((entry) => ({ ...entry, data: Buffer.from(entry.data) })) };
+  });
+  return { ...change, operations };
+}

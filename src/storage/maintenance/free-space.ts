@@ -1,0 +1,76 @@
+/** Tracks the free space of a data directory's file system, so that publishes are refused before a write fails. */
+import { statfs } from 'node:fs/promises';
+import type { Log } from '../../core/ports.js';
+
+/** The disk is no longer nearly full once it has this multiple of its reserve free. */
+const RESUME_FACTOR = 1.25;
+/** The part of the reserve for the writes that are on their way when the disk becomes nearly full. */
+const IN_FLIGHT_BYTES = 8_388_608;
+/** Each byte is written to LevelDB's log, and later to a table while the log still exists. */
+const WRITE_FACTOR = 2;
+
+export class FreeSpace {
+  /** The last measurement, less an estimate for the writes since then. */
+  bytes = Number.POSITIVE_INFINITY;
+  isNearlyFull = false;
+  /** The estimated space for all writes so far, and its value when the last measurement began. */
+  private used = 0;
+  private usedWhenMeasured = 0;
+  private measuring: Promise<void> | null = null;
+
+  constructor(
+    private readonly directory: string,
+    private readonly minFreeBytes: number,
+    private readonly log: Log,
+    /** Returns the space that a compaction may need. */
+    private readonly workingBytes: () => number = () => 0,
+  ) {}
+
+  /** True if the disk is nearly full, or soon will be. */
+  get isLow(): boolean {
+    return this.bytes < 2 * this.reservedBytes;
+  }
+
+  /** The space that must stay free. It exceeds `minFreeBytes` if that setting leaves too little room for a compaction. */
+  private get reservedBytes(): number {
+    return Math.max(this.minFreeBytes, this.workingBytes() + IN_FLIGHT_BYTES);
+  }
+
+  /** Accounts for a write that is about to begin. Fast writes could fill the disk between two periodic measurements. */
+  reserve(bytes: number): void {
+    this.used += WRITE_FACTOR * bytes;
+    this.update(this.bytes - WRITE_FACTOR * bytes);
+    if (this.used - this.usedWhenMeasured > this.minFreeBytes / 4) void this.measure();
+  }
+
+  measure(): Promise<void> {
+    if (this.measuring !== null) return this.measuring;
+    this.usedWhenMeasured = this.used;
+    this.measuring = statfs(this.directory)
+      .then(({ bavail, bsize, blocks }) => {
+        // Some network file systems do not report their size.
+        if (blocks > 0) this.update(bavail * bsize - (this.used - this.usedWhenMeasured));
+      })
+      // The estimate remains in effect. If the disk has failed, the next write reports it.
+      .catch(() => undefined)
+      .finally(() => {
+        this.measuring = null;
+      });
+    return this.measuring;
+  }
+
+  private update(bytes: number): void {
+    const { directory, minFreeBytes, reservedBytes } = this;
+    this.bytes = Math.max(0, bytes);
+    const isNearlyFull = bytes < reservedBytes * (this.isNearlyFull ? RESUME_FACTOR : 1);
+    if (isNearlyFull === this.isNearlyFull) return;
+    this.isNearlyFull = isNearlyFull;
+    const fields = { directory, freeBytes: this.bytes, minFreeBytes, reservedBytes };
+    if (isNearlyFull)
+      this.log.error(
+        'the disk has less free space than storage.minFreeBytes or than compaction needs, so durable publishes are refused; free some space or enlarge the disk',
+        { event: 'storage_full', ...fields },
+      );
+    else this.log.info('the disk has enough free space again', { event: 'storage_freed', ...fields });
+  }
+}

@@ -1,0 +1,230 @@
+/** Decides when a store sweeps, compacts and scrubs itself, and keeps room on the disk for its writes. */
+import type { Log } from '../../core/ports.js';
+import type { Database } from '../files/database.js';
+import { isOutOfDescriptors } from '../files/errors.js';
+import { writeUncheckedStarts } from '../files/marks.js';
+import type { LogVersions } from '../log/channel-handle.js';
+import type { Committer } from '../log/committer.js';
+import type { LogReader } from '../log/log-reader.js';
+import { Compactor } from './compactor.js';
+import { FreeSpace } from './free-space.js';
+import { Scrubber } from './scrubber.js';
+import { Sweeper } from './sweeper.js';
+
+export interface MaintenanceOptions {
+  readonly directory: string;
+  readonly minFreeBytes: number;
+  /** Erasing starts at most this long after an entry was removed. */
+  readonly eraseSeconds: number;
+  readonly log: Log;
+}
+
+export interface MaintenanceDeps {
+  readonly database: Database;
+  readonly reader: LogReader;
+  readonly committer: Committer;
+  readonly versions: LogVersions;
+  /** True if this start has verified the whole store. */
+  readonly isVerified: boolean;
+  fail(error: unknown): void;
+}
+
+const MIB = 1_048_576;
+/** The space that a start needs for LevelDB's manifests and other small files. */
+const START_BYTES = MIB;
+/** Up to this many logs are swept every few seconds, however little they seem to hold, because that size is an estimate. */
+const FEW_LOGS = 256;
+const FEW_LOGS_INTERVAL_MS = 10_000;
+const SCRUB_INTERVAL_MS = 86_400_000;
+
+export class Maintenance {
+  readonly space: FreeSpace;
+  readonly compactor: Compactor;
+  /** The scans of the backups in progress. A compaction could not erase the records that they still have to read. */
+  readonly snapshots = new Set<object>();
+  private readonly sweeper: Sweeper;
+  private readonly scrubber: Scrubber;
+  /** The times of the next erasure and scrub, and of the last sweep, on the clock of `performance.now`. */
+  private eraseAt = 0;
+  private scrubAt: number;
+  private sweptAt = performance.now();
+  /** A compaction copies damaged blocks without noticing, so erasing waits until the tables have been checked. */
+  private areTablesChecked: boolean;
+  /** The part of the totals' `removedBytes` that has already been erased. */
+  private erasedBytes = 0;
+  private reclaiming: Promise<void> | null = null;
+  private sweeping: Promise<void> | null = null;
+  private compacting: Promise<void> | null = null;
+  private scrubbing: Promise<void> | null = null;
+
+  constructor(
+    private readonly deps: MaintenanceDeps,
+    private readonly options: MaintenanceOptions,
+  ) {
+    const { database, reader, committer, versions, isVerified } = deps;
+    const { directory, minFreeBytes, log } = options;
+    this.space = new FreeSpace(directory, minFreeBytes, log, () => this.compactor.workingBytes);
+    this.compactor = new Compactor(database, this.space, log);
+    this.sweeper = new Sweeper(database, reader, committer, versions);
+    this.scrubber = new Scrubber(database, reader.queue, committer);
+    this.areTablesChecked = isVerified;
+    this.scrubAt = isVerified ? performance.now() + SCRUB_INTERVAL_MS : 0;
+    if (!this.hasGarbage) this.eraseAt = Number.POSITIVE_INFINITY;
+  }
+
+  private get removedBytes(): number {
+    return this.deps.committer.totals.removedBytes - this.erasedBytes;
+  }
+
+  private get hasGarbage(): boolean {
+    return this.deps.committer.totals.unsweptLogs > 0 || this.removedBytes > 0;
+  }
+
+  /** Measures the database and the disk. */
+  async measure(): Promise<void> {
+    await this.compactor.measure();
+    await this.space.measure();
+  }
+
+  /** Accounts for a write. Returns a promise if it has to wait for a compaction, which rejects if the disk has no room. */
+  reserve(bytes: number): Promise<void> | undefined {
+    const { backpressure } = this.compactor;
+    if (backpressure !== null) return backpressure.then(() => this.reserve(bytes));
+    if (!this.hasRoomFor(bytes)) return this.makeRoomFor(bytes);
+    this.space.reserve(bytes);
+    return undefined;
+  }
+
+  noteWritten(bytes: number): void {
+    this.compactor.noteWritten(bytes);
+    if (this.eraseAt === Number.POSITIVE_INFINITY && this.hasGarbage)
+      this.eraseAt = performance.now() + this.options.eraseSeconds * 1000;
+  }
+
+  /** Starts the work that is due. It resolves when space has been reclaimed, and does not wait for a scrub. */
+  async tick(): Promise<void> {
+    if (performance.now() >= this.scrubAt) void this.scrub();
+    // Without sweeps, the trimmed entries would pile up during a long compaction, and it would have to copy them.
+    if (this.compacting !== null && this.isSweepWorthwhile()) void this.guard(this.sweep());
+    await this.space.measure();
+    this.reclaiming ??= this.guard(this.reclaim()).finally(() => {
+      this.reclaiming = null;
+    });
+    await this.reclaiming;
+  }
+
+  scrub(): Promise<void> {
+    this.scrubbing ??= this.guard(this.checkAll()).finally(() => {
+      this.scrubbing = null;
+    });
+    return this.scrubbing;
+  }
+
+  /** Resolves when the work in progress has ended. The committer must have been stopped. */
+  async settled(): Promise<void> {
+    await Promise.allSettled([this.reclaiming, this.sweeping, this.scrubbing]);
+  }
+
+  /** A lack of file descriptors is not a failure of the disk, so a later tick tries again. */
+  private guard(work: Promise<void>): Promise<void> {
+    return work.catch((error) => (isOutOfDescriptors(error) ? undefined : this.deps.fail(error)));
+  }
+
+  private async checkAll(): Promise<void> {
+    const { committer } = this.deps;
+    await this.scrubber.checkTables();
+    if (committer.isStopped) return;
+    this.areTablesChecked = true;
+    await writeUncheckedStarts(this.options.directory, 0);
+    await this.scrubber.checkRecords();
+    this.scrubAt = performance.now() + SCRUB_INTERVAL_MS;
+  }
+
+  private async reclaim(): Promise<void> {
+    const { committer } = this.deps;
+    if (committer.isStopped) return;
+    await this.compactor.measureIfChanged();
+    const isDue = performance.now() >= this.eraseAt && this.areTablesChecked;
+    if (isDue) this.eraseAt = Number.POSITIVE_INFINITY;
+    let isErased = false;
+    try {
+      // A sweep that is already running may not include the latest removals.
+      await this.sweeping;
+      if (isDue || this.isSweepWorthwhile()) await this.sweep();
+      if (isDue || this.isCompactionWorthwhile()) await this.compact();
+      isErased = this.erasedBytes > 0 || this.removedBytes === 0;
+    } finally {
+      if (isDue && !isErased) this.eraseAt = 0;
+    }
+    await this.recordErasure();
+    if (this.space.isNearlyFull) await this.space.measure();
+  }
+
+  /** Updates the totals, so that the next start does not compact the store again. */
+  private async recordErasure(): Promise<void> {
+    const { erasedBytes } = this;
+    if (erasedBytes === 0) return;
+    await this.deps.committer.commit(
+      ({ totals }) => {
+        totals.removedBytes -= erasedBytes;
+        return undefined;
+      },
+      () => {
+        this.erasedBytes -= erasedBytes;
+      },
+    );
+  }
+
+  private async sweep(): Promise<void> {
+    if (this.deps.committer.totals.unsweptLogs === 0) return;
+    this.sweeping ??= this.sweeper.sweep().finally(() => {
+      this.sweeping = null;
+      this.sweptAt = performance.now();
+    });
+    await this.sweeping;
+  }
+
+  private isSweepWorthwhile(): boolean {
+    const { chunkBytes, bytes, unsweptLogs } = this.deps.committer.totals;
+    if (this.space.isLow || chunkBytes - bytes > Math.max(bytes / 8, 8 * MIB)) return true;
+    return unsweptLogs <= FEW_LOGS && performance.now() - this.sweptAt > FEW_LOGS_INTERVAL_MS;
+  }
+
+  private isCompactionWorthwhile(): boolean {
+    return this.compactor.isWorthwhile(this.deps.committer.totals.recordBytes, this.removedBytes);
+  }
+
+  /** Erases the removed records, unless that has to wait. */
+  private compact(): Promise<void> {
+    const { committer, reader } = this.deps;
+    const run = async (): Promise<void> => {
+      const { removedBytes } = this;
+      if (removedBytes === 0 || this.snapshots.size > 0 || !this.compactor.hasRoom(committer.totals.recordBytes))
+        return;
+      await reader.queue.settled();
+      await this.compactor.compact(() => committer.isStopped);
+      if (!committer.isStopped) this.erasedBytes += removedBytes;
+    };
+    this.compacting ??= run().finally(() => {
+      this.compacting = null;
+    });
+    return this.compacting;
+  }
+
+  /** Returns true if the node could still start after a write of this size. A start copies LevelDB's logs to tables. */
+  private hasRoomFor(bytes: number): boolean {
+    return this.space.bytes - bytes >= this.compactor.logBytes + bytes + START_BYTES;
+  }
+
+  /** Reclaims what space it can. It cannot sweep, because a sweep would wait for the write that needs the space. */
+  private async makeRoomFor(bytes: number): Promise<void> {
+    // A compaction that is already running may not include the latest removals.
+    await this.compacting;
+    await this.measure();
+    if (this.isCompactionWorthwhile()) await this.compact();
+    await this.measure();
+    if (!this.hasRoomFor(bytes))
+      throw new Error(`No space left for a write of ${bytes} bytes, because a restart needs the remaining space`);
+    this.space.reserve(bytes);
+  }
+}

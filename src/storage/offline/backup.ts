@@ -1,0 +1,77 @@
+/** Copies the records of a running store, as of one batch, into a new data directory. */
+import { join } from 'node:path';
+import { StorageError, storageError } from '../files/errors.js';
+import { createDirectory, renameSynced, writeSynced } from '../files/files.js';
+import { formatFileText, NAMES, visibleNamesIn, writeMarker } from '../files/layout.js';
+import { ByteReader, ByteWriter } from '../records/bytes.js';
+import { checkRecords } from '../records/checks.js';
+import type { StoredRecord } from '../records/records.js';
+import { buildDatabase, checkRoomForCopy } from './new-database.js';
+import { Progress, type ProgressReport } from './progress.js';
+
+/** A snapshot of a store, in this process or on another machine. */
+export interface BackupSource {
+  readonly totalBytes: number;
+  /** Resolves with the next records in the form of `encodePage`. It is empty after the last ones. */
+  next(): Promise<Buffer>;
+  close(): Promise<void>;
+}
+
+export interface BackupSummary {
+  readonly channels: number;
+  readonly messages: number;
+  readonly bytes: number;
+}
+
+/** The name of the database until it is complete. A node refuses a directory that contains only this. */
+const UNFINISHED = 'unfinished-backup';
+
+export function encodePage(records: readonly StoredRecord[]): Buffer {
+  const writer = new ByteWriter();
+  if (records.length > 0) writer.number(records.length);
+  for (const [key, value] of records) writer.bytes(key).bytes(value);
+  return writer.view();
+}
+
+const toBuffer = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+
+/** Writes and verifies a backup in a new or empty directory. Rejects with a StorageError. */
+export async function writeBackup(
+  directory: string,
+  openSource: () => BackupSource | Promise<BackupSource>,
+  onProgress: (progress: ProgressReport) => void,
+): Promise<BackupSummary> {
+  try {
+    const [other] = await visibleNamesIn(directory);
+    if (other !== undefined)
+      throw new StorageError(`it contains ${JSON.stringify(other)}; use a new or empty directory`);
+    await createDirectory(directory);
+    const source = await openSource();
+    return await copy(source, directory, onProgress).finally(() => source.close());
+  } catch (error) {
+    throw storageError(`cannot write a backup to ${directory}`, error);
+  }
+}
+
+async function copy(
+  source: BackupSource,
+  directory: string,
+  onProgress: (progress: ProgressReport) => void,
+): Promise<BackupSummary> {
+  await checkRoomForCopy(directory, source.totalBytes, 'the backup');
+  const progress = new Progress(source.totalBytes, onProgress);
+  const unfinished = join(directory, UNFINISHED);
+  const totals = await buildDatabase(unfinished, async (database) => {
+    for (let page = await source.next(); page.length > 0; page = await source.next()) {
+      const records = new ByteReader(page).list((reader) => [toBuffer(reader.bytes()), toBuffer(reader.bytes())]);
+      await database.batch(records.map(([key, value]) => ({ type: 'put', key, value })));
+      progress.advance(page.length);
+    }
+    return () => checkRecords(database, 0);
+  });
+  await renameSynced(unfinished, join(directory, NAMES.database));
+  // Until the marker exists, the directory is refused or counts as damaged. It never looks like an empty store.
+  await writeSynced(join(directory, NAMES.format), formatFileText());
+  await writeMarker(directory, totals.batch);
+  return { channels: totals.channels, messages: totals.entries, bytes: totals.recordBytes };
+}

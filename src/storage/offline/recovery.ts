@@ -1,0 +1,126 @@
+/**
+ * Reads and verifies a store without changing it. Opening a LevelDB database rewrites it and deletes whatever it cannot
+ * read, so LevelDB only opens a working copy, which consists mostly of links to the original files.
+ */
+import { linkSync } from 'node:fs';
+import { copyFile, mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { type Database, openDatabase } from '../files/database.js';
+import { damageOf, StoreDamage } from '../files/errors.js';
+import { createScratchDirectory, namesIn, removeDatabase, removeTree } from '../files/files.js';
+import { currentDatabase, NAMES, readFormat, readMarker } from '../files/layout.js';
+import { checkTable } from '../files/table-checksums.js';
+
+export interface RecoveryOptions {
+  /** The path at which the working copy is created. It holds the recovered database afterwards. */
+  readonly workingCopy: string;
+  /** Makes a file available in the working copy. LevelDB only reads and unlinks it. */
+  link(from: string, to: string): Promise<void>;
+  /** True to leave the checksums of the tables to the background scrub. */
+  readonly skipsTables?: boolean;
+}
+
+/** Checks the records of a recovered database. `marker` is the number of a batch that it must contain. */
+export type RecordCheck<T> = (database: Database, marker: number, format: number) => Promise<T>;
+
+const TABLE_NAME = /^\d+\.ldb$/;
+const LOG_NAME = /^\d+\.log$/;
+
+/** Returns the result of `check`. Throws StoreDamage if the store is damaged, and any other error if that is unknown. */
+export async function recover<T>(directory: string, options: RecoveryOptions, check: RecordCheck<T>): Promise<T> {
+  const format = await readFormat(directory);
+  const marker = await readMarker(directory);
+  const original = await currentDatabase(directory);
+  if (original === null) throw new StoreDamage(`the directory ${NAMES.database} is missing`);
+  try {
+    await createWorkingCopy(original, options);
+    const database = await openDatabase(options.workingCopy);
+    try {
+      await checkLogsWereRead(options.workingCopy);
+      return await check(database, marker, format);
+    } finally {
+      await database.close();
+    }
+  } catch (error) {
+    const damage = damageOf(error);
+    throw damage === null ? error : new StoreDamage(damage.message.replace(options.workingCopy, original));
+  }
+}
+
+/** Creates a hard link, or a copy on a file system without them. A large store has too many files to link asynchronously. */
+export async function linkOrCopy(from: string, to: string): Promise<void> {
+  try {
+    linkSync(from, to);
+  } catch {
+    await copyFile(from, to);
+  }
+}
+
+/**
+ * Deletes the tables that the database does not use, and returns true if there were any. It needs no space in the data
+ * directory. It deletes nothing unless the store passes all checks without those tables.
+ */
+export async function deleteUnfinishedTables(directory: string, check: RecordCheck<unknown>): Promise<boolean> {
+  const used = new Set<string>();
+  const link = (from: string, to: string): Promise<void> => {
+    used.add(basename(from));
+    return symlink(from, to);
+  };
+  try {
+    const scratch = await createScratchDirectory();
+    const workingCopy = join(scratch, NAMES.database);
+    await recover(directory, { workingCopy, link }, check).finally(() => removeTree(scratch));
+  } catch {
+    return false;
+  }
+  const database = (await currentDatabase(directory))!;
+  const unused = (await namesIn(database)).filter((name) => TABLE_NAME.test(name) && !used.has(name));
+  for (const name of unused) await removeTree(join(database, name));
+  return unused.length > 0;
+}
+
+async function createWorkingCopy(original: string, options: RecoveryOptions): Promise<void> {
+  const { workingCopy, link, skipsTables } = options;
+  const names = await namesIn(original);
+  const tables = await liveTables(original, names, workingCopy);
+  await copyManifest(original, names, workingCopy);
+  for (const name of [...tables, ...names.filter((one) => LOG_NAME.test(one))]) {
+    // LevelDB would skip a log that it cannot read.
+    if (LOG_NAME.test(name)) await readFile(join(original, name));
+    else if (!skipsTables) checkTable(name, await readFile(join(original, name)));
+    await link(join(original, name), join(workingCopy, name));
+  }
+}
+
+/**
+ * Returns the tables that the manifest lists. Others are normally the unfinished output of a compaction. They must not
+ * be verified, and must not be linked because LevelDB can reuse their names. To find them, LevelDB opens the manifest
+ * with empty files in place of the tables, and deletes those that it does not need.
+ */
+async function liveTables(original: string, names: readonly string[], scratch: string): Promise<string[]> {
+  const tables = names.filter((name) => TABLE_NAME.test(name));
+  await copyManifest(original, names, scratch);
+  const empty = join(scratch, 'empty');
+  await writeFile(empty, '');
+  for (const name of tables) await linkOrCopy(empty, join(scratch, name));
+  await (await openDatabase(scratch)).close();
+  const remaining = new Set(await namesIn(scratch));
+  return tables.filter((name) => remaining.has(name));
+}
+
+/** Creates the directory `to` with nothing but a copy of the current manifest. */
+async function copyManifest(original: string, names: readonly string[], to: string): Promise<void> {
+  if (!names.includes('CURRENT')) throw new StoreDamage(`${NAMES.database}/CURRENT is missing`);
+  const current = await readFile(join(original, 'CURRENT'), 'latin1');
+  const manifest = names.find((name) => name.startsWith('MANIFEST-') && current === `${name}\n`);
+  if (manifest === undefined) throw new StoreDamage(`${NAMES.database}/CURRENT does not name an existing manifest`);
+  await removeDatabase(to);
+  await mkdir(to);
+  for (const name of ['CURRENT', manifest]) await copyFile(join(original, name), join(to, name));
+}
+
+/** LevelDB reports an I/O error during log replay only in its diagnostic file, and continues without those records. */
+async function checkLogsWereRead(workingCopy: string): Promise<void> {
+  const ignored = /ignoring error.*?(IO error.*)/i.exec(await readFile(join(workingCopy, 'LOG'), 'utf8'));
+  if (ignored !== null) throw new Error(ignored[1]);
+}

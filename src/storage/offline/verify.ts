@@ -1,0 +1,130 @@
+/** Verifies and summarizes the data directory of a stopped node, without changing it. */
+import { existsSync } from 'node:fs';
+import { mkdtemp, symlink } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { NodeRecord } from '../../core/history/durable/store.js';
+import type { Database } from '../files/database.js';
+import { StorageError, StoreDamage, storageError } from '../files/errors.js';
+import { namesIn, removeTree } from '../files/files.js';
+import { holdsStore, NAMES } from '../files/layout.js';
+import { lockReadOnly } from '../files/lock.js';
+import { checkRecords } from '../records/checks.js';
+import { Chunk } from '../records/chunk.js';
+import { decodeHead } from '../records/head-record.js';
+import { isChunkKey, isKind, logIdOf } from '../records/keys.js';
+import { readNode } from '../records/node-record.js';
+import { readFormat1 } from './format-1/records.js';
+import { recover } from './recovery.js';
+
+export interface StoreSummary {
+  readonly format: number;
+  /** The identity is null if no node has written to the store yet. */
+  readonly nodeId: string | null;
+  readonly diskId: string | null;
+  readonly clusterId: string | null;
+  readonly batches: number;
+  readonly channels: number;
+  readonly messages: number;
+  readonly payloadBytes: number;
+}
+
+export interface Verification {
+  readonly directory: string;
+  /** Exactly one of `damage` and `summary` is null. */
+  readonly damage: string | null;
+  readonly summary: StoreSummary | null;
+  /** False if the lock file is not writable. A running node may then have caused the appearance of damage. */
+  readonly wasLocked: boolean;
+  /** The paths of earlier damaged stores, and of files with discarded messages. */
+  readonly damagedStores: readonly string[];
+  readonly setAsideFiles: readonly string[];
+}
+
+/** Returns the subdirectories in which the workers of `--workers` keep their stores, or else the directory itself. */
+export async function storesIn(directory: string): Promise<string[]> {
+  // `verifyStore` reports why a directory cannot be read.
+  const names = await namesIn(directory).catch((): string[] => []);
+  if (names.includes(NAMES.format)) return [directory];
+  const stores: string[] = [];
+  for (const path of names.map((name) => join(directory, name)))
+    if (await holdsStore(path).catch(() => existsSync(join(path, NAMES.format)))) stores.push(path);
+  return stores.length > 0 ? stores : [directory];
+}
+
+/** Rejects with a StorageError if the store at the absolute path cannot be read. */
+export async function verifyStore(directory: string): Promise<Verification> {
+  try {
+    if (!(await holdsStore(directory))) throw new StorageError('it does not exist or holds no lumesh store');
+    const scratch = await mkdtemp(join(tmpdir(), 'lumesh-verify-'));
+    return await verifyIn(directory, scratch).finally(() => removeTree(scratch));
+  } catch (error) {
+    throw storageError(`cannot verify ${directory}`, error);
+  }
+}
+
+async function verifyIn(directory: string, scratch: string): Promise<Verification> {
+  const list = async (name: string) => (await namesIn(join(directory, name))).map((one) => join(directory, name, one));
+  const [damagedStores, setAsideFiles] = [await list(NAMES.damaged), await list(NAMES.setAside)];
+  const unlock = await lockReadOnly(directory, join(scratch, 'lock'));
+  const common = { directory, wasLocked: unlock !== null, damagedStores, setAsideFiles };
+  try {
+    const summary = await recover(directory, { workingCopy: join(scratch, 'db'), link: symlink }, summarize);
+    return { ...common, damage: null, summary };
+  } catch (error) {
+    if (!(error instanceof StoreDamage)) throw error;
+    return { ...common, damage: error.message, summary: null };
+  } finally {
+    await unlock?.();
+  }
+}
+
+/** Checks all records of a database in either format. */
+export async function summarize(database: Database, marker: number, format: number): Promise<StoreSummary> {
+  const { node, ...counts } = await (format === 1 ? countFormat1 : countFormat2)(database, marker);
+  return {
+    format,
+    nodeId: node?.nodeId ?? null,
+    diskId: node?.diskId ?? null,
+    clusterId: node?.rosters?.clusterId ?? null,
+    ...counts,
+  };
+}
+
+type Contents = Pick<StoreSummary, 'batches' | 'channels' | 'messages' | 'payloadBytes'> & { node: NodeRecord | null };
+
+async function countFormat1(database: Database, marker: number): Promise<Contents> {
+  const found = { node: null as NodeRecord | null, channels: 0, messages: 0, payloadBytes: 0 };
+  const batches = await readFormat1(database, marker, (records) => {
+    for (const record of records) {
+      if (record.kind === 'node') found.node = record.node;
+      else if (record.kind === 'stream') found.channels++;
+      else {
+        found.messages++;
+        found.payloadBytes += record.data.length;
+      }
+    }
+  });
+  return { batches, ...found };
+}
+
+async function countFormat2(database: Database, marker: number): Promise<Contents> {
+  // The heads and the notes of dropped logs precede the logs, so it is known which entries only wait for a sweep.
+  const firstOffsets = new Map<number, number>();
+  let payloadBytes = 0;
+  const { batch, channels, entries } = await checkRecords(database, marker, (page) => {
+    for (const record of page) {
+      const [key, value] = record;
+      if (isKind(key, 'dropped')) firstOffsets.set(logIdOf(key), Number.POSITIVE_INFINITY);
+      else if (isKind(key, 'head')) {
+        const { isTrimmed, logId, head } = decodeHead(value);
+        if (isTrimmed) firstOffsets.set(logId, head.firstOffset);
+      } else if (isChunkKey(key)) {
+        const chunk = new Chunk(record);
+        const trimmed = Math.max(0, (firstOffsets.get(logIdOf(key)) ?? 0) - chunk.from);
+        for (const { data } of chunk.decode().slice(trimmed)) payloadBytes += data.length;
+      }
+    }
+  });
+  return { node: readNode(database), batches: batch, channels, messages: entries, payloadBytes };
+}

@@ -1,0 +1,47 @@
+/** The checks of a database in format 2 that no node is using. Each throws StoreDamage if it fails. */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type Database, tablesOf } from '../files/database.js';
+import { StoreDamage } from '../files/errors.js';
+import { unlessMissing } from '../files/files.js';
+import { checkTable } from '../files/table-checksums.js';
+import { rangeOf } from './keys.js';
+import { readPage, Scan, type StoredRecord } from './records.js';
+import { decodeTotals, Tally, type Totals } from './totals.js';
+
+/** Returns the totals, after checking that no batch up to `marker` was lost. It reads no other records. */
+export async function checkBatches(database: Database, marker: number): Promise<Totals> {
+  const found = (await readPage(database, rangeOf('totals'))).map(([, value]) => decodeTotals(value));
+  if (found.length === 0) throw new StoreDamage('the record that counts the contents of the database is missing');
+  const [totals] = found;
+  if (found.length > 1) throw new StoreDamage(`the database has lost a write (batch ${totals.batch + 1})`);
+  if (totals.batch < marker)
+    throw new StoreDamage(
+      `the newest writes are missing: the database ends with batch ${totals.batch}, but batch ${marker} was synced`,
+    );
+  return totals;
+}
+
+/** Returns the totals, after checking every record against them. */
+export async function checkRecords(
+  database: Database,
+  marker: number,
+  onPage?: (page: readonly StoredRecord[]) => void,
+): Promise<Totals> {
+  const totals = await checkBatches(database, marker);
+  const tally = new Tally();
+  for await (const page of new Scan(database, {})) {
+    tally.countPage(page);
+    onPage?.(page);
+  }
+  tally.compare(totals);
+  return totals;
+}
+
+/** Checks the tables of a database that this process has just written. A compaction may replace some meanwhile. */
+export async function checkTables(database: Database): Promise<void> {
+  for (const { name } of tablesOf(database)) {
+    const bytes = await unlessMissing(readFile(join(database.location, name)));
+    if (bytes !== null) checkTable(name, bytes);
+  }
+}

@@ -1,0 +1,84 @@
+/** The head record of a channel: the port's `Head`, and what the store needs to append to the log without reading it. */
+import type { Head } from '../../core/history/durable/store.js';
+import { ByteReader, type ByteWriter } from './bytes.js';
+
+/** The state of the records that hold a channel's entries. */
+export interface LogState {
+  /** The number in the keys of the log's records, or 0 until the log has an entry. It is never used again. */
+  logId: number;
+  /** The entries in the log's chunks and the size of those chunks, including entries before the first offset. */
+  storedEntries: number;
+  chunkBytes: number;
+  /** True while a record notes that the log has entries before the first offset. */
+  isTrimmed: boolean;
+}
+
+export interface HeadRecord extends LogState {
+  head: Head;
+  hasAttachments: boolean;
+}
+
+const IS_TRIMMED = 1;
+const HAS_ATTACHMENTS = 2;
+
+export function retainedEntries({ firstOffset, lastOffset, holes }: Head): number {
+  let count = lastOffset - firstOffset + 1;
+  for (const { from, to } of holes) count -= to - from + 1;
+  return count;
+}
+
+/** Returns the size of the retained entries. Until a sweep, it assumes that the trimmed ones had the average size. */
+export function retainedBytes({ head, storedEntries, chunkBytes }: HeadRecord): number {
+  return storedEntries === 0 ? 0 : Math.round(chunkBytes * Math.min(1, retainedEntries(head) / storedEntries));
+}
+
+export function writeHead(writer: ByteWriter, record: HeadRecord): ByteWriter {
+  const { head } = record;
+  writer.number((record.isTrimmed ? IS_TRIMMED : 0) | (record.hasAttachments ? HAS_ATTACHMENTS : 0));
+  writer.number(record.logId).number(record.storedEntries).number(record.chunkBytes);
+  writer.number(head.term).number(head.epochHistory.length);
+  for (const { epoch, from, unverified } of head.epochHistory)
+    writer.text(epoch).number(from).number(Number(unverified));
+  writer.number(head.firstOffset).number(head.lastOffset).number(head.committed).number(head.holes.length);
+  for (const { from, to } of head.holes) writer.number(from).number(to);
+  writer.number(head.size).number(head.ttlMs).number(head.firstTime).number(head.lastTime).number(head.touchedAt);
+  writer.number(head.publishers.length);
+  for (const { by, seq, offset } of head.publishers) writer.number(by).number(seq).number(offset);
+  return writer.number(head.revision);
+}
+
+const readEpoch = (reader: ByteReader) => ({
+  epoch: reader.text(),
+  from: reader.number(),
+  unverified: reader.number() === 1,
+});
+const readHole = (reader: ByteReader) => ({ from: reader.number(), to: reader.number() });
+const readPublisher = (reader: ByteReader) => ({ by: reader.number(), seq: reader.number(), offset: reader.number() });
+
+export function decodeHead(value: Buffer): HeadRecord {
+  const reader = new ByteReader(value);
+  const flags = reader.number();
+  // The properties are evaluated in the order in which they are stored.
+  return {
+    logId: reader.number(),
+    storedEntries: reader.number(),
+    chunkBytes: reader.number(),
+    isTrimmed: (flags & IS_TRIMMED) !== 0,
+    hasAttachments: (flags & HAS_ATTACHMENTS) !== 0,
+    head: {
+      term: reader.number(),
+      epochHistory: reader.list(readEpoch),
+      firstOffset: reader.number(),
+      lastOffset: reader.number(),
+      committed: reader.number(),
+      holes: reader.list(readHole),
+      size: reader.number(),
+      ttlMs: reader.number(),
+      firstTime: reader.number(),
+      lastTime: reader.number(),
+      touchedAt: reader.number(),
+      publishers: reader.list(readPublisher),
+      revision: reader.number(),
+    },
+  };
+}
