@@ -240,7 +240,7 @@ t.test('Core: folders import only from lower layers, counting type imports', asy
     const folder = folderOf(source.path);
     for (const target of targetsOf(source).filter((path) => partOf(path) === 'core')) {
       // `Ports` lists every port, including the one that durable history declares.
-      if (source.path === 'src/core/ports.ts' && target === 'src/core/history/durable/store.ts') continue;
+      if (source.path === 'src/core/ports.ts' && target === 'src/core/history/durable/model/store.ts') continue;
       const other = folderOf(target);
       const allowed = other === folder || other === 'shared' || CORE_FOLDERS[folder]?.includes(other);
       if (!allowed)

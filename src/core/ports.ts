@@ -5,7 +5,7 @@
 import type { Refusal } from './client-refusal.js';
 import type { EventName } from './events.js';
 import type { Frame } from './frames/index.js';
-import type { Store } from './history/durable/store.js';
+import type { Store } from './history/durable/model/store.js';
 import type { Message, PresenceIdentity } from './message.js';
 import type { CounterName, HistogramName } from './metrics.js';
 

@@ -8,7 +8,7 @@ import type {
   StoreBatch,
   StoredChannel,
   StoreTotals,
-} from '../core/history/durable/store.js';
+} from '../core/history/durable/model/store.js';
 import type { Meter } from '../core/ports.js';
 import { invariant } from '../errors.js';
 import { setSharedInterval } from '../runtime/timers.js';

@@ -1,6 +1,6 @@
 /** No combination of stores, downtimes and visitors may make a message older, or the running time longer, than it is. */
 import t from 'tap';
-import { RetentionClock } from '../../src/core/history/durable/retention-clock.js';
+import { RetentionClock } from '../../src/core/history/durable/disk/retention-clock.js';
 import { quietScenario } from '../../src/sim/durable/scenario.js';
 import { DurableStage } from './durable-stage.js';
 

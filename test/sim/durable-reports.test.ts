@@ -1,6 +1,6 @@
 /** The comparison of many durable channels, which sends full reports only where replicas differ. */
 import t from 'tap';
-import { TermLink } from '../../src/core/history/durable/term-link.js';
+import { TermLink } from '../../src/core/history/durable/replication/term-link.js';
 import { quietScenario } from '../../src/sim/durable/scenario.js';
 import { DurableStage } from './durable-stage.js';
 

@@ -1,6 +1,6 @@
 /** Tests the faults of the simulated disk and its assertions of the Store contract. */
 import t from 'tap';
-import type { Head, LogOperation, StoreBatch } from '../../src/core/history/durable/store.js';
+import type { Head, LogOperation, StoreBatch } from '../../src/core/history/durable/model/store.js';
 import { SimDisk, SimStore } from '../../src/sim/world/sim-store.js';
 import { type Host, VirtualTime } from '../../src/sim/world/time.js';
 

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
-import type { Head, LogOperation } from '../../src/core/history/durable/store.js';
+import type { Head, LogOperation } from '../../src/core/history/durable/model/store.js';
 import { verifyStore } from '../../src/storage/offline/verify.js';
 import { missing } from '../missing.js';
 import { NODE } from '../program.js';

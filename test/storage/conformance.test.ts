@@ -2,8 +2,8 @@
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import type { Roster } from '../../src/core/history/durable/roster.js';
-import type { EntryRecord, Head, NodeRecord, Store } from '../../src/core/history/durable/store.js';
+import type { Roster } from '../../src/core/history/durable/model/roster.js';
+import type { EntryRecord, Head, NodeRecord, Store } from '../../src/core/history/durable/model/store.js';
 import { SeededRandom } from '../../src/sim/world/random.js';
 import { SimDisk } from '../../src/sim/world/sim-store.js';
 import { VirtualTime } from '../../src/sim/world/time.js';

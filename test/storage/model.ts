@@ -8,7 +8,7 @@ import type {
   OffsetRange,
   Store,
   StoredChannel,
-} from '../../src/core/history/durable/store.js';
+} from '../../src/core/history/durable/model/store.js';
 import type { SeededRandom } from '../../src/sim/world/random.js';
 
 export interface ChannelContents {

@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import type { EntryRecord, NodeRecord, Store, StoreBatch } from '../../src/core/history/durable/store.js';
+import type { EntryRecord, NodeRecord, Store, StoreBatch } from '../../src/core/history/durable/model/store.js';
 import type { Log, LogFields } from '../../src/core/ports.js';
 import type { LevelStore } from '../../src/storage/level-store.js';
 import { type OpenOptions, openStore } from '../../src/storage/open-store.js';

@@ -1,6 +1,6 @@
 /** The admin methods that inspect and repair durable history. */
 import * as z from 'zod';
-import type { StorageStatus } from '../../core/history/durable/status.js';
+import type { StorageStatus } from '../../core/history/durable/model/status.js';
 import {
   type AdminMethod,
   count,

@@ -43,7 +43,7 @@ export interface ReplicaSummary {
   readonly bytes: number;
   /** The number of trailing entries that the sender appended as leader but did not deliver. */
   readonly undelivered: number;
-  /** Incremental: the fields of the stored head (history/durable/store.ts), and the age of the last entry. */
+  /** Incremental: the fields of the stored head (history/durable/model/store.ts), and the age of the last entry. */
   readonly writtenTerm: number;
   readonly committed: number;
   readonly revision: number;

@@ -12,7 +12,7 @@ import type { HistoryQuery } from '../history/client/query.js';
 import type { Consumers } from '../history/consumers/consumers.js';
 import type { ResumableClient } from '../history/durable/resumable/resumable-client.js';
 import type { StreamTotals } from '../history/durable/resumable/sweeper.js';
-import type { StorageStatus, StoredChannelInfo } from '../history/durable/status.js';
+import type { StorageStatus, StoredChannelInfo } from '../history/durable/model/status.js';
 import { encodeCondition } from '../history/log/condition.js';
 import type { HistoryCounts, StreamReport } from '../history/status.js';
 import type { HistoryRule, HistorySettings, MeshOptions } from '../mesh-options.js';

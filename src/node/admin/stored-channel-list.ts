@@ -2,7 +2,7 @@
 import type { Admin } from '../../api/admin/methods.js';
 import type { StoredChannelList } from '../../api/admin/storage.js';
 import { STORAGE_ADMIN } from '../../core/features.js';
-import type { StoredChannelInfo } from '../../core/history/durable/status.js';
+import type { StoredChannelInfo } from '../../core/history/durable/model/status.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 
 interface NodePage {

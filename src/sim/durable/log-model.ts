@@ -3,7 +3,7 @@
  * must stay at that offset until retention or a purge removes it, whichever node answers and whatever has failed.
  */
 
-import type { StoreBatch } from '../../core/history/durable/store.js';
+import type { StoreBatch } from '../../core/history/durable/model/store.js';
 import type { Message, Position } from '../../core/message.js';
 import type { DurableChannel } from './scenario.js';
 

@@ -1,6 +1,6 @@
 /** Injects the planned faults of a durable run one after another, and restarts the processes that end. */
 
-import type { StoreBatch } from '../../core/history/durable/store.js';
+import type { StoreBatch } from '../../core/history/durable/model/store.js';
 import { SeededRandom } from '../world/random.js';
 import type { DiskSnapshot } from '../world/sim-store.js';
 import { rosterBlocker } from './convergence.js';

@@ -2,7 +2,7 @@
 
 import type { StorageNode } from '../../core/history/durable/storage-node.js';
 import type { Term } from '../../core/history/durable/term.js';
-import { segmentOf } from '../../core/history/durable/term-link.js';
+import { segmentOf } from '../../core/history/durable/replication/term-link.js';
 import { HistoryPolicies } from '../../core/history/log/policy.js';
 import type { MeshComponents } from '../../core/mesh/components.js';
 import type { DurableRule } from '../safety-rules.js';

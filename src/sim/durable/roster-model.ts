@@ -3,8 +3,8 @@
  * which nodes must return, and which channels an operator's `forget` may reset.
  */
 
-import type { Disk, Roster, RosterLog } from '../../core/history/durable/roster.js';
-import type { StoreBatch } from '../../core/history/durable/store.js';
+import type { Disk, Roster, RosterLog } from '../../core/history/durable/model/roster.js';
+import type { StoreBatch } from '../../core/history/durable/model/store.js';
 import type { Position } from '../../core/message.js';
 import { Ring } from '../../core/peers/ring.js';
 import type { DurableSite } from './durable-cluster.js';

@@ -4,7 +4,7 @@
  */
 
 import type { Frame } from '../../core/frames/index.js';
-import type { StoreBatch } from '../../core/history/durable/store.js';
+import type { StoreBatch } from '../../core/history/durable/model/store.js';
 import { InvariantError } from '../../errors.js';
 import type { Violation } from '../oracle/delivery-model.js';
 import type { SafetyRule } from '../safety-rules.js';

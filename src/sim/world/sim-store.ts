@@ -11,7 +11,7 @@ import type {
   StoreBatch,
   StoredChannel,
   StoreTotals,
-} from '../../core/history/durable/store.js';
+} from '../../core/history/durable/model/store.js';
 import { compareNames } from '../../core/util/compare-names.js';
 import { InvariantError } from '../../errors.js';
 import { applyChange, bytesOfLog, copyOfBatch, entriesIn, type SavedEntry, type SimLog } from './sim-log.js';

@@ -1,5 +1,5 @@
 /** The store's handle to a channel. It remembers the channel's head record, so that an append needs no read. */
-import type { Head, StoredChannel } from '../../core/history/durable/store.js';
+import type { Head, StoredChannel } from '../../core/history/durable/model/store.js';
 import type { Database } from '../files/database.js';
 import { StoreDamage } from '../files/errors.js';
 import { ByteReader } from '../records/bytes.js';

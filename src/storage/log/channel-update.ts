@@ -1,5 +1,5 @@
 /** Turns the changes of one channel into records of a batch. */
-import type { EntryRecord, Head, OffsetRange } from '../../core/history/durable/store.js';
+import type { EntryRecord, Head, OffsetRange } from '../../core/history/durable/model/store.js';
 import { type Chunk, chunkEnd, writeChunk } from '../records/chunk.js';
 import { type HeadRecord, type LogState, retainedBytes, retainedEntries, writeHead } from '../records/head-record.js';
 import { IndexUpdate } from '../records/key-index.js';

@@ -1,5 +1,5 @@
 /** Reads entries and heads. An entry that a head lists and no chunk holds is damage, never a shorter result. */
-import type { ChannelSummary, EntryRecord, Head, OffsetRange } from '../../core/history/durable/store.js';
+import type { ChannelSummary, EntryRecord, Head, OffsetRange } from '../../core/history/durable/model/store.js';
 import type { Database } from '../files/database.js';
 import { StoreDamage } from '../files/errors.js';
 import { Chunk } from '../records/chunk.js';

@@ -1,5 +1,5 @@
 /** Applies the core's changes to a batch. Appending, trimming and dropping a log read no entries. */
-import type { ChannelChange, LogOperation, OffsetRange } from '../../core/history/durable/store.js';
+import type { ChannelChange, LogOperation, OffsetRange } from '../../core/history/durable/model/store.js';
 import type { Chunk } from '../records/chunk.js';
 import { type HeadRecord, retainedEntries } from '../records/head-record.js';
 import type { RecordBatch } from '../records/record-batch.js';

@@ -1,7 +1,7 @@
 /** Saves the messages that the cluster discards after `lumesh storage forget`, as JSON Lines for the operator. */
 import { isUtf8 } from 'node:buffer';
 import { join } from 'node:path';
-import type { EntryRecord } from '../../core/history/durable/store.js';
+import type { EntryRecord } from '../../core/history/durable/model/store.js';
 import type { Log } from '../../core/ports.js';
 import { createDirectory, sync, timestampName, writeSynced } from '../files/files.js';
 import { NAMES } from '../files/layout.js';

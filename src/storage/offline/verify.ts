@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { NodeRecord } from '../../core/history/durable/store.js';
+import type { NodeRecord } from '../../core/history/durable/model/store.js';
 import type { Database } from '../files/database.js';
 import { StorageError, StoreDamage, storageError } from '../files/errors.js';
 import { namesIn, removeTree } from '../files/files.js';

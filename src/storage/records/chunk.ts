@@ -1,5 +1,5 @@
 /** A chunk is a record with consecutive entries of one log. Its key holds the offset of the last entry. */
-import type { EntryRecord } from '../../core/history/durable/store.js';
+import type { EntryRecord } from '../../core/history/durable/model/store.js';
 import { ByteReader, type ByteWriter } from './bytes.js';
 import { lastOffsetOf } from './keys.js';
 import type { StoredRecord } from './records.js';

@@ -1,5 +1,5 @@
 /** The head record of a channel: the port's `Head`, and what the store needs to append to the log without reading it. */
-import type { Head } from '../../core/history/durable/store.js';
+import type { Head } from '../../core/history/durable/model/store.js';
 import { ByteReader, type ByteWriter } from './bytes.js';
 
 /** The state of the records that hold a channel's entries. */

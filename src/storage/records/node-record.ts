@@ -1,6 +1,6 @@
 /** Encodes the node record as a message of proto/storage.proto, in the same way in formats 1 and 2. */
 import protobuf from 'protobufjs';
-import type { NodeRecord } from '../../core/history/durable/store.js';
+import type { NodeRecord } from '../../core/history/durable/model/store.js';
 import { packagePath } from '../../runtime/package-path.js';
 import type { Database } from '../files/database.js';
 import { ByteReader } from './bytes.js';

@@ -2,7 +2,7 @@
 
 import { validateChannelName } from '../../channel-name.js';
 import type { ConsumerEnd } from '../../message.js';
-import type { DurableLeaderState } from '../durable/durable-leader-state.js';
+import type { DurableLeaderState } from '../durable/replication/durable-leader-state.js';
 import type { Term } from '../durable/term.js';
 import { formatPosition } from '../log/position.js';
 import { Dispatcher, type DispatcherDeps, deadLetterChannelOf, maxAttemptsOf } from './dispatcher.js';

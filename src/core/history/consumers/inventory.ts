@@ -4,7 +4,7 @@
  */
 
 import type { Position } from '../../message.js';
-import type { Head } from '../durable/store.js';
+import type { Head } from '../durable/model/store.js';
 import type { Term } from '../durable/term.js';
 import { positionAt } from '../log/position.js';
 import { runningTime } from './led-channel.js';

@@ -3,7 +3,7 @@
 import { Pending, type Run } from './pending.js';
 import type { ConsumerId } from './protocol.js';
 
-/** Times are in the cluster's running time (durable/retention-clock.ts), which all nodes share. */
+/** Times are in the cluster's running time (durable/disk/retention-clock.ts), which all nodes share. */
 export interface ConsumerRecord {
   readonly kind: 'subscription' | 'pull';
   /** All messages up to this offset are acknowledged, except the pending ones. */

@@ -14,14 +14,14 @@ import type { GroupCounts, GroupOwner, ReplicationGroup } from '../leader/group.
 import { APPEND_REFUSED, type AppendRequest } from '../leader/leader.js';
 import { READ_REFUSED, type ReadReply, type ReadRequest } from '../leader/read-handler.js';
 import type { AppendCallback } from '../log/leader-state.js';
-import { ClusterState } from './cluster-state.js';
+import { ClusterState } from './roster/cluster-state.js';
 import type { StreamRequest } from './resumable/requests.js';
 import { ResumableClient } from './resumable/resumable-client.js';
 import type { Respond } from './resumable/resumable-leader.js';
 import type { StreamTotals } from './resumable/sweeper.js';
-import type { RosterUpdate } from './roster-coordinator.js';
-import { obstacleOf } from './roster-plan.js';
-import type { RosterObstacle } from './status.js';
+import type { RosterUpdate } from './roster/roster-coordinator.js';
+import { obstacleOf } from './roster/roster-plan.js';
+import type { RosterObstacle } from './model/status.js';
 import { StorageNode } from './storage-node.js';
 import type { Term } from './term.js';
 

@@ -5,14 +5,14 @@
 
 import { isResumableChannel } from '../../internal-names.js';
 import { RESUMABLE_RULE } from '../log/policy.js';
-import { type DurableLeaderState, stateOf } from './durable-leader-state.js';
-import type { DurableLeadership } from './durable-leadership.js';
-import type { DurableReplicator } from './durable-replicator.js';
-import type { DurableStream } from './durable-stream.js';
-import type { ReplicaReader } from './replica-reader.js';
-import type { ChannelSummary, Head } from './store.js';
-import { segmentOf } from './term-link.js';
-import type { TermScope } from './term-scope.js';
+import { type DurableLeaderState, stateOf } from './replication/durable-leader-state.js';
+import type { DurableLeadership } from './takeover/durable-leadership.js';
+import type { DurableReplicator } from './replication/durable-replicator.js';
+import type { DurableStream } from './disk/channel-replica.js';
+import type { ReplicaReader } from './replication/replica-reader.js';
+import type { ChannelSummary, Head } from './model/store.js';
+import { segmentOf } from './replication/term-link.js';
+import type { TermScope } from './replication/term-scope.js';
 
 /** The maximum number of cached streams that one step visits. */
 const STREAMS_PER_STEP = 4000;

@@ -3,16 +3,16 @@
 import type { CoreContext } from '../../context.js';
 import type { DurableBatch } from '../../frames/durable.js';
 import type { GroupOwner } from '../leader/group.js';
-import type { ClusterState } from './cluster-state.js';
-import { LocalDisk } from './local-disk.js';
-import type { TermDefinition } from './placement.js';
-import { formatDuration } from './retention-clock.js';
-import { openRosters, ruleSetsOf } from './roster.js';
+import type { ClusterState } from './roster/cluster-state.js';
+import { LocalDisk } from './disk/local-disk.js';
+import type { TermDefinition } from './model/placement.js';
+import { formatDuration } from './disk/retention-clock.js';
+import { openRosters, ruleSetsOf } from './model/roster.js';
 import { type AgentDeps, RosterAgent } from './roster-agent.js';
-import type { StorageStatus, StorageWarning } from './status.js';
-import type { Store } from './store.js';
+import type { StorageStatus, StorageWarning } from './model/status.js';
+import type { Store } from './model/store.js';
 import { Term } from './term.js';
-import type { TermDeps } from './term-scope.js';
+import type { TermDeps } from './replication/term-scope.js';
 
 const TICK_MS = 1000;
 const STATES = { running: 'transferring', blocked: 'degraded', complete: 'settled' } as const;

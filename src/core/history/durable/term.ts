@@ -13,18 +13,18 @@ import type { ReplicationProtocol, StreamLogs } from '../leader/protocol.js';
 import { READ_REFUSED, ReadHandler, type ReadReply, type ReadRequest } from '../leader/read-handler.js';
 import type { AppendCallback } from '../log/leader-state.js';
 import type { LogReader } from '../ports.js';
-import { DuplicateFinder } from './duplicate-finder.js';
-import { DurableLeadership } from './durable-leadership.js';
-import { DurableReplica } from './durable-replica.js';
-import { DurableReplicator } from './durable-replicator.js';
-import type { DurableStream } from './durable-stream.js';
+import { DuplicateFinder } from './replication/duplicate-finder.js';
+import { DurableLeadership } from './takeover/durable-leadership.js';
+import { DurableReplica } from './replication/segment-handler.js';
+import { DurableReplicator } from './replication/durable-replicator.js';
+import type { DurableStream } from './disk/channel-replica.js';
 import { Expiry } from './expiry.js';
-import { LeaderCheck } from './leader-check.js';
-import type { TermDefinition } from './placement.js';
-import { ReplicaReader } from './replica-reader.js';
+import { LeaderCheck } from './replication/leader-check.js';
+import type { TermDefinition } from './model/placement.js';
+import { ReplicaReader } from './replication/replica-reader.js';
 import { ResumableLeader } from './resumable/resumable-leader.js';
-import type { TermLink } from './term-link.js';
-import { type TermDeps, TermScope } from './term-scope.js';
+import type { TermLink } from './replication/term-link.js';
+import { type TermDeps, TermScope } from './replication/term-scope.js';
 
 export class Term extends TermScope {
   readonly leadership: DurableLeadership;

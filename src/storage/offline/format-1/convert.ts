@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import type { EntryRecord, Head, NodeRecord, Publisher } from '../../../core/history/durable/store.js';
+import type { EntryRecord, Head, NodeRecord, Publisher } from '../../../core/history/durable/model/store.js';
 import type { Log } from '../../../core/ports.js';
 import type { Database } from '../../files/database.js';
 import { StorageError } from '../../files/errors.js';

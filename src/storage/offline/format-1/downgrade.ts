@@ -1,9 +1,9 @@
 /** Converts a stopped node's store back to format 1, so that release 0.3.0 or 0.4.0 can open it. */
 
 import { join } from 'node:path';
-import { wallTimeOf } from '../../../core/history/durable/retention-clock.js';
-import { ringOf } from '../../../core/history/durable/roster.js';
-import type { Head, NodeRecord } from '../../../core/history/durable/store.js';
+import { wallTimeOf } from '../../../core/history/durable/disk/retention-clock.js';
+import { ringOf } from '../../../core/history/durable/model/roster.js';
+import type { Head, NodeRecord } from '../../../core/history/durable/model/store.js';
 import { isResumableChannel } from '../../../core/internal-names.js';
 import type { Database } from '../../files/database.js';
 import { damageOf, StorageError, storageError } from '../../files/errors.js';

@@ -5,7 +5,7 @@
 import { crc32 } from 'node:zlib';
 import protobuf from 'protobufjs';
 import type { Epoch } from '../../../core/frames/history.js';
-import type { EntryRecord, NodeRecord } from '../../../core/history/durable/store.js';
+import type { EntryRecord, NodeRecord } from '../../../core/history/durable/model/store.js';
 import type { Database } from '../../files/database.js';
 import { StoreDamage } from '../../files/errors.js';
 import { PLAIN, STORAGE_PROTO, toNodeRecord } from '../../records/node-record.js';

@@ -1,6 +1,6 @@
 /** Builds rosters for the tests of durable history. A node's disk ID is its name in upper case. */
 
-import type { Roster, RosterLog, RosterMember } from '../../../../src/core/history/durable/roster.js';
+import type { Roster, RosterLog, RosterMember } from '../../../../src/core/history/durable/model/roster.js';
 
 export const disk = (nodeId: string): RosterMember => ({ nodeId, diskId: nodeId.toUpperCase(), zone: nodeId });
 

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { mergeLogs, openRosters, type RosterLog } from '../../../../src/core/history/durable/roster.js';
-import { type NodeState, RosterPlanner } from '../../../../src/core/history/durable/roster-plan.js';
+import { mergeLogs, openRosters, type RosterLog } from '../../../../src/core/history/durable/model/roster.js';
+import { type NodeState, RosterPlanner } from '../../../../src/core/history/durable/roster/roster-plan.js';
 import { disk, disks, roster, rosterLog } from './fixtures.js';
 
 const ABC = rosterLog(roster(4, 'abc'));

@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { DurableBatch } from '../../../../src/core/frames/durable.js';
-import { segmentOf, TermLink } from '../../../../src/core/history/durable/term-link.js';
+import { segmentOf, TermLink } from '../../../../src/core/history/durable/replication/term-link.js';
 import { CHUNK_BYTES } from '../../../../src/core/history/log/wire-entries.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
 import { entry } from '../fixtures.js';

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { ringOf } from '../../../../src/core/history/durable/roster.js';
-import { Witnesses } from '../../../../src/core/history/durable/witnesses.js';
+import { ringOf } from '../../../../src/core/history/durable/model/roster.js';
+import { Witnesses } from '../../../../src/core/history/durable/model/witnesses.js';
 import { disks, roster, rosterLog } from './fixtures.js';
 
 const SEVEN = roster(4, 'abcdefg');

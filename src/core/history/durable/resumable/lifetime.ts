@@ -4,8 +4,8 @@
  */
 
 import { NO_DEDUP_KEY } from '../../log/entry-log.js';
-import type { DurableLeaderState } from '../durable-leader-state.js';
-import type { DurableStream } from '../durable-stream.js';
+import type { DurableLeaderState } from '../replication/durable-leader-state.js';
+import type { DurableStream } from '../disk/channel-replica.js';
 import { MARKS } from './requests.js';
 import { encodeState, STATE_ATTACHMENT, type StreamState } from './state.js';
 import type { TermParts } from './term-parts.js';

@@ -1,7 +1,7 @@
 /** Finds the entry that an earlier attempt of a write has stored, possibly under another leader. */
 
-import type { DurableStream } from '../durable-stream.js';
-import type { ReplicaReader } from '../replica-reader.js';
+import type { DurableStream } from '../disk/channel-replica.js';
+import type { ReplicaReader } from '../replication/replica-reader.js';
 import type { StreamRequest } from './requests.js';
 
 /** A write is retried for less than this time, so older entries need not be searched. */

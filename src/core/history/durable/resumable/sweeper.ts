@@ -4,9 +4,9 @@
  */
 
 import { isResumableChannel, RESUMABLE_PREFIX } from '../../../internal-names.js';
-import { stateOf } from '../durable-leader-state.js';
-import type { ChannelSummary } from '../store.js';
-import type { TermScope } from '../term-scope.js';
+import { stateOf } from '../replication/durable-leader-state.js';
+import type { ChannelSummary } from '../model/store.js';
+import type { TermScope } from '../replication/term-scope.js';
 import type { Lifetime } from './lifetime.js';
 import { decodeState } from './state.js';
 

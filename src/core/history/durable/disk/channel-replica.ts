@@ -1,0 +1,372 @@
+/**
+ * This node's replica of one durable channel. Only the head is in memory. Every change is collected for the journal, and
+ * entries are read back from the store.
+ */
+
+import type { Attachment, LogSegment } from '../../../frames/durable.js';
+import type { StoredEntry } from '../../../frames/history.js';
+import type { Clock } from '../../../ports.js';
+import type { DedupKey } from '../../log/entry-log.js';
+import { type LogIndex, Stream, type StreamRule } from '../../log/stream.js';
+import type { ChangedChannel, Journal } from './journal.js';
+import { countOffsets, NO_RANGES, type Ranges, rangeAt, rangeOf, within, without } from '../model/ranges.js';
+import type { RetentionClock } from './retention-clock.js';
+import type { ChannelChange, EntryRecord, Head, LogOperation, Publisher, Store, StoredChannel } from '../model/store.js';
+
+export interface StreamDeps {
+  readonly store: Store;
+  readonly journal: Journal;
+  readonly clock: Clock;
+  readonly retention: RetentionClock;
+}
+
+/** A publisher retries for at most a few seconds, so its last sequence number is needed only for this long. */
+const PUBLISHER_MS = 60_000;
+
+/** The changes of one batch. */
+class PendingChange {
+  readonly operations: LogOperation[] = [];
+  /** The lowest offset that is added or removed. */
+  lowest = Number.POSITIVE_INFINITY;
+  /** Earlier batches are valid only up to this offset. */
+  truncatedAfter = Number.POSITIVE_INFINITY;
+  keys: Map<string, number> | null = null;
+}
+
+export const dedupName = ({ key, by, seq }: DedupKey): string => (key === '' ? `${by} ${seq}` : `k${key}`);
+
+/** The offsets and deduplication keys of a replica, including the changes that are not on disk yet. */
+class DurableLog implements LogIndex {
+  firstOffset = 1;
+  lastOffset = 0;
+  holes = NO_RANGES;
+  publishers: { -readonly [Field in keyof Publisher]: number }[] = [];
+  /** The offsets that duplicate-finder.ts has looked up, by `dedupName`. 0 means that there is no such entry. */
+  located: Map<string, number> | null = null;
+  open: PendingChange | null = null;
+  inFlight: PendingChange | null = null;
+
+  constructor(
+    private readonly store: Store,
+    readonly stored: StoredChannel,
+  ) {}
+
+  get first(): number | undefined {
+    return this.firstOffset > this.lastOffset ? undefined : this.firstOffset;
+  }
+  get length(): number {
+    return this.lastOffset - this.firstOffset + 1 - countOffsets(this.holes);
+  }
+  get size(): number {
+    return this.stored.bytes;
+  }
+
+  holds(offset: number): boolean {
+    return offset >= this.firstOffset && offset <= this.lastOffset && rangeAt(this.holes, offset) === undefined;
+  }
+
+  find(dedupKey: DedupKey): number | undefined {
+    const offset = (dedupKey.key === '' ? 0 : this.findKey(dedupKey.key)) || this.located?.get(dedupName(dedupKey));
+    return offset !== undefined && offset >= this.firstOffset ? offset : undefined;
+  }
+
+  /** Returns the offset of the entry with this idempotency key on this node, or 0. */
+  findKey(key: string): number {
+    let validUpTo = this.lastOffset;
+    for (const change of [this.open, this.inFlight]) {
+      const offset = change?.keys?.get(key);
+      if (offset !== undefined && offset <= validUpTo) return offset;
+      validUpTo = Math.min(validUpTo, change?.truncatedAfter ?? validUpTo);
+    }
+    const offset = this.firstOffset > validUpTo ? 0 : (this.store.findKey(this.stored, key) ?? 0);
+    return offset <= validUpTo ? offset : 0;
+  }
+
+  lastSeqByPublisher(): Map<number, number> {
+    return new Map(this.publishers.map(({ by, seq }) => [by, seq]));
+  }
+}
+
+const NO_ATTACHMENTS: ReadonlyMap<string, Uint8Array> = new Map();
+
+export class DurableStream extends Stream<DurableLog> implements ChangedChannel {
+  /** The term in which the replica was last written, or 0 if this node has no replica. */
+  term = 0;
+  committed = 0;
+  firstTime = 0;
+  lastTime = 0;
+  revision = 0;
+  attachments = NO_ATTACHMENTS;
+  /** The number of trailing entries that this node appended as leader but did not deliver. */
+  undelivered = 0;
+  /** The value of `touchedAt` that is on disk. */
+  savedTouchedAt = 0;
+  /** True if the stream was used since the cache last considered it for eviction. */
+  isUsed = true;
+  /** The publishers that have not published after `offset` are forgotten `PUBLISHER_MS` after `time`. */
+  private markOffset = 0;
+  private markTime = 0;
+
+  constructor(
+    name: string,
+    private readonly deps: StreamDeps,
+  ) {
+    super(name, new DurableLog(deps.store, deps.store.open(name)));
+    const { log } = this;
+    const { head, attachments } = log.stored;
+    this.touchedAt = deps.clock.now() - (head === null ? 0 : deps.retention.ageOf(head.touchedAt));
+    this.savedTouchedAt = this.touchedAt;
+    if (head === null) return;
+    this.term = head.term;
+    this.epochHistory = head.epochHistory;
+    this.setLastOffset(head.lastOffset);
+    this.committed = head.committed;
+    this.maxEntries = head.size;
+    this.ttlMs = head.ttlMs;
+    this.firstTime = head.firstTime;
+    this.lastTime = head.lastTime;
+    this.revision = head.revision;
+    this.attachments = attachments;
+    this.markOffset = head.lastOffset;
+    this.markTime = head.lastTime;
+    log.firstOffset = head.firstOffset;
+    log.holes = head.holes;
+    log.publishers = head.publishers.map(({ by, seq, offset }) => ({ by, seq, offset }));
+  }
+
+  get hasUnsyncedChanges(): boolean {
+    return this.log.open !== null || this.log.inFlight !== null;
+  }
+
+  get idleMs(): number {
+    return Math.max(0, Math.round(this.deps.clock.now() - this.touchedAt));
+  }
+
+  head(): Head | null {
+    const { term, epochHistory, firstOffset, lastOffset, committed, ttlMs, firstTime, lastTime, revision, log } = this;
+    if (term === 0) return null;
+    return {
+      term,
+      epochHistory,
+      firstOffset,
+      lastOffset,
+      committed,
+      holes: log.holes,
+      size: this.maxEntries,
+      ttlMs,
+      firstTime,
+      lastTime,
+      touchedAt: this.deps.retention.timeAt(this.idleMs),
+      publishers: log.publishers.map(({ by, seq, offset }) => ({ by, seq, offset })),
+      revision,
+    };
+  }
+
+  /**
+   * Reads one page of the entries that this replica holds from `from` on, after they are on disk. `done` is called later,
+   * with no entries if the replica does not hold `from`.
+   */
+  read(from: number, to: number, maxBytes: number, done: (entries: readonly EntryRecord[]) => void): void {
+    const { log, deps, epochHistory } = this;
+    const finish = (entries: readonly EntryRecord[]): void => {
+      this.pins--;
+      done(entries);
+    };
+    const readUpTo = (last: number): void => {
+      const end = Math.min(to, last, (within(log.holes, from, to)[0]?.from ?? to + 1) - 1);
+      if (!log.holds(from) || this.epochHistory !== epochHistory) deps.clock.defer(() => finish([]));
+      else deps.store.read(log.stored, { from, to: end }, maxBytes, finish);
+    };
+    const { lastOffset } = this;
+    const synced = Math.min(lastOffset + 1, log.open?.lowest ?? Infinity, log.inFlight?.lowest ?? Infinity) - 1;
+    this.pins++;
+    if (from <= synced) readUpTo(synced);
+    else if (log.holds(from)) deps.journal.afterSync(() => readUpTo(lastOffset));
+    else deps.clock.defer(() => finish([]));
+  }
+
+  // ── changes ──
+
+  /** Adds the head to the next batch. */
+  save(): PendingChange {
+    if (this.log.open === null) {
+      this.log.open = new PendingChange();
+      this.deps.journal.add(this);
+    }
+    return this.log.open;
+  }
+
+  takeChange(): ChannelChange {
+    const { log } = this;
+    log.inFlight = log.open;
+    log.open = null;
+    this.savedTouchedAt = this.touchedAt;
+    return { stored: log.stored, operations: log.inFlight!.operations, head: this.head() };
+  }
+
+  changeSynced(): void {
+    this.log.inFlight = null;
+  }
+
+  setRule({ size, ttlMs }: StreamRule): void {
+    this.maxEntries = size;
+    this.ttlMs = ttlMs;
+  }
+
+  /** Appends an entry and returns its offset. */
+  append(entry: StoredEntry): number {
+    const offset = this.lastOffset + 1;
+    const time = this.add(offset, entry);
+    if (this.log.first === undefined) this.firstTime = time;
+    this.touchedAt = this.deps.clock.now();
+    this.notePublisher(entry, offset, time);
+    this.setLastOffset(offset);
+    this.lastTime = Math.max(this.lastTime, time);
+    return offset;
+  }
+
+  /** Stores those of the entries, which start at `from`, that belong in a hole. */
+  fill(from: number, entries: readonly StoredEntry[]): void {
+    const { log } = this;
+    const filled = within(log.holes, from, from + entries.length - 1);
+    for (const range of filled)
+      for (let offset = range.from; offset <= range.to; offset++)
+        this.firstTime = Math.min(this.firstTime, this.add(offset, entries[offset - from]));
+    log.holes = without(log.holes, filled);
+  }
+
+  private add(offset: number, { key, by, seq, binary, data, headers, ageMs }: StoredEntry): number {
+    const record: EntryRecord = { key, by, seq, binary, data, headers, time: this.deps.retention.timeOfCopy(ageMs) };
+    const change = this.save();
+    const last = change.operations.at(-1);
+    if (last?.kind === 'add' && last.from + last.entries.length === offset)
+      (last.entries as EntryRecord[]).push(record);
+    else change.operations.push({ kind: 'add', from: offset, entries: [record] });
+    change.lowest = Math.min(change.lowest, offset);
+    if (key === '') return record.time;
+    change.keys ??= new Map();
+    change.keys.set(key, offset);
+    return record.time;
+  }
+
+  private notePublisher({ key, by, seq }: StoredEntry, offset: number, time: number): void {
+    const { log } = this;
+    if (time - this.markTime > PUBLISHER_MS) {
+      const upTo = time - this.lastTime > PUBLISHER_MS ? this.lastOffset : this.markOffset;
+      log.publishers = log.publishers.filter((publisher) => publisher.offset > upTo);
+      this.markOffset = this.lastOffset;
+      this.markTime = time;
+    }
+    if (key !== '') return;
+    const known = log.publishers.find((publisher) => publisher.by === by);
+    if (known === undefined) log.publishers.push({ by, seq, offset });
+    else if (seq > known.seq) {
+      known.seq = seq;
+      known.offset = offset;
+    }
+  }
+
+  private setLastOffset(offset: number): void {
+    this.lastOffset = offset;
+    this.log.lastOffset = offset;
+  }
+
+  /** Removes the entries up to `upTo`. */
+  remove(upTo: number): void {
+    const { log } = this;
+    const first = Math.min(upTo, this.lastOffset) + 1;
+    if (first <= log.firstOffset) return;
+    log.firstOffset = first;
+    log.holes = within(log.holes, first, this.lastOffset);
+    this.save();
+  }
+
+  /** Rule D5: adopts a leader's log in one batch, so that the new term never comes with the old suffix. */
+  replace(term: number, segment: LogSegment, kept: number): void {
+    const { from, entries, firstOffset, publishers } = segment;
+    const { log } = this;
+    const isWhole = kept > 0 && kept === from - 1;
+    log.holes = holesAfter(log, kept, firstOffset, from);
+    this.truncate(kept);
+    log.firstOffset = firstOffset;
+    log.located = null;
+    this.setLastOffset(from - 1);
+    if (log.holes.length > 0) this.firstTime = 0;
+    if (!isWhole) this.lastTime = this.deps.retention.timeOfCopy(segment.lastAgeMs);
+    this.markTime = this.lastTime;
+    this.markOffset = this.lastOffset;
+    log.publishers = log.publishers.filter(({ offset }) => offset <= kept);
+    for (const entry of entries) this.append(entry);
+    for (const publisher of publishers) {
+      const known = log.publishers.find(({ by }) => by === publisher.by);
+      if (known === undefined) log.publishers.push({ ...publisher });
+      else if (publisher.seq > known.seq) Object.assign(known, publisher);
+    }
+    this.term = term;
+    this.epochHistory = segment.epochHistory;
+    this.committed = segment.committed;
+    this.setRule(segment);
+    this.touchedAt = this.deps.clock.now() - segment.idleMs;
+    this.undelivered = 0;
+    this.save();
+  }
+
+  /** Applies changes of the attachments. If `isComplete` is true, all other attachments are removed. */
+  attach(changes: readonly Attachment[], revision: number, isComplete: boolean): void {
+    const { operations } = this.save();
+    const attachments = new Map(isComplete ? [] : this.attachments);
+    for (const { name, value, isRemoved } of changes) {
+      if (isRemoved) attachments.delete(name);
+      else attachments.set(name, value);
+      operations.push({ kind: 'attach', name, value: isRemoved ? null : value });
+    }
+    for (const name of isComplete ? this.attachments.keys() : [])
+      if (!attachments.has(name)) operations.push({ kind: 'attach', name, value: null });
+    this.attachments = attachments;
+    this.revision = revision;
+  }
+
+  /** Saves the unexpired entries from `from` to `to` for the operator. */
+  setAside(from: number, to = this.lastOffset): void {
+    const since = this.deps.retention.timeAt(this.ttlMs);
+    for (const range of within(heldBy(this.log), from, to))
+      this.save().operations.push({ kind: 'setAside', ...range, since });
+  }
+
+  drop(): void {
+    if (this.term === 0) return;
+    const { log } = this;
+    this.truncate(0);
+    if (this.attachments.size > 0) this.attach([], 0, true);
+    this.save();
+    this.setLastOffset(0);
+    Object.assign(log, { firstOffset: 1, holes: NO_RANGES, publishers: [], located: null });
+    Object.assign(this, { term: 0, epochHistory: [], committed: 0, revision: 0, undelivered: 0, lastTime: 0 });
+  }
+
+  private truncate(after: number): void {
+    if (after >= this.lastOffset) return;
+    const change = this.save();
+    change.operations.push({ kind: 'truncate', after });
+    change.lowest = Math.min(change.lowest, after + 1);
+    change.truncatedAfter = Math.min(change.truncatedAfter, after);
+    for (const [key, offset] of change.keys ?? []) if (offset > after) change.keys!.delete(key);
+  }
+}
+
+interface Extent {
+  readonly firstOffset: number;
+  readonly lastOffset: number;
+  readonly holes: Ranges;
+}
+
+/** Returns the offsets that a replica holds. */
+export function heldBy({ firstOffset, lastOffset, holes }: Extent): Ranges {
+  return without(rangeOf(firstOffset, lastOffset), holes);
+}
+
+/** Returns the holes of a replica that keeps its entries up to `kept`, and receives those from `from` on. */
+export function holesAfter(replica: Extent | undefined, kept: number, firstOffset: number, from: number): Ranges {
+  if (from <= firstOffset) return NO_RANGES;
+  return without(rangeOf(firstOffset, from - 1), replica === undefined ? NO_RANGES : within(heldBy(replica), 1, kept));
+}

@@ -1,0 +1,110 @@
+/** This node's data directory, with the components that outlive terms. */
+
+import type { CoreContext } from '../../../context.js';
+import type { Random } from '../../../ports.js';
+import { DiskHealth } from './disk-health.js';
+import { DiskIdentity } from './disk-identity.js';
+import { Journal } from './journal.js';
+import { countOffsets } from '../model/ranges.js';
+import { RetentionClock, STEP_MS } from './retention-clock.js';
+import type { StoredChannelInfo } from '../model/status.js';
+import type { Store } from '../model/store.js';
+import { StreamCache } from './replica-cache.js';
+
+/** The interval at which the clock is saved. After a crash, the node seems to have stopped up to this much earlier. */
+const CHECKPOINT_MS = 60_000;
+const DISCARD_PAGE = 500;
+
+export class LocalDisk {
+  readonly journal: Journal;
+  readonly retention: RetentionClock;
+  readonly identity: DiskIdentity;
+  readonly health: DiskHealth;
+  readonly streams: StreamCache;
+  /** The callbacks of `afterSyncOrSlow` that have not run. */
+  private readonly waiting = new Set<() => void>();
+
+  constructor(
+    private readonly context: CoreContext,
+    readonly store: Store,
+    random: Random,
+    healthChanged: (what: 'full' | 'retired' | 'slow') => void,
+  ) {
+    const { clock, selfId, tuning } = context;
+    this.journal = new Journal(store, clock);
+    this.retention = new RetentionClock(context, store, store.node?.clock ?? null);
+    this.identity = new DiskIdentity(selfId, this.journal, this.retention, random);
+    this.streams = new StreamCache({ store, journal: this.journal, clock, retention: this.retention }, tuning);
+    this.health = new DiskHealth(context, store, this.identity, (what) => {
+      if (this.health.isSlow) for (const done of this.waiting) done();
+      healthChanged(what);
+    });
+    this.journal.observer = this.health;
+  }
+
+  start(): void {
+    this.identity.load(this.store);
+    this.health.start();
+  }
+
+  /** Runs about once per second. Returns true if messages have become older because an outage was confirmed. */
+  tick(): boolean {
+    const { retention, identity } = this;
+    const isConfirmed = retention.confirm();
+    const saved = identity.record.clock ?? { time: 0, wallTime: 0 };
+    const { time, wallTime } = retention.record();
+    // After a crash, a step of the wall clock that has not been saved would look like downtime.
+    const hasStepped = Math.abs(wallTime - time - (saved.wallTime - saved.time)) > STEP_MS;
+    if (isConfirmed || hasStepped || time - saved.time >= CHECKPOINT_MS) identity.save();
+    this.health.tick();
+    this.streams.trim();
+    return isConfirmed;
+  }
+
+  /** Calls `done` once all earlier changes are on disk, or as soon as the disk counts as slow. */
+  afterSyncOrSlow(done: () => void): void {
+    if (this.health.isSlow) return done();
+    const once = (): void => {
+      if (this.waiting.delete(once)) done();
+    };
+    this.waiting.add(once);
+    this.journal.afterSync(once);
+  }
+
+  /** Saves all unexpired messages for the operator, empties the store, and gives it a new ID. */
+  discard(done: () => void, discarded = 0): void {
+    const { store, journal } = this;
+    journal.afterSync(() =>
+      store.list('', DISCARD_PAGE, (page) => {
+        for (const { channel } of page) {
+          const stream = this.streams.get(channel);
+          stream.setAside(1);
+          stream.drop();
+        }
+        if (page.length > 0) return this.discard(done, discarded + page.length);
+        this.identity.renew(false);
+        if (discarded > 0)
+          this.context.log.warn(
+            "an operator declared this disk lost; the node's old messages were saved in set-aside/ in the data directory, and it joins with an empty store",
+            { event: 'storage_forgotten', channels: discarded },
+          );
+        done();
+      }),
+    );
+  }
+
+  /** Lists up to `limit` stored channels whose names follow `after`, in the order of their UTF-8 bytes. */
+  list(after: string, limit: number, done: (channels: StoredChannelInfo[]) => void): void {
+    const { retention } = this;
+    this.store.list(after, limit, (page) =>
+      done(
+        page.map(({ channel, head, bytes }) => {
+          const messages = head.lastOffset - head.firstOffset + 1 - countOffsets(head.holes);
+          const oldestAgeMs = messages === 0 ? null : Math.min(head.ttlMs, retention.ageOf(head.firstTime));
+          const newestAgeMs = messages === 0 ? null : retention.ageOf(head.lastTime);
+          return { channel, messages, bytes: messages === 0 ? 0 : Math.round(bytes), oldestAgeMs, newestAgeMs };
+        }),
+      ),
+    );
+  }
+}

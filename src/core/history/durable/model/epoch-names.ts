@@ -1,0 +1,43 @@
+/**
+ * Names the epochs of durable channels. When earlier positions must become unrecoverable, all epochs of a channel get a
+ * tag. Clients cannot recover from the old names, but replicas still recognize the entries that they have in common.
+ */
+
+import type { Epoch } from '../../../frames/history.js';
+import { type EpochHistory, endOf, type LogRange } from '../../log/position.js';
+
+/** An instance ID has at most this many digits in base 36. A tag precedes them. */
+const INSTANCE_DIGITS = 6;
+
+export function epochName(boot: number, term: number, counter: number): string {
+  return `${boot.toString(36)}-${term.toString(36)}${counter.toString(36).padStart(7, '0')}`;
+}
+
+function untagged(epoch: string): string {
+  const dash = epoch.indexOf('-');
+  return dash <= INSTANCE_DIGITS ? epoch : epoch.slice(dash - INSTANCE_DIGITS).replace(/^0+/, '');
+}
+
+/** Returns the epochs under names that no client has seen. */
+export function retagged(epochHistory: EpochHistory, boot: number, term: number): Epoch[] {
+  const tag = `${term.toString(36).slice(-5)}${boot.toString(36).slice(-5)}`;
+  return epochHistory.map(({ epoch, from }) => {
+    const [instance, rest] = untagged(epoch).split('-');
+    return { epoch: `${tag}${instance.padStart(INSTANCE_DIGITS, '0')}-${rest}`, from, unverified: false };
+  });
+}
+
+/** Returns the last offset up to which two logs provably have the same entries, or -1 if they share no epoch. */
+export function sharedOffset(a: LogRange, b: LogRange): number {
+  for (let inA = a.epochHistory.length - 1; inA >= 0; inA--) {
+    const name = untagged(a.epochHistory[inA].epoch);
+    const inB = b.epochHistory.findLastIndex(({ epoch }) => untagged(epoch) === name);
+    if (inB >= 0) return Math.min(endOf(a, inA), endOf(b, inB));
+  }
+  return -1;
+}
+
+/** Returns true if a client's position in one log can be valid in the other. */
+export function sharePositions(a: LogRange, b: LogRange): boolean {
+  return a.epochHistory.some(({ epoch }) => b.epochHistory.some((other) => other.epoch === epoch));
+}

@@ -1,0 +1,104 @@
+/** Where the durable channels are during one term. Every member knows this, including those without a data directory. */
+
+import { isResumableChannel } from '../../../internal-names.js';
+import type { Ring } from '../../../peers/ring.js';
+import { HistoryPolicies, hasDurableRule, type RuleSet } from '../../log/policy.js';
+import { type Disk, openRosters, type Roster, type RosterLog, ringOf, ruleSetsOf } from './roster.js';
+import { Witnesses } from './witnesses.js';
+
+export interface Participant extends Disk {
+  /** True if the node is shutting down. It keeps its replicas, so that it fetches only what it missed if it returns. */
+  readonly isLeaving?: boolean;
+}
+
+/** The facts that all nodes of a term agree on. */
+export interface TermDefinition {
+  /** The term's roster is the last one in the log. */
+  readonly log: RosterLog;
+  /** All nodes that take part, including those that store no replicas because they are leaving or full. */
+  readonly participants: readonly Participant[];
+  /** Each distinct `history` setting of the members. */
+  readonly ruleSets: readonly RuleSet[];
+  /**
+   * True if all members support the protocol of release 0.5.0. Otherwise, every channel is reported and copied whole
+   * before it resumes, and each member applies only its own rules.
+   */
+  readonly isIncremental?: boolean;
+}
+
+export class Placement {
+  readonly roster: Roster;
+  readonly number: number;
+  readonly isIncremental: boolean;
+  readonly witnesses: Witnesses;
+  private readonly ring: Ring;
+  private readonly rules: HistoryPolicies;
+  /** The earlier open rosters with their rules, if they are known. */
+  private readonly earlier: readonly { readonly roster: Roster; readonly rules: HistoryPolicies | null }[];
+  private earlierRings: Ring[] | null = null;
+
+  constructor(readonly definition: TermDefinition) {
+    const { log, participants, ruleSets, isIncremental = false } = definition;
+    const open = openRosters(log);
+    this.roster = open.at(-1)!;
+    this.number = this.roster.number;
+    this.isIncremental = isIncremental;
+    this.witnesses = new Witnesses(log, participants);
+    this.ring = ringOf(this.roster);
+    this.rules = new HistoryPolicies(...ruleSets);
+    this.earlier = open.slice(0, -1).map((roster) => {
+      const sets = ruleSetsOf(roster);
+      return { roster, rules: sets && new HistoryPolicies(...sets) };
+    });
+  }
+
+  get durableRuleSets(): RuleSet[] {
+    return this.definition.ruleSets.filter(hasDurableRule);
+  }
+
+  /** Returns the node IDs of the channel's replicas, with the leader first. */
+  replicasOf(channel: string): readonly string[] {
+    return this.ring.replicas(channel);
+  }
+
+  /** Returns true if the node leads the channel under any open roster. */
+  mayHaveLed(nodeId: string, channel: string): boolean {
+    this.earlierRings ??= this.earlier.map(({ roster }) => ringOf(roster));
+    return [this.ring, ...this.earlierRings].some((ring) => ring.replicas(channel)[0] === nodeId);
+  }
+
+  participant(nodeId: string): Participant {
+    return this.definition.participants.find((disk) => disk.nodeId === nodeId)!;
+  }
+
+  /** Returns true if every publish to the channel goes through its durable log in this term. */
+  isVerified(channel: string): boolean {
+    return this.isIncremental ? this.rules.of(channel)?.durable === true : this.rules.isDurableInAll(channel);
+  }
+
+  /** Returns true if publishes may have bypassed the channel's log between the term `since` and this one. */
+  wasBypassed(channel: string, since: number): boolean {
+    if (isResumableChannel(channel)) return false;
+    if (this.roster.followsBypass && since < this.number) return true;
+    return this.earlier.some(
+      ({ roster, rules }) =>
+        roster.number > since && (roster.followsBypass || (rules !== null && !rules.of(channel)?.durable)),
+    );
+  }
+
+  /** Returns true if the disk wrote a replica of this term on another branch of the cluster (ancestry.ts). */
+  isDiverged(diskId: string, term: number): boolean {
+    const lists = ({ number, diverged }: Roster): boolean => number > term && diverged?.includes(diskId) === true;
+    return lists(this.roster) || this.earlier.some(({ roster }) => lists(roster));
+  }
+
+  /**
+   * Returns true if every roster after the term `since` had one of the disks as a member. Its leader then saw their
+   * replica, so no absent disk can have a newer replica that lacks any of its entries.
+   */
+  wasSeenSince(since: number, diskIds: readonly string[]): boolean {
+    return this.earlier.every(
+      ({ roster }) => roster.number <= since || roster.members.some(({ diskId }) => diskIds.includes(diskId)),
+    );
+  }
+}

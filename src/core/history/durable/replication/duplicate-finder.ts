@@ -1,0 +1,122 @@
+/**
+ * Finds the earlier entry of a repeated publish if the leader cannot tell at once. That is the case for a retry without an
+ * idempotency key, which only the entries themselves identify, and for a key while the leader's replica has holes.
+ */
+
+import type { DedupKey } from '../../log/entry-log.js';
+import { CHUNK_BYTES } from '../../log/wire-entries.js';
+import { type DurableLeaderState, stateOf } from './durable-leader-state.js';
+import { type DurableStream, dedupName } from '../disk/channel-replica.js';
+import { rangeAt, within, without } from '../model/ranges.js';
+import type { ReplicaReader } from './replica-reader.js';
+import type { TermScope } from './term-scope.js';
+
+/** The search for a retry goes backward in steps of this many entries, up to the limit. */
+const STEP_ENTRIES = 512;
+const MAX_SEARCHED = 131_072;
+/** The results of one channel are cleared beyond this number. */
+const MAX_LOCATED = 8192;
+
+export class DuplicateFinder {
+  /** The keys, and the instance IDs of the publishers, that are being looked up for each stream. */
+  private readonly pending = new Map<DurableStream, Set<string | number>>();
+
+  constructor(
+    private readonly term: TermScope,
+    private readonly reader: ReplicaReader,
+  ) {}
+
+  /** Returns true if the publish must wait for its own lookup, or for that of an earlier publish to keep the order. */
+  mustLookUp(stream: DurableStream, publish: DedupKey): boolean {
+    const state = stateOf(stream)!;
+    const { log } = stream;
+    const { key, by, seq } = publish;
+    const isUnknown = key === '' ? log.publishers.some((one) => one.by === by && seq <= one.seq) : log.holes.length > 0;
+    if (!isUnknown || log.located?.has(dedupName(publish))) return state.isLookingUp;
+    const pending = this.pending.get(stream) ?? new Set();
+    if (pending.size === 0 && !state.isLookingUp && (log.located?.size ?? 0) > MAX_LOCATED) log.located = null;
+    state.isLookingUp = true;
+    if (pending.has(key || by)) return true;
+    this.pending.set(stream, pending.add(key || by));
+    const done = (offset: number): void => this.finish(stream, state, publish, offset);
+    if (key !== '') this.findKey(stream, state, key, done);
+    else this.findRetry(stream, publish, log.publishers.find((one) => one.by === by)!.offset, 0, done);
+    return true;
+  }
+
+  private finish(stream: DurableStream, state: DurableLeaderState, publish: DedupKey, offset: number): void {
+    const pending = this.pending.get(stream)!;
+    this.locate(stream, publish, offset);
+    pending.delete(publish.key || publish.by);
+    if (pending.size > 0) return;
+    this.pending.delete(stream);
+    state.isLookingUp = false;
+    this.term.leader.unpark(stream);
+  }
+
+  private locate({ log }: DurableStream, publish: DedupKey, offset: number): void {
+    log.located ??= new Map();
+    log.located.set(dedupName(publish), offset);
+  }
+
+  /** Asks the nodes that hold the leader's holes. If part of them is on no present node, publishes wait for the backfill. */
+  private findKey(stream: DurableStream, state: DurableLeaderState, key: string, done: (offset: number) => void): void {
+    const { term } = this;
+    const { holes } = stream.log;
+    const holders = [...(state.sources ?? [])].filter(
+      ([nodeId, held]) => term.links.has(nodeId) && holes.some(({ from, to }) => within(held, from, to).length > 0),
+    );
+    const held = holders.flatMap(([, ranges]) => ranges);
+    if (without(holes, held).length > 0) return this.retryLater(stream, state, key);
+    let remaining = holders.length;
+    let found = 0;
+    for (const [nodeId, ranges] of holders)
+      this.reader.findKey(nodeId, stream, key, (offset) => {
+        if (offset === null) return;
+        if (rangeAt(ranges, offset) !== undefined) found = Math.max(found, offset);
+        if (--remaining === 0) done(found);
+      });
+  }
+
+  /** Refuses the waiting publishes, so that their senders retry until they time out. */
+  private retryLater(stream: DurableStream, state: DurableLeaderState, key: string): void {
+    this.term.context.clock.defer(() => {
+      if (this.term.hasEnded) return;
+      const pending = this.pending.get(stream)!;
+      pending.delete(key);
+      if (pending.size > 0) return;
+      this.pending.delete(stream);
+      state.isLookingUp = false;
+      this.term.leader.refuseParked(stream);
+    });
+  }
+
+  /** Records the offsets of the publisher's entries from `to` backward, until it reaches the one with this `seq`. */
+  private findRetry(
+    stream: DurableStream,
+    retry: DedupKey,
+    to: number,
+    searched: number,
+    done: (offset: number) => void,
+  ): void {
+    const from = Math.max(stream.firstOffset, to - STEP_ENTRIES + 1);
+    let hasPassed = false;
+    const readFrom = (next: number): void => {
+      const found = stream.log.located?.get(dedupName(retry));
+      if (next <= to)
+        return this.reader.read(stream, { from: next, to }, CHUNK_BYTES, (page) => {
+          if (this.term.hasEnded) return;
+          for (const [i, entry] of (page ?? []).entries()) {
+            if (entry.key !== '' || entry.by !== retry.by) continue;
+            if (entry.seq >= retry.seq) this.locate(stream, entry, next + i);
+            else hasPassed = true;
+          }
+          readFrom(page?.length ? next + page.length : next < stream.firstOffset ? stream.firstOffset : to + 1);
+        });
+      if (found !== undefined || hasPassed || from <= stream.firstOffset || searched >= MAX_SEARCHED) done(found ?? 0);
+      else this.findRetry(stream, retry, from - 1, searched + STEP_ENTRIES, done);
+    };
+    // The caller parks the publish after this call, so the result must not come earlier.
+    this.term.context.clock.defer(() => this.term.hasEnded || readFrom(from));
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * Rule D11: confirms that no later term has replaced this node as a channel's leader, for example while it was paused.
+ * A later term needs one of the channel's replicas as a witness (rule D3), and a replica responds only within its current
+ * term. The check therefore asks all other replicas. It writes nothing, and one request to a node serves all channels.
+ */
+
+import { stateOf } from './durable-leader-state.js';
+import type { DurableReplicator } from './durable-replicator.js';
+import type { DurableStream } from '../disk/channel-replica.js';
+import type { ReplicaReader } from './replica-reader.js';
+import type { TermScope } from './term-scope.js';
+
+/** Any key serves, because the response to its lookup is ignored. */
+const PROBE_KEY = 'probe';
+/** Further checks fail while this many wait for a response. */
+const MAX_WAITING = 65_536;
+
+/** The checks that wait for the next request to one node, and a channel in whose name that request can be sent. */
+interface NextProbe {
+  readonly stream: DurableStream;
+  readonly callbacks: (() => void)[];
+}
+
+export class LeaderCheck {
+  /** By node ID. A node has an entry while a request to it is in flight, and the entry is null if nothing waits. */
+  private readonly next = new Map<string, NextProbe | null>();
+  private waiting = 0;
+
+  constructor(
+    private readonly term: TermScope,
+    private readonly reader: ReplicaReader,
+    private readonly replicator: DurableReplicator,
+  ) {}
+
+  /** Calls `done` once, possibly before it returns. True means that this node led the channel at the time of the call. */
+  confirm(stream: DurableStream, done: (isLeader: boolean) => void): void {
+    const { term } = this;
+    if (!term.isActive || term.hasEnded || this.waiting >= MAX_WAITING) return done(false);
+    const followers = term.followersOf(stream.name);
+    if (followers.length === 0) return done(true);
+    if (!term.isIncremental) return this.confirmByWrite(stream, done);
+    let remaining = followers.length;
+    const responded = (): void => {
+      if (--remaining > 0) return;
+      this.waiting--;
+      done(!this.term.hasEnded);
+    };
+    this.waiting++;
+    for (const nodeId of followers) this.ask(nodeId, stream, responded);
+  }
+
+  /** A request that is in flight was sent before this check began, so its response proves nothing about it. */
+  private ask(nodeId: string, stream: DurableStream, responded: () => void): void {
+    const next = this.next.get(nodeId);
+    if (next === undefined) this.send(nodeId, { stream, callbacks: [responded] });
+    else if (next === null) this.next.set(nodeId, { stream, callbacks: [responded] });
+    else next.callbacks.push(responded);
+  }
+
+  private send(nodeId: string, { stream, callbacks }: NextProbe): void {
+    this.next.set(nodeId, null);
+    this.reader.findKey(nodeId, stream, PROBE_KEY, () => {
+      const next = this.next.get(nodeId);
+      if (next) this.send(nodeId, next);
+      else this.next.delete(nodeId);
+      for (const responded of callbacks) responded();
+    });
+  }
+
+  /** A release before 0.5.0 responds only to changes. */
+  private confirmByWrite(stream: DurableStream, done: (isLeader: boolean) => void): void {
+    const state = stateOf(stream);
+    // A takeover that has yet to start writes to all replicas before the channel is served.
+    if (state === null) done(true);
+    else this.replicator.afterSync(stream, state, done);
+  }
+}

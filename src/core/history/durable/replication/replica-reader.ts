@@ -1,0 +1,102 @@
+/** Reads the entries of a channel that this node leads, from its own store or from a node that holds them. */
+
+import type { Attachment, LogSegment } from '../../../frames/durable.js';
+import type { StoredEntry } from '../../../frames/history.js';
+import { stateOf } from './durable-leader-state.js';
+import type { DurableStream } from '../disk/channel-replica.js';
+import { type Ranges, rangeAt } from '../model/ranges.js';
+import type { OffsetRange } from '../model/store.js';
+import { segmentOf } from './term-link.js';
+import type { TermScope } from './term-scope.js';
+
+/** Consecutive entries, or null if the term has ended or no present node holds the first one. */
+export type Page = readonly StoredEntry[] | null;
+
+export function attachmentsOf({ attachments }: DurableStream): Attachment[] {
+  return [...attachments].map(([name, value]) => ({ name, value, isRemoved: false }));
+}
+
+export class ReplicaReader {
+  /** The callbacks of the requests to other nodes, by request ID or, for `fetch`, by channel. */
+  private readonly pending = new Map<number | string, (response: LogSegment | null) => void>();
+  private lastId = 0;
+
+  constructor(private readonly term: TermScope) {}
+
+  /** Reads one page of the channel's log. `done` is called later. The page is empty if its entries have been removed. */
+  read(stream: DurableStream, range: OffsetRange, maxBytes: number, done: (page: Page) => void): void {
+    if (stream.log.holds(range.from) || range.from < stream.firstOffset) this.readOwn(stream, range, maxBytes, done);
+    else this.readFrom(stream, stateOf(stream)?.sources ?? new Map(), range, maxBytes, done);
+  }
+
+  /** Reads one page from one of `sources`, preferring this node. */
+  readFrom(
+    stream: DurableStream,
+    sources: ReadonlyMap<string, Ranges>,
+    { from, to }: OffsetRange,
+    maxBytes: number,
+    done: (page: Page) => void,
+  ): void {
+    const { selfId, clock } = this.term.context;
+    const nodeId = [selfId, ...sources.keys()].find((one) => rangeAt(sources.get(one) ?? [], from) !== undefined);
+    if (nodeId === undefined) return clock.defer(() => done(null));
+    const range = { from, to: Math.min(to, rangeAt(sources.get(nodeId)!, from)!.to) };
+    if (nodeId === selfId) return this.readOwn(stream, range, maxBytes, done);
+    // An older release can send only the whole rest of its log.
+    const action = this.term.isIncremental ? 'read' : 'fetch';
+    this.request(nodeId, action, stream, { ...range, size: maxBytes }, (response) =>
+      done(response?.entries.slice(0, range.to - from + 1) ?? null),
+    );
+  }
+
+  readAttachments(nodeId: string, stream: DurableStream, done: (attachments: readonly Attachment[]) => void): void {
+    if (nodeId === this.term.context.selfId) done(attachmentsOf(stream));
+    else this.request(nodeId, 'read', stream, {}, (response) => done(response?.attachments ?? []));
+  }
+
+  /** Asks a node for the offset of an idempotency key. `done` receives 0 if it has none, or null if the term has ended. */
+  findKey(nodeId: string, stream: DurableStream, key: string, done: (offset: number | null) => void): void {
+    this.request(nodeId, 'findKey', stream, { key }, (response) => done(response?.from ?? null));
+  }
+
+  private readOwn(
+    stream: DurableStream,
+    { from, to }: OffsetRange,
+    maxBytes: number,
+    done: (page: Page) => void,
+  ): void {
+    stream.read(from, to, maxBytes, (entries) => done(this.term.hasEnded ? null : this.term.toWire(entries)));
+  }
+
+  private request(
+    nodeId: string,
+    action: 'read' | 'fetch' | 'findKey',
+    stream: DurableStream,
+    fields: Partial<LogSegment>,
+    done: (response: LogSegment | null) => void,
+  ): void {
+    const { term } = this;
+    if (term.hasEnded) return term.context.clock.defer(() => done(null));
+    const requestId = ++this.lastId;
+    stream.pins++;
+    this.pending.set(action === 'fetch' ? stream.name : requestId, (response) => {
+      stream.pins--;
+      done(response);
+    });
+    term.links.get(nodeId)!.send(segmentOf(action, stream.name, { ...fields, requestId }));
+  }
+
+  /** Handles a `page` or `fetched` segment. Returns false if it was not requested. */
+  onResponse(response: LogSegment): boolean {
+    const id = response.action === 'fetched' ? response.channel : response.requestId;
+    const done = this.pending.get(id);
+    this.pending.delete(id);
+    done?.(response);
+    return done !== undefined;
+  }
+
+  end(): void {
+    for (const done of this.pending.values()) done(null);
+    this.pending.clear();
+  }
+}

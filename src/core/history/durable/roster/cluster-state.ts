@@ -1,0 +1,108 @@
+/** The state of durable history as the coordinator last reported it. Members without a data directory have it too. */
+
+import type { CoreContext } from '../../../context.js';
+import type { GroupOwner } from '../../leader/group.js';
+import { Placement } from '../model/placement.js';
+import type { Disk } from '../model/roster.js';
+import type { RosterUpdate } from './roster-coordinator.js';
+import type { RosterObstacle } from '../model/status.js';
+import { type StorageView, storageViewOf } from './storage-view.js';
+
+export class ClusterState {
+  view: StorageView;
+  /** The placement of the active term, whether or not this node takes part in it, or null. */
+  placement: Placement | null = null;
+  /** The latest placement, even if its term has ended. */
+  lastPlacement: Placement | null = null;
+  obstacle: RosterObstacle | null = null;
+  missing: readonly Disk[] = [];
+  full: readonly string[] = [];
+  slow: readonly string[] = [];
+  transfer: RosterUpdate['transfer'] = 'running';
+  /** Changes while the transfer makes progress. */
+  progress = 0;
+  /** True if leaders may have published without knowing of this node's subscribers. */
+  private mayHaveMissed = false;
+  /** The last reason to wait that was logged, or an empty string. */
+  private logged = '';
+
+  constructor(
+    private readonly context: CoreContext,
+    private readonly owner: GroupOwner,
+  ) {
+    this.view = storageViewOf(owner.host);
+  }
+
+  /** Returns true if the nodes with data directories have changed. */
+  refreshView(): boolean {
+    const before = this.view;
+    this.view = storageViewOf(this.owner.host);
+    return this.view.digest !== before.digest;
+  }
+
+  /** Sends publishes and reads to the leaders of this placement. */
+  use(placement: Placement): void {
+    const skipsTerm = placement.number > (this.lastPlacement?.number ?? 0) + 1;
+    this.placement = placement;
+    this.lastPlacement = placement;
+    this.obstacle = null;
+    this.owner.policies.setRosterSets(placement.durableRuleSets);
+    this.owner.retryRequests();
+    if (skipsTerm) this.wasCutOff();
+  }
+
+  /**
+   * Called when this node may have been cut off from leaders. It cannot know which nodes led a channel meanwhile, and a
+   * leader that does not own the channel cannot tell it, so it checks all channels that have subscribers.
+   */
+  wasCutOff(): void {
+    this.mayHaveMissed = true;
+    this.owner.host.flusher.checkSoon();
+  }
+
+  /** The check waits until all members know this node's view, because a later publish could miss it too. */
+  checkMissed(): void {
+    if (!this.mayHaveMissed || !this.owner.host.peers.isViewAcked()) return;
+    this.mayHaveMissed = false;
+    this.owner.checkSubscribed(() => true);
+  }
+
+  clear(): void {
+    this.placement = null;
+    this.transfer = 'running';
+  }
+
+  /** Applies an update on a node that does not take part in its term. */
+  follow({ definition, term, transfer, obstacle, missing }: RosterUpdate): void {
+    if (definition !== undefined) {
+      if (this.placement?.number !== term) this.use(new Placement(definition));
+      this.transfer = transfer;
+    }
+    // A silent node stops the coordinator, but not necessarily the term.
+    else if (obstacle !== null && (obstacle.reason !== 'unreachable' || this.placement === null)) {
+      this.clear();
+      this.missing = missing;
+      this.wait(obstacle);
+    }
+  }
+
+  wait(obstacle: RosterObstacle): void {
+    this.obstacle = obstacle;
+    // Starting the first nodes of a cluster, or stopping the last ones, is not a fault.
+    const { host, policies } = this.owner;
+    if (host.phase !== 'ready' || (host.ports.store === undefined && !policies.hasDurableRules)) return;
+    this.logWaiting(`durable channels are unavailable: ${obstacle.text}`, obstacle.nodes);
+  }
+
+  logWaiting(message: string, nodes: readonly string[]): void {
+    const logged = `${message} ${nodes}`;
+    if (logged !== this.logged) this.context.log.warn(message, { event: 'storage_waiting', nodes });
+    this.logged = logged;
+  }
+
+  logSettled({ number, roster }: Placement): void {
+    const members = roster.members.map(({ nodeId }) => nodeId);
+    this.context.log[this.logged === '' ? 'debug' : 'info']('durable history is available', { term: number, members });
+    this.logged = '';
+  }
+}

@@ -1,0 +1,170 @@
+/**
+ * Reports this node's replicas to their leaders, including those that it no longer has to store. All nodes report in the
+ * order of the channels' names, and none gets more than two pages ahead of a leader, so the reports never fill memory.
+ */
+
+import type { ReplicaSummary } from '../../../frames/durable.js';
+import { compareNames } from '../../../util/compare-names.js';
+import { NO_RANGES } from '../model/ranges.js';
+import { type DigestMatcher, DigestSender } from './report-digests.js';
+import type { ChannelSummary, Head } from '../model/store.js';
+import type { TermScope } from '../replication/term-scope.js';
+
+const MAX_PAGE = 500;
+/** The next page waits as long as the last one took, up to this limit, which leaves time for requests. */
+const MAX_PAUSE_MS = 10;
+
+const ABSENT: Omit<ReplicaSummary, 'channel'> = {
+  term: 0,
+  epochHistory: [],
+  firstOffset: 1,
+  lastOffset: 0,
+  size: 0,
+  ttlMs: 0,
+  idleMs: 0,
+  bytes: 0,
+  undelivered: 0,
+  writtenTerm: 0,
+  committed: 0,
+  revision: 0,
+  holes: NO_RANGES,
+  publishers: [],
+  lastAgeMs: 0,
+};
+
+export const absentSummary = (channel: string): ReplicaSummary => ({ ...ABSENT, channel });
+
+export class Reporter {
+  /** The reported channels that wait for missing replicas. */
+  waiting = 0;
+  /** Called for each stored channel that this node leads. */
+  listed: (stored: ChannelSummary) => void = () => {};
+  /** The last name of the latest page, and of the page before it. */
+  private sentUpTo = '';
+  private previousUpTo = '';
+  private isPaused = false;
+  /** The name up to which each leader has dealt with the reports. */
+  private readonly reviewed: Map<string, string>;
+  /** By leader. It is empty on a restored disk, whose effective terms a leader cannot derive. */
+  private readonly senders = new Map<string, DigestSender>();
+  private readonly diskId: string;
+
+  constructor(
+    private readonly term: TermScope,
+    private readonly matcher: DigestMatcher,
+  ) {
+    this.reviewed = new Map(term.isIncremental ? term.roster.members.map(({ nodeId }) => [nodeId, '']) : []);
+    this.diskId = term.participant(term.context.selfId).diskId;
+    if (term.isIncremental && !term.deps.isRestored)
+      for (const [nodeId, link] of term.links) this.senders.set(nodeId, new DigestSender(link));
+  }
+
+  /** Describes the channel's replica as it is now. Its term is 0 if there is none. */
+  summaryOf(channel: string): ReplicaSummary {
+    const stream = this.term.streams.get(channel);
+    const head = stream.head();
+    return head === null ? absentSummary(channel) : this.summarize({ channel, head, bytes: stream.log.size });
+  }
+
+  /** Reads and sends the next page. A leader that has taken over a channel in the meantime ignores its report. */
+  sendPage(): void {
+    const { term } = this;
+    const limit = Math.min(MAX_PAGE, term.context.tuning.walkChannels);
+    const { clock } = term.context;
+    const startedAt = clock.now();
+    term.deps.store.list(this.sentUpTo, limit, (page) => {
+      if (term.hasEnded || !page.every((stored) => this.report(stored))) return;
+      for (const sender of this.senders.values()) sender.endGroup();
+      if (page.length < limit) return this.end();
+      this.previousUpTo = this.sentUpTo;
+      this.sentUpTo = page.at(-1)!.channel;
+      if (term.isIncremental) {
+        for (const link of term.links.values()) link.reportedUpTo(this.sentUpTo);
+        this.matcher.onOwnProgress(this.sentUpTo);
+      }
+      clock.after(Math.min(MAX_PAUSE_MS, clock.now() - startedAt), () => {
+        this.isPaused = !term.hasEnded;
+        this.resume();
+      });
+    });
+  }
+
+  onReviewed(nodeId: string, name: string): void {
+    if (this.reviewed.has(nodeId)) this.reviewed.set(nodeId, name);
+    this.senders.get(nodeId)?.onReviewed(name);
+    this.resume();
+  }
+
+  /** Sends the reports of a digest that did not match. Returns false if there is no such digest. */
+  sendInFull(nodeId: string, upTo: string): boolean {
+    return this.senders.get(nodeId)?.sendInFull(upTo) ?? false;
+  }
+
+  private resume(): void {
+    if (!this.isPaused || [...this.reviewed.values()].some((name) => compareNames(name, this.previousUpTo) < 0)) return;
+    this.isPaused = false;
+    this.sendPage();
+  }
+
+  /** Returns false if the replica cannot be reported, so that no channel may resume. */
+  private report(stored: ChannelSummary): boolean {
+    const { term } = this;
+    const { channel, head } = stored;
+    if (head.holes.length > 0 && !term.isIncremental) {
+      term.context.log.error(
+        'durable channels are unavailable because a copy is unfinished and a member runs a release before 0.5.0; stop that member until `lumesh storage status` shows settled',
+        { event: 'storage_waiting', channel },
+      );
+      return false;
+    }
+    if (term.witnesses.missing(channel).length > 0) this.waiting++;
+    const replicas = term.replicasOf(channel);
+    const summary = this.summarize(stored);
+    const link = term.links.get(replicas[0]);
+    const sender = this.senders.get(replicas[0]);
+    if (sender !== undefined) sender.add(summary);
+    else if (link !== undefined) link.report(summary);
+    else {
+      this.matcher.onOwnReport(summary, replicas);
+      this.listed(stored);
+    }
+    return true;
+  }
+
+  private end(): void {
+    for (const link of this.term.links.values()) link.endReports();
+    this.matcher.onOwnProgress(null);
+  }
+
+  private summarize({ channel, head, bytes }: ChannelSummary): ReplicaSummary {
+    const { retention, streams } = this.term;
+    const { epochHistory, firstOffset, lastOffset, size, ttlMs, committed, revision, holes, publishers } = head;
+    return {
+      channel,
+      term: this.effectiveTerm(channel, head),
+      epochHistory,
+      firstOffset,
+      lastOffset,
+      size,
+      ttlMs,
+      idleMs: retention.ageOf(head.touchedAt),
+      bytes: Math.round(bytes),
+      undelivered: streams.find(channel)?.undelivered ?? 0,
+      writtenTerm: head.term,
+      committed,
+      revision,
+      holes,
+      publishers,
+      lastAgeMs: retention.ageOf(head.lastTime),
+    };
+  }
+
+  /**
+   * Rule D4: a roster settles only when all replicas are current, but unchanged ones are not written. A replica under
+   * the settled roster therefore counts as written in its term.
+   */
+  effectiveTerm(channel: string, { term }: Head): number {
+    const { witnesses, deps } = this.term;
+    return deps.isRestored ? term : Math.max(term, witnesses.settledTermOf(channel, this.diskId));
+  }
+}

@@ -1,0 +1,196 @@
+/**
+ * Starts a channel's epoch from the log that takeover-plan.ts has chosen. Every replica gets the head and the entries
+ * that may not be committed before the channel resumes. It also gets the other entries that it lacks, if they are few.
+ */
+
+import type { Attachment, LogSegment, ReplicaSummary } from '../../../frames/durable.js';
+import type { Epoch, StoredEntry } from '../../../frames/history.js';
+import { continuedWithEntries } from '../../log/position.js';
+import { CHUNK_BYTES } from '../../log/wire-entries.js';
+import { DurableLeaderState } from '../replication/durable-leader-state.js';
+import type { DurableReplica } from '../replication/segment-handler.js';
+import type { DurableReplicator } from '../replication/durable-replicator.js';
+import { type DurableStream, holesAfter } from '../disk/channel-replica.js';
+import { retagged } from '../model/epoch-names.js';
+import type { Ranges } from '../model/ranges.js';
+import { attachmentsOf, type ReplicaReader } from '../replication/replica-reader.js';
+import { absentSummary } from './reporter.js';
+import { type Adoption, keptOffset, type Reports, type ResetCause } from './takeover-plan.js';
+import { segmentOf } from '../replication/term-link.js';
+import type { TermScope } from '../replication/term-scope.js';
+
+/** The last entries of the adopted log, and its attachments. */
+interface Tail {
+  readonly entries: readonly StoredEntry[];
+  readonly attachments: readonly Attachment[];
+}
+
+/** Called when all replicas have synced the head, with the holes of those that have any. */
+export type TakenOver = (holes: Map<string, Ranges>) => void;
+
+const RESET_TEXTS: Readonly<Record<ResetCause, string>> = {
+  forgotten: 'an operator declared a majority of the disks lost',
+  diverged: 'a disk was reverted to an older state and the replicas diverged',
+  rules: 'it was not durable for a time',
+};
+
+export class Takeover {
+  constructor(
+    private readonly term: TermScope,
+    private readonly reader: ReplicaReader,
+    private readonly replica: DurableReplica,
+    private readonly replicator: DurableReplicator,
+  ) {}
+
+  /** Starts a channel that no node has. */
+  create(stream: DurableStream, done: TakenOver): void {
+    const { name, maxEntries: size, ttlMs } = stream;
+    const log = { ...absentSummary(name), size, ttlMs };
+    const adoption = { holder: '', log, sources: new Map(), setAside: [], reset: null };
+    this.begin(stream, new Map(), adoption, { entries: [], attachments: [] }, done);
+  }
+
+  adopt(stream: DurableStream, reports: Reports, adoption: Adoption, done: TakenOver): void {
+    const { term } = this;
+    this.loadEntries(stream, reports, adoption, (entries) => {
+      const begin = (attachments: readonly Attachment[]): void => {
+        if (!term.hasEnded) this.begin(stream, reports, adoption, { entries, attachments }, done);
+      };
+      if (term.isIncremental && adoption.log.revision > 0) this.reader.readAttachments(adoption.holder, stream, begin);
+      else begin(attachmentsOf(stream));
+    });
+  }
+
+  /**
+   * Rule D7: returns the first offset that a replica cannot leave to the backfill. An entry that is not known to be
+   * committed may be on one disk only, and clients can read it as soon as the channel resumes.
+   */
+  requiredFrom({ firstOffset, committed }: ReplicaSummary): number {
+    return this.term.isIncremental ? Math.max(firstOffset, committed + 1) : firstOffset;
+  }
+
+  private loadEntries(stream: DurableStream, reports: Reports, { log, sources }: Adoption, done: Loaded): void {
+    const { term } = this;
+    const { firstOffset, lastOffset, undelivered } = log;
+    const replicas = term.replicasOf(stream.name);
+    const kept = replicas.map((nodeId) => keptOffset(reports.get(nodeId), log));
+    const undeliveredFrom = lastOffset - undelivered + 1;
+    const wanted = Math.min(undeliveredFrom, Math.max(firstOffset, Math.min(...kept) + 1));
+    const required = Math.min(undeliveredFrom, Math.max(wanted, this.requiredFrom(log)));
+    const { durableInlineBytes } = term.context.tuning;
+    const loadRequired = (): void => this.loadRest(stream, sources, required, lastOffset, [], done);
+    const estimatedBytes = (log.bytes * (lastOffset - wanted + 1)) / (lastOffset - firstOffset + 1);
+    if (wanted === required || estimatedBytes > durableInlineBytes) return loadRequired();
+    // The backfill copies the other entries, and waits until the replicas that lack them have room.
+    if (replicas.some((nodeId, i) => kept[i] < required - 1 && term.deps.isFull(nodeId))) return loadRequired();
+    this.reader.readFrom(stream, sources, { from: wanted, to: lastOffset }, durableInlineBytes, (page) => {
+      if (page?.length === lastOffset - wanted + 1) done(page);
+      else if (!term.hasEnded) loadRequired();
+    });
+  }
+
+  private loadRest(
+    stream: DurableStream,
+    sources: Adoption['sources'],
+    from: number,
+    to: number,
+    loaded: StoredEntry[],
+    done: Loaded,
+  ): void {
+    const { term } = this;
+    if (from > to) return done(loaded);
+    this.reader.readFrom(stream, sources, { from, to }, CHUNK_BYTES, (page) => {
+      if (term.hasEnded) return;
+      if (!page?.length)
+        return term.deps.failed(
+          term.context.selfId,
+          `a replica of ${stream.name} lacks messages that it reported to have`,
+        );
+      for (const entry of page) loaded.push(entry);
+      this.loadRest(stream, sources, from + page.length, to, loaded, done);
+    });
+  }
+
+  private begin(stream: DurableStream, reports: Reports, adoption: Adoption, tail: Tail, done: TakenOver): void {
+    const { term } = this;
+    const { name } = stream;
+    const { log } = adoption;
+    const { selfId, meter } = term.context;
+    for (const { nodeId, from, to } of adoption.setAside) this.send(nodeId, segmentOf('setAside', name, { from, to }));
+    if (adoption.lostUpTo !== undefined)
+      term.context.log.warn(
+        'the oldest messages of a durable channel were lost, because an operator declared their disks lost before the messages had been copied',
+        { event: 'storage_forgotten', channel: name, firstOffset: log.firstOffset },
+      );
+    const epoch = this.replicator.newEpoch(name, log.lastOffset + 1);
+    const { size, ttlMs } = term.ruleFor(name, log);
+    const head = { epochHistory: this.epochsOf(adoption, epoch), size, ttlMs, attachments: tail.attachments };
+    const state = new DurableLeaderState(epoch.epoch, log.lastOffset, term.followersOf(name));
+    const holes = new Map<string, Ranges>();
+    state.replacements = new Map();
+    for (const nodeId of term.replicasOf(name)) {
+      const segment = replacementOf(reports.get(nodeId), log, tail.entries, head);
+      const lacking = holesAfter(reports.get(nodeId), segment.to, log.firstOffset, segment.from);
+      if (lacking.length > 0) holes.set(nodeId, lacking);
+      if (nodeId !== selfId) state.replacements.set(nodeId, segment);
+      else if (!this.replica.apply(segment)) return term.deps.failed(selfId, `the replica of ${name} has changed`);
+    }
+    if (holes.size > 0) state.sources = adoption.sources;
+    stream.leaderState = state;
+    if (reports.size > 0) meter.count('history_handovers_total');
+    term.leader.resume(state, tail.entries.slice(tail.entries.length - log.undelivered));
+    this.replicator.afterSync(stream, state, (isSynced) => isSynced && done(holes));
+    // Waiting publishes are appended now, so that they share the sync of the takeover.
+    term.leader.unpark(stream);
+  }
+
+  /** Sends a segment to a node, which may be this one. */
+  send(nodeId: string, segment: LogSegment): void {
+    const link = this.term.links.get(nodeId);
+    if (link === undefined) this.replica.apply(segment);
+    else link.send(segment);
+  }
+
+  /**
+   * After a reset, the entries stay readable, but recovery from an earlier position must fail, because it would silently
+   * miss acknowledged messages that this log lacks.
+   */
+  private epochsOf({ log, reset }: Adoption, epoch: Epoch): Epoch[] {
+    if (reset === null) return continuedWithEntries(log, epoch);
+    const { context, number } = this.term;
+    context.meter.count('history_roots_total', 1, reset);
+    context.log.warn(
+      `durable history was reset because ${RESET_TEXTS[reset]}; its messages were kept, but clients cannot recover from earlier positions`,
+      { channel: log.channel },
+    );
+    return continuedWithEntries({ ...log, epochHistory: retagged(log.epochHistory, context.boot, number) }, epoch);
+  }
+}
+
+type Loaded = (entries: readonly StoredEntry[]) => void;
+
+/** Returns the segment that turns a replica into the adopted log, whose last entries are `tail`. */
+function replacementOf(
+  replica: ReplicaSummary | undefined,
+  log: ReplicaSummary,
+  tail: readonly StoredEntry[],
+  head: Pick<LogSegment, 'epochHistory' | 'size' | 'ttlMs' | 'attachments'>,
+): LogSegment {
+  const { channel, firstOffset, lastOffset, idleMs, committed, lastAgeMs, publishers, revision } = log;
+  const kept = keptOffset(replica, log);
+  const tailFrom = lastOffset - tail.length + 1;
+  const from = Math.max(tailFrom, kept + 1);
+  return segmentOf('replace', channel, {
+    ...head,
+    from,
+    entries: tail.slice(from - tailFrom),
+    to: kept,
+    expectedLast: replica?.lastOffset ?? 0,
+    firstOffset,
+    idleMs,
+    committed,
+    lastAgeMs,
+    publishers,
+    revision,
+  });
+}
