@@ -181,7 +181,7 @@ export interface Tuning {
   readonly historyCopies: number;
 
   /** The maximum number of idle durable channels whose heads stay in memory. `historyBytes` can lower it. */
-  readonly durableCacheStreams: number;
+  readonly durableCacheChannels: number;
   /** A replica that lacks more than this many bytes of a durable channel receives them after the channel has resumed. */
   readonly durableInlineBytes: number;
   /** If a node gains this many durable channels that never had a message, the unused ones expire early. */
@@ -273,7 +273,7 @@ export const DEFAULTS: Tuning = {
   historyHeld: 10_000,
   historyHeldBytes: 16_777_216,
   historyCopies: 256,
-  durableCacheStreams: 32_768,
+  durableCacheChannels: 32_768,
   durableInlineBytes: 131_072,
   durableEmptyChannels: 100_000,
   slowSyncMs: 2000,

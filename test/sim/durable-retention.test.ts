@@ -78,7 +78,7 @@ t.test('Retention: the downtime of one node counts as far as the others were run
 });
 
 t.test('Retention: idle channels outside the cache expire message by message', async (t) => {
-  const tuning = { ...FAST, durableCacheStreams: 0, historyMetaTtlMs: 5000 };
+  const tuning = { ...FAST, durableCacheChannels: 0, historyMetaTtlMs: 5000 };
   const stage = new DurableStage({ tuning, channels: [channel({ ttlMs: 20_000 })] });
   const [site] = stage.cluster.sites;
   stage.publish(site);
@@ -106,7 +106,7 @@ t.test('Retention: channels that never had a message expire after historyMetaTtl
 });
 
 t.test('Retention: unused empty channels expire early if there are too many', async (t) => {
-  const stage = new DurableStage({ nodes: 1, tuning: { ...FAST, durableEmptyChannels: 20, durableCacheStreams: 4 } });
+  const stage = new DurableStage({ nodes: 1, tuning: { ...FAST, durableEmptyChannels: 20, durableCacheChannels: 4 } });
   const [site] = stage.cluster.sites;
   site.history = [{ channels: ['*'], size: 10, ttlMs: 168 * HOUR_MS, durable: true }];
   restart(stage, 0);

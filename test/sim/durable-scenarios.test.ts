@@ -221,7 +221,7 @@ t.test('Durable history: a replaced leader does not confirm a purge of its empty
 t.test(
   'Durable history: a leader whose store silently loses a channel does not erase the other replicas',
   async (t) => {
-    const stage = new DurableStage({ tuning: { ...quietScenario().tuning, durableCacheStreams: 0 } });
+    const stage = new DurableStage({ tuning: { ...quietScenario().tuning, durableCacheChannels: 0 } });
     const [a, b] = stage.replicas;
     t.strictSame([stage.publish(a), stage.publish(a)], [0, 1]);
     stage.run(3000);

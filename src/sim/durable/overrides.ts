@@ -1,8 +1,8 @@
 /** The deliberately wrong variants of durable history, one for each of its safety rules (see world/sim-mesh.ts). */
 
+import { segmentOf } from '../../core/history/durable/replication/term-link.js';
 import type { StorageNode } from '../../core/history/durable/storage-node.js';
 import type { Term } from '../../core/history/durable/term.js';
-import { segmentOf } from '../../core/history/durable/replication/term-link.js';
 import { HistoryPolicies } from '../../core/history/log/policy.js';
 import type { MeshComponents } from '../../core/mesh/components.js';
 import type { DurableRule } from '../safety-rules.js';
@@ -48,7 +48,7 @@ export const DURABLE_OVERRIDES: Readonly<Record<DurableRule, (storage: StorageNo
     ),
   'durable-atomic-replace': (storage) =>
     inEachTerm(storage, (term) =>
-      override(term.replica, 'apply', (apply) => (segment) => {
+      override(term.handler, 'apply', (apply) => (segment) => {
         const { action, channel, from, entries } = segment;
         if (action !== 'replace' || term.replicasOf(channel)[0] === term.context.selfId) return apply(segment);
         // The replica claims the whole log under the new term, but has lost the entries that came with it.

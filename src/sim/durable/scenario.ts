@@ -217,7 +217,7 @@ function drawTuning(random: SeededRandom, profile: DurableProfile): Partial<Tuni
     replicas: random.pick(profile === 'stragglers' || profile === 'transfers' ? [2, 2, 2, 3] : [2, 3, 3, 3]),
     walkChannels: random.pick([1, 2000, 2000]),
     historyCopies: random.pick([1, 256, 256]),
-    durableCacheStreams: random.pick([1, 2, 4]),
+    durableCacheChannels: random.pick([1, 2, 4]),
     // With one byte, every committed entry that a replica lacks is copied after its channel has resumed.
     durableInlineBytes: random.pick([1, 1, 131_072]),
     historyRecent: random.pick([1, 100]),

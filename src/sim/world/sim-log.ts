@@ -1,7 +1,13 @@
 /** One channel on a simulated disk. Applying a change asserts that the head and the entries agree. */
 
 import { heldBy } from '../../core/history/durable/disk/channel-replica.js';
-import type { ChannelChange, EntryRecord, Head, OffsetRange, StoreBatch } from '../../core/history/durable/model/store.js';
+import type {
+  ChannelChange,
+  EntryRecord,
+  Head,
+  OffsetRange,
+  StoreBatch,
+} from '../../core/history/durable/model/store.js';
 import { InvariantError } from '../../errors.js';
 
 export interface SimLog {

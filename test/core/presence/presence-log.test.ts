@@ -2,7 +2,7 @@ import t from 'tap';
 import { formatClientId } from '../../../src/core/client-id.js';
 import { LeaderState } from '../../../src/core/history/log/leader-state.js';
 import { continued, MAX_EPOCHS } from '../../../src/core/history/log/position.js';
-import type { StreamRule } from '../../../src/core/history/log/stream.js';
+import type { RetentionRule } from '../../../src/core/history/log/stream.js';
 import type { LedStream } from '../../../src/core/history/memory/internal-streams.js';
 import { infoOf, presenceEvent, readEntry, writeChange } from '../../../src/core/presence/entry-codec.js';
 import { PresenceLog } from '../../../src/core/presence/presence-log.js';
@@ -17,7 +17,7 @@ function stream() {
   const stream = streams.get('presence c');
   let epochs = 0;
   const room = { left: Number.POSITIVE_INFINITY };
-  const write = ({ leaderState }: LedStream, data: Uint8Array, rule: StreamRule): boolean => {
+  const write = ({ leaderState }: LedStream, data: Uint8Array, rule: RetentionRule): boolean => {
     if (room.left-- <= 0) return false;
     streams.applyRule(stream, rule);
     leaderState.committed = streams.append(stream, entry({ by: 0, seq: 0, data }));

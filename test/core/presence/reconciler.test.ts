@@ -1,7 +1,7 @@
 import t from 'tap';
 import { formatClientId } from '../../../src/core/client-id.js';
 import { LeaderState } from '../../../src/core/history/log/leader-state.js';
-import type { StreamRule } from '../../../src/core/history/log/stream.js';
+import type { RetentionRule } from '../../../src/core/history/log/stream.js';
 import type { InternalStreams, LedStream } from '../../../src/core/history/memory/internal-streams.js';
 import type { Message } from '../../../src/core/message.js';
 import { type PresenceMember, readEntry } from '../../../src/core/presence/entry-codec.js';
@@ -44,7 +44,7 @@ function setup(limits: Partial<ReconcilerLimits> = {}) {
     }
     return one;
   };
-  const write = ({ stream }: LedStream, data: Uint8Array, rule: StreamRule): boolean => {
+  const write = ({ stream }: LedStream, data: Uint8Array, rule: RetentionRule): boolean => {
     if (!state.accepts) return false;
     streams.applyRule(stream, rule);
     streams.append(stream, entry({ by: 0, seq: 0, data }));

@@ -51,9 +51,9 @@ export class ConsumerLeader {
 
   handle(request: Request, respond: Respond): void {
     const { id } = request;
-    const isAssigned = (): boolean => this.term.leadership.isAssigned(this.term.streams.get(id.channel));
+    const isAssigned = (): boolean => this.term.leadership.isAssigned(this.term.cache.get(id.channel));
     // Like a read, any request creates the channel.
-    if (this.deps.isFull(id.channel) && isAssigned() && this.term.streams.get(id.channel).term === 0)
+    if (this.deps.isFull(id.channel) && isAssigned() && this.term.cache.get(id.channel).term === 0)
       return respond(diskFull(id));
     this.whenReady(id.channel, respond, (served) => {
       const { channel, dispatchers } = served;
@@ -68,7 +68,7 @@ export class ConsumerLeader {
   private whenReady(name: string, refuse: (outcome: null) => void, act: (served: Served) => void): void {
     const { term } = this;
     if (term.hasEnded) return refuse(null);
-    const stream = term.streams.get(name);
+    const stream = term.cache.get(name);
     const state = term.leadership.leaderStateOf(stream);
     if (!term.leadership.isAssigned(stream)) return refuse(null);
     if (!state?.ready) {

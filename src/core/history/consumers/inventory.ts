@@ -145,12 +145,12 @@ export class Inventory {
   }
 
   private mayHaveConsumers(channel: string, head: Head): boolean {
-    return (head.revision > 0 || this.term.streams.find(channel) !== undefined) && this.leads(channel);
+    return (head.revision > 0 || this.term.cache.find(channel) !== undefined) && this.leads(channel);
   }
 
   /** Reads a channel without adding it to the cache. */
   private read(channel: string): { head: Head | null; attachments: ReadonlyMap<string, Uint8Array> } {
-    const cached = this.term.streams.find(channel);
+    const cached = this.term.cache.find(channel);
     return cached ? { head: cached.head(), attachments: cached.attachments } : this.term.deps.store.open(channel);
   }
 

@@ -1,8 +1,8 @@
 /** The consumers of one channel that this node leads. It lives as long as the channel's leader state. */
 
 import type { Position } from '../../message.js';
+import type { ChannelReplica } from '../durable/disk/channel-replica.js';
 import type { DurableLeaderState } from '../durable/replication/durable-leader-state.js';
-import type { DurableStream } from '../durable/disk/channel-replica.js';
 import type { Term } from '../durable/term.js';
 import { epochIndex, positionAt } from '../log/position.js';
 import type { ConsumerId, Operation, Outcome, PositionRange, Respond } from './protocol.js';
@@ -24,7 +24,7 @@ export class LedChannel {
 
   constructor(
     readonly term: Term,
-    readonly stream: DurableStream,
+    readonly stream: ChannelReplica,
     readonly state: DurableLeaderState,
   ) {}
 

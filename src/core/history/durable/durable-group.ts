@@ -14,14 +14,14 @@ import type { GroupCounts, GroupOwner, ReplicationGroup } from '../leader/group.
 import { APPEND_REFUSED, type AppendRequest } from '../leader/leader.js';
 import { READ_REFUSED, type ReadReply, type ReadRequest } from '../leader/read-handler.js';
 import type { AppendCallback } from '../log/leader-state.js';
-import { ClusterState } from './roster/cluster-state.js';
+import type { RosterObstacle } from './model/status.js';
 import type { StreamRequest } from './resumable/requests.js';
 import { ResumableClient } from './resumable/resumable-client.js';
 import type { Respond } from './resumable/resumable-leader.js';
 import type { StreamTotals } from './resumable/sweeper.js';
+import { ClusterState } from './roster/cluster-state.js';
 import type { RosterUpdate } from './roster/roster-coordinator.js';
 import { obstacleOf } from './roster/roster-plan.js';
-import type { RosterObstacle } from './model/status.js';
 import { StorageNode } from './storage-node.js';
 import type { Term } from './term.js';
 
@@ -189,7 +189,7 @@ export class DurableGroup implements ReplicationGroup {
     const { term } = this;
     const { channel } = request;
     // A read creates the channel, which needs room too.
-    const hasNoRoom = this.fullReplicaOf(channel) !== undefined && term?.streams.get(channel).term === 0;
+    const hasNoRoom = this.fullReplicaOf(channel) !== undefined && term?.cache.get(channel).term === 0;
     if (term === null || (hasNoRoom && term.leadership.transfer !== 'running')) reply(READ_REFUSED);
     else term.read(request, reply);
   }
@@ -220,15 +220,15 @@ export class DurableGroup implements ReplicationGroup {
   // ── introspection ──
 
   inspect(channel: string): ReturnType<ReplicationGroup['inspect']> {
-    const stream = this.storage?.disk.streams.get(channel);
-    return { stream, leads: (stream && this.term?.leadership.leaderStateOf(stream)?.ready) ?? false };
+    const replica = this.storage?.disk.cache.get(channel);
+    return { stream: replica, leads: (replica && this.term?.leadership.leaderStateOf(replica)?.ready) ?? false };
   }
 
   counts(): GroupCounts {
     if (this.storage === null) return { streams: 0, entries: 0, bytes: 0, leading: 0 };
-    const { store, streams } = this.storage.disk;
+    const { store, cache } = this.storage.disk;
     let leading = 0;
-    for (const { leaderState } of streams.values()) if (leaderState !== null) leading++;
-    return { streams: store.totals.channels, entries: store.totals.entries, bytes: streams.bytes, leading };
+    for (const { leaderState } of cache.values()) if (leaderState !== null) leading++;
+    return { streams: store.totals.channels, entries: store.totals.entries, bytes: cache.bytes, leading };
   }
 }

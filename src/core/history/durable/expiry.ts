@@ -5,17 +5,17 @@
 
 import { isResumableChannel } from '../../internal-names.js';
 import { RESUMABLE_RULE } from '../log/policy.js';
-import { type DurableLeaderState, stateOf } from './replication/durable-leader-state.js';
-import type { DurableLeadership } from './takeover/durable-leadership.js';
-import type { DurableReplicator } from './replication/durable-replicator.js';
-import type { DurableStream } from './disk/channel-replica.js';
-import type { ReplicaReader } from './replication/replica-reader.js';
+import type { ChannelReplica } from './disk/channel-replica.js';
 import type { ChannelSummary, Head } from './model/store.js';
+import { type DurableLeaderState, stateOf } from './replication/durable-leader-state.js';
+import type { DurableReplicator } from './replication/durable-replicator.js';
+import type { ReplicaReader } from './replication/replica-reader.js';
 import { segmentOf } from './replication/term-link.js';
 import type { TermScope } from './replication/term-scope.js';
+import type { DurableLeadership } from './takeover/durable-leadership.js';
 
-/** The maximum number of cached streams that one step visits. */
-const STREAMS_PER_STEP = 4000;
+/** The maximum number of cached replicas that one step visits. */
+const REPLICAS_PER_STEP = 4000;
 const SCAN_PAGE = 250;
 const SCAN_PAUSE_MS = 10;
 /** The size of the pages in which the first unexpired entry is searched. */
@@ -31,7 +31,7 @@ export class Expiry {
   /** True once a scan has found a resumable stream. Those expire as a whole (resumable/lifetime.ts). */
   hasResumable = false;
   private readonly startedAt: number;
-  private walk: Iterator<DurableStream> | null = null;
+  private walk: Iterator<ChannelReplica> | null = null;
   /** The earliest time at which a channel outside the cache needs a visit, and the earliest start of the next scan. */
   private dueAt = Number.POSITIVE_INFINITY;
   private restUntil = Number.NEGATIVE_INFINITY;
@@ -53,8 +53,8 @@ export class Expiry {
   /** Runs about once per second. */
   step(): void {
     const { term } = this;
-    this.walk ??= term.streams.values();
-    for (let left = STREAMS_PER_STEP; left > 0 && this.walk !== null; left--) {
+    this.walk ??= term.cache.values();
+    for (let left = REPLICAS_PER_STEP; left > 0 && this.walk !== null; left--) {
       const next = this.walk.next();
       if (next.done) this.walk = null;
       else if (next.value.leaderState !== null) this.visit(next.value, () => {});
@@ -89,14 +89,14 @@ export class Expiry {
     this.dueAt = Number.NEGATIVE_INFINITY;
   }
 
-  /** Remembers when a stream that leaves the cache is due, and keeps the time of its last use if that matters. */
-  evicting(stream: DurableStream): void {
+  /** Remembers when a replica that leaves the cache is due, and keeps the time of its last use if that matters. */
+  evicting(replica: ChannelReplica): void {
     const { clock, tuning } = this.term.context;
-    if (stream.leaderState === null) return;
-    this.dueAt = Math.min(this.dueAt, clock.now() + this.dueIn(stream));
-    const isOutdated = stream.touchedAt - stream.savedTouchedAt > tuning.historyMetaTtlMs / 4;
-    const isRead = isResumableChannel(stream.name) && stream.touchedAt > stream.savedTouchedAt;
-    if (isRead || (isOutdated && stream.log.first === undefined)) stream.save();
+    if (replica.leaderState === null) return;
+    this.dueAt = Math.min(this.dueAt, clock.now() + this.dueIn(replica));
+    const isOutdated = replica.touchedAt - replica.savedTouchedAt > tuning.historyMetaTtlMs / 4;
+    const isRead = isResumableChannel(replica.name) && replica.touchedAt > replica.savedTouchedAt;
+    if (isRead || (isOutdated && replica.log.first === undefined)) replica.save();
   }
 
   private scan(after: string, done: () => void): void {
@@ -114,7 +114,7 @@ export class Expiry {
       for (const stored of page) {
         if (!this.isDue(stored)) continue;
         remaining++;
-        this.visit(term.streams.get(stored.channel), visited);
+        this.visit(term.cache.get(stored.channel), visited);
       }
       visited();
     });
@@ -123,7 +123,7 @@ export class Expiry {
   private isDue({ channel, head }: ChannelSummary): boolean {
     const { term } = this;
     this.hasResumable ||= isResumableChannel(channel);
-    if (term.replicasOf(channel)[0] !== term.context.selfId || term.streams.find(channel)?.leaderState) return false;
+    if (term.replicasOf(channel)[0] !== term.context.selfId || term.cache.find(channel)?.leaderState) return false;
     const { size, ttlMs } = term.ruleFor(channel, head);
     const dueIn = this.timeUntilDue(head, size, ttlMs, term.retention.ageOf(head.touchedAt));
     if (dueIn <= 0 || size !== head.size || ttlMs !== head.ttlMs) return true;
@@ -131,8 +131,8 @@ export class Expiry {
     return false;
   }
 
-  private dueIn(stream: DurableStream): number {
-    return this.timeUntilDue(stream, stream.maxEntries, stream.ttlMs, stream.idleMs);
+  private dueIn(replica: ChannelReplica): number {
+    return this.timeUntilDue(replica, replica.maxEntries, replica.ttlMs, replica.idleMs);
   }
 
   private timeUntilDue(log: Retained, size: number, ttlMs: number, idleMs: number): number {
@@ -154,94 +154,95 @@ export class Expiry {
     return Math.max(graceIn, historyMetaTtlMs - idleMs, lastOffset === 0 ? 0 : purgedMs - lastAgeMs);
   }
 
-  private visit(stream: DurableStream, done: () => void): void {
-    const state = this.leadership.leaderStateOf(stream);
+  private visit(replica: ChannelReplica, done: () => void): void {
+    const state = this.leadership.leaderStateOf(replica);
     if (state === null || !state.ready || state.isExpiring) return done();
-    this.applyRule(stream, state);
-    this.trimExcess(stream, state);
-    if (this.dueIn(stream) > 0) return done();
+    this.applyRule(replica, state);
+    this.trimExcess(replica, state);
+    if (this.dueIn(replica) > 0) return done();
     state.isExpiring = true;
     const finish = (): void => {
       state.isExpiring = false;
       done();
     };
-    if (stream.log.first === undefined) return this.deleteIfUnused(stream, state, finish);
-    const isQuiet = this.term.retention.ageOf(stream.lastTime) >= 2 * this.term.context.tuning.publishTimeoutMs;
-    if (isQuiet) this.remove(stream, state.committed - stream.maxEntries);
-    this.trim(stream);
-    if (this.term.retention.ageOf(stream.firstTime) < stream.ttlMs) return finish();
-    this.search(stream, stream.firstOffset, state.committed, finish);
+    if (replica.log.first === undefined) return this.deleteIfUnused(replica, state, finish);
+    const isQuiet = this.term.retention.ageOf(replica.lastTime) >= 2 * this.term.context.tuning.publishTimeoutMs;
+    if (isQuiet) this.remove(replica, state.committed - replica.maxEntries);
+    this.trim(replica);
+    if (this.term.retention.ageOf(replica.firstTime) < replica.ttlMs) return finish();
+    this.search(replica, replica.firstOffset, state.committed, finish);
   }
 
   /** Removes the entries beyond `size` that no retry can need any more, also if the channel never becomes quiet. */
-  private trimExcess(stream: DurableStream, state: DurableLeaderState): void {
+  private trimExcess(replica: ChannelReplica, state: DurableLeaderState): void {
     const { clock, tuning } = this.term.context;
     const now = clock.now();
     if (now - state.markedAt < 2 * tuning.publishTimeoutMs) return;
-    this.remove(stream, Math.min(state.markedOffset, state.committed - stream.maxEntries));
+    this.remove(replica, Math.min(state.markedOffset, state.committed - replica.maxEntries));
     state.markedOffset = state.committed;
     state.markedAt = now;
   }
 
   /** Stores the current limits, because they still apply if the rule is removed. */
-  private applyRule(stream: DurableStream, state: DurableLeaderState): void {
-    const { head } = stream.log.stored;
-    if (!state.needsEpoch || head === null || (head.size === stream.maxEntries && head.ttlMs === stream.ttlMs)) return;
-    this.replicator.appended(stream, state);
+  private applyRule(replica: ChannelReplica, state: DurableLeaderState): void {
+    const { head } = replica.log.stored;
+    if (!state.needsEpoch || head === null || (head.size === replica.maxEntries && head.ttlMs === replica.ttlMs))
+      return;
+    this.replicator.appended(replica, state);
   }
 
   /** Removes all committed entries if the newest one has expired. It needs no read, so it runs before every request. */
-  trim(stream: DurableStream): void {
-    if (stream.log.first !== undefined && this.term.retention.ageOf(stream.lastTime) >= stream.ttlMs)
-      this.remove(stream, stream.lastOffset);
+  trim(replica: ChannelReplica): void {
+    if (replica.log.first !== undefined && this.term.retention.ageOf(replica.lastTime) >= replica.ttlMs)
+      this.remove(replica, replica.lastOffset);
   }
 
   /** Removes the expired entries among those that were read from `from` on. Returns how many have expired. */
-  trimPage(stream: DurableStream, from: number, page: readonly { readonly ageMs: number }[]): number {
-    const unexpired = page.findIndex(({ ageMs }) => ageMs < stream.ttlMs);
+  trimPage(replica: ChannelReplica, from: number, page: readonly { readonly ageMs: number }[]): number {
+    const unexpired = page.findIndex(({ ageMs }) => ageMs < replica.ttlMs);
     const expired = unexpired < 0 ? page.length : unexpired;
-    if (expired > 0) this.remove(stream, from + expired - 1);
-    if (unexpired >= 0 && from + expired === stream.firstOffset)
-      stream.firstTime = this.term.retention.timeAt(page[unexpired].ageMs);
+    if (expired > 0) this.remove(replica, from + expired - 1);
+    if (unexpired >= 0 && from + expired === replica.firstOffset)
+      replica.firstTime = this.term.retention.timeAt(page[unexpired].ageMs);
     return expired;
   }
 
   /** Finds the first unexpired entry by bisection. `probe` is the next offset to read, and no later one than `last` has expired. */
-  private search(stream: DurableStream, probe: number, last: number, done: () => void): void {
-    if (stream.firstOffset > last) return done();
-    this.reader.read(stream, { from: probe, to: last }, PROBE_BYTES, (page) => {
+  private search(replica: ChannelReplica, probe: number, last: number, done: () => void): void {
+    if (replica.firstOffset > last) return done();
+    this.reader.read(replica, { from: probe, to: last }, PROBE_BYTES, (page) => {
       if (page === null || page.length === 0) return done();
-      const expired = this.trimPage(stream, probe, page);
-      if (expired < page.length && probe + expired === stream.firstOffset) {
-        stream.save();
+      const expired = this.trimPage(replica, probe, page);
+      if (expired < page.length && probe + expired === replica.firstOffset) {
+        replica.save();
         return done();
       }
       const end = expired < page.length ? probe + expired : last;
-      this.search(stream, Math.floor((stream.firstOffset + end) / 2), end, done);
+      this.search(replica, Math.floor((replica.firstOffset + end) / 2), end, done);
     });
   }
 
-  private remove(stream: DurableStream, upTo: number): void {
-    const state = stateOf(stream);
-    if (this.term.hasEnded || !state?.ready || Math.min(upTo, state.committed) < stream.firstOffset) return;
-    stream.remove(Math.min(upTo, state.committed));
-    this.replicator.appended(stream, state);
+  private remove(replica: ChannelReplica, upTo: number): void {
+    const state = stateOf(replica);
+    if (this.term.hasEnded || !state?.ready || Math.min(upTo, state.committed) < replica.firstOffset) return;
+    replica.remove(Math.min(upTo, state.committed));
+    this.replicator.appended(replica, state);
   }
 
   /** Deletes an empty channel on all its replicas. Under an unsettled roster, an older replica could take its place. */
-  private deleteIfUnused(stream: DurableStream, state: DurableLeaderState, done: () => void): void {
+  private deleteIfUnused(replica: ChannelReplica, state: DurableLeaderState, done: () => void): void {
     const { term } = this;
     if (!term.isSettled) return done();
-    stream.pins++;
-    term.deps.hasSubscribers(stream.name, (hasSubscribers) => {
-      stream.pins--;
-      const isDue = !term.hasEnded && stream.log.first === undefined && this.dueIn(stream) <= 0;
-      if (!isDue || !state.isIdle() || stream.waitingForLeader !== null || stream.pins > 0) return done();
-      if (hasSubscribers || stream.attachments.size > 0) stream.touchedAt = term.context.clock.now();
+    replica.pins++;
+    term.deps.hasSubscribers(replica.name, (hasSubscribers) => {
+      replica.pins--;
+      const isDue = !term.hasEnded && replica.log.first === undefined && this.dueIn(replica) <= 0;
+      if (!isDue || !state.isIdle() || replica.waitingForLeader !== null || replica.pins > 0) return done();
+      if (hasSubscribers || replica.attachments.size > 0) replica.touchedAt = term.context.clock.now();
       else {
-        stream.leaderState = null;
-        for (const nodeId of state.replicaIds) term.links.get(nodeId)!.send(segmentOf('drop', stream.name));
-        stream.drop();
+        replica.leaderState = null;
+        for (const nodeId of state.replicaIds) term.links.get(nodeId)!.send(segmentOf('drop', replica.name));
+        replica.drop();
       }
       done();
     });

@@ -7,13 +7,18 @@ import type { CoreContext } from '../../context.js';
 import { STORAGE_DEFAULTS } from '../../mesh-options.js';
 import type { GroupOwner } from '../leader/group.js';
 import { hasDurableRule } from '../log/policy.js';
-import type { ClusterState } from './roster/cluster-state.js';
 import { randomId } from './disk/disk-identity.js';
 import type { LocalDisk } from './disk/local-disk.js';
 import type { TermDefinition } from './model/placement.js';
-import { Readiness } from './roster/readiness.js';
 import { diskIdsOf, lastTerm, mergeLogs, missingDisks, nodeIdsOf } from './model/roster.js';
-import { type Proposal, RosterCoordinator, type RosterParticipant, type RosterUpdate } from './roster/roster-coordinator.js';
+import type { ClusterState } from './roster/cluster-state.js';
+import { Readiness } from './roster/readiness.js';
+import {
+  type Proposal,
+  RosterCoordinator,
+  type RosterParticipant,
+  type RosterUpdate,
+} from './roster/roster-coordinator.js';
 import { type NodeState, obstacleOf, RosterPlanner } from './roster/roster-plan.js';
 import type { StorageView } from './roster/storage-view.js';
 import type { Term } from './term.js';

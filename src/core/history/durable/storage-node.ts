@@ -3,16 +3,16 @@
 import type { CoreContext } from '../../context.js';
 import type { DurableBatch } from '../../frames/durable.js';
 import type { GroupOwner } from '../leader/group.js';
-import type { ClusterState } from './roster/cluster-state.js';
 import { LocalDisk } from './disk/local-disk.js';
-import type { TermDefinition } from './model/placement.js';
 import { formatDuration } from './disk/retention-clock.js';
+import type { TermDefinition } from './model/placement.js';
 import { openRosters, ruleSetsOf } from './model/roster.js';
-import { type AgentDeps, RosterAgent } from './roster-agent.js';
 import type { StorageStatus, StorageWarning } from './model/status.js';
 import type { Store } from './model/store.js';
-import { Term } from './term.js';
 import type { TermDeps } from './replication/term-scope.js';
+import type { ClusterState } from './roster/cluster-state.js';
+import { type AgentDeps, RosterAgent } from './roster-agent.js';
+import { Term } from './term.js';
 
 const TICK_MS = 1000;
 const STATES = { running: 'transferring', blocked: 'degraded', complete: 'settled' } as const;
@@ -39,7 +39,7 @@ export class StorageNode {
       createTerm: (definition) => this.createTerm(definition),
       updateGateway: deps.updateGateway,
     });
-    this.disk.streams.evicting = (stream) => this.agent.term?.expiry.evicting(stream);
+    this.disk.cache.evicting = (replica) => this.agent.term?.expiry.evicting(replica);
   }
 
   /** Reads the node record. The node must not join a cluster before this. */
@@ -61,10 +61,10 @@ export class StorageNode {
 
   createTerm(definition: TermDefinition): Term {
     const { disk, agent, context } = this;
-    const { store, streams, journal, retention, identity } = disk;
+    const { store, cache, journal, retention, identity } = disk;
     return new Term(definition, context, this.owner, {
       store,
-      streams,
+      cache,
       journal,
       retention,
       isRestored: identity.record.isRestored,
@@ -102,7 +102,7 @@ export class StorageNode {
     if (hasAged) term?.expiry.rescan();
     if (term?.isActive) term.tick();
     this.onTick();
-    this.owner.reserveMemory(this.disk.streams.bytes);
+    this.owner.reserveMemory(this.disk.cache.bytes);
   }
 
   receive(nodeId: string, batch: DurableBatch): void {
@@ -113,7 +113,7 @@ export class StorageNode {
   }
 
   status(): StorageStatus {
-    const { store, identity, streams } = this.disk;
+    const { store, identity, cache } = this.disk;
     const { diskId, rosters } = identity.record;
     const { placement, obstacle, missing, full, transfer } = this.cluster;
     const roster = placement?.roster ?? openRosters(rosters).at(-1);
@@ -134,7 +134,7 @@ export class StorageNode {
       wasDamaged: this.wasDamaged,
       channels: store.totals.channels,
       entries: store.totals.entries,
-      bytes: streams.bytes,
+      bytes: cache.bytes,
       waitingChannels: placement === null ? store.totals.channels : waiting,
     };
   }

@@ -9,27 +9,27 @@ import type { Peer } from '../../peers/peer.js';
 import type { GroupOwner } from '../leader/group.js';
 import { APPEND_REFUSED, type AppendRequest, Leader } from '../leader/leader.js';
 import { PageLoader } from '../leader/page-loader.js';
-import type { ReplicationProtocol, StreamLogs } from '../leader/protocol.js';
+import type { ChannelLogs, ReplicationProtocol } from '../leader/protocol.js';
 import { READ_REFUSED, ReadHandler, type ReadReply, type ReadRequest } from '../leader/read-handler.js';
 import type { AppendCallback } from '../log/leader-state.js';
 import type { LogReader } from '../ports.js';
-import { DuplicateFinder } from './replication/duplicate-finder.js';
-import { DurableLeadership } from './takeover/durable-leadership.js';
-import { DurableReplica } from './replication/segment-handler.js';
-import { DurableReplicator } from './replication/durable-replicator.js';
-import type { DurableStream } from './disk/channel-replica.js';
+import type { ChannelReplica } from './disk/channel-replica.js';
 import { Expiry } from './expiry.js';
-import { LeaderCheck } from './replication/leader-check.js';
 import type { TermDefinition } from './model/placement.js';
+import { DuplicateFinder } from './replication/duplicate-finder.js';
+import { DurableReplicator } from './replication/durable-replicator.js';
+import { LeaderCheck } from './replication/leader-check.js';
 import { ReplicaReader } from './replication/replica-reader.js';
-import { ResumableLeader } from './resumable/resumable-leader.js';
+import { SegmentHandler } from './replication/segment-handler.js';
 import type { TermLink } from './replication/term-link.js';
 import { type TermDeps, TermScope } from './replication/term-scope.js';
+import { ResumableLeader } from './resumable/resumable-leader.js';
+import { DurableLeadership } from './takeover/durable-leadership.js';
 
 export class Term extends TermScope {
   readonly leadership: DurableLeadership;
   readonly replicator: DurableReplicator;
-  readonly replica: DurableReplica;
+  readonly handler: SegmentHandler;
   readonly leader: Leader;
   readonly readHandler: ReadHandler;
   readonly leaderCheck: LeaderCheck;
@@ -42,9 +42,9 @@ export class Term extends TermScope {
   constructor(definition: TermDefinition, context: CoreContext, owner: GroupOwner, deps: TermDeps) {
     super(definition, context, owner, deps);
     this.reader = new ReplicaReader(this);
-    this.replica = new DurableReplica(this);
+    this.handler = new SegmentHandler(this);
     this.replicator = new DurableReplicator(this);
-    this.leadership = new DurableLeadership(this, this.reader, this.replica, this.replicator);
+    this.leadership = new DurableLeadership(this, this.reader, this.handler, this.replicator);
     this.leaderCheck = new LeaderCheck(this, this.reader, this.replicator);
     this.expiry = new Expiry(this, this.leadership, this.replicator, this.reader);
     this.pages = new PageLoader(context, this.logReader());
@@ -52,38 +52,38 @@ export class Term extends TermScope {
     const duplicates = new DuplicateFinder(this, this.reader);
     const protocol: Omit<ReplicationProtocol, 'leader'> = {
       isDurable: true,
-      streams: this.streamLogs(),
+      streams: this.channelLogs(),
       pages: this.pages,
       leadership: this.leadership,
       replicator: this.replicator,
-      mustLookUp: (stream: DurableStream, publish) => duplicates.mustLookUp(stream, publish),
+      mustLookUp: (replica: ChannelReplica, publish) => duplicates.mustLookUp(replica, publish),
       rulesDiffer: ({ name }) => !this.isVerified(name),
     };
     this.leader = new Leader(context, owner, protocol);
     this.readHandler = new ReadHandler(context, owner.host, { ...protocol, leader: this.leader });
   }
 
-  private streamLogs(): StreamLogs {
+  private channelLogs(): ChannelLogs {
     return {
-      get: (name) => this.streams.get(name),
+      get: (name) => this.cache.get(name),
       release: () => {},
       // The sender's rule applies only to a new channel, and only if this node knows no durable rule for it.
-      applyRule: (stream: DurableStream, rule) => {
-        if (stream.term === 0 && rule.size > 0) stream.setRule(rule);
+      applyRule: (replica: ChannelReplica, rule) => {
+        if (replica.term === 0 && rule.size > 0) replica.setRule(rule);
       },
-      append: (stream: DurableStream, entry) => stream.append(entry),
-      trim: (stream: DurableStream) => this.expiry.trim(stream),
-      remove: (stream: DurableStream, upTo) => stream.remove(upTo),
+      append: (replica: ChannelReplica, entry) => replica.append(entry),
+      trim: (replica: ChannelReplica) => this.expiry.trim(replica),
+      remove: (replica: ChannelReplica, upTo) => replica.remove(upTo),
     };
   }
 
   private logReader(): LogReader {
     return {
-      read: (stream: DurableStream, { from, limit, maxBytes }, done) =>
-        this.reader.read(stream, { from, to: from + limit - 1 }, maxBytes, (page) => {
+      read: (replica: ChannelReplica, { from, limit, maxBytes }, done) =>
+        this.reader.read(replica, { from, to: from + limit - 1 }, maxBytes, (page) => {
           if (page === null) return done('unavailable');
           const now = this.context.clock.now();
-          this.expiry.trimPage(stream, from, page);
+          this.expiry.trimPage(replica, from, page);
           done(page.map((entry, i) => ({ ...entry, offset: from + i, at: now - entry.ageMs })));
         }),
     };
@@ -95,7 +95,7 @@ export class Term extends TermScope {
     this.leader.append(peer, request, (result) => {
       if (result.outcome !== 'conflict') return respond(result);
       // Rule D11: the position may be the latest one of a later term.
-      this.leaderCheck.confirm(this.streams.get(request.channel), (isLeader) =>
+      this.leaderCheck.confirm(this.cache.get(request.channel), (isLeader) =>
         respond(isLeader ? result : APPEND_REFUSED),
       );
     });
@@ -103,11 +103,11 @@ export class Term extends TermScope {
 
   /** Rule D11: a read reflects every publish and purge that was acknowledged before it arrived. */
   read(request: ReadRequest, reply: (response: ReadReply) => void): void {
-    const stream = this.streams.get(request.channel);
-    if (!this.leadership.isAssigned(stream)) return reply(READ_REFUSED);
+    const replica = this.cache.get(request.channel);
+    if (!this.leadership.isAssigned(replica)) return reply(READ_REFUSED);
     // A purge waits for all replicas anyway, and a read before the activation waits for their reports.
     if (request.what === 'remove' || !this.isActive) return this.readHandler.read(request, reply);
-    this.leaderCheck.confirm(stream, (isLeader) =>
+    this.leaderCheck.confirm(replica, (isLeader) =>
       isLeader ? this.readHandler.read(request, reply) : reply(READ_REFUSED),
     );
   }
@@ -175,8 +175,8 @@ export class Term extends TermScope {
     const { action, channel } = segment;
     if (action === 'fetched' || action === 'page') return this.reader.onResponse(segment);
     if (this.replicasOf(channel)[0] !== nodeId) return false;
-    if (action !== 'read' && action !== 'fetch' && action !== 'findKey') return this.replica.apply(segment);
-    this.replica.answer(link, segment);
+    if (action !== 'read' && action !== 'fetch' && action !== 'findKey') return this.handler.apply(segment);
+    this.handler.answer(link, segment);
     return true;
   }
 }

@@ -18,12 +18,12 @@ import {
   UncommittedEntry,
 } from '../log/leader-state.js';
 import { positionAt } from '../log/position.js';
-import type { AnyStream, StreamRule } from '../log/stream.js';
+import type { AnyStream, RetentionRule } from '../log/stream.js';
 import type { GroupOwner } from './group.js';
-import type { ReplicationProtocol, StreamLogs } from './protocol.js';
+import type { ChannelLogs, ReplicationProtocol } from './protocol.js';
 
 export type AppendRequest = Pick<Append, 'channel' | 'key' | 'binary' | 'data' | 'seq' | 'after' | 'headers'> &
-  StreamRule;
+  RetentionRule;
 
 export const APPEND_REFUSED: AppendResult = {
   outcome: 'refused',
@@ -46,7 +46,7 @@ const MAX_PARKED = 4096;
 const MAX_UNCOMMITTED = 65_536;
 
 export class Leader {
-  private readonly streams: StreamLogs;
+  private readonly streams: ChannelLogs;
   /** The size of the uncommitted entries of all streams. */
   private uncommittedBytes = 0;
 
@@ -152,7 +152,7 @@ export class Leader {
   }
 
   /** Appends an entry that the leader itself produced. Returns false if too many entries are uncommitted. */
-  write(stream: AnyStream, leaderState: LeaderState, data: Uint8Array, rule: StreamRule): boolean {
+  write(stream: AnyStream, leaderState: LeaderState, data: Uint8Array, rule: RetentionRule): boolean {
     if (this.isFull(leaderState)) return false;
     this.streams.applyRule(stream, rule);
     this.add(stream, leaderState, { ...NO_DEDUP_KEY, binary: false, data, ageMs: 0, headers: '' }, IGNORE_RESULT);

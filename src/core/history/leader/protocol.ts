@@ -6,15 +6,15 @@
 import type { StoredEntry } from '../../frames/history.js';
 import type { DedupKey } from '../log/entry-log.js';
 import type { LeaderState } from '../log/leader-state.js';
-import type { AnyStream, StreamRule } from '../log/stream.js';
+import type { AnyStream, RetentionRule } from '../log/stream.js';
 import type { Leader } from './leader.js';
 import type { PageLoader } from './page-loader.js';
 
-export interface StreamLogs {
+export interface ChannelLogs {
   /** Returns the stream, and creates an empty one if necessary. `release` removes such a stream if it is unused. */
   get(name: string): AnyStream;
   release(stream: AnyStream): void;
-  applyRule(stream: AnyStream, rule: StreamRule): void;
+  applyRule(stream: AnyStream, rule: RetentionRule): void;
   /** Appends an entry and returns its offset. */
   append(stream: AnyStream, entry: StoredEntry): number;
   /** Applies the size and TTL limits. */
@@ -23,7 +23,7 @@ export interface StreamLogs {
   remove(stream: AnyStream, upTo: number): void;
 }
 
-export interface StreamLeadership {
+export interface ChannelLeadership {
   /** Returns the leader state if this node leads the stream, otherwise null. */
   leaderStateOf(stream: AnyStream): LeaderState | null;
   /** Returns true if this node leads the stream or is about to. */
@@ -32,7 +32,7 @@ export interface StreamLeadership {
   start(stream: AnyStream): void;
 }
 
-export interface StreamReplicator {
+export interface ChannelReplicator {
   /** Schedules the replication of new entries. `removed` does the same for a purge. */
   appended(stream: AnyStream, leaderState: LeaderState): void;
   removed(stream: AnyStream, leaderState: LeaderState): void;
@@ -44,10 +44,10 @@ export interface StreamReplicator {
 
 export interface ReplicationProtocol {
   readonly isDurable: boolean;
-  readonly streams: StreamLogs;
+  readonly streams: ChannelLogs;
   readonly pages: PageLoader;
-  readonly leadership: StreamLeadership;
-  readonly replicator: StreamReplicator;
+  readonly leadership: ChannelLeadership;
+  readonly replicator: ChannelReplicator;
   readonly leader: Leader;
   /**
    * Returns true if the stream's publishes must wait, because `log.find` cannot answer for one of them yet. The protocol

@@ -14,7 +14,7 @@ import type { AnyStream } from '../log/stream.js';
 import { CHUNK_BYTES, chunks, toWireEntries } from '../log/wire-entries.js';
 import type { HistoryHost } from '../ports.js';
 import type { PageResult } from './page-loader.js';
-import type { ReplicationProtocol, StreamLogs } from './protocol.js';
+import type { ChannelLogs, ReplicationProtocol } from './protocol.js';
 
 export type ReadRequest = Omit<Read, 'kind' | 'id'>;
 export type ReadReply = Omit<ReadAnswer, 'kind' | 'id'>;
@@ -47,7 +47,7 @@ function withoutEntries(outcome: ReadReply['outcome'], { epochHistory }: AnyStre
 }
 
 export class ReadHandler {
-  private readonly streams: StreamLogs;
+  private readonly streams: ChannelLogs;
   constructor(
     private readonly context: CoreContext,
     private readonly host: HistoryHost,

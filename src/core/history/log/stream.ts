@@ -5,7 +5,7 @@ import type { DedupKey, EntryLog } from './entry-log.js';
 import type { LeaderState } from './leader-state.js';
 import type { EpochHistory, LogRange } from './position.js';
 
-export interface StreamRule {
+export interface RetentionRule {
   readonly size: number;
   readonly ttlMs: number;
 }

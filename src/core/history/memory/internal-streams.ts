@@ -7,7 +7,7 @@
 import type { Position } from '../../message.js';
 import type { LeaderState } from '../log/leader-state.js';
 import { containsPosition } from '../log/position.js';
-import { laterNotifyOffset, type Stream, type StreamRule } from '../log/stream.js';
+import { laterNotifyOffset, type RetentionRule, type Stream } from '../log/stream.js';
 import type { MemoryGroup } from './memory-group.js';
 import type { StreamStore } from './stream-store.js';
 
@@ -42,7 +42,7 @@ export class InternalStreams {
   }
 
   /** Appends an entry. Returns false if too many entries are uncommitted. */
-  write({ stream, leaderState }: LedStream, data: Uint8Array, rule: StreamRule): boolean {
+  write({ stream, leaderState }: LedStream, data: Uint8Array, rule: RetentionRule): boolean {
     return this.group.leader.write(stream, leaderState, data, rule);
   }
 

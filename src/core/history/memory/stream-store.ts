@@ -13,7 +13,7 @@ import { BlockAllocator } from '../log/block-allocator.js';
 import { BlockCursor } from '../log/block-cursor.js';
 import { EntryLog } from '../log/entry-log.js';
 import { canTrimOldest } from '../log/retention.js';
-import { Stream, type StreamRule } from '../log/stream.js';
+import { type RetentionRule, Stream } from '../log/stream.js';
 import { IdleStreamPacker, type PackerDeps } from './idle-streams.js';
 
 /** The approximate memory overhead of a stream's name. */
@@ -50,7 +50,7 @@ export type StreamLimits = Pick<
   | 'publishTimeoutMs'
 >;
 
-export interface StreamDeps extends PackerDeps {
+export interface ReplicaDeps extends PackerDeps {
   /** Returns true if the channel has a subscriber on any node. */
   hasSubscribers(channel: string): boolean;
   isInternal(name: string): boolean;
@@ -92,8 +92,8 @@ export class StreamStore {
     private readonly clock: Clock,
     private readonly meter: Meter,
     private readonly limits: StreamLimits,
-    private readonly ruleOf: (channel: string) => StreamRule | null,
-    private readonly deps: StreamDeps,
+    private readonly ruleOf: (channel: string) => RetentionRule | null,
+    private readonly deps: ReplicaDeps,
   ) {
     this.packer = new IdleStreamPacker(this.cursor, deps);
   }
@@ -210,7 +210,7 @@ export class StreamStore {
     return (log.isCompressed ? touchedAt : log.firstAt) + ttlMs;
   }
 
-  applyRule(stream: Stream, { size, ttlMs }: StreamRule): void {
+  applyRule(stream: Stream, { size, ttlMs }: RetentionRule): void {
     if (size === 0) return;
     stream.maxEntries = size;
     stream.ttlMs = ttlMs;

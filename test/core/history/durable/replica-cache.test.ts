@@ -1,18 +1,18 @@
 import t from 'tap';
-import type { StreamDeps } from '../../../../src/core/history/durable/disk/channel-replica.js';
-import { StreamCache } from '../../../../src/core/history/durable/disk/replica-cache.js';
+import type { ReplicaDeps } from '../../../../src/core/history/durable/disk/channel-replica.js';
+import { ReplicaCache } from '../../../../src/core/history/durable/disk/replica-cache.js';
 import { DEFAULTS } from '../../../../src/core/mesh-options.js';
 
 const CAPACITY = 160;
 
 /** Returns a cache over an empty store. `hitsOf` uses one channel per tick, and counts those that were cached. */
-function openCache(tuning = { historyBytes: 1e9, durableCacheStreams: CAPACITY }) {
+function openCache(tuning = { historyBytes: 1e9, durableCacheChannels: CAPACITY }) {
   const deferred: (() => void)[] = [];
   const deps = {
     store: { open: (channel: string) => ({ channel, head: null }) },
     clock: { now: () => 0, defer: (run: () => void) => deferred.push(run) },
   };
-  const cache = new StreamCache(deps as unknown as StreamDeps, tuning);
+  const cache = new ReplicaCache(deps as unknown as ReplicaDeps, tuning);
   const use = (name: string): boolean => {
     const isCached = cache.find(name) !== undefined;
     cache.get(name);
@@ -24,7 +24,7 @@ function openCache(tuning = { historyBytes: 1e9, durableCacheStreams: CAPACITY }
   return { cache, hitsOf };
 }
 
-t.test('StreamCache: a scan of more channels than fit leaves most cached channels in place', async (t) => {
+t.test('ReplicaCache: a scan of more channels than fit leaves most cached channels in place', async (t) => {
   const { cache, hitsOf } = openCache();
   hitsOf('used', 100);
   hitsOf('pass', 3 * CAPACITY);
@@ -33,14 +33,14 @@ t.test('StreamCache: a scan of more channels than fit leaves most cached channel
   t.ok(hitsOf('used', 100) > 50);
 });
 
-t.test('StreamCache: channels that become busy replace those that are no longer used', async (t) => {
+t.test('ReplicaCache: channels that become busy replace those that are no longer used', async (t) => {
   const { hitsOf } = openCache();
   hitsOf('old', CAPACITY);
   for (let round = 0; round < 100; round++) hitsOf('new', 100);
   t.ok(hitsOf('new', 100) > 90);
 });
 
-t.test('StreamCache: a stream that is in use is not evicted from a full cache', async (t) => {
+t.test('ReplicaCache: a stream that is in use is not evicted from a full cache', async (t) => {
   const { cache, hitsOf } = openCache();
   hitsOf('old', CAPACITY);
   const stream = cache.get('pinned');
@@ -49,8 +49,8 @@ t.test('StreamCache: a stream that is in use is not evicted from a full cache', 
   t.equal(cache.find('pinned'), stream);
 });
 
-t.test('StreamCache: holds at most 25% of historyBytes, and at most 32,768 channels', async (t) => {
-  const filled = (historyBytes: number, channels: number): StreamCache => {
+t.test('ReplicaCache: holds at most 25% of historyBytes, and at most 32,768 channels', async (t) => {
+  const filled = (historyBytes: number, channels: number): ReplicaCache => {
     const { cache, hitsOf } = openCache({ ...DEFAULTS, historyBytes });
     hitsOf('channel', channels);
     cache.trim();

@@ -7,13 +7,21 @@ import type { Attachment, LogSegment } from '../../../frames/durable.js';
 import type { StoredEntry } from '../../../frames/history.js';
 import type { Clock } from '../../../ports.js';
 import type { DedupKey } from '../../log/entry-log.js';
-import { type LogIndex, Stream, type StreamRule } from '../../log/stream.js';
-import type { ChangedChannel, Journal } from './journal.js';
+import { type LogIndex, type RetentionRule, Stream } from '../../log/stream.js';
 import { countOffsets, NO_RANGES, type Ranges, rangeAt, rangeOf, within, without } from '../model/ranges.js';
+import type {
+  ChannelChange,
+  EntryRecord,
+  Head,
+  LogOperation,
+  Publisher,
+  Store,
+  StoredChannel,
+} from '../model/store.js';
+import type { ChangedChannel, Journal } from './journal.js';
 import type { RetentionClock } from './retention-clock.js';
-import type { ChannelChange, EntryRecord, Head, LogOperation, Publisher, Store, StoredChannel } from '../model/store.js';
 
-export interface StreamDeps {
+export interface ReplicaDeps {
   readonly store: Store;
   readonly journal: Journal;
   readonly clock: Clock;
@@ -89,7 +97,7 @@ class DurableLog implements LogIndex {
 
 const NO_ATTACHMENTS: ReadonlyMap<string, Uint8Array> = new Map();
 
-export class DurableStream extends Stream<DurableLog> implements ChangedChannel {
+export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel {
   /** The term in which the replica was last written, or 0 if this node has no replica. */
   term = 0;
   committed = 0;
@@ -101,7 +109,7 @@ export class DurableStream extends Stream<DurableLog> implements ChangedChannel 
   undelivered = 0;
   /** The value of `touchedAt` that is on disk. */
   savedTouchedAt = 0;
-  /** True if the stream was used since the cache last considered it for eviction. */
+  /** True if the replica was used since the cache last considered it for eviction. */
   isUsed = true;
   /** The publishers that have not published after `offset` are forgotten `PUBLISHER_MS` after `time`. */
   private markOffset = 0;
@@ -109,7 +117,7 @@ export class DurableStream extends Stream<DurableLog> implements ChangedChannel 
 
   constructor(
     name: string,
-    private readonly deps: StreamDeps,
+    private readonly deps: ReplicaDeps,
   ) {
     super(name, new DurableLog(deps.store, deps.store.open(name)));
     const { log } = this;
@@ -208,7 +216,7 @@ export class DurableStream extends Stream<DurableLog> implements ChangedChannel 
     this.log.inFlight = null;
   }
 
-  setRule({ size, ttlMs }: StreamRule): void {
+  setRule({ size, ttlMs }: RetentionRule): void {
     this.maxEntries = size;
     this.ttlMs = ttlMs;
   }

@@ -1,10 +1,10 @@
 /** Decides whether this node's disk is too full or too slow to hold replicas. */
 
 import type { CoreContext } from '../../../context.js';
-import type { DiskIdentity } from './disk-identity.js';
-import type { SyncObserver } from './journal.js';
 import { openRosters } from '../model/roster.js';
 import type { Store } from '../model/store.js';
+import type { DiskIdentity } from './disk-identity.js';
+import type { SyncObserver } from './journal.js';
 
 /** A node hands its channels to the others when its disk has been nearly full for this long. */
 const RETIRE_MS = 60_000;

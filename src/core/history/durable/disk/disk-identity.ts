@@ -1,9 +1,9 @@
 /** Keeps the store's node record: the disk ID (rule D6), the rosters that this node has accepted, and its clock. */
 
 import type { Random } from '../../../ports.js';
+import type { NodeRecord, Store } from '../model/store.js';
 import type { Journal } from './journal.js';
 import type { RetentionClock } from './retention-clock.js';
-import type { NodeRecord, Store } from '../model/store.js';
 
 /** Returns 64 random bits as hexadecimal digits. */
 export function randomId(random: Random): string {

@@ -2,14 +2,14 @@
 
 import type { CoreContext } from '../../../context.js';
 import type { Random } from '../../../ports.js';
+import { countOffsets } from '../model/ranges.js';
+import type { StoredChannelInfo } from '../model/status.js';
+import type { Store } from '../model/store.js';
 import { DiskHealth } from './disk-health.js';
 import { DiskIdentity } from './disk-identity.js';
 import { Journal } from './journal.js';
-import { countOffsets } from '../model/ranges.js';
+import { ReplicaCache } from './replica-cache.js';
 import { RetentionClock, STEP_MS } from './retention-clock.js';
-import type { StoredChannelInfo } from '../model/status.js';
-import type { Store } from '../model/store.js';
-import { StreamCache } from './replica-cache.js';
 
 /** The interval at which the clock is saved. After a crash, the node seems to have stopped up to this much earlier. */
 const CHECKPOINT_MS = 60_000;
@@ -20,7 +20,7 @@ export class LocalDisk {
   readonly retention: RetentionClock;
   readonly identity: DiskIdentity;
   readonly health: DiskHealth;
-  readonly streams: StreamCache;
+  readonly cache: ReplicaCache;
   /** The callbacks of `afterSyncOrSlow` that have not run. */
   private readonly waiting = new Set<() => void>();
 
@@ -34,7 +34,7 @@ export class LocalDisk {
     this.journal = new Journal(store, clock);
     this.retention = new RetentionClock(context, store, store.node?.clock ?? null);
     this.identity = new DiskIdentity(selfId, this.journal, this.retention, random);
-    this.streams = new StreamCache({ store, journal: this.journal, clock, retention: this.retention }, tuning);
+    this.cache = new ReplicaCache({ store, journal: this.journal, clock, retention: this.retention }, tuning);
     this.health = new DiskHealth(context, store, this.identity, (what) => {
       if (this.health.isSlow) for (const done of this.waiting) done();
       healthChanged(what);
@@ -57,7 +57,7 @@ export class LocalDisk {
     const hasStepped = Math.abs(wallTime - time - (saved.wallTime - saved.time)) > STEP_MS;
     if (isConfirmed || hasStepped || time - saved.time >= CHECKPOINT_MS) identity.save();
     this.health.tick();
-    this.streams.trim();
+    this.cache.trim();
     return isConfirmed;
   }
 
@@ -77,9 +77,9 @@ export class LocalDisk {
     journal.afterSync(() =>
       store.list('', DISCARD_PAGE, (page) => {
         for (const { channel } of page) {
-          const stream = this.streams.get(channel);
-          stream.setAside(1);
-          stream.drop();
+          const replica = this.cache.get(channel);
+          replica.setAside(1);
+          replica.drop();
         }
         if (page.length > 0) return this.discard(done, discarded + page.length);
         this.identity.renew(false);

@@ -2,7 +2,7 @@
 
 import type { Attachment, LogSegment } from '../../../frames/durable.js';
 import { LeaderState } from '../../log/leader-state.js';
-import type { DurableStream } from '../disk/channel-replica.js';
+import type { ChannelReplica } from '../disk/channel-replica.js';
 import type { Ranges } from '../model/ranges.js';
 
 export class DurableLeaderState extends LeaderState {
@@ -57,5 +57,5 @@ export class DurableLeaderState extends LeaderState {
   }
 }
 
-export const stateOf = ({ leaderState }: DurableStream): DurableLeaderState | null =>
+export const stateOf = ({ leaderState }: ChannelReplica): DurableLeaderState | null =>
   leaderState as DurableLeaderState | null;

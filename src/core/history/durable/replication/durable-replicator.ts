@@ -5,61 +5,61 @@
 
 import type { Attachment, LogSegment } from '../../../frames/durable.js';
 import type { Epoch, StoredEntry } from '../../../frames/history.js';
-import type { StreamReplicator } from '../../leader/protocol.js';
+import type { ChannelReplicator } from '../../leader/protocol.js';
 import { continuedWithEntries } from '../../log/position.js';
-import { type DurableLeaderState, stateOf } from './durable-leader-state.js';
-import type { DurableStream } from '../disk/channel-replica.js';
+import type { ChannelReplica } from '../disk/channel-replica.js';
 import { epochName } from '../model/epoch-names.js';
+import { type DurableLeaderState, stateOf } from './durable-leader-state.js';
 import { attachmentsOf } from './replica-reader.js';
 import { segmentOf } from './term-link.js';
 import type { TermScope } from './term-scope.js';
 
-export class DurableReplicator implements StreamReplicator {
-  private dirty: DurableStream[] = [];
+export class DurableReplicator implements ChannelReplicator {
+  private dirty: ChannelReplica[] = [];
   private lastEpoch = 0;
   /** The callbacks of the changes that have been sent and not synced. */
   private readonly unconfirmed = new Set<readonly ((isSynced: boolean) => void)[]>();
 
   constructor(private readonly term: TermScope) {}
 
-  ackedByAll(_stream: DurableStream, { syncedLast }: DurableLeaderState): number | null {
+  ackedByAll(_replica: ChannelReplica, { syncedLast }: DurableLeaderState): number | null {
     return syncedLast;
   }
 
-  /** Schedules the stream's changes to be sent at the end of the tick. Call it in the tick of every change. */
-  appended(stream: DurableStream, state: DurableLeaderState): void {
+  /** Schedules the replica's changes to be sent at the end of the tick. Call it in the tick of every change. */
+  appended(replica: ChannelReplica, state: DurableLeaderState): void {
     if (state.isDirty) return;
     state.isDirty = true;
-    if (this.dirty.push(stream) === 1) this.term.flushSoon();
-    if (state.needsEpoch) this.startEpoch(stream, state);
+    if (this.dirty.push(replica) === 1) this.term.flushSoon();
+    if (state.needsEpoch) this.startEpoch(replica, state);
     if (!state.ready) return;
     // These changes share the batch of the one that is being made. Recent entries stay for retries and backfills.
-    stream.committed = state.committed;
-    stream.remove(state.committed - Math.max(stream.maxEntries, this.term.context.tuning.historyRecent));
+    replica.committed = state.committed;
+    replica.remove(state.committed - Math.max(replica.maxEntries, this.term.context.tuning.historyRecent));
   }
-  removed(stream: DurableStream, state: DurableLeaderState): void {
+  removed(replica: ChannelReplica, state: DurableLeaderState): void {
     state.purgesRequested++;
-    this.appended(stream, state);
+    this.appended(replica, state);
   }
-  confirmLeadership(stream: DurableStream, state: DurableLeaderState): void {
+  confirmLeadership(replica: ChannelReplica, state: DurableLeaderState): void {
     if (state.isConfirming) return;
     state.confirmation = 'requested';
-    this.appended(stream, state);
+    this.appended(replica, state);
   }
 
   /** Calls `done` once all replicas have synced the changes so far, or with false if the term ends first. */
-  afterSync(stream: DurableStream, state: DurableLeaderState, done: (isSynced: boolean) => void): void {
+  afterSync(replica: ChannelReplica, state: DurableLeaderState, done: (isSynced: boolean) => void): void {
     state.callbacks ??= [];
     state.callbacks.push(done);
-    this.appended(stream, state);
+    this.appended(replica, state);
   }
 
   /** Sets or removes an attachment on all replicas, atomically with the entries of this tick. */
-  attach(stream: DurableStream, state: DurableLeaderState, attachment: Attachment): void {
-    stream.attach([attachment], stream.revision + 1, false);
+  attach(replica: ChannelReplica, state: DurableLeaderState, attachment: Attachment): void {
+    replica.attach([attachment], replica.revision + 1, false);
     state.attachments ??= new Map();
     state.attachments.set(attachment.name, attachment);
-    this.appended(stream, state);
+    this.appended(replica, state);
   }
 
   newEpoch(channel: string, from: number): Epoch {
@@ -69,17 +69,17 @@ export class DurableReplicator implements StreamReplicator {
   }
 
   /** Moves replicas that are unchanged from an earlier term into this one, in the same batch as their first change. */
-  private startEpoch(stream: DurableStream, state: DurableLeaderState): void {
-    const { name, epochHistory, firstOffset } = stream;
+  private startEpoch(replica: ChannelReplica, state: DurableLeaderState): void {
+    const { name, epochHistory, firstOffset } = replica;
     const last = state.begin;
     state.needsEpoch = false;
-    stream.term = this.term.number;
-    stream.epochHistory = continuedWithEntries(
+    replica.term = this.term.number;
+    replica.epochHistory = continuedWithEntries(
       { epochHistory, firstOffset, lastOffset: last },
       this.newEpoch(name, last + 1),
     );
-    stream.save();
-    const lastAgeMs = this.term.retention.ageOf(stream.lastTime);
+    replica.save();
+    const lastAgeMs = this.term.retention.ageOf(replica.lastTime);
     const segment = segmentOf('replace', name, { from: last + 1, to: last, expectedLast: last, lastAgeMs });
     state.replacements = new Map(state.replicaIds.map((nodeId) => [nodeId, segment]));
   }
@@ -87,19 +87,19 @@ export class DurableReplicator implements StreamReplicator {
   flush(): void {
     const { dirty } = this;
     this.dirty = [];
-    for (const stream of dirty) {
-      const state = stateOf(stream);
+    for (const replica of dirty) {
+      const state = stateOf(replica);
       if (!state?.isDirty) continue;
       state.isDirty = false;
-      this.sendChanges(stream, state);
+      this.sendChanges(replica, state);
     }
   }
 
-  private sendChanges(stream: DurableStream, state: DurableLeaderState): void {
-    const { lastOffset } = stream;
+  private sendChanges(replica: ChannelReplica, state: DurableLeaderState): void {
+    const { lastOffset } = replica;
     const { purgesRequested, callbacks } = state;
     const confirms = state.confirmation === 'requested';
-    const segmentFor = this.takeChanges(stream, state);
+    const segmentFor = this.takeChanges(replica, state);
     if (confirms) state.confirmation = 'sent';
     if (callbacks !== null) this.unconfirmed.add(callbacks);
     state.callbacks = null;
@@ -110,15 +110,15 @@ export class DurableReplicator implements StreamReplicator {
       state.syncedLast = lastOffset;
       if (confirms) state.confirmation = 'none';
       const { committed } = state;
-      this.term.leader.commit(stream);
+      this.term.leader.commit(replica);
       if (state.committed > committed) state.onCommit?.();
       if (callbacks !== null && this.unconfirmed.delete(callbacks)) for (const done of callbacks) done(true);
     });
   }
 
   /** Returns the segment for each replica, and marks the changes as sent. */
-  private takeChanges(stream: DurableStream, state: DurableLeaderState): (nodeId: string) => LogSegment {
-    const { name, firstOffset, lastOffset, maxEntries: size, ttlMs, committed, revision } = stream;
+  private takeChanges(replica: ChannelReplica, state: DurableLeaderState): (nodeId: string) => LogSegment {
+    const { name, firstOffset, lastOffset, maxEntries: size, ttlMs, committed, revision } = replica;
     const { uncommitted, sentLast, replacements } = state;
     const entries: StoredEntry[] = [];
     for (let i = uncommitted.length - (lastOffset - sentLast); i < uncommitted.length; i++)
@@ -133,16 +133,16 @@ export class DurableReplicator implements StreamReplicator {
       const segment = segmentOf('append', name, fields);
       return () => segment;
     }
-    const { epochHistory, idleMs } = stream;
+    const { epochHistory, idleMs } = replica;
     const head = { firstOffset, epochHistory, size, ttlMs, idleMs, committed, revision };
     return (nodeId) => {
       const inherited = replacements.get(nodeId)!;
-      return { ...inherited, ...head, attachments: attachmentsOf(stream), entries: inherited.entries.concat(entries) };
+      return { ...inherited, ...head, attachments: attachmentsOf(replica), entries: inherited.entries.concat(entries) };
     };
   }
 
   end(): void {
-    const unsent = this.dirty.map((stream) => stateOf(stream)?.callbacks ?? []);
+    const unsent = this.dirty.map((replica) => stateOf(replica)?.callbacks ?? []);
     for (const done of [...this.unconfirmed, ...unsent].flat()) done(false);
     this.unconfirmed.clear();
   }

@@ -4,9 +4,9 @@
  * term. The check therefore asks all other replicas. It writes nothing, and one request to a node serves all channels.
  */
 
+import type { ChannelReplica } from '../disk/channel-replica.js';
 import { stateOf } from './durable-leader-state.js';
 import type { DurableReplicator } from './durable-replicator.js';
-import type { DurableStream } from '../disk/channel-replica.js';
 import type { ReplicaReader } from './replica-reader.js';
 import type { TermScope } from './term-scope.js';
 
@@ -17,7 +17,7 @@ const MAX_WAITING = 65_536;
 
 /** The checks that wait for the next request to one node, and a channel in whose name that request can be sent. */
 interface NextProbe {
-  readonly stream: DurableStream;
+  readonly replica: ChannelReplica;
   readonly callbacks: (() => void)[];
 }
 
@@ -33,12 +33,12 @@ export class LeaderCheck {
   ) {}
 
   /** Calls `done` once, possibly before it returns. True means that this node led the channel at the time of the call. */
-  confirm(stream: DurableStream, done: (isLeader: boolean) => void): void {
+  confirm(replica: ChannelReplica, done: (isLeader: boolean) => void): void {
     const { term } = this;
     if (!term.isActive || term.hasEnded || this.waiting >= MAX_WAITING) return done(false);
-    const followers = term.followersOf(stream.name);
+    const followers = term.followersOf(replica.name);
     if (followers.length === 0) return done(true);
-    if (!term.isIncremental) return this.confirmByWrite(stream, done);
+    if (!term.isIncremental) return this.confirmByWrite(replica, done);
     let remaining = followers.length;
     const responded = (): void => {
       if (--remaining > 0) return;
@@ -46,20 +46,20 @@ export class LeaderCheck {
       done(!this.term.hasEnded);
     };
     this.waiting++;
-    for (const nodeId of followers) this.ask(nodeId, stream, responded);
+    for (const nodeId of followers) this.ask(nodeId, replica, responded);
   }
 
   /** A request that is in flight was sent before this check began, so its response proves nothing about it. */
-  private ask(nodeId: string, stream: DurableStream, responded: () => void): void {
+  private ask(nodeId: string, replica: ChannelReplica, responded: () => void): void {
     const next = this.next.get(nodeId);
-    if (next === undefined) this.send(nodeId, { stream, callbacks: [responded] });
-    else if (next === null) this.next.set(nodeId, { stream, callbacks: [responded] });
+    if (next === undefined) this.send(nodeId, { replica, callbacks: [responded] });
+    else if (next === null) this.next.set(nodeId, { replica, callbacks: [responded] });
     else next.callbacks.push(responded);
   }
 
-  private send(nodeId: string, { stream, callbacks }: NextProbe): void {
+  private send(nodeId: string, { replica, callbacks }: NextProbe): void {
     this.next.set(nodeId, null);
-    this.reader.findKey(nodeId, stream, PROBE_KEY, () => {
+    this.reader.findKey(nodeId, replica, PROBE_KEY, () => {
       const next = this.next.get(nodeId);
       if (next) this.send(nodeId, next);
       else this.next.delete(nodeId);
@@ -68,10 +68,10 @@ export class LeaderCheck {
   }
 
   /** A release before 0.5.0 responds only to changes. */
-  private confirmByWrite(stream: DurableStream, done: (isLeader: boolean) => void): void {
-    const state = stateOf(stream);
+  private confirmByWrite(replica: ChannelReplica, done: (isLeader: boolean) => void): void {
+    const state = stateOf(replica);
     // A takeover that has yet to start writes to all replicas before the channel is served.
     if (state === null) done(true);
-    else this.replicator.afterSync(stream, state, done);
+    else this.replicator.afterSync(replica, state, done);
   }
 }

@@ -2,17 +2,17 @@
 
 import type { Attachment, LogSegment } from '../../../frames/durable.js';
 import type { StoredEntry } from '../../../frames/history.js';
-import { stateOf } from './durable-leader-state.js';
-import type { DurableStream } from '../disk/channel-replica.js';
+import type { ChannelReplica } from '../disk/channel-replica.js';
 import { type Ranges, rangeAt } from '../model/ranges.js';
 import type { OffsetRange } from '../model/store.js';
+import { stateOf } from './durable-leader-state.js';
 import { segmentOf } from './term-link.js';
 import type { TermScope } from './term-scope.js';
 
 /** Consecutive entries, or null if the term has ended or no present node holds the first one. */
 export type Page = readonly StoredEntry[] | null;
 
-export function attachmentsOf({ attachments }: DurableStream): Attachment[] {
+export function attachmentsOf({ attachments }: ChannelReplica): Attachment[] {
   return [...attachments].map(([name, value]) => ({ name, value, isRemoved: false }));
 }
 
@@ -24,14 +24,14 @@ export class ReplicaReader {
   constructor(private readonly term: TermScope) {}
 
   /** Reads one page of the channel's log. `done` is called later. The page is empty if its entries have been removed. */
-  read(stream: DurableStream, range: OffsetRange, maxBytes: number, done: (page: Page) => void): void {
-    if (stream.log.holds(range.from) || range.from < stream.firstOffset) this.readOwn(stream, range, maxBytes, done);
-    else this.readFrom(stream, stateOf(stream)?.sources ?? new Map(), range, maxBytes, done);
+  read(replica: ChannelReplica, range: OffsetRange, maxBytes: number, done: (page: Page) => void): void {
+    if (replica.log.holds(range.from) || range.from < replica.firstOffset) this.readOwn(replica, range, maxBytes, done);
+    else this.readFrom(replica, stateOf(replica)?.sources ?? new Map(), range, maxBytes, done);
   }
 
   /** Reads one page from one of `sources`, preferring this node. */
   readFrom(
-    stream: DurableStream,
+    replica: ChannelReplica,
     sources: ReadonlyMap<string, Ranges>,
     { from, to }: OffsetRange,
     maxBytes: number,
@@ -41,49 +41,49 @@ export class ReplicaReader {
     const nodeId = [selfId, ...sources.keys()].find((one) => rangeAt(sources.get(one) ?? [], from) !== undefined);
     if (nodeId === undefined) return clock.defer(() => done(null));
     const range = { from, to: Math.min(to, rangeAt(sources.get(nodeId)!, from)!.to) };
-    if (nodeId === selfId) return this.readOwn(stream, range, maxBytes, done);
+    if (nodeId === selfId) return this.readOwn(replica, range, maxBytes, done);
     // An older release can send only the whole rest of its log.
     const action = this.term.isIncremental ? 'read' : 'fetch';
-    this.request(nodeId, action, stream, { ...range, size: maxBytes }, (response) =>
+    this.request(nodeId, action, replica, { ...range, size: maxBytes }, (response) =>
       done(response?.entries.slice(0, range.to - from + 1) ?? null),
     );
   }
 
-  readAttachments(nodeId: string, stream: DurableStream, done: (attachments: readonly Attachment[]) => void): void {
-    if (nodeId === this.term.context.selfId) done(attachmentsOf(stream));
-    else this.request(nodeId, 'read', stream, {}, (response) => done(response?.attachments ?? []));
+  readAttachments(nodeId: string, replica: ChannelReplica, done: (attachments: readonly Attachment[]) => void): void {
+    if (nodeId === this.term.context.selfId) done(attachmentsOf(replica));
+    else this.request(nodeId, 'read', replica, {}, (response) => done(response?.attachments ?? []));
   }
 
   /** Asks a node for the offset of an idempotency key. `done` receives 0 if it has none, or null if the term has ended. */
-  findKey(nodeId: string, stream: DurableStream, key: string, done: (offset: number | null) => void): void {
-    this.request(nodeId, 'findKey', stream, { key }, (response) => done(response?.from ?? null));
+  findKey(nodeId: string, replica: ChannelReplica, key: string, done: (offset: number | null) => void): void {
+    this.request(nodeId, 'findKey', replica, { key }, (response) => done(response?.from ?? null));
   }
 
   private readOwn(
-    stream: DurableStream,
+    replica: ChannelReplica,
     { from, to }: OffsetRange,
     maxBytes: number,
     done: (page: Page) => void,
   ): void {
-    stream.read(from, to, maxBytes, (entries) => done(this.term.hasEnded ? null : this.term.toWire(entries)));
+    replica.read(from, to, maxBytes, (entries) => done(this.term.hasEnded ? null : this.term.toWire(entries)));
   }
 
   private request(
     nodeId: string,
     action: 'read' | 'fetch' | 'findKey',
-    stream: DurableStream,
+    replica: ChannelReplica,
     fields: Partial<LogSegment>,
     done: (response: LogSegment | null) => void,
   ): void {
     const { term } = this;
     if (term.hasEnded) return term.context.clock.defer(() => done(null));
     const requestId = ++this.lastId;
-    stream.pins++;
-    this.pending.set(action === 'fetch' ? stream.name : requestId, (response) => {
-      stream.pins--;
+    replica.pins++;
+    this.pending.set(action === 'fetch' ? replica.name : requestId, (response) => {
+      replica.pins--;
       done(response);
     });
-    term.links.get(nodeId)!.send(segmentOf(action, stream.name, { ...fields, requestId }));
+    term.links.get(nodeId)!.send(segmentOf(action, replica.name, { ...fields, requestId }));
   }
 
   /** Handles a `page` or `fetched` segment. Returns false if it was not requested. */

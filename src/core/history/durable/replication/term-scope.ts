@@ -5,17 +5,17 @@ import type { LogSegment } from '../../../frames/durable.js';
 import type { StoredEntry } from '../../../frames/history.js';
 import type { GroupOwner } from '../../leader/group.js';
 import type { Leader } from '../../leader/leader.js';
-import type { StreamRule } from '../../log/stream.js';
+import type { RetentionRule } from '../../log/stream.js';
 import type { Journal } from '../disk/journal.js';
-import { Placement, type TermDefinition } from '../model/placement.js';
+import type { ReplicaCache } from '../disk/replica-cache.js';
 import type { RetentionClock } from '../disk/retention-clock.js';
+import { Placement, type TermDefinition } from '../model/placement.js';
 import type { EntryRecord, Store } from '../model/store.js';
-import type { StreamCache } from '../disk/replica-cache.js';
 import { TermLink } from './term-link.js';
 
 export interface TermDeps {
   readonly store: Store;
-  readonly streams: StreamCache;
+  readonly cache: ReplicaCache;
   readonly journal: Journal;
   readonly retention: RetentionClock;
   /** True if this disk may lack what it had when the settled roster settled. */
@@ -38,7 +38,7 @@ export abstract class TermScope extends Placement {
   isActive = false;
   isSettled = false;
   hasEnded = false;
-  readonly streams: StreamCache;
+  readonly cache: ReplicaCache;
   readonly journal: Pick<Journal, 'afterSync'>;
   readonly retention: RetentionClock;
   /** The links to the other participants, by node ID. */
@@ -53,7 +53,7 @@ export abstract class TermScope extends Placement {
     readonly deps: TermDeps,
   ) {
     super(definition);
-    this.streams = deps.streams;
+    this.cache = deps.cache;
     this.journal = deps.journal;
     this.retention = deps.retention;
     for (const { nodeId } of definition.participants)
@@ -77,7 +77,7 @@ export abstract class TermScope extends Placement {
   }
 
   /** Returns the limits of a channel. If no member has a durable rule for it, it keeps the limits that it has. */
-  ruleFor(channel: string, stored: StreamRule): StreamRule {
+  ruleFor(channel: string, stored: RetentionRule): RetentionRule {
     const rule = this.owner.policies.of(channel);
     return rule?.durable ? rule : stored;
   }

@@ -4,8 +4,8 @@
  */
 
 import { NO_DEDUP_KEY } from '../../log/entry-log.js';
+import type { ChannelReplica } from '../disk/channel-replica.js';
 import type { DurableLeaderState } from '../replication/durable-leader-state.js';
-import type { DurableStream } from '../disk/channel-replica.js';
 import { MARKS } from './requests.js';
 import { encodeState, STATE_ATTACHMENT, type StreamState } from './state.js';
 import type { TermParts } from './term-parts.js';
@@ -34,7 +34,7 @@ export class Lifetime {
   }
 
   /** Stores the state on all replicas, together with the entries of this tick. This counts as a use. */
-  save(stream: DurableStream, leading: DurableLeaderState, state: StreamState): void {
+  save(stream: ChannelReplica, leading: DurableLeaderState, state: StreamState): void {
     stream.touchedAt = this.parts.term.context.clock.now();
     this.replicatedUse.set(leading, stream.touchedAt);
     this.parts.replicator.attach(stream, leading, {
@@ -44,7 +44,7 @@ export class Lifetime {
     });
   }
 
-  touch(stream: DurableStream, leading: DurableLeaderState, state: StreamState): void {
+  touch(stream: ChannelReplica, leading: DurableLeaderState, state: StreamState): void {
     const { context, retention } = this.parts.term;
     const now = context.clock.now();
     const replicatedAt = this.replicatedUse.get(leading) ?? now - retention.ageOf(stream.lastTime);
@@ -54,7 +54,7 @@ export class Lifetime {
   }
 
   /** Removes the state, and appends an entry that tells live readers. The entries are purged once it is committed. */
-  delete(stream: DurableStream, leading: DurableLeaderState, publish = NO_DEDUP_KEY): void {
+  delete(stream: ChannelReplica, leading: DurableLeaderState, publish = NO_DEDUP_KEY): void {
     const { term, replicator } = this.parts;
     replicator.attach(stream, leading, { name: STATE_ATTACHMENT, value: NO_DATA, isRemoved: true });
     term.leader.add(stream, leading, { ...publish, binary: true, data: NO_DATA, ageMs: 0, headers: MARKS.delete });
@@ -62,7 +62,7 @@ export class Lifetime {
     replicator.afterSync(stream, leading, (isSynced) => isSynced && this.purge(stream, leading, lastOffset));
   }
 
-  purge(stream: DurableStream, leading: DurableLeaderState, upTo: number): void {
+  purge(stream: ChannelReplica, leading: DurableLeaderState, upTo: number): void {
     const last = Math.min(upTo, leading.committed);
     if (last < stream.firstOffset || stream.leaderState !== leading) return;
     stream.remove(last);

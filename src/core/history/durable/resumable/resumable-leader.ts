@@ -9,8 +9,8 @@ import { NO_DEDUP_KEY } from '../../log/entry-log.js';
 import { RESUMABLE_RULE } from '../../log/policy.js';
 import { positionAt } from '../../log/position.js';
 import { CHUNK_BYTES } from '../../log/wire-entries.js';
+import type { ChannelReplica } from '../disk/channel-replica.js';
 import { type DurableLeaderState, stateOf } from '../replication/durable-leader-state.js';
-import type { DurableStream } from '../disk/channel-replica.js';
 import { Lifetime, NO_DATA } from './lifetime.js';
 import { type Append, type Create, MARKS, type Read, type StreamRequest, type StreamResult } from './requests.js';
 import { type Found, findEarlierAttempt } from './retry-finder.js';
@@ -34,7 +34,7 @@ export type Respond = (result: StreamResult | null) => void;
 
 /** A write with the stream that it applies to. */
 interface Writing {
-  readonly stream: DurableStream;
+  readonly stream: ChannelReplica;
   readonly leading: DurableLeaderState;
   readonly request: StreamRequest;
   readonly data: Uint8Array;
@@ -58,7 +58,7 @@ export class ResumableLeader {
   serve(request: StreamRequest, data: Uint8Array, diskProblem: string | null, respond: Respond): void {
     const { term, leadership, reader } = this.parts;
     const { action } = request;
-    const stream = term.streams.get(resumableChannelOf(request.name));
+    const stream = term.cache.get(resumableChannelOf(request.name));
     if (!leadership.isAssigned(stream)) return respond(null);
     const leading = leadership.leaderStateOf(stream);
     if (leading === null) {
@@ -80,7 +80,7 @@ export class ResumableLeader {
   }
 
   /** Returns the stream's state, after deleting the stream if it has expired. */
-  private currentState(stream: DurableStream, leading: DurableLeaderState): StreamState | null {
+  private currentState(stream: ChannelReplica, leading: DurableLeaderState): StreamState | null {
     const state = decodeState(stream.attachments);
     if (state === null || !this.lifetime.hasExpired(state, stream.idleMs, leading)) return state;
     this.lifetime.delete(stream, leading);
@@ -90,7 +90,7 @@ export class ResumableLeader {
 
   private sweep(channel: string): void {
     const { term, leadership } = this.parts;
-    const stream = term.streams.get(channel);
+    const stream = term.cache.get(channel);
     const leading = leadership.leaderStateOf(stream);
     // Under an unsettled roster, a missing disk may know of a later use.
     if (!leading?.ready || !term.isSettled) return;
@@ -99,7 +99,7 @@ export class ResumableLeader {
   }
 
   /** Responds once all replicas have synced the changes so far and have confirmed that this node still leads. */
-  private settle(stream: DurableStream, result: StreamResult, respond: Respond): void {
+  private settle(stream: ChannelReplica, result: StreamResult, respond: Respond): void {
     const { term, replicator, reader } = this.parts;
     const leading = stateOf(stream);
     if (leading !== null && !leading.isIdle())
@@ -197,7 +197,7 @@ export class ResumableLeader {
 
   // ── reads ──
 
-  private read(stream: DurableStream, leading: DurableLeaderState, { from: wanted }: Read, respond: Respond): void {
+  private read(stream: ChannelReplica, leading: DurableLeaderState, { from: wanted }: Read, respond: Respond): void {
     const state = this.currentState(stream, leading);
     if (state === null) return this.settle(stream, NOT_FOUND, respond);
     const { settings, idleLimitMs, start, tail, closed } = state;
@@ -235,4 +235,4 @@ export class ResumableLeader {
 /** Streams have no idempotency keys, so a search for any key returns at once. */
 const PROBE_KEY = 'probe';
 
-const positionOf = ({ epochHistory }: DurableStream, offset: number): Position => positionAt(epochHistory, offset);
+const positionOf = ({ epochHistory }: ChannelReplica, offset: number): Position => positionAt(epochHistory, offset);

@@ -1,6 +1,6 @@
 /** Finds the entry that an earlier attempt of a write has stored, possibly under another leader. */
 
-import type { DurableStream } from '../disk/channel-replica.js';
+import type { ChannelReplica } from '../disk/channel-replica.js';
 import type { ReplicaReader } from '../replication/replica-reader.js';
 import type { StreamRequest } from './requests.js';
 
@@ -15,7 +15,7 @@ export type Found = number | 'none' | 'unknown' | 'unreadable';
 /** Calls `done` with the entry's offset. The call is synchronous unless a later write of the same node came first. */
 export function findEarlierAttempt(
   reader: ReplicaReader,
-  stream: DurableStream,
+  stream: ChannelReplica,
   { by, id }: StreamRequest,
   done: (found: Found) => void,
 ): void {

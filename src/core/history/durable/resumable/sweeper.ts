@@ -4,8 +4,8 @@
  */
 
 import { isResumableChannel, RESUMABLE_PREFIX } from '../../../internal-names.js';
-import { stateOf } from '../replication/durable-leader-state.js';
 import type { ChannelSummary } from '../model/store.js';
+import { stateOf } from '../replication/durable-leader-state.js';
 import type { TermScope } from '../replication/term-scope.js';
 import type { Lifetime } from './lifetime.js';
 import { decodeState } from './state.js';
@@ -71,7 +71,7 @@ export class Sweeper {
   private isDue({ channel, head }: ChannelSummary): boolean {
     const { term } = this;
     if (term.replicasOf(channel)[0] !== term.context.selfId) return false;
-    const cached = term.streams.find(channel);
+    const cached = term.cache.find(channel);
     const state = decodeState((cached ?? term.deps.store.open(channel)).attachments);
     if (state === null || state.start > head.firstOffset) return true;
     const idleMs = cached?.idleMs ?? term.retention.ageOf(head.touchedAt);

@@ -4,8 +4,8 @@ import type { CoreContext } from '../../../context.js';
 import type { GroupOwner } from '../../leader/group.js';
 import { Placement } from '../model/placement.js';
 import type { Disk } from '../model/roster.js';
-import type { RosterUpdate } from './roster-coordinator.js';
 import type { RosterObstacle } from '../model/status.js';
+import type { RosterUpdate } from './roster-coordinator.js';
 import { type StorageView, storageViewOf } from './storage-view.js';
 
 export class ClusterState {

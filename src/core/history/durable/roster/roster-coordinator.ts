@@ -8,14 +8,22 @@ import { DURABLE } from '../../../features.js';
 import { ofFeature, PeerRequest } from '../../../peers/request.js';
 import { distinctSets } from '../../log/policy.js';
 import type { HistoryHost } from '../../ports.js';
+import { agreeOnTime, type ClockAgreement, differingClocks, type NodeClock } from '../disk/retention-clock.js';
 import type { Ancestry } from '../model/ancestry.js';
 import type { TermDefinition } from '../model/placement.js';
-import { agreeOnTime, type ClockAgreement, differingClocks, type NodeClock } from '../disk/retention-clock.js';
-import { type Disk, diskIdsOf, lastTerm, missingDisks, nodeIdsOf, type RosterLog, ruleSetsOf } from '../model/roster.js';
-import { type NodeState, obstacleOf, type RosterPlan, type RosterPlanner } from './roster-plan.js';
+import {
+  type Disk,
+  diskIdsOf,
+  lastTerm,
+  missingDisks,
+  nodeIdsOf,
+  type RosterLog,
+  ruleSetsOf,
+} from '../model/roster.js';
 import type { RosterObstacle } from '../model/status.js';
-import type { StorageView } from './storage-view.js';
 import { Witnesses } from '../model/witnesses.js';
+import { type NodeState, obstacleOf, type RosterPlan, type RosterPlanner } from './roster-plan.js';
+import type { StorageView } from './storage-view.js';
 
 /** A coordinator of a release before 0.5.0 omits the optional fields of proposals and updates. */
 export interface Proposal extends TermDefinition {

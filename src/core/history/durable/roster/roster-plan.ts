@@ -2,8 +2,8 @@
 
 import type { StorageOptions } from '../../../mesh-options.js';
 import { distinctSets, type RuleSet } from '../../log/policy.js';
-import { type Ancestry, ancestryOf, divergedDisks } from '../model/ancestry.js';
 import type { ClockReport } from '../disk/retention-clock.js';
+import { type Ancestry, ancestryOf, divergedDisks } from '../model/ancestry.js';
 import {
   type Disk,
   diskIdsOf,
@@ -26,6 +26,7 @@ export interface NodeState extends RosterMember, StorageOptions {
   readonly version: number;
   readonly rosters: RosterLog | null;
   readonly replacesDamaged: boolean;
+  /** True if the store has channels although no roster has settled. The name is part of the peer protocol. */
   readonly hasStreams: boolean;
   /** The node's own rules, and the rule sets of all its members that have durable rules. */
   readonly rules: RuleSet;

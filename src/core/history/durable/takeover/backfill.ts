@@ -6,18 +6,18 @@
 import type { StoredEntry } from '../../../frames/history.js';
 import { Fifo } from '../../../util/fifo.js';
 import { CHUNK_BYTES, entryBytes } from '../../log/wire-entries.js';
+import type { ChannelReplica } from '../disk/channel-replica.js';
+import { type Ranges, rangeOf, within, without } from '../model/ranges.js';
+import type { OffsetRange } from '../model/store.js';
 import { stateOf } from '../replication/durable-leader-state.js';
 import type { DurableReplicator } from '../replication/durable-replicator.js';
-import type { DurableStream } from '../disk/channel-replica.js';
-import { type Ranges, rangeOf, within, without } from '../model/ranges.js';
 import type { ReplicaReader } from '../replication/replica-reader.js';
-import type { OffsetRange } from '../model/store.js';
 import { segmentOf } from '../replication/term-link.js';
 import type { TermScope } from '../replication/term-scope.js';
 import type { TransferWindow } from './transfer-window.js';
 
 interface Job {
-  readonly stream: DurableStream;
+  readonly replica: ChannelReplica;
   /** The holes of each replica, including this node. */
   readonly holes: Map<string, Ranges>;
   readonly done: () => void;
@@ -55,9 +55,9 @@ export class Backfill {
   }
 
   /** Calls `done` once all replicas have synced every retained entry. */
-  add(stream: DurableStream, holes: Map<string, Ranges>, done: () => void): void {
-    stream.pins++;
-    this.queue.push({ stream, holes, done });
+  add(replica: ChannelReplica, holes: Map<string, Ranges>, done: () => void): void {
+    replica.pins++;
+    this.queue.push({ replica, holes, done });
     this.pump();
   }
 
@@ -91,13 +91,13 @@ export class Backfill {
   }
 
   /** Returns the first missing range that a present node holds. */
-  private nextRange({ stream, holes }: Job): OffsetRange | 'complete' | 'blocked' | 'paused' {
-    const missing = within([...holes.values()].flat(), stream.firstOffset, stream.lastOffset);
-    const held = [...stateOf(stream)!.sources!.values()].flat();
+  private nextRange({ replica, holes }: Job): OffsetRange | 'complete' | 'blocked' | 'paused' {
+    const missing = within([...holes.values()].flat(), replica.firstOffset, replica.lastOffset);
+    const held = [...stateOf(replica)!.sources!.values()].flat();
     const available = held.flatMap(({ from, to }) => within(missing, from, to));
     if (available.length === 0) return missing.length === 0 ? 'complete' : 'blocked';
     for (const [nodeId, ranges] of holes)
-      if (this.term.deps.isFull(nodeId) && within(ranges, stream.firstOffset, stream.lastOffset).length > 0)
+      if (this.term.deps.isFull(nodeId) && within(ranges, replica.firstOffset, replica.lastOffset).length > 0)
         return 'paused';
     return available.sort((a, b) => a.from - b.from)[0];
   }
@@ -105,12 +105,12 @@ export class Backfill {
   private copy(job: Job, range: OffsetRange): void {
     const maxBytes = Math.min(CHUNK_BYTES, Math.round(this.window.limit / MAX_RUNNING));
     const copied = this.window.begin(maxBytes);
-    this.reader.read(job.stream, range, maxBytes, (entries) => {
+    this.reader.read(job.replica, range, maxBytes, (entries) => {
       if (this.term.hasEnded) return;
-      if (!entries?.length && range.from >= job.stream.firstOffset)
+      if (!entries?.length && range.from >= job.replica.firstOffset)
         return this.term.deps.failed(
           this.term.context.selfId,
-          `a replica of ${job.stream.name} lacks messages that it reported to have`,
+          `a replica of ${job.replica.name} lacks messages that it reported to have`,
         );
       this.fill(job, range.from, entries ?? [], () => {
         copied();
@@ -122,25 +122,25 @@ export class Backfill {
     });
   }
 
-  private fill({ stream, holes }: Job, from: number, entries: readonly StoredEntry[], done: () => void): void {
+  private fill({ replica, holes }: Job, from: number, entries: readonly StoredEntry[], done: () => void): void {
     const { term } = this;
     const to = from + entries.length - 1;
     const lacking = [...holes.keys()].filter((nodeId) => within(holes.get(nodeId)!, from, to).length > 0);
     for (const nodeId of lacking) holes.set(nodeId, without(holes.get(nodeId)!, rangeOf(from, to)));
     for (const entry of entries) this.copiedBytes += entryBytes(entry);
-    stream.fill(from, entries);
-    const segment = segmentOf('fill', stream.name, { from, entries });
+    replica.fill(from, entries);
+    const segment = segmentOf('fill', replica.name, { from, entries });
     const peers = lacking.filter((nodeId) => nodeId !== term.context.selfId);
     term.sendToAll(peers, () => segment, done);
   }
 
   /** Retention may have removed some holes, so the replicas must first sync the leader's current first offset. */
   private complete(job: Job): void {
-    const state = stateOf(job.stream)!;
-    this.replicator.afterSync(job.stream, state, (isSynced) => {
+    const state = stateOf(job.replica)!;
+    this.replicator.afterSync(job.replica, state, (isSynced) => {
       if (!isSynced) return;
       this.running.delete(job);
-      job.stream.pins--;
+      job.replica.pins--;
       state.sources = null;
       job.done();
       this.pump();
@@ -148,7 +148,7 @@ export class Backfill {
   }
 
   end(): void {
-    for (let job = this.queue.shift(); job !== undefined; job = this.queue.shift()) job.stream.pins--;
-    for (const { stream } of [...this.running, ...this.blockedJobs, ...this.pausedJobs]) stream.pins--;
+    for (let job = this.queue.shift(); job !== undefined; job = this.queue.shift()) job.replica.pins--;
+    for (const { replica } of [...this.running, ...this.blockedJobs, ...this.pausedJobs]) replica.pins--;
   }
 }

@@ -4,22 +4,22 @@
  */
 
 import type { ReplicaSummary } from '../../../frames/durable.js';
-import type { StreamLeadership } from '../../leader/protocol.js';
-import { Backfill } from './backfill.js';
-import { DurableLeaderState, stateOf } from '../replication/durable-leader-state.js';
-import type { DurableReplica } from '../replication/segment-handler.js';
-import type { DurableReplicator } from '../replication/durable-replicator.js';
-import type { DurableStream } from '../disk/channel-replica.js';
+import type { ChannelLeadership } from '../../leader/protocol.js';
+import type { ChannelReplica } from '../disk/channel-replica.js';
 import type { Ranges } from '../model/ranges.js';
+import { DurableLeaderState, stateOf } from '../replication/durable-leader-state.js';
+import type { DurableReplicator } from '../replication/durable-replicator.js';
 import type { ReplicaReader } from '../replication/replica-reader.js';
+import type { SegmentHandler } from '../replication/segment-handler.js';
+import { segmentOf } from '../replication/term-link.js';
+import type { TermScope } from '../replication/term-scope.js';
+import type { NodeState } from '../roster/roster-plan.js';
+import { Backfill } from './backfill.js';
 import { DigestMatcher } from './report-digests.js';
 import { Reporter } from './reporter.js';
 import { Review } from './review.js';
-import type { NodeState } from '../roster/roster-plan.js';
 import { Takeover } from './takeover.js';
 import { type Reports, TakeoverPlanner } from './takeover-plan.js';
-import { segmentOf } from '../replication/term-link.js';
-import type { TermScope } from '../replication/term-scope.js';
 import { TransferWindow } from './transfer-window.js';
 
 /** The approximate size of a takeover without entries. */
@@ -29,7 +29,7 @@ const MAX_BACKFILLS = 64;
 /** The same applies while this many copies wait for disk space, because each keeps its channel in memory. */
 const MAX_PAUSED_BACKFILLS = 10_000;
 
-export class DurableLeadership implements StreamLeadership {
+export class DurableLeadership implements ChannelLeadership {
   readonly planner: TakeoverPlanner;
   readonly review: Review;
   readonly matcher: DigestMatcher;
@@ -38,12 +38,12 @@ export class DurableLeadership implements StreamLeadership {
   readonly backfill: Backfill;
   /** The channels whose only replicas were restored from a backup while another replica is missing. */
   readonly stale = new Set<string>();
-  /** The streams with waiting requests whose reports cannot be requested by name. */
-  private readonly requested = new Set<DurableStream>();
+  /** The replicas with waiting requests whose reports cannot be requested by name. */
+  private readonly requested = new Set<ChannelReplica>();
   /** The reports so far of the channels that were requested by name, and the number of nodes that have yet to answer. */
   private readonly queries = new Map<string, { readonly reports: Reports; remaining: number }>();
-  /** The streams whose takeover has started, until their replicas have the head. */
-  private readonly starting = new Map<string, DurableStream>();
+  /** The replicas whose takeover has started, until their replicas have the head. */
+  private readonly starting = new Map<string, ChannelReplica>();
   /** The number of takeovers that wait for former replicas to drop the channel. */
   private dropping = 0;
   private readonly window: TransferWindow;
@@ -53,7 +53,7 @@ export class DurableLeadership implements StreamLeadership {
   constructor(
     private readonly term: TermScope,
     reader: ReplicaReader,
-    replica: DurableReplica,
+    handler: SegmentHandler,
     replicator: DurableReplicator,
   ) {
     const { selfId, clock } = term.context;
@@ -65,7 +65,7 @@ export class DurableLeadership implements StreamLeadership {
     });
     this.matcher = new DigestMatcher(term, this.review);
     this.reporter = new Reporter(term, this.matcher);
-    this.takeover = new Takeover(term, reader, replica, replicator);
+    this.takeover = new Takeover(term, reader, handler, replicator);
     this.backfill = new Backfill(term, reader, replicator, this.window, () => this.progressed());
   }
 
@@ -78,37 +78,37 @@ export class DurableLeadership implements StreamLeadership {
     return this.term.witnesses.isComplete && isWhole ? 'complete' : 'blocked';
   }
 
-  /** Returns the leader state. A stream that needs no takeover gets one at once, also after it was evicted. */
-  leaderStateOf(stream: DurableStream): DurableLeaderState | null {
+  /** Returns the leader state. A replica that needs no takeover gets one at once, also after it was evicted. */
+  leaderStateOf(replica: ChannelReplica): DurableLeaderState | null {
     const { term, review } = this;
-    const { name } = stream;
+    const { name } = replica;
     if (term.hasEnded) return null;
-    if (stream.leaderState !== null || stream.term === 0) return stateOf(stream);
-    const isCurrent = stream.term === term.number || review.isDone(name);
-    if (isCurrent && !this.starting.has(name) && this.isAssigned(stream)) this.lead(stream);
-    return stateOf(stream);
+    if (replica.leaderState !== null || replica.term === 0) return stateOf(replica);
+    const isCurrent = replica.term === term.number || review.isDone(name);
+    if (isCurrent && !this.starting.has(name) && this.isAssigned(replica)) this.lead(replica);
+    return stateOf(replica);
   }
 
-  /** Leads a stream whose replicas are all equal. */
-  private lead(stream: DurableStream): void {
+  /** Leads a replica whose replicas are all equal. */
+  private lead(replica: ChannelReplica): void {
     const { term } = this;
-    const { name, epochHistory, lastOffset } = stream;
+    const { name, epochHistory, lastOffset } = replica;
     const state = new DurableLeaderState(epochHistory.at(-1)!.epoch, lastOffset, term.followersOf(name));
-    state.needsEpoch = stream.term !== term.number;
+    state.needsEpoch = replica.term !== term.number;
     state.syncedLast = lastOffset;
     state.ready = true;
-    stream.leaderState = state;
-    stream.setRule(term.ruleFor(name, { size: stream.maxEntries, ttlMs: stream.ttlMs }));
+    replica.leaderState = state;
+    replica.setRule(term.ruleFor(name, { size: replica.maxEntries, ttlMs: replica.ttlMs }));
   }
 
-  isAssigned({ name }: DurableStream): boolean {
+  isAssigned({ name }: ChannelReplica): boolean {
     const { term } = this;
     if (term.hasEnded || term.replicasOf(name)[0] !== term.context.selfId) return false;
     return term.witnesses.missing(name).length === 0 && !this.stale.has(name);
   }
 
   /** Returns true if the reports show that no node holds the channel. */
-  isAbsent({ name, term }: DurableStream): boolean {
+  isAbsent({ name, term }: ChannelReplica): boolean {
     const { review } = this;
     return term === 0 && this.term.isActive && review.isDone(name) && !this.starting.has(name);
   }
@@ -124,15 +124,15 @@ export class DurableLeadership implements StreamLeadership {
     this.backfill.tick();
   }
 
-  start(stream: DurableStream): void {
+  start(replica: ChannelReplica): void {
     const { term, review } = this;
-    const { name } = stream;
-    if (stream.leaderState !== null || this.starting.has(name)) return;
+    const { name } = replica;
+    if (replica.leaderState !== null || this.starting.has(name)) return;
     const isCovered = review.covers(name);
-    if (!term.isActive || !(isCovered || term.isIncremental)) return void this.requested.add(stream);
-    if (this.leaderStateOf(stream) !== null) return term.leader.unpark(stream);
-    this.markStarting(stream);
-    if (isCovered) return this.takeOver(stream, review.take(name) ?? new Map());
+    if (!term.isActive || !(isCovered || term.isIncremental)) return void this.requested.add(replica);
+    if (this.leaderStateOf(replica) !== null) return term.leader.unpark(replica);
+    this.markStarting(replica);
+    if (isCovered) return this.takeOver(replica, review.take(name) ?? new Map());
     this.queries.set(name, { reports: new Map(), remaining: term.links.size + 1 });
     for (const link of term.links.values()) link.query(name);
     this.onAnswer(term.context.selfId, this.reporter.summaryOf(name));
@@ -144,29 +144,29 @@ export class DurableLeadership implements StreamLeadership {
     if (query === undefined) return;
     if (summary.term > 0) query.reports.set(nodeId, summary);
     if (--query.remaining > 0) return;
-    const stream = this.starting.get(channel)!;
+    const replica = this.starting.get(channel)!;
     this.queries.delete(channel);
-    if (!this.planner.isUnchanged(channel, query.reports)) return this.takeOver(stream, query.reports);
-    this.lead(stream);
-    this.markStarted(stream);
-    this.term.leader.unpark(stream);
+    if (!this.planner.isUnchanged(channel, query.reports)) return this.takeOver(replica, query.reports);
+    this.lead(replica);
+    this.markStarted(replica);
+    this.term.leader.unpark(replica);
   }
 
-  private markStarting(stream: DurableStream): void {
-    stream.pins++;
-    this.starting.set(stream.name, stream);
+  private markStarting(replica: ChannelReplica): void {
+    replica.pins++;
+    this.starting.set(replica.name, replica);
   }
 
-  private markStarted(stream: DurableStream): void {
-    stream.pins--;
-    this.starting.delete(stream.name);
+  private markStarted(replica: ChannelReplica): void {
+    replica.pins--;
+    this.starting.delete(replica.name);
     this.progressed();
   }
 
   private startRequested(): void {
-    const streams = [...this.requested];
+    const requested = [...this.requested];
     this.requested.clear();
-    for (const stream of streams) this.start(stream);
+    for (const replica of requested) this.start(replica);
   }
 
   private progressed(): void {
@@ -186,14 +186,14 @@ export class DurableLeadership implements StreamLeadership {
       if (this.starting.size >= historyCopies || !window.hasRoom) break;
       if (backfill.active >= MAX_BACKFILLS || backfill.paused >= MAX_PAUSED_BACKFILLS) break;
       review.backlog.delete(channel);
-      const stream = term.streams.get(channel);
+      const replica = term.cache.get(channel);
       // A request has caused the takeover already, so the reports may be outdated.
-      if (stream.term === term.number || this.starting.has(channel) || this.stale.has(channel)) continue;
+      if (replica.term === term.number || this.starting.has(channel) || this.stale.has(channel)) continue;
       if (review.postponeIfFull(channel, reports)) continue;
       const bytes = Math.max(...[...reports.values()].map((report) => report.bytes));
       const copied = window.begin(HEAD_BYTES + (term.isIncremental ? Math.min(bytes, durableInlineBytes) : bytes));
-      this.markStarting(stream);
-      this.takeOver(stream, reports, copied);
+      this.markStarting(replica);
+      this.takeOver(replica, reports, copied);
     }
     review.announce();
     const { transfer } = this;
@@ -202,28 +202,28 @@ export class DurableLeadership implements StreamLeadership {
     term.deps.transferred();
   }
 
-  private takeOver(stream: DurableStream, reports: Reports, copied = (): void => {}): void {
-    const plan = this.planner.plan(stream.name, reports);
+  private takeOver(replica: ChannelReplica, reports: Reports, copied = (): void => {}): void {
+    const plan = this.planner.plan(replica.name, reports);
     const takenOver = (holes: Map<string, Ranges>): void => {
       copied();
-      this.backfillThenDrop(stream, holes, typeof plan === 'string' ? [] : [...reports.keys()]);
-      this.markStarted(stream);
+      this.backfillThenDrop(replica, holes, typeof plan === 'string' ? [] : [...reports.keys()]);
+      this.markStarted(replica);
     };
-    if (typeof plan !== 'string') return this.takeover.adopt(stream, reports, plan, takenOver);
+    if (typeof plan !== 'string') return this.takeover.adopt(replica, reports, plan, takenOver);
     if (plan === 'stale') {
-      this.stale.add(stream.name);
+      this.stale.add(replica.name);
       takenOver(new Map());
-      return this.term.leader.unpark(stream);
+      return this.term.leader.unpark(replica);
     }
-    if (plan !== 'absent') this.discard(stream, reports, plan);
-    this.takeover.create(stream, takenOver);
+    if (plan !== 'absent') this.discard(replica, reports, plan);
+    this.takeover.create(replica, takenOver);
   }
 
   /** Makes each holder drop its replica. Unless the channel was deleted, the holder first saves the entries. */
-  private discard(stream: DurableStream, reports: Reports, verdict: 'deleted' | 'obsolete' | 'unproven'): void {
-    const { name: channel } = stream;
+  private discard(replica: ChannelReplica, reports: Reports, verdict: 'deleted' | 'obsolete' | 'unproven'): void {
+    const { name: channel } = replica;
     const { meter, log } = this.term.context;
-    stream.setRule([...reports.values()][0]);
+    replica.setRule([...reports.values()][0]);
     const segment = segmentOf(verdict === 'deleted' ? 'drop' : 'discard', channel);
     for (const nodeId of reports.keys()) this.takeover.send(nodeId, segment);
     if (verdict !== 'unproven') return;
@@ -235,9 +235,9 @@ export class DurableLeadership implements StreamLeadership {
   }
 
   /** Rule D5: former replicas drop the channel only after all current replicas have synced all of it. */
-  backfillThenDrop(stream: DurableStream, holes: Map<string, Ranges>, holders: readonly string[]): void {
+  backfillThenDrop(replica: ChannelReplica, holes: Map<string, Ranges>, holders: readonly string[]): void {
     const { term } = this;
-    const { name } = stream;
+    const { name } = replica;
     const isFormer = (nodeId: string): boolean =>
       !term.replicasOf(name).includes(nodeId) && !term.participant(nodeId).isLeaving;
     const drop = (): void => {
@@ -254,26 +254,26 @@ export class DurableLeadership implements StreamLeadership {
       );
     };
     if (holes.size === 0) drop();
-    else this.backfill.add(stream, holes, drop);
+    else this.backfill.add(replica, holes, drop);
   }
 
   /**
-   * Steps down from all streams when the term ends. Uncommitted entries stay in the log, because the next leader adopts
+   * Steps down from all replicas when the term ends. Uncommitted entries stay in the log, because the next leader adopts
    * or replaces them.
    */
   end(): void {
     const { term } = this;
     this.backfill.end();
-    for (const stream of this.starting.values()) stream.pins--;
-    for (const stream of [...term.streams.values()]) {
-      const { leaderState } = stream;
-      stream.leaderState = null;
-      stream.log.located = null;
+    for (const replica of this.starting.values()) replica.pins--;
+    for (const replica of [...term.cache.values()]) {
+      const { leaderState } = replica;
+      replica.leaderState = null;
+      replica.log.located = null;
       if (leaderState !== null) {
-        stream.undelivered = stream.lastOffset - leaderState.committed;
+        replica.undelivered = replica.lastOffset - leaderState.committed;
         term.leader.refuse(leaderState);
       }
-      term.leader.unpark(stream);
+      term.leader.unpark(replica);
     }
   }
 }

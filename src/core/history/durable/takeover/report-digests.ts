@@ -7,9 +7,9 @@ import type { ReplicaSummary, ReportDigest } from '../../../frames/durable.js';
 import { hash128 } from '../../../peers/hash128.js';
 import { compareNames } from '../../../util/compare-names.js';
 import { Fifo } from '../../../util/fifo.js';
-import type { Review } from './review.js';
 import type { TermLink } from '../replication/term-link.js';
 import type { TermScope } from '../replication/term-scope.js';
+import type { Review } from './review.js';
 
 const GROUP_REPORTS = 16;
 /** The `hash` that follows the reports of a requested group. */

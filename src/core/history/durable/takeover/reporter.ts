@@ -6,9 +6,9 @@
 import type { ReplicaSummary } from '../../../frames/durable.js';
 import { compareNames } from '../../../util/compare-names.js';
 import { NO_RANGES } from '../model/ranges.js';
-import { type DigestMatcher, DigestSender } from './report-digests.js';
 import type { ChannelSummary, Head } from '../model/store.js';
 import type { TermScope } from '../replication/term-scope.js';
+import { type DigestMatcher, DigestSender } from './report-digests.js';
 
 const MAX_PAGE = 500;
 /** The next page waits as long as the last one took, up to this limit, which leaves time for requests. */
@@ -61,9 +61,9 @@ export class Reporter {
 
   /** Describes the channel's replica as it is now. Its term is 0 if there is none. */
   summaryOf(channel: string): ReplicaSummary {
-    const stream = this.term.streams.get(channel);
-    const head = stream.head();
-    return head === null ? absentSummary(channel) : this.summarize({ channel, head, bytes: stream.log.size });
+    const replica = this.term.cache.get(channel);
+    const head = replica.head();
+    return head === null ? absentSummary(channel) : this.summarize({ channel, head, bytes: replica.log.size });
   }
 
   /** Reads and sends the next page. A leader that has taken over a channel in the meantime ignores its report. */
@@ -137,7 +137,7 @@ export class Reporter {
   }
 
   private summarize({ channel, head, bytes }: ChannelSummary): ReplicaSummary {
-    const { retention, streams } = this.term;
+    const { retention, cache } = this.term;
     const { epochHistory, firstOffset, lastOffset, size, ttlMs, committed, revision, holes, publishers } = head;
     return {
       channel,
@@ -149,7 +149,7 @@ export class Reporter {
       ttlMs,
       idleMs: retention.ageOf(head.touchedAt),
       bytes: Math.round(bytes),
-      undelivered: streams.find(channel)?.undelivered ?? 0,
+      undelivered: cache.find(channel)?.undelivered ?? 0,
       writtenTerm: head.term,
       committed,
       revision,

@@ -5,8 +5,8 @@
 
 import type { ReplicaSummary } from '../../../frames/durable.js';
 import { compareNames } from '../../../util/compare-names.js';
-import type { Reports, TakeoverPlanner } from './takeover-plan.js';
 import type { TermScope } from '../replication/term-scope.js';
+import type { Reports, TakeoverPlanner } from './takeover-plan.js';
 
 /** The nodes send no further reports while this many channels wait for their takeover. */
 const MAX_BACKLOG = 1000;

@@ -7,17 +7,17 @@ import type { Attachment, LogSegment, ReplicaSummary } from '../../../frames/dur
 import type { Epoch, StoredEntry } from '../../../frames/history.js';
 import { continuedWithEntries } from '../../log/position.js';
 import { CHUNK_BYTES } from '../../log/wire-entries.js';
-import { DurableLeaderState } from '../replication/durable-leader-state.js';
-import type { DurableReplica } from '../replication/segment-handler.js';
-import type { DurableReplicator } from '../replication/durable-replicator.js';
-import { type DurableStream, holesAfter } from '../disk/channel-replica.js';
+import { type ChannelReplica, holesAfter } from '../disk/channel-replica.js';
 import { retagged } from '../model/epoch-names.js';
 import type { Ranges } from '../model/ranges.js';
+import { DurableLeaderState } from '../replication/durable-leader-state.js';
+import type { DurableReplicator } from '../replication/durable-replicator.js';
 import { attachmentsOf, type ReplicaReader } from '../replication/replica-reader.js';
-import { absentSummary } from './reporter.js';
-import { type Adoption, keptOffset, type Reports, type ResetCause } from './takeover-plan.js';
+import type { SegmentHandler } from '../replication/segment-handler.js';
 import { segmentOf } from '../replication/term-link.js';
 import type { TermScope } from '../replication/term-scope.js';
+import { absentSummary } from './reporter.js';
+import { type Adoption, keptOffset, type Reports, type ResetCause } from './takeover-plan.js';
 
 /** The last entries of the adopted log, and its attachments. */
 interface Tail {
@@ -38,26 +38,26 @@ export class Takeover {
   constructor(
     private readonly term: TermScope,
     private readonly reader: ReplicaReader,
-    private readonly replica: DurableReplica,
+    private readonly handler: SegmentHandler,
     private readonly replicator: DurableReplicator,
   ) {}
 
   /** Starts a channel that no node has. */
-  create(stream: DurableStream, done: TakenOver): void {
-    const { name, maxEntries: size, ttlMs } = stream;
+  create(replica: ChannelReplica, done: TakenOver): void {
+    const { name, maxEntries: size, ttlMs } = replica;
     const log = { ...absentSummary(name), size, ttlMs };
     const adoption = { holder: '', log, sources: new Map(), setAside: [], reset: null };
-    this.begin(stream, new Map(), adoption, { entries: [], attachments: [] }, done);
+    this.begin(replica, new Map(), adoption, { entries: [], attachments: [] }, done);
   }
 
-  adopt(stream: DurableStream, reports: Reports, adoption: Adoption, done: TakenOver): void {
+  adopt(replica: ChannelReplica, reports: Reports, adoption: Adoption, done: TakenOver): void {
     const { term } = this;
-    this.loadEntries(stream, reports, adoption, (entries) => {
+    this.loadEntries(replica, reports, adoption, (entries) => {
       const begin = (attachments: readonly Attachment[]): void => {
-        if (!term.hasEnded) this.begin(stream, reports, adoption, { entries, attachments }, done);
+        if (!term.hasEnded) this.begin(replica, reports, adoption, { entries, attachments }, done);
       };
-      if (term.isIncremental && adoption.log.revision > 0) this.reader.readAttachments(adoption.holder, stream, begin);
-      else begin(attachmentsOf(stream));
+      if (term.isIncremental && adoption.log.revision > 0) this.reader.readAttachments(adoption.holder, replica, begin);
+      else begin(attachmentsOf(replica));
     });
   }
 
@@ -69,28 +69,28 @@ export class Takeover {
     return this.term.isIncremental ? Math.max(firstOffset, committed + 1) : firstOffset;
   }
 
-  private loadEntries(stream: DurableStream, reports: Reports, { log, sources }: Adoption, done: Loaded): void {
+  private loadEntries(replica: ChannelReplica, reports: Reports, { log, sources }: Adoption, done: Loaded): void {
     const { term } = this;
     const { firstOffset, lastOffset, undelivered } = log;
-    const replicas = term.replicasOf(stream.name);
+    const replicas = term.replicasOf(replica.name);
     const kept = replicas.map((nodeId) => keptOffset(reports.get(nodeId), log));
     const undeliveredFrom = lastOffset - undelivered + 1;
     const wanted = Math.min(undeliveredFrom, Math.max(firstOffset, Math.min(...kept) + 1));
     const required = Math.min(undeliveredFrom, Math.max(wanted, this.requiredFrom(log)));
     const { durableInlineBytes } = term.context.tuning;
-    const loadRequired = (): void => this.loadRest(stream, sources, required, lastOffset, [], done);
+    const loadRequired = (): void => this.loadRest(replica, sources, required, lastOffset, [], done);
     const estimatedBytes = (log.bytes * (lastOffset - wanted + 1)) / (lastOffset - firstOffset + 1);
     if (wanted === required || estimatedBytes > durableInlineBytes) return loadRequired();
     // The backfill copies the other entries, and waits until the replicas that lack them have room.
     if (replicas.some((nodeId, i) => kept[i] < required - 1 && term.deps.isFull(nodeId))) return loadRequired();
-    this.reader.readFrom(stream, sources, { from: wanted, to: lastOffset }, durableInlineBytes, (page) => {
+    this.reader.readFrom(replica, sources, { from: wanted, to: lastOffset }, durableInlineBytes, (page) => {
       if (page?.length === lastOffset - wanted + 1) done(page);
       else if (!term.hasEnded) loadRequired();
     });
   }
 
   private loadRest(
-    stream: DurableStream,
+    replica: ChannelReplica,
     sources: Adoption['sources'],
     from: number,
     to: number,
@@ -99,21 +99,21 @@ export class Takeover {
   ): void {
     const { term } = this;
     if (from > to) return done(loaded);
-    this.reader.readFrom(stream, sources, { from, to }, CHUNK_BYTES, (page) => {
+    this.reader.readFrom(replica, sources, { from, to }, CHUNK_BYTES, (page) => {
       if (term.hasEnded) return;
       if (!page?.length)
         return term.deps.failed(
           term.context.selfId,
-          `a replica of ${stream.name} lacks messages that it reported to have`,
+          `a replica of ${replica.name} lacks messages that it reported to have`,
         );
       for (const entry of page) loaded.push(entry);
-      this.loadRest(stream, sources, from + page.length, to, loaded, done);
+      this.loadRest(replica, sources, from + page.length, to, loaded, done);
     });
   }
 
-  private begin(stream: DurableStream, reports: Reports, adoption: Adoption, tail: Tail, done: TakenOver): void {
+  private begin(replica: ChannelReplica, reports: Reports, adoption: Adoption, tail: Tail, done: TakenOver): void {
     const { term } = this;
-    const { name } = stream;
+    const { name } = replica;
     const { log } = adoption;
     const { selfId, meter } = term.context;
     for (const { nodeId, from, to } of adoption.setAside) this.send(nodeId, segmentOf('setAside', name, { from, to }));
@@ -133,21 +133,21 @@ export class Takeover {
       const lacking = holesAfter(reports.get(nodeId), segment.to, log.firstOffset, segment.from);
       if (lacking.length > 0) holes.set(nodeId, lacking);
       if (nodeId !== selfId) state.replacements.set(nodeId, segment);
-      else if (!this.replica.apply(segment)) return term.deps.failed(selfId, `the replica of ${name} has changed`);
+      else if (!this.handler.apply(segment)) return term.deps.failed(selfId, `the replica of ${name} has changed`);
     }
     if (holes.size > 0) state.sources = adoption.sources;
-    stream.leaderState = state;
+    replica.leaderState = state;
     if (reports.size > 0) meter.count('history_handovers_total');
     term.leader.resume(state, tail.entries.slice(tail.entries.length - log.undelivered));
-    this.replicator.afterSync(stream, state, (isSynced) => isSynced && done(holes));
+    this.replicator.afterSync(replica, state, (isSynced) => isSynced && done(holes));
     // Waiting publishes are appended now, so that they share the sync of the takeover.
-    term.leader.unpark(stream);
+    term.leader.unpark(replica);
   }
 
   /** Sends a segment to a node, which may be this one. */
   send(nodeId: string, segment: LogSegment): void {
     const link = this.term.links.get(nodeId);
-    if (link === undefined) this.replica.apply(segment);
+    if (link === undefined) this.handler.apply(segment);
     else link.send(segment);
   }
 
