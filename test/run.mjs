@@ -20,7 +20,7 @@ const MAX_FILES_PER_PROCESS = 15;
 /** These tests run lumesh with other software: earlier releases, deployment tools, proxies, browsers and other languages. */
 const EXTERNAL = [
   /^test\/(console|deploy|examples|upgrade)\//,
-  /^test\/adapters\/(centrifuge\/(failover|libraries)|pusher\/(echo|java)|redis\/(clients|django-channels))\./,
+  /^test\/adapters\/(centrifuge\/(failover|gocent|libraries)|pusher\/(echo|java)|redis\/(clients|django-channels))\./,
   /^test\/adapters\/durable-streams\/(conformance|clients)\./,
   /^test\/api\/(nginx|openapi\/generated-client)\./,
   /^test\/(bench|gateway\/sse\/readers|library\/packed|net\/documented-proxies|processes\/streamed-response)\./,

@@ -32,7 +32,7 @@ export class LocalMesh {
         left: ignore,
       },
       {
-        deliver: (local, message) => deliverEach(local.subscribers, message, local.channel),
+        deliver: (local, message) => deliverEach(local.subscribers, message, local.channel, undefined),
         joined: ignore,
         left: ignore,
       },

@@ -160,6 +160,8 @@ t.test('FairScheduler: closes a deferred connection that ended with a partial re
     { ip: '127.0.0.1', port: 1 },
     {
       server: createHttpServer(1000),
+      outbound: { track() {}, recordWrite() {} },
+      evicted() {},
       limits: { ...times, maxBodyBytes: 1000, lingerBytes: 1000 },
       scheduler,
       now: () => clock.now,

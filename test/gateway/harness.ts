@@ -2,6 +2,7 @@
 import { connect, type Socket } from 'node:net';
 import type { Test } from 'tap';
 import { WebSocket } from 'ws';
+import { loadConfig } from '../../src/config/load.js';
 import type { ServerConfig } from '../../src/config/schema.js';
 import { formatClientId } from '../../src/core/client-id.js';
 import type { Connection, ContextStore, HandshakeRequest } from '../../src/core/connection.js';
@@ -123,6 +124,7 @@ export class RecordingScript implements WebSocketHandler {
 }
 
 export const CONFIG: ServerConfig = {
+  ...loadConfig({ settings: { servers: [{}] } }).config.servers[0],
   port: 0,
   bind: '127.0.0.1',
   protocol: 'websocket',

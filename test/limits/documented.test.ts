@@ -62,12 +62,35 @@ interface Check {
   /** Matches a refusal that names its cause. */
   readonly refusal: RegExp;
   readonly probes: Readonly<Record<string, Probe>>;
+  /** The expected response of each probe that passes the limit and then fails for another reason. */
+  readonly accepted?: Readonly<Record<string, RegExp>>;
 }
+
+/** A response is a success if each of its lines matches one of these. */
+const SUCCESSES = [
+  /^200 (?!.*"error")/,
+  /^(ok|nil|success \d+ fail 0)$/,
+  /^\{"E":null,/,
+  /^\{"op":"\w+"(?!.*("error"|"success":false))/,
+  /^\{"id":\d+,"(connect|subscribe|history)":/,
+  /^\{"event":"pusher(:connection_established|:pong|_internal:subscription_succeeded)"/,
+  // Redis ends its lines with CRLF, and begins an error with a minus sign.
+  /^(?!-).*\r$/,
+];
+const failuresIn = (response: string): string[] =>
+  response
+    .replace(/\n$/, '')
+    .split('\n')
+    .filter((line) => !SUCCESSES.some((success) => success.test(line)));
+
+const NO_RPC_HANDLER = /\{"id":2,"error":\{"code":108,/;
+const NO_SESSION = /^404 $/;
 
 const CHECKS: Readonly<Record<string, Check>> = {
   'Channel name or pattern': {
     limit: 1024,
     refusal: /1,?024/,
+    accepted: { 'Durable Streams': /^404 The stream does not exist/ },
     probes: {
       WebSocket: (n) => on.lua({ op: 'subscribe', channel: x(n) }),
       SSE: (n) => on.http(lua, `/sse?channel=${x(n)}`),
@@ -81,7 +104,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
       gRPC: (n) => on.grpc('publish', { channel: x(n) }),
       'gRPC pattern': (n) => on.grpcSubscribe([], [x(n)]),
       Redis: async (n) => await on.redis(['PUBLISH', x(n), 'm']),
-      'Redis pattern': (n) => on.redis(['PSUBSCRIBE', x(n)]).then((text) => text.replace('$1024', '')),
+      'Redis pattern': (n) => on.redis(['PSUBSCRIBE', x(n)]),
     },
   },
   'Idempotency key': {
@@ -103,6 +126,11 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'JSON nesting in a request': {
     limit: 1000,
     refusal: /nested more than 1000 levels/,
+    accepted: {
+      Centrifugo: NO_RPC_HANDLER,
+      'Centrifugo emulation': NO_SESSION,
+      'Pusher API': /^400 .*data: .*expected string/,
+    },
     probes: {
       Centrifugo: (n) => on.centrifugo(nested({ id: 2, rpc: { data: '?' } }, n)),
       'Centrifugo emulation': (n) => on.http(centrifugo, '/emulation', nested({ session: '', data: '', x: '?' }, n)),
@@ -139,14 +167,14 @@ const CHECKS: Readonly<Record<string, Check>> = {
     limit: 15,
     refusal: /position/,
     probes: {
-      HTTP: (n) =>
-        on.api(`/v1/channels/kept.a/history?since=a-1:${'1'.repeat(n)}`).then((text) => text.replace(/^200.*/, '')),
+      HTTP: (n) => on.api(`/v1/channels/kept.a/history?since=a-1:${'1'.repeat(n)}`),
       gRPC: (n) => on.grpc('history', { channel: 'kept.a', since: `a-1:${'1'.repeat(n)}` }),
     },
   },
   'Incoming message size, after decompression': {
     limit: 4096,
     refusal: /too large|size limit|maxPayloadBytes|closed$/,
+    accepted: { Centrifugo: NO_RPC_HANDLER, 'Centrifugo emulation': NO_SESSION },
     probes: {
       WebSocket: (n) => on.lua(sized({ op: 'ping' }, n)),
       TCP: (n) => on.tcp('publish c '.padEnd(n - 1, 'x')),
@@ -222,6 +250,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'Calls in a Centrifugo batch': {
     limit: 10_000,
     refusal: /at most 10000/,
+    accepted: { HTTP: /^200 \{"replies":\[\{"error":\{"code":104,/ },
     probes: { HTTP: (n) => on.api('/api/batch', { commands: Array(n).fill({}) }) },
   },
   Timers: {
@@ -253,14 +282,16 @@ const CHECKS: Readonly<Record<string, Check>> = {
   },
 };
 
-for (const [row, { limit, refusal, probes }] of Object.entries(CHECKS)) {
+for (const [row, { limit, refusal, probes, accepted }] of Object.entries(CHECKS)) {
   t.test(`Limits: ${row}`, async (t) => {
     // Epochs and IDs are random, so they could contain the digits of a limit.
     const respond = async (probe: Probe, size: number) =>
       (await probe(size)).replace(/"(epoch|position|client)":"[^"]*"/g, '');
     for (const [name, probe] of Object.entries(probes)) {
-      t.notMatch(await respond(probe, limit), refusal, `${name} accepts ${limit}`);
-      t.match(await respond(probe, limit + 1), refusal, `${name} refuses ${limit + 1}`);
+      const [atLimit, above] = [await respond(probe, limit), await respond(probe, limit + 1)];
+      if (accepted?.[name]) t.match(atLimit, accepted[name], `${name} accepts ${limit}`);
+      else t.strictSame(failuresIn(atLimit), [], `${name} accepts ${limit}`);
+      t.match(above, refusal, `${name} refuses ${limit + 1}`);
     }
   });
 }

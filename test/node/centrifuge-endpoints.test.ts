@@ -15,7 +15,13 @@ const sign = (sub: string): Promise<string> =>
   new SignJWT({ sub }).setProtectedHeader({ alg: 'HS256' }).sign(Buffer.from(SECRET));
 
 function connect(t: Test, endpoint: TransportEndpoint, token: string, emulationEndpoint = ''): Centrifuge {
-  const client = new Centrifuge([endpoint], { websocket: WebSocket, fetch, ReadableStream, emulationEndpoint, token });
+  const client = new Centrifuge([endpoint], {
+    websocket: WebSocket,
+    fetch,
+    readableStream: ReadableStream,
+    emulationEndpoint,
+    token,
+  });
   t.teardown(() => client.disconnect());
   client.connect();
   return client;

@@ -332,6 +332,8 @@ t.test('Consumers: centrifuge-js names a consumer in its data and acknowledges w
 });
 
 t.test('Consumers: the pages of the list contain each consumer once', async (t) => {
+  const created = ['d.paged.a', 'd.paged.b', 'd.paged.c'].flatMap((channel) => [`${channel} v `, `${channel} w `]);
+  for (const [channel, consumer] of created.map((name) => name.split(' '))) await call('pull', channel, { consumer });
   const { consumers: all } = await library.consumers.list({ limit: 1000 });
   const names = ({ channel, consumer, user }: (typeof all)[number]) => `${channel} ${consumer} ${user}`;
   const paged: string[] = [];
@@ -340,6 +342,9 @@ t.test('Consumers: the pages of the list contain each consumer once', async (t) 
     paged.push(...page.consumers.map(names));
     after = page.next;
   }
-  t.ok(all.length > 15);
+  t.strictSame(
+    paged.filter((name) => name.startsWith('d.paged.')),
+    created,
+  );
   t.strictSame(paged, all.map(names));
 });

@@ -132,7 +132,7 @@ t.test('Lua reference: lists exactly the functions that scripts can use', async 
   const stack = {} as Stack;
   const vm = { stack } as ModuleHost;
   const methods = [
-    ...Object.keys(connectionMethods(vm, {} as Connections, {} as ScriptHost, {} as ClientAccess)).map(
+    ...Object.keys(connectionMethods(vm, {} as Connections, {} as ScriptHost, {} as ClientAccess, {} as never)).map(
       (name) => `conn:${name}`,
     ),
     ...[

@@ -162,6 +162,9 @@ export class FakeNode {
         channel === 'full' ? done({ ok: false, reason: 'limit' }) : subscribe(subscriber, channel, done, options),
       release,
       unsubscribe,
+      get consumers(): never {
+        throw new Error('consumers need a real node; see test/node/consumers.test.ts');
+      },
       hasPresence: () => false,
       validatePresence: () => null,
       setPresence: () => undefined,

@@ -1,6 +1,5 @@
 /** Tests Centrifugo's server API on two nodes. Requests go to one node and affect clients of the other. */
 import { execFile } from 'node:child_process';
-import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import grpc from '@grpc/grpc-js';
@@ -9,7 +8,6 @@ import t from 'tap';
 import type { ServerDeps } from '../../../src/adapters/centrifuge/server-api/deps.js';
 import { MethodDispatcher } from '../../../src/adapters/centrifuge/server-api/dispatcher.js';
 import { createHeapBudgets } from '../../../src/flow-control/heap-budget.js';
-import { goBuild } from '../../go.js';
 import { missing } from '../../missing.js';
 import { startMesh } from '../../node/cluster.js';
 import { until } from '../../until.js';
@@ -322,21 +320,5 @@ t.test(
     t.equal((await run('python3', ['-c', PYTHON, url, KEY])).stdout, 'done\n');
     t.match(await publication, { channel: 'py', data: { from: 'pycent' } });
     t.match(await end, { code: 3503 });
-  },
-);
-
-t.test(
-  'gocent: publishes and manages subscriptions through the server API',
-  { skip: missing('go', 'version') },
-  async (t) => {
-    const program = join(t.testdir(), 'gocent');
-    const [build, ...how] = goBuild(fileURLToPath(new URL('go', import.meta.url)), '.', program);
-    await run(build, how);
-    const ann = connect(t, urlOf(two), { data: 'ann' });
-    await next(ann, 'connected');
-    const [publication, end] = [next(ann, 'publication'), next(ann, 'unsubscribed')];
-    t.equal((await run(program, [url, KEY])).stdout, '[true,107,true,2]\n');
-    t.match(await publication, { channel: 'go', data: { from: 'gocent' } });
-    await end;
   },
 );

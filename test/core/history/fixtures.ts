@@ -81,5 +81,6 @@ export const requestFor: Reader['requestFor'] = (channel, position) => {
     size: 100,
     ttlMs: 1000,
     durable: false,
+    maxBytes: 0,
   };
 };

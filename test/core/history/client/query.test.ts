@@ -63,7 +63,17 @@ function runQuery(query: HistoryQuery, maxBytes = 1e6) {
   const outcomes: HistoryOutcome[] = [];
   new PagedRead(
     { read },
-    { channel: 'c', what, epoch, offset, limit: offset < 0 ? -offset : 1000, size: 100_000, ttlMs: 0, durable: false },
+    {
+      channel: 'c',
+      what,
+      epoch,
+      offset,
+      limit: offset < 0 ? -offset : 1000,
+      size: 100_000,
+      ttlMs: 0,
+      durable: false,
+      maxBytes: 0,
+    },
     query,
     maxBytes,
     (outcome) => outcomes.push(outcome),

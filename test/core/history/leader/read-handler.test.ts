@@ -49,7 +49,17 @@ function setup() {
   const replies: ReadReply[] = [];
   const read = (what: ReadRequest['what'], position = '', limit = 99, channel = 'c'): string => {
     const [name, offset] = position === '' ? ['', 0] : position.split(':');
-    const request = { channel, what, epoch: name, offset: Number(offset), limit, size: 5, ttlMs: 500, durable: false };
+    const request = {
+      channel,
+      what,
+      epoch: name,
+      offset: Number(offset),
+      limit,
+      size: 5,
+      ttlMs: 500,
+      durable: false,
+      maxBytes: 0,
+    };
     handler.read(request, (reply) => replies.push(reply));
     return responses();
   };

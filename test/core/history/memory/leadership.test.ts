@@ -311,7 +311,7 @@ t.test('Leadership: creates a new stream only when a request is waiting', async 
   const stream = streams.get('c');
   leadership.leaderStateOf(stream);
   t.equal(describe(), 'waits 1 to 0: ');
-  stream.waitingForLeader = [() => {}];
+  stream.waitingForLeader = [{ retry() {}, refuse() {} }];
   leadership.start(stream);
   t.equal(describe(), 'leads 1 to 0: z-1@1');
   t.strictSame(counted, [], 'no transfer is counted');
