@@ -376,7 +376,7 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
   Filters: 'processes/small-heap flow-control/heap-budget',
   'Waiting requests': 'processes/small-heap flow-control/heap-budget',
   'History in memory': 'core/history/memory/stream-store',
-  'Cache of durable channels': 'core/history/durable/stream-cache',
+  'Cache of durable channels': 'core/history/durable/replica-cache',
   Replays: 'core/history/client/replay-budget',
   'Consumer name': 'core/history/consumers/limits node/consumers',
   'Open consumer requests on one node, including waiting pulls': 'core/history/consumers/limits',
