@@ -3,6 +3,7 @@
  * code.
  */
 import { constants } from 'node:os';
+import { exitSoon } from './cli/force-exit.js';
 import { limitIdleGc, stopYoungGenerationGrowth } from './cli/gc-tuning.js';
 import { listenForSignals } from './cli/signals.js';
 
@@ -29,4 +30,6 @@ if (isLongRunning) limitIdleGc();
 if (process.argv[2] === 'start') stopYoungGenerationGrowth();
 
 const { run } = await import('./cli/program.js');
-process.exitCode = await run(process.argv.slice(2));
+const code = await run(process.argv.slice(2));
+process.exitCode = code;
+if (process.argv[2] === 'start') exitSoon(code);

@@ -11,7 +11,8 @@ import { SCRYPT_HASH } from '../config/password-hash.js';
 import { isSecretName, redactUrls } from '../config/redact.js';
 import { documentedPath } from '../config/renamed.js';
 import type { Config } from '../config/schema.js';
-import { memoryFor, memoryLimits } from '../node/mesh-settings.js';
+import { memoryLimits } from '../node/mesh-settings.js';
+import { memoryFor } from '../runtime/memory.js';
 import { CommandError, EXIT } from './exit.js';
 import { comment } from './yaml-comments.js';
 

@@ -1,9 +1,13 @@
 /** `lumesh start`: runs one node in this process, or a supervisor for several workers. */
 import { type Loaded, loadConfig, type Origins } from '../config/load.js';
+import { readVariable } from '../config/variables.js';
 import { watchConfig } from '../config/watch.js';
 import { type RunningNode, StartError } from '../node/running-node.js';
 import { CommandError, EXIT, startFailure } from './exit.js';
+import { exitSoon } from './force-exit.js';
 import { allowYoungGenerationGrowth, limitHeapGrowth } from './gc-tuning.js';
+import { restartWithFittingHeap } from './heap-limit.js';
+import { maintainReadyFile } from './ready-file.js';
 import { onHangup, onSignals, requestShutdown } from './signals.js';
 import { checkDataDirectory, storageFlags } from './supervisor/data-directories.js';
 import { type Report, SHARING, WORKER_INDEX } from './supervisor/ipc-messages.js';
@@ -20,6 +24,7 @@ const { [SHARING]: sharing, [WORKER_INDEX]: workerIndex, ...env } = process.env;
 
 /** Runs until a signal stops the node. Throws before starting anything if the configuration is invalid. */
 export async function start(options: StartOptions): Promise<void> {
+  if (options.workers === 1) restartWithFittingHeap();
   const { origins, loaded } = loadOwnConfig(options);
   if (options.workers > 1) return (await import('./supervisor/supervisor.js')).supervise(options, loaded.config);
   const lifecycle = new NodeLifecycle();
@@ -48,7 +53,7 @@ export async function start(options: StartOptions): Promise<void> {
     else node.log.info('using configuration file', { file: loaded.file });
     reloadOnChange(origins, loaded, node);
     exitOnUncaughtException(node);
-    await lifecycle.run(node);
+    await lifecycle.run(node).finally(reportReadiness(node, siblings));
   } catch (error) {
     if (error instanceof StartError) throw startFailure(error);
     throw error;
@@ -74,10 +79,12 @@ function loadOwnConfig({ config, set, workers }: StartOptions): { origins: Origi
   return { origins, loaded: loadConfig(origins) };
 }
 
-/** How long a node that is not ready yet may take to notify its peers before the process exits. */
-const LEAVE_EARLY_MS = 2000;
-/** How long the process may take to exit after a storage failure. */
-const KILL_AFTER_MS = 2000;
+/** Maintains LUMESH_READY_FILE, and returns a function that stops that. The first worker reports for all workers. */
+function reportReadiness(node: RunningNode, siblings: SupervisedNode | undefined): () => void {
+  const path = readVariable(env, 'LUMESH_READY_FILE');
+  if (path === '' || Number(workerIndex ?? 1) !== 1) return () => undefined;
+  return maintainReadyFile(path, () => node.notReadyReasons().length === 0 && !siblings?.reasons().length, node.log);
+}
 
 /** Runs a node from startup to shutdown. A shutdown can be requested at any stage. */
 class NodeLifecycle {
@@ -98,8 +105,7 @@ class NodeLifecycle {
     }
     await node.closed;
     if (node.store?.failure) {
-      // Even process.exit waits for a thread that is blocked in a write, so only a signal ends a stalled process.
-      setTimeout(() => process.kill(process.pid, 'SIGKILL'), KILL_AFTER_MS).unref();
+      exitSoon(EXIT.storage, true);
       throw new CommandError(EXIT.storage, node.store.failure.message);
     }
     const by = node.mesh.replacedBy;
@@ -116,7 +122,8 @@ class NodeLifecycle {
    */
   leave(): void {
     if (this.node === null) process.exit(EXIT.done);
-    if (!this.isReady) setTimeout(() => process.exit(EXIT.done), LEAVE_EARLY_MS).unref();
+    // A node that is not ready yet has only a short time to notify its peers.
+    if (!this.isReady) exitSoon(EXIT.done);
     this.leaving = true;
     void this.node.close();
   }
@@ -146,6 +153,7 @@ function reloadOnChange(origins: Origins, loaded: Loaded, node: RunningNode): vo
         event: 'settings_refused',
         problems,
       }),
+    node.log,
   );
   onHangup(reload);
 }

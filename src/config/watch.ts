@@ -1,10 +1,13 @@
 /** Reloads the configuration when its file, a secret file or a certificate changes. */
 import { setSharedInterval } from '../runtime/timers.js';
+import { DetachedFiles } from './detached-files.js';
 import { ConfigError } from './errors.js';
 import { FilePoller } from './file-poller.js';
 import { type Loaded, loadConfig, type Origins } from './load.js';
 
 const POLL_INTERVAL_MS = 1000;
+const DETACHED =
+  'a file was replaced outside the container, and the node still reads its old content; restart the container, and mount the directory instead of the file';
 
 export interface ConfigWatcher {
   /** Reloads immediately, as on SIGHUP. */
@@ -12,14 +15,22 @@ export interface ConfigWatcher {
   stop(): void;
 }
 
+/** `log` reports a file that was replaced outside the container, when that happens and after every reload. */
 export function watchConfig(
   origins: Origins,
   loaded: Loaded,
   onReload: (changed: Loaded) => void,
   onError: (error: ConfigError) => void,
+  log: { error(message: string, fields: Record<string, unknown>): void },
 ): ConfigWatcher {
   const changes = new FilePoller();
   let { files } = loaded;
+  const mounts = new DetachedFiles();
+  let detached = mounts.among(files.keys());
+  const reportDetached = (known: readonly string[]): void => {
+    detached = mounts.among(files.keys());
+    for (const file of detached) if (!known.includes(file)) log.error(DETACHED, { event: 'settings_refused', file });
+  };
   const reload = (): void => {
     try {
       const changed = loadConfig(origins);
@@ -31,10 +42,11 @@ export function watchConfig(
       files = new Map([...files, ...error.files]);
       onError(error);
     }
+    reportDetached([]);
   };
   const poll = (): void => {
     const now = changes.since(files);
-    if (now === null) return;
+    if (now === null) return reportDetached(detached);
     files = now;
     reload();
   };

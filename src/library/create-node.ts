@@ -44,6 +44,7 @@ export async function createNode(
         event: 'settings_refused',
         problems,
       }),
+    running.log,
   );
   void running.closed.then(() => watcher.stop());
   return createHandle(running, largestPayload(loaded.config));

@@ -31,6 +31,7 @@ import { createResolver } from '../peer-transport/resolver.js';
 import { createLinks, type GrpcTransport } from '../peer-transport/transport.js';
 import { createClock, createRandom } from '../runtime/clock.js';
 import { descriptorShares } from '../runtime/file-descriptors.js';
+import { memoryFor } from '../runtime/memory.js';
 import { setSharedInterval } from '../runtime/timers.js';
 import { version } from '../runtime/version.js';
 import type { Script } from '../scripting/script.js';
@@ -46,14 +47,7 @@ import type { CleanupStack } from './cleanup-stack.js';
 import { ClientRouter } from './client-router.js';
 import { guardImplicitListener } from './implicit-listener.js';
 import { createLocalConnections } from './local-connections.js';
-import {
-  heapBytes,
-  type MemoryLimits,
-  memoryFor,
-  memoryLimits,
-  meshSettings,
-  unfinishedBytes,
-} from './mesh-settings.js';
+import { heapBytes, type MemoryLimits, memoryLimits, meshSettings, unfinishedBytes } from './mesh-settings.js';
 import { createPortOpener, type PortOpener } from './optional-ports.js';
 import { budgetedPresenceWatch } from './presence-watch-budget.js';
 import { type RevocationService, startRevocations } from './revocations/service.js';

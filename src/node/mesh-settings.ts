@@ -2,11 +2,10 @@
  * Maps the configuration to the core's options and derives unset memory limits from the available memory. The
  * configuration and the core both define defaults, and test/config/hot-reload.test.ts checks that they agree.
  */
-import { totalmem } from 'node:os';
-import { getHeapStatistics } from 'node:v8';
 import { pusherHistory, pusherOccupancy } from '../config/pusher-schema.js';
 import type { Config } from '../config/schema.js';
 import type { HistoryRule, HistorySettings, MeshOptions } from '../core/mesh-options.js';
+import { heapLimit } from '../runtime/memory.js';
 
 export function meshSettings(
   config: Config,
@@ -80,8 +79,7 @@ export function memoryLimits(config: Config, memory: number): MemoryLimits {
   return {
     historyBytes: config.historyBytes || Math.min(quarter, MAX_DEFAULT_HISTORY_BYTES),
     waitingBytes: config.waitingBytes || quarter,
-    webhookBytes:
-      config.webhookBytes || Math.min(Math.floor(getHeapStatistics().heap_size_limit / 10), MAX_DEFAULT_WEBHOOK_BYTES),
+    webhookBytes: config.webhookBytes || Math.min(Math.floor(heapLimit() / 10), MAX_DEFAULT_WEBHOOK_BYTES),
   };
 }
 
@@ -96,11 +94,6 @@ const MAX_RESERVED_SHARE = 0.4;
 
 /** Returns the part of the V8 heap that the budgets divide. The process aborts if the heap is full. */
 export function heapBytes(): number {
-  const limit = getHeapStatistics().heap_size_limit;
+  const limit = heapLimit();
   return Math.floor(limit - Math.min(RESERVED_HEAP_BYTES, limit * MAX_RESERVED_SHARE));
-}
-
-/** Returns one process's share of the container's memory, or of the machine's memory outside a container. */
-export function memoryFor(processes: number): number {
-  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY) / processes;
 }

@@ -9,7 +9,7 @@ import { isInternalChannel } from '../core/internal-names.js';
 import { MeshError } from '../errors.js';
 import { DescriptorWatch, descriptorLimit, descriptorShares } from '../runtime/file-descriptors.js';
 import { reachable } from './advertise.js';
-import type { NodeComponents } from './build.js';
+import { type NodeComponents, notReadyReasons } from './build.js';
 import type { CleanupStack } from './cleanup-stack.js';
 import { registerGauges } from './gauges.js';
 import { logListeners, type OpenListener } from './listener-log.js';
@@ -79,7 +79,9 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   ready.catch(() => undefined);
 
   const reload: RunningNode['reload'] = (changed) => applyConfig(components, changed.config);
-  return { log, mesh, router, store, addresses: addressesOf(components, clients), ready, closed, reload, close };
+  const addresses = addressesOf(components, clients);
+  const reasons = (): string[] => notReadyReasons(components);
+  return { log, mesh, router, store, addresses, ready, closed, notReadyReasons: reasons, reload, close };
 }
 
 function addressesOf({ config, mesh, api }: NodeComponents, clients: readonly string[]): Addresses {

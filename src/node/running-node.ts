@@ -42,6 +42,8 @@ export interface RunningNode {
   readonly ready: Promise<void>;
   /** Resolves when the node has closed. */
   readonly closed: Promise<void>;
+  /** Returns the reasons why the node is not ready, or an empty list if it is. */
+  notReadyReasons(): string[];
   /** Applies the reloadable settings and logs changes that need a restart. */
   reload(loaded: Loaded): void;
   /** Leaves the cluster gracefully, closing clients over `drainSeconds`. It is safe to call more than once. */

@@ -3,10 +3,10 @@
  * output.
  */
 import { spawnSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { Client } from '../node/cluster.js';
 import { claimPorts } from '../ports.js';
 import { until } from '../until.js';
@@ -125,3 +125,41 @@ t.test(
     t.equal(await running.ended, 0);
   },
 );
+
+/** Starts a node after running `code` in its process, and returns the exit status after SIGTERM. */
+async function statusWith(t: Test, code: string): Promise<number | string> {
+  const running = run(t, ALONE, { env: { PRELOAD: `data:text/javascript,${code}` }, under: PRELOADING });
+  await running.line(({ msg }) => msg === 'ready');
+  running.signal('SIGTERM');
+  return running.ended;
+}
+
+/** Adds `--import` after the Node.js command. */
+const PRELOADING = ['sh', '-c', 'exec "$0" --import "$PRELOAD" "$@"'];
+
+t.test('start: exits after leaving although a timer is still running', async (t) => {
+  t.equal(await statusWith(t, 'setInterval(() => {}, 1000)'), 0);
+});
+
+t.test(
+  'start: exits after leaving although a thread is blocked, as in a DNS lookup',
+  { skip: !('execve' in process) && 'needs Node.js 22.15 or later' },
+  async (t) => {
+    const pipe = join(t.testdir(), 'pipe');
+    spawnSync('mkfifo', [pipe]);
+    t.equal(await statusWith(t, `import { open } from "node:fs"; open(${JSON.stringify(pipe)}, () => {})`), 0);
+  },
+);
+
+for (const workers of ['1', '2']) {
+  t.test(`start: LUMESH_READY_FILE exists only while the node is ready, with --workers ${workers}`, async (t) => {
+    const file = join(t.testdir(), 'ready');
+    const options = { args: ['--workers', workers], env: { LUMESH_READY_FILE: file }, group: true };
+    const running = run(t, [...ALONE, 'acceptWhileDrainingSeconds=3600'], options);
+    await until(() => existsSync(file));
+    await until(() => running.lines().filter(({ msg }) => msg === 'ready').length === Number(workers));
+    running.signal('SIGTERM');
+    await until(() => !existsSync(file));
+    t.notOk(running.isOver, 'the node is still draining');
+  });
+}

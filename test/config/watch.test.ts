@@ -1,5 +1,5 @@
 /** Tests which file changes trigger a configuration reload. */
-import { renameSync, writeFileSync } from 'node:fs';
+import { closeSync, openSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { type Loaded, loadConfig } from '../../src/config/load.js';
@@ -19,15 +19,18 @@ function watched(t: Test) {
   const origins = { file: join(folder, 'lumesh.yaml') };
   const results: string[] = [];
   const passwords = ({ config }: Loaded) => config.access.users.map(({ password }) => password).join() || 'nobody';
-  const { stop } = watchConfig(
+  const { reload, stop } = watchConfig(
     origins,
     loadConfig(origins),
     (changed) => results.push(passwords(changed)),
     ({ problems }) => results.push(problems[0].text),
+    { error: (message) => results.push(message) },
   );
   real.restore();
   t.teardown(stop);
   return {
+    folder,
+    reload,
     write: (name: string, text: string) => writeFileSync(join(folder, name), text),
     rename: (from: string, to: string) => renameSync(join(folder, from), join(folder, to)),
     /** Advances the time and returns the results of any reloads. */
@@ -76,3 +79,23 @@ t.test('watchConfig: reloads when a file that a rejected configuration needs app
   rename('password', 'other');
   t.strictSame(look(3), ['one']);
 });
+
+t.test(
+  'watchConfig: reports a mounted file that was replaced, once and after every reload',
+  { skip: process.platform !== 'linux' && 'needs /proc' },
+  async (t) => {
+    const { folder, write, rename, look, reload } = watched(t);
+    // Like a bind mount, this path keeps referring to the file that was opened.
+    const mount = openSync(join(folder, 'password'), 'r');
+    t.teardown(() => closeSync(mount));
+    write('lumesh.yaml', USERS.replace('File: password', `File: /proc/self/fd/${mount}`));
+    t.strictSame(look(3), ['one']);
+    write('new', 'two\n');
+    rename('new', 'password');
+    const [message, ...others] = look(3);
+    t.match(message, 'still reads its old content');
+    t.strictSame(others, []);
+    reload();
+    t.strictSame(look(), ['one', message]);
+  },
+);

@@ -13,6 +13,7 @@ import { openSharedPort, type SharedPort } from '../../node/workers/shared-port.
 import { createLog, type NodeLog } from '../../observability/log.js';
 import { packagePath } from '../../runtime/package-path.js';
 import { CommandError, EXIT, startFailure } from '../exit.js';
+import { nodeOptionsFor } from '../heap-limit.js';
 import { onHangup, onSignals, requestShutdown } from '../signals.js';
 import { MAX_CRASHES } from './backoff.js';
 import { flagsOf } from './flags.js';
@@ -160,6 +161,7 @@ class Supervisor {
     ]);
     const file = config ? ['--config', config] : [];
     const child = fork(MAIN, ['start', ...file, ...flags], {
+      execArgv: nodeOptionsFor(this.slots.length),
       env: { ...process.env, [SHARING]: String(this.slots.length), [WORKER_INDEX]: String(slot.index) },
     });
     slot.started(child);
