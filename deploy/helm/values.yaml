@@ -74,7 +74,7 @@ persistence:
 gateways:
   enabled: false
   replicas: 2
-  # Set this to true if an autoscaler sets the number of gateways. The chart then does not apply `replicas`.
+  # Set this to true if an autoscaler sets the number of gateways. An upgrade then keeps the current number.
   autoscaled: false
   # If true, the Services for clients and backends route to the gateways instead of the nodes. To add gateways to a
   # running release, set it to false until they are ready.

@@ -17,6 +17,11 @@ metadata:
 spec:
   {{- if not .Values.gateways.autoscaled }}
   replicas: {{ .Values.gateways.replicas | default 2 }}
+  {{- else }}
+  {{- /* Removing the field from an installed Deployment would reset it to 1, so an upgrade repeats the current value. */}}
+  {{- with lookup "apps/v1" "Deployment" .Release.Namespace $name }}
+  replicas: {{ .spec.replicas }}
+  {{- end }}
   {{- end }}
   selector:
     matchLabels: { app: {{ $name }} }
