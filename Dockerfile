@@ -2,7 +2,10 @@
 FROM node:24-trixie-slim AS build
 WORKDIR /app
 COPY package.json package-lock.json ./
-RUN npm ci --ignore-scripts
+# The binary of uWebSockets.js is an optional dependency, which npm skips without an error if its download fails. The
+# check is part of this step, so that Docker does not cache an incomplete installation.
+RUN npm ci --ignore-scripts && { node -e "require('uWebSockets.js')" \
+  || { echo 'npm did not install the uWebSockets.js binary. Check the connection to the registry, and build again.' >&2; exit 1; }; }
 COPY tsconfig.json ./
 COPY scripts ./scripts
 COPY src ./src
@@ -33,9 +36,11 @@ RUN mkdir -p /var/lib/lumesh && chown 1000:1000 /var/lib/lumesh
 # Redis 6786, gRPC API 6787, peers 6788, HTTP API and console 6789, clients 6790, Centrifugo clients 6791.
 EXPOSE 6786 6787 6788 6789 6790 6791
 USER 1000:1000
-# The check uses bash, because starting Node.js every five seconds would use more CPU than an idle node does.
-HEALTHCHECK --interval=5s --timeout=3s --start-period=20s CMD ["bash", "-c", \
-  "exec 3<>/dev/tcp/127.0.0.1/6789 && printf 'GET /readyz HTTP/1.1\\r\\nHost: localhost\\r\\n\\r\\n' >&3 && read -r _ status _ <&3 && [ \"$status\" = 200 ]"]
+# The node rewrites this file every second while it is ready, so the check works with any API settings. /dev/shm is
+# writable even if the root file system is not.
+ENV LUMESH_READY_FILE=/dev/shm/lumesh-ready
+HEALTHCHECK --interval=5s --timeout=3s --start-period=20s \
+  CMD test -n "$(find "$LUMESH_READY_FILE" -newermt '5 seconds ago')"
 # Limits V8's young generation to 24 MB. The default is up to 192 MB on a large machine (docs/sizing.md).
 ENTRYPOINT ["node", "--max-semi-space-size=8", "dist/main.js"]
 CMD ["start"]

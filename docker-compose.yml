@@ -1,9 +1,9 @@
-# A three-node cluster: `docker compose up --build`. Works with docker-compose 1.29 and with the Compose plugin.
+# A three-node cluster: `docker compose up --build`.
 # The scripts are mounted from the host. If you edit lua/entry.websocket.lua, all nodes reload it within about two
 # seconds. Each node has a volume for durable channels, which `docker compose down --volumes` deletes.
 x-node: &node
   image: lumesh
-  build: .
+  pull_policy: never
   restart: unless-stopped
   stop_grace_period: 30s
   networks:
@@ -20,13 +20,16 @@ x-environment: &environment
   LUMESH_API_INSECURE: "true"
   LUMESH_API_HOSTS: lumesh,node-1,node-2,node-3 # the host names that other containers use, as in http://lumesh:6789
   LUMESH_STORAGE_DIRECTORY: /var/lib/lumesh
-  # These variables keep the history of the channels orders.* on disk (docs/durability.md).
+  # These variables keep up to 10,000 messages of each channel orders.* on disk for 7 days (docs/durability.md).
   # LUMESH_HISTORY_0_CHANNELS: orders.*
   # LUMESH_HISTORY_0_DURABLE: "true"
+  # LUMESH_HISTORY_0_SIZE: "10000"
+  # LUMESH_HISTORY_0_TTL_SECONDS: 7d
 
 services:
   node-1:
     <<: *node
+    build: . # for all nodes, because several builds of one tag conflict in the containerd image store
     environment: { <<: *environment, LUMESH_NODE_ID: node-1 }
     volumes: ["./lua:/app/lua:ro", "data-1:/var/lib/lumesh"]
     ports: ["6790:6790", "6791:6791", "127.0.0.1:6789:6789", "127.0.0.1:6787:6787", "127.0.0.1:6786:6786"]

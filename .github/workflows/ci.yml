@@ -50,6 +50,28 @@ jobs:
           name: site
           path: site
 
+  containers:
+    name: image and Compose files with the ${{ matrix.containerd && 'containerd' || 'classic' }} image store
+    needs: fast
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        containerd: [false, true]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version-file: .nvmrc
+          cache: npm
+      - name: Select the image store
+        run: |
+          echo '{"features":{"containerd-snapshotter":${{ matrix.containerd }}}}' | sudo tee /etc/docker/daemon.json
+          sudo systemctl restart docker
+      - run: npm ci --no-audit --no-fund
+      - run: npm run test:containers
+
   full:
     name: full test suite
     needs: fast

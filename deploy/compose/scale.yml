@@ -11,6 +11,7 @@ services:
   node:
     image: lumesh
     build: ../..
+    pull_policy: never
     restart: unless-stopped
     stop_grace_period: 30s
     volumes:

@@ -6,7 +6,7 @@
 #     -keyout secrets/key.pem -out secrets/cert.pem   # or use your own certificate
 #   chown -R 1000 secrets
 #
-# Copy them to each host and start its node:
+# Git and `npm pack` ignore that folder. Copy it to each host and start its node:
 #
 #   LUMESH_CLUSTER_SEEDS=10.0.0.1:6788,10.0.0.2:6788 LUMESH_CLUSTER_ADVERTISE=10.0.0.1:6788 \
 #     docker compose -f deploy/compose/secure.yml up --build
@@ -16,6 +16,7 @@ services:
   node:
     image: lumesh
     build: ../..
+    pull_policy: never
     restart: unless-stopped
     stop_grace_period: 30s
     command: ["start", "--config", "/etc/lumesh/lumesh.yaml"]
@@ -23,7 +24,8 @@ services:
       LUMESH_CLUSTER_SEEDS: ${LUMESH_CLUSTER_SEEDS:-}
       LUMESH_CLUSTER_ADVERTISE: ${LUMESH_CLUSTER_ADVERTISE:-}
     volumes:
-      - ./lumesh.yaml:/etc/lumesh/lumesh.yaml:ro
+      # A mount of lumesh.yaml alone would keep showing the old file after an editor has replaced it.
+      - ./:/etc/lumesh:ro
       - ./secrets:/run/secrets/lumesh:ro
       - ../../lua:/app/lua:ro
       - data:/var/lib/lumesh # used if lumesh.yaml sets storage.directory
@@ -32,14 +34,6 @@ services:
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
-    healthcheck:
-      # The image's health check uses plain HTTP. This one uses HTTPS and skips certificate verification, because the
-      # certificate is not issued for 127.0.0.1.
-      test: ["CMD-SHELL", "NODE_NO_WARNINGS=1 NODE_TLS_REJECT_UNAUTHORIZED=0 node -e \"fetch('https://127.0.0.1:6789/readyz').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))\""]
-      # The interval is long because each check starts a Node.js process.
-      interval: 15s
-      timeout: 3s
-      start_period: 20s
 
 volumes:
   data: {}

@@ -19,21 +19,23 @@ x-node: &node
     LUMESH_STORAGE_DIRECTORY: /var/lib/lumesh
     LUMESH_STORAGE_BOOTSTRAP: "2"
 
-# The ports for clients (6790) and the API (6789) are published only on this machine.
+# The ports for clients (6790) and the API (6789) are published only on this machine. The whole directory is mounted,
+# because a mount of lumesh.yaml alone would keep showing the old file after an editor has replaced it.
 services:
   node-1:
     <<: *node
-    volumes: ["./lumesh.yaml:/srv/app/lumesh.yaml:ro", "./lua:/srv/app/lua:ro", "data-1:/var/lib/lumesh"]
+    volumes: ["./:/srv/app:ro", "data-1:/var/lib/lumesh"]
     ports: ["127.0.0.1:6790:6790", "127.0.0.1:6789:6789"]
   node-2:
     <<: *node
-    volumes: ["./lumesh.yaml:/srv/app/lumesh.yaml:ro", "./lua:/srv/app/lua:ro", "data-2:/var/lib/lumesh"]
+    volumes: ["./:/srv/app:ro", "data-2:/var/lib/lumesh"]
     ports: ["127.0.0.1:6800:6790", "127.0.0.1:6799:6789"]
 
 volumes:
   data-1: {}
   data-2: {}
 
+# Compose mounts each secret as one file. After you replace a secret, run `docker compose restart`.
 secrets:
   token: { file: ./secrets/token }
   cluster: { file: ./secrets/cluster }

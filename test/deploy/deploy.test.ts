@@ -1,9 +1,6 @@
 /** Checks that the files in deploy/ are valid and refer only to metrics and settings that exist. */
-import { spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
+import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
@@ -174,21 +171,6 @@ t.test('Dockerfile: copies every run-time file of the package', async (t) => {
   }
 });
 
-t.test('Dockerfile: the health check succeeds only while the node is ready', async (t) => {
-  const dockerfile = readFileSync(new URL('../../Dockerfile', import.meta.url), 'utf8').replaceAll('\\\n', '');
-  const check = /^HEALTHCHECK .*CMD (.*)$/m.exec(dockerfile)?.[1] ?? '';
-  let status = 200;
-  const api = createServer(({ url }, response) => response.writeHead(url === '/readyz' ? status : 404).end());
-  await once(api.listen(0, '127.0.0.1'), 'listening');
-  const [command, ...args] = JSON.parse(check.replace('6789', String((api.address() as AddressInfo).port))) as string[];
-  const code = async () => (await once(spawn(command, args, { stdio: 'ignore' }), 'exit'))[0] as number;
-  t.equal(await code(), 0);
-  status = 503;
-  t.equal(await code(), 1);
-  await new Promise((resolve) => api.close(resolve));
-  t.equal(await code(), 1, 'the check fails if the port is closed');
-});
-
 t.test('Dependencies: every production dependency has a permissive license', async (t) => {
   const { packages } = JSON.parse(readFileSync(new URL('../../package-lock.json', import.meta.url), 'utf8'));
   // The optional packages are the platform binaries of uWebSockets.js, which share its license.
@@ -204,51 +186,3 @@ t.test('Dependencies: every production dependency has a permissive license', asy
     t.match(identifier, /^(MIT|ISC|Apache-2\.0|BSD-[23]-Clause|0BSD)$/, path || 'lumesh');
   }
 });
-
-t.test('Compose files: the node configuration is valid', async (t) => {
-  for (const name of ['../docker-compose.yml', 'compose/scale.yml', 'compose/secure.yml']) {
-    const { services } = parse(file(name), { merge: true }) as {
-      services: Record<string, { environment: Record<string, string>; command?: string[] }>;
-    };
-    for (const [service, { environment, command }] of Object.entries(services)) {
-      // Expands `${NAME:-default}` as if NAME were unset.
-      const env = Object.fromEntries(
-        Object.entries(environment).map(([key, value]) => [key, value.replace(/\$\{\w+:-(.*?)\}/g, '$1')]),
-      );
-      const settings = command?.includes('--config') ? secured(t) : {};
-      const { api, access } = loadConfig({ env, settings }).config;
-      t.ok(
-        access.users.length > 0 || api.hosts.includes(service),
-        `${name}: other containers can call the API of ${service}`,
-      );
-    }
-  }
-});
-
-t.test('Compose files: each node with a data directory has its own named volume', async (t) => {
-  for (const name of ['../docker-compose.yml', '../templates/app/compose.yaml']) {
-    const { services, volumes } = parse(file(name), { merge: true }) as {
-      services: Record<string, { environment: Record<string, string>; volumes: string[] }>;
-      volumes: object;
-    };
-    const mounted = Object.values(services).map(({ environment, volumes }) => {
-      const directory = environment.LUMESH_STORAGE_DIRECTORY;
-      t.match(file('../Dockerfile'), `chown 1000:1000 ${directory}\n`, "the image's user can write to it");
-      return volumes.find((volume) => volume.endsWith(`:${directory}`))?.split(':')[0];
-    });
-    t.strictSame(mounted, Object.keys(volumes), name);
-  }
-});
-
-/** Returns the settings in compose/lumesh.yaml, with the secret files that compose/secure.yml describes. */
-function secured(t: import('tap').Test): object {
-  const folder = t.testdir({
-    cluster: 'a'.repeat(32),
-    previous: '',
-    api: 'b',
-    tokens: 'c',
-    'cert.pem': '',
-    'key.pem': '',
-  });
-  return parse(file('compose/lumesh.yaml').replaceAll('/run/secrets/lumesh', folder)) as object;
-}

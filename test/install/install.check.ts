@@ -4,9 +4,9 @@
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
@@ -89,38 +89,6 @@ async function worksAsDependency(t: Test, specifier: string): Promise<void> {
   t.ok(existsSync(join(project, 'node_modules/lumesh/dist/src/index.d.ts')), 'the type declarations are installed');
 }
 
-/** Runs the Dockerfile's instructions with one folder for each stage. This machine stands in for the base image. */
-async function replayDockerfile(context: string, folder: string): Promise<{ image: string; command: string[] }> {
-  const allowed = [...readFileSync(join(context, '.dockerignore'), 'utf8').matchAll(/^!(.+)$/gm)].map(
-    ([, name]) => name,
-  );
-  const text = readFileSync(join(context, 'Dockerfile'), 'utf8').replaceAll('\\\n', '');
-  const command: string[] = [];
-  let stage = '';
-  for (const [, instruction, rest] of text.matchAll(/^([A-Z]+) (.*)$/gm)) {
-    if (instruction === 'FROM') {
-      stage = join(folder, / AS (\w+)/.exec(rest)?.[1] ?? 'image');
-      for (const path of ['app', 'usr/local/bin']) mkdirSync(join(stage, path), { recursive: true });
-    } else if (instruction === 'COPY') {
-      const paths = rest.split(' ');
-      const from = paths[0].startsWith('--from=') ? join(folder, paths.shift()!.slice('--from='.length)) : context;
-      const target = paths.pop()!;
-      for (const path of paths) {
-        if (from === context && !allowed.includes(path)) throw new Error(`.dockerignore excludes ${path}`);
-        const to = join(stage, 'app', target, target.endsWith('/') ? basename(path) : '');
-        cpSync(join(from, path), to, { recursive: true, verbatimSymlinks: true });
-      }
-    } else if (instruction === 'RUN') {
-      // Only root can give a file to another user.
-      const script = rest.replace(/chown \S+/, `chown ${process.getuid!()}`);
-      await run(join(stage, 'app'), 'sh', '-ec', script.replace(/ \/(app|usr|var)\//g, ` ${stage}/$1/`));
-    } else if (instruction === 'ENTRYPOINT' || instruction === 'CMD') command.push(...JSON.parse(rest));
-    else if (!/^(WORKDIR \/app$|ENV|EXPOSE|USER|HEALTHCHECK)/.test(`${instruction} ${rest}`))
-      throw new Error(`cannot replay ${instruction} ${rest}`);
-  }
-  return { image: stage, command };
-}
-
 const clone = temporaryFolder(t);
 await run(clone, 'git', 'clone', '--quiet', root, '.');
 
@@ -132,11 +100,4 @@ t.test('Install: the package works when installed from the tarball of npm pack',
   await run(clone, 'npm', 'ci');
   await run(clone, 'npm', 'pack');
   await worksAsDependency(t, join(clone, readdirSync(clone).find((name) => name.endsWith('.tgz'))!));
-});
-
-t.test('Install: the steps of the Dockerfile produce a working image with the command and the license', async (t) => {
-  const { image, command } = await replayDockerfile(clone, temporaryFolder(t));
-  t.equal(await run(image, join(image, 'usr/local/bin/lumesh'), '--version'), version);
-  t.equal(readFileSync(join(image, 'app/LICENSE'), 'utf8'), readFileSync(join(root, 'LICENSE'), 'utf8'));
-  await deliversMessage(t, join(image, 'app'), command);
 });

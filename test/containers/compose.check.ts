@@ -1,0 +1,245 @@
+/**
+ * Runs the Dockerfile and the Compose files on a Docker engine (`npm run test:containers`). The tests replace the image
+ * `lumesh`, and they need the host ports that the Compose files publish.
+ */
+import { once } from 'node:events';
+import t, { type Test } from 'tap';
+import { Agent, fetch } from 'undici';
+import { lumeshClient, publishStream } from '../api/grpc/lumesh-client.js';
+import { Client } from '../node/cluster.js';
+import { until } from '../until.js';
+import { Project } from './project.js';
+
+t.setTimeout(0);
+const project = new Project(t);
+const sh = (script: string) => project.sh(script);
+// A unique name keeps `down --volumes` away from the developer's own volumes.
+const NAME = `lumesh-test-${process.pid}`;
+project.env.COMPOSE_PROJECT_NAME = NAME;
+t.comment(await sh(`docker info --format 'Docker {{.ServerVersion}}, {{.Driver}}'; docker compose version`));
+
+const test = (name: string, run: (t: Test) => Promise<void>) => t.test(name, { timeout: 1_800_000 }, run);
+
+/** Makes `docker compose` use this file, and removes its containers and volumes after the test. */
+function useComposeFile(t: Test, file: string): void {
+  project.env.COMPOSE_FILE = file;
+  t.teardown(async () => {
+    if (!t.passing()) t.comment(await sh('docker compose logs --tail 30'));
+    await sh('docker compose down --volumes --timeout 0');
+  });
+}
+
+const dispatcher = new Agent({ pipelining: 0, connect: { rejectUnauthorized: false } });
+
+/** Calls the HTTP API, with POST if there is a body. The status is 0 if the connection fails. */
+async function api(url: string, body?: object, user = ''): Promise<{ status: number; [field: string]: unknown }> {
+  const headers = { 'content-type': 'application/json', ...(user && { authorization: `Basic ${btoa(user)}` }) };
+  const request = { method: body ? 'POST' : 'GET', headers, body: JSON.stringify(body), dispatcher };
+  const response = await fetch(url, request).catch(() => null);
+  return { ...((await response?.json()) as object), status: response?.status ?? 0 };
+}
+
+async function subscriber(t: Test, address: string, channel: string): Promise<Client> {
+  const client = await Client.open(address);
+  t.teardown(() => client.socket.terminate());
+  t.match(await client.request({ op: 'subscribe', channel }), { success: true });
+  return client;
+}
+
+test('docker-compose.yml', async (t) => {
+  useComposeFile(t, 'docker-compose.yml');
+  await sh('docker compose up --build --wait');
+  const API = 'http://127.0.0.1:6789/v1';
+  const step = (name: string, run: (t: Test) => Promise<void>) => t.test(name, { timeout: 600_000 }, run);
+
+  await step('delivers HTTP and gRPC publishes to a client of another node', async (t) => {
+    const client = await subscriber(t, '127.0.0.1:6810', 'news');
+    t.match(await api(`${API}/publish`, { channel: 'news', data: 'over HTTP' }), { delivered: 1 });
+    t.equal(await client.text(), 'over HTTP');
+    const backend = lumeshClient('127.0.0.1:6797');
+    t.teardown(() => backend.close());
+    const call = publishStream(backend).end({ channel: 'news', data: Buffer.from('over gRPC') });
+    t.match(await once(call, 'data'), [{ success: '1' }]);
+    await once(call, 'end');
+    t.equal(await client.text(), 'over gRPC');
+  });
+
+  await step('has the console, the command and the license, and accepts the host names of the nodes', async (t) => {
+    for (const path of ['/', '/centrifuge.js'])
+      t.equal((await fetch(`http://127.0.0.1:6789${path}`, { dispatcher })).status, 200, path);
+    t.match(await sh('docker compose exec node-1 lumesh members --api http://node-2:6789'), 'node-3');
+    t.equal(await sh('docker compose exec node-1 cat LICENSE'), project.read('LICENSE').trim());
+  });
+
+  await step('reloads an edited script without disconnecting clients', async (t) => {
+    const client = await subscriber(t, '127.0.0.1:6800', 'news');
+    project.edit('lua/entry.websocket.lua', (text) => text.replace(`'{"op":"pong"}'`, `'{"op":"edited"}'`));
+    await t.resolves(until(async () => (await client.request({ op: 'ping' })).op === 'edited'));
+  });
+
+  const store = (data: string) =>
+    until(
+      async () => (await api(`${API}/publish`, { channel: 'orders.1', data, idempotencyKey: data })).status === 200,
+    );
+  const stored = async (): Promise<string[]> => {
+    let messages: { data: string }[] | undefined;
+    await until(async () => {
+      messages = (await api(`${API}/channels/orders.1/history`)).messages as typeof messages;
+      return messages !== undefined;
+    });
+    return messages!.map(({ data }) => data);
+  };
+
+  await step('keeps durable messages when a node is killed, and after down and up', async (t) => {
+    project.edit('docker-compose.yml', (text) => text.replaceAll('# LUMESH_HISTORY', 'LUMESH_HISTORY'));
+    await sh('docker compose up --wait');
+    await store('first');
+    await sh('docker compose kill node-2');
+    await store('second');
+    await sh('docker compose up --wait');
+    await sh('docker compose down && docker compose up --wait');
+    t.strictSame(await stored(), ['first', 'second']);
+  });
+
+  await step('backs up and restores with the documented commands', async (t) => {
+    for (const script of project.documented('docs/deployment.md', 'Back up with Compose')) await sh(script);
+    await store('after the backup');
+    for (const script of project.documented('docs/deployment.md', 'Restore with Compose')) await sh(script);
+    await store('after the restore');
+    t.strictSame(await stored(), ['first', 'second', 'after the restore']);
+  });
+
+  await step('stops a node in time while a peer drops its packets', async (t) => {
+    // A container that has left the network does not respond, and its peers still have its hardware address.
+    await sh(`docker network disconnect ${NAME}_mesh ${NAME}-node-3-1`);
+    await until(async () => /"suspected"/.test(await sh('docker compose logs node-1')));
+    await sh('docker compose stop node-1');
+    t.equal(await sh(`docker inspect --format '{{.State.ExitCode}}' ${NAME}-node-1-1`), '0');
+  });
+});
+
+test('scale.yml: added nodes join the cluster', async (t) => {
+  useComposeFile(t, 'deploy/compose/scale.yml');
+  await sh('docker compose up --build --wait --scale node=1');
+  await sh('docker compose up --wait --scale node=2');
+  const client = await subscriber(
+    t,
+    await sh('docker compose port --index 2 node 6790 | sed -n "1s/.*:/127.0.0.1:/p"'),
+    'news',
+  );
+  await sh('docker compose exec --index 1 node lumesh publish news hello --api http://node:6789');
+  t.equal(await client.text(), 'hello');
+});
+
+test('secure.yml: keeps its secrets private, and removes a user when the configuration is replaced', async (t) => {
+  useComposeFile(t, 'deploy/compose/secure.yml');
+  const [, commands] = project.read('deploy/compose/secure.yml').split('\n#\n');
+  await sh('git init --quiet && git add --all');
+  // Only root can give files to another user, so a container runs that command.
+  const asRoot = 'docker run --rm --user 0 --volume "$PWD:/here" --workdir /here --entrypoint env lumesh';
+  await sh(`cd deploy/compose\n${commands.replace(/^#/gm, '').replace(/chown.*/, '')}`);
+  t.equal(await sh('git ls-files --others --exclude-standard'), '');
+  t.notMatch(await sh('npm pack --dry-run --ignore-scripts --json'), 'compose/secrets');
+  const user = `back-end:${project.read('deploy/compose/secrets/api').trim()}`;
+  t.teardown(() => sh(`${asRoot} rm -r deploy/compose/secrets`));
+  await sh(`cd deploy/compose && ${asRoot} ${/chown.*/.exec(commands)}`);
+
+  await sh('docker compose up --build --wait');
+  const publish = async (user: string) =>
+    (await api('https://127.0.0.1:6789/v1/publish', { channel: 'news.1', data: 'x' }, user)).status;
+  t.strictSame([await publish(user), await publish('')], [200, 401]);
+  project.edit('deploy/compose/lumesh.yaml', (text) => text.replace('username: back-end', 'username: other'));
+  await t.resolves(until(async () => (await publish(user)) === 401));
+});
+
+test('lumesh init: the application runs on two nodes and notices replaced files', async (t) => {
+  const asUser = 'docker run --rm --user "$(id -u):$(id -g)" --volume "$PWD/chat:/chat" --workdir /chat lumesh';
+  await sh(`mkdir chat && ${asUser} init .`);
+  useComposeFile(t, 'chat/compose.yaml');
+  await sh('docker compose up --wait');
+  const client = await Client.open('127.0.0.1:6800', `/?token=${await sh(`${asUser} token --sub ann`)}`);
+  t.teardown(() => client.socket.terminate());
+  t.match(await client.request({ op: 'join', room: 'lobby' }), { op: 'joined' });
+  const user = `backend:${project.read('chat/secrets/api').trim()}`;
+  t.match(await api('http://127.0.0.1:6789/v1/publish', { channel: 'room.lobby', data: '{}' }, user), { delivered: 1 });
+
+  const logged = (text: string) => until(async () => (await sh('docker compose logs node-1')).includes(text), text);
+  project.edit('chat/lumesh.yaml', (text) => text.replace('publishesPerSecond: 10', 'publishesPerSecond: 20'));
+  await t.resolves(logged('configuration reloaded'));
+  project.edit('chat/secrets/api', () => 'another password');
+  await t.resolves(logged('still reads its old content'));
+});
+
+/** Starts a container of the image, and resolves with its ID when it is healthy. */
+async function startContainer(t: Test, options: string, command: string): Promise<string> {
+  const id = await sh(`docker run --detach --health-interval 1s ${options} lumesh ${command}`);
+  t.teardown(async () => {
+    if (!t.passing())
+      t.comment(await sh(`docker inspect --format '{{json .State}}' ${id}; docker logs --tail 30 ${id}`));
+    await sh(`docker rm --force ${id}`);
+  });
+  await until(async () => (await healthOf(id)) === 'healthy');
+  return id;
+}
+
+const healthOf = (id: string) => sh(`docker inspect --format '{{.State.Health.Status}}' ${id}`);
+
+test('Image: the health check follows readiness with any API settings', async (t) => {
+  const settings = '--set api.port=7000 --set access.metrics=users --set "access.users=[{username: a, password: b}]"';
+  const id = await startContainer(t, '--read-only', `start ${settings} --set acceptWhileDrainingSeconds=3600`);
+  for (const [signal, health] of [
+    ['STOP', 'unhealthy'],
+    ['CONT', 'healthy'],
+  ]) {
+    await sh(`docker kill --signal ${signal} ${id}`);
+    await t.resolves(
+      until(async () => (await healthOf(id)) === health),
+      `${health} after SIG${signal}`,
+    );
+  }
+  await sh(`docker exec ${id} sh -c 'kill -TERM 1'`);
+  await t.resolves(
+    until(async () => (await healthOf(id)) === 'unhealthy'),
+    'unhealthy while draining',
+  );
+});
+
+const heapLimitsOf = async (id: string) => (await sh(`docker top ${id} -o pid,args`)).match(/(?<=old-space-size=)\d+/g);
+
+test('Image: a container of 128 MB refuses subscriptions before it runs out of memory', async (t) => {
+  const id = await startContainer(t, '--memory 128m --memory-swap 128m --publish 127.0.0.1::6790', 'start');
+  t.strictSame(await heapLimitsOf(id), ['64']);
+  const address = await sh(`docker port ${id} 6790`);
+  let response: Record<string, unknown> = {};
+  for (let connection = 0; response.error === undefined; connection++) {
+    const client = await Client.open(address);
+    t.teardown(() => client.socket.terminate());
+    const closed = client.closed.then(() => ({ error: 'the connection was closed' }));
+    for (let batch = 0; batch < 100 && response.error === undefined; batch++) {
+      const channel = Array.from({ length: 50 }, (_, i) => `channel.${connection}.${batch}.${i}`);
+      response = await Promise.race([client.request({ op: 'subscribe', channel }), closed]);
+    }
+  }
+  t.match(response.error, /memory/);
+  t.equal(await sh(`docker stop ${id} >/dev/null && docker inspect --format '{{.State.ExitCode}}' ${id}`), '0');
+});
+
+test('Image: workers share the memory limit, and a heap limit of the user is kept', async (t) => {
+  t.strictSame(await heapLimitsOf(await startContainer(t, '--memory 512m', 'start --workers 2')), ['128', '128']);
+  const options = '--memory 256m --env NODE_OPTIONS=--max-old-space-size=200';
+  t.equal(await heapLimitsOf(await startContainer(t, options, 'start')), null);
+});
+
+test("Image: the smoke tests pass on the base image's Node.js", async (t) => {
+  const [, base] = /^FROM (\S+)/m.exec(project.read('Dockerfile'))!;
+  const script = 'cp -r /source /app && cd /app && npm ci --ignore-scripts && npm run test:smoke -- --reporter=tap';
+  await t.resolves(sh(`docker run --rm --init --volume "$PWD:/source:ro" ${base} sh -c '${script}'`));
+});
+
+test('Image: the build fails if npm skips the uWebSockets.js binary', async (t) => {
+  // npm treats a wrong checksum like a failed download.
+  project.edit('package-lock.json', (text) =>
+    text.replace(/("node_modules\/@uwsjs\/linux-[^}]*?"sha512-)[^"]+/g, `$1${'A'.repeat(86)}==`),
+  );
+  await t.rejects(sh('docker build .'), /\d npm did not install the uWebSockets\.js binary/);
+});
