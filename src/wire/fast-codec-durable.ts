@@ -286,7 +286,7 @@ export function readDurable(from: ByteReader, names: ChannelInterner): DurableBa
 }
 
 function readSegment(from: ByteReader, stop: number, names: ChannelInterner): LogSegment {
-  // The fields are in the order of `segmentOf`, so that V8 gives all segments the same shape.
+  // The fields are in the order of `framed` (segment-frames.ts), so that V8 gives all segments the same shape.
   const segment: Writable<LogSegment> = {
     action: 'append',
     channel: '',

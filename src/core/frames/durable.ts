@@ -58,21 +58,12 @@ export interface ReportDigest {
   readonly hash: number;
 }
 
-/** One step in the replication of a channel. Fields that the action does not use are zero or empty. */
+/**
+ * The frame of one segment (history/durable/model/segment.ts). Fields that the action does not use are zero or empty.
+ * segment-frames.ts has the meaning of the fields for each action.
+ */
 export interface LogSegment {
-  /**
-   * - `append`: add `entries` at `from`, remove the entries before `firstOffset`, and apply `attachments`.
-   * - `stage`: hold `entries` for the next segment of another action.
-   * - `replace`: atomically adopt this term, `epochHistory` and `attachments`, keep the entries from `firstOffset` up to
-   *   `to`, and store `entries` at `from`. Without the incremental feature, `to` is `from - 1`.
-   * - `drop`: delete the replica. `discard` sets its entries aside first.
-   * - `fetch`: request all entries from `from`. `fetched` is the response.
-   * - `read` (incremental): request the attachments, and up to `size` bytes of the entries from `from` to `to`.
-   * - `findKey` (incremental): request the offset of the idempotency key `key`.
-   * - `page` (incremental): the response to either, with the same `requestId`. `from` is the first or the found offset.
-   * - `fill` (incremental): store `entries` in the holes from `from` on.
-   * - `setAside` (incremental): save the entries from `from` to `to` for the operator.
-   */
+  /** `stage` carries entries for the next segment. `read`, `findKey`, `page`, `fill` and `setAside` are incremental. */
   readonly action:
     | 'append'
     | 'stage'
@@ -97,7 +88,6 @@ export interface LogSegment {
   /** The remaining fields are incremental. */
   readonly to: number;
   readonly committed: number;
-  /** The last offset that the replica has before a `replace`, according to the leader. */
   readonly expectedLast: number;
   readonly lastAgeMs: number;
   readonly publishers: readonly Publisher[];

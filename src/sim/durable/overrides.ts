@@ -1,6 +1,5 @@
 /** The deliberately wrong variants of durable history, one for each of its safety rules (see world/sim-mesh.ts). */
 
-import { segmentOf } from '../../core/history/durable/replication/term-link.js';
 import type { StorageNode } from '../../core/history/durable/storage-node.js';
 import type { Term } from '../../core/history/durable/term.js';
 import { HistoryPolicies } from '../../core/history/log/policy.js';
@@ -43,14 +42,15 @@ export const DURABLE_OVERRIDES: Readonly<Record<DurableRule, (storage: StorageNo
         adopt(stream, reports, adoption, done);
         const replicas = term.replicasOf(stream.name);
         for (const nodeId of reports.keys())
-          if (!replicas.includes(nodeId)) term.links.get(nodeId)!.send(segmentOf('drop', stream.name));
+          if (!replicas.includes(nodeId)) term.links.get(nodeId)!.send({ action: 'drop', channel: stream.name });
       }),
     ),
   'durable-atomic-replace': (storage) =>
     inEachTerm(storage, (term) =>
       override(term.handler, 'apply', (apply) => (segment) => {
-        const { action, channel, from, entries } = segment;
-        if (action !== 'replace' || term.replicasOf(channel)[0] === term.context.selfId) return apply(segment);
+        if (segment.action !== 'replace' || term.replicasOf(segment.channel)[0] === term.context.selfId)
+          return apply(segment);
+        const { from, entries } = segment;
         // The replica claims the whole log under the new term, but has lost the entries that came with it.
         const to = from + entries.length;
         return apply(entries.length === 0 ? segment : { ...segment, entries: [], from: to, firstOffset: to });

@@ -35,6 +35,7 @@ export function testStore(clock = STOPPED_CLOCK): StreamStore {
     digest: () => '',
     replicas: () => ['me'],
     hasSubscribers: () => false,
+    dropped: () => {},
     isInternal: (name: string) => name.includes(' '),
   };
   return new StreamStore(clock, { count: () => {}, observe: () => {} }, limits, () => null, deps);

@@ -10,7 +10,6 @@ import type { ChannelSummary, Head } from './model/store.js';
 import { type DurableLeaderState, stateOf } from './replication/durable-leader-state.js';
 import type { DurableReplicator } from './replication/durable-replicator.js';
 import type { ReplicaReader } from './replication/replica-reader.js';
-import { segmentOf } from './replication/term-link.js';
 import type { TermScope } from './replication/term-scope.js';
 import type { DurableLeadership } from './takeover/durable-leadership.js';
 
@@ -241,7 +240,7 @@ export class Expiry {
       if (hasSubscribers || replica.attachments.size > 0) replica.touchedAt = term.context.clock.now();
       else {
         replica.leaderState = null;
-        for (const nodeId of state.replicaIds) term.links.get(nodeId)!.send(segmentOf('drop', replica.name));
+        for (const nodeId of state.replicaIds) term.links.get(nodeId)!.send({ action: 'drop', channel: replica.name });
         replica.drop();
       }
       done();

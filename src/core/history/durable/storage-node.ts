@@ -34,12 +34,14 @@ export class StorageNode {
     store: Store,
     private readonly deps: Pick<AgentDeps, 'updateGateway'> & Pick<TermDeps, 'hasSubscribers'>,
   ) {
-    this.disk = new LocalDisk(context, store, owner.host.ports.random, (what) => this.healthChanged(what));
+    this.disk = new LocalDisk(context, store, owner.host.ports.random, {
+      healthChanged: (what) => this.healthChanged(what),
+      evicting: (replica) => this.agent.term?.expiry.evicting(replica),
+    });
     this.agent = new RosterAgent(context, owner, cluster, this.disk, {
       createTerm: (definition) => this.createTerm(definition),
       updateGateway: deps.updateGateway,
     });
-    this.disk.cache.evicting = (replica) => this.agent.term?.expiry.evicting(replica);
   }
 
   /** Reads the node record. The node must not join a cluster before this. */

@@ -44,11 +44,12 @@ export class Term extends TermScope {
     this.reader = new ReplicaReader(this);
     this.handler = new SegmentHandler(this);
     this.replicator = new DurableReplicator(this);
-    this.leadership = new DurableLeadership(this, this.reader, this.handler, this.replicator);
+    this.leadership = new DurableLeadership(this, this.reader, this.handler, this.replicator, (stored) =>
+      this.expiry.listed(stored),
+    );
     this.leaderCheck = new LeaderCheck(this, this.reader, this.replicator);
     this.expiry = new Expiry(this, this.leadership, this.replicator, this.reader);
     this.pages = new PageLoader(context, this.logReader());
-    this.leadership.reporter.listed = (stored) => this.expiry.listed(stored);
     const duplicates = new DuplicateFinder(this, this.reader);
     const protocol: Omit<ReplicationProtocol, 'leader'> = {
       isDurable: true,
@@ -172,11 +173,7 @@ export class Term extends TermScope {
   private apply(nodeId: string, link: TermLink, part: LogSegment): boolean {
     const segment = link.assemble(part);
     if (segment === null) return true;
-    const { action, channel } = segment;
-    if (action === 'fetched' || action === 'page') return this.reader.onResponse(segment);
-    if (this.replicasOf(channel)[0] !== nodeId) return false;
-    if (action !== 'read' && action !== 'fetch' && action !== 'findKey') return this.handler.apply(segment);
-    this.handler.answer(link, segment);
-    return true;
+    if (segment.action === 'fetched' || segment.action === 'page') return this.reader.onResponse(segment);
+    return this.replicasOf(segment.channel)[0] === nodeId && this.handler.receive(link, segment);
   }
 }

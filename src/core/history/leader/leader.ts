@@ -4,6 +4,7 @@
  * streams this node leads and when the replicas have an entry.
  */
 
+import { invariant } from '../../../errors.js';
 import type { CoreContext } from '../../context.js';
 import type { Append, StoredEntry } from '../../frames/history.js';
 import { bytesOf, type PublishResult } from '../../message.js';
@@ -168,8 +169,10 @@ export class Leader {
 
   /** Appends an entry without any check. */
   add(stream: AnyStream, leaderState: LeaderState, entry: StoredEntry, respond = IGNORE_RESULT): void {
+    const { committed, uncommitted } = leaderState;
+    invariant(stream.lastOffset === committed + uncommitted.length, "a leader's log ends with its uncommitted entries");
     const offset = this.streams.append(stream, entry);
-    leaderState.uncommitted.push(new UncommittedEntry(offset, entry, respond));
+    uncommitted.push(new UncommittedEntry(offset, entry, respond));
     this.uncommittedBytes += uncommittedBytesOf(entry);
     this.context.meter.count('history_appends_total');
     this.protocol.replicator.appended(stream, leaderState);
@@ -197,6 +200,7 @@ export class Leader {
     if (leaderState === null || leaderState.delivering) return;
     let acked = this.replicatedOffset(stream, leaderState);
     if (acked === null || acked < leaderState.begin) return;
+    invariant(acked <= stream.lastOffset, 'replicas acknowledge only entries that the leader has');
     if (!leaderState.ready) {
       leaderState.ready = true;
       this.owner.leadershipBegan(stream, this.protocol.isDurable);
@@ -225,7 +229,8 @@ export class Leader {
   }
 
   private deliver(stream: AnyStream, leaderState: LeaderState): void {
-    const pending = leaderState.uncommitted.shift()!;
+    const pending = leaderState.uncommitted.shift();
+    invariant(pending?.offset === leaderState.committed + 1, 'entries commit in order');
     const { offset, entry } = pending;
     this.uncommittedBytes -= uncommittedBytesOf(entry);
     leaderState.committed = offset;

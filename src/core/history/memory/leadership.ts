@@ -7,6 +7,7 @@
  * - Rule H5: a new leader writes in its own epoch.
  */
 
+import { invariant } from '../../../errors.js';
 import type { CoreContext } from '../../context.js';
 import type { Epoch, FetchLogResponse, ReplicaState, ReplicaStateEntry, StoredEntry } from '../../frames/history.js';
 import type { Peer, Session } from '../../peers/peer.js';
@@ -78,7 +79,6 @@ export class Leadership {
     private readonly group: MemoryGroup,
   ) {
     this.streams = group.streams;
-    this.streams.dropped = (stream) => this.close(stream);
   }
 
   // ── taking over ──
@@ -341,6 +341,7 @@ export class Leadership {
    * leader accepted after its replacement would look like a diverged log.
    */
   private stepDown(stream: Stream, leaderState: LeaderState): void {
+    invariant(stream.lastOffset >= leaderState.committed, 'a leader never drops a committed entry');
     stream.leaderState = null;
     this.leading--;
     this.group.leader.refuse(leaderState);

@@ -56,6 +56,7 @@ export class MemoryGroup implements ReplicationGroup, ReplicationProtocol {
       replicas: (channel) => this.replicasOf(channel),
       hasSubscribers: (channel) => host.channels.hasSubscribers(channel),
       isInternal: (name) => host.logConsumer.owns(name),
+      dropped: (stream) => this.leadership.close(stream),
     });
     this.pages = new PageLoader(context, new MemoryLogReader());
     this.pacer = new TransferPacer(context, () => this.resumeTransfer());

@@ -4,6 +4,7 @@
  * may change a stream.
  */
 
+import { invariant } from '../../../errors.js';
 import { nameBytes } from '../../channel-name.js';
 import type { Epoch, StoredEntry } from '../../frames/history.js';
 import type { Tuning } from '../../mesh-options.js';
@@ -50,7 +51,9 @@ export type StreamLimits = Pick<
   | 'publishTimeoutMs'
 >;
 
-export interface ReplicaDeps extends PackerDeps {
+export interface StreamDeps extends PackerDeps {
+  /** Called after a stream has been dropped. */
+  dropped(stream: Stream): void;
   /** Returns true if the channel has a subscriber on any node. */
   hasSubscribers(channel: string): boolean;
   isInternal(name: string): boolean;
@@ -61,8 +64,6 @@ export class StreamStore {
   entries = 0;
   /** The part of `historyBytes` that durable channels use. */
   reservedBytes = 0;
-  /** Called after a stream has been dropped. */
-  dropped: (stream: Stream) => void = () => {};
   /**
    * The streams, least recently written first (see `ORDER_MS`). A number is the address of a packed stream
    * (idle-streams.ts).
@@ -93,7 +94,7 @@ export class StreamStore {
     private readonly meter: Meter,
     private readonly limits: StreamLimits,
     private readonly ruleOf: (channel: string) => RetentionRule | null,
-    private readonly deps: ReplicaDeps,
+    private readonly deps: StreamDeps,
   ) {
     this.packer = new IdleStreamPacker(this.cursor, deps);
   }
@@ -245,6 +246,7 @@ export class StreamStore {
 
   /** Replaces the epoch history and keeps only the entries up to `base`. The next entry gets offset `from`. */
   resetLog(stream: Stream, epochHistory: readonly Epoch[], base: number, from: number): void {
+    invariant(stream.leaderState === null || from > stream.leaderState.committed, "a leader's offsets never go back");
     const { log } = stream;
     const { length } = log;
     if (base > 0) log.truncate(base);
@@ -389,7 +391,7 @@ export class StreamStore {
     stream.notifyOffset = 0;
     stream.purgedOffset = 0;
     stream.checkedViewDigest = '';
-    this.dropped(stream);
+    this.deps.dropped(stream);
     // A parked request may have restarted the stream.
     if (stream.leaderState !== null || stream.replicaReports !== null || stream.waitingForLeader !== null) return;
     if (!this.unpacked.delete(stream)) return;

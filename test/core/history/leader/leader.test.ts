@@ -31,7 +31,11 @@ function setup(historyQueueBytes = 1e9) {
     }),
     stub({
       streams,
-      replicator: { ackedByAll: () => all.acked, appended: () => {}, removed: () => {} },
+      replicator: {
+        ackedByAll: ({ lastOffset }: Stream) => all.acked && Math.min(all.acked, lastOffset),
+        appended: () => {},
+        removed: () => {},
+      },
       leadership: {
         leaderStateOf: (one: Stream) => {
           one.leaderState = current.leaderState;
@@ -179,6 +183,8 @@ t.test('Leader: limits the bytes of uncommitted entries, including 200 bytes of 
   t.strictSame(responses(), ['1 accepted 1 3']);
   leader.refuse(current.leaderState!);
   t.strictSame(responses(), ['2 refused 0 0', '4 refused 0 0']);
+  current.leaderState = new LeaderState('e-1', 3);
+  current.leaderState.replicaIds = ['other'];
   append(5, { bytes: 100 });
   append(6, { bytes: 100 });
   t.strictSame(responses(), []);
@@ -315,3 +321,13 @@ t.test(
     );
   },
 );
+
+t.test('Leader: stops instead of delivering an entry out of order', async (t) => {
+  const { current, append, becomeLeader, ack } = setup();
+  becomeLeader();
+  append(1);
+  append(2);
+  current.leaderState!.uncommitted.shift();
+  t.throws(() => ack(2), /broken invariant: entries commit in order/);
+  t.throws(() => append(3), /broken invariant: a leader's log ends with its uncommitted entries/);
+});

@@ -32,6 +32,7 @@ function world() {
       digest: () => view.digest,
       replicas: (name) => REPLICAS[name === 'mine' ? 'mine' : 'other'],
       hasSubscribers: () => false,
+      dropped: () => {},
       isInternal: (name) => name.includes(' '),
     },
   );

@@ -19,7 +19,11 @@ function setup(some: Partial<StreamLimits> = {}) {
   const counted: string[] = [];
   const meter = { count: (name: string) => void counted.push(name), observe: () => {} };
   const limits = { ...DEFAULTS, historyBytes: 1e9, historyMetaTtlMs: 1e9, historyCompressMs: 1e9, historyRecent: 0 };
-  const streams = new StreamStore(clock, meter, { ...limits, ...some }, () => RULE, DEPS);
+  const dropped: string[] = [];
+  const streams = new StreamStore(clock, meter, { ...limits, ...some }, () => RULE, {
+    ...DEPS,
+    dropped: ({ name }) => void dropped.push(name),
+  });
   const add = (name: string, count: number, bytes = 1, ageMs = 0): void => {
     const stream = streams.get(name);
     if (stream.epochHistory.length === 0) streams.resetLog(stream, [epoch('a-1')], 0, 1);
@@ -39,7 +43,7 @@ function setup(some: Partial<StreamLimits> = {}) {
     const stream = streams.find(name);
     return stream === undefined ? 'nothing' : `${stream.firstOffset} to ${stream.lastOffset}`;
   };
-  return { streams, add, run, stored, counted };
+  return { dropped, streams, add, run, stored, counted };
 }
 
 t.test('StreamStore: keeps up to 100 recent entries beyond the size while memory allows', async (t) => {
@@ -157,9 +161,7 @@ t.test('StreamStore: keeps uncommitted entries and does not count them toward th
 });
 
 t.test('StreamStore: keeps the object of a dropped stream that is still in use, without its log', async (t) => {
-  const { streams, add } = setup();
-  const dropped: string[] = [];
-  streams.dropped = ({ name }) => void dropped.push(name);
+  const { streams, add, dropped } = setup();
   const reasons = { leaderState: new LeaderState('a-1', 0), replicaReports: new Map(), waitingForLeader: [] };
   for (const [name, reason] of Object.entries(reasons)) {
     t.notOk(streams.holdsAny);

@@ -3,12 +3,14 @@
  * entries are read back from the store.
  */
 
-import type { Attachment, LogSegment } from '../../../frames/durable.js';
+import { invariant } from '../../../../errors.js';
+import type { Attachment } from '../../../frames/durable.js';
 import type { StoredEntry } from '../../../frames/history.js';
 import type { Clock } from '../../../ports.js';
 import type { DedupKey } from '../../log/entry-log.js';
 import { type LogIndex, type RetentionRule, Stream } from '../../log/stream.js';
 import { countOffsets, NO_RANGES, type Ranges, rangeAt, rangeOf, within, without } from '../model/ranges.js';
+import type { Replace } from '../model/segment.js';
 import type {
   ChannelChange,
   EntryRecord,
@@ -290,7 +292,8 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
   }
 
   /** Rule D5: adopts a leader's log in one batch, so that the new term never comes with the old suffix. */
-  replace(term: number, segment: LogSegment, kept: number): void {
+  replace(term: number, segment: Replace, kept: number): void {
+    invariant(term >= this.term, "a replica's term never goes back");
     const { from, entries, firstOffset, publishers } = segment;
     const { log } = this;
     const isWhole = kept > 0 && kept === from - 1;

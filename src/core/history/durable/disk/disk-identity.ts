@@ -1,6 +1,8 @@
 /** Keeps the store's node record: the disk ID (rule D6), the rosters that this node has accepted, and its clock. */
 
+import { invariant } from '../../../../errors.js';
 import type { Random } from '../../../ports.js';
+import { lastTerm } from '../model/roster.js';
 import type { NodeRecord, Store } from '../model/store.js';
 import type { Journal } from './journal.js';
 import type { RetentionClock } from './retention-clock.js';
@@ -48,7 +50,10 @@ export class DiskIdentity {
 
   /** Writes the record with these changes and the current time. */
   save(changes: Partial<NodeRecord> = {}): void {
-    this.record = { ...this.record, ...changes, nodeId: this.nodeId, clock: this.clock.record() };
+    const record = { ...this.record, ...changes, nodeId: this.nodeId, clock: this.clock.record() };
+    const isRenewed = changes.diskId !== undefined;
+    invariant(isRenewed || lastTerm(record.rosters) >= lastTerm(this.record.rosters), "a disk's term never goes back");
+    this.record = record;
     this.journal.saveNode(this.record);
   }
 }

@@ -32,7 +32,6 @@ class Batch {
 }
 
 export class Journal {
-  observer: SyncObserver | null = null;
   private open: Batch | null = null;
   private inFlight: Batch | null = null;
   private isStopped = false;
@@ -42,6 +41,7 @@ export class Journal {
   constructor(
     private readonly store: Pick<Store, 'write'>,
     private readonly clock: Clock,
+    private readonly observer: SyncObserver,
   ) {}
 
   saveNode(record: NodeRecord): void {
@@ -79,7 +79,7 @@ export class Journal {
     this.inFlight = open;
     const { node, channels } = open;
     if (node === null && channels.length === 0) return this.finish();
-    this.observer?.syncStarted();
+    this.observer.syncStarted();
     const changes = channels.map((channel) => channel.takeChange());
     this.gathering = countEntries(changes) >= BUSY_ENTRIES ? GATHER_ITERATIONS : 0;
     this.store.write({ node, changes }, this.synced);
@@ -87,7 +87,7 @@ export class Journal {
 
   private readonly synced = (): void => {
     if (this.isStopped) return;
-    this.observer?.syncEnded();
+    this.observer.syncEnded();
     this.finish();
   };
 

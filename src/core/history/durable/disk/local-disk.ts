@@ -5,6 +5,7 @@ import type { Random } from '../../../ports.js';
 import { countOffsets } from '../model/ranges.js';
 import type { StoredChannelInfo } from '../model/status.js';
 import type { Store } from '../model/store.js';
+import type { ChannelReplica } from './channel-replica.js';
 import { DiskHealth } from './disk-health.js';
 import { DiskIdentity } from './disk-identity.js';
 import { Journal } from './journal.js';
@@ -14,6 +15,12 @@ import { RetentionClock, STEP_MS } from './retention-clock.js';
 /** The interval at which the clock is saved. After a crash, the node seems to have stopped up to this much earlier. */
 const CHECKPOINT_MS = 60_000;
 const DISCARD_PAGE = 500;
+
+interface DiskListener {
+  healthChanged(what: 'full' | 'retired' | 'slow'): void;
+  /** Called before a replica leaves the cache. */
+  evicting(replica: ChannelReplica): void;
+}
 
 export class LocalDisk {
   readonly journal: Journal;
@@ -28,18 +35,24 @@ export class LocalDisk {
     private readonly context: CoreContext,
     readonly store: Store,
     random: Random,
-    healthChanged: (what: 'full' | 'retired' | 'slow') => void,
+    listener: DiskListener,
   ) {
     const { clock, selfId, tuning } = context;
-    this.journal = new Journal(store, clock);
+    this.journal = new Journal(store, clock, {
+      syncStarted: () => this.health.syncStarted(),
+      syncEnded: () => this.health.syncEnded(),
+    });
     this.retention = new RetentionClock(context, store, store.node?.clock ?? null);
     this.identity = new DiskIdentity(selfId, this.journal, this.retention, random);
-    this.cache = new ReplicaCache({ store, journal: this.journal, clock, retention: this.retention }, tuning);
+    this.cache = new ReplicaCache(
+      { store, journal: this.journal, clock, retention: this.retention },
+      tuning,
+      listener.evicting,
+    );
     this.health = new DiskHealth(context, store, this.identity, (what) => {
       if (this.health.isSlow) for (const done of this.waiting) done();
-      healthChanged(what);
+      listener.healthChanged(what);
     });
-    this.journal.observer = this.health;
   }
 
   start(): void {

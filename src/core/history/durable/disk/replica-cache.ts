@@ -21,8 +21,6 @@ const MAX_BRIEF_REPLICAS = 512;
 const ADMISSION_INTERVAL = 16;
 
 export class ReplicaCache {
-  /** Called before a replica is evicted. It can prevent the eviction by changing the replica. */
-  evicting: (replica: ChannelReplica) => void = () => {};
   private readonly byName = new Map<string, ChannelReplica>();
   /** The replicas in the order in which they are considered for eviction. */
   private readonly queue = new Fifo<ChannelReplica>();
@@ -37,6 +35,8 @@ export class ReplicaCache {
   constructor(
     private readonly deps: ReplicaDeps,
     { historyBytes, durableCacheChannels }: Pick<Tuning, 'historyBytes' | 'durableCacheChannels'>,
+    /** Called before a replica is evicted. It can prevent the eviction by changing the replica. */
+    private readonly evicting: (replica: ChannelReplica) => void,
   ) {
     const replicas = Math.min(durableCacheChannels, Math.ceil((SHARE * historyBytes) / REPLICA_BYTES));
     this.briefCapacity = Math.min(MAX_BRIEF_REPLICAS, Math.floor(BRIEF_SHARE * replicas));

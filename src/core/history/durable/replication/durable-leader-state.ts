@@ -1,9 +1,10 @@
 /** The leader's state for one durable channel. */
 
-import type { Attachment, LogSegment } from '../../../frames/durable.js';
+import type { Attachment } from '../../../frames/durable.js';
 import { LeaderState } from '../../log/leader-state.js';
 import type { ChannelReplica } from '../disk/channel-replica.js';
 import type { Ranges } from '../model/ranges.js';
+import type { Inheritance } from '../model/segment.js';
 
 export class DurableLeaderState extends LeaderState {
   /**
@@ -11,8 +12,8 @@ export class DurableLeaderState extends LeaderState {
    * start an epoch.
    */
   needsEpoch = false;
-  /** The `replace` segment that each replica has yet to be sent, by node ID. It goes with the next changes. */
-  replacements: Map<string, LogSegment> | null = null;
+  /** What each replica has yet to be sent to adopt this log, by node ID. It goes with the next changes. */
+  replacements: Map<string, Inheritance> | null = null;
   /** The last offset that was sent to the replicas. */
   sentLast: number;
   /** The last offset that all replicas have synced, or null until they have the inherited log. */

@@ -3,16 +3,19 @@
  * leader's own disk, and counts only when all of them have synced it (rule D1).
  */
 
-import type { Attachment, LogSegment } from '../../../frames/durable.js';
+import { invariant } from '../../../../errors.js';
+import type { Attachment } from '../../../frames/durable.js';
 import type { Epoch, StoredEntry } from '../../../frames/history.js';
 import type { ChannelReplicator } from '../../leader/protocol.js';
 import { continuedWithEntries } from '../../log/position.js';
 import type { ChannelReplica } from '../disk/channel-replica.js';
 import { epochName } from '../model/epoch-names.js';
+import type { Change } from '../model/segment.js';
 import { type DurableLeaderState, stateOf } from './durable-leader-state.js';
 import { attachmentsOf } from './replica-reader.js';
-import { segmentOf } from './term-link.js';
 import type { TermScope } from './term-scope.js';
+
+const NO_ATTACHMENTS: readonly Attachment[] = [];
 
 export class DurableReplicator implements ChannelReplicator {
   private dirty: ChannelReplica[] = [];
@@ -72,6 +75,7 @@ export class DurableReplicator implements ChannelReplicator {
   private startEpoch(replica: ChannelReplica, state: DurableLeaderState): void {
     const { name, epochHistory, firstOffset } = replica;
     const last = state.begin;
+    invariant(replica.term < this.term.number, "a replica's term never goes back");
     state.needsEpoch = false;
     replica.term = this.term.number;
     replica.epochHistory = continuedWithEntries(
@@ -80,8 +84,8 @@ export class DurableReplicator implements ChannelReplicator {
     );
     replica.save();
     const lastAgeMs = this.term.retention.ageOf(replica.lastTime);
-    const segment = segmentOf('replace', name, { from: last + 1, to: last, expectedLast: last, lastAgeMs });
-    state.replacements = new Map(state.replicaIds.map((nodeId) => [nodeId, segment]));
+    const inheritance = { from: last + 1, entries: [], keptUpTo: last, expectedLast: last, lastAgeMs, publishers: [] };
+    state.replacements = new Map(state.replicaIds.map((nodeId) => [nodeId, inheritance]));
   }
 
   flush(): void {
@@ -105,6 +109,7 @@ export class DurableReplicator implements ChannelReplicator {
     state.callbacks = null;
     state.unsynced++;
     this.term.sendToAll(state.replicaIds, segmentFor, () => {
+      invariant(lastOffset >= (state.syncedLast ?? 0), 'changes are synced in order');
       state.unsynced--;
       state.purgesSynced = purgesRequested;
       state.syncedLast = lastOffset;
@@ -117,27 +122,43 @@ export class DurableReplicator implements ChannelReplicator {
   }
 
   /** Returns the segment for each replica, and marks the changes as sent. */
-  private takeChanges(replica: ChannelReplica, state: DurableLeaderState): (nodeId: string) => LogSegment {
-    const { name, firstOffset, lastOffset, maxEntries: size, ttlMs, committed, revision } = replica;
+  private takeChanges(replica: ChannelReplica, state: DurableLeaderState): (nodeId: string) => Change {
+    const { name: channel, firstOffset, lastOffset, maxEntries: size, ttlMs, committed, revision } = replica;
     const { uncommitted, sentLast, replacements } = state;
     const entries: StoredEntry[] = [];
     for (let i = uncommitted.length - (lastOffset - sentLast); i < uncommitted.length; i++)
       entries.push(uncommitted.at(i)!.entry);
-    const attachments = state.attachments === null ? undefined : [...state.attachments.values()];
+    const attachments = state.attachments === null ? NO_ATTACHMENTS : [...state.attachments.values()];
     state.sentLast = lastOffset;
     state.replacements = null;
     state.attachments = null;
     if (replacements === null) {
       const from = sentLast + 1;
-      const fields = { from, entries, firstOffset, size, ttlMs, committed, revision, attachments };
-      const segment = segmentOf('append', name, fields);
+      const segment: Change = {
+        action: 'append',
+        channel,
+        from,
+        entries,
+        firstOffset,
+        size,
+        ttlMs,
+        committed,
+        revision,
+        attachments,
+      };
       return () => segment;
     }
     const { epochHistory, idleMs } = replica;
-    const head = { firstOffset, epochHistory, size, ttlMs, idleMs, committed, revision };
+    const head = { channel, firstOffset, epochHistory, size, ttlMs, idleMs, committed, revision };
     return (nodeId) => {
       const inherited = replacements.get(nodeId)!;
-      return { ...inherited, ...head, attachments: attachmentsOf(replica), entries: inherited.entries.concat(entries) };
+      return {
+        action: 'replace',
+        ...inherited,
+        ...head,
+        attachments: attachmentsOf(replica),
+        entries: inherited.entries.concat(entries),
+      };
     };
   }
 

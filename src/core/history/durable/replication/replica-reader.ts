@@ -1,12 +1,12 @@
 /** Reads the entries of a channel that this node leads, from its own store or from a node that holds them. */
 
-import type { Attachment, LogSegment } from '../../../frames/durable.js';
+import type { Attachment } from '../../../frames/durable.js';
 import type { StoredEntry } from '../../../frames/history.js';
 import type { ChannelReplica } from '../disk/channel-replica.js';
 import { type Ranges, rangeAt } from '../model/ranges.js';
+import type { Request, Response } from '../model/segment.js';
 import type { OffsetRange } from '../model/store.js';
 import { stateOf } from './durable-leader-state.js';
-import { segmentOf } from './term-link.js';
 import type { TermScope } from './term-scope.js';
 
 /** Consecutive entries, or null if the term has ended or no present node holds the first one. */
@@ -18,7 +18,7 @@ export function attachmentsOf({ attachments }: ChannelReplica): Attachment[] {
 
 export class ReplicaReader {
   /** The callbacks of the requests to other nodes, by request ID or, for `fetch`, by channel. */
-  private readonly pending = new Map<number | string, (response: LogSegment | null) => void>();
+  private readonly pending = new Map<number | string, (response: Response | null) => void>();
   private lastId = 0;
 
   constructor(private readonly term: TermScope) {}
@@ -43,20 +43,25 @@ export class ReplicaReader {
     const range = { from, to: Math.min(to, rangeAt(sources.get(nodeId)!, from)!.to) };
     if (nodeId === selfId) return this.readOwn(replica, range, maxBytes, done);
     // An older release can send only the whole rest of its log.
-    const action = this.term.isIncremental ? 'read' : 'fetch';
-    this.request(nodeId, action, replica, { ...range, size: maxBytes }, (response) =>
-      done(response?.entries.slice(0, range.to - from + 1) ?? null),
-    );
+    const request: Request = this.term.isIncremental
+      ? { action: 'readEntries', ...this.nextRequest(replica), ...range, maxBytes }
+      : { action: 'fetch', channel: replica.name, from };
+    this.request(nodeId, replica, request, (response) => done(response?.entries.slice(0, range.to - from + 1) ?? null));
   }
 
   readAttachments(nodeId: string, replica: ChannelReplica, done: (attachments: readonly Attachment[]) => void): void {
     if (nodeId === this.term.context.selfId) done(attachmentsOf(replica));
-    else this.request(nodeId, 'read', replica, {}, (response) => done(response?.attachments ?? []));
+    else
+      this.request(nodeId, replica, { action: 'readAttachments', ...this.nextRequest(replica) }, (response) =>
+        done(response?.action === 'page' ? response.attachments : []),
+      );
   }
 
   /** Asks a node for the offset of an idempotency key. `done` receives 0 if it has none, or null if the term has ended. */
   findKey(nodeId: string, replica: ChannelReplica, key: string, done: (offset: number | null) => void): void {
-    this.request(nodeId, 'findKey', replica, { key }, (response) => done(response?.from ?? null));
+    this.request(nodeId, replica, { action: 'findKey', ...this.nextRequest(replica), key }, (response) =>
+      done(response?.from ?? null),
+    );
   }
 
   private readOwn(
@@ -68,26 +73,28 @@ export class ReplicaReader {
     replica.read(from, to, maxBytes, (entries) => done(this.term.hasEnded ? null : this.term.toWire(entries)));
   }
 
+  private nextRequest({ name }: ChannelReplica): { channel: string; requestId: number } {
+    return { channel: name, requestId: ++this.lastId };
+  }
+
   private request(
     nodeId: string,
-    action: 'read' | 'fetch' | 'findKey',
     replica: ChannelReplica,
-    fields: Partial<LogSegment>,
-    done: (response: LogSegment | null) => void,
+    request: Request,
+    done: (response: Response | null) => void,
   ): void {
     const { term } = this;
     if (term.hasEnded) return term.context.clock.defer(() => done(null));
-    const requestId = ++this.lastId;
     replica.pins++;
-    this.pending.set(action === 'fetch' ? replica.name : requestId, (response) => {
+    this.pending.set(request.action === 'fetch' ? replica.name : request.requestId, (response) => {
       replica.pins--;
       done(response);
     });
-    term.links.get(nodeId)!.send(segmentOf(action, replica.name, { ...fields, requestId }));
+    term.links.get(nodeId)!.send(request);
   }
 
   /** Handles a `page` or `fetched` segment. Returns false if it was not requested. */
-  onResponse(response: LogSegment): boolean {
+  onResponse(response: Response): boolean {
     const id = response.action === 'fetched' ? response.channel : response.requestId;
     const done = this.pending.get(id);
     this.pending.delete(id);

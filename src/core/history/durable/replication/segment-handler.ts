@@ -1,31 +1,49 @@
 /** The replica role for durable channels: applies the leaders' segments and answers their requests. */
 
-import type { LogSegment } from '../../../frames/durable.js';
+import { invariant } from '../../../../errors.js';
 import type { StoredEntry } from '../../../frames/history.js';
 import { CHUNK_BYTES } from '../../log/wire-entries.js';
 import type { ChannelReplica } from '../disk/channel-replica.js';
+import type { Append, Change, Page, Replace, Request } from '../model/segment.js';
 import { attachmentsOf } from './replica-reader.js';
-import { segmentOf, type TermLink } from './term-link.js';
+import type { TermLink } from './term-link.js';
 import type { TermScope } from './term-scope.js';
 
 export class SegmentHandler {
+  /** The channels whose entries were saved for the operator, until their replicas are replaced. */
+  private readonly setAside = new Set<string>();
+
   constructor(private readonly term: TermScope) {}
 
+  /** Handles a segment from the channel's leader on another node. Returns false if it does not fit the replica. */
+  receive(link: TermLink, segment: Change | Request): boolean {
+    switch (segment.action) {
+      case 'readEntries':
+      case 'readAttachments':
+      case 'findKey':
+      case 'fetch':
+        this.answer(link, segment);
+        return true;
+      default:
+        return this.apply(segment);
+    }
+  }
+
   /** Applies a change from the channel's leader, which may be this node. Returns false if it does not fit the replica. */
-  apply(segment: LogSegment): boolean {
-    const { action, channel, from, to, entries } = segment;
-    const replica = this.term.cache.get(channel);
-    switch (action) {
+  apply(segment: Change): boolean {
+    const replica = this.term.cache.get(segment.channel);
+    switch (segment.action) {
       case 'append':
         return this.append(replica, segment);
       case 'replace':
         return this.replace(replica, segment);
       case 'fill':
-        replica.fill(from, entries);
+        replica.fill(segment.from, segment.entries);
         return replica.term === this.term.number;
       case 'setAside':
-        replica.setAside(from, to);
-        this.term.deps.setAside(channel);
+        replica.setAside(segment.from, segment.to);
+        this.setAside.add(replica.name);
+        this.term.deps.setAside(replica.name);
         return true;
       case 'discard':
         replica.setAside(1);
@@ -34,12 +52,10 @@ export class SegmentHandler {
       case 'drop':
         replica.drop();
         return true;
-      default:
-        return false;
     }
   }
 
-  private append(replica: ChannelReplica, segment: LogSegment): boolean {
+  private append(replica: ChannelReplica, segment: Append): boolean {
     if (replica.term !== this.term.number || replica.lastOffset !== segment.from - 1) return false;
     replica.save();
     replica.setRule(segment);
@@ -52,29 +68,35 @@ export class SegmentHandler {
     return true;
   }
 
-  private replace(replica: ChannelReplica, segment: LogSegment): boolean {
+  private replace(replica: ChannelReplica, segment: Replace): boolean {
     const { from, firstOffset, revision } = segment;
     const { isIncremental, number } = this.term;
-    const kept = isIncremental ? segment.to : firstOffset < from ? from - 1 : 0;
+    const kept = isIncremental ? segment.keptUpTo : firstOffset < from ? from - 1 : 0;
     // A leader that has lost its own replica must not erase the others on the assumption that they are equal.
     if (isIncremental && replica.lastOffset !== segment.expectedLast) return false;
     if (kept >= firstOffset && (replica.firstOffset > firstOffset || replica.lastOffset < kept)) return false;
+    // A replica that keeps nothing is copied anew, and a leader of an older release saves no entries.
+    const mayDrop = this.setAside.delete(replica.name) || kept === 0 || !isIncremental;
+    invariant(mayDrop || kept >= replica.committed, 'a replica never drops a committed entry');
     replica.replace(number, segment, kept);
     if (isIncremental && revision + replica.revision > 0) replica.attach(segment.attachments, revision, true);
     return true;
   }
 
-  /** Answers a `read`, `fetch` or `findKey` segment. */
-  answer(link: TermLink, { action, channel, from, to, size, key, requestId }: LogSegment): void {
+  private answer(link: TermLink, request: Request): void {
     const { term } = this;
+    const { channel } = request;
     const replica = term.cache.get(channel);
-    const respond = (fields: Partial<LogSegment>): void => {
-      if (!term.hasEnded) link.send(segmentOf('page', channel, { ...fields, requestId }));
+    if (request.action === 'fetch') return this.sendRest(link, replica, request.from, []);
+    const { requestId } = request;
+    const respond = (fields: Partial<Page>): void => {
+      if (!term.hasEnded)
+        link.send({ action: 'page', channel, requestId, from: 0, entries: [], attachments: [], ...fields });
     };
-    if (action === 'fetch') this.sendRest(link, replica, from, []);
-    else if (action === 'findKey') respond({ from: replica.log.findKey(key) });
-    else if (from === 0) respond({ attachments: attachmentsOf(replica) });
-    else replica.read(from, to, size, (entries) => respond({ from, entries: term.toWire(entries) }));
+    if (request.action === 'findKey') return respond({ from: replica.log.findKey(request.key) });
+    if (request.action === 'readAttachments') return respond({ attachments: attachmentsOf(replica) });
+    const { from, to, maxBytes } = request;
+    replica.read(from, to, maxBytes, (entries) => respond({ from, entries: term.toWire(entries) }));
   }
 
   /** Only the requesting leader can change the replica in this term, and it waits for the response first. */
@@ -84,7 +106,7 @@ export class SegmentHandler {
       if (term.hasEnded) return;
       for (const entry of term.toWire(entries)) loaded.push(entry);
       if (entries.length > 0 && from + loaded.length <= replica.lastOffset) this.sendRest(link, replica, from, loaded);
-      else link.send(segmentOf('fetched', replica.name, { from, entries: loaded }));
+      else link.send({ action: 'fetched', channel: replica.name, from, entries: loaded });
     });
   }
 }

@@ -3,41 +3,20 @@
  * batch is missing, the term ends and the next one repairs all replicas.
  */
 
+import { invariant } from '../../../../errors.js';
 import type { DurableBatch, LogSegment, ReplicaSummary, ReportDigest } from '../../../frames/durable.js';
 import type { StoredEntry } from '../../../frames/history.js';
 import type { Peer, Session } from '../../../peers/peer.js';
 import { Fifo } from '../../../util/fifo.js';
 import { CHUNK_BYTES, chunks, entryBytes } from '../../log/wire-entries.js';
+import type { Segment } from '../model/segment.js';
+import { frameOf, segmentOf, stageOf } from './segment-frames.js';
 
 /** The approximate encoded size of a segment or report without its name and lists, and of an epoch. */
 const ITEM_BYTES = 48;
 const EPOCH_BYTES = 32;
 
 const NOTHING: readonly never[] = [];
-
-/** Returns a segment with empty values in the fields that are not given. */
-export function segmentOf(action: LogSegment['action'], channel: string, fields: Partial<LogSegment> = {}): LogSegment {
-  return {
-    action,
-    channel,
-    from: fields.from ?? 0,
-    entries: fields.entries ?? NOTHING,
-    firstOffset: fields.firstOffset ?? 0,
-    epochHistory: fields.epochHistory ?? NOTHING,
-    size: fields.size ?? 0,
-    ttlMs: fields.ttlMs ?? 0,
-    idleMs: fields.idleMs ?? 0,
-    to: fields.to ?? 0,
-    committed: fields.committed ?? 0,
-    expectedLast: fields.expectedLast ?? 0,
-    lastAgeMs: fields.lastAgeMs ?? 0,
-    publishers: fields.publishers ?? NOTHING,
-    revision: fields.revision ?? 0,
-    attachments: fields.attachments ?? NOTHING,
-    requestId: fields.requestId ?? 0,
-    key: fields.key ?? '',
-  };
-}
 
 export class TermLink {
   /** The entries that the peer has staged for its next segment. */
@@ -72,16 +51,17 @@ export class TermLink {
   }
 
   /** Sends a segment, split into several if it is large. Calls `synced` when the peer has it on disk. */
-  send(segment: LogSegment, synced?: () => void): void {
-    const parts = chunks(segment.entries);
-    if (parts.length === 1) this.queue(segment);
+  send(segment: Segment, synced?: () => void): void {
+    const frame = frameOf(segment);
+    const parts = chunks(frame.entries);
+    if (parts.length === 1) this.queue(frame);
     else {
-      const { action, channel, attachments } = segment;
-      let { from } = segment;
+      const { action, channel, attachments } = frame;
+      let { from } = frame;
       for (const entries of parts) {
         // Attachments must not be applied without the entries of their tick, so such an append is staged too.
-        if (action === 'append' && attachments.length === 0) this.queue({ ...segment, from, entries });
-        else this.queue(entries === parts.at(-1) ? { ...segment, entries } : segmentOf('stage', channel, { entries }));
+        if (action === 'append' && attachments.length === 0) this.queue({ ...frame, from, entries });
+        else this.queue(entries === parts.at(-1) ? { ...frame, entries } : stageOf(channel, entries));
         from += entries.length;
       }
     }
@@ -131,6 +111,7 @@ export class TermLink {
 
   /** Tells the peer that its batches up to `id` are on disk. */
   acknowledge(id: number): void {
+    invariant(id > this.lastSynced, 'batches are acknowledged in order');
     this.lastSynced = id;
     this.markDirty();
   }
@@ -200,12 +181,12 @@ export class TermLink {
   }
 
   /** Collects the parts of a segment. Returns the whole segment after its last part, and null before. */
-  assemble(part: LogSegment): LogSegment | null {
-    if (part.action !== 'stage' && this.staged.length === 0) return part;
+  assemble(part: LogSegment): Segment | null {
+    if (part.action !== 'stage' && this.staged.length === 0) return segmentOf(part);
     for (const entry of part.entries) this.staged.push(entry);
     if (part.action === 'stage') return null;
     const entries = this.staged;
     this.staged = [];
-    return { ...part, entries };
+    return segmentOf({ ...part, entries });
   }
 }

@@ -1,7 +1,6 @@
 /** What the components of one term share. term.ts constructs them. */
 
 import type { CoreContext } from '../../../context.js';
-import type { LogSegment } from '../../../frames/durable.js';
 import type { StoredEntry } from '../../../frames/history.js';
 import type { GroupOwner } from '../../leader/group.js';
 import type { Leader } from '../../leader/leader.js';
@@ -10,6 +9,7 @@ import type { Journal } from '../disk/journal.js';
 import type { ReplicaCache } from '../disk/replica-cache.js';
 import type { RetentionClock } from '../disk/retention-clock.js';
 import { Placement, type TermDefinition } from '../model/placement.js';
+import type { Change } from '../model/segment.js';
 import type { EntryRecord, Store } from '../model/store.js';
 import { TermLink } from './term-link.js';
 
@@ -90,7 +90,7 @@ export abstract class TermScope extends Placement {
   }
 
   /** Sends a segment to each of the peers. Calls `done` when they have synced it and this node's journal is synced too. */
-  sendToAll(nodeIds: readonly string[], segmentFor: (nodeId: string) => LogSegment, done: () => void): void {
+  sendToAll(nodeIds: readonly string[], segmentFor: (nodeId: string) => Change, done: () => void): void {
     let remaining = nodeIds.length + 1;
     const synced = (): void => {
       if (--remaining === 0 && !this.hasEnded) done();

@@ -8,11 +8,11 @@ import { Fifo } from '../../../util/fifo.js';
 import { CHUNK_BYTES, entryBytes } from '../../log/wire-entries.js';
 import type { ChannelReplica } from '../disk/channel-replica.js';
 import { type Ranges, rangeOf, within, without } from '../model/ranges.js';
+import type { Change } from '../model/segment.js';
 import type { OffsetRange } from '../model/store.js';
 import { stateOf } from '../replication/durable-leader-state.js';
 import type { DurableReplicator } from '../replication/durable-replicator.js';
 import type { ReplicaReader } from '../replication/replica-reader.js';
-import { segmentOf } from '../replication/term-link.js';
 import type { TermScope } from '../replication/term-scope.js';
 import type { TransferWindow } from './transfer-window.js';
 
@@ -129,7 +129,7 @@ export class Backfill {
     for (const nodeId of lacking) holes.set(nodeId, without(holes.get(nodeId)!, rangeOf(from, to)));
     for (const entry of entries) this.copiedBytes += entryBytes(entry);
     replica.fill(from, entries);
-    const segment = segmentOf('fill', replica.name, { from, entries });
+    const segment: Change = { action: 'fill', channel: replica.name, from, entries };
     const peers = lacking.filter((nodeId) => nodeId !== term.context.selfId);
     term.sendToAll(peers, () => segment, done);
   }

@@ -7,16 +7,16 @@ import type { ReplicaSummary } from '../../../frames/durable.js';
 import type { ChannelLeadership } from '../../leader/protocol.js';
 import type { ChannelReplica } from '../disk/channel-replica.js';
 import type { Ranges } from '../model/ranges.js';
+import type { Change } from '../model/segment.js';
 import { DurableLeaderState, stateOf } from '../replication/durable-leader-state.js';
 import type { DurableReplicator } from '../replication/durable-replicator.js';
 import type { ReplicaReader } from '../replication/replica-reader.js';
 import type { SegmentHandler } from '../replication/segment-handler.js';
-import { segmentOf } from '../replication/term-link.js';
 import type { TermScope } from '../replication/term-scope.js';
 import type { NodeState } from '../roster/roster-plan.js';
 import { Backfill } from './backfill.js';
 import { DigestMatcher } from './report-digests.js';
-import { Reporter } from './reporter.js';
+import { type Listed, Reporter } from './reporter.js';
 import { Review } from './review.js';
 import { Takeover } from './takeover.js';
 import { type Reports, TakeoverPlanner } from './takeover-plan.js';
@@ -55,6 +55,7 @@ export class DurableLeadership implements ChannelLeadership {
     reader: ReplicaReader,
     handler: SegmentHandler,
     replicator: DurableReplicator,
+    listed: Listed,
   ) {
     const { selfId, clock } = term.context;
     this.window = new TransferWindow(clock);
@@ -64,7 +65,7 @@ export class DurableLeadership implements ChannelLeadership {
       reviewed: (name) => this.reporter.onReviewed(selfId, name),
     });
     this.matcher = new DigestMatcher(term, this.review);
-    this.reporter = new Reporter(term, this.matcher);
+    this.reporter = new Reporter(term, this.matcher, listed);
     this.takeover = new Takeover(term, reader, handler, replicator);
     this.backfill = new Backfill(term, reader, replicator, this.window, () => this.progressed());
   }
@@ -224,7 +225,7 @@ export class DurableLeadership implements ChannelLeadership {
     const { name: channel } = replica;
     const { meter, log } = this.term.context;
     replica.setRule([...reports.values()][0]);
-    const segment = segmentOf(verdict === 'deleted' ? 'drop' : 'discard', channel);
+    const segment: Change = { action: verdict === 'deleted' ? 'drop' : 'discard', channel };
     for (const nodeId of reports.keys()) this.takeover.send(nodeId, segment);
     if (verdict !== 'unproven') return;
     meter.count('history_roots_total', 1, 'forgotten');
@@ -246,7 +247,7 @@ export class DurableLeadership implements ChannelLeadership {
       this.dropping++;
       term.sendToAll(
         former,
-        () => segmentOf('drop', name),
+        () => ({ action: 'drop', channel: name }),
         () => {
           this.dropping--;
           this.progressed();

@@ -34,11 +34,12 @@ const ABSENT: Omit<ReplicaSummary, 'channel'> = {
 
 export const absentSummary = (channel: string): ReplicaSummary => ({ ...ABSENT, channel });
 
+/** Called for each stored channel that this node leads. */
+export type Listed = (stored: ChannelSummary) => void;
+
 export class Reporter {
   /** The reported channels that wait for missing replicas. */
   waiting = 0;
-  /** Called for each stored channel that this node leads. */
-  listed: (stored: ChannelSummary) => void = () => {};
   /** The last name of the latest page, and of the page before it. */
   private sentUpTo = '';
   private previousUpTo = '';
@@ -52,6 +53,7 @@ export class Reporter {
   constructor(
     private readonly term: TermScope,
     private readonly matcher: DigestMatcher,
+    private readonly listed: Listed,
   ) {
     this.reviewed = new Map(term.isIncremental ? term.roster.members.map(({ nodeId }) => [nodeId, '']) : []);
     this.diskId = term.participant(term.context.selfId).diskId;

@@ -3,18 +3,18 @@
  * that may not be committed before the channel resumes. It also gets the other entries that it lacks, if they are few.
  */
 
-import type { Attachment, LogSegment, ReplicaSummary } from '../../../frames/durable.js';
+import type { Attachment, ReplicaSummary } from '../../../frames/durable.js';
 import type { Epoch, StoredEntry } from '../../../frames/history.js';
 import { continuedWithEntries } from '../../log/position.js';
 import { CHUNK_BYTES } from '../../log/wire-entries.js';
 import { type ChannelReplica, holesAfter } from '../disk/channel-replica.js';
 import { retagged } from '../model/epoch-names.js';
 import type { Ranges } from '../model/ranges.js';
+import type { Change, Inheritance } from '../model/segment.js';
 import { DurableLeaderState } from '../replication/durable-leader-state.js';
 import type { DurableReplicator } from '../replication/durable-replicator.js';
 import { attachmentsOf, type ReplicaReader } from '../replication/replica-reader.js';
 import type { SegmentHandler } from '../replication/segment-handler.js';
-import { segmentOf } from '../replication/term-link.js';
 import type { TermScope } from '../replication/term-scope.js';
 import { absentSummary } from './reporter.js';
 import { type Adoption, keptOffset, type Reports, type ResetCause } from './takeover-plan.js';
@@ -116,7 +116,8 @@ export class Takeover {
     const { name } = replica;
     const { log } = adoption;
     const { selfId, meter } = term.context;
-    for (const { nodeId, from, to } of adoption.setAside) this.send(nodeId, segmentOf('setAside', name, { from, to }));
+    for (const { nodeId, from, to } of adoption.setAside)
+      this.send(nodeId, { action: 'setAside', channel: name, from, to });
     if (adoption.lostUpTo !== undefined)
       term.context.log.warn(
         'the oldest messages of a durable channel were lost, because an operator declared their disks lost before the messages had been copied',
@@ -124,16 +125,19 @@ export class Takeover {
       );
     const epoch = this.replicator.newEpoch(name, log.lastOffset + 1);
     const { size, ttlMs } = term.ruleFor(name, log);
-    const head = { epochHistory: this.epochsOf(adoption, epoch), size, ttlMs, attachments: tail.attachments };
+    const { firstOffset, idleMs, committed, revision } = log;
+    const head = { firstOffset, idleMs, committed, revision, size, ttlMs, attachments: tail.attachments };
+    const epochHistory = this.epochsOf(adoption, epoch);
     const state = new DurableLeaderState(epoch.epoch, log.lastOffset, term.followersOf(name));
     const holes = new Map<string, Ranges>();
     state.replacements = new Map();
     for (const nodeId of term.replicasOf(name)) {
-      const segment = replacementOf(reports.get(nodeId), log, tail.entries, head);
-      const lacking = holesAfter(reports.get(nodeId), segment.to, log.firstOffset, segment.from);
+      const inheritance = inheritanceOf(reports.get(nodeId), log, tail.entries);
+      const lacking = holesAfter(reports.get(nodeId), inheritance.keptUpTo, firstOffset, inheritance.from);
       if (lacking.length > 0) holes.set(nodeId, lacking);
-      if (nodeId !== selfId) state.replacements.set(nodeId, segment);
-      else if (!this.handler.apply(segment)) return term.deps.failed(selfId, `the replica of ${name} has changed`);
+      if (nodeId !== selfId) state.replacements.set(nodeId, inheritance);
+      else if (!this.handler.apply({ action: 'replace', channel: name, epochHistory, ...head, ...inheritance }))
+        return term.deps.failed(selfId, `the replica of ${name} has changed`);
     }
     if (holes.size > 0) state.sources = adoption.sources;
     replica.leaderState = state;
@@ -145,7 +149,7 @@ export class Takeover {
   }
 
   /** Sends a segment to a node, which may be this one. */
-  send(nodeId: string, segment: LogSegment): void {
+  send(nodeId: string, segment: Change): void {
     const link = this.term.links.get(nodeId);
     if (link === undefined) this.handler.apply(segment);
     else link.send(segment);
@@ -169,28 +173,16 @@ export class Takeover {
 
 type Loaded = (entries: readonly StoredEntry[]) => void;
 
-/** Returns the segment that turns a replica into the adopted log, whose last entries are `tail`. */
-function replacementOf(
+/** Returns the change that turns a replica into the adopted log, whose last entries are `tail`. */
+function inheritanceOf(
   replica: ReplicaSummary | undefined,
   log: ReplicaSummary,
   tail: readonly StoredEntry[],
-  head: Pick<LogSegment, 'epochHistory' | 'size' | 'ttlMs' | 'attachments'>,
-): LogSegment {
-  const { channel, firstOffset, lastOffset, idleMs, committed, lastAgeMs, publishers, revision } = log;
-  const kept = keptOffset(replica, log);
+): Inheritance {
+  const { lastOffset, lastAgeMs, publishers } = log;
+  const keptUpTo = keptOffset(replica, log);
   const tailFrom = lastOffset - tail.length + 1;
-  const from = Math.max(tailFrom, kept + 1);
-  return segmentOf('replace', channel, {
-    ...head,
-    from,
-    entries: tail.slice(from - tailFrom),
-    to: kept,
-    expectedLast: replica?.lastOffset ?? 0,
-    firstOffset,
-    idleMs,
-    committed,
-    lastAgeMs,
-    publishers,
-    revision,
-  });
+  const from = Math.max(tailFrom, keptUpTo + 1);
+  const expectedLast = replica?.lastOffset ?? 0;
+  return { from, entries: tail.slice(from - tailFrom), keptUpTo, expectedLast, lastAgeMs, publishers };
 }
