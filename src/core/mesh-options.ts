@@ -193,6 +193,7 @@ export interface Tuning {
   /** The `consumers` settings, which config/consumers-schema.ts describes. */
   readonly consumerIdleMs: number;
   readonly consumerMaxPending: number;
+  readonly consumerMaxDelayed: number;
   readonly consumerMaxAttempts: number;
   readonly consumersPerChannel: number;
   readonly clientConsumersPerChannel: number;
@@ -280,6 +281,7 @@ export const DEFAULTS: Tuning = {
   slowDiskWaitMs: 30_000,
   consumerIdleMs: 2_592_000_000,
   consumerMaxPending: 1000,
+  consumerMaxDelayed: 10_000,
   consumerMaxAttempts: 0,
   consumersPerChannel: 32,
   clientConsumersPerChannel: 1000,

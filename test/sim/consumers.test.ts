@@ -1,61 +1,9 @@
 /** Tests named consumers in the simulator: random seeds with all durable faults, and scripted takeovers and expiry. */
 import t from 'tap';
 import { CONSUMERS } from '../../src/core/features.js';
-import type { Outcome, PullOptions } from '../../src/core/history/consumers/protocol.js';
-import { toRanges } from '../../src/core/history/consumers/protocol.js';
-import type { Position } from '../../src/core/message.js';
-import { ConsumerModel } from '../../src/sim/durable/consumer-model.js';
-import type { DurableSite } from '../../src/sim/durable/durable-cluster.js';
 import { runDurableSeed } from '../../src/sim/durable/run-seeds.js';
 import { DURABLE_PROFILES, quietScenario } from '../../src/sim/durable/scenario.js';
-import { DurableStage } from './durable-stage.js';
-
-class ConsumerStage extends DurableStage {
-  readonly id = { channel: this.model.channel.name, user: '', name: 'workers' };
-  private readonly positions = new Map<number, Position>();
-
-  private result<T>(site: DurableSite, act: (done: (result: T) => void) => void): T {
-    const results: T[] = [];
-    this.turn(site, () => act((result) => results.push(result)));
-    while (results.length === 0) this.run(10);
-    return results[0];
-  }
-
-  /** Returns each pulled message as its offset and its number of attempts, or the error. */
-  pull(site: DurableSite, options: Partial<PullOptions> = {}, id = this.id): string[] | string {
-    const outcome = this.result<Outcome<'pull'>>(site, (done) =>
-      site.node!.mesh.consumers.pull(id, { max: 100, waitMs: 0, leaseMs: 60_000, ...options }, done),
-    );
-    if (!outcome.ok) return outcome.text;
-    for (const { position } of outcome.messages) this.positions.set(position.offset, position);
-    return outcome.messages.map(({ position, attempts }) => `${position.offset}:${attempts}`);
-  }
-
-  ack(site: DurableSite, ...offsets: number[]): boolean {
-    const ranges = toRanges(offsets.map((offset) => this.positions.get(offset)!));
-    return this.result<Outcome<'ack'>>(site, (done) =>
-      site.node!.mesh.consumers.request<'ack'>({ op: 'ack', id: this.id, ranges }, done),
-    ).ok;
-  }
-
-  /** Acknowledges without waiting, and adds the offset to `confirmed` when the confirmation arrives. */
-  sendAck(site: DurableSite, offset: number, confirmed: number[]): void {
-    const ranges = toRanges([this.positions.get(offset)!]);
-    this.turn(site, () =>
-      site.node!.mesh.consumers.request<'ack'>({ op: 'ack', id: this.id, ranges }, ({ ok }) => {
-        if (ok) confirmed.push(offset);
-      }),
-    );
-  }
-
-  names(site: DurableSite): string[] {
-    return this.result<string[]>(site, (done) =>
-      site.node!.mesh.consumers.list({ channel: '', after: '', limit: 10 }, (page) =>
-        done(page.ok ? page.consumers.map(({ name }) => name) : [page.text]),
-      ),
-    );
-  }
-}
+import { ConsumerStage } from './consumer-stage.js';
 
 t.test('Consumers: no invariant is violated in any profile of the durable simulation', async (t) => {
   const reached = new Set<string>();
@@ -159,27 +107,4 @@ t.test('Consumers: requests are refused while a member lacks the feature', async
   older.lacks = [CONSUMERS];
   stage.boot(older).run();
   t.match(stage.pull(leader), `consumers require lumesh 0.5.0 or later on all nodes; upgrade ${older.nodeId}`);
-});
-
-t.test('ConsumerModel: reports an undone acknowledgement, a second lease and a skipped message', async (t) => {
-  const stage = new DurableStage();
-  stage.publish(stage.replicas[0]);
-  const violations: string[] = [];
-  const deps = { now: () => 10, mayReset: () => false, report: (invariant: string) => void violations.push(invariant) };
-  const model = new ConsumerModel('workers', stage.model, deps);
-  const position = { epoch: stage.model.current!.epochs.get(1)!, offset: 1 };
-  const message = { channel: '', data: new Uint8Array(4), binary: true, position };
-  t.equal(model.firstUnacknowledged(), 1);
-  model.acknowledge([1])();
-  model.delivered(message, 5);
-  t.strictSame(violations, [], 'a pull that began before the confirmation');
-  model.delivered(message, 11);
-  model.leased(position, 20);
-  model.leased(position, 30);
-  model.checkContinues(null, 3);
-  t.strictSame(violations, [
-    'confirmed acknowledgements are final',
-    'a leased message has one worker',
-    'messages are delivered until acknowledged',
-  ]);
 });

@@ -5,10 +5,12 @@ import type { ConsumerEnd } from '../../message.js';
 import type { DurableLeaderState } from '../durable/replication/durable-leader-state.js';
 import type { Term } from '../durable/term.js';
 import { formatPosition } from '../log/position.js';
-import { Dispatcher, type DispatcherDeps, deadLetterChannelOf, maxAttemptsOf } from './dispatcher.js';
+import { deadLetterChannelOf, maxAttemptsOf } from './dead-letter.js';
+import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
 import { Inventory, usedAtPrecision } from './inventory.js';
 import { LedChannel, runningTime } from './led-channel.js';
 import { Pending } from './pending.js';
+import { changeLeases, takeBackUnseen } from './pool.js';
 import {
   type ConsumerId,
   describe,
@@ -21,6 +23,7 @@ import {
 } from './protocol.js';
 import { ReadAhead } from './read-ahead.js';
 import { type ConsumerRecord, consumersIn } from './record.js';
+import { earlierResult, forgetResults, hasRoomForResult, keepResult } from './repeats.js';
 
 export interface LeaderDeps extends Pick<DispatcherDeps, 'publish'> {
   /** Tells the node of a subscription that the subscription no longer holds its consumer. */
@@ -36,6 +39,9 @@ interface Served {
 }
 
 const OK = { ok: true } as const;
+/** A result is kept for this many times the timeout of its request, in case the sender's clock is slow. */
+const RESULT_TIMEOUTS = 4;
+const MAX_OPEN_RESULTS = 8;
 
 export class ConsumerLeader {
   readonly inventory: Inventory;
@@ -52,14 +58,24 @@ export class ConsumerLeader {
   handle(request: Request, respond: Respond): void {
     const { id } = request;
     const isAssigned = (): boolean => this.term.leadership.isAssigned(this.term.cache.get(id.channel));
+    if (request.op === 'delete' && isAssigned() && !this.term.owner.policies.of(id.channel)?.durable) {
+      const stream = this.term.cache.get(id.channel);
+      // A channel without a durable rule must not be created.
+      if (stream.term === 0)
+        return respond(this.term.leadership.isAbsent(stream) ? { ok: true, deleted: false } : null);
+    }
     // Like a read, any request creates the channel.
     if (this.deps.isFull(id.channel) && isAssigned() && this.term.cache.get(id.channel).term === 0)
       return respond(diskFull(id));
     this.whenReady(id.channel, respond, (served) => {
       const { channel, dispatchers } = served;
       if (request.op === 'pull') return this.pull(served, request, respond);
-      channel.confirm(this.apply(channel, request), respond);
+      const outcome = this.apply(channel, request);
+      if (outcome === null) return respond(null);
+      channel.confirm(outcome, respond);
       if (id.user !== '') return;
+      if (request.op === 'release' && request.unseenBefore !== undefined)
+        dispatchers.get(id.name)?.waiting.refuseAttemptsBefore(request.unseenBefore);
       if (request.op === 'release' || request.op === 'extend') this.dispatcherOf(served, id).run();
       else dispatchers.get(id.name)?.run();
     });
@@ -86,24 +102,32 @@ export class ConsumerLeader {
     act(served);
   }
 
-  private apply(channel: LedChannel, request: Exclude<Request, { op: 'pull' }>): Outcome {
-    const { id } = request;
+  /** Returns null if the request must be repeated later. */
+  private apply(channel: LedChannel, request: Exclude<Request, { op: 'pull' }>): Outcome | null {
+    const { id, stamp } = request;
     if (request.op === 'open') return this.open(channel, request);
     const record = channel.find(id);
     if (request.op === 'isAcknowledged') return isAcknowledged(channel, record, request);
-    if (request.op === 'delete') {
-      if (record !== undefined) this.delete(channel, id, record);
-      return { ok: true, deleted: record !== undefined };
-    }
+    if (request.op === 'delete') return this.deleteIfSame(channel, record, request);
     if (record === undefined) return { ...failure('no_consumer', `${describe(id)} does not exist`), ended: 'deleted' };
+    const earlier = earlierResult(record, stamp);
+    if (earlier !== undefined) return earlier;
+    this.forgetResults(channel, record, request);
+    if (!hasRoomForResult(record, stamp)) return null;
     const outcome =
       request.op === 'reset'
         ? this.reset(channel, record, request)
         : request.op === 'advance' || request.op === 'keepAlive'
           ? advance(channel, record, request)
           : settle(channel, record, request);
-    if (outcome.ok) this.saveUsed(channel, id, record);
+    if (!outcome.ok) return outcome;
+    keepResult(record, stamp, channel.now, outcome);
+    this.saveUsed(channel, id, record);
     return outcome;
+  }
+
+  private forgetResults({ now, context }: LedChannel, record: ConsumerRecord, { stamp }: Request): void {
+    forgetResults(record, now - RESULT_TIMEOUTS * context.tuning.subscribeTimeoutMs, stamp);
   }
 
   private saveUsed(channel: LedChannel, id: ConsumerId, record: ConsumerRecord): void {
@@ -127,6 +151,7 @@ export class ConsumerLeader {
       offset,
       epoch: '',
       start: offset,
+      createdAt: now,
       resetAt: now,
       usedAt: now,
       pending: new Pending(),
@@ -153,6 +178,17 @@ export class ConsumerLeader {
     if (reached === undefined) return null;
     const [, limit, setting] = reached;
     return failure('limit', `cannot create ${describe(id)}: the limit of ${limit} (consumers.${setting}) is reached`);
+  }
+
+  private deleteIfSame(
+    channel: LedChannel,
+    record: ConsumerRecord | undefined,
+    { id, isQuery, createdAt }: Request<'delete'>,
+  ): Outcome<'delete'> {
+    const found = record && (record.createdAt ?? 0);
+    if (isQuery) return { ok: true, deleted: false, createdAt: found };
+    if (record !== undefined && (createdAt ?? found) === found) this.delete(channel, id, record);
+    return { ok: true, deleted: (createdAt ?? found) !== undefined };
   }
 
   private delete(channel: LedChannel, id: ConsumerId, record: ConsumerRecord): void {
@@ -191,7 +227,15 @@ export class ConsumerLeader {
   private open(channel: LedChannel, request: Request<'open'>): Outcome<'open'> {
     const record = this.findOrCreate(channel, request);
     if ('ok' in record) return record;
-    this.setHolder(channel, record, request.holder, 'replaced');
+    const { id, holder, stamp } = request;
+    if (earlierResult(record, stamp) === undefined) {
+      this.forgetResults(channel, record, request);
+      // Each subscribe adds a result, so the oldest ones go if a client subscribes again and again.
+      record.results = record.results?.slice(1 - MAX_OPEN_RESULTS);
+      keepResult(record, stamp, channel.now, OK);
+    } else if (record.holder !== holder)
+      return failure('unavailable', `${describe(id)} was reset or taken over while this subscribe was in progress`);
+    this.setHolder(channel, record, holder, 'replaced');
     this.saveUsed(channel, request.id, record);
     const offset = Math.max(record.offset, channel.beforeOldest);
     return { ok: true, since: channel.positionAt(offset), gap: offset > record.offset || record.gapAt !== undefined };
@@ -216,7 +260,9 @@ export class ConsumerLeader {
     if ('ok' in record) return channel.confirm(record, respond);
     const isChanged = record.maxAttempts !== maxAttempts || record.deadLetterChannel !== deadLetterChannel;
     const isUseOld = runningTime(this.term) - record.usedAt > usedAtPrecision(this.term.context.tuning.consumerIdleMs);
-    if (isChanged || isUseOld) this.saveUsed(channel, id, Object.assign(record, { maxAttempts, deadLetterChannel }));
+    const hadUnseen = request.lease !== undefined && takeBackUnseen(record.pending, request.lease, channel.now);
+    if (isChanged || isUseOld || hadUnseen)
+      this.saveUsed(channel, id, Object.assign(record, { maxAttempts, deadLetterChannel }));
     this.inventory.meter(id);
     this.dispatcherOf(served, id).add(request, respond);
   }
@@ -303,16 +349,10 @@ function settle(channel: LedChannel, record: ConsumerRecord, request: Request<'a
     for (const [, from, to] of ranges) if (record.pending.remove(from, to) > 0) closeGap(record, to);
     return OK;
   }
-  const now = runningTime(channel.term);
-  const refund = request.op === 'release' && request.isUnseen ? 1 : 0;
-  let leased = 0;
-  for (const [, from, to] of ranges)
-    record.pending.update(from, to, (part) => {
-      if (part.leaseEnd <= now) return part;
-      leased += part.to - part.from + 1;
-      return { attempts: part.attempts - refund, leaseEnd: now + request.ms };
-    });
-  return { ok: true, leased };
+  const { now } = channel;
+  if (request.op === 'release' && request.unseenBefore !== undefined)
+    takeBackUnseen(record.pending, request.unseenBefore, now);
+  return { ok: true, ...changeLeases(record.pending, request, now) };
 }
 
 function isAcknowledged(

@@ -20,9 +20,10 @@ import {
   type Operation,
   type Outcome,
   type PullOptions,
+  type PullOutcome,
   type Request,
-  toRanges,
 } from './protocol.js';
+import { Puller } from './puller.js';
 import { ConsumerSubscriptions } from './subscriptions.js';
 
 export interface ConsumerList {
@@ -43,12 +44,13 @@ const NOT_READY = failure('unavailable', READ_ERRORS.not_ready);
 export class Consumers {
   readonly subscriptions: ConsumerSubscriptions;
   private readonly client: LeaderClient;
+  private readonly puller: Puller;
   private current: ConsumerLeader | null = null;
   private readonly ended: PeerRequest<{ readonly holder: string; readonly why: ConsumerEnd }, null>;
   private readonly listed: PeerRequest<ListQuery, InventoryPage | null>;
 
   constructor(
-    private readonly context: CoreContext,
+    context: CoreContext,
     private readonly history: ConsumerHost,
   ) {
     const { durable, host } = history;
@@ -57,6 +59,7 @@ export class Consumers {
       if (leader === null) respond(null);
       else leader.handle(request, respond);
     });
+    this.puller = new Puller(context, this.client, () => host.phase === 'ready');
     this.subscriptions = new ConsumerSubscriptions(context, history, this.client);
     this.ended = new PeerRequest(host.rpc, ofFeature(CONSUMERS, 'ended'), ({ holder, why }, respond) => {
       this.subscriptions.end(holder, why);
@@ -94,47 +97,25 @@ export class Consumers {
 
   /** Sends a request to the channel's leader. Calls `done` once, possibly before it returns. */
   request<Op extends Exclude<Operation, 'open' | 'pull'>>(request: Request<Op>, done: (outcome: Outcome<Op>) => void) {
-    if (this.isServing) this.client.send(request, done);
-    else done(NOT_READY);
+    if (!this.isServing) done(NOT_READY);
+    else if (request.op === 'delete') this.delete(request.id, done as (outcome: Outcome<'delete'>) => void);
+    else this.client.send(request, done);
   }
 
-  /**
-   * Leases messages to a worker. A long wait is a series of short ones, so that it outlasts the timeout of requests
-   * between nodes, follows a change of the leader, and ends soon after `isCancelled` returns true.
-   */
-  pull(
-    id: ConsumerId,
-    options: PullOptions,
-    done: (outcome: Outcome<'pull'>) => void,
-    isCancelled = () => false,
-  ): void {
-    const { clock, tuning } = this.context;
-    const deadline = clock.now() + options.waitMs;
-    const poll = (isFirst: boolean, hadGap: boolean): void => {
-      const waitMs = Math.max(0, Math.min(deadline - clock.now(), tuning.requestTimeoutMs / 2));
-      const sentAt = clock.now();
-      this.client.send<'pull'>({ ...options, op: 'pull', id, waitMs }, (outcome) => {
-        if (!outcome.ok) return done(outcome);
-        if (isCancelled()) return this.giveBack(id, outcome, done);
-        // The leader ends a wait early only for messages or for a new gap.
-        const isGapNew = outcome.gap && (isFirst ? clock.now() < sentAt + waitMs : !hadGap);
-        const isOver = clock.now() >= deadline || this.history.host.phase !== 'ready';
-        if (outcome.messages.length > 0 || isGapNew || isOver) done(outcome);
-        else poll(false, outcome.gap);
-      });
-    };
-    if (this.isServing) poll(true, false);
-    else done(NOT_READY);
+  /** Identifies the consumer first, so that a repeated request does not delete one that was created meanwhile. */
+  private delete(id: ConsumerId, done: (outcome: Outcome<'delete'>) => void): void {
+    this.client.send<'delete'>({ op: 'delete', id, isQuery: true }, (found) => {
+      if (!found.ok || found.deleted) done(found);
+      else if (found.createdAt !== undefined)
+        this.client.send<'delete'>({ op: 'delete', id, createdAt: found.createdAt }, done);
+      else done(this.history.policies.of(id.channel)?.durable ? { ok: true, deleted: false } : notDurable(id.channel));
+    });
   }
 
-  private giveBack(
-    id: ConsumerId,
-    pulled: Extract<Outcome<'pull'>, { ok: true }>,
-    done: (outcome: Outcome<'pull'>) => void,
-  ) {
-    const ranges = toRanges(pulled.messages.map(({ position }) => position));
-    if (ranges.length > 0) this.client.send<'release'>({ op: 'release', id, ranges, ms: 0, isUnseen: true }, () => {});
-    done({ ...pulled, messages: [] });
+  /** Leases messages to a worker. Once `isCancelled` returns true, the pull ends soon and uses up no attempt. */
+  pull(id: ConsumerId, options: PullOptions, done: (outcome: PullOutcome) => void, isCancelled = () => false): void {
+    if (this.isServing) this.puller.pull(id, options, done, isCancelled);
+    else done(NOT_READY);
   }
 
   /** Lists consumers by channel, name and user. A page can be short or empty although more pages follow. */
@@ -142,7 +123,9 @@ export class Consumers {
     const { durable, policies } = this.history;
     const { channel } = query;
     const isDurable = channel === '' || policies.of(channel)?.durable;
-    const refusal = !this.isServing ? NOT_READY : isDurable ? this.client.versionProblem() : notDurable(channel);
+    // Consumers outlive the durable rule of their channel.
+    const mayHaveConsumers = isDurable || durable.replicasOf(channel).length > 0;
+    const refusal = !this.isServing ? NOT_READY : mayHaveConsumers ? this.client.versionProblem() : notDurable(channel);
     if (refusal !== null) return done(refusal);
     const [leaderId] = channel === '' ? [] : durable.replicasOf(channel);
     const nodeIds = leaderId === undefined ? durable.cluster.view.nodeIds : [leaderId];
@@ -150,7 +133,9 @@ export class Consumers {
     if (nodeIds.length === 0) return done(mergePages(pages, query.limit));
     for (const nodeId of nodeIds)
       this.listed.send(nodeId, query, (page) => {
-        if (pages.set(nodeId, page).size === nodeIds.length) done(mergePages(pages, query.limit));
+        if (pages.set(nodeId, page).size < nodeIds.length) return;
+        const list = mergePages(pages, query.limit);
+        done(isDurable || query.after !== '' || list.consumers.length > 0 ? list : notDurable(channel));
       });
   }
 

@@ -7,6 +7,7 @@ import type { DurableGroup } from '../durable/durable-group.js';
 import type { GroupOwner } from '../leader/group.js';
 import { decodeOutcome, encodeOutcome } from './outcome-codec.js';
 import {
+  type ConsumerId,
   describe,
   type Failure,
   failure,
@@ -15,6 +16,7 @@ import {
   type Request,
   type Respond,
 } from './protocol.js';
+import { Stamps } from './repeats.js';
 
 const REQUEST = `${CONSUMERS}.request`;
 const RETRY_MS = 50;
@@ -22,11 +24,16 @@ const TIMEOUT_CHECK_MS = 250;
 /** The maximum number of requests, including waiting pulls, that one node has open. Clients may use half of them. */
 const MAX_REQUESTS = 65_536;
 
+/** The requests that must not take effect twice. */
+const STAMPED: readonly Operation[] = ['open', 'release', 'extend', 'reset'];
+
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 interface Call {
-  readonly request: Request;
+  readonly id: ConsumerId;
+  readonly requestFor: (attempt: number) => Request;
+  attempts: number;
   readonly deadline: number;
   readonly done: (outcome: Outcome) => void;
 }
@@ -34,7 +41,9 @@ interface Call {
 export class LeaderClient {
   /** The open calls, in the order of their deadlines. */
   private readonly calls = new Set<Call>();
+  private readonly stamps: Stamps;
   private isTimerRunning = false;
+  private isStopped = false;
 
   constructor(
     private readonly context: CoreContext,
@@ -42,6 +51,7 @@ export class LeaderClient {
     private readonly durable: DurableGroup,
     private readonly serve: (request: Request, respond: Respond) => void,
   ) {
+    this.stamps = new Stamps(context.boot);
     owner.host.rpc.handle(REQUEST, (body, reply) =>
       serve(JSON.parse(decoder.decode(body)), (outcome) => reply(true, encodeOutcome(outcome))),
     );
@@ -49,10 +59,37 @@ export class LeaderClient {
 
   /** Calls `done` once, possibly before it returns. */
   send<Op extends Operation>(request: Request<Op>, done: (outcome: Outcome<Op>) => void): void {
+    const { id, op } = request;
+    if (!STAMPED.includes(op)) return this.sendAttempts(id, () => request, done);
+    const { stamp, end } = this.stamps.begin(id);
+    this.sendAttempts<Op>(
+      id,
+      () => ({ ...request, stamp: stamp() }),
+      (outcome) => {
+        end();
+        // A leader before 0.6.0 does not list the refused messages.
+        done('leased' in outcome ? Object.assign({ refused: [] }, outcome) : outcome);
+      },
+    );
+  }
+
+  /** Like `send`, for a request that differs in each attempt. */
+  sendAttempts<Op extends Operation>(
+    id: ConsumerId,
+    requestFor: (attempt: number) => Request<Op>,
+    done: (outcome: Outcome<Op>) => void,
+  ): void {
     const { clock, tuning } = this.context;
-    const limit = request.id.user === '' ? MAX_REQUESTS : MAX_REQUESTS / 2;
+    if (this.isStopped) return done(failure('unavailable', READ_ERRORS.not_ready));
+    const limit = id.user === '' ? MAX_REQUESTS : MAX_REQUESTS / 2;
     if (this.calls.size >= limit) return done(failure('unavailable', `this node has ${limit} open consumer requests`));
-    const call = { request, deadline: clock.now() + tuning.subscribeTimeoutMs, done } as unknown as Call;
+    const call = {
+      id,
+      requestFor,
+      attempts: 0,
+      deadline: clock.now() + tuning.subscribeTimeoutMs,
+      done,
+    } as unknown as Call;
     this.calls.add(call);
     if (!this.isTimerRunning) this.checkTimeouts();
     this.attempt(call);
@@ -68,7 +105,6 @@ export class LeaderClient {
   }
 
   private refusal(channel: string): Failure | null {
-    if (!this.owner.policies.of(channel)?.durable) return notDurable(channel);
     const outdated = this.versionProblem();
     if (outdated !== null) return outdated;
     const refusal = this.durable.refusal(channel);
@@ -77,11 +113,15 @@ export class LeaderClient {
 
   private attempt(call: Call): void {
     if (!this.calls.has(call)) return;
-    const { request } = call;
-    const { channel } = request.id;
+    const { channel } = call.id;
     const { peers, rpc } = this.owner.host;
     const refusal = this.refusal(channel);
-    if (refusal !== null) return this.end(call, refusal);
+    const isDurable = this.owner.policies.of(channel)?.durable;
+    if (refusal !== null) return this.end(call, isDurable ? refusal : notDurable(channel));
+    const request = call.requestFor(call.attempts++);
+    // A consumer outlives the durable rule of its channel, and must remain deletable.
+    const isDeletable = request.op === 'delete' && this.durable.replicasOf(channel).length > 0;
+    if (!isDeletable && !isDurable) return this.end(call, notDurable(channel));
     const respond: Respond = (outcome) => {
       if (outcome === null) this.context.clock.after(RETRY_MS, () => this.attempt(call));
       else this.end(call, outcome);
@@ -105,13 +145,14 @@ export class LeaderClient {
     clock.after(TIMEOUT_CHECK_MS, () => {
       for (const call of this.calls) {
         if (call.deadline > clock.now()) return this.checkTimeouts();
-        this.end(call, failure('unavailable', `cannot reach ${describe(call.request.id)}: ${READ_ERRORS.unavailable}`));
+        this.end(call, failure('unavailable', `cannot reach ${describe(call.id)}: ${READ_ERRORS.unavailable}`));
       }
       this.isTimerRunning = false;
     });
   }
 
   stop(): void {
+    this.isStopped = true;
     for (const call of [...this.calls]) this.end(call, failure('unavailable', READ_ERRORS.not_ready));
   }
 }

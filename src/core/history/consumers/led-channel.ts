@@ -1,14 +1,18 @@
 /** The consumers of one channel that this node leads. It lives as long as the channel's leader state. */
 
+import type { CoreContext } from '../../context.js';
 import type { Position } from '../../message.js';
 import type { ChannelReplica } from '../durable/disk/channel-replica.js';
 import type { DurableLeaderState } from '../durable/replication/durable-leader-state.js';
 import type { Term } from '../durable/term.js';
+import type { Entry } from '../log/entry-log.js';
 import { epochIndex, positionAt } from '../log/position.js';
 import type { ConsumerId, Operation, Outcome, PositionRange, Respond } from './protocol.js';
 import { attachmentName, type ConsumerRecord, decodeRecord, encodeRecord } from './record.js';
 
 const NO_VALUE = new Uint8Array(0);
+/** A takeover sends all attachments of a channel in one frame, so delayed messages must not make them much larger. */
+const LARGE_BYTES = 4_194_304;
 
 /** Returns the cluster's running time in whole milliseconds. */
 export const runningTime = ({ retention }: Term): number => retention.runningMs ?? 0;
@@ -21,12 +25,38 @@ export class LedChannel {
   private readonly heldResponses: ((isSynced: boolean) => void)[] = [];
   /** The number of responses whose sync has been requested and has not ended. */
   private syncing = 0;
+  private isSendScheduled = false;
 
   constructor(
     readonly term: Term,
     readonly stream: ChannelReplica,
     readonly state: DurableLeaderState,
   ) {}
+
+  get context(): CoreContext {
+    return this.term.context;
+  }
+
+  /** The cluster's running time. */
+  get now(): number {
+    return runningTime(this.term);
+  }
+
+  get committed(): number {
+    return this.state.committed;
+  }
+
+  /** True if the records of the worker pools are too large for more delayed messages. */
+  get isLarge(): boolean {
+    let bytes = 0;
+    for (const name of this.decoded.keys()) bytes += this.stream.attachments.get(name)?.length ?? 0;
+    return bytes > LARGE_BYTES;
+  }
+
+  /** Reads one page of committed entries. `done` receives null on failure. */
+  read(from: number, to: number, done: (entries: readonly Entry[] | null) => void): void {
+    this.term.pages.loadPage(this.stream, from, to, (page) => done(typeof page === 'string' ? null : page.entries));
+  }
 
   get isLed(): boolean {
     return this.stream.leaderState === this.state;
@@ -67,16 +97,29 @@ export class LedChannel {
   }
 
   /**
-   * Sends the record to all replicas. Call it in the tick of every change. While a sync is in progress, the changes of a
-   * worker pool wait for it and are then sent together, because the cost of a sync hardly depends on its size.
+   * Sends the record to all replicas. The changes of a worker pool wait for the end of the tick and for a sync that is in
+   * progress, and are then sent together, because the cost of a sync hardly depends on its size.
    */
   save(id: ConsumerId, record: ConsumerRecord): void {
     const name = attachmentName(id);
     record.epoch = this.positionAt(record.offset).epoch;
-    const canWait = this.syncing > 0 && !this.state.isDirty && this.decoded.has(name);
+    const canWait = this.decoded.has(name);
     if (record.kind === 'pull') this.decoded.set(name, record);
     this.held.set(name, record);
     if (!canWait) this.sendHeld();
+    else if (this.syncing === 0) this.sendSoon();
+  }
+
+  private sendSoon(): void {
+    if (this.isSendScheduled) return;
+    this.isSendScheduled = true;
+    this.stream.pins++;
+    this.context.clock.defer(() => {
+      this.isSendScheduled = false;
+      this.stream.pins--;
+      if (this.isLed) this.sendHeld();
+      else this.dropHeld();
+    });
   }
 
   remove(id: ConsumerId): void {

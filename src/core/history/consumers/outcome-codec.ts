@@ -1,8 +1,8 @@
 /** Encodes the leader's responses: the length of a JSON header, the header, and the payloads of pulled messages. */
 
-import type { LeasedMessage, Outcome } from './protocol.js';
+import type { Outcome, PulledMessage } from './protocol.js';
 
-type MessageHead = [epoch: string, offset: number, attempts: number, binary: 0 | 1, bytes: number];
+type MessageHead = [epoch: string, offset: number, attempts: number, binary: 0 | 1, bytes: number, headers?: string];
 
 const LENGTH_BYTES = 4;
 const encoder = new TextEncoder();
@@ -11,9 +11,11 @@ const decoder = new TextDecoder();
 export function encodeOutcome(outcome: Outcome | null): Uint8Array {
   const messages = outcome !== null && 'messages' in outcome ? outcome.messages : null;
   let payloadBytes = 0;
-  const heads = messages?.map(({ position, attempts, binary, data }): MessageHead => {
+  const heads = messages?.map(({ position, attempts, binary, data, headers }): MessageHead => {
     payloadBytes += data.length;
-    return [position.epoch, position.offset, attempts, binary ? 1 : 0, data.length];
+    const head: MessageHead = [position.epoch, position.offset, attempts, binary ? 1 : 0, data.length];
+    if (headers !== undefined) head.push(headers);
+    return head;
   });
   const header = encoder.encode(JSON.stringify(heads === undefined ? outcome : { ...outcome, messages: heads }));
   const body = new Uint8Array(LENGTH_BYTES + header.length + payloadBytes);
@@ -34,10 +36,10 @@ export function decodeOutcome(channel: string, body: Uint8Array): Outcome | null
     const outcome = JSON.parse(decoder.decode(body.subarray(LENGTH_BYTES, at)));
     if (outcome?.messages === undefined) return outcome;
     const messages = (outcome.messages as MessageHead[]).map(
-      ([epoch, offset, attempts, binary, bytes]): LeasedMessage => {
+      ([epoch, offset, attempts, binary, bytes, headers]): PulledMessage => {
         at += bytes;
         const data = body.subarray(at - bytes, at);
-        return { channel, data, binary: binary === 1, position: { epoch, offset }, attempts };
+        return { channel, data, binary: binary === 1, position: { epoch, offset }, attempts, headers };
       },
     );
     return { ...outcome, messages };

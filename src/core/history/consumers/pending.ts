@@ -6,11 +6,21 @@ export interface Run {
   readonly attempts: number;
   /** The end of the lease, in the cluster's running time. */
   readonly leaseEnd: number;
+  /** The ID of the lease (leases.ts) or `RELEASED`. It is absent if a release before 0.6.0 made or stored the lease. */
+  readonly lease?: number;
+  /** True for a last attempt whose message may not have reached the worker's node. */
+  readonly isUnconfirmed?: true;
 }
 
-type Lease = Pick<Run, 'attempts' | 'leaseEnd'>;
+/** No worker holds the messages, and `leaseEnd` is the end of their delay. */
+export const RELEASED = 0;
+
+type Lease = Omit<Run, 'from' | 'to'>;
 
 export class Pending {
+  /** Counts the changes. */
+  version = 0;
+
   /** The runs are in ascending order and do not overlap. */
   constructor(public runs: Run[] = []) {}
 
@@ -27,12 +37,14 @@ export class Pending {
 
   /** Adds offsets that follow all the others. */
   append(run: Run): void {
+    this.version++;
     push(this.runs, run);
   }
 
   /** Replaces the leases of the pending offsets in a range, or removes the offsets if `change` returns null. */
   update(from: number, to: number, change: (part: Run) => Lease | null): void {
     const { runs } = this;
+    this.version++;
     // The neighbors are included, so that they can merge with the changed runs.
     const first = Math.max(0, this.indexFrom(from) - 1);
     const affected = runs.slice(first, this.indexFrom(to) + 2);
@@ -45,7 +57,7 @@ export class Pending {
       }
       const lease = change(part);
       if (run.from < part.from) push(changed, { ...run, to: part.from - 1 });
-      if (lease !== null) push(changed, { ...part, attempts: lease.attempts, leaseEnd: lease.leaseEnd });
+      if (lease !== null) push(changed, runOf(part.from, part.to, lease));
       if (run.to > part.to) push(changed, { ...run, from: part.to + 1 });
     }
     runs.splice(first, affected.length, ...changed);
@@ -74,9 +86,15 @@ export class Pending {
   }
 }
 
+export function runOf(from: number, to: number, { attempts, leaseEnd, lease, isUnconfirmed }: Lease): Run {
+  return { from, to, attempts, leaseEnd, lease, isUnconfirmed };
+}
+
+const isSameLease = (a: Lease, b: Lease): boolean =>
+  a.attempts === b.attempts && a.leaseEnd === b.leaseEnd && a.lease === b.lease && a.isUnconfirmed === b.isUnconfirmed;
+
 function push(runs: Run[], run: Run): void {
   const last = runs[runs.length - 1];
-  if (last?.to === run.from - 1 && last.attempts === run.attempts && last.leaseEnd === run.leaseEnd)
-    runs[runs.length - 1] = { ...last, to: run.to };
+  if (last?.to === run.from - 1 && isSameLease(last, run)) runs[runs.length - 1] = { ...last, to: run.to };
   else runs.push(run);
 }

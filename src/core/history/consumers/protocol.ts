@@ -1,6 +1,7 @@
 /**
  * The requests that a node sends to the leader of a consumer's channel, and their results. They travel between nodes, so
- * their names and fields must not change. See docs/internals/consumers.md.
+ * their names and fields must not change, and a leader before 0.6.0 ignores the optional fields that it does not know.
+ * See docs/internals/consumers.md.
  */
 
 import type { ConsumerEnd, Message, Position } from '../../message.js';
@@ -12,8 +13,14 @@ export interface ConsumerId {
   readonly name: string;
 }
 
-/** Consecutive positions in one epoch. */
-export type PositionRange = readonly [epoch: string, from: number, to: number];
+/** Consecutive positions in one epoch, with the ID of their lease if a worker named them by lease tokens. */
+export type PositionRange = readonly [epoch: string, from: number, to: number, lease?: number];
+
+/** Identifies a request in all its attempts. `oldest` is the sender's oldest open request for the same consumer. */
+export type Stamp = readonly [by: number, seq: number, oldest: number];
+
+/** The `consumers` settings that can keep a worker pool from leasing new messages. */
+export type PoolLimit = 'maxPending' | 'maxDelayed';
 
 export interface PullOptions {
   readonly max: number;
@@ -32,20 +39,49 @@ export interface Requests {
   readonly keepAlive: { readonly holder: string };
   /** Acknowledges all messages up to a position. With `holder`, the epoch may be empty. */
   readonly advance: { readonly position: Position; readonly holder?: string };
-  readonly pull: PullOptions;
+  /** `lease` is the ID for the leases. Those of the same pull's earlier attempts end and do not count. */
+  readonly pull: PullOptions & { readonly lease?: number };
   readonly ack: { readonly ranges: readonly PositionRange[] };
-  /** Ends the leases after `ms`. `isUnseen` also takes back the attempt, because no worker received the messages. */
-  readonly release: { readonly ranges: readonly PositionRange[]; readonly ms: number; readonly isUnseen?: boolean };
+  readonly release: {
+    readonly ranges: readonly PositionRange[];
+    /** The delay until the next attempt. */
+    readonly ms: number;
+    /** Takes back the attempt, because no worker has tried the messages. */
+    readonly isUnseen?: boolean;
+    /** Also takes back the leases of a pull's attempts before this ID. */
+    readonly unseenBefore?: number;
+  };
   readonly extend: { readonly ranges: readonly PositionRange[]; readonly ms: number };
   readonly reset: { readonly to: Position | 'oldest' | 'new' };
-  readonly delete: object;
+  /** With `createdAt`, only that consumer is deleted, and not a later one with its name. `isQuery` deletes nothing. */
+  readonly delete: { readonly createdAt?: number; readonly isQuery?: boolean };
   readonly isAcknowledged: { readonly position: Position };
 }
 
-export interface LeasedMessage extends Message {
+/** A message as the leader sends it. It has headers only if it is a dead letter. */
+export interface PulledMessage extends Message {
   readonly position: Position;
   /** The number of times that the message has been leased, including this one. */
   readonly attempts: number;
+}
+
+export interface LeasedMessage extends PulledMessage {
+  /** The token with which the worker acknowledges or releases the message, or extends its lease. */
+  readonly lease: string;
+}
+
+/** The result of a pull for its worker. */
+export interface PullResult {
+  readonly messages: readonly LeasedMessage[];
+  readonly gap: boolean;
+  /** Set on a result without messages if this limit holds back the next ones. */
+  readonly blockedBy?: PoolLimit;
+}
+
+/** `leased` counts the messages whose lease was changed. The sender no longer holds the `refused` ones. */
+interface LeaseChange {
+  readonly leased: number;
+  readonly refused: readonly PositionRange[];
 }
 
 export interface Results {
@@ -53,19 +89,22 @@ export interface Results {
   readonly open: { readonly since: Position; readonly gap: boolean };
   readonly keepAlive: object;
   readonly advance: object;
-  readonly pull: { readonly messages: readonly LeasedMessage[]; readonly gap: boolean };
+  readonly pull: Omit<PullResult, 'messages'> & {
+    readonly messages: readonly PulledMessage[];
+    /** True for a last attempt, which counts only once its lease has been extended or released. */
+    readonly isUnconfirmed?: true;
+  };
   readonly ack: object;
-  /** The number of messages that were still leased. */
-  readonly release: { readonly leased: number };
-  readonly extend: { readonly leased: number };
+  readonly release: LeaseChange;
+  readonly extend: LeaseChange;
   readonly reset: { readonly position: Position };
-  readonly delete: { readonly deleted: boolean };
+  readonly delete: { readonly deleted: boolean; readonly createdAt?: number };
   readonly isAcknowledged: { readonly acknowledged: boolean };
 }
 
 export type Operation = keyof Requests;
 export type Request<Op extends Operation = Operation> = {
-  [Name in Op]: { readonly op: Name; readonly id: ConsumerId } & Requests[Name];
+  [Name in Op]: { readonly op: Name; readonly id: ConsumerId; readonly stamp?: Stamp } & Requests[Name];
 }[Op];
 
 export interface Failure {
@@ -78,6 +117,8 @@ export interface Failure {
 }
 
 export type Outcome<Op extends Operation = Operation> = ({ readonly ok: true } & Results[Op]) | Failure;
+
+export type PullOutcome = ({ readonly ok: true } & PullResult) | Failure;
 
 /** Receives null if this node does not lead the channel now, so that the request must be sent again. */
 export type Respond<Op extends Operation = Operation> = (outcome: Outcome<Op> | null) => void;

@@ -1,7 +1,7 @@
 /** The stored state of a consumer, which is one attachment of its channel. docs/internals/consumers.md has the format. */
 
-import { Pending, type Run } from './pending.js';
-import type { ConsumerId } from './protocol.js';
+import { Pending, type Run, runOf } from './pending.js';
+import type { ConsumerId, Outcome } from './protocol.js';
 
 /** Times are in the cluster's running time (durable/disk/retention-clock.ts), which all nodes share. */
 export interface ConsumerRecord {
@@ -14,6 +14,8 @@ export interface ConsumerRecord {
   start: number;
   /** The consumer is notified of a gap until it acknowledges a message after this offset. */
   gapAt?: number;
+  /** The time of the creation. It is absent if a release before 0.6.0 created the consumer. */
+  readonly createdAt?: number;
   /** The time of the creation or the last reset, and the approximate time of the last use. */
   resetAt: number;
   usedAt: number;
@@ -22,6 +24,8 @@ export interface ConsumerRecord {
   maxAttempts?: number;
   deadLetterChannel?: string;
   pending: Pending;
+  /** The results of the requests that their nodes may still repeat (repeats.ts). */
+  results?: [by: number, seq: number, at: number, outcome: Outcome][];
 }
 
 const PREFIX = 'consumer/';
@@ -49,18 +53,35 @@ export function encodeRecord(record: ConsumerRecord): Uint8Array {
     pending.push(run.from - previous.to, run.to - run.from, run.attempts, run.leaseEnd - previous.leaseEnd);
     previous = run;
   }
-  return encoder.encode(JSON.stringify({ ...record, pending }));
+  const { runs } = record.pending;
+  const leases = runs.some(({ lease }) => lease !== undefined)
+    ? `${checksumOf(pending)},${runs.map(encodeLease).join()}`
+    : undefined;
+  return encoder.encode(JSON.stringify({ ...record, pending, leases }));
+}
+
+const encodeLease = ({ lease, isUnconfirmed }: Run): string => (lease?.toString(36) ?? '') + (isUnconfirmed ? '?' : '');
+
+/** A release before 0.6.0 changes `pending` and keeps `leases`. The checksum shows that they no longer belong together. */
+function checksumOf(numbers: readonly number[]): string {
+  let sum = 0;
+  for (const number of numbers) sum = (Math.imul(sum, 1_000_003) + number) | 0;
+  return (sum >>> 0).toString(36);
 }
 
 export function decodeRecord(value: Uint8Array): ConsumerRecord {
-  const stored = JSON.parse(decoder.decode(value));
+  const { leases, ...stored } = JSON.parse(decoder.decode(value));
   const numbers: readonly number[] = stored.pending;
+  const ids: readonly string[] = leases?.startsWith(`${checksumOf(numbers)},`) ? leases.split(',').slice(1) : [];
   const runs: Run[] = [];
   for (let i = 0; i < numbers.length; i += 4) {
     const previous = runs.at(-1) ?? { to: 0, leaseEnd: 0 };
     const from = previous.to + numbers[i];
     const leaseEnd = previous.leaseEnd + numbers[i + 3];
-    runs.push({ from, to: from + numbers[i + 1], attempts: numbers[i + 2], leaseEnd });
+    const id = ids[i / 4] ?? '';
+    const lease = id === '' ? undefined : Number.parseInt(id, 36);
+    const isUnconfirmed = id.endsWith('?') || undefined;
+    runs.push(runOf(from, from + numbers[i + 1], { attempts: numbers[i + 2], leaseEnd, lease, isUnconfirmed }));
   }
   return { ...stored, pending: new Pending(runs) };
 }

@@ -35,8 +35,8 @@ t.test('Consumer record: the stored format does not change', async (t) => {
     '{"kind":"pull","offset":9,"epoch":"a-1","start":0,"resetAt":5,"usedAt":7,"pending":[3,1,2,900,4,1,1,-100]}';
   const record = decodeRecord(Buffer.from(stored));
   t.strictSame(record.pending.runs, [
-    { from: 3, to: 4, attempts: 2, leaseEnd: 900 },
-    { from: 8, to: 9, attempts: 1, leaseEnd: 800 },
+    { from: 3, to: 4, attempts: 2, leaseEnd: 900, lease: undefined, isUnconfirmed: undefined },
+    { from: 8, to: 9, attempts: 1, leaseEnd: 800, lease: undefined, isUnconfirmed: undefined },
   ]);
   t.equal(Buffer.from(encodeRecord(record)).toString(), stored);
   const names = ['state', 'consumer/workers/', 'consumer/phone/a/b'];
@@ -45,3 +45,19 @@ t.test('Consumer record: the stored format does not change', async (t) => {
     { channel: 'c', name: 'phone', user: 'a/b' },
   ]);
 });
+
+t.test(
+  'Consumer record: keeps lease IDs, unless a release without them has changed the pending messages',
+  async (t) => {
+    const record = decodeRecord(Buffer.from('{"kind":"pull","offset":9,"pending":[]}'));
+    record.pending.append({ from: 3, to: 4, attempts: 1, leaseEnd: 900, lease: 4096 });
+    record.pending.append({ from: 5, to: 5, attempts: 2, leaseEnd: 900, lease: 8192, isUnconfirmed: true });
+    record.pending.append({ from: 6, to: 6, attempts: 1, leaseEnd: 950, lease: 0 });
+    const stored = JSON.parse(Buffer.from(encodeRecord(record)).toString());
+    const leases = () =>
+      decodeRecord(Buffer.from(JSON.stringify(stored))).pending.runs.map((run) => `${run.lease} ${run.isUnconfirmed}`);
+    t.strictSame(leases(), ['4096 undefined', '8192 true', '0 undefined']);
+    stored.pending[2]++;
+    t.strictSame(leases(), Array(3).fill('undefined undefined'));
+  },
+);

@@ -1,0 +1,87 @@
+/** Performs the pulls that workers send to this node. */
+
+import type { CoreContext } from '../../context.js';
+import type { LeaderClient } from './leader-client.js';
+import { formatLease, LeaseIds, leaseOfAttempt } from './leases.js';
+import type { ConsumerId, Outcome, PositionRange, PullOptions, PullOutcome } from './protocol.js';
+
+type Pulled = Extract<Outcome<'pull'>, { ok: true }>;
+
+export class Puller {
+  private readonly leaseIds: LeaseIds;
+
+  constructor(
+    private readonly context: CoreContext,
+    private readonly client: LeaderClient,
+    private readonly isReady: () => boolean,
+  ) {
+    this.leaseIds = new LeaseIds(context.boot);
+  }
+
+  /**
+   * A long wait is a series of short ones, so that it outlasts the timeout of requests between nodes, follows a change
+   * of the leader, and ends soon after `isCancelled` returns true.
+   */
+  pull(id: ConsumerId, options: PullOptions, done: (outcome: PullOutcome) => void, isCancelled: () => boolean): void {
+    const { clock, tuning } = this.context;
+    const deadline = clock.now() + options.waitMs;
+    const poll = (isFirst: boolean, hadGap: boolean): void => {
+      const waitMs = Math.max(0, Math.min(deadline - clock.now(), tuning.requestTimeoutMs / 2));
+      const sentAt = clock.now();
+      this.pullOnce(id, { ...options, waitMs }, isCancelled, (outcome) => {
+        if (!outcome.ok || isCancelled()) return done(outcome);
+        // The leader ends a wait early only for messages or for a new gap.
+        const isGapNew = outcome.gap && (isFirst ? clock.now() < sentAt + waitMs : !hadGap);
+        const isOver = clock.now() >= deadline || !this.isReady();
+        if (outcome.messages.length > 0 || isGapNew || isOver) done(outcome);
+        else poll(false, outcome.gap);
+      });
+    };
+    poll(true, false);
+  }
+
+  private pullOnce(
+    id: ConsumerId,
+    options: PullOptions,
+    isCancelled: () => boolean,
+    done: (outcome: PullOutcome) => void,
+  ): void {
+    const first = this.leaseIds.next();
+    let lease = 0;
+    const requestFor = (attempt: number) => {
+      lease = leaseOfAttempt(first, attempt);
+      return { ...options, op: 'pull', id, lease } as const;
+    };
+    this.client.sendAttempts<'pull'>(id, requestFor, (outcome) => {
+      if (!outcome.ok) {
+        if (outcome.reason === 'unavailable' && lease !== 0) this.giveBack(id, [], lease);
+        return done(outcome);
+      }
+      const finish = (isHeld: boolean): void => {
+        const isWanted = isHeld && !isCancelled();
+        if (!isWanted && outcome.messages.length > 0) this.giveBack(id, rangesOf(outcome, lease), lease);
+        const messages = (isWanted ? outcome.messages : []).map((message) =>
+          Object.assign(message, { lease: formatLease(message.position, lease) }),
+        );
+        done({ ok: true, messages, gap: outcome.gap, ...(outcome.blockedBy && { blockedBy: outcome.blockedBy }) });
+      };
+      if (!outcome.isUnconfirmed || isCancelled()) return finish(true);
+      // A last attempt counts from this extension on. If its result is unknown, the worker must still get the message.
+      const ranges = rangesOf(outcome, lease);
+      this.client.send<'extend'>({ op: 'extend', id, ranges, ms: options.leaseMs }, (confirmed) =>
+        finish(confirmed.ok ? confirmed.leased > 0 : confirmed.reason === 'unavailable'),
+      );
+    });
+  }
+
+  /** Ends the leases of all attempts of a pull without counting them. A leader before 0.6.0 needs the ranges. */
+  private giveBack(id: ConsumerId, ranges: readonly PositionRange[], lease: number): void {
+    this.client.send<'release'>(
+      { op: 'release', id, ranges, ms: 0, isUnseen: true, unseenBefore: lease + 1 },
+      () => {},
+    );
+  }
+}
+
+const rangesOf = ({ messages }: Pulled, lease: number): PositionRange[] =>
+  messages.map(({ position: { epoch, offset } }) => [epoch, offset, offset, lease]);
