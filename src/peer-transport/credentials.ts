@@ -27,7 +27,7 @@ export class DialCredentials extends ChannelCredentials {
     super();
   }
 
-  /** Destroys all connections, including any that is still being established. */
+  /** Destroys all connections, and refuses new ones. */
   destroySockets(): void {
     this.destroyed = true;
     for (const socket of this.sockets) socket.destroy();
@@ -66,7 +66,7 @@ export class DialCredentials extends ChannelCredentials {
         socket.setKeepAlive(true, 10_000);
         return this.context === null ? Promise.resolve(this.opened(socket, false)) : this.secure(socket, this.context);
       },
-      waitForReady: () => Promise.resolve(),
+      waitForReady: () => (this.destroyed ? Promise.reject(new Error('the dial was canceled')) : Promise.resolve()),
       getCallCredentials: () => credentials,
       destroy: () => {},
     };

@@ -9,6 +9,7 @@ import { readBatch } from '../wire/batch.js';
 import type { LinkFrame } from '../wire/frame-registry.js';
 import { MalformedBatch } from '../wire/protobuf.js';
 import { ChannelInterner } from '../wire/string-interner.js';
+import { AbortableTarget } from './abortable-target.js';
 import type { Certificates } from './certificates.js';
 import { DialCredentials } from './credentials.js';
 import {
@@ -51,6 +52,7 @@ const identity = (bytes: Buffer) => bytes;
 export class Dial {
   private readonly credentials: DialCredentials;
   private readonly clients: Client[] = [];
+  private readonly target: AbortableTarget;
   private readonly names = new ChannelInterner();
   private readonly nonce = newNonce();
   private readonly keys: Keys;
@@ -72,6 +74,7 @@ export class Dial {
     private readonly outcome: DialOutcome,
   ) {
     this.keys = self.keys;
+    this.target = new AbortableTarget(address);
     this.credentials = new DialCredentials(certificates?.context ?? null);
     this.timer = setTimeout(() => this.fail('unreachable', `no response within ${limits.openMs} ms`), limits.openMs);
     this.timer.unref();
@@ -99,7 +102,8 @@ export class Dial {
 
   private open(lane: 'control' | 'data'): Lane {
     const window = lane === 'data' ? this.limits.windowBytes : 65_535;
-    const client = new Client(`dns:${this.address}`, this.credentials, grpcOptions(this.limits, window));
+    const options = { ...grpcOptions(this.limits, window), ...this.target.options };
+    const client = new Client(this.target.name, this.credentials, options);
     this.clients.push(client);
     const stream = client.makeBidiStreamRequest(PATHS[lane], identity, identity) as unknown as GrpcStream;
     const connectionIndex = this.clients.length - 1;
@@ -220,6 +224,7 @@ export class Dial {
   private destroy(): void {
     this.release();
     this.credentials.destroySockets();
+    this.target.abort();
     this.probe?.destroy();
   }
 }

@@ -1,12 +1,14 @@
-/** Fails if grpc-js changes the private APIs that credentials.ts and receive-window.ts depend on. */
+/** Fails if grpc-js changes the private APIs that abortable-target.ts, credentials.ts and receive-window.ts depend on. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:http2';
 import { createRequire } from 'node:module';
+import type { Socket } from 'node:net';
 import { Client, status } from '@grpc/grpc-js';
 import t from 'tap';
 import { DialCredentials } from '../../src/peer-transport/credentials.js';
-import { PATHS } from '../../src/peer-transport/dial.js';
+import { Dial, PATHS } from '../../src/peer-transport/dial.js';
 import { HANDSHAKE_VERSION, newNonce } from '../../src/peer-transport/handshake.js';
 import { DEFAULT_LIMITS } from '../../src/peer-transport/options.js';
 import { packagePath } from '../../src/runtime/package-path.js';
@@ -53,4 +55,20 @@ t.test('grpc-js: a channel uses the socket that DialCredentials can destroy', as
   credentials.destroySockets();
   const [error] = await once(stream, 'error');
   t.equal(error.code, status.UNAVAILABLE);
+});
+
+t.test('grpc-js: canceling a dial destroys a socket that is still connecting', async (t) => {
+  const node = await startRecording(t, 'node-b');
+  const outcome = { opened: () => t.fail('the dial opened'), failed: () => t.fail('the dial failed') };
+  const self = { clusterName: 'test', nodeId: 'a', keys: [] };
+  const dial = new Dial(node.links.address(), self, DEFAULT_LIMITS, null, outcome);
+  const socket = await new Promise<Socket>((resolve) => {
+    const created = (message: unknown) => resolve((message as { socket: Socket }).socket);
+    subscribe('net.client.socket', created);
+    t.teardown(() => unsubscribe('net.client.socket', created));
+  });
+  // Hide the connection from grpc-js, as if the peer's packets were dropped.
+  socket.removeAllListeners('connect');
+  dial.cancel();
+  t.match(await once(socket, 'error'), [{ name: 'AbortError' }]);
 });
