@@ -135,7 +135,7 @@ export function invariant(condition: unknown, message: string): asserts conditio
   if (!condition) throw new InvariantError(message);
 }
 
-/** A violated invariant. The CLI prints the message and exits with code 70; the simulator reports it with the seed. */
+/** A violated invariant. See docs/guarantees.md "Internal errors". The simulator reports it with the seed. */
 export class InvariantError extends Error {
   constructor(message: string) {
     super(`broken invariant: ${message}`);

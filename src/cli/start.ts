@@ -129,16 +129,12 @@ class NodeLifecycle {
   }
 }
 
-/** Logs an uncaught exception and exits with a code that a service manager can detect. */
+/** Exits after an uncaught exception, with a code that a service manager can detect, once the other nodes permit it. */
 function exitOnUncaughtException(node: RunningNode): void {
   process.on('uncaughtException', (error) => {
     // A synchronous read that finds damage throws the store's failure, which has been logged.
     if (node.store?.failure) process.exit(EXIT.storage);
-    node.log.error('exiting after an uncaught exception; please report this bug', {
-      error: error.message,
-      stack: error.stack,
-    });
-    process.exit(EXIT.bug);
+    node.crashed(error, () => process.exit(EXIT.bug));
   });
 }
 

@@ -8,6 +8,7 @@
 export const CLIENT_ACTIVITY = 'client-activity';
 export const CONSUMERS = 'consumers';
 export const CONDITIONAL_PUBLISH = 'conditional-publish';
+export const CRASH_GUARD = 'crash-guard';
 export const DURABLE = 'durable';
 export const DURABLE_INCREMENTAL = 'durable-incremental';
 export const EXCLUDE = 'exclude';
@@ -32,6 +33,7 @@ export const FEATURES: readonly string[] = [
   CLIENT_ACTIVITY, // The requests that list refusals, and that start, read and stop traces.
   CONSUMERS, // The requests that use and list named consumers, and that end their subscriptions.
   CONDITIONAL_PUBLISH, // The headers of an `Append` can begin with a condition, and its outcome can be `conflict`.
+  CRASH_GUARD, // The request with which a node asks for permission to exit after an uncaught exception.
   DURABLE, // Roster requests, `DurableBatch` and the `durable` flag. Only a node with a data directory lists it.
   DURABLE_INCREMENTAL, // Durable channels are taken over on demand and copied in pages, and members may lack a data directory.
   EXCLUDE, // The headers of a message can name a connection that must not receive it.

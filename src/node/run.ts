@@ -7,10 +7,12 @@ import { clientProtocol } from '../adapters/index.js';
 import { scriptSlots } from '../config/script-slots.js';
 import { isInternalChannel } from '../core/internal-names.js';
 import { MeshError } from '../errors.js';
+import { createRandom } from '../runtime/clock.js';
 import { DescriptorWatch, descriptorLimit, descriptorShares } from '../runtime/file-descriptors.js';
 import { reachable } from './advertise.js';
 import { type NodeComponents, notReadyReasons } from './build.js';
 import type { CleanupStack } from './cleanup-stack.js';
+import { CrashGuard } from './crash-guard.js';
 import { registerGauges } from './gauges.js';
 import { logListeners, type OpenListener } from './listener-log.js';
 import { addOccupancySinks } from './occupancy-hooks.js';
@@ -81,7 +83,15 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   const reload: RunningNode['reload'] = (changed) => applyConfig(components, changed.config);
   const addresses = addressesOf(components, clients);
   const reasons = (): string[] => notReadyReasons(components);
-  return { log, mesh, router, store, addresses, ready, closed, notReadyReasons: reasons, reload, close };
+  const crashed = guardCrashes(components);
+  return { log, mesh, router, store, addresses, ready, closed, notReadyReasons: reasons, crashed, reload, close };
+}
+
+function guardCrashes({ mesh, clock, log, metrics, store }: NodeComponents): RunningNode['crashed'] {
+  const ports = { clock, log, meter: metrics, random: createRandom() };
+  const guard = new CrashGuard(mesh, ports, () => store?.suspendWrites());
+  metrics.gauge('restart_needed', () => Number(guard.hasFailed));
+  return (error, exit) => guard.failed(error, exit);
 }
 
 function addressesOf({ config, mesh, api }: NodeComponents, clients: readonly string[]): Addresses {

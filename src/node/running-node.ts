@@ -44,6 +44,8 @@ export interface RunningNode {
   readonly closed: Promise<void>;
   /** Returns the reasons why the node is not ready, or an empty list if it is. */
   notReadyReasons(): string[];
+  /** Handles an uncaught exception of the process. Calls `exit` if and when the process should exit. */
+  crashed(error: unknown, exit: () => void): void;
   /** Applies the reloadable settings and logs changes that need a restart. */
   reload(loaded: Loaded): void;
   /** Leaves the cluster gracefully, closing clients over `drainSeconds`. It is safe to call more than once. */

@@ -9,9 +9,18 @@ export function createClock(): Clock {
   const runTurn = () => {
     const due = turn;
     turn = spare;
-    for (const fn of due) fn();
-    due.length = 0;
-    spare = due;
+    let next = 0;
+    try {
+      while (next < due.length) due[next++]();
+    } finally {
+      // A node may keep running after an exception, so the remaining callbacks must not be lost.
+      if (next < due.length) {
+        if (turn.length === 0) setImmediate(runTurn);
+        turn = due.slice(next).concat(turn);
+      }
+      due.length = 0;
+      spare = due;
+    }
   };
   return {
     now: () => performance.now(),

@@ -60,6 +60,7 @@ export class LevelStore implements Store {
   private readonly maintenance: Maintenance;
   private readonly stopTimer: () => void;
   private isWriting = false;
+  private isSuspended = false;
   private isMarkedBypassed: boolean;
   private closing: Promise<void> | null = null;
 
@@ -151,7 +152,7 @@ export class LevelStore implements Store {
 
   write({ node, changes }: StoreBatch, synced: () => void): void {
     const { committer } = this;
-    if (committer.isStopped) return;
+    if (committer.isStopped || this.isSuspended) return;
     invariant(!this.isWriting, 'a store writes one batch at a time');
     this.isWriting = true;
     const startedAt = performance.now();
@@ -168,6 +169,11 @@ export class LevelStore implements Store {
       this.options.meter.observe('storage_sync_seconds', (performance.now() - startedAt) / 1000);
       synced();
     });
+  }
+
+  /** Makes every later `write` wait forever. To the other nodes, this looks like a slow disk. */
+  suspendWrites(): void {
+    this.isSuspended = true;
   }
 
   /** Does the periodic work: detects stalls, advances the marker and starts the maintenance. It runs every second. */

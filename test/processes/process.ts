@@ -28,6 +28,8 @@ export class NodeProcess {
   program = MAIN;
   /** The error of the wall clock in the next run, in milliseconds. */
   clockErrorMs = 0;
+  /** JavaScript that the next run executes before the program. */
+  preload = '';
   private child: ChildProcess | null = null;
   /** Resolves with the exit code or signal of the last run, after all its output has been read. */
   private over: Promise<number | string> = Promise.resolve('not running');
@@ -74,6 +76,7 @@ export class NodeProcess {
     // Run without the test runner's loaders and environment variables.
     const clock = `data:text/javascript,const { now } = Date; Date.now = () => now() + ${this.clockErrorMs};`;
     const execArgv = this.clockErrorMs === 0 ? [] : ['--import', clock];
+    if (this.preload !== '') execArgv.push('--import', `data:text/javascript,${this.preload}`);
     const options = { silent: true, execPath: NODE, execArgv, env: { PATH: process.env.PATH } };
     // A node prefers the scripts in its working directory, so each build runs in its own root.
     const cwd = resolvePath(this.program, '../..');

@@ -88,6 +88,18 @@ export class FlushScheduler {
 
   end(): void {
     this.flushScheduled = false;
+    try {
+      this.queueFrames();
+    } finally {
+      // The outboxes are flushed after an exception too, so that the node can still reach its peers.
+      this.isFlushingHistory = false;
+      const { awake } = this;
+      this.awake = [];
+      this.flushAll(awake);
+    }
+  }
+
+  private queueFrames(): void {
     this.membership.reportNow();
     this.announcer.acknowledge();
     if (this.checking) {
@@ -98,11 +110,7 @@ export class FlushScheduler {
       this.historyPending = false;
       this.isFlushingHistory = true;
       this.flushHistory();
-      this.isFlushingHistory = false;
     }
-    const { awake } = this;
-    this.awake = [];
-    this.flushAll(awake);
   }
 
   private flushAll(peers: readonly Peer[]): void {
