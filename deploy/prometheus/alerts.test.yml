@@ -133,3 +133,18 @@ tests:
       - alertname: LumeshStorageDamaged
         eval_time: 10m
         exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: b found a damaged store at startup } }]
+
+  - name: the alerts for internal errors fire only for the failing node
+    interval: 15s
+    input_series:
+      - { series: 'lumesh_internal_errors_total{instance="a"}', values: "3x60" }
+      - { series: 'lumesh_internal_errors_total{instance="b"}', values: "0x20 1x40" }
+      - { series: 'lumesh_restart_needed{instance="a"}', values: "0x60" }
+      - { series: 'lumesh_restart_needed{instance="b"}', values: "1x60" }
+    alert_rule_test:
+      - alertname: LumeshInternalError
+        eval_time: 10m
+        exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: b had an internal error; its log has the stack trace } }]
+      - alertname: LumeshRestartNeeded
+        eval_time: 10m
+        exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: b keeps running after an uncaught exception; restart it } }]

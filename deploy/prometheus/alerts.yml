@@ -86,3 +86,11 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} found a damaged store at startup"
+      - alert: LumeshInternalError
+        expr: increase(lumesh_internal_errors_total[10m]) > 0
+        annotations:
+          summary: "{{ $labels.instance }} had an internal error; its log has the stack trace"
+      - alert: LumeshRestartNeeded
+        expr: lumesh_restart_needed > 0
+        annotations:
+          summary: "{{ $labels.instance }} keeps running after an uncaught exception; restart it"

@@ -28,7 +28,6 @@ export type Responses<Response> = ReadonlyMap<string, Response | null>;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-export const BYTES: Codec<Uint8Array> = { encode: (bytes) => bytes, decode: (bytes) => bytes };
 export const TEXT: Codec<string> = { encode: (text) => encoder.encode(text), decode: (bytes) => decoder.decode(bytes) };
 /** The codec of a request without a body. */
 export const NO_BODY: Codec<null> = { encode: () => new Uint8Array(), decode: () => null };
