@@ -4,27 +4,25 @@
  *
  *   node test/run.mjs [--isolate] PATH…    the tests in these files and folders
  *   node test/run.mjs                      the tests of `npm test`
- *   node test/run.mjs --external           the tests of `npm run test:external`
+ *   node test/run.mjs --suite NAME         the `slow` or `external` suite (suites.mjs)
  *
  * `--isolate` gives every file its own process, and `--list` prints the files of each process without running them.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, normalize, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import { suiteOf } from './suites.mjs';
 
 // Test processes run in parallel, so V8's background threads only compete with them. build/node adds more flags.
 const FLAGS = ['--enable-source-maps', '--single-threaded'];
 const PROCESS_TIMEOUT_MS = 600_000;
-const MAX_FILES_PER_PROCESS = 15;
+const MAX_FILES_PER_PROCESS = 30;
+const MAX_SECONDS_PER_PROCESS = 25;
 
-/** These tests run lumesh with other software: earlier releases, deployment tools, proxies, browsers and other languages. */
-const EXTERNAL = [
-  /^test\/(console|deploy|examples|upgrade)\//,
-  /^test\/adapters\/(centrifuge\/(failover|gocent|libraries)|pusher\/(echo|java)|redis\/(clients|django-channels))\./,
-  /^test\/adapters\/durable-streams\/(conformance|clients)\./,
-  /^test\/api\/(nginx|openapi\/generated-client)\./,
-  /^test\/(bench|gateway\/sse\/readers|library\/packed|net\/documented-proxies|processes\/streamed-response)\./,
-];
+/** The seconds that each file took in an earlier run. record-durations.mjs writes them. */
+const DURATIONS = JSON.parse(readFileSync('test/durations.json', 'utf8'));
+/** The estimate for a file that is new, or too short to be recorded. */
+const DEFAULT_SECONDS = 0.5;
 
 /** Tests that mostly wait for other processes, so their files run in parallel, and tests of the test tools themselves. */
 const OWN_PROCESS = /^test\/((deploy|examples|processes|upgrade)\/|[^/]+$)/;
@@ -32,9 +30,6 @@ const OWN_PROCESS = /^test\/((deploy|examples|processes|upgrade)\/|[^/]+$)/;
 const USES_PROCESS_STATE =
   /\bprocess\.(on|once|chdir|std\w+|memoryUsage|getActiveResourcesInfo|env\.\w+ =)\W|globalThis|setGlobal|\.prototype\.\w+ =|HeaderLimit|maxHeaderBytes|t\.plan\(0/;
 
-/** The longest tests run first and the shortest last, so that no core is idle while a long test finishes. */
-const FIRST = /^test\/(cli|sim|upgrade)\//;
-const LAST = /^test\/(core|wire|config)\//;
 /** These tests add a network interface, which makes Chromium abort its requests, so they run after the browser tests. */
 const CHANGES_NETWORK = /(kubernetes|seed-resolution)\.test\.ts$/;
 
@@ -44,13 +39,15 @@ function testsIn(path) {
   return names.sort().map((name) => join(path, name));
 }
 
-function selectFiles(paths, external) {
+function selectFiles(paths, suite) {
   if (paths.length > 0) return paths.flatMap(testsIn);
-  return testsIn('test').filter((file) => EXTERNAL.some((pattern) => pattern.test(file)) === external);
+  return testsIn('test').filter((file) => suiteOf(file) === suite);
 }
 
 const canShare = (file) => !OWN_PROCESS.test(file) && !USES_PROCESS_STATE.test(readFileSync(file, 'utf8'));
-const rankOf = (file) => 2 * LAST.test(file) + CHANGES_NETWORK.test(file) - FIRST.test(file);
+const secondsOf = (files) => files.reduce((sum, file) => sum + (DURATIONS[file] ?? DEFAULT_SECONDS), 0);
+/** The longest processes start first, so that no core is idle while a long one finishes. */
+const priorityOf = (files) => (files.some((file) => CHANGES_NETWORK.test(file)) ? 0 : secondsOf(files));
 const folderOf = (file) => file.split('/').slice(0, 2).join('/');
 
 /** Returns the files of each process. Only files from the same folder of test/ share a process. */
@@ -60,13 +57,14 @@ function groupFiles(files, isolate) {
   for (const file of files) {
     const isShared = !isolate && canShare(file);
     const group = isShared ? open.get(folderOf(file)) : undefined;
-    if (group?.length < MAX_FILES_PER_PROCESS) group.push(file);
+    if (group?.length < MAX_FILES_PER_PROCESS && secondsOf([...group, file]) <= MAX_SECONDS_PER_PROCESS)
+      group.push(file);
     else {
       groups.push([file]);
       if (isShared) open.set(folderOf(file), groups.at(-1));
     }
   }
-  return groups.sort(([a], [b]) => rankOf(a) - rankOf(b));
+  return groups.sort((a, b) => priorityOf(b) - priorityOf(a));
 }
 
 async function run(groups) {
@@ -86,9 +84,10 @@ async function run(groups) {
 
 const flag = { type: 'boolean', default: false };
 const { values, positionals } = parseArgs({
-  options: { external: flag, isolate: flag, list: flag },
+  options: { suite: { type: 'string', default: 'main' }, isolate: flag, list: flag },
   allowPositionals: true,
 });
-const groups = groupFiles(selectFiles(positionals, values.external), values.isolate);
+const groups = groupFiles(selectFiles(positionals, values.suite), values.isolate);
+if (groups.length === 0) throw new Error('no tests were selected; --suite takes main, slow or external');
 if (values.list) for (const files of groups) console.log(files.join(' '));
 else await run(groups);
