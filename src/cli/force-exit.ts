@@ -1,11 +1,11 @@
 /** Ends the process when a socket, a timer or a blocked thread would keep it alive. */
 import { execve } from '../runtime/execve.js';
 
-/** How long the process may take to exit by itself after its node has closed. */
+/** How long the process may take to exit normally after its node has closed. */
 const GRACE_MS = 2000;
 
 /**
- * Exits with `code` unless the process ends by itself within the grace period. `isStalled` means that a thread may be
+ * Exits with `code` unless the process exits normally within the grace period. `isStalled` means that a thread may be
  * blocked forever.
  */
 export function exitSoon(code: number, isStalled = false): void {

@@ -24,7 +24,7 @@ const test = (name: string, run: (t: Test) => Promise<void>) => t.test(name, { t
 function useComposeFile(t: Test, file: string): void {
   project.env.COMPOSE_FILE = file;
   t.teardown(async () => {
-    if (!t.passing()) t.comment(await sh('docker compose logs --tail 30'));
+    if (!t.passing()) t.comment(await sh('docker compose logs --no-color --tail 30'));
     await sh('docker compose down --volumes --timeout 0');
   });
 }
@@ -73,7 +73,10 @@ test('docker-compose.yml', async (t) => {
 
   await step('reloads an edited script without disconnecting clients', async (t) => {
     const client = await subscriber(t, '127.0.0.1:6800', 'news');
-    project.edit('lua/entry.websocket.lua', (text) => text.replace(`'{"op":"pong"}'`, `'{"op":"edited"}'`));
+    const script = 'lua/entry.websocket.lua';
+    const original = project.read(script);
+    project.edit(script, (text) => text.replace(`'{"op":"pong"}'`, `'{"op":"edited"}'`));
+    t.teardown(() => project.edit(script, () => original));
     await t.resolves(until(async () => (await client.request({ op: 'ping' })).op === 'edited'));
   });
 
@@ -204,7 +207,9 @@ test('Image: the health check follows readiness with any API settings', async (t
   );
 });
 
-const heapLimitsOf = async (id: string) => (await sh(`docker top ${id} -o pid,args`)).match(/(?<=old-space-size=)\d+/g);
+/** Returns the heap limits on the command lines of a container's processes. */
+const heapLimitsOf = async (id: string) =>
+  (await sh(`docker exec ${id} sh -c 'cat /proc/[0-9]*/cmdline || true'`)).match(/(?<=old-space-size=)\d+/g);
 
 test('Image: a container of 128 MB refuses subscriptions before it runs out of memory', async (t) => {
   const id = await startContainer(t, '--memory 128m --memory-swap 128m --publish 127.0.0.1::6790', 'start');
