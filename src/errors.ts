@@ -3,7 +3,7 @@
  * CLI and configuration). Internally, expected failures are return values.
  */
 
-/** Maps each error name to its API code, HTTP status, gRPC status and hint. See docs/reference/api.md. */
+/** Maps each error name to its API code, HTTP status, gRPC status and hint. See docs/reference/errors.md. */
 export const ERRORS = {
   invalid_argument: {
     code: 101,
@@ -52,10 +52,10 @@ export const ERRORS = {
     code: 201,
     status: 400,
     grpc: 'INVALID_ARGUMENT',
-    cure: 'Check the topic names and arguments of queue.pop.',
+    cure: 'Check the topic names and the limit lua.queue.maxTopics.',
   },
-  already_consuming: { code: 202, status: 400, grpc: 'FAILED_PRECONDITION', cure: 'Send queue.unpop first.' },
-  cancel_failed: { code: 203, status: 400, grpc: 'FAILED_PRECONDITION', cure: 'Send queue.pop first.' },
+  already_consuming: { code: 202, status: 400, grpc: 'FAILED_PRECONDITION', cure: 'Stop reading the queue first.' },
+  cancel_failed: { code: 203, status: 400, grpc: 'FAILED_PRECONDITION', cure: 'Start reading the queue first.' },
   call_failed: {
     code: 301,
     status: 404,

@@ -4,7 +4,7 @@ import type { MeshError } from '../errors.js';
 import type { FairScheduler } from '../flow-control/fair-scheduler.js';
 import type { SharedBudget } from '../flow-control/outbound-budget.js';
 import type { Endpoint } from '../net/address.js';
-import type { LoginDone, Principal, Role } from './auth/authenticator.js';
+import type { ChannelScope, LoginDone, Principal, Roles } from './auth/authenticator.js';
 import type { RequestGuard, Transport } from './auth/request-guard.js';
 import type { TlsContext } from './tls-context.js';
 
@@ -21,10 +21,10 @@ export interface AdapterHost {
   login(name: string, password: string, address: string, done: LoginDone): void;
   /** Like `login`, for the value of an Authorization header. */
   loginByHeader(header: string, address: string, done: LoginDone): void;
-  /** Counts a request and returns the error to reject it with, or null if it is allowed. */
-  refusal(caller: Principal, address: string, role: Role): MeshError | null;
-  /** Returns true if the principal is still valid after a reload and has `role`, if one is given. */
-  isValid(caller: Principal, role?: Role): boolean;
+  /** Counts a request and returns the error to reject it with, or null if it is allowed. Without `scope`, it is refused for users with channel patterns. */
+  refusal(caller: Principal, address: string, roles: Roles, scope?: ChannelScope): MeshError | null;
+  /** Returns true if the principal is still valid after a reload and has one of the roles, if any are given. */
+  isValid(caller: Principal, roles?: Roles): boolean;
   /** Counts an error that was returned to a client. */
   failed(error: MeshError): void;
 }
@@ -64,8 +64,8 @@ export function createAdapterHost(
     },
     login: (name, password, address, done) => guard.access.loginAs({ name, password }, address, done),
     loginByHeader: (header, address, done) => guard.access.login(header, address, done),
-    refusal: (caller, address, role) => guard.refusal(transport, caller, address, role),
-    isValid: (caller, role) => guard.access.isValid(caller, role),
+    refusal: (caller, address, roles, scope) => guard.refusal(transport, caller, address, roles, scope),
+    isValid: (caller, roles) => guard.access.isValid(caller, roles),
     failed: (error) => guard.failed(error),
   };
 }

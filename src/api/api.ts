@@ -1,5 +1,5 @@
 /**
- * Assembles a node's API. HTTP, WebSocket and gRPC share one set of operations and one guard for authentication, roles
+ * Assembles a node's API. HTTP, WebSocket and gRPC share one dispatcher of methods and one guard for authentication, roles
  * and limits.
  */
 
@@ -14,18 +14,20 @@ import { type AdapterHost, type AdapterListener, createAdapterHost } from './ada
 import { ClientAddressResolver } from './auth/client-address.js';
 import { RequestGuard, type Transport } from './auth/request-guard.js';
 import type { Backplane } from './backplane.js';
+import { Dispatcher } from './dispatcher.js';
 import type { ConnectionHandler } from './grpc/listener.js';
 import { GrpcApi } from './grpc/server.js';
 import { type HttpAdapter, routeAdapter } from './http/adapter.js';
 import type { ConnectionLimits } from './http/connection.js';
 import { type Discovery, serveDiscovery } from './http/discovery.js';
-import { protocolErrorReply, routeCalls, serveBy } from './http/handlers.js';
+import { protocolErrorReply, serveBy } from './http/handlers.js';
 import { HttpListener } from './http/listener.js';
 import { createRoutes } from './http/routes.js';
 import { type Asset, routePages, serveOther } from './http/system-routes.js';
-import { Operations } from './operations.js';
 import type { Queue } from './queue/queue.js';
 import { TlsContext } from './tls-context.js';
+import { routeVersion1 } from './v1/http.js';
+import { routeVersion2 } from './v2/http.js';
 import { WebSocketApi } from './websocket/server.js';
 
 export interface ApiOptions {
@@ -102,17 +104,17 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     recordDrop(backplane, reason, fields),
   );
   const guard = new RequestGuard(api, access, backplane, now, clients);
-  const operations = new Operations(backplane);
+  const dispatcher = new Dispatcher(backplane, guard);
   const scheduler = new FairScheduler(now, options.outflow, options.unfinished);
   const outbound = options.outbound ?? UNLIMITED;
-  const deps = { outbound, guard, operations, backplane, limits: api, scheduler, now };
+  const deps = { outbound, guard, dispatcher, backplane, limits: api, scheduler, now };
   const sockets = new WebSocketApi({
     ...deps,
     queue,
     requestBudget: (options.budgets ?? createHeapBudgets()).requests,
   });
   const certificate = new TlsContext(api.tls);
-  const listener = createListener(options, { guard, certificate, operations, sockets, scheduler, outbound, now });
+  const listener = createListener(options, { guard, certificate, dispatcher, sockets, scheduler, outbound, now });
   const discover = serveDiscovery(guard, options.discovery ?? new Map());
   const http1: ConnectionHandler = (socket, client) => listener.adopt(socket, client, discover);
   const grpcAdapters = (options.httpAdapters ?? []).flatMap((adapter) => adapter.grpc ?? []);
@@ -177,7 +179,7 @@ function reloadCertificate(certificate: TlsContext, { log }: Backplane, port: nu
 interface ListenerDeps {
   readonly guard: RequestGuard;
   readonly certificate: TlsContext;
-  readonly operations: Operations;
+  readonly dispatcher: Dispatcher;
   readonly sockets: WebSocketApi;
   readonly scheduler: FairScheduler;
   readonly outbound: SharedBudget;
@@ -189,10 +191,11 @@ function createListener(
   { api, backplane, asset, sharePort, httpAdapters }: ApiOptions,
   deps: ListenerDeps,
 ): HttpListener {
-  const { guard, certificate, operations, sockets, scheduler, outbound, now } = deps;
+  const { guard, certificate, dispatcher, sockets, scheduler, outbound, now } = deps;
   const routes = createRoutes();
   sockets.route(routes);
-  routeCalls(routes, { guard, operations, maxBodyBytes: api.maxBodyBytes });
+  for (const route of [routeVersion2, routeVersion1])
+    route(routes, { guard, dispatcher, maxBodyBytes: api.maxBodyBytes });
   routePages(routes, guard, backplane);
   for (const adapter of httpAdapters ?? []) routeAdapter(routes, guard, api.maxBodyBytes, adapter);
   return new HttpListener({
@@ -209,7 +212,7 @@ function createListener(
     evicted: (address) => recordDrop(backplane, 'waiting_bytes', { client: address, transport: 'http' }),
     now,
     serve: serveBy(routes, guard, serveOther(asset ?? (() => null))),
-    errorReply: (error) => protocolErrorReply(guard, error),
+    errorReply: (error, path) => protocolErrorReply(guard, error, path),
     draining: () => guard.draining,
     refused: (address) => recordDrop(backplane, 'connection_limit', { address, limit: 'api.http.maxConnections' }),
   });

@@ -3,9 +3,9 @@ import type { Mesh } from '../core/mesh/mesh.js';
 import type { CallOutcome, PresenceOutcome } from '../core/message.js';
 import type { Cancel, Log, Meter } from '../core/ports.js';
 import type { PresenceChangeEntry } from '../core/presence/entry-codec.js';
-import type { Admin } from './admin/methods.js';
+import type { Admin } from './methods/table.js';
 
-/** The connection methods that `conn.call` can invoke. */
+/** The connection methods that the API can invoke, by the names that travel between nodes. */
 export const CONNECTION_CALLS = [
   'set_context_value',
   'set_context',

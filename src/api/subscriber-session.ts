@@ -1,6 +1,6 @@
 /** The subscriptions of one backend connection or stream, independent of the transport. */
 import { validateConsumerOptions } from '../core/history/consumers/protocol.js';
-import { parsePosition, validatePosition } from '../core/history/log/position.js';
+import { parsePosition } from '../core/history/log/position.js';
 import type {
   ConsumerEnd,
   ConsumerOptions,
@@ -13,8 +13,9 @@ import type { ReplaySubscriber, Subscriber } from '../core/ports.js';
 import { SUBSCRIBE_ERRORS, type SubscriptionKind } from '../core/subscription-kind.js';
 import { MeshError } from '../errors.js';
 import type { Backplane } from './backplane.js';
-import { excerpt } from './envelope.js';
-import { invalid, validateList } from './operations.js';
+import { excerpt, invalid } from './json.js';
+import { validateList } from './methods/params.js';
+import { validateSince } from './methods/subscriptions.js';
 
 /** Maximum number of channels and patterns per connection or stream. */
 const MAX_SUBSCRIPTIONS = 10_000;
@@ -97,7 +98,7 @@ export class SubscriberSession {
   ): void {
     const problem =
       validateList(type, texts) ??
-      validateSince(since, texts as string[]) ??
+      validatePositions(since, texts as string[]) ??
       validateConsumerOptions(consumer ?? undefined, start ?? undefined, Object.keys(since ?? {}).length > 0);
     if (problem !== null) return done(invalid(problem), NONE);
     const named = [...new Set(texts as string[])];
@@ -222,18 +223,14 @@ export class SubscriberSession {
 }
 
 /** Validates the optional `since` parameter. Returns an error message, or null. */
-function validateSince(since: unknown, channels: readonly string[]): string | null {
+function validatePositions(since: unknown, channels: readonly string[]): string | null {
   if (since === undefined || since === null) return null;
-  // PHP encodes an empty object as an empty array.
-  if (typeof since !== 'object' || (Array.isArray(since) && since.length > 0))
-    return 'since must be an object that maps channels to positions';
   const named = new Set(channels);
-  for (const [channel, position] of Object.entries(since)) {
-    if (!named.has(channel)) return `since contains ${excerpt(channel)}, which is not a channel of this request`;
-    const wrong = validatePosition(position);
-    if (wrong !== null) return `invalid position in since for ${excerpt(channel)}: ${wrong}`;
-  }
-  return null;
+  const stray = typeof since === 'object' ? Object.keys(since).find((channel) => !named.has(channel)) : undefined;
+  return (
+    validateSince(since) ??
+    (stray === undefined ? null : `since contains ${excerpt(stray)}, which is not a channel of this request`)
+  );
 }
 
 export function notSubscribed(text: string, { reason, problem }: Extract<SubscribeOutcome, { ok: false }>): MeshError {

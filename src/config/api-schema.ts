@@ -174,11 +174,14 @@ const user = z.strictObject({
     .meta({ doc: 'scrypt hash of the password, as printed by `lumesh config hash`.', secret: true }),
   passwordHashFile: file(SECRET_FILE),
   roles: z
-    .array(z.enum(['read', 'write']))
+    .array(z.enum(['read', 'write', 'publish', 'consume', 'sessions']))
     .default(['read', 'write'])
     .meta({
-      doc: '`read` allows inspecting, subscribing and reading queues. `write` allows publishing, sending, calling, and pulling from consumers.',
+      doc: '`read` allows inspecting and subscribing, and `write` allows every change. The narrower `publish`, `consume` and `sessions` allow publishing, reading channels, and managing connections and tokens.',
     }),
+  channels: z.array(z.string().regex(/^\S+$/, 'a channel pattern without white space')).default(['*']).meta({
+    doc: 'Patterns for the channels and streams that this user may use, such as `orders.*`. Without `*` itself in the list, calls that cannot be limited to channels are refused.',
+  }),
   host: text('Pattern for the addresses that this user may connect from, such as `172.16.*.*` or `2001:db8:*`.', '*'),
 });
 

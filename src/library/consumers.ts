@@ -1,10 +1,10 @@
 /** Implements `LumeshNode.consumers` with the handlers and the validation of the API. */
 
-import { CONSUMER_METHODS } from '../api/admin/consumers.js';
-import type { Handler } from '../api/admin/methods.js';
-import { parseParams } from '../api/admin/params.js';
-import { consumerHandlers, pullHandler } from '../api/consumer-calls.js';
-import type { Results } from '../core/history/consumers/protocol.js';
+import { consumerHandlers, pullHandler } from '../api/handlers/consumers.js';
+import type { CONSUMER_METHODS } from '../api/methods/consumers.js';
+import { parseParams } from '../api/methods/parse.js';
+import { type Handler, METHODS, type ResultOf } from '../api/methods/table.js';
+import type { PullResult, Results } from '../core/history/consumers/protocol.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { Message as MeshMessage } from '../core/message.js';
 import { MeshError } from '../errors.js';
@@ -15,18 +15,14 @@ export function createConsumers(mesh: Mesh, toMessage: (message: MeshMessage) =>
   const handlers = { ...consumerHandlers(mesh), 'consumers.pull': pullHandler(mesh) };
   const call = <Result>(method: keyof typeof CONSUMER_METHODS, fields: object, signal?: AbortSignal): Promise<Result> =>
     new Promise((resolve, reject) => {
-      const present = Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
-      const params = parseParams(CONSUMER_METHODS[method].params, present);
-      if (typeof params === 'string') return reject(new MeshError('invalid_argument', params));
-      (handlers[method] as Handler<unknown, Result>)(params, resolve, reject, () => signal?.aborted ?? false);
+      const params = parseParams(METHODS[method], { ...fields });
+      if (params instanceof MeshError) return reject(params);
+      const context = { isCancelled: () => signal?.aborted ?? false, traceparent: () => undefined };
+      (handlers[method] as Handler<unknown, Result>)(params, resolve, reject, context);
     });
   return {
     async pull(channel, consumer, { signal, ...options } = {}) {
-      const { messages, gap } = await call<Results['pull']>(
-        'consumers.pull',
-        { ...options, channel, consumer },
-        signal,
-      );
+      const { messages, gap } = await call<PullResult>('consumers.pull', { ...options, channel, consumer }, signal);
       return { messages: messages.map((one) => ({ ...toMessage(one), attempts: one.attempts }) as never), gap };
     },
     async ack(channel, consumer, positions, options) {
@@ -41,7 +37,13 @@ export function createConsumers(mesh: Mesh, toMessage: (message: MeshMessage) =>
       const fields = { ...options, channel, consumer, position };
       return (await call<Results['isAcknowledged']>('consumers.acknowledged', fields)).acknowledged;
     },
-    list: (options) => call<ConsumerList>('consumers', { ...options }),
+    async list({ after, ...options } = {}) {
+      const { nextCursor, ...page } = await call<ResultOf<'consumers.list'>>('consumers.list', {
+        ...options,
+        cursor: after,
+      });
+      return { ...page, next: nextCursor } as ConsumerList;
+    },
     reset: async (channel, consumer, position, options) =>
       (await call<{ position: string }>('consumers.reset', { ...options, channel, consumer, position })).position,
     delete: async (channel, consumer, options) =>

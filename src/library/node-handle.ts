@@ -1,17 +1,15 @@
 /** Implements the promise-based LumeshNode interface on top of the mesh's callbacks. */
 
-import { presenceError, storageError } from '../api/operations.js';
+import { presenceError } from '../api/handlers/reading.js';
+import { type Published, type PublisherOptions, publish } from '../api/publisher.js';
 import { notSubscribed } from '../api/subscriber-session.js';
 import { validateChannelName } from '../core/channel-name.js';
-import { validateExclude } from '../core/exclusion.js';
-import { parseHistoryQuery, validateKey } from '../core/history/client/query.js';
+import { parseHistoryQuery } from '../core/history/client/query.js';
 import { validateConsumerOptions } from '../core/history/consumers/protocol.js';
-import { validateCondition } from '../core/history/log/condition.js';
 import { formatPosition, parsePosition, validatePosition } from '../core/history/log/position.js';
 import type {
   ConsumerEnd,
   Message as MeshMessage,
-  PublishResult as MeshPublishResult,
   PresenceOutcome,
   RecoveryResult,
   SubscribeOutcome,
@@ -31,6 +29,7 @@ import type {
   PresenceChange,
   PresenceResult,
   PresenceWatch,
+  PublishOptions,
   SubscribeOptions,
   Subscription,
 } from './types.js';
@@ -47,26 +46,16 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
     publish: (channel, payload, options) =>
       new Promise((resolve, reject) => {
         const { bytes, binary } = encodePayload(payload, maxBytes);
-        const invalid =
-          validateChannelName(channel) ??
-          validateKey(options?.key) ??
-          validateExclude(options?.exclude) ??
-          validateCondition(options?.ifPosition);
-        if (invalid) return reject(new MeshError('invalid_argument', invalid));
-        const done = ({ problem, position, ...counts }: MeshPublishResult): void => {
-          if (problem !== undefined) return reject(storageError({ ...counts, problem }));
+        const done: Published = (error, { position, ...counts }) => {
+          if (error !== null) return reject(error);
           resolve({
             ...counts,
             ...(counts.known === undefined ? {} : { duplicate: counts.known }),
             ...(position === undefined ? {} : { position: formatPosition(position) }),
           });
         };
-        const refusal = mesh.publish(channel, bytes, binary, done, {
-          key: options?.key,
-          exclude: options?.exclude ?? undefined,
-          ifPosition: parsePosition(options?.ifPosition ?? '') ?? undefined,
-        });
-        if (refusal !== null) reject(new MeshError(refusal.reason, refusal.text));
+        const refused = publish(mesh, { channel, data: bytes, binary }, publishOptions(options ?? {}), done);
+        if (refused !== null) reject(refused);
       }),
     send: (clientId, payload) =>
       new Promise((resolve, reject) => {
@@ -91,6 +80,19 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
     members: () =>
       mesh.members().map(({ nodeId: id, state, address, connected }) => ({ id, state, address, connected })),
     close: () => running.close(),
+  };
+}
+
+/** JavaScript callers may pass null for an omitted option. */
+function publishOptions({ key, idempotencyKey, exclude, ifPosition, wait }: PublishOptions): PublisherOptions {
+  if (key != null && idempotencyKey != null && key !== idempotencyKey)
+    throw new MeshError('invalid_argument', 'the options key and idempotencyKey must not differ');
+  if (wait != null && typeof wait !== 'boolean') throw new MeshError('invalid_argument', 'wait must be true or false');
+  return {
+    idempotencyKey: idempotencyKey ?? key ?? undefined,
+    exclude: exclude ?? undefined,
+    ifPosition: ifPosition ?? undefined,
+    wait,
   };
 }
 

@@ -105,8 +105,12 @@ export interface Message {
 
 /** Options of {@link LumeshNode.publish}. */
 export interface PublishOptions {
-  /** An idempotency key. A retry with the same key is not delivered again. */
+  /** A retry with the same key is not delivered again. */
+  readonly idempotencyKey?: string;
+  /** Another name for `idempotencyKey`. */
   readonly key?: string;
+  /** If false, resolves with zero counts as soon as the node accepts the message. A durable or conditional publish always waits. */
+  readonly wait?: boolean;
   /** The client ID of a connection, on any node, that does not receive the message and is not counted. */
   readonly exclude?: string;
   /** Publishes only if this is the channel's last position, or `'0'` if it never had a message. Otherwise rejects with `conflict`. */

@@ -79,7 +79,7 @@ const toOutcome =
   (problem: string | null): void =>
     done(problem === null ? OK : { ok: false, reason: 'refused', text: problem });
 
-/** The functions of `conn.call`. The API has already validated their names and arguments (api/operations.ts). */
+/** The functions that the API calls. It has already validated their arguments (api/methods/connections.ts). */
 const CALLS: Readonly<Record<ConnectionCall, Call>> = {
   set_context_value(connection, [key, value], _deps, done) {
     connection.contexts.setContextValue(connection, String(key), value, toOutcome(done));

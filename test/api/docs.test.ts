@@ -1,8 +1,10 @@
 /** Checks that the reference pages are complete, and that the docs name only settings, metrics and commands that exist. */
 import { readdirSync, readFileSync } from 'node:fs';
 import t from 'tap';
-import { API_METHODS } from '../../src/api/methods.js';
-import { METHODS } from '../../src/api/websocket/connection.js';
+import { EVENTS as API_EVENTS, METHODS } from '../../src/api/methods/table.js';
+import { withGeneratedReference } from '../../src/api/openapi/reference.js';
+import { ROUTED_METHODS } from '../../src/api/v1/http.js';
+import { WEBSOCKET_METHODS } from '../../src/api/v1/websocket.js';
 import { settings } from '../../src/config/introspection.js';
 import { documentedPath } from '../../src/config/renamed.js';
 import { DROPS } from '../../src/core/drop-reasons.js';
@@ -27,25 +29,34 @@ t.test('Error reference: lists every error with its code, HTTP status and gRPC s
   );
 });
 
-t.test('API reference: describes every method with its request, response, errors and an example', async (t) => {
-  const sections = new Map(
-    [...doc('reference/api.md').matchAll(/^### ([a-z.]+)\n([\s\S]*?)(?=^##)/gm)].map(([, name, text]) => [name, text]),
-  );
-  // POST /v1/publish has no WebSocket method.
-  t.strictSame([...sections.keys()].sort(), [...METHODS.keys(), 'publish'].sort());
-  for (const [name, text] of sections) {
-    const parts = [...text.matchAll(/^\*\*(\w+):\*\*/gm)].map(([, part]) => part);
-    t.strictSame(parts, ['Request', 'Response', 'Errors', 'Example'], name);
-  }
-  for (const { method, role, http } of API_METHODS) {
-    const text = sections.get(method);
-    t.match(text, `Role: \`${role}\``, `${method}: role`);
-    if (http === null) continue;
-    t.match(text, `\`${http.verb} ${http.path.replace('*', '{channel}')}\``, `${method}: route`);
-    for (const parameter of Object.keys(http.query ?? {}))
-      t.match(text, `| \`${parameter}\` |`, `${method}: ${parameter}`);
-  }
+t.test('API reference: is up to date with the method table (npm run docs)', async (t) => {
+  const page = doc('reference/api.md');
+  t.ok(page === withGeneratedReference(page));
+  for (const name of Object.keys(METHODS)) t.match(page, `\n### ${name}\n`);
+  t.strictSame(page.match(/^\| `.+ \| {2}\|$/gm), null, 'every field has a description');
 });
+
+t.test(
+  'Reference of version 1: describes every method with its request, response, errors and an example',
+  async (t) => {
+    const sections = new Map(
+      [...doc('compatibility/api-v1.md').matchAll(/^### ([a-z.]+)\n([\s\S]*?)(?=^##)/gm)].map(([, name, text]) => [
+        name,
+        text,
+      ]),
+    );
+    // POST /v1/publish has no WebSocket method.
+    t.strictSame([...sections.keys()].sort(), [...WEBSOCKET_METHODS.keys(), 'publish'].sort());
+    for (const [name, text] of sections) {
+      const parts = [...text.matchAll(/^\*\*(\w+):\*\*/gm)].map(([, part]) => part);
+      t.strictSame(parts, ['Request', 'Response', 'Errors', 'Example'], name);
+    }
+    for (const { name, roles, route } of ROUTED_METHODS) {
+      t.match(sections.get(name), `Role: \`${roles[0]}\``, `${name}: role`);
+      t.match(sections.get(name), `\`${route.replace('*', '{channel}')}\``, `${name}: route`);
+    }
+  },
+);
 
 t.test('Metrics reference: lists every metric with its type and label', async (t) => {
   t.strictSame(
@@ -97,10 +108,12 @@ t.test('Docs: name only settings, metrics, commands and options that exist', asy
   for (const file of files.filter((name) => name.endsWith('.md'))) {
     const missing = (name: string) => t.fail(`docs/${file} names ${name}, which does not exist`);
     for (const [, name] of doc(file).matchAll(METRIC)) if (!(name in METRICS)) missing(`lumesh_${name}`);
-    for (const [, block = '', inline = ''] of doc(file).matchAll(/^```\w*\n([\s\S]*?)^```|`([^`\n]+)`/gm)) {
+    // The first column of the generated API reference has the paths of result fields.
+    const text = file === 'reference/api.md' ? doc(file).replace(/^\| `[^`]+` \|/gm, '') : doc(file);
+    for (const [, block = '', inline = ''] of text.matchAll(/^```\w*\n([\s\S]*?)^```|`([^`\n]+)`/gm)) {
       for (const [name] of inline.matchAll(/(?<![\w./:-])\w+(\[\])?(\.\w+(\[\])?)+(?![\w(/-])/g)) {
         const path = name.replaceAll('[]', '.0').replace(/\.0$/, '');
-        if (!sections.has(path.split('.')[0]) || OTHERS.test(path)) continue;
+        if (!sections.has(path.split('.')[0]) || OTHERS.test(path) || path in METHODS || path in API_EVENTS) continue;
         names++;
         if (!known.has(path)) missing(name);
       }

@@ -1,7 +1,7 @@
 /** A fake single-node Backplane whose results the test controls. */
 
-import type { Admin } from '../../src/api/admin/methods.js';
 import type { Backplane, ConnectionCall } from '../../src/api/backplane.js';
+import type { Admin } from '../../src/api/methods/table.js';
 import type { HistoryQuery } from '../../src/core/history/client/query.js';
 import { formatPosition } from '../../src/core/history/log/position.js';
 import type {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { Centrifuge } from 'centrifuge';
 import t, { type Test } from 'tap';
 import WebSocket from 'ws';
-import type { StorageReport } from '../../src/api/admin/storage.js';
+import type { StorageReport } from '../../src/api/former-names.js';
 import { call } from '../../src/cli/api-client.js';
 import { claimPorts } from '../ports.js';
 import { MAIN, NODE } from '../program.js';

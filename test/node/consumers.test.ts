@@ -255,8 +255,8 @@ t.test('Consumers: gRPC offers every call', async (t) => {
     messages: [{ data: Buffer.from('a'), position: a, attempts: 1 }, { position: b }],
   });
   t.strictSame(await unary('Ack', { positions: [a] }), {});
-  t.strictSame(await unary('Extend', { positions: [a, b] }), { leased: 1 });
-  t.strictSame(await unary('Release', { positions: [b] }), { leased: 1 });
+  t.strictSame(await unary('Extend', { positions: [a, b] }), { leased: 1, refused: [a] });
+  t.strictSame(await unary('Release', { positions: [b] }), { leased: 1, refused: [] });
   t.strictSame(await unary('IsAcknowledged', { position: a }), { acknowledged: true });
   t.match(await unary('ListConsumers', {}), { consumers: [{ consumer: 'w', position: a, lag: '1' }], next: '' });
   t.strictSame(await unary('ResetConsumer', { position: 'new' }), { position: b });

@@ -1,6 +1,5 @@
 /** The HTTP API's requests about channels and users. Results cover the whole cluster; an incomplete result is a 503 error. */
-import type { ChannelList } from '../../api/admin/channels.js';
-import type { ConnectionsClosed } from '../../api/admin/connections.js';
+import type { ResultOf } from '../../api/methods/table.js';
 import type { HistoryOutcome, PresenceOutcome } from '../../core/message.js';
 import type { AppService } from './app-service.js';
 import { isCache, isPresence, isUserChannel } from './channels.js';
@@ -62,10 +61,10 @@ export async function listChannels(service: AppService, query: URLSearchParams):
   const wanted = parseInfo(query.get('info'));
   requireApplicable(wanted, filter, '; set filter_by_prefix accordingly');
   const counts: (readonly [name: string, subscribers: number])[] = [];
-  for (let after: string | null = ''; after !== null; ) {
-    const request = { prefix: app.config.channelPrefix + filter, match: '', after, limit: PAGE_SIZE };
-    const page: ChannelList = await new Promise((resolve, reject) =>
-      node.backplane.admin.channels(request, resolve, reject),
+  for (let cursor: string | null = ''; cursor !== null; ) {
+    const request = { prefix: app.config.channelPrefix + filter, match: '', cursor, limit: PAGE_SIZE };
+    const page: ResultOf<'channels.list'> = await new Promise((resolve, reject) =>
+      node.backplane.admin['channels.list'](request, resolve, reject),
     );
     const silent = Object.keys(page.matching).filter((nodeId) => page.matching[nodeId] === null);
     if (silent.length > 0) throw noResponse(silent);
@@ -73,7 +72,7 @@ export async function listChannels(service: AppService, query: URLSearchParams):
       const name = app.nameOf(channel);
       if (name !== null && !isUserChannel(name)) counts.push([name, subscribers]);
     }
-    after = page.next;
+    cursor = page.nextCursor;
   }
   const entries: unknown[][] = [];
   for (let i = 0; i < counts.length; i += CONCURRENCY) {
@@ -131,9 +130,9 @@ async function cachedEvent({ app, node }: AppService, name: string): Promise<obj
 
 export async function terminateUser({ app, node }: AppService, userId: string): Promise<object> {
   check(app.validateUserId(userId));
-  const filter = { c: '', node: '', user: app.connectionUser(userId), channel: '', address: '' };
+  const filter = { client: '', node: '', user: app.connectionUser(userId), channel: '', address: '' };
   const params = { ...filter, code: CODES.unauthorized, reason: 'the app terminated this connection' };
-  const { unconfirmed } = await new Promise<ConnectionsClosed>((resolve, reject) =>
+  const { unconfirmed } = await new Promise<ResultOf<'connections.close'>>((resolve, reject) =>
     node.backplane.admin['connections.close'](params, resolve, reject),
   );
   if (unconfirmed.length > 0) throw noResponse(unconfirmed);

@@ -8,6 +8,7 @@
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { AccessConfig } from '../../config/schema.js';
+import { Pattern } from '../../core/pattern.js';
 import { setBounded } from '../../core/util/bounded-map.js';
 import { MeshError } from '../../errors.js';
 import { textOfHead } from '../../wire/text-encoding.js';
@@ -15,12 +16,19 @@ import { LoginThrottle } from './login-throttle.js';
 import { verifyScrypt } from './password.js';
 import { rateLimitKey } from './rate-limit.js';
 
-export type Role = 'read' | 'write';
+export type Role = AccessConfig['users'][number]['roles'][number];
+/** One role, or a list of which the caller needs one. */
+export type Roles = Role | readonly Role[];
+
+/** The channels and patterns that a request concerns. Null means that it cannot be limited to channels. */
+export type ChannelScope = readonly string[] | null;
+/** The scope of a request that reveals nothing about channels, or whose channels are checked later. */
+export const NO_CHANNELS: ChannelScope = [];
 
 /** An authenticated caller. If no users are configured, `name` is empty and every caller has full access. */
 export interface Principal {
   readonly name: string;
-  /** Changes with the user's password or host pattern, which invalidates existing logins. */
+  /** Changes with the user's password, host pattern or channel patterns, which invalidates existing logins. */
   readonly credentials: string;
 }
 
@@ -39,6 +47,8 @@ type CheckDone = (outcome: CheckOutcome) => void;
 
 interface User extends Principal {
   readonly roles: readonly Role[];
+  /** The allowed channels, or null to allow all. */
+  readonly channels: readonly Pattern[] | null;
   /** The allowed client addresses, or null to allow any. */
   readonly host: RegExp | null;
   /** Keyed hash of the plaintext password, or null if only a scrypt hash is configured. */
@@ -90,10 +100,11 @@ export class Authenticator {
     this.cachedLogins.clear();
     this.rejected = new Map();
     this.users = new Map();
-    for (const { username: name, roles, host, password, passwordHash } of config.users) {
+    for (const { username: name, roles, host, channels: patterns, password, passwordHash } of config.users) {
       const digest = passwordHash === '' ? this.digest(password) : null;
-      const credentials = `${digest?.toString('base64') ?? passwordHash} ${host}`;
-      this.users.set(name, { name, credentials, roles, host: hostPattern(host), digest, passwordHash });
+      const credentials = `${digest?.toString('base64') ?? passwordHash} ${host} ${patterns.toSorted().join(' ')}`;
+      const channels = patterns.includes('*') ? null : patterns.map((text) => new Pattern(text));
+      this.users.set(name, { name, credentials, roles, channels, host: hostPattern(host), digest, passwordHash });
     }
   }
 
@@ -108,21 +119,22 @@ export class Authenticator {
   }
 
   /**
-   * Returns an error if `caller` lacks `role`, or null. Runs for every request so that a reload takes effect
-   * immediately.
+   * Returns an error if `caller` has none of the roles or may not use the channels, or null. Runs for every request so
+   * that a reload takes effect immediately.
    */
-  refusal(caller: Principal, role: Role): MeshError | null {
+  refusal(caller: Principal, roles: Roles, scope: ChannelScope = null): MeshError | null {
     if (this.open) return null;
     const user = this.userOf(caller);
     if (user === undefined) return new MeshError('not_authorised', 'this login is no longer valid');
-    return user.roles.includes(role) ? null : new MeshError('forbidden', `user ${user.name} has no role "${role}"`);
+    const problem = hasRole(user, roles) ? channelProblem(user, scope) : `has no role ${quoteRoles(roles)}`;
+    return problem === null ? null : new MeshError('forbidden', `user ${user.name} ${problem}`);
   }
 
-  /** Returns true if the caller's credentials are unchanged and the user has `role`, if one is given. */
-  isValid(caller: Principal, role?: Role): boolean {
+  /** Returns true if the caller's credentials are unchanged and the user has one of the roles, if any are given. */
+  isValid(caller: Principal, roles?: Roles): boolean {
     if (this.open) return true;
     const user = this.userOf(caller);
-    return user !== undefined && (role === undefined || user.roles.includes(role));
+    return user !== undefined && (roles === undefined || hasRole(user, roles));
   }
 
   private userOf({ name, credentials }: Principal): User | undefined {
@@ -246,6 +258,25 @@ export class Authenticator {
   private digest(password: string): Buffer {
     return createHmac('sha256', this.key).update(password).digest();
   }
+}
+
+function hasRole(user: User, roles: Roles): boolean {
+  if (typeof roles === 'string') return user.roles.includes(roles);
+  for (const role of roles) if (user.roles.includes(role)) return true;
+  return false;
+}
+
+export const quoteRoles = (roles: Roles): string => `"${[roles].flat().join('" or "')}"`;
+
+/**
+ * A requested pattern is matched like a name. Only a `*` of the user's pattern can match a `*` in it, so a match means
+ * that the user's pattern covers every channel of the requested one.
+ */
+function channelProblem({ channels }: User, scope: ChannelScope): string | null {
+  if (channels === null) return null;
+  if (scope === null) return 'is limited to certain channels (access.users[].channels), and this call is not';
+  const denied = scope.find((name) => !channels.some((pattern) => pattern.matches(name)));
+  return denied === undefined ? null : `may not use ${JSON.stringify(denied.slice(0, 200))} (access.users[].channels)`;
 }
 
 /** Parses Basic or Bearer credentials. Returns null for any other header. */

@@ -5,11 +5,13 @@
 
 import type { AccessConfig, ApiConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
+import { recordInternalError } from '../../core/internal-error.js';
 import type { TokenBucket } from '../../core/util/token-bucket.js';
 import { MeshError } from '../../errors.js';
 import { matchesOrigin } from '../../net/origins.js';
 import type { Backplane } from '../backplane.js';
-import { Authenticator, type Principal, type Role } from './authenticator.js';
+import type { Declaration, Fields } from '../methods/declaration.js';
+import { Authenticator, type ChannelScope, type Principal, type Roles } from './authenticator.js';
 import type { ClientAddressResolver } from './client-address.js';
 import { oneSecond, RateLimit, rateLimitKey } from './rate-limit.js';
 
@@ -98,18 +100,40 @@ export class RequestGuard {
     transport: Transport,
     caller: Principal,
     address: string,
-    role: Role,
+    roles: Roles,
+    scope: ChannelScope = null,
     connectionBucket: TokenBucket | null = null,
   ): MeshError | null {
     this.calls[transport] = (this.calls[transport] ?? 0) + 1;
     if (!this.flushScheduled) this.countLater();
-    const forbidden = this.access.refusal(caller, role);
-    if (forbidden?.kind === 'forbidden') this.logFailedLogin(caller.name, address, forbidden.message);
+    const forbidden = this.accessRefusal(caller, address, roles, scope);
     if (forbidden !== null) return forbidden;
     const seconds = this.rate.take(caller.name === '' ? rateLimitKey(address) : caller.name);
     if (seconds > 0) return this.rateLimitError(caller, address, 'requestsPerSecond', seconds);
     const ownSeconds = connectionBucket?.take(this.now()) ?? 0;
     return ownSeconds === 0 ? null : this.rateLimitError(caller, address, 'connectionRequestsPerSecond', ownSeconds);
+  }
+
+  /** Checks the roles and channels of a validated call. Unlike `refusal`, it does not count a request. */
+  callRefusal(
+    { caller, address }: { readonly caller: Principal; readonly address: string },
+    method: Declaration,
+    params: Fields,
+  ): MeshError | null {
+    if (this.access.open) return null;
+    const scope = method.channels?.(params) ?? null;
+    const extraRoles = method.extraRoles?.(params) ?? null;
+    return (
+      this.accessRefusal(caller, address, method.roles, scope) ??
+      (extraRoles && this.accessRefusal(caller, address, extraRoles, scope))
+    );
+  }
+
+  /** Checks roles and channels, and logs a denial. */
+  accessRefusal(caller: Principal, address: string, roles: Roles, scope: ChannelScope): MeshError | null {
+    const refused = this.access.refusal(caller, roles, scope);
+    if (refused?.kind === 'forbidden') this.logFailedLogin(caller.name, address, refused.message);
+    return refused;
   }
 
   private rateLimitError(
@@ -144,7 +168,7 @@ export class RequestGuard {
     if (this.now() - this.lastFailureLogAt < FAILED_LOGIN_LOG_INTERVAL_MS) return;
     const fields = { event: 'wrong_login', user, address, logins: this.failedLogins } as const;
     if (why === undefined) this.backplane.log.warn('wrong login', fields);
-    else this.backplane.log.warn('request denied: the user lacks the required role', { ...fields, why });
+    else this.backplane.log.warn('request denied: the user lacks the required role or channel', { ...fields, why });
     this.lastFailureLogAt = this.now();
     this.failedLogins = 0;
   }
@@ -160,11 +184,9 @@ export class RequestGuard {
     return [...this.backplane.notReadyReasons(), ...(this.draining ? ['draining'] : []), ...others];
   }
 
-  /** Logs an unexpected exception and returns a generic error that does not expose it. */
+  /** Logs and counts an unexpected exception, and returns a generic error that does not expose it. */
   bug(error: unknown): MeshError {
-    this.backplane.log.error('API request failed with an internal error', {
-      error: error instanceof Error ? (error.stack ?? error.message) : String(error),
-    });
+    recordInternalError(this.backplane, 'an API request', error);
     return new MeshError('internal', "internal error; see the node's log for details");
   }
 }

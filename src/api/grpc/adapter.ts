@@ -1,7 +1,7 @@
 /** A compatibility gRPC service on the gRPC port. It shares the API's authentication, roles and limits. */
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import type { MeshError } from '../../errors.js';
-import type { Role } from '../auth/authenticator.js';
+import type { ChannelScope, Roles } from '../auth/authenticator.js';
 
 export interface GrpcAdapter {
   /** The service definition. All methods are unary. */
@@ -12,7 +12,7 @@ export interface GrpcAdapter {
   call(
     method: string,
     request: object,
-    authorize: (role: Role) => MeshError | null,
+    authorize: (roles: Roles, scope?: ChannelScope) => MeshError | null,
     respond: (response: object) => void,
   ): void;
 }

@@ -2,7 +2,7 @@
 import grpc, { type Metadata, type ServerInterceptor, type StatusObject } from '@grpc/grpc-js';
 import { ERRORS, type MeshError } from '../../errors.js';
 import { remoteEndpoint } from '../../net/address.js';
-import { ANONYMOUS, type Principal } from '../auth/authenticator.js';
+import { ANONYMOUS, NO_CHANNELS, type Principal } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
 
 export interface CallerInfo {
@@ -38,7 +38,7 @@ export function loginInterceptor(guard: RequestGuard, callers: Callers, beforeHe
             const authorization = String(metadata.get('authorization')[0] ?? '');
             guard.access.login(authorization, address, (error, caller) => {
               const reads = isHealth || method.path.startsWith(REFLECTION_PATH);
-              const refused = error ?? (reads ? guard.access.refusal(caller, 'read') : null);
+              const refused = error ?? (reads ? guard.access.refusal(caller, 'read', NO_CHANNELS) : null);
               if (refused !== null) {
                 guard.failed(refused);
                 return call.sendStatus(statusOf(refused));

@@ -3,6 +3,7 @@
  * proto/lumesh.proto, and tests compare the output with protobufjs. Unary calls use protobufjs.
  */
 import { isUtf8 } from 'node:buffer';
+import { type DeadLetter, deadLetterOf } from '../../core/history/consumers/dead-letter.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { Message, PublishResult } from '../../core/message.js';
 import type { MeshError } from '../../errors.js';
@@ -17,7 +18,7 @@ import {
   writeVarint,
 } from '../../wire/protobuf.js';
 import { StringInterner } from '../../wire/string-interner.js';
-import { invalid } from '../operations.js';
+import { invalid } from '../json.js';
 import type { SubscribeResult } from '../subscriber-session.js';
 import type { Framed } from './framed-writer.js';
 
@@ -30,11 +31,13 @@ export interface PublishRequest {
   readonly binary: boolean;
   readonly id: RequestId;
   /** The idempotency key, if any. */
-  readonly key: string | undefined;
+  readonly idempotencyKey: string | undefined;
   /** The caller's trace context, if any. */
   readonly traceparent: string | undefined;
   /** The client ID of the connection to exclude, if any. */
   readonly exclude: string | undefined;
+  readonly ifPosition: string | undefined;
+  readonly wait: boolean;
 }
 
 const NO_BYTES = new Uint8Array(0);
@@ -55,9 +58,13 @@ const ERROR = 0x2a;
 const KEY = 0x2a;
 const TRACEPARENT = 0x32;
 const EXCLUDE = 0x3a;
+const IF_POSITION = 0x42;
+const WAIT = 0x48;
+const DUPLICATE = 0x38;
 const POSITION = 0x2a;
 const BEGAN = 0x32;
 const GAP = 0x38;
+const DEAD_LETTER = 0x52;
 const REPLY_POSITION = 0x32;
 const RECOVERED = 0x10;
 const REASON = 0x1a;
@@ -71,6 +78,8 @@ export function decodePublish(reader: ByteReader): PublishRequest {
   let key: string | undefined;
   let traceparent: string | undefined;
   let exclude: string | undefined;
+  let ifPosition: string | undefined;
+  let wait = true;
   while (reader.at < reader.end) {
     const tag = reader.varint();
     if (tag === CHANNEL) channel = textOf(reader, channels);
@@ -80,9 +89,11 @@ export function decodePublish(reader: ByteReader): PublishRequest {
     else if (tag === ID) id = idOf(reader);
     else if (tag === TRACEPARENT) traceparent = reader.text() || undefined;
     else if (tag === EXCLUDE) exclude = reader.text() || undefined;
+    else if (tag === IF_POSITION) ifPosition = reader.text() || undefined;
+    else if (tag === WAIT) wait = reader.varint() !== 0;
     else reader.skip(tag);
   }
-  return { channel, data, binary, id, key, traceparent, exclude };
+  return { channel, data, binary, id, idempotencyKey: key, traceparent, exclude, ifPosition, wait };
 }
 
 function idOf(reader: ByteReader): RequestId {
@@ -141,7 +152,7 @@ class CountsReply implements Framed {
 
 /** Encodes a PublishReply. `error` is null on success. */
 export function encodeReply(id: RequestId, error: MeshError | null, result: PublishResult): Framed {
-  if (error === null && result.unconfirmed.length === 0) return new CountsReply(id, result);
+  if (error === null && result.unconfirmed.length === 0 && !result.known) return new CountsReply(id, result);
   const parts: Uint8Array[] = [];
   const head = Buffer.allocUnsafe(countsSize(result));
   if (error === null) {
@@ -154,17 +165,27 @@ export function encodeReply(id: RequestId, error: MeshError | null, result: Publ
   parts.push(tail);
   if (error !== null) parts.push(field(ERROR, encodeError(error)));
   if (result.position !== undefined) parts.push(field(REPLY_POSITION, Buffer.from(formatPosition(result.position))));
+  if (result.known) parts.push(Buffer.from([DUPLICATE, 1]));
   return Buffer.concat(parts);
 }
 
 /** Encodes a Message. `pattern` is the matching pattern, or null for a channel subscription. */
-export function encodeMessage({ channel, data, binary, position }: Message, pattern: string | null): Buffer {
+export function encodeMessage(message: Message, pattern: string | null): Buffer {
+  const { channel, data, binary, position } = message;
   const parts = [field(CHANNEL, Buffer.from(channel))];
   if (data.length > 0) parts.push(field(DATA, data));
   if (binary) parts.push(Buffer.from([BINARY, 1]));
   if (pattern !== null) parts.push(field(PATTERN, Buffer.from(pattern)));
   if (position !== undefined) parts.push(field(POSITION, Buffer.from(formatPosition(position))));
+  const deadLetter = deadLetterOf(message);
+  if (deadLetter !== undefined) parts.push(field(DEAD_LETTER, encodeDeadLetter(deadLetter)));
   return Buffer.concat(parts);
+}
+
+/** Its fields have the numbers 1 to 4. */
+function encodeDeadLetter({ channel, consumer, position, attempts }: DeadLetter): Buffer {
+  const texts = [channel, consumer, position].map((text, i) => field((i + 1) * 8 + 2, Buffer.from(text)));
+  return Buffer.concat([...texts, number(4 * 8, attempts)]);
 }
 
 /** Encodes a Message that reports the result of a recovery. */

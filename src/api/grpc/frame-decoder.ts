@@ -5,7 +5,7 @@ import { gunzipSync, inflateSync } from 'node:zlib';
 import { MeshError } from '../../errors.js';
 import { CHUNK_OVERHEAD_BYTES } from '../../flow-control/inbound-budget.js';
 import { ByteReader } from '../../wire/protobuf.js';
-import { invalid } from '../operations.js';
+import { invalid } from '../json.js';
 
 const HEADER_BYTES = 5;
 const EMPTY = Buffer.alloc(0);

@@ -5,7 +5,8 @@ import type { Cancel } from '../../core/ports.js';
 import type { PresenceChangeEntry } from '../../core/presence/entry-codec.js';
 import type { MeshError } from '../../errors.js';
 import type { FollowOutcome } from '../backplane.js';
-import { invalid, presenceError } from '../operations.js';
+import { presenceError } from '../handlers/reading.js';
+import { invalid } from '../json.js';
 import { type StreamContext, StreamSession } from './stream-session.js';
 
 export interface FollowPresenceRequest {

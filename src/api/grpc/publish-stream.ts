@@ -8,8 +8,11 @@ import { Fifo } from '../../core/util/fifo.js';
 import { MeshError } from '../../errors.js';
 import type { FairScheduler, Schedulable } from '../../flow-control/fair-scheduler.js';
 import type { InboundSource } from '../../flow-control/inbound-budget.js';
-import type { ByteReader } from '../../wire/protobuf.js';
-import { type Done, invalid, type Operations } from '../operations.js';
+import { type ByteReader, MalformedBatch } from '../../wire/protobuf.js';
+import { type ChannelScope, NO_CHANNELS } from '../auth/authenticator.js';
+import type { Backplane } from '../backplane.js';
+import { invalid } from '../json.js';
+import { NO_COUNTS, type Published, publish, tracedBackplane } from '../publisher.js';
 import { statusOf } from './auth-interceptor.js';
 import { decodePublish, encodeReply, type PublishRequest, type RequestId, validatePayload } from './codec.js';
 import type { GrpcFrameDecoder } from './frame-decoder.js';
@@ -24,10 +27,12 @@ const MAX_QUEUED_BYTES = 1024 * 1024;
 const REQUESTS_PER_SLICE = 16;
 
 export interface PublishStreamDeps {
-  readonly operations: Operations;
+  readonly backplane: Backplane;
   readonly scheduler: FairScheduler;
-  /** Applies the role and rate limits to the next request. Returns an error, or null if it is allowed. */
-  refusal(): MeshError | null;
+  /** Applies the role, channel and rate limits to the next request. Returns an error, or null if it is allowed. */
+  refusal(scope: ChannelScope): MeshError | null;
+  /** Reports an unexpected exception, and returns the error for the caller. */
+  bug(error: unknown): MeshError;
   /** Counts an error. */
   failed(error: MeshError): void;
 }
@@ -37,8 +42,6 @@ interface Slot {
   readonly id: RequestId;
   reply: Framed | null;
 }
-
-const EMPTY_RESULT: PublishResult = { success: 0, fail: 0, unconfirmed: [] };
 
 export class PublishStream implements Schedulable, InboundSource {
   private readonly slots = new Fifo<Slot>();
@@ -117,8 +120,7 @@ export class PublishStream implements Schedulable, InboundSource {
       const message = this.messages.next();
       if (message !== null) this.handleRequest(message);
     } catch (error) {
-      if (!(error instanceof MeshError)) throw error;
-      this.fail(error);
+      this.fail(error instanceof MeshError ? error : this.deps.bug(error));
     }
   }
 
@@ -131,17 +133,19 @@ export class PublishStream implements Schedulable, InboundSource {
     const request = requestOf(message);
     const slot: Slot = { id: request?.id ?? 0, reply: null };
     this.slots.push(slot);
-    const done: Done<PublishResult> = (error, result) => this.settle(slot, error, result);
-    const problem = request === null ? invalid('the message is not a valid PublishRequest') : validatePayload(request);
-    const refused = this.deps.refusal() ?? problem;
-    if (refused !== null || request === null) return done(refused, EMPTY_RESULT);
-    const { channel, data, binary, key, traceparent, exclude } = request;
-    this.operationsOf(traceparent).publish(channel, data, binary, true, done, key, exclude);
+    const done: Published = (error, result) => this.settle(slot, error, result);
+    const refused =
+      request === null
+        ? (this.deps.refusal(NO_CHANNELS) ?? invalid('the message is not a valid PublishRequest'))
+        : (this.deps.refusal([request.channel]) ??
+          validatePayload(request) ??
+          publish(this.backplaneOf(request), request, request, done));
+    if (refused !== null) done(refused, NO_COUNTS);
   }
 
-  private operationsOf(traceparent: string | undefined): Operations {
-    const { operations } = this.deps;
-    return traceparent === undefined ? operations : operations.of(() => traceparent);
+  private backplaneOf({ traceparent }: PublishRequest): Backplane {
+    const { backplane } = this.deps;
+    return traceparent === undefined ? backplane : tracedBackplane(backplane, { traceparent: () => traceparent });
   }
 
   /** Stores a reply and writes all completed replies at the front of the queue. */
@@ -165,7 +169,8 @@ export class PublishStream implements Schedulable, InboundSource {
 function requestOf(message: ByteReader): PublishRequest | null {
   try {
     return decodePublish(message);
-  } catch {
-    return null;
+  } catch (error) {
+    if (error instanceof MalformedBatch) return null;
+    throw error;
   }
 }

@@ -1,18 +1,12 @@
 /** The gRPC API (proto/lumesh.proto), together with the standard health and reflection services. */
 
 import type { Http2Session, IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
-import grpc, {
-  type Metadata,
-  type ServerUnaryCall,
-  type ServerWritableStream,
-  type sendUnaryData,
-} from '@grpc/grpc-js';
+import grpc, { type ServerUnaryCall, type ServerWritableStream, type sendUnaryData } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
 import type { HealthImplementation } from 'grpc-health-check';
 import type { ApiConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import { formatPosition } from '../../core/history/log/position.js';
-import type { Position, PublishResult } from '../../core/message.js';
 import type { LogFields } from '../../core/ports.js';
 import { MeshError } from '../../errors.js';
 import type { FairScheduler } from '../../flow-control/fair-scheduler.js';
@@ -25,17 +19,19 @@ import { packagePath } from '../../runtime/package-path.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import { withTimeout } from '../../runtime/with-timeout.js';
 import { readStrictly } from '../../wire/text-encoding.js';
-import { CONSUMER_METHODS } from '../admin/consumers.js';
-import type { Principal } from '../auth/authenticator.js';
+import { type ChannelScope, NO_CHANNELS, type Principal, type Roles } from '../auth/authenticator.js';
 import { drainingError, type RequestGuard } from '../auth/request-guard.js';
 import type { Backplane } from '../backplane.js';
+import type { Dispatcher } from '../dispatcher.js';
 import { tooLarge } from '../http/exchange.js';
-import { invalid, type Operations } from '../operations.js';
+import { invalid } from '../json.js';
+import type { Fields } from '../methods/declaration.js';
+import { METHODS } from '../methods/table.js';
+import { type Published, publish, tracedBackplane } from '../publisher.js';
 import type { TlsContext } from '../tls-context.js';
 import type { GrpcAdapter } from './adapter.js';
 import { type Callers, callerOf, HEALTH_PATH, loginInterceptor, statusOf } from './auth-interceptor.js';
-import { type PublishRequest, validatePayload } from './codec.js';
-import { callConsumerMethod, GRPC_CONSUMER_METHODS } from './consumer-methods.js';
+import { validatePayload } from './codec.js';
 import { GrpcFrameDecoder } from './frame-decoder.js';
 import { type StreamHandler, serializeBatch } from './grpc-js-internals.js';
 import { type ConnectionHandler, GrpcPort } from './listener.js';
@@ -46,10 +42,11 @@ import { reflectionOf } from './reflection.js';
 import { StreamBuffers } from './stream-buffers.js';
 import { interceptStreams } from './stream-dispatcher.js';
 import { GrpcSubscription, type SubscribeRequest } from './subscribe-stream.js';
+import { paramsOf, replyOf, UNARY_METHODS, type UnaryMethod } from './unary-methods.js';
 
 export interface GrpcDeps {
   readonly guard: RequestGuard;
-  readonly operations: Operations;
+  readonly dispatcher: Dispatcher;
   readonly backplane: Backplane;
   readonly limits: ApiConfig;
   readonly scheduler: FairScheduler;
@@ -63,7 +60,6 @@ export interface GrpcDeps {
 /** A deserialized request, or the error to respond with if the message is malformed or too large. */
 type Decoded<T> = T | MeshError;
 type Unary = (call: ServerUnaryCall<Decoded<unknown>, unknown>, callback: sendUnaryData<unknown>) => void;
-type UnaryCallback = (error: MeshError | null, response: object | null) => void;
 
 /** The session of a server-streaming call. */
 interface ServerStream<Q> extends Session {
@@ -71,23 +67,20 @@ interface ServerStream<Q> extends Session {
   close(error: MeshError): void;
 }
 
-interface SendRequest {
-  readonly client_id: string;
+/** A PublishRequest as protobufjs decodes it. */
+interface UnaryPublish {
+  readonly channel: string;
   readonly data: Buffer;
   readonly binary: boolean;
-}
-interface HistoryRequest {
-  readonly channel: string;
-  readonly limit: number;
-  readonly since: string;
-  readonly reverse: boolean;
+  readonly key: string;
+  readonly traceparent: string;
+  readonly exclude: string;
+  readonly if_position: string;
+  readonly wait?: boolean;
 }
 
-interface PresenceRequest {
-  readonly channel: string;
-  readonly limit: number;
-  readonly counts_only: boolean;
-}
+/** The roles of which a caller needs one, and the channels of the call. */
+type Permission = readonly [Roles, ChannelScope];
 
 const healthCheck = lazyPackage<typeof import('grpc-health-check')>('grpc-health-check');
 
@@ -117,8 +110,11 @@ export class GrpcApi {
   private readonly stopHealthTimer: () => void;
   private open = 0;
   private encodePresence: (event: object) => Buffer = () => Buffer.alloc(0);
-  /** Open server-streaming calls, each with a function that ends it. */
-  private readonly subscribed = new Map<ServerWritableStream<unknown, unknown>, (error: MeshError) => void>();
+  /** Open server-streaming calls, each with the roles that it needs and a function that ends it. */
+  private readonly subscribed = new Map<
+    ServerWritableStream<unknown, unknown>,
+    { readonly roles: Roles; close(error: MeshError): void }
+  >();
   private readonly publishing = new Set<PublishStream>();
   private readonly buffers: StreamBuffers;
 
@@ -186,10 +182,10 @@ export class GrpcApi {
     }
   }
 
-  /** Ends the streams of users that have lost read access. */
+  /** Ends the streams of users that have lost access. */
   recheck(): void {
-    for (const [call, close] of this.subscribed) {
-      const refused = this.deps.guard.access.refusal(callerOf(this.callers, call.metadata).caller, 'read');
+    for (const [call, { roles, close }] of this.subscribed) {
+      const refused = this.deps.guard.access.refusal(callerOf(this.callers, call.metadata).caller, roles, NO_CHANNELS);
       if (refused !== null) close(refused);
     }
   }
@@ -200,7 +196,7 @@ export class GrpcApi {
    */
   drain(): void {
     this.updateHealth();
-    for (const end of [...this.subscribed.values()]) end(drainingError());
+    for (const { close } of [...this.subscribed.values()]) close(drainingError());
     for (const stream of this.publishing) stream.close(drainingError());
     // Close the sessions directly. grpc-js's own drain would abort them after a timeout and not wait for them at
     // shutdown.
@@ -237,14 +233,12 @@ export class GrpcApi {
     for (const name of ['Subscribe', 'FollowPresence'])
       methods[name] = { ...methods[name], responseSerialize: serializeBatch };
     this.server.addService(methods, {
-      publish: this.unary<PublishRequest>('write', this.publish.bind(this)),
-      send: this.unary<SendRequest>('write', this.send.bind(this)),
+      publish: (call: ServerUnaryCall<Decoded<UnaryPublish>, unknown>, callback: sendUnaryData<unknown>) =>
+        this.publish(call, callback),
       subscribe: (call: ServerWritableStream<Decoded<SubscribeRequest>, unknown>) => this.subscribe(call),
-      history: this.unary<HistoryRequest>('read', this.history.bind(this)),
-      presence: this.unary<PresenceRequest>('read', this.presence.bind(this)),
       followPresence: (call: ServerWritableStream<Decoded<FollowPresenceRequest>, unknown>) =>
         this.followPresence(call),
-      ...this.consumerMethods(),
+      ...Object.fromEntries(Object.entries(UNARY_METHODS).map(([name, method]) => [name, this.unary(method)])),
     });
     for (const adapter of this.deps.adapters) this.addAdapter(adapter);
     this.health = new (healthCheck().HealthImplementation)({ '': 'NOT_SERVING', [SERVICE]: 'NOT_SERVING' });
@@ -253,23 +247,12 @@ export class GrpcApi {
     return { notePath: reflectionOf(this.server, definition(), [SERVICE, HEALTH_PATH.split('/')[1]]) };
   }
 
-  private consumerMethods(): Record<string, Unary> {
-    const methods = Object.entries(GRPC_CONSUMER_METHODS).map(([name, method]): [string, Unary] => [
-      name,
-      (call, callback) =>
-        this.unary<Record<string, unknown>>(CONSUMER_METHODS[method].role, (request, done) =>
-          callConsumerMethod(this.deps.operations.admin, method, request, done, () => call.cancelled),
-        )(call, callback),
-    ]);
-    return Object.fromEntries(methods);
-  }
-
   private addAdapter(adapter: GrpcAdapter): void {
     const methods = Object.keys(adapter.service).map((name) => {
       const serve: Unary = (call, callback) => {
         if (call.request instanceof MeshError) return this.refuse(callback, call.request);
         try {
-          const authorize = (role: 'read' | 'write') => this.refusal(call, role);
+          const authorize = (roles: Roles, scope: ChannelScope = null) => this.refusal(call, roles, scope);
           adapter.call(name, call.request as object, authorize, (response) => callback(null, response));
         } catch (error) {
           this.refuse(callback, this.deps.guard.bug(error));
@@ -293,7 +276,9 @@ export class GrpcApi {
       if (bytes.length > maxBodyBytes) return tooLarge(maxBodyBytes);
       try {
         return readStrictly(method.requestDeserialize, bytes);
-      } catch {
+      } catch (error) {
+        // protobufjs reports malformed input with a plain Error or a RangeError.
+        if (error instanceof TypeError || error instanceof ReferenceError) return this.deps.guard.bug(error);
         return invalid(`the message is not a valid ${method.path.split('/')[2]}Request`);
       }
     };
@@ -307,38 +292,59 @@ export class GrpcApi {
     return { ...method, requestDeserialize, responseSerialize };
   }
 
-  /** Wraps a unary handler with the role, rate limit and request checks. */
-  private unary<Q>(
-    role: 'read' | 'write',
-    serve: (request: Q, done: UnaryCallback, metadata: Metadata) => void,
-  ): Unary {
+  /** Returns the handler of a call that translates to a method of the table. */
+  private unary({ method: name, params = paramsOf, reply = replyOf }: UnaryMethod): Unary {
+    const method = METHODS[name];
+    const presenter = { result: reply };
     return (call, callback) => {
       const { request, metadata } = call;
-      const done: UnaryCallback = (error, response) => {
+      const refused = this.refusal(call, method.roles, NO_CHANNELS);
+      const fields = refused ?? (request instanceof MeshError ? request : params(request as Fields));
+      if (fields instanceof MeshError) return this.refuse(callback, fields);
+      const context = {
+        ...callerOf(this.callers, metadata),
+        isCancelled: () => call.cancelled,
+        traceparent: () => undefined,
+      };
+      this.deps.dispatcher.run(method, fields, context, presenter, (error, response) => {
         if (error !== null) this.refuse(callback, error);
         else callback(null, response);
-      };
-      const refused = this.refusal(call, role);
-      if (refused !== null) done(refused, null);
-      else if (request instanceof MeshError) done(request, null);
-      else serve(request as Q, done, metadata);
+      });
     };
   }
 
-  private publish(request: PublishRequest, done: UnaryCallback, metadata: Metadata): void {
-    const problem = validatePayload(request);
-    if (problem !== null) return done(problem, null);
-    const { channel, data, binary, key, traceparent, exclude } = request;
-    const operations = this.deps.operations.of(() => traceparent || metadata.get('traceparent')[0]);
-    const counted = (error: MeshError | null, result: PublishResult): void => done(error, withText(result));
-    operations.publish(channel, data, binary, true, counted, key || undefined, exclude || undefined);
-  }
-
-  private send(request: SendRequest, done: UnaryCallback): void {
-    const problem = validatePayload(request);
-    if (problem !== null) return done(problem, null);
-    const { client_id, data, binary } = request;
-    this.deps.operations.send(client_id, data, binary, (error) => done(error, {}));
+  private publish(call: ServerUnaryCall<Decoded<UnaryPublish>, unknown>, callback: sendUnaryData<unknown>): void {
+    const { request } = call;
+    const { roles } = METHODS.publish;
+    if (request instanceof MeshError) return this.refuse(callback, this.refusal(call, roles, NO_CHANNELS) ?? request);
+    const { key, exclude, if_position, wait } = request;
+    const options = {
+      idempotencyKey: key || undefined,
+      exclude: exclude || undefined,
+      ifPosition: if_position || undefined,
+      wait,
+    };
+    const published: Published = (error, { success, fail, unconfirmed, position, known }) => {
+      if (error !== null) this.refuse(callback, error);
+      else
+        callback(null, {
+          success,
+          fail,
+          unconfirmed,
+          position: position && formatPosition(position),
+          duplicate: known,
+        });
+    };
+    const traceparent = (): unknown => request.traceparent || call.metadata.get('traceparent')[0];
+    try {
+      const refused =
+        this.refusal(call, roles, [request.channel]) ??
+        validatePayload(request) ??
+        publish(tracedBackplane(this.deps.backplane, { traceparent }), request, options, published);
+      if (refused !== null) this.refuse(callback, refused);
+    } catch (error) {
+      this.refuse(callback, this.deps.guard.bug(error));
+    }
   }
 
   private publishStream(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
@@ -351,7 +357,10 @@ export class GrpcApi {
       forwarded: String(headers.forwarded ?? ''),
     }));
     guard.access.login(headers.authorization ?? '', address, (error, caller) => {
-      const denied = error ?? guard.access.refusal(caller, 'write') ?? (guard.draining ? drainingError() : null);
+      const denied =
+        error ??
+        guard.access.refusal(caller, METHODS.publish.roles, NO_CHANNELS) ??
+        (guard.draining ? drainingError() : null);
       if (denied === null) return this.readPublishes(call, headers, caller, address);
       guard.failed(denied);
       call.end(statusOf(denied));
@@ -359,13 +368,14 @@ export class GrpcApi {
   }
 
   private readPublishes(call: GrpcCall, headers: IncomingHttpHeaders, caller: Principal, address: string): void {
-    const { limits, operations, guard, scheduler } = this.deps;
+    const { limits, backplane, guard, scheduler } = this.deps;
     const rate = guard.connectionRate();
     const messages = new GrpcFrameDecoder(limits.maxBodyBytes, String(headers['grpc-encoding'] ?? 'identity'));
     const publishes = new PublishStream(call, messages, {
-      operations,
+      backplane,
       scheduler,
-      refusal: () => guard.refusal('grpc', caller, address, 'write', rate),
+      refusal: (scope) => guard.refusal('grpc', caller, address, METHODS.publish.roles, scope, rate),
+      bug: (error) => guard.bug(error),
       failed: (error) => guard.failed(error),
     });
     this.publishing.add(publishes);
@@ -376,16 +386,17 @@ export class GrpcApi {
   private follow<Q>(
     call: ServerWritableStream<Decoded<Q>, unknown>,
     open: (ended: (error: MeshError | null) => void, logFields: LogFields) => ServerStream<Q>,
-    role: 'read' | 'write' = 'read',
+    permissionOf: (request: Q) => Permission,
   ): void {
     const { request } = call;
     const { guard } = this.deps;
-    const decodeError = request instanceof MeshError ? request : null;
-    const refused = decodeError ?? this.refusal(call, role) ?? (guard.draining ? drainingError() : null);
     const end = (error: MeshError): void => {
       guard.failed(error);
       call.emit('error', statusOf(error));
     };
+    if (request instanceof MeshError) return end(request);
+    const [roles, scope] = permissionOf(request);
+    const refused = this.refusal(call, roles, scope) ?? (guard.draining ? drainingError() : null);
     if (refused !== null) return end(refused);
     this.countStream(call);
     const { caller, address } = callerOf(this.callers, call.metadata);
@@ -394,42 +405,37 @@ export class GrpcApi {
       if (error !== null) end(error);
     };
     const stream = open(ended, { client: address, user: caller.name, transport: 'grpc' });
-    this.subscribed.set(call, (error) => stream.close(error));
+    this.subscribed.set(call, { roles, close: (error) => stream.close(error) });
     this.buffers.attach(call.metadata, stream);
-    stream.begin(request as Q);
+    stream.begin(request);
   }
 
   private subscribe(call: ServerWritableStream<Decoded<SubscribeRequest>, unknown>): void {
-    // A consumer changes stored state.
-    const role = 'consumer' in call.request && call.request.consumer ? 'write' : 'read';
-    this.follow(call, (ended, logFields) => new GrpcSubscription(call, this.deps, ended, logFields), role);
+    const permissionOf = ({ channels, patterns, consumer }: SubscribeRequest): Permission => [
+      METHODS.subscribe.extraRoles?.({ consumer: consumer || undefined }) ?? METHODS.subscribe.roles,
+      [...channels, ...patterns],
+    ];
+    this.follow(call, (ended, logFields) => new GrpcSubscription(call, this.deps, ended, logFields), permissionOf);
   }
 
   private followPresence(call: ServerWritableStream<Decoded<FollowPresenceRequest>, unknown>): void {
     const { backplane, limits, outbound } = this.deps;
     const deps = { backplane, limits, outbound, encode: this.encodePresence };
-    this.follow(call, (ended, logFields) => new GrpcPresence(call, deps, ended, logFields));
+    const permissionOf = ({ channel }: FollowPresenceRequest): Permission => [
+      METHODS['presence.follow'].roles,
+      [channel],
+    ];
+    this.follow(call, (ended, logFields) => new GrpcPresence(call, deps, ended, logFields), permissionOf);
   }
 
-  private history({ channel, limit, since, reverse }: HistoryRequest, done: UnaryCallback): void {
-    const query = { limit: limit || undefined, since: since || undefined, reverse };
-    this.deps.operations.history(channel, query, (error, history) =>
-      done(error, history && { ...withText(history), messages: history.messages.map(withText) }),
-    );
-  }
-
-  private presence({ channel, limit, counts_only }: PresenceRequest, done: UnaryCallback): void {
-    const query = { limit: counts_only ? 0 : limit || undefined };
-    this.deps.operations.presence(channel, query, (error, presence) => done(error, presence && withText(presence)));
-  }
-
-  /** Applies the role and rate limits to one request. */
+  /** Applies the role, channel and rate limits to one request. */
   private refusal(
-    call: grpc.ServerUnaryCall<unknown, unknown> | ServerWritableStream<unknown, unknown>,
-    role: 'read' | 'write',
-  ) {
-    const { caller, address } = callerOf(this.callers, call.metadata);
-    return this.deps.guard.refusal('grpc', caller, address, role);
+    { metadata }: { readonly metadata: grpc.Metadata },
+    roles: Roles,
+    scope: ChannelScope,
+  ): MeshError | null {
+    const { caller, address } = callerOf(this.callers, metadata);
+    return this.deps.guard.refusal('grpc', caller, address, roles, scope);
   }
 
   private refuse(callback: sendUnaryData<unknown>, error: MeshError): void {
@@ -447,9 +453,4 @@ export class GrpcApi {
     call.once('cancelled', close);
     call.once('finish', close);
   }
-}
-
-/** Converts the position to the string form that the protobuf messages use. */
-function withText<T extends { readonly position?: Position }>({ position, ...rest }: T): object {
-  return position === undefined ? rest : { ...rest, position: formatPosition(position) };
 }

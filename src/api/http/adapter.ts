@@ -1,6 +1,6 @@
 /** A compatibility HTTP API on the API port. It shares the API's authentication, roles and limits. */
 import type { MeshError } from '../../errors.js';
-import type { Principal, Role } from '../auth/authenticator.js';
+import type { ChannelScope, Principal, Roles } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
 import type { GrpcAdapter } from '../grpc/adapter.js';
 import type { Exchange } from './exchange.js';
@@ -18,7 +18,7 @@ export interface HttpAdapter {
   serve(
     path: string,
     body: string,
-    authorize: (role: Role) => MeshError | null,
+    authorize: (roles: Roles, scope?: ChannelScope) => MeshError | null,
     respond: (json: string, status?: number) => void,
   ): void;
   /** The gRPC version of the same API. */
@@ -34,7 +34,8 @@ function post(guard: RequestGuard, maxBodyBytes: number, adapter: HttpAdapter, e
   const key = adapter.keyOf((name) => exchange.request.header(name));
   const identify = (known: (caller: Principal) => void): void => exchange.login(known, key);
   exchange.receive(maxBodyBytes, identify, (caller, body) => {
-    const authorize = (role: Role): MeshError | null => guard.refusal('http', caller, exchange.address, role);
+    const authorize = (roles: Roles, scope: ChannelScope = null): MeshError | null =>
+      guard.refusal('http', caller, exchange.address, roles, scope);
     try {
       adapter.serve(exchange.request.path, body, authorize, (json, status = 200) =>
         exchange.respond({ status, type: 'application/json', body: json }),

@@ -51,7 +51,8 @@ export interface HttpConnectionDeps {
   now(): number;
   /** Handles a request. Its body may not have arrived yet. */
   serve(request: Request): void;
-  errorReply(error: ProtocolError): Reply;
+  /** `path` is empty if the request could not be parsed. */
+  errorReply(error: ProtocolError, path: string): Reply;
   /** While the node drains, each connection is closed after its next response. */
   draining(): boolean;
   /** Called when the last response has been written. The connection may still linger. */
@@ -172,6 +173,10 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
     return endpointText(this.peer);
   }
 
+  get hasClientLeft(): boolean {
+    return this.clientEnded || this.socketClosed;
+  }
+
   get socketBufferedBytes(): number {
     return this.socket.destroyed ? 0 : this.socket.writableLength;
   }
@@ -281,8 +286,10 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
   }
 
   endSlice(): void {
+    // Unread input pauses the socket, which would hide a disconnect while the request waits.
+    if (this.received && this.unread.length > 0 && !this.request?.wantsWebSocket) this.skipEmptyLines();
     const idle = this.unread.length === 0;
-    if (idle && !this.received && (this.clientEnded || this.socketClosed)) this.closeGracefully();
+    if (idle && !this.received && this.hasClientLeft) this.closeGracefully();
     const pause = this.state === 'open' && !idle;
     if (pause === this.socketPaused || this.socketClosed || this.state === 'closed') return;
     this.socketPaused = pause;
@@ -374,7 +381,7 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
   /** Sends an error response and closes the connection. */
   reject(error: ProtocolError): void {
     if (this.state !== 'open') return;
-    const reply = this.deps.errorReply(error);
+    const reply = this.deps.errorReply(error, this.request?.path ?? '');
     if (this.request === null) return this.closeGracefully(serialize(reply));
     this.respond(this.request, reply, true);
     this.closeGracefully();

@@ -6,9 +6,10 @@ import { isUtf8 } from 'node:buffer';
 import { MeshError } from '../../errors.js';
 import { matchesOrigin } from '../../net/origins.js';
 import { textOfHead } from '../../wire/text-encoding.js';
-import type { LoginDone, Principal, Role } from '../auth/authenticator.js';
+import type { ChannelScope, LoginDone, Principal, Roles } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
-import { errorEnvelope } from '../envelope.js';
+import { describeError } from '../methods/error.js';
+import { errorEnvelope } from '../v1/envelope.js';
 import type { Reply, Request } from './request.js';
 
 export class Exchange {
@@ -56,7 +57,7 @@ export class Exchange {
   refuse(error: MeshError, status: number = error.status, headers: Record<string, string> = {}): void {
     if (this.isFinished) return;
     this.guard.failed(error);
-    this.respond(errorReply(error, status, headers));
+    this.respond(errorReply(this.request.path, error, status, headers));
   }
 
   /** Authenticates the request, by API key if one is given. Sends the error response on failure. */
@@ -69,10 +70,10 @@ export class Exchange {
     else this.guard.access.loginByKey(textOfHead(key), this.address, onLogin);
   }
 
-  /** Authenticates the request and applies the role and rate limits. Sends the error response on failure. */
-  admit(role: Role, admitted: (caller: Principal) => void): void {
+  /** Authenticates the request and applies the role, channel and rate limits. Sends the error response on failure. */
+  admit(roles: Roles, admitted: (caller: Principal) => void, scope: ChannelScope = null): void {
     this.login((caller) => {
-      const refused = this.guard.refusal('http', caller, this.address, role);
+      const refused = this.guard.refusal('http', caller, this.address, roles, scope);
       if (refused !== null) this.refuse(refused);
       else admitted(caller);
     });
@@ -123,7 +124,9 @@ export class Exchange {
 const JSON_TYPE = 'application/json';
 const MISDIRECTED = 421;
 
+/** Builds an error response in the format of the API version that `path` belongs to. */
 export function errorReply(
+  path: string,
   error: MeshError,
   status: number = error.status,
   extraHeaders: Record<string, string> = {},
@@ -131,7 +134,9 @@ export function errorReply(
   const headers = { ...extraHeaders };
   if (status === 401) headers['www-authenticate'] = 'Basic realm="lumesh", charset="UTF-8"';
   if (error.retryAfter !== undefined) headers['retry-after'] = String(Math.max(1, Math.ceil(error.retryAfter)));
-  return { status, type: JSON_TYPE, body: errorEnvelope(error, null), headers };
+  const isVersion2 = path.startsWith('/v2/') || path === '/ws/v2';
+  const body = isVersion2 ? JSON.stringify({ error: describeError(error) }) : errorEnvelope(error);
+  return { status, type: JSON_TYPE, body, headers };
 }
 
 export function tooLarge(max: number): MeshError {

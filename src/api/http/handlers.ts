@@ -1,35 +1,114 @@
-/** Serves the methods of methods.ts over HTTP. Metrics, health, OpenAPI and the console are in system-routes.ts. */
+/** Runs the methods of any version for HTTP requests, and routes requests. The other pages are in system-routes.ts. */
 import { depthProblem } from '../../core/util/bigint-json.js';
 import { MeshError } from '../../errors.js';
-import type { Principal } from '../auth/authenticator.js';
+import { NO_CHANNELS, type Principal } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
-import { resultEnvelope } from '../envelope.js';
-import { API_METHODS, type Call, type Request, requestOfText } from '../methods.js';
-import { invalid, type Operations } from '../operations.js';
+import type { Dispatcher, Endpoint, JsonRequest } from '../dispatcher.js';
+import { parseObject } from '../json.js';
+import type { Fields } from '../methods/declaration.js';
+import type { Call, Method } from '../methods/table.js';
+import { fromZod } from '../openapi/json-schema.js';
 import type { ProtocolError } from './connection.js';
 import { Exchange, errorReply } from './exchange.js';
-import { PUBLISH_PATH, publishBody } from './publish-route.js';
-import type { Request as HttpRequest, Reply } from './request.js';
+import type { Reply, Request } from './request.js';
 import type { Routes, Serve } from './routes.js';
 
 export interface HttpDeps {
   readonly guard: RequestGuard;
-  readonly operations: Operations;
+  readonly dispatcher: Dispatcher;
   readonly maxBodyBytes: number;
 }
 
-export function routeCalls(routes: Routes, deps: HttpDeps): void {
-  routes.add(PUBLISH_PATH, 'POST', (exchange) => publish(deps, exchange));
-  for (const call of API_METHODS) {
-    if (call.http === null) continue;
-    const { verb, path } = call.http;
-    const serve: Serve = verb === 'POST' ? (exchange) => post(deps, call, exchange) : get(deps, call, path);
-    routes.add(path, verb, serve);
+interface RouteOptions {
+  /** Builds the response body from the result. By default, they are the same. */
+  readonly wrap?: (json: string) => string;
+  /** An empty body means that there are no parameters. */
+  readonly allowsEmptyBody?: boolean;
+}
+
+class HttpCall implements Call {
+  readonly address: string;
+
+  constructor(
+    readonly caller: Principal,
+    private readonly exchange: Exchange,
+  ) {
+    this.address = exchange.address;
+  }
+
+  isCancelled(): boolean {
+    return this.exchange.request.isAbandoned;
+  }
+
+  traceparent(): string {
+    return this.exchange.request.header('traceparent');
   }
 }
 
+/** Returns the handler of a route that takes its parameters as a JSON object in the body. */
+export function servePost(deps: HttpDeps, endpoint: Endpoint, options: RouteOptions): Serve {
+  const run = runner(deps, endpoint, options);
+  return (exchange) =>
+    exchange.receive(
+      deps.maxBodyBytes,
+      (known) => exchange.admit(endpoint.roles, known, NO_CHANNELS),
+      (caller, body) => {
+        const params = body === '' && options.allowsEmptyBody ? {} : parseObject(body);
+        if (params === null)
+          return exchange.refuse(
+            new MeshError('invalid_argument', depthProblem(body) ?? 'the body must be a JSON object'),
+          );
+        // Trimming removes a byte order mark.
+        run(exchange, caller, { params, source: () => body.trimStart() });
+      },
+    );
+}
+
+/** Returns the handler of a route that takes its parameters from the URL. */
+export function serveGet(
+  deps: HttpDeps,
+  endpoint: Endpoint,
+  paramsOf: (request: Request) => Fields | MeshError,
+  options: RouteOptions = {},
+): Serve {
+  const run = runner(deps, endpoint, options);
+  return (exchange) => {
+    const admitted = (caller: Principal): void => {
+      const params = paramsOf(exchange.request);
+      if (params instanceof MeshError) exchange.refuse(params);
+      else run(exchange, caller, { params, source: () => JSON.stringify(params) });
+    };
+    exchange.admit(endpoint.roles, admitted, NO_CHANNELS);
+  };
+}
+
+function runner({ dispatcher, guard }: HttpDeps, endpoint: Endpoint, { wrap }: RouteOptions) {
+  return (exchange: Exchange, caller: Principal, request: JsonRequest): void => {
+    try {
+      endpoint.run(dispatcher, request, new HttpCall(caller, exchange), (error, json) => {
+        if (error !== null) exchange.refuse(error);
+        else exchange.json(wrap === undefined ? json : wrap(json));
+      });
+    } catch (error) {
+      exchange.refuse(guard.bug(error));
+    }
+  };
+}
+
+/** The JSON Schema of each method's parameters, built on first use. */
+const schemas = new Map<Method, Readonly<Record<string, { readonly type?: string } | undefined>>>();
+
+/** Converts a query parameter to its declared type. An invalid value stays a string, which the method then rejects. */
+export function queryValue(method: Method, field: string, text: string): unknown {
+  if (!schemas.has(method)) schemas.set(method, fromZod(method.params).properties as never);
+  const type = schemas.get(method)?.[field]?.type;
+  if ((type === 'integer' || type === 'number') && /^-?[0-9]{1,16}(\.[0-9]+)?$/.test(text)) return Number(text);
+  if (type === 'boolean' && (text === 'true' || text === 'false')) return text === 'true';
+  return text;
+}
+
 /** Returns a handler that routes each request and passes unknown paths to `other`. */
-export function serveBy(routes: Routes, guard: RequestGuard, other: Serve): (request: HttpRequest) => void {
+export function serveBy(routes: Routes, guard: RequestGuard, other: Serve): (request: Request) => void {
   return (request) => {
     const exchange = new Exchange(guard, request);
     if (exchange.isFinished) return;
@@ -50,69 +129,11 @@ export function sendAllowedMethods(exchange: Exchange, methods: readonly string[
 }
 
 /** Builds the response for a malformed, oversized or timed-out request. */
-export function protocolErrorReply(guard: RequestGuard, { status, text }: ProtocolError): Reply {
+export function protocolErrorReply(guard: RequestGuard, { status, text }: ProtocolError, path: string): Reply {
   const kind = status === 429 ? 'overloaded' : status === 431 ? 'too_large' : 'invalid_argument';
   const error = new MeshError(kind, text, status === 429 ? 1 : undefined);
   guard.failed(error);
-  return errorReply(error, status);
-}
-
-function post(deps: HttpDeps, call: Call, exchange: Exchange): void {
-  const identify = (known: (caller: Principal) => void): void => exchange.admit(call.role, known);
-  exchange.receive(deps.maxBodyBytes, identify, (_, text) => runText(deps, call, exchange, text));
-}
-
-function publish(deps: HttpDeps, exchange: Exchange): void {
-  const identify = (known: (caller: Principal) => void): void => exchange.admit('write', known);
-  exchange.receive(deps.maxBodyBytes, identify, (_, body) => {
-    try {
-      const operations = deps.operations.of(() => exchange.request.header('traceparent'));
-      publishBody(operations, body, (error, json) => (error === null ? exchange.json(json) : exchange.refuse(error)));
-    } catch (error) {
-      exchange.refuse(deps.guard.bug(error));
-    }
-  });
-}
-
-function runText(deps: HttpDeps, call: Call, exchange: Exchange, text: string): void {
-  const request = requestOfText(text);
-  if (request === null) exchange.refuse(invalid(depthProblem(text) ?? 'the body must be a JSON object'));
-  else run(deps, call, exchange, { ...request, isCancelled: () => exchange.isFinished });
-}
-
-function get(deps: HttpDeps, call: Call, path: string): Serve {
-  const [before, after] = path.split('*');
-  const query = Object.entries(call.http?.query ?? {});
-  return (exchange) =>
-    exchange.admit(call.role, () => {
-      const own = exchange.request.path;
-      const tail = after === undefined ? '' : own.slice(before.length, own.length - after.length);
-      const sent = new URLSearchParams(query.length === 0 ? '' : exchange.request.query);
-      const named = decoded(tail);
-      const params: Record<string, unknown> = after === undefined ? {} : { c: named };
-      for (const [name, type] of query) params[name] = typed(sent.get(name), type);
-      if (named === null) exchange.refuse(invalid('the path is not URL-encoded UTF-8'));
-      else run(deps, call, exchange, { params, exact: () => params });
-    });
-}
-
-function run(deps: HttpDeps, call: Call, exchange: Exchange, request: Request): void {
-  try {
-    const operations = deps.operations.of(() => exchange.request.header('traceparent'));
-    call.run(operations, request, (error, json) => {
-      if (error !== null) exchange.refuse(error);
-      else exchange.json(resultEnvelope(json, null));
-    });
-  } catch (error) {
-    exchange.refuse(deps.guard.bug(error));
-  }
-}
-
-/** Converts a query parameter to its declared type. An invalid value stays a string, which the method then rejects. */
-function typed(text: string | null, type: 'string' | 'integer' | 'boolean'): unknown {
-  if (type === 'integer' && text !== null && /^[0-9]{1,15}$/.test(text)) return Number(text);
-  if (type === 'boolean' && (text === 'true' || text === 'false')) return text === 'true';
-  return text;
+  return errorReply(path, error, status);
 }
 
 /** Builds the response to an OPTIONS request or CORS preflight. */
@@ -128,11 +149,3 @@ function options(methods: readonly string[]): Reply {
 
 const allowed = (methods: readonly string[]): string =>
   methods.includes('GET') ? [...methods, 'HEAD', 'OPTIONS'].join(', ') : [...methods, 'OPTIONS'].join(', ');
-
-function decoded(text: string): string | null {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return null;
-  }
-}

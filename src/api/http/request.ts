@@ -48,6 +48,11 @@ export class Request {
     return this.connection.peer;
   }
 
+  /** True once the client has closed its side of the connection, which is how it aborts a request. */
+  get isAbandoned(): boolean {
+    return this.finished || this.connection.hasClientLeft;
+  }
+
   get isHttp10(): boolean {
     return this.message.httpVersionMinor === 0;
   }

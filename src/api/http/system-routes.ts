@@ -1,9 +1,11 @@
 /** Serves metrics, health checks, the OpenAPI document, the console and 404 responses. */
 import { MeshError } from '../../errors.js';
+import { lazy } from '../../runtime/lazy.js';
+import { NO_CHANNELS } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
 import type { Backplane } from '../backplane.js';
 import { openApi } from '../openapi/openapi.js';
-import { WEBSOCKET_PATH } from '../websocket/server.js';
+import { version1OpenApi } from '../v1/openapi.js';
 import type { Exchange } from './exchange.js';
 import { sendAllowedMethods } from './handlers.js';
 import type { Routes, Serve } from './routes.js';
@@ -32,16 +34,16 @@ export function routePages(routes: Routes, guard: RequestGuard, backplane: Backp
       (error) => exchange.refuse(guard.bug(error)),
     );
   });
-  const versions = JSON.stringify({ apis: ['v1'], version: backplane.version, node: backplane.nodeId });
+  const versions = JSON.stringify({ apis: ['v1', 'v2'], version: backplane.version, node: backplane.nodeId });
   routes.add('/version', 'GET', (exchange) => exchange.admit('read', () => exchange.json(versions)));
-  // The document is built on first use, because most nodes never serve it.
-  let document: string | undefined;
-  routes.add('/openapi.json', 'GET', (exchange) =>
-    exchange.admit('read', () => {
-      document ??= JSON.stringify(openApi(backplane.version));
-      exchange.json(document);
-    }),
-  );
+  for (const [path, describe] of [
+    ['/v2/openapi.json', openApi],
+    ['/openapi.json', version1OpenApi],
+  ] as const) {
+    // A description is built on first use, because most nodes never serve it.
+    const document = lazy(() => ({ json: JSON.stringify(describe(backplane.version)) }));
+    routes.add(path, 'GET', (exchange) => exchange.admit('read', () => exchange.json(document().json), NO_CHANNELS));
+  }
 }
 
 /** Returns the fallback handler, which serves console files or a 404. */
@@ -50,7 +52,7 @@ export function serveOther(asset: Asset): Serve {
     const { path, method, wantsWebSocket } = exchange.request;
     const name = path.slice(0, 200);
     if (wantsWebSocket) {
-      const text = `no WebSocket at ${name}; the WebSocket API is at ${WEBSOCKET_PATH}`;
+      const text = `no WebSocket at ${name}; the WebSocket API is at /ws/v1 and /ws/v2`;
       return exchange.refuse(new MeshError('no_such_method', text));
     }
     const page = asset(path);

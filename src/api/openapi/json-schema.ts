@@ -1,47 +1,51 @@
-/** Helpers for building the API's JSON schemas. */
+/** Converts the schemas of the method table to JSON Schema. */
 import * as z from 'zod';
 
-export type Schema = Readonly<Record<string, unknown>>;
-
-export const text = (description: string): Schema => ({ type: 'string', description });
-export const count = (description: string): Schema => ({ type: 'integer', minimum: 0, description });
-
-export function object(properties: Record<string, Schema>, required = Object.keys(properties)): Schema {
-  return { type: 'object', properties, required };
+export interface Schema {
+  readonly [keyword: string]: unknown;
+  readonly type?: string | readonly string[];
+  readonly title?: string;
+  readonly description?: string;
+  readonly properties?: Readonly<Record<string, Schema>>;
+  readonly required?: readonly string[];
+  readonly items?: Schema;
+  readonly anyOf?: readonly Schema[];
 }
-
-export const CHANNEL: Schema = {
-  type: 'string',
-  minLength: 1,
-  maxLength: 1024,
-  pattern: '^[^\\s\\u0000-\\u001f\\u007f-\\u009f]+$',
-  description: 'A channel name: 1 to 1,024 bytes of UTF-8 without white space or control characters.',
-};
 
 /** Converts a zod schema. Objects stay open unless they are strict, because a later release may add fields. */
 export function fromZod(schema: z.ZodType): Schema {
   const { $schema, ...converted } = z.toJSONSchema(schema, {
     io: 'input',
+    // A parameter with its own validator carries its JSON Schema as metadata.
+    unrepresentable: 'any',
     override({ jsonSchema }) {
       if (jsonSchema.minimum === Number.MIN_SAFE_INTEGER) delete jsonSchema.minimum;
       if (jsonSchema.maximum === Number.MAX_SAFE_INTEGER) delete jsonSchema.maximum;
     },
   });
-  return converted;
+  return mapSchemas(converted as Schema, describeNullable);
 }
 
-/** Returns the query parameters of an admin method: all parameters of a GET route that are not in its path. */
-export function querySchemas(route: string, params: z.ZodObject): Readonly<Record<string, Schema>> {
-  if (!route.startsWith('GET')) return {};
-  const fields = Object.entries(params.shape).filter(([name]) => name !== 'c' || !route.includes('*'));
-  return Object.fromEntries(fields.map(([name, field]) => [name, fromZod(field)]));
+/** Moves the description of a nullable value from its first alternative to the field, where tools look for it. */
+function describeNullable(schema: Schema): Schema {
+  if (schema.description !== undefined || schema.anyOf?.[1]?.type !== 'null') return schema;
+  const [{ description, ...value }, ...others] = schema.anyOf;
+  return { anyOf: [value, ...others], description };
 }
 
-/** Returns the schema of an admin method's request body, in which an optional parameter may also be null. */
-export function bodySchema(params: z.ZodObject): Schema {
-  const fields = Object.entries(params.shape).map(([name, field]) => [
-    name,
-    z.safeParse(field, undefined).success ? z.nullable(field) : field,
-  ]);
-  return fromZod(params.safeExtend(Object.fromEntries(fields)));
+/** Applies `change` to every schema in a tree, from the leaves to the root. */
+export function mapSchemas(schema: Schema, change: (schema: Schema) => Schema): Schema {
+  const inner = (child: Schema): Schema => mapSchemas(child, change);
+  const { properties, items, anyOf } = schema;
+  return change({
+    ...schema,
+    ...(properties && {
+      properties: Object.fromEntries(Object.entries(properties).map(([name, one]) => [name, inner(one)])),
+    }),
+    ...(items && { items: inner(items) }),
+    ...(anyOf && { anyOf: anyOf.map(inner) }),
+  });
 }
+
+/** Removes Markdown links, whose targets are relative to the reference. */
+export const withoutLinks = (text: string): string => text.replace(/\[([^\]]+)\]\([^)]+\)/g, '$1');

@@ -6,6 +6,8 @@ export interface Consumer {
   buffered(): number;
   /** Writes events in order. The write cannot fail, because the queue calls this only when the send buffer is empty. */
   writeEvents(events: readonly string[]): void;
+  /** Returns the text that `writeEvents` sends for an event, if it differs from the stored one. */
+  encodeEvent?(event: string): string;
   /** Present if the consumer is another worker, which passes the values on to its own consumers (worker-sharing.ts). */
   borrow?(values: readonly Value[]): void;
 }
@@ -88,7 +90,10 @@ export const isReady = (state: ConsumerState): boolean =>
 export function trimUnsent(state: ConsumerState): void {
   let left = state.consumer.buffered();
   let keep = state.unsent.length;
-  while (keep > 0 && left > 0) left -= frameBytes(state.unsent[--keep].event);
+  while (keep > 0 && left > 0) {
+    const { event } = state.unsent[--keep];
+    left -= frameBytes(state.consumer.encodeEvent?.(event) ?? event);
+  }
   for (let i = 0; i < keep; i++) state.unsent[i].done();
   state.unsent = state.unsent.slice(keep);
 }
@@ -101,12 +106,11 @@ function frameBytes(text: string): number {
 
 /** The largest allowed acknowledgment window. */
 export const MAX_WINDOW = 10_000;
+const MAX_TOPIC_BYTES = 255;
 
-/**
- * Checks for a valid window size or an omitted one. Null is accepted because some languages send it for an omitted
- * value.
- */
-export const isWindow = (window: unknown): window is number | null | undefined =>
-  window === undefined ||
-  window === null ||
-  (typeof window === 'number' && Number.isInteger(window) && window >= 1 && window <= MAX_WINDOW);
+export function validateTopic(topic: unknown): string | null {
+  if (typeof topic !== 'string' || topic === '') return 'a topic must be a non-empty string';
+  // Topics that differ only in unpaired surrogates would share one metric label.
+  if (!topic.isWellFormed()) return 'a topic must not contain an unpaired surrogate';
+  return Buffer.byteLength(topic) > MAX_TOPIC_BYTES ? `a topic must not exceed ${MAX_TOPIC_BYTES} bytes` : null;
+}

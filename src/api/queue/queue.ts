@@ -11,7 +11,6 @@ import { recordDrop } from '../../core/drop-reasons.js';
 import type { Clock, Log, LogFields, Meter } from '../../core/ports.js';
 import { Fifo } from '../../core/util/fifo.js';
 import { MeshError } from '../../errors.js';
-import { excerpt } from '../envelope.js';
 import {
   acknowledged,
   type Consumer,
@@ -21,12 +20,12 @@ import {
   type Item,
   isLocal,
   isReady,
-  isWindow,
   type Lender,
   MAX_WINDOW,
   type NumberedItem,
   trimUnsent,
   type Value,
+  validateTopic,
   write,
 } from './consumer.js';
 
@@ -47,7 +46,6 @@ interface Topic {
 
 /** Bytes written to one consumer before its send buffer is checked again. */
 const BATCH_BYTES = 64 * 1024;
-const MAX_TOPIC_BYTES = 255;
 
 export class Queue {
   private readonly topics = new Map<string, Topic>();
@@ -104,25 +102,16 @@ export class Queue {
    * Starts delivering the topics to `consumer`, or returns an error. `window` limits its unacknowledged values; if
    * omitted, acknowledgments are not used.
    */
-  consume(consumer: Consumer, topics: unknown, window?: unknown): MeshError | null {
-    if (!Array.isArray(topics) || topics.length === 0)
-      return new MeshError('invalid_argument', 'the field t must be a list of topics');
-    for (const name of topics) {
-      const problem = validateTopic(name);
-      if (problem !== null) return new MeshError('invalid_argument', problem);
-    }
-    if (!isWindow(window)) {
-      return new MeshError('invalid_argument', `the field k must be an integer from 1 to ${MAX_WINDOW}, or omitted`);
-    }
+  consume(consumer: Consumer, topics: readonly string[], window = 0): MeshError | null {
     if ((this.states.get(consumer)?.topics.length ?? 0) > 0)
-      return new MeshError('already_consuming', 'this connection has already called queue.pop; call queue.unpop first');
-    const names = [...new Set(topics as string[])];
+      return new MeshError('already_consuming', 'this connection is already reading the queue; stop reading first');
+    const names = [...new Set(topics)];
     const added = names.filter((name) => !this.topics.has(name)).length;
     if (this.topics.size + added > this.limits.maxTopics) {
       const text = `the queue is limited to ${this.limits.maxTopics} topics (lua.queue.maxTopics)`;
       return new MeshError('consume_failed', text);
     }
-    this.serve(consumer, names, window ?? 0);
+    this.serve(consumer, names, window);
     return null;
   }
 
@@ -204,22 +193,12 @@ export class Queue {
    * Acknowledges the values with the given number or list of numbers. An unknown number produces an error, but the
    * other values are still acknowledged. If the list contains a non-integer, nothing is acknowledged.
    */
-  acknowledge(consumer: Consumer, numbers: unknown): MeshError | null {
+  acknowledge(consumer: Consumer, numbers: readonly number[]): MeshError | null {
     const state = this.states.get(consumer);
-    const list = Array.isArray(numbers) ? numbers : [numbers];
-    if (!list.every(Number.isSafeInteger)) {
-      return new MeshError(
-        'invalid_argument',
-        'the field q must be the sequence number that a queued value arrived with, or a list of them',
-      );
-    }
-    const unknown = list.filter((number) => !acknowledged(state, number));
+    const unknown = numbers.filter((number) => !acknowledged(state, number));
     if (state !== undefined) this.resume(state);
     if (unknown.length === 0) return null;
-    return new MeshError(
-      'invalid_argument',
-      `q: value ${excerpt(unknown[0])} is not awaiting acknowledgement on this connection`,
-    );
+    return new MeshError('invalid_argument', `value ${unknown[0]} is not awaiting acknowledgement on this connection`);
   }
 
   /** Returns true if the consumer is active or still has outstanding values. */
@@ -398,11 +377,4 @@ export class Queue {
     state.unacknowledged.set(number, item);
     return { item, number };
   }
-}
-
-function validateTopic(topic: unknown): string | null {
-  if (typeof topic !== 'string' || topic === '') return 'a topic must be a non-empty string';
-  // Topics that differ only in unpaired surrogates would share one metric label.
-  if (!topic.isWellFormed()) return 'a topic must not contain an unpaired surrogate';
-  return Buffer.byteLength(topic) > MAX_TOPIC_BYTES ? `a topic must not exceed ${MAX_TOPIC_BYTES} bytes` : null;
 }

@@ -6,8 +6,7 @@
  * - A change waits for earlier publishes.
  */
 import { Fifo } from '../../core/util/fifo.js';
-
-export type Effect = 'publish' | 'send' | 'change';
+import type { Effect } from '../methods/declaration.js';
 
 interface Waiting {
   readonly effect: Effect;

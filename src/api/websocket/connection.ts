@@ -6,36 +6,38 @@
 import { isUtf8 } from 'node:buffer';
 import type { ApiConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
+import { deadLetterOf } from '../../core/history/consumers/dead-letter.js';
+import { formatPosition } from '../../core/history/log/position.js';
 import type { ConsumerEnd, Message, PublishResult } from '../../core/message.js';
-import { CHANNELS, PATTERNS, type SubscriptionKind } from '../../core/subscription-kind.js';
-import { depthProblem } from '../../core/util/bigint-json.js';
 import type { TokenBucket } from '../../core/util/token-bucket.js';
 import { MeshError } from '../../errors.js';
 import type { FairScheduler } from '../../flow-control/fair-scheduler.js';
 import { type HeapBudget, heapBytesOf, REQUESTS_FULL, SMALL_REQUEST_BYTES } from '../../flow-control/heap-budget.js';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
 import { apiSendLimit, Session } from '../../flow-control/session.js';
-import type { Principal, Role } from '../auth/authenticator.js';
+import { type ChannelScope, NO_CHANNELS, type Principal, type Role } from '../auth/authenticator.js';
 import { drainingError, type RequestGuard } from '../auth/request-guard.js';
 import type { Backplane } from '../backplane.js';
-import { errorEnvelope, excerpt, type Params, parseObject, resultEnvelope, SUCCESS } from '../envelope.js';
+import type { Dispatcher, Respond } from '../dispatcher.js';
 import { tooLarge } from '../http/exchange.js';
-import { eventJson, gapJson, subscribedJson } from '../message-json.js';
-import { API_METHODS, countsJson, type JsonCallback, type Request } from '../methods.js';
-import { invalid, type Operations } from '../operations.js';
+import type { Effect } from '../methods/declaration.js';
+import { encodePayload } from '../methods/payload.js';
+import { METHODS, type SessionHandlers } from '../methods/table.js';
+import { NO_COUNTS, type Published, publish, receiptOf } from '../publisher.js';
 import type { Consumer } from '../queue/consumer.js';
 import type { Queue } from '../queue/queue.js';
-import { type MessageSink, type StartingPoint, SubscriberSession } from '../subscriber-session.js';
-import { CallOrder, type Effect } from './call-order.js';
+import { type MessageSink, SubscriberSession } from '../subscriber-session.js';
+import { CallOrder } from './call-order.js';
 import { PresenceWatches } from './presence-watches.js';
-import { encodePublishResponse, parseFastPublish } from './publish-fast-path.js';
-import { exactParams, idOfRefused, paramsOf, requestId } from './request-envelope.js';
+import type { ParsedRequest, Protocol, RequestId } from './protocol.js';
+import type { FastPublish } from './publish-fast-path.js';
+import { sessionHandlers } from './session-handlers.js';
 import type { ServerWebSocket } from './socket.js';
 
 /** The dependencies that all WebSocket API connections share. */
 export interface WebSocketDeps {
   readonly guard: RequestGuard;
-  readonly operations: Operations;
+  readonly dispatcher: Dispatcher;
   readonly backplane: Backplane;
   readonly queue: Queue;
   readonly limits: ApiConfig;
@@ -54,36 +56,27 @@ const DRAINING = 1012;
 const SLOW = 1013;
 const NOT_ALLOWED = 1008;
 
-type Run = (connection: ApiConnection, request: Request, respond: JsonCallback) => void;
+const NO_OPTIONS = {};
 
-interface Method {
-  readonly role: Role;
-  readonly effect?: Effect;
-  readonly run: Run;
-}
+/** The most recently encoded message of each protocol, so that all subscribers of one message share one string. */
+const lastEvents = new Map<
+  Protocol,
+  { readonly message: Message; readonly pattern: string | null; readonly json: string }
+>();
 
-/** All WebSocket methods: the shared API methods and the per-connection ones. */
-export const METHODS = new Map<string, Method>();
-for (const call of API_METHODS) {
-  METHODS.set(call.method, {
-    role: call.role,
-    effect: call.effect,
-    run: ({ deps }, request, respond) => call.run(deps.operations.of(request.traceparent), request, respond),
+function messageEvent(protocol: Protocol, message: Message, pattern: string | null): string {
+  const last = lastEvents.get(protocol);
+  if (last?.message === message && last.pattern === pattern) return last.json;
+  const json = protocol.event('message', {
+    channel: message.channel,
+    pattern: pattern ?? undefined,
+    ...encodePayload(message),
+    position: message.position && formatPosition(message.position),
+    deadLetter: deadLetterOf(message),
   });
+  lastEvents.set(protocol, { message, pattern, json });
+  return json;
 }
-const reads = (method: string, run: Run) => METHODS.set(method, { role: 'read', run });
-reads('queue.pop', (connection, { params }, respond) => connection.pop(params, respond));
-reads('queue.ack', (connection, { params }, respond) => connection.acknowledge(params.q, respond));
-reads('queue.unpop', (connection, _, respond) => connection.unpop(respond));
-const changes = (method: string, run: Run) => METHODS.set(method, { role: 'read', effect: 'change', run });
-changes('mesh.subscribe', (connection, { params }, respond) =>
-  connection.subscribe(CHANNELS, params.c, respond, params),
-);
-changes('mesh.psubscribe', (connection, { params }, respond) => connection.subscribe(PATTERNS, params.p, respond));
-changes('presence.follow', (connection, { params }, respond) => connection.presence().follow(params.c, respond));
-changes('presence.unfollow', (connection, { params }, respond) => connection.presence().unfollow(params.c, respond));
-changes('mesh.unsubscribe', (connection, { params }, respond) => connection.unsubscribe(CHANNELS, params.c, respond));
-changes('mesh.punsubscribe', (connection, { params }, respond) => connection.unsubscribe(PATTERNS, params.p, respond));
 
 export class ApiConnection extends Session implements Consumer, MessageSink {
   private socket: ServerWebSocket | null = null;
@@ -104,20 +97,34 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
   private held = false;
   private leaving = false;
   private inFlight = 0;
-  private subscriptions: SubscriberSession | null = null;
-  private follows: PresenceWatches | null = null;
-  /** True once the client has requested queue, channel or presence events. */
-  private receives = false;
-  private readonly isClosed = (): boolean => this.socket === null;
+  private readonly subscriptions: SubscriberSession;
+  private readonly watches: PresenceWatches;
+  private readonly session: SessionHandlers;
+  /** For each kind of event that the connection has requested, the roles of which its user must keep one. */
+  private readonly neededRoles = new Set<readonly Role[]>();
+  /** True once the socket can no longer send. */
+  private isClosing = false;
 
   constructor(
-    readonly deps: WebSocketDeps,
+    private readonly deps: WebSocketDeps,
+    private readonly protocol: Protocol,
     private readonly caller: Principal,
     private readonly address: string,
     private readonly flushLater: (connection: ApiConnection) => void,
   ) {
     super(apiSendLimit(deps.limits));
     this.bucket = deps.guard.connectionRate();
+    this.subscriptions = new SubscriberSession(deps.backplane, this, deps.limits.maxPatterns);
+    this.watches = new PresenceWatches(deps.backplane, (change) =>
+      this.writeEvent(protocol.event('presence.change', change)),
+    );
+    this.session = sessionHandlers({
+      subscriptions: this.subscriptions,
+      watches: this.watches,
+      queue: deps.queue,
+      reader: this,
+      receivesAs: (roles) => this.neededRoles.add(roles),
+    });
   }
 
   opened(socket: ServerWebSocket): void {
@@ -130,41 +137,45 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     this.corked = true;
     try {
       const max = this.deps.limits.maxBodyBytes;
-      if (bytes.length > max) this.refuse(tooLarge(max), idOfRefused(bytes.toString()));
-      else if (isBinary && !isUtf8(bytes)) this.refuse(invalid('a message must be UTF-8 encoded JSON'), null);
+      if (bytes.length > max) this.refuseMessage(tooLarge(max), bytes.toString());
+      else if (isBinary && !isUtf8(bytes))
+        this.refuseMessage(new MeshError('invalid_argument', 'a message must be UTF-8 encoded JSON'));
       else this.handle(bytes);
     } catch (error) {
-      this.refuse(this.deps.guard.bug(error), null);
+      this.refuseMessage(this.deps.guard.bug(error));
     } finally {
       this.corked = false;
     }
   }
 
   private handle(bytes: Buffer): void {
-    const publish = parseFastPublish(bytes);
-    if (publish === null) return this.handleText(bytes.toString());
-    const { channel, data, id } = publish;
-    const refused = this.refusal('write');
-    if (refused !== null) return this.refuse(refused, jsonOf(id));
+    const request = this.protocol.fastPath.parse(bytes);
+    if (request === null) return this.handleText(bytes.toString());
+    const refused = this.refusal(METHODS.publish.roles, [request.channel]);
+    if (refused !== null) return this.refuse(refused, jsonOf(request.id));
     this.inFlight++;
-    if (this.order.begin('publish')) this.publish(channel, data, id);
-    else this.enqueue('publish', heapBytesOf(publish), jsonOf(id), () => this.publish(channel, data, id));
+    if (this.order.begin('publish')) this.publish(request);
+    else this.enqueue('publish', heapBytesOf(request), jsonOf(request.id), () => this.publish(request));
   }
 
-  private publish(channel: string, data: Uint8Array, id: number | null): void {
-    this.deps.operations.publish(channel, data, false, true, (error, result) => {
+  private publish(request: FastPublish): void {
+    const { protocol } = this;
+    const { id } = request;
+    const published: Published = (error, result) => {
       this.inFlight--;
       if (error !== null) this.refuse(error, jsonOf(id));
       else if (id !== null && this.corked && this.socket !== null && isPlain(result)) {
-        this.socket.send(encodePublishResponse(result.success, result.fail, id), false);
-      } else this.write(resultEnvelope(countsJson(result), jsonOf(id)));
+        this.socket.send(protocol.fastPath.encodeResponse(result.success, result.fail, id), false);
+      } else this.write(protocol.result(protocol.receipt(receiptOf(result)), jsonOf(id)));
       this.order.done('publish');
       this.afterCall();
-    });
+    };
+    const refused = publish(this.deps.backplane, request, NO_OPTIONS, published);
+    if (refused !== null) published(refused, NO_COUNTS);
   }
 
   /** Queues a call behind earlier ones, and pauses reading if too many are queued. */
-  private enqueue(effect: Effect, bytes: number, id: string | null, run: () => void): void {
+  private enqueue(effect: Effect, bytes: number, id: RequestId, run: () => void): void {
     const reservation = this.deps.requestBudget.reserve(this.queuedBytes + bytes < SMALL_REQUEST_BYTES ? 0 : bytes);
     if (reservation === null) {
       this.inFlight--;
@@ -192,54 +203,48 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
 
   private handleText(text: string): void {
     if (text === 'ping') return this.write('pong');
-    const envelope = parseObject(text);
-    if (envelope === null)
-      return this.refuse(invalid(depthProblem(text) ?? 'a message must be a JSON object, or the text ping'), null);
-    const id = requestId(envelope, text);
-    if (id instanceof MeshError) return this.refuse(id, null);
-    const { m, p } = envelope;
-    const method = typeof m === 'string' ? METHODS.get(m) : undefined;
-    if (method === undefined) {
-      const text = m === undefined ? 'the field m must name a method' : `no such method: ${excerpt(m)}`;
-      return this.refuse(new MeshError('no_such_method', text), id);
+    const request = this.protocol.parse(text);
+    if ('error' in request) {
+      this.deps.guard.failed(request.error);
+      return this.write(request.response);
     }
-    const params = paramsOf(m, p);
-    if (typeof params !== 'object' || Array.isArray(params))
-      return this.refuse(invalid('the field p must be an object'), id);
-    const refused = this.refusal(method.role);
+    const { endpoint, id } = request;
+    const { effect } = endpoint.method;
+    const refused = this.refusal(endpoint.roles, NO_CHANNELS);
     if (refused !== null) return this.refuse(refused, id);
     this.inFlight++;
-    const traceparent = () => envelope.traceparent;
-    const request = {
-      params: params as Params,
-      exact: () => exactParams(text),
-      traceparent,
-      isCancelled: this.isClosed,
-    };
-    const run = () => this.run(method, request, id);
-    if (method.effect === undefined || this.order.begin(method.effect)) run();
-    else this.enqueue(method.effect, heapBytesOf([text, envelope]), id, run);
+    if (effect === undefined || this.order.begin(effect)) this.run(request);
+    else this.enqueue(effect, heapBytesOf([text, request.envelope]), id, () => this.run(request));
   }
 
-  private run({ effect, role, run }: Method, request: Request, id: string | null): void {
-    const respond: JsonCallback = (error, json) => {
+  private run(request: ParsedRequest): void {
+    const { endpoint, id, envelope } = request;
+    const { effect, needsConnection } = endpoint.method;
+    const respond: Respond = (error, json) => {
       this.inFlight--;
       if (error !== null) this.refuse(error, id);
-      else this.write(resultEnvelope(json, id));
+      else this.write(this.protocol.result(json, id));
       if (effect !== undefined) this.order.done(effect);
       this.afterCall();
     };
-    // Skip read calls after a disconnect, so that a closed connection is never subscribed.
-    if (this.socket === null && role === 'read') return respond(null, '');
+    // Changes that were queued before a disconnect still run, but a closed connection is never subscribed.
+    if (this.socket === null && needsConnection) return respond(null, '');
+    const call = {
+      caller: this.caller,
+      address: this.address,
+      session: this.session,
+      isCancelled: () => this.isClosing,
+      traceparent: () => envelope.traceparent,
+    };
     try {
-      run(this, request, respond);
+      endpoint.run(this.deps.dispatcher, request, call, respond);
     } catch (error) {
       respond(this.deps.guard.bug(error), '');
     }
   }
 
-  private refusal(role: Role): MeshError | null {
-    const refused = this.deps.guard.refusal('websocket', this.caller, this.address, role, this.bucket);
+  private refusal(roles: readonly Role[], scope: ChannelScope): MeshError | null {
+    const refused = this.deps.guard.refusal('websocket', this.caller, this.address, roles, scope, this.bucket);
     if (refused !== null) return refused;
     if (this.leaving) return drainingError();
     if (this.inFlight >= MAX_IN_FLIGHT)
@@ -247,14 +252,19 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     return null;
   }
 
-  private refuse(error: MeshError, id: string | null): void {
+  private refuse(error: MeshError, id: RequestId): void {
     this.deps.guard.failed(error);
-    this.write(errorEnvelope(error, id));
+    this.write(this.protocol.error(error, id));
+  }
+
+  /** Refuses a message without parsing it as a request. */
+  private refuseMessage(error: MeshError, text = ''): void {
+    this.refuse(error, this.protocol.idOfRefused(text));
   }
 
   /** Writes immediately if the socket is corked, and otherwise at the end of the event-loop iteration. */
-  private write(text: string): void {
-    if (this.socket === null) return;
+  private write(text: string | null): void {
+    if (this.socket === null || text === null) return;
     if (this.corked) return this.socket.send(text, false);
     this.deferredBytes += text.length;
     if (this.deferred.push(text) === 1) this.flushLater(this);
@@ -265,12 +275,14 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     this.socket?.cork(this.writeDeferred);
   }
 
-  /**
-   * Closes the connection if its credentials are no longer valid, or if it receives events and has lost the read role.
-   */
+  /** Closes the connection if its credentials are no longer valid, or if it receives events that its user may not. */
   recheck(): void {
-    const refused = this.deps.guard.access.refusal(this.caller, 'read');
-    if (refused === null || (refused.kind === 'forbidden' && !this.receives)) return;
+    const { access } = this.deps.guard;
+    const needed = access.isValid(this.caller) ? [...this.neededRoles] : [[]];
+    const refused = needed
+      .map((roles) => access.refusal(this.caller, roles, NO_CHANNELS))
+      .find((error) => error !== null);
+    if (refused === undefined) return;
     this.deps.guard.failed(refused);
     this.end(NOT_ALLOWED, refused.message);
   }
@@ -291,9 +303,10 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
 
   /** Stops queue, channel and presence delivery. Called as soon as the socket can no longer send. */
   closing(): void {
+    this.isClosing = true;
     this.deps.queue.cancel(this);
-    this.subscriptions?.unsubscribeAll();
-    this.follows?.close();
+    this.subscriptions.unsubscribeAll();
+    this.watches.close();
   }
 
   closed(): void {
@@ -307,20 +320,6 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     this.deps.queue.drained(this);
   }
 
-  pop({ t, k }: Params, respond: JsonCallback): void {
-    this.receives = true;
-    respond(this.deps.queue.consume(this, t, k), SUCCESS);
-  }
-
-  acknowledge(numbers: unknown, respond: JsonCallback): void {
-    respond(this.deps.queue.acknowledge(this, numbers), SUCCESS);
-  }
-
-  unpop(respond: JsonCallback): void {
-    const done = this.deps.queue.cancel(this);
-    respond(done ? null : new MeshError('cancel_failed', 'this connection has not called queue.pop'), SUCCESS);
-  }
-
   buffered(): number {
     return this.socket?.getBufferedAmount() ?? 0;
   }
@@ -328,31 +327,12 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
   /** Writes queue events as one batch. */
   writeEvents(events: readonly string[]): void {
     this.socket?.cork(() => {
-      for (const event of events) this.socket?.send(event, false);
+      for (const event of events) this.socket?.send(this.encodeEvent(event), false);
     });
   }
 
-  subscribe(type: SubscriptionKind, texts: unknown, respond: JsonCallback, from: StartingPoint = {}): void {
-    // A consumer changes stored state.
-    const refused = from.consumer == null ? null : this.deps.guard.access.refusal(this.caller, 'write');
-    if (refused !== null) return respond(refused, '');
-    this.receives = true;
-    this.subscriber().subscribe(type, texts, (error, began) => respond(error, subscribedJson(began)), from);
-  }
-
-  unsubscribe(type: SubscriptionKind, texts: unknown, respond: JsonCallback): void {
-    respond(this.subscriber().unsubscribe(type, texts), SUCCESS);
-  }
-
-  private subscriber(): SubscriberSession {
-    this.subscriptions ??= new SubscriberSession(this.deps.backplane, this, this.deps.limits.maxPatterns);
-    return this.subscriptions;
-  }
-
-  presence(): PresenceWatches {
-    this.receives = true;
-    this.follows ??= new PresenceWatches(this.deps.backplane, (event) => this.writeEvent(event));
-    return this.follows;
+  encodeEvent(event: string): string {
+    return this.protocol.queueEvent(event);
   }
 
   /** Writes a presence or gap event, subject to the send buffer limit. */
@@ -385,18 +365,18 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
 
   take(message: Message, pattern: string | null, missed: boolean): boolean {
     if (this.socket === null || this.isSlow || (!missed && this.admit(0) !== 'sent')) return false;
-    const event = eventJson(message, pattern);
+    const event = messageEvent(this.protocol, message, pattern);
     this.write(event);
     if (missed) this.addReplayCredit(event.length);
     return true;
   }
 
   gap(channel: string | null, pattern: string | null): void {
-    this.writeEvent(gapJson(channel, pattern));
+    this.writeEvent(this.protocol.event('gap', { channel: channel ?? undefined, pattern: pattern ?? undefined }));
   }
 
   consumerEnded(channel: string, reason: ConsumerEnd): void {
-    this.writeEvent(JSON.stringify({ e: 'unsubscribed', p: { c: channel, reason } }));
+    this.writeEvent(this.protocol.event('unsubscribed', { channel, reason }));
   }
 
   get bufferedBytes(): number {
@@ -408,4 +388,4 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
 const isPlain = ({ unconfirmed, position }: PublishResult): boolean =>
   unconfirmed.length === 0 && position === undefined;
 
-const jsonOf = (id: number | null): string | null => (id === null ? null : `${id}`);
+const jsonOf = (id: number | null): RequestId => (id === null ? null : `${id}`);

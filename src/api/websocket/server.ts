@@ -1,5 +1,5 @@
 /**
- * The WebSocket API (`/ws/v1`), which offers the HTTP methods plus queue consumption and subscriptions. This file
+ * The WebSocket API (`/ws/v2` and `/ws/v1`), which offers the HTTP methods plus queue consumption and subscriptions. This file
  * handles the handshake and tracks connections; connection.ts handles requests, and socket.ts handles frames.
  */
 
@@ -11,11 +11,12 @@ import type { Principal } from '../auth/authenticator.js';
 import { drainingError } from '../auth/request-guard.js';
 import type { Exchange } from '../http/exchange.js';
 import type { Routes } from '../http/routes.js';
-import { invalid } from '../operations.js';
+import { VERSION_1 } from '../v1/websocket.js';
+import { JSON_RPC } from '../v2/json-rpc.js';
 import { ApiConnection, type WebSocketDeps } from './connection.js';
+import type { Protocol } from './protocol.js';
 import { createWebSocketServer, ServerWebSocket, type WebSocketLimits } from './socket.js';
 
-export const WEBSOCKET_PATH = '/ws/v1';
 const UPGRADE_REQUIRED = 426;
 /** A valid key is 16 bytes in base64 (RFC 6455, 4.1). */
 const KEY = /^[+/0-9A-Za-z]{22}==$/;
@@ -48,7 +49,9 @@ export class WebSocketApi {
   }
 
   route(routes: Routes): void {
-    for (const method of ['GET', 'POST']) routes.add(WEBSOCKET_PATH, method, (exchange) => this.handshake(exchange));
+    for (const protocol of [JSON_RPC, VERSION_1])
+      for (const method of ['GET', 'POST'])
+        routes.add(protocol.path, method, (exchange) => this.handshake(exchange, protocol));
   }
 
   /** Checks the timeouts of all connections. */
@@ -79,24 +82,30 @@ export class WebSocketApi {
     for (const webSocket of this.open.values()) webSocket.abort();
   }
 
-  private handshake(exchange: Exchange): void {
+  private handshake(exchange: Exchange, protocol: Protocol): void {
     const { request } = exchange;
     if (!request.wantsWebSocket || request.method !== 'GET' || request.isHttp10) {
-      const text = `${WEBSOCKET_PATH} requires a WebSocket upgrade; connect with ws:// or wss://`;
+      const text = `${protocol.path} requires a WebSocket upgrade; connect with ws:// or wss://`;
       const headers = { upgrade: 'websocket', connection: 'upgrade' };
       return exchange.refuse(new MeshError('no_such_method', text), UPGRADE_REQUIRED, headers);
     }
     if (request.header('sec-websocket-version') !== '13') {
       const headers = { 'sec-websocket-version': '13' };
-      return exchange.refuse(invalid('only WebSocket version 13 is supported (RFC 6455)'), UPGRADE_REQUIRED, headers);
+      return exchange.refuse(
+        new MeshError('invalid_argument', 'only WebSocket version 13 is supported (RFC 6455)'),
+        UPGRADE_REQUIRED,
+        headers,
+      );
     }
     if (!KEY.test(request.header('sec-websocket-key'))) {
-      return exchange.refuse(invalid('sec-websocket-key must be 16 bytes in base64 (RFC 6455, 4.1)'));
+      return exchange.refuse(
+        new MeshError('invalid_argument', 'sec-websocket-key must be 16 bytes in base64 (RFC 6455, 4.1)'),
+      );
     }
-    exchange.login((caller) => request.afterEarlierResponses(() => this.accept(exchange, caller)));
+    exchange.login((caller) => request.afterEarlierResponses(() => this.accept(exchange, caller, protocol)));
   }
 
-  private accept(exchange: Exchange, caller: Principal): void {
+  private accept(exchange: Exchange, caller: Principal, protocol: Protocol): void {
     const { guard, limits, scheduler, now, backplane } = this.deps;
     if (guard.draining) return exchange.refuse(drainingError());
     if (this.open.size >= limits.maxConnections) {
@@ -108,7 +117,9 @@ export class WebSocketApi {
     const taken = request.detachSocket();
     if (taken === null) return;
     const { socket, unread } = taken;
-    const connection = new ApiConnection(this.deps, caller, exchange.address, (pending) => this.flushLater(pending));
+    const connection = new ApiConnection(this.deps, protocol, caller, exchange.address, (pending) =>
+      this.flushLater(pending),
+    );
     const webSocket = new ServerWebSocket(socket, this.socketLimits, scheduler, now, {
       message: (bytes, isBinary) => connection.received(bytes, isBinary),
       drained: () => connection.drained(),

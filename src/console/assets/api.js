@@ -18,24 +18,30 @@ async function request(path, options) {
   }
 }
 
-/** Sends a GET request, or a POST request if there is a body. Returns the result or throws a RequestError. */
-export async function call(path, body, options = {}) {
-  const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
-  const response = await request(path, { ...(body === undefined ? {} : post), ...options });
-  const envelope = await response.json().catch(() => null);
-  if (envelope === null)
+/** Calls a method of the API. Returns the result or throws a RequestError. */
+export async function call(method, params = {}, options = {}) {
+  const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(params) };
+  const response = await request(`/v2/${method}`, { ...post, ...options });
+  const body = await response.json().catch(() => null);
+  if (body === null)
     throw new RequestError(`The node returned HTTP ${response.status} without a JSON body.`, response.status);
-  if (envelope.E !== null) throw new RequestError(envelope.E.m, response.status);
-  return envelope.r;
+  if (!response.ok)
+    throw new RequestError(body.error?.message ?? `The node returned HTTP ${response.status}.`, response.status);
+  return body;
 }
 
-/** Appends a query string to a path, omitting empty parameters. */
-export function withQuery(path, parameters) {
-  const query = new URLSearchParams(Object.entries(parameters).filter(([, value]) => value !== '' && value !== null));
-  return `${path}?${query}`;
+/** Returns the items of all pages of a list. `field` is the name of the list in the method's result. */
+export async function listAll(method, field, params = {}) {
+  const items = [];
+  for (let cursor = ''; cursor !== null; ) {
+    const page = await call(method, { ...params, cursor, limit: 1000 });
+    items.push(...page[field]);
+    cursor = page.nextCursor;
+  }
+  return items;
 }
 
-/** Fetches a static JSON file, which has no API envelope. */
+/** Fetches a static JSON file. */
 export async function fetchJson(path) {
   const response = await request(path, {});
   if (!response.ok) throw new RequestError(`The node returned HTTP ${response.status}.`, response.status);

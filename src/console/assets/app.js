@@ -103,7 +103,7 @@ async function refresh() {
 }
 
 async function loadNodeInfo() {
-  const { node: name, nodes = [], version } = await call('/v1/version');
+  const { node: name, nodes = [], version } = await call('version');
   node = name;
   byId('node').textContent = nodes.length > 1 ? `${name} (${nodes.length} nodes)` : name;
   byId('version').textContent = version;
@@ -130,7 +130,9 @@ function showError(error) {
   draw(
     box,
     `${node || 'The node'} has not responded since ${time(lostAt)}. The data below is out of date and will refresh when the node is back.`,
-    ...others.map(({ nodeId, api }) => element('a', { href: `//${api}/${location.hash}` }, `Switch to ${nodeId}`)),
+    ...others.map(({ node: nodeId, api }) =>
+      element('a', { href: `//${api}/${location.hash}` }, `Switch to ${nodeId}`),
+    ),
   );
 }
 

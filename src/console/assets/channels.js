@@ -1,5 +1,5 @@
 /** The Channels page: a paginated list of the cluster's channels, and the details of one channel. */
-import { call, withQuery } from './api.js';
+import { call } from './api.js';
 import { card, draw, element, table } from './dom.js';
 import { age, count, day, plural, time } from './format.js';
 import { channelLink, traceLink } from './links.js';
@@ -25,7 +25,7 @@ export async function channels(root, name) {
   const { text } = query;
   const { after } = pager;
   const wanted = text.includes('*') ? { match: text } : { prefix: text };
-  const list = await call(withQuery('/v1/channels', { ...wanted, after, limit: PAGE }));
+  const list = await call('channels.list', { ...wanted, cursor: after, limit: PAGE });
   if (text !== query.text || after !== pager.after || root.dataset.at !== '') return;
   listen(root);
   const rows = list.channels.map(({ channel, subscribers, nodes }) => [
@@ -45,7 +45,7 @@ export async function channels(root, name) {
         rows,
         text === '' ? 'No channels have subscribers.' : 'No matching channels have subscribers.',
       ),
-      pager.draw(list.next),
+      pager.draw(list.nextCursor),
     ),
   );
 }
@@ -84,10 +84,11 @@ function matching(counts) {
 }
 
 async function details(root, name) {
-  const at = `/v1/channels/${encodeURIComponent(name)}`;
-  const report = await call(at);
-  const stored = report.history ? await call(`${at}/history?limit=20&reverse=true&times=true`) : null;
-  const present = report.presence ? await call(`${at}/presence?limit=50`) : null;
+  const report = await call('channels.get', { channel: name });
+  const stored = report.history
+    ? await call('history', { channel: name, limit: 20, reverse: true, withTimes: true })
+    : null;
+  const present = report.presence ? await call('presence', { channel: name, limit: 50 }) : null;
   if (root.dataset.at !== name) return;
   const { subscribers, patterns, owners, route, lookup } = report;
   const nodes = Object.entries(subscribers);
@@ -131,7 +132,7 @@ async function details(root, name) {
         lookup?.answeredBy ? `According to ${lookup.answeredBy}` : '',
         table(
           ['Node', 'Reason'],
-          route.map(({ nodeId, why }) => [nodeId, element('span', { class: 'wrap' }, ROUTE_REASONS[why] ?? why)]),
+          route.map(({ node, reason }) => [node, element('span', { class: 'wrap' }, ROUTE_REASONS[reason] ?? reason)]),
           'A publish would not be sent to any node.',
         ),
         element('p', { class: 'quiet' }, `Nodes that track this channel’s subscribers: ${owners.join(', ')}.`),
@@ -173,11 +174,11 @@ function presence({ clients, users, members, complete }) {
   );
 }
 
-function history({ position, messages }, { keepers, bytes }) {
-  const rows = messages.map(({ t, d, position, at }) => [
+function history({ position, messages }, { replicas, bytes }) {
+  const rows = messages.map(({ data, base64, position, at }) => [
     [element('time', { datetime: at, title: at }, time(at)), element('small', {}, day(at))],
     element('span', { class: 'mono quiet' }, position),
-    element('pre', {}, t === 'binary' ? `base64: ${d}` : d.slice(0, 2000)),
+    element('pre', {}, data === undefined ? `base64: ${base64}` : data.slice(0, 2000)),
   ]);
   return card(
     'History',
@@ -186,13 +187,13 @@ function history({ position, messages }, { keepers, bytes }) {
     element(
       'p',
       { class: 'quiet' },
-      `Replicas: ${keepers.map(describeReplica).join(', ')}; ${count(bytes)} bytes each.`,
+      `Replicas: ${replicas.map(describeReplica).join(', ')}; ${count(bytes)} bytes each.`,
     ),
   );
 }
 
 /** Describes one replica. The first replica is the leader. */
-function describeReplica({ nodeId, messages }, place) {
+function describeReplica({ node: nodeId, messages }, place) {
   const has = messages === null ? 'no response' : plural(messages, 'message');
   return `${nodeId} (${has}${place === 0 ? ', leader' : ''})`;
 }

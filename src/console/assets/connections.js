@@ -1,7 +1,7 @@
 /**
  * The Connections page: lists the cluster's clients, filters them by user, channel, address or node, and closes them.
  */
-import { call, withQuery } from './api.js';
+import { call } from './api.js';
 import { card, draw, element, filterForm, table } from './dom.js';
 import { age, bytes, count, plural } from './format.js';
 import { traceLink } from './links.js';
@@ -27,7 +27,7 @@ export async function connections(root, preset, isNew) {
     for (const input of root.querySelectorAll('input')) input.value = filters[input.name];
   }
   const query = { ...filters };
-  const list = await call(withQuery('/v1/connections', { ...query, after, limit: PAGE }));
+  const list = await call('connections.list', { ...query, cursor: after, limit: PAGE });
   if (Object.keys(query).some((key) => query[key] !== filters[key])) return;
   const all = Object.values(list.matching).reduce((sum, number) => sum + (number ?? 0), 0);
   const narrow = filters.user + filters.channel + filters.address !== '';
@@ -44,13 +44,13 @@ export async function connections(root, preset, isNew) {
         list.connections.map(row),
         'No matching connections.',
       ),
-      list.next === null && after === '' ? null : pager(list.next),
+      list.nextCursor === null && after === '' ? null : pager(list.nextCursor),
     ),
   );
 }
 
 function row(connection) {
-  const { id, node, user, address, seconds, waitingBytes, subscriptions, channels } = connection;
+  const { client: id, node, user, address, ageSeconds, bufferedBytes, subscriptions, channels } = connection;
   const more = subscriptions > channels.length ? ` and ${subscriptions - channels.length} more` : '';
   return [
     [
@@ -61,8 +61,8 @@ function row(connection) {
     // Port 0 means that the client's port is unknown.
     address.replace(/:0$/, ''),
     node,
-    age(seconds),
-    waitingBytes === 0 ? '–' : bytes(waitingBytes),
+    age(ageSeconds),
+    bufferedBytes === 0 ? '–' : bytes(bufferedBytes),
     element('span', { class: 'mono wrap' }, channels.join(' ') + more),
     closeButton(id, 'Close'),
   ];
@@ -107,7 +107,7 @@ function listen(root) {
     if (turn !== undefined) after = turn;
     // The second click confirms.
     if (close !== undefined && confirming === close)
-      statusText = await closeConnections(close === 'all' ? filters : { c: close });
+      statusText = await closeConnections(close === 'all' ? filters : { client: close });
     confirming = close === confirming ? '' : (close ?? '');
     if (turn !== undefined || close !== undefined) refresh();
   };
@@ -115,7 +115,7 @@ function listen(root) {
 
 async function closeConnections(filter) {
   try {
-    const result = await call('/v1/connections/close', { ...filter, reason: 'closed by the operator' });
+    const result = await call('connections.close', { ...filter, reason: 'closed by the operator' });
     const unconfirmed = result.unconfirmed.length > 0 ? ` No response from ${result.unconfirmed.join(', ')}.` : '';
     return `${plural(result.closed, 'connection')} closed.${unconfirmed}`;
   } catch (error) {

@@ -1,5 +1,5 @@
 /** The Consumers page: the position, lag and pending messages of each named consumer. */
-import { call, withQuery } from './api.js';
+import { call } from './api.js';
 import { card, draw, element, table } from './dom.js';
 import { age, count } from './format.js';
 import { Pager } from './pager.js';
@@ -19,12 +19,12 @@ const pager = new Pager();
 
 export async function consumers(root) {
   const { after } = pager;
-  const page = await call(withQuery('/v1/consumers', { after, limit: PAGE }));
+  const page = await call('consumers.list', { cursor: after, limit: PAGE });
   if (after !== pager.after) return;
   root.onclick ??= ({ target }) => {
     if (pager.turn(target)) consumers(root).catch(() => {});
   };
-  const isOnlyPage = after === '' && page.next === null;
+  const isOnlyPage = after === '' && page.nextCursor === null;
   draw(
     root,
     element('h1', {}, 'Consumers'),
@@ -34,7 +34,7 @@ export async function consumers(root) {
         ? 'The lag is the number of retained messages that are not acknowledged'
         : `Not included: ${page.unconfirmed.join(', ')}`,
       table(COLUMNS, page.consumers.map(cells), isOnlyPage ? 'There are no consumers.' : 'No consumers on this page.'),
-      pager.draw(page.next),
+      pager.draw(page.nextCursor),
     ),
   );
 }

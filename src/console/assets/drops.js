@@ -9,10 +9,10 @@ let reasons = null;
 
 export async function drops(root) {
   reasons ??= await fetchJson('/console/drops.json');
-  const { totals } = await call('/v1/refusals?limit=1');
+  const { totals } = await call('refusals.list', { limit: 1 });
   const sums = new Map();
-  for (const { nodeId, figures } of mesh.living) {
-    for (const [reason, number] of Object.entries(figures?.drops ?? {})) {
+  for (const { node: nodeId, stats } of mesh.living) {
+    for (const [reason, number] of Object.entries(stats?.drops ?? {})) {
       if (number > 0) sums.set(reason, [...(sums.get(reason) ?? []), [nodeId, number]]);
     }
   }

@@ -9,7 +9,7 @@ const FIELD_LABELS = { why: 'cause', cure: 'hint' };
 let selected = '';
 
 export async function events(root) {
-  const all = await call(`/v1/events?limit=${MAX_EVENTS}`);
+  const { events: all } = await call('events.list', { limit: MAX_EVENTS });
   const names = [...new Set(all.map(({ event }) => event))].sort();
   // Reset the filter if newer events have displaced all events of the selected type.
   if (!names.includes(selected)) selected = '';
@@ -43,7 +43,7 @@ export function eventRows(list) {
   return element(
     'ol',
     { class: 'events' },
-    list.map(({ at, event, level, text, times, nodes, fields }) => {
+    list.map(({ at, event, level, text, occurrences: times, nodes, fields }) => {
       const { member, ...others } = fields;
       const tone = event === 'joined' || event === 'ready' || event === 'cleared' ? 'good' : TONES[level];
       const details = Object.entries(others)

@@ -10,8 +10,6 @@ import { count, plural, preciseTime } from './format.js';
 const MAX_MESSAGES = 200;
 const MAX_MESSAGE_LENGTH = 4000;
 const RECONNECT_MS = 2000;
-/** The API error code for a temporary failure. */
-const TEMPORARY_ERROR = 104;
 
 /** The active subscription as { names, patterns, socket, received }, or null. */
 let listening = null;
@@ -97,21 +95,21 @@ function build(root) {
 function open() {
   const subscription = listening;
   if (subscription === null) return;
-  const method = subscription.patterns ? 'mesh.psubscribe' : 'mesh.subscribe';
-  const socket = new WebSocket(`${location.protocol === 'https:' ? 'wss' : 'ws'}://${location.host}/ws/v1`);
+  const method = subscription.patterns ? 'subscribePatterns' : 'subscribe';
+  const params = { [subscription.patterns ? 'patterns' : 'channels']: subscription.names };
+  const socket = new WebSocket(`${location.protocol === 'https:' ? 'wss' : 'ws'}://${location.host}/ws/v2`);
   subscription.socket = socket;
   if (subscription.received === 0) setStatus('Connecting …');
   let subscribed = false;
-  socket.onopen = () =>
-    socket.send(JSON.stringify({ m: method, p: { [subscription.patterns ? 'p' : 'c']: subscription.names }, i: 1 }));
+  socket.onopen = () => socket.send(JSON.stringify({ jsonrpc: '2.0', method, params, id: 1 }));
   socket.onmessage = ({ data }) => {
     const message = JSON.parse(data);
-    if (message.e === method) onMessage(message.p);
-    else if (message.e === 'gap') onGap(message.p);
+    if (message.method === 'message') onMessage(message.params);
+    else if (message.method === 'gap') onGap(message.params);
     // The node has restarted but is not ready yet.
-    else if (message.E?.c === TEMPORARY_ERROR) socket.close();
-    else if (message.i === 1 && message.E !== null) stop(message.E.m, true);
-    else if (message.i === 1) {
+    else if (message.error?.data.retry) socket.close();
+    else if (message.error) stop(message.error.message, true);
+    else if (message.id === 1) {
       subscribed = true;
       setStatus(`Listening to ${subscription.names.join(', ')}. This page counts as a subscriber.`);
     }
@@ -132,7 +130,7 @@ function open() {
 /** Checks the credentials over HTTP first, because browsers do not report why a WebSocket handshake failed. */
 async function reconnect(subscription) {
   if (listening !== subscription) return;
-  const { status } = await call('/v1/version').catch((error) => error);
+  const { status } = await call('version').catch((error) => error);
   if (listening !== subscription) return;
   if (status === 401) stop('The login is no longer valid. Reload the page to log in again.', true);
   else open();
@@ -163,23 +161,25 @@ function onMessage(message) {
   if (pending.length > MAX_MESSAGES) pending.splice(1, 1);
 }
 
-function onGap({ c }) {
-  const text = c === undefined ? 'Messages may have been missed.' : `Messages on ${c} were missed.`;
+function onGap({ channel }) {
+  const text = channel === undefined ? 'Messages may have been missed.' : `Messages on ${channel} were missed.`;
   const at = element('time', {}, preciseTime(new Date()));
   byId('messages').prepend(element('li', { class: 'bad-text' }, at, text));
 }
 
 function show() {
   const list = byId('messages');
-  const drawn = pending.reverse().map(({ c, d, t, at }) => {
+  const drawn = pending.reverse().map(({ channel, base64, data = base64, at }) => {
     const text =
-      d.length > MAX_MESSAGE_LENGTH ? `${d.slice(0, MAX_MESSAGE_LENGTH)}… (${count(d.length)} characters)` : d;
-    const kind = t === 'binary' ? element('small', {}, 'binary (Base64)') : null;
+      data.length > MAX_MESSAGE_LENGTH
+        ? `${data.slice(0, MAX_MESSAGE_LENGTH)}… (${count(data.length)} characters)`
+        : data;
+    const kind = base64 !== undefined ? element('small', {}, 'binary (Base64)') : null;
     return element(
       'li',
       {},
       element('time', {}, preciseTime(at)),
-      element('b', { class: 'mono' }, c),
+      element('b', { class: 'mono' }, channel),
       kind,
       element('pre', {}, text),
     );
@@ -199,13 +199,14 @@ async function publish(event) {
   const result = byId('published');
   button.disabled = true;
   try {
-    const t = form.get('binary') ? 'binary' : 'text';
-    const { s, f, u } = await call('/v1/mesh/publish', { c: form.get('channel').trim(), d: form.get('data'), t });
-    const got = s === 0 ? 'Not delivered' : `Delivered to ${plural(s, 'subscriber')}`;
-    const lost = f > 0 ? `; failed for ${count(f)}` : s === 0 ? ': the channel has no subscribers' : '';
-    const unconfirmed = u?.length > 0 ? ` Not confirmed in time by ${u.join(', ')}.` : '';
-    result.textContent = `${got}${lost}.${unconfirmed}`;
-    result.className = f > 0 ? 'result warn-text' : 'result';
+    const message = { channel: form.get('channel').trim(), [form.get('binary') ? 'base64' : 'data']: form.get('data') };
+    const { delivered, failed, unconfirmed } = await call('publish', message);
+    const got = delivered === 0 ? 'Not delivered' : `Delivered to ${plural(delivered, 'subscriber')}`;
+    const lost =
+      failed > 0 ? `; failed for ${count(failed)}` : delivered === 0 ? ': the channel has no subscribers' : '';
+    const late = unconfirmed.length > 0 ? ` Not confirmed in time by ${unconfirmed.join(', ')}.` : '';
+    result.textContent = `${got}${lost}.${late}`;
+    result.className = failed > 0 ? 'result warn-text' : 'result';
   } catch (error) {
     result.textContent = error.message;
     result.className = 'result bad-text';

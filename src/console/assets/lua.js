@@ -1,10 +1,10 @@
 /** The Lua page: each node's script versions, statistics and recent errors. */
-import { call } from './api.js';
+import { listAll } from './api.js';
 import { card, dot, draw, element, nodeName, table } from './dom.js';
 import { age, bytes, count, plural, time } from './format.js';
 
 export async function lua(root) {
-  const scripts = await call('/v1/scripts');
+  const scripts = await listAll('scripts.list', 'scripts');
   const servers = new Map();
   for (const script of scripts) {
     const name = `${script.entry} (${script.protocol})`;
@@ -42,7 +42,7 @@ function server(name, list) {
       element(
         'small',
         {},
-        `loaded ${age(one.seconds)} ago${one.reloads > 0 ? `, ${plural(one.reloads, 'reload')}` : ''}`,
+        `loaded ${age(one.ageSeconds)} ago${one.reloads > 0 ? `, ${plural(one.reloads, 'reload')}` : ''}`,
       ),
     ],
     count(one.callbacks),
@@ -75,7 +75,7 @@ function server(name, list) {
   );
 }
 
-function failure({ node, at, callback, error, times }) {
+function failure({ node, at, callback, error, occurrences: times }) {
   const [first, ...trace] = error.split('\n');
   return element(
     'details',

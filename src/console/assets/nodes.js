@@ -1,11 +1,11 @@
 /** The Nodes page: each member's state, load and resource usage, and the round-trip times between members. */
-import { call } from './api.js';
+import { listAll } from './api.js';
 import { card, dot, draw, element, nodeName, table } from './dom.js';
 import { age, bytes, count, duration, rate } from './format.js';
 import { mesh, shadeOf, stateOf, toneOf } from './store.js';
 
 export async function nodes(root) {
-  const links = await call('/v1/links');
+  const links = await listAll('links.list', 'links');
   draw(
     root,
     element('h1', {}, 'Nodes'),
@@ -35,9 +35,9 @@ export function nodeTable(list, brief) {
 }
 
 function cells(node, brief, majority) {
-  const { nodeId, self, gone, reasons, figures, connections, channels, zone, version, link } = node;
+  const { node: nodeId, self, gone, reasons, stats, connections, channels, zone, version, link } = node;
   const rates = mesh.rates.get(nodeId);
-  const why = gone ? [`${age(gone.seconds)} ago: ${gone.why}`] : (reasons ?? []);
+  const why = gone ? [`${age(gone.ageSeconds)} ago: ${gone.reason}`] : (reasons ?? []);
   const state = element(
     'span',
     { class: 'state' },
@@ -65,20 +65,25 @@ function cells(node, brief, majority) {
     rate(rates?.publishes),
     rate(rates?.deliveries),
     figure(rates?.cpu, (share) => `${Math.round(share * 100)}%`),
-    memoryOf(figures, brief),
+    memoryOf(stats, brief),
     ...(brief
       ? []
-      : [figure(figures?.loopDelayMs, duration), figure(figures?.seconds, age), version, viewOf(link, self, majority)]),
+      : [
+          figure(stats?.loopDelayMs, duration),
+          figure(stats?.uptimeSeconds, age),
+          version,
+          viewOf(link, self, majority),
+        ]),
   ];
 }
 
 /** Shows memory usage and, in the full table, the node's limits for history and send buffers. */
-function memoryOf(figures, brief) {
-  if (!figures) return '–';
-  const { memoryBytes, bounds } = figures;
-  if (brief || !bounds) return bytes(memoryBytes);
+function memoryOf(stats, brief) {
+  if (!stats) return '–';
+  const { memoryBytes, limits } = stats;
+  if (brief || !limits) return bytes(memoryBytes);
   const limit = (name, value) => element('small', {}, `${name} limit ${bytes(value).replace(' ', '\u00a0')}`);
-  return [bytes(memoryBytes), limit('history', bounds.historyBytes), limit('buffer', bounds.waitingBytes)];
+  return [bytes(memoryBytes), limit('history', limits.historyBytes), limit('buffer', limits.bufferedBytes)];
 }
 
 /** Returns the view digest that most members report. */
@@ -96,7 +101,7 @@ function viewOf(link, self, majority) {
 }
 
 function matrix(links) {
-  const names = mesh.living.map(({ nodeId }) => nodeId);
+  const names = mesh.living.map(({ node }) => node);
   if (names.length < 2) return element('p', { class: 'empty' }, 'The cluster has only one node.');
   const found = new Map(links.map((link) => [`${link.from} ${link.to}`, link]));
   const cell = (from, to) => {

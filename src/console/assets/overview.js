@@ -1,5 +1,5 @@
 /** The Overview page: a summary of the cluster's health and traffic. */
-import { call } from './api.js';
+import { call, listAll } from './api.js';
 import { chart } from './chart.js';
 import { card, draw, element, prose, table } from './dom.js';
 import { eventRows } from './events.js';
@@ -20,11 +20,11 @@ const MEMBERSHIP_EVENTS = ['dead', 'detour', 'gap'];
 
 export async function overview(root) {
   const [links, traffic, events, storage, { refusals }] = await Promise.all([
-    call('/v1/links'),
-    call('/v1/traffic?limit=8'),
-    call('/v1/events?limit=500'),
-    call('/v1/storage'),
-    call('/v1/refusals?limit=5'),
+    listAll('links.list', 'links'),
+    call('channels.traffic', { limit: 8 }).then(({ channels }) => channels),
+    call('events.list', { limit: 500 }).then(({ events }) => events),
+    listAll('storage.status', 'nodes'),
+    call('refusals.list', { limit: 5 }),
   ]);
   const refused = refusals.filter(({ at }) => Date.parse(at) >= Date.now() - RECENT_MS);
   draw(
@@ -56,12 +56,12 @@ export async function overview(root) {
 /** Returns the health banner, which lists current problems or reports that all nodes are healthy. */
 function health(links, events, storage) {
   const unhealthy = mesh.living.filter((node) => toneOf(node) !== 'good');
-  const died = mesh.gone.filter(({ state, gone }) => state === 'dead' && gone.seconds < 600);
+  const died = mesh.gone.filter(({ state, gone }) => state === 'dead' && gone.ageSeconds < 600);
   const lines = [
     ...unhealthy.map(
-      (node) => `${node.nodeId} is ${stateOf(node)}${node.reasons?.length ? `: ${node.reasons.join(', ')}` : ''}.`,
+      (node) => `${node.node} is ${stateOf(node)}${node.reasons?.length ? `: ${node.reasons.join(', ')}` : ''}.`,
     ),
-    ...died.map(({ nodeId, gone }) => `${nodeId} died ${age(gone.seconds)} ago: ${gone.why}.`),
+    ...died.map(({ node: nodeId, gone }) => `${nodeId} died ${age(gone.ageSeconds)} ago: ${gone.reason}.`),
     ...storageProblems(storage),
   ];
   for (const { a, b, through } of pairsOf(links))
@@ -80,7 +80,7 @@ function health(links, events, storage) {
 
 /** Returns one line for each member that failed and is back. Its current state no longer shows the failure. */
 function recentCrashes(events) {
-  return mesh.living.flatMap(({ nodeId }) => {
+  return mesh.living.flatMap(({ node: nodeId }) => {
     const failures = events.filter(
       ({ at, event, fields }) =>
         CRASH_EVENTS.includes(event) && fields.member === nodeId && Date.parse(at) >= Date.now() - RECENT_MS,
@@ -111,10 +111,10 @@ function recentProblems(events) {
 }
 
 function busiest(traffic) {
-  const rows = traffic.map(({ channel, publishes, deliveries }) => [
+  const rows = traffic.map(({ channel, publishesPerSecond, deliveriesPerSecond }) => [
     channelLink(channel),
-    rate(publishes),
-    rate(deliveries),
+    rate(publishesPerSecond),
+    rate(deliveriesPerSecond),
   ]);
   const columns = ['Channel', ['Publishes/s', 'number'], ['Deliveries/s', 'number']];
   return table(columns, rows, 'No recent messages.');

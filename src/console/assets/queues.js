@@ -1,21 +1,21 @@
 /** The Queues page: messages that scripts pushed with mix.queue, and their readers. */
-import { call } from './api.js';
+import { listAll } from './api.js';
 import { card, draw, element, table } from './dom.js';
 import { age, count } from './format.js';
 
 const OLD_SECONDS = 30;
 
 export async function queues(root) {
-  const list = await call('/v1/queues');
+  const list = await listAll('queues.list', 'queues');
   const rows = list
     .sort((a, b) => b.waiting - a.waiting)
-    .map(({ node, topic, waiting, seconds, unacknowledged, consumers }) => [
+    .map(({ node, topic, waiting, oldestAgeSeconds: seconds, unacknowledged, readers }) => [
       element('span', { class: 'mono' }, topic),
       node,
       count(waiting),
       waiting === 0 ? '–' : element('span', { class: seconds > OLD_SECONDS ? 'warn-text' : null }, age(seconds)),
       count(unacknowledged),
-      consumers === 0 && waiting > 0 ? element('span', { class: 'bad-text' }, 'none') : count(consumers),
+      readers === 0 && waiting > 0 ? element('span', { class: 'bad-text' }, 'none') : count(readers),
     ]);
   const columns = [
     'Topic',

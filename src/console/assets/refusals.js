@@ -1,5 +1,5 @@
 /** The Refusals page: refused tokens, connections, subscribes and publishes of clients, with their reasons. */
-import { call, withQuery } from './api.js';
+import { call } from './api.js';
 import { card, draw, element, filterForm, table } from './dom.js';
 import { count, time } from './format.js';
 import { channelLink, traceLink } from './links.js';
@@ -33,7 +33,7 @@ export async function refusals(root) {
     refusals(root).catch(() => {});
   };
   const query = { ...filters };
-  const list = await call(withQuery('/v1/refusals', { ...query, limit: MAX_REFUSALS }));
+  const list = await call('refusals.list', { ...query, limit: MAX_REFUSALS });
   if (query.user !== filters.user || query.channel !== filters.channel) return;
   const empty =
     filters.user === ''
@@ -59,14 +59,14 @@ const kindOf = ({ action, reason }) => [
 
 export function refusalTable(list, empty) {
   const rows = list.map((refusal) => {
-    const { at, node, user, address, channel, text, times } = refusal;
+    const { at, node, user, address, channel, text, occurrences } = refusal;
     return [
       [element('time', { datetime: at, title: at }, time(at)), element('small', {}, node)],
       kindOf(refusal),
       [user === '' ? null : traceLink('user', user, user), element('small', {}, address)],
       channel === '' ? '–' : channelLink(channel),
       element('span', { class: 'wrap' }, text),
-      count(times),
+      count(occurrences),
     ];
   });
   return table(['Time', 'Refused', 'User', 'Channel', 'Explanation', ['Times', 'number']], rows, empty);

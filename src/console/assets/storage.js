@@ -1,5 +1,5 @@
 /** The Storage page: the state of durable history, disk use and sync time on each node. */
-import { call } from './api.js';
+import { listAll } from './api.js';
 import { card, dot, draw, element, nodeName, prose, table } from './dom.js';
 import { bytes, count, duration, plural } from './format.js';
 import { storedChannels } from './stored-channels.js';
@@ -29,7 +29,7 @@ const COLUMNS = [
 let syncTimes = new Map();
 
 export async function storage(root) {
-  const reports = await call('/v1/storage');
+  const reports = await listAll('storage.status', 'nodes');
   const stores = reports.filter(({ storage }) => storage !== null);
   syncTimes = new Map(stores.map(({ node, storage }) => [node, measureSyncs(storage, syncTimes.get(node))]));
   if (reports.every(({ state }) => state === 'disabled')) {
@@ -55,7 +55,7 @@ export async function storage(root) {
 
 /** Returns a row for each node that may hold messages but is no longer a member. */
 function missingNodes(reports) {
-  const names = new Set(reports.flatMap(({ storage }) => storage?.missing ?? []).map(({ nodeId }) => nodeId));
+  const names = new Set(reports.flatMap(({ storage }) => storage?.missing ?? []).map(({ node }) => node));
   for (const { node } of reports) names.delete(node);
   return [...names].map((node) => ({ node, self: false, state: 'missing', storage: null }));
 }
@@ -65,7 +65,7 @@ export function storageProblems(reports) {
   const problems = reports.flatMap(({ storage }) => {
     if (storage === null) return [];
     const { state, obstacle, missing, full, warnings = [] } = storage;
-    const names = missing.map(({ nodeId }) => nodeId).join(', ');
+    const names = missing.map(({ node }) => node).join(', ');
     return [
       ...(state === 'waiting'
         ? [`Durable channels are unavailable: ${obstacle?.text ?? 'the nodes are agreeing on a membership change'}.`]

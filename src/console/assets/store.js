@@ -2,7 +2,7 @@
  * Holds the cluster state. It is polled every two seconds, rates are computed from consecutive samples, and five
  * minutes of samples are kept for the charts.
  */
-import { call } from './api.js';
+import { listAll } from './api.js';
 
 export const POLL_INTERVAL_MS = 2000;
 /** The longest time span of a chart. */
@@ -10,7 +10,7 @@ const CHART_SPAN_MS = 300_000;
 const COUNTERS = ['publishes', 'deliveries', 'received'];
 
 export const mesh = {
-  /** Live members, including this node, followed by departed ones. Each item is in the format of /v1/nodes. */
+  /** Live members, including this node, followed by departed ones. Each item is in the format of `nodes.list`. */
   nodes: [],
   living: [],
   gone: [],
@@ -26,17 +26,17 @@ export const mesh = {
 let before = new Map();
 
 export async function poll() {
-  const nodes = await call('/v1/nodes?gone=true');
-  const now = new Map(nodes.filter(({ figures }) => figures).map(({ nodeId, figures }) => [nodeId, figures]));
+  const nodes = await listAll('nodes.list', 'nodes', { gone: true });
+  const now = new Map(nodes.filter(({ stats }) => stats).map(({ node: nodeId, stats }) => [nodeId, stats]));
   mesh.living = nodes.filter(({ gone }) => !gone);
-  mesh.gone = nodes.filter(({ gone }) => gone).sort((a, b) => a.gone.seconds - b.gone.seconds);
+  mesh.gone = nodes.filter(({ gone }) => gone).sort((a, b) => a.gone.ageSeconds - b.gone.ageSeconds);
   mesh.nodes = [...mesh.living, ...mesh.gone];
-  mesh.rates = new Map([...now].map(([id, figures]) => [id, ratesOf(figures, before.get(id))]).filter(([, r]) => r));
+  mesh.rates = new Map([...now].map(([id, stats]) => [id, ratesOf(stats, before.get(id))]).filter(([, r]) => r));
   before = now;
   const of = (name) => new Map([...mesh.rates].map(([id, rates]) => [id, rates[name]]));
   mesh.past.push({
     at: Date.now(),
-    connections: new Map(mesh.living.map(({ nodeId, connections }) => [nodeId, connections ?? 0])),
+    connections: new Map(mesh.living.map(({ node: nodeId, connections }) => [nodeId, connections ?? 0])),
     publishes: of('publishes'),
     deliveries: of('deliveries'),
     drops: of('drops'),
@@ -46,7 +46,7 @@ export async function poll() {
 
 /** Returns null if there is no earlier sample or the node restarted between the samples. */
 function ratesOf(now, earlier) {
-  const seconds = now.seconds - (earlier?.seconds ?? Number.POSITIVE_INFINITY);
+  const seconds = now.uptimeSeconds - (earlier?.uptimeSeconds ?? Number.POSITIVE_INFINITY);
   if (!(seconds > 0)) return null;
   const rates = Object.fromEntries(COUNTERS.map((name) => [name, (now[name] - earlier[name]) / seconds]));
   return {
@@ -73,6 +73,6 @@ export function stateOf({ gone, state, role }) {
 
 /** Returns the CSS class that gives a node the same color in every chart. */
 export function shadeOf(nodeId) {
-  const names = mesh.nodes.map((node) => node.nodeId).sort();
+  const names = mesh.nodes.map((node) => node.node).sort();
   return `shade-${(names.indexOf(nodeId) + 6) % 6}`;
 }

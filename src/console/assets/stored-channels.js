@@ -1,5 +1,5 @@
 /** The paginated tables of stored channels and streams on the Storage page. */
-import { call, withQuery } from './api.js';
+import { call } from './api.js';
 import { card, element, table } from './dom.js';
 import { age, bytes, count } from './format.js';
 import { Pager } from './pager.js';
@@ -28,12 +28,12 @@ const pager = new Pager();
 const streamPager = new Pager();
 
 const isStream = (name) => name?.startsWith(STREAM_PREFIX) ?? false;
-const list = (after) => call(withQuery('/v1/storage/channels', { after, limit: PAGE }));
+const list = (after) => call('storage.channels', { cursor: after, limit: PAGE });
 
 /** Resolves with the cards, or with null if the user has turned a page meanwhile. `redraw` loads the page again. */
 export async function storedChannels(root, redraw) {
   const [after, streamsAfter] = [pager.after, streamPager.after];
-  const [{ channels, next, matching }, streamPage] = await Promise.all([
+  const [{ channels, nextCursor: next, matching }, streamPage] = await Promise.all([
     list(after),
     list(streamsAfter || STREAM_PREFIX),
   ]);
@@ -55,7 +55,7 @@ export async function storedChannels(root, redraw) {
 }
 
 /** Returns null if there are no streams. A deleted stream leaves an empty channel for a while, which is not shown. */
-function streamsCard({ channels, next }) {
+function streamsCard({ channels, nextCursor: next }) {
   const rows = channels.filter(({ channel, messages }) => isStream(channel) && messages > 0).map(cells);
   const pages = streamPager.draw(isStream(next) ? next : null);
   if (rows.length === 0 && pages === null) return null;
@@ -64,14 +64,14 @@ function streamsCard({ channels, next }) {
   return streams;
 }
 
-function cells({ channel, messages, bytes: size, oldestSeconds, newestSeconds, replicas }) {
+function cells({ channel, messages, bytes: size, oldestAgeSeconds, newestAgeSeconds, replicas }) {
   return [
     isStream(channel)
       ? element('span', { class: 'mono' }, channel.slice(STREAM_PREFIX.length))
       : element('a', { href: `#channels/${encodeURIComponent(channel)}`, class: 'mono' }, channel),
     count(messages),
     bytes(size),
-    ...[oldestSeconds, newestSeconds].map((seconds) => (seconds === null ? '–' : age(seconds))),
+    ...[oldestAgeSeconds, newestAgeSeconds].map((seconds) => (seconds === null ? '–' : age(seconds))),
     count(replicas),
   ];
 }

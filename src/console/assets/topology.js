@@ -11,12 +11,12 @@ const SLOW_MS = 50;
 /** Maximum length of a node label, in characters. */
 const MAX_LABEL_LENGTH = 14;
 
-/** `links` is the result of /v1/links. */
+/** `links` is the result of `links.list`. */
 export function topology(links) {
   const nodes = [...mesh.nodes]
-    .filter(({ gone }) => !gone || gone.seconds < 600)
-    .sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
-  const places = new Map(nodes.map(({ nodeId }, i) => [nodeId, placeOf(i, nodes.length)]));
+    .filter(({ gone }) => !gone || gone.ageSeconds < 600)
+    .sort((a, b) => (a.node < b.node ? -1 : 1));
+  const places = new Map(nodes.map(({ node: nodeId }, i) => [nodeId, placeOf(i, nodes.length)]));
   const pairs = pairsOf(links).filter(({ a, b }) => places.has(a) && places.has(b));
   const shown = nodes.length > ALL_LINKS ? pairs.filter(({ tone }) => tone !== 'good') : pairs;
   const label = `${nodes.length} nodes, ${pairs.filter(({ tone }) => tone === 'bad').length} broken links`;
@@ -27,7 +27,7 @@ export function topology(links) {
       'svg',
       { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, role: 'img', 'aria-label': label },
       shown.map((pair) => linkOf(pair, places, nodes.length)),
-      nodes.map((node) => nodeOf(node, places.get(node.nodeId), nodes.length)),
+      nodes.map((node) => nodeOf(node, places.get(node.node), nodes.length)),
     ),
   );
 }
@@ -88,7 +88,7 @@ function short(name) {
 }
 
 function nodeOf(node, { x, y, side, down }, all) {
-  const { nodeId, connections, self } = node;
+  const { node: nodeId, connections, self } = node;
   const anchor = side > 0.3 ? 'start' : side < -0.3 ? 'end' : 'middle';
   const beside = anchor === 'start' ? 16 : anchor === 'end' ? -16 : 0;
   const below = anchor === 'middle' ? (down ? 28 : -26) : -1;

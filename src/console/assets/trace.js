@@ -73,7 +73,7 @@ async function start(event) {
   button.disabled = true;
   try {
     await stop();
-    const { id } = await call('/v1/trace/start', { [kind]: value });
+    const { id } = await call('traces.start', { [kind]: value });
     current = { id, name: `${kind} ${value}`, after: '', events: [], omitted: 0 };
     drawEvents();
     read(current);
@@ -86,11 +86,11 @@ async function start(event) {
 
 /** A failure needs no handling, because the trace also ends automatically. */
 async function stop() {
-  if (isRunning()) await call('/v1/trace/stop', { id: current.id }, { keepalive: true }).catch(() => {});
+  if (isRunning()) await call('traces.stop', { id: current.id }, { keepalive: true }).catch(() => {});
 }
 
 async function read(mine) {
-  const result = await call('/v1/trace/read', { id: mine.id, after: mine.after }).catch((error) => ({ error }));
+  const result = await call('traces.read', { id: mine.id, cursor: mine.after }).catch((error) => ({ error }));
   if (current !== mine) return;
   if (result.error === undefined) accept(result);
   else {
@@ -103,7 +103,7 @@ async function read(mine) {
   if (isRunning()) setTimeout(() => read(mine), READ_INTERVAL_MS);
 }
 
-function accept({ events, omitted, next, seconds, unconfirmed }) {
+function accept({ events, omitted, nextCursor: next, remainingSeconds: seconds, unconfirmed }) {
   current.after = next;
   current.omitted += omitted;
   const counts = { messages: 0, others: 0 };

@@ -1,6 +1,6 @@
 /** Counts this node's refusals and retains the most recent ones. */
 
-import type { RefusalReport, RefusalTotal } from '../../api/admin/refusals.js';
+import type { RefusalReport, RefusalTotal } from '../../api/former-names.js';
 import type { ClientIdentity } from '../../core/client-observer.js';
 import type { Refusal } from '../../core/client-refusal.js';
 import { hostOf } from '../advertise.js';

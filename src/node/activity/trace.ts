@@ -1,6 +1,6 @@
 /** One trace on one node: its target and a limited buffer of its events. */
 import { randomBytes } from 'node:crypto';
-import type { TraceEvent, TraceTarget } from '../../api/admin/traces.js';
+import type { TraceEvent, TraceTarget } from '../../api/methods/traces.js';
 import type { ClientIdentity, ObservedClient } from '../../core/client-observer.js';
 import { patternOf } from '../../core/pattern.js';
 import { TokenBucket } from '../../core/util/token-bucket.js';

@@ -2,14 +2,20 @@
  * Lists the channels of the cluster with pagination. Each node returns its own first page, and the pages are merged.
  */
 
-import type { ChannelQuery } from '../../api/admin/channels.js';
-import type { Admin } from '../../api/admin/methods.js';
+import type { Admin } from '../../api/methods/table.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { isPatternName, patternName, patternOf } from '../../core/pattern.js';
 import { forEachBatched } from '../../runtime/for-each-batched.js';
 import { TopK } from './top-k.js';
 
 type Row = readonly [channel: string, subscribers: number];
+
+interface ChannelQuery {
+  readonly prefix: string;
+  readonly match: string;
+  readonly after: string;
+  readonly limit: number;
+}
 
 interface ChannelPage {
   readonly rows: readonly Row[];
@@ -21,12 +27,12 @@ interface ChannelPage {
 const byName = ([a]: Row, [b]: Row): number => (a < b ? -1 : a > b ? 1 : 0);
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
-export function listChannels(mesh: Mesh): Admin['channels'] {
+export function listChannels(mesh: Mesh): Admin['channels.list'] {
   const request = mesh.defineRequest<ChannelQuery, ChannelPage>({ op: 'channels' }, (query, reply) =>
     listLocalChannels(mesh.subscriberCounts(), query, reply),
   );
-  return (query, done) =>
-    request.sendToAll(query, (responses) => {
+  return ({ cursor, ...query }, done) =>
+    request.sendToAll({ ...query, after: cursor }, (responses) => {
       const page = new TopK<Row>(query.limit, byName);
       const nodesOf = new Map<string, number>();
       const sums = new Map<string, number>();
@@ -43,7 +49,7 @@ export function listChannels(mesh: Mesh): Admin['channels'] {
       const more = page.truncated || [...responses.values()].some((response) => response?.more);
       done({
         channels,
-        next: more ? (channels.at(-1)?.channel ?? null) : null,
+        nextCursor: more ? (channels.at(-1)?.channel ?? null) : null,
         matching: Object.fromEntries([...responses].map(([nodeId, response]) => [nodeId, response?.matching ?? null])),
       });
     });

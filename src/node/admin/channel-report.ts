@@ -1,7 +1,6 @@
 /** Reports where a channel's subscribers are and how this node would route a publish to it. */
 
-import type { ChannelReport } from '../../api/admin/channels.js';
-import type { Admin } from '../../api/admin/methods.js';
+import type { Admin, ResultOf } from '../../api/methods/table.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { StreamReport } from '../../core/history/status.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
@@ -9,15 +8,17 @@ import type { ChannelExplanation } from '../../core/mesh-status.js';
 import type { Responses } from '../../core/peers/request.js';
 import { explainLookup } from '../../core/routing/explain.js';
 
+type ChannelReport = ResultOf<'channels.get'>;
+
 /** One node's report on a channel. Older versions omit `history`. */
 type NodeChannelReport = ChannelExplanation & { readonly history?: StreamReport | null };
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
-export function reportChannel(mesh: Mesh): Admin['channel'] {
+export function reportChannel(mesh: Mesh): Admin['channels.get'] {
   const request = mesh.defineRequest<string, NodeChannelReport>({ op: 'channel' }, (name, reply) =>
     reply({ ...mesh.explain(name), history: mesh.explainHistory(name) }),
   );
-  return ({ c: channel }, done) =>
+  return ({ channel }, done) =>
     request.sendToAll(channel, (responses) => done(channelReport(mesh, channel, responses)));
 }
 
@@ -39,7 +40,7 @@ function channelReport(mesh: Mesh, channel: string, responses: Responses<NodeCha
     subscribers: Object.fromEntries(subscribers.filter(([, count]) => count !== 0)),
     patterns: local.patterns,
     owners: local.owners,
-    route: lookup?.route ?? local.route,
+    route: (lookup?.route ?? local.route).map(({ nodeId, why }) => ({ node: nodeId, reason: why })),
     lookup: lookup && { answeredBy: lookup.answeredBy },
     history: mesh.hasHistory(channel) ? historyReport(mesh, channel, responses) : null,
     rule: rule && { channels: rule.channels, size: rule.size, ttlSeconds: rule.ttlMs / 1000 },
@@ -56,6 +57,6 @@ function historyReport(mesh: Mesh, channel: string, responses: Responses<NodeCha
   return {
     position: leader?.position ? formatPosition(leader.position) : null,
     bytes: leader?.bytes ?? 0,
-    keepers: replicas.map((nodeId) => ({ nodeId, messages: replicaOf(nodeId)?.entries ?? null })),
+    replicas: replicas.map((node) => ({ node, messages: replicaOf(node)?.entries ?? null })),
   };
 }

@@ -3,8 +3,8 @@
  * a read, and a trace ends even if its reader or the node that started it has disconnected.
  */
 import { randomUUID } from 'node:crypto';
-import type { Admin } from '../../api/admin/methods.js';
-import type { TraceResult, TraceTarget } from '../../api/admin/traces.js';
+import type { Admin, ResultOf } from '../../api/methods/table.js';
+import type { TraceTarget } from '../../api/methods/traces.js';
 import { CLIENT_ACTIVITY } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { silentNodes } from '../../core/peers/request.js';
@@ -28,7 +28,10 @@ interface NodePage extends TracePage {
 }
 
 /** Registers this node's request handlers and returns the cluster-wide methods. */
-export function traceMethods(mesh: Mesh, local: LocalTraces): Pick<Admin, 'trace.start' | 'trace.read' | 'trace.stop'> {
+export function traceMethods(
+  mesh: Mesh,
+  local: LocalTraces,
+): Pick<Admin, 'traces.start' | 'traces.read' | 'traces.stop'> {
   const feature = CLIENT_ACTIVITY;
   const start = mesh.defineRequest<StartRequest, { readonly started: boolean }>(
     { op: 'trace.start', feature },
@@ -43,7 +46,7 @@ export function traceMethods(mesh: Mesh, local: LocalTraces): Pick<Admin, 'trace
     ([id, cursor], respond) => respond({ page: localPage(local, id, cursor) }),
   );
   return {
-    'trace.start'({ seconds, ...target }, done, fail) {
+    'traces.start'({ durationSeconds: seconds, ...target }, done, fail) {
       const id = randomUUID();
       if (!local.start(id, target, seconds * 1000)) {
         const text = `${MAX_RUNNING_TRACES} traces are already running; stop one, or wait until one ends`;
@@ -51,11 +54,11 @@ export function traceMethods(mesh: Mesh, local: LocalTraces): Pick<Admin, 'trace
       }
       start.sendToAll({ id, target, ms: seconds * 1000 }, (responses) => {
         const full = [...responses].filter(([, response]) => response?.started === false).map(([node]) => node);
-        done({ id, seconds, unconfirmed: [...silentNodes(responses), ...full] });
+        done({ id, remainingSeconds: seconds, unconfirmed: [...silentNodes(responses), ...full] });
       });
     },
-    'trace.read'({ id, after }, done, fail) {
-      const cursor = parseCursor(after);
+    'traces.read'({ id, cursor: text }, done, fail) {
+      const cursor = parseCursor(text);
       read.sendToAll([id, cursor], (responses) => {
         const pages = new Map(
           [...responses].flatMap(([node, response]) => (response?.page ? [[node, response.page] as const] : [])),
@@ -68,7 +71,7 @@ export function traceMethods(mesh: Mesh, local: LocalTraces): Pick<Admin, 'trace
         done({ ...mergePages(pages, cursor), unconfirmed: [...silentNodes(responses), ...absent] });
       });
     },
-    'trace.stop': ({ id }, done) => stop.sendToAll(id, (responses) => done({ unconfirmed: silentNodes(responses) })),
+    'traces.stop': ({ id }, done) => stop.sendToAll(id, (responses) => done({ unconfirmed: silentNodes(responses) })),
   };
 }
 
@@ -79,7 +82,10 @@ function localPage(local: LocalTraces, id: string, cursor: Cursor): NodePage | n
   return { ...trace.read(cursor[bufferId] ?? 0), bufferId, target, remainingMs: local.remainingMs(trace) };
 }
 
-function mergePages(pages: ReadonlyMap<string, NodePage>, cursor: Cursor): Omit<TraceResult, 'unconfirmed'> {
+function mergePages(
+  pages: ReadonlyMap<string, NodePage>,
+  cursor: Cursor,
+): Omit<ResultOf<'traces.read'>, 'unconfirmed'> {
   const all = [...pages.values()];
   const events = [...pages]
     .flatMap(([node, page]) => page.events.map((event) => ({ ...event, node })))
@@ -90,8 +96,8 @@ function mergePages(pages: ReadonlyMap<string, NodePage>, cursor: Cursor): Omit<
   return {
     events,
     omitted: all.reduce((sum, { omitted }) => sum + omitted, 0),
-    next: all.some(({ hasMore, remainingMs }) => hasMore || remainingMs > 0) ? formatCursor(next) : null,
-    seconds: Math.ceil(Math.max(...all.map(({ remainingMs }) => remainingMs)) / 1000),
+    nextCursor: all.some(({ hasMore, remainingMs }) => hasMore || remainingMs > 0) ? formatCursor(next) : null,
+    remainingSeconds: Math.ceil(Math.max(...all.map(({ remainingMs }) => remainingMs)) / 1000),
   };
 }
 

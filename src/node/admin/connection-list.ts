@@ -3,8 +3,8 @@
  * connection, see local-connections.ts.
  */
 
-import type { ConnectionList, ConnectionReport } from '../../api/admin/connections.js';
-import type { Admin } from '../../api/admin/methods.js';
+import { type ConnectionReport, type Former, withCurrentNames } from '../../api/former-names.js';
+import type { Admin } from '../../api/methods/table.js';
 import type { Connection } from '../../core/connection.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { patternName, patternOf } from '../../core/pattern.js';
@@ -19,7 +19,7 @@ export interface Clients {
   connection(clientId: string): Connection | undefined;
 }
 
-/** The filter as it travels between nodes, where the parameter `c` is named `id`. An empty field matches everything. */
+/** The filter as it travels between nodes, where the parameter `client` is named `id`. An empty field matches everything. */
 interface ConnectionFilter {
   readonly id: string;
   readonly user: string;
@@ -52,7 +52,7 @@ const byId = (a: { readonly id: string }, b: { readonly id: string }): number =>
   a.id.length - b.id.length || (a.id < b.id ? -1 : a.id > b.id ? 1 : 0);
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
-export function listConnections(mesh: Mesh, clients: Clients): Admin['connections'] {
+export function listConnections(mesh: Mesh, clients: Clients): Admin['connections.list'] {
   const lists = mesh.defineRequest<ConnectionQuery, ConnectionPage>({ op: 'connections' }, (query, reply) => {
     const page = new TopK<Connection>(query.limit, byId);
     const after = { id: query.after };
@@ -65,10 +65,10 @@ export function listConnections(mesh: Mesh, clients: Clients): Admin['connection
       reply({ rows: page.items().map((candidate) => reportOf(mesh, candidate)), matching, more: page.truncated }),
     );
   });
-  return ({ c: id, ...query }, done) =>
+  return ({ client: id, cursor: after, ...query }, done) =>
     lists.sendToAll(
-      { id, ...query },
-      (responses) => done(listOf(responses, query.limit)),
+      { id, after, ...query },
+      (responses) => done(withCurrentNames('connections.list', listOf(responses, query.limit))),
       query.node ? [query.node] : undefined,
     );
 }
@@ -83,7 +83,7 @@ export function closeConnections(mesh: Mesh, clients: Clients): Admin['connectio
     };
     find(mesh, clients, filter, close, () => reply(closed));
   });
-  return ({ c: id, code, reason, ...filter }, done) => {
+  return ({ client: id, code, reason, ...filter }, done) => {
     const reply = (responses: ReadonlyMap<string, number | null>): void => {
       const counts = [...responses.values()];
       const unconfirmed = [...responses].filter(([, count]) => count === null).map(([nodeId]) => nodeId);
@@ -97,7 +97,7 @@ export function closeConnections(mesh: Mesh, clients: Clients): Admin['connectio
   };
 }
 
-function listOf(responses: ReadonlyMap<string, ConnectionPage | null>, limit: number): ConnectionList {
+function listOf(responses: ReadonlyMap<string, ConnectionPage | null>, limit: number): Former<'connections.list'> {
   const page = new TopK<ConnectionReport>(limit, byId);
   for (const response of responses.values()) for (const row of response?.rows ?? []) page.offer(row);
   const connections = page.items();

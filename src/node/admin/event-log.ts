@@ -3,8 +3,9 @@
  * the log level. An event that several nodes observe, such as a member's failure, is merged into one.
  */
 
-import type { EventReport } from '../../api/admin/events.js';
-import type { Admin } from '../../api/admin/methods.js';
+import { type EventReport, withCurrentNames } from '../../api/former-names.js';
+import { itemsFor, pageOf } from '../../api/methods/params.js';
+import type { Admin } from '../../api/methods/table.js';
 import type { EventName } from '../../core/events.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { LogFields } from '../../core/ports.js';
@@ -109,18 +110,15 @@ const firstLine = (value: unknown): unknown =>
   typeof value === 'string' ? value.split('\n', 1)[0].slice(0, MAX_FIELD_LENGTH) : value;
 
 /** Registers this node's request handler and returns a function that collects recent events from all nodes. */
-export function listEvents(mesh: Mesh, events: EventLog): Admin['events'] {
+export function listEvents(mesh: Mesh, events: EventLog): Admin['events.list'] {
   const request = mesh.defineRequest<number, readonly RecordedEvent[]>({ op: 'events' }, (limit, reply) =>
     reply(events.newest(limit)),
   );
-  return ({ limit }, done) =>
-    request.sendToAll(limit, (responses) => {
+  return (page, done) =>
+    request.sendToAll(itemsFor(page), (responses) => {
       const all = [...responses].flatMap(([node, recorded]) => (recorded ?? []).map((one) => ({ node, one })));
-      done(
-        mergeEvents(all.sort((a, b) => a.one.at - b.one.at))
-          .slice(-limit)
-          .reverse(),
-      );
+      const [events, nextCursor] = pageOf(mergeEvents(all.sort((a, b) => a.one.at - b.one.at)).reverse(), page);
+      done(withCurrentNames('events.list', { events, nextCursor }));
     });
 }
 

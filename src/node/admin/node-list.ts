@@ -1,10 +1,12 @@
 /** Lists the cluster's members with their status, and the links between them. */
-import type { Admin } from '../../api/admin/methods.js';
-import type { LinkReport, NodeReport } from '../../api/admin/nodes.js';
+
+import { type LinkReport, type NodeReport, withCurrentNames } from '../../api/former-names.js';
+import { pageOf } from '../../api/methods/params.js';
+import type { Admin } from '../../api/methods/table.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { DepartedMember, PeerReport } from '../../core/mesh-status.js';
 import type { Responses } from '../../core/peers/request.js';
-import { queryRows } from './query-rows.js';
+import { queryPage } from './query-rows.js';
 
 /** The status that a node reports about itself. */
 export type SelfReport = {
@@ -15,20 +17,23 @@ export type SelfReport = {
 };
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
-export function listNodes(mesh: Mesh, self: () => SelfReport): Admin['nodes'] {
+export function listNodes(mesh: Mesh, self: () => SelfReport): Admin['nodes.list'] {
   const request = mesh.defineRequest<null, SelfReport>({ op: 'self' }, (_, reply) => reply(self()));
-  return ({ gone }, done) => {
+  return ({ gone, ...page }, done) => {
     const members = mesh.members();
     request.sendToAll(null, (responses) => {
       const current = nodeReports(mesh, members, responses);
       const departed = gone ? mesh.departedMembers().map(departedReport) : [];
-      done([...current, ...departed].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1)));
+      const all = [...current, ...departed].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
+      const [nodes, nextCursor] = pageOf(all, page);
+      done(withCurrentNames('nodes.list', { nodes, nextCursor }));
     });
   };
 }
 
-export function listLinks(mesh: Mesh): Admin['links'] {
-  return queryRows(mesh, 'links', () => linkReports(mesh));
+export function listLinks(mesh: Mesh): Admin['links.list'] {
+  const query = queryPage(mesh, 'links', () => linkReports(mesh));
+  return (page, done) => query(page, (links, nextCursor) => done({ links, nextCursor }));
 }
 
 /** Combines the member list with each member's own status. */

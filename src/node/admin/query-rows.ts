@@ -1,13 +1,22 @@
 /** Builds the admin methods whose result is the rows of all nodes. */
+import { type Page, pageOf } from '../../api/methods/params.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 
-/** Registers a handler that returns this node's rows, and returns a function that gathers the rows of all nodes. */
-export function queryRows<Row>(
+/**
+ * Registers a handler that returns this node's rows. Returns a function that gathers the rows of all nodes, and passes
+ * on one page of them. `arrange` may merge and sort the rows first.
+ */
+export function queryPage<Row>(
   mesh: Mesh,
   op: string,
   localRows: () => readonly Row[],
-): (params: unknown, done: (rows: Row[]) => void) => void {
+  arrange = (rows: readonly Row[]): readonly Row[] => rows,
+): (page: Page, done: (rows: Row[], nextCursor: string | null) => void) => void {
   const request = mesh.defineRequest<null, readonly Row[]>({ op }, (_, respond) => respond(localRows()));
-  return (_, done) =>
-    request.sendToAll(null, (responses) => done([...responses.values()].flatMap((rows) => rows ?? [])));
+  return (page, done) =>
+    request.sendToAll(null, (responses) => {
+      // Sorting by node gives every node the same order, so that a cursor works on any of them.
+      const rows = [...responses.keys()].sort().flatMap((node) => responses.get(node) ?? []);
+      done(...pageOf(arrange(rows), page));
+    });
 }

@@ -1,6 +1,8 @@
 /** Lists the refusals of all nodes. */
-import type { Admin } from '../../api/admin/methods.js';
-import type { RefusalTotal } from '../../api/admin/refusals.js';
+
+import { type RefusalTotal, withCurrentNames } from '../../api/former-names.js';
+import { itemsFor, pageOf } from '../../api/methods/params.js';
+import type { Admin } from '../../api/methods/table.js';
 import { CLIENT_ACTIVITY } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { silentNodes } from '../../core/peers/request.js';
@@ -12,27 +14,27 @@ interface NodeRefusals {
 }
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
-export function listRefusals(mesh: Mesh, log: RefusalLog): Admin['refusals'] {
+export function listRefusals(mesh: Mesh, log: RefusalLog): Admin['refusals.list'] {
   const request = mesh.defineRequest<RefusalFilter & { readonly limit: number }, NodeRefusals>(
     { op: 'refusals', feature: CLIENT_ACTIVITY },
     (query, respond) => respond({ totals: log.totals(), recent: log.newest(query, query.limit) }),
   );
-  return (query, done) =>
-    request.sendToAll(query, (responses) => {
+  return ({ user, channel, ...page }, done) =>
+    request.sendToAll({ user, channel, limit: itemsFor(page) }, (responses) => {
       const totals = new Map<string, RefusalTotal>();
       for (const total of [...responses.values()].flatMap((response) => response?.totals ?? [])) {
         const key = `${total.action} ${total.reason}`;
         totals.set(key, { ...total, count: total.count + (totals.get(key)?.count ?? 0) });
       }
-      const refusals = [...responses]
+      const all = [...responses]
         .flatMap(([node, response]) => (response?.recent ?? []).map((refusal) => ({ ...refusal, node })))
-        .sort((a, b) => b.at - a.at)
-        .slice(0, query.limit)
-        .map((refusal) => ({ ...refusal, at: new Date(refusal.at).toISOString() }));
-      done({
+        .sort((a, b) => b.at - a.at);
+      const [refusals, nextCursor] = pageOf(all, page);
+      const list = withCurrentNames('refusals.list', {
         totals: [...totals.values()].sort((a, b) => b.count - a.count),
-        refusals,
+        refusals: refusals.map((refusal) => ({ ...refusal, at: new Date(refusal.at).toISOString() })),
         unconfirmed: silentNodes(responses),
       });
+      done({ ...list, nextCursor });
     });
 }

@@ -1,9 +1,8 @@
-/** Implements the admin methods that api/admin/methods.ts declares. */
+/** Implements the admin methods that api/methods/table.ts declares. */
 
-import type { TrafficReport } from '../../api/admin/channels.js';
-import type { Admin } from '../../api/admin/methods.js';
-import type { QueueReport, ScriptReport } from '../../api/admin/scripts.js';
-import { consumerHandlers } from '../../api/consumer-calls.js';
+import { type Former, type QueueReport, type ScriptReport, withCurrentNames } from '../../api/former-names.js';
+import { consumerHandlers } from '../../api/handlers/consumers.js';
+import type { Admin } from '../../api/methods/table.js';
 import type { Queue } from '../../api/queue/queue.js';
 import type { Config } from '../../config/schema.js';
 import { scriptSlots } from '../../config/script-slots.js';
@@ -20,28 +19,36 @@ import { traceMethods } from './cluster-traces.js';
 import { type Clients, closeConnections, listConnections } from './connection-list.js';
 import { type EventLog, listEvents } from './event-log.js';
 import { listLinks, listNodes, type SelfReport } from './node-list.js';
-import { queryRows } from './query-rows.js';
+import { queryPage } from './query-rows.js';
 import { listRefusals } from './refusal-list.js';
 import { serveBackups } from './storage-backup.js';
 import { forgetStorageNode, listStorage, type StorageDeps } from './storage-report.js';
 import { listStoredChannels } from './stored-channel-list.js';
 
-/** Response types, re-exported for the command-line tool. */
-export type { ChannelList, ChannelReport, TrafficReport } from '../../api/admin/channels.js';
-export type { ConnectionList, ConnectionsClosed } from '../../api/admin/connections.js';
-export type { ConsumerPage } from '../../api/admin/consumers.js';
-export type { EventReport } from '../../api/admin/events.js';
-export type { LinkReport, NodeReport } from '../../api/admin/nodes.js';
-export type { RefusalList } from '../../api/admin/refusals.js';
+/** The results of version 1, which the command-line tool calls because it also works with older nodes. */
 export type {
-  BackupPart,
-  BackupStart,
+  EventReport,
+  LinkReport,
+  NodeReport,
   NodeStorage,
   StorageReport,
-  StoredChannelList,
-} from '../../api/admin/storage.js';
-export type { RevocationPage, TokensRestored, TokensRevoked } from '../../api/admin/tokens.js';
-export type { StartedTrace, TraceEvent, TraceResult } from '../../api/admin/traces.js';
+  TrafficReport,
+} from '../../api/former-names.js';
+export type { TraceEvent } from '../../api/methods/traces.js';
+export type BackupPart = Former<'storage.backup.read'>;
+export type BackupStart = Former<'storage.backup'>;
+export type ChannelList = Former<'channels.list'>;
+export type ChannelReport = Former<'channels.get'>;
+export type ConnectionList = Former<'connections.list'>;
+export type ConnectionsClosed = Former<'connections.close'>;
+export type ConsumerPage = Former<'consumers.list'>;
+export type RefusalList = Former<'refusals.list'>;
+export type RevocationPage = Former<'tokens.revocations'>;
+export type StartedTrace = Former<'traces.start'>;
+export type StoredChannelList = Former<'storage.channels'>;
+export type TokensRestored = Former<'tokens.restore'>;
+export type TokensRevoked = Former<'tokens.revoke'>;
+export type TraceResult = Former<'traces.read'>;
 
 export interface ReportDeps extends StorageDeps {
   readonly config: Config;
@@ -56,37 +63,38 @@ export interface ReportDeps extends StorageDeps {
 export function createAdmin(deps: ReportDeps, queue: Queue, self: () => SelfReport): Admin {
   const { mesh, config, gateway, events, scripts } = deps;
   return {
-    nodes: listNodes(mesh, self),
-    links: listLinks(mesh),
+    'nodes.list': listNodes(mesh, self),
+    'links.list': listLinks(mesh),
     version: (_, done) => done({ version, node: mesh.nodeId }),
-    channel: reportChannel(mesh),
-    channels: listChannels(mesh),
-    traffic: listTraffic(mesh),
-    connections: listConnections(mesh, gateway),
+    'channels.get': reportChannel(mesh),
+    'channels.list': listChannels(mesh),
+    'channels.traffic': listTraffic(mesh),
+    'connections.list': listConnections(mesh, gateway),
     'connections.close': closeConnections(mesh, gateway),
     'tokens.revoke': deps.revocations.revoke,
     'tokens.restore': deps.revocations.restore,
     'tokens.revocations': deps.revocations.list,
-    refusals: listRefusals(mesh, deps.observer.refusals),
+    'refusals.list': listRefusals(mesh, deps.observer.refusals),
     ...traceMethods(mesh, deps.traces),
-    scripts: listScripts(mesh, config, scripts),
-    queues: listQueues(mesh, queue),
-    storage: listStorage(deps),
+    'scripts.list': listScripts(mesh, config, scripts),
+    'queues.list': listQueues(mesh, queue),
+    'storage.status': listStorage(deps),
     'storage.channels': listStoredChannels(mesh),
     ...serveBackups(mesh, deps.store),
     'storage.forget': forgetStorageNode(mesh),
-    events: listEvents(mesh, events),
+    'events.list': listEvents(mesh, events),
     ...consumerHandlers(mesh),
   };
 }
 
-function listTraffic(mesh: Mesh): Admin['traffic'] {
-  const queryNodes = queryRows(mesh, 'traffic', () => mesh.traffic());
-  return ({ limit }, done) => queryNodes(null, (rows) => done(busiest(rows, limit)));
+function listTraffic(mesh: Mesh): Admin['channels.traffic'] {
+  const query = queryPage(mesh, 'traffic', () => mesh.traffic(), busiest);
+  return (page, done) =>
+    query(page, (channels, nextCursor) => done(withCurrentNames('channels.traffic', { channels, nextCursor })));
 }
 
-/** Sums each channel's rates over all nodes and returns the busiest channels. */
-function busiest(rows: readonly ChannelTraffic[], limit: number): TrafficReport[] {
+/** Sums each channel's rates over all nodes, and sorts the busiest channel first. */
+function busiest(rows: readonly ChannelTraffic[]): ChannelTraffic[] {
   const sums = new Map<string, ChannelTraffic>();
   for (const row of rows) {
     const { channel } = row;
@@ -97,11 +105,11 @@ function busiest(rows: readonly ChannelTraffic[], limit: number): TrafficReport[
       deliveries: deliveries + row.deliveries,
     });
   }
-  return [...sums.values()].sort(busier).slice(0, limit);
+  return [...sums.values()].sort(busier);
 }
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
-function listQueues(mesh: Mesh, queue: Queue): Admin['queues'] {
+function listQueues(mesh: Mesh, queue: Queue): Admin['queues.list'] {
   const localRows = (): QueueReport[] => {
     const ages = queue.ages();
     const unacknowledged = queue.unacknowledged();
@@ -115,7 +123,9 @@ function listQueues(mesh: Mesh, queue: Queue): Admin['queues'] {
       consumers: consumers.get(topic) ?? 0,
     }));
   };
-  return queryRows(mesh, 'queues', localRows);
+  const query = queryPage(mesh, 'queues', localRows);
+  return (page, done) =>
+    query(page, (queues, nextCursor) => done(withCurrentNames('queues.list', { queues, nextCursor })));
 }
 
 /**
@@ -126,7 +136,7 @@ function listScripts(
   mesh: Mesh,
   { servers, lua }: Pick<Config, 'servers' | 'lua'>,
   scripts: readonly Script[],
-): Admin['scripts'] {
+): Admin['scripts.list'] {
   const localRows = (): ScriptReport[] =>
     scripts.map((script, i) => {
       const { listener, server } = scriptSlots({ servers })[i];
@@ -151,5 +161,7 @@ function listScripts(
         latest: latest.map((error) => ({ ...error, at: new Date(error.at).toISOString() })),
       };
     });
-  return queryRows(mesh, 'scripts', localRows);
+  const query = queryPage(mesh, 'scripts', localRows);
+  return (page, done) =>
+    query(page, (scripts, nextCursor) => done(withCurrentNames('scripts.list', { scripts, nextCursor })));
 }

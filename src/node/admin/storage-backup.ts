@@ -1,13 +1,16 @@
 /** Streams a snapshot of any node's store to an API client. A node never writes a backup to its own file system. */
 import { randomUUID } from 'node:crypto';
-import type { Admin } from '../../api/admin/methods.js';
-import type { BackupPart, BackupStart } from '../../api/admin/storage.js';
+import { type Former, withCurrentNames } from '../../api/former-names.js';
+import type { Admin } from '../../api/methods/table.js';
 import { STORAGE_ADMIN } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { PeerRequest } from '../../core/peers/request.js';
 import { MeshError } from '../../errors.js';
 import type { LevelStore } from '../../storage/level-store.js';
 import type { BackupSource } from '../../storage/offline/backup.js';
+
+type BackupStart = Former<'storage.backup'>;
+type BackupPart = Former<'storage.backup.read'>;
 
 const PART_BYTES = 524_288;
 /** A snapshot prevents erasing, so it is released once it has not been read for this long. */
@@ -95,6 +98,7 @@ export function serveBackups(
   }
   return {
     'storage.backup': ({ node }, done, fail) => forward(start, node || mesh.nodeId, null, done, fail),
-    'storage.backup.read': ({ node, id }, done, fail) => forward(read, node, id, done, fail),
+    'storage.backup.read': ({ node, id }, done, fail) =>
+      forward(read, node, id, (part) => done(withCurrentNames('storage.backup.read', part)), fail),
   };
 }

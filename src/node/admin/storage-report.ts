@@ -1,6 +1,8 @@
 /** Reports the state of durable history on every node. */
-import type { Admin } from '../../api/admin/methods.js';
-import type { NodeStorage, StorageReport } from '../../api/admin/storage.js';
+
+import { type NodeStorage, type StorageReport, withCurrentNames } from '../../api/former-names.js';
+import { pageOf } from '../../api/methods/params.js';
+import type { Admin } from '../../api/methods/table.js';
 import { STORAGE_REPORT } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { NO_BODY } from '../../core/peers/request.js';
@@ -27,13 +29,13 @@ function localStorage({ mesh, metrics, store }: StorageDeps): NodeStorage | null
 }
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
-export function listStorage(deps: StorageDeps): Admin['storage'] {
+export function listStorage(deps: StorageDeps): Admin['storage.status'] {
   const { mesh } = deps;
   const request = mesh.defineRequest<null, { readonly storage: NodeStorage | null }>(
     { op: 'storage.report', feature: STORAGE_REPORT, request: NO_BODY },
     (_, respond) => respond({ storage: localStorage(deps) }),
   );
-  return (_, done) =>
+  return (page, done) =>
     request.sendToAll(null, (responses, failures) => {
       const reports = [...responses.keys()].sort().map((node): StorageReport => {
         const response = responses.get(node);
@@ -41,14 +43,15 @@ export function listStorage(deps: StorageDeps): Admin['storage'] {
         const state = response ? (response.storage?.state ?? 'disabled') : absent;
         return { node, self: node === mesh.nodeId, state, storage: response?.storage ?? null };
       });
-      done(reports);
+      const [nodes, nextCursor] = pageOf(reports, page);
+      done(withCurrentNames('storage.status', { nodes, nextCursor }));
     });
 }
 
 export function forgetStorageNode(mesh: Mesh): Admin['storage.forget'] {
   return ({ node }, done, fail) => {
     const problem = mesh.forgetStorageNode(node);
-    if (problem === null) done({ s: true });
+    if (problem === null) done({});
     else fail(new MeshError('invalid_argument', problem));
   };
 }

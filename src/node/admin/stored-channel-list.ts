@@ -1,6 +1,5 @@
 /** Lists the durable channels of the cluster with pagination. Each node returns its own next page, and the pages are merged. */
-import type { Admin } from '../../api/admin/methods.js';
-import type { StoredChannelList } from '../../api/admin/storage.js';
+import type { Admin, ResultOf } from '../../api/methods/table.js';
 import { STORAGE_ADMIN } from '../../core/features.js';
 import type { StoredChannelInfo } from '../../core/history/durable/model/status.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
@@ -21,11 +20,12 @@ export function listStoredChannels(mesh: Mesh): Admin['storage.channels'] {
       else mesh.listStoredChannels(after, limit + 1, (replicas) => respond({ replicas, total: status.channels }));
     },
   );
-  return (query, done) => request.sendToAll(query, (pages) => done(mergePages(pages, query.limit)));
+  return ({ cursor, limit }, done) =>
+    request.sendToAll({ after: cursor, limit }, (pages) => done(mergePages(pages, limit)));
 }
 
 /** Lists each channel once. A replica can lag or be incomplete, so the one with the most messages describes it. */
-function mergePages(pages: ReadonlyMap<string, NodePage | null>, limit: number): StoredChannelList {
+function mergePages(pages: ReadonlyMap<string, NodePage | null>, limit: number): ResultOf<'storage.channels'> {
   const found = new Map<string, { best: StoredChannelInfo; replicas: number; name: Buffer }>();
   for (const replica of [...pages.values()].flatMap((page) => page?.replicas ?? [])) {
     const known = found.get(replica.channel) ?? { best: replica, replicas: 0, name: Buffer.from(replica.channel) };
@@ -42,14 +42,14 @@ function mergePages(pages: ReadonlyMap<string, NodePage | null>, limit: number):
         channel,
         messages,
         bytes,
-        oldestSeconds: seconds(oldestAgeMs),
-        newestSeconds: seconds(newestAgeMs),
+        oldestAgeSeconds: seconds(oldestAgeMs),
+        newestAgeSeconds: seconds(newestAgeMs),
         replicas,
       };
     });
   return {
     channels,
-    next: found.size > limit ? channels[limit - 1].channel : null,
+    nextCursor: found.size > limit ? channels[limit - 1].channel : null,
     matching: Object.fromEntries([...pages].map(([node, page]) => [node, page?.total ?? null])),
   };
 }

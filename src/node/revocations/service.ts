@@ -1,7 +1,7 @@
 /** Starts token revocation on a node, and implements its admin methods. */
 import { resolve } from 'node:path';
 import type { Revocation, RevocationList } from '../../access/revocation-list.js';
-import type { Admin } from '../../api/admin/methods.js';
+import type { Admin } from '../../api/methods/table.js';
 import type { Loaded } from '../../config/load.js';
 import type { Config } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
@@ -114,12 +114,12 @@ export class RevocationService {
     done(result);
   };
 
-  readonly list: Admin['tokens.revocations'] = ({ user, after, limit }, done, fail) => {
+  readonly list: Admin['tokens.revocations'] = ({ user, cursor, limit }, done, fail) => {
     if (!this.isCaughtUp) return fail(notReady());
     const { list } = this.deps;
     const users = user === '' ? list.all().map((record) => record.user) : [user];
-    const active = users.filter((one) => one > after && list.active(one) !== undefined).sort();
+    const active = users.filter((one) => one > cursor && list.active(one) !== undefined).sort();
     const revocations = active.slice(0, limit).map((one) => describe(list.get(one)!));
-    done({ revocations, next: active.length > limit ? active[limit - 1] : null });
+    done({ revocations, nextCursor: active.length > limit ? active[limit - 1] : null });
   };
 }

@@ -3,8 +3,9 @@
  * metrics of all workers, member lists and routes come from the primary worker, and the machine is ready only if every
  * worker is.
  */
-import { ADMIN_METHODS, type Admin, type AdminName, type Handler } from '../../api/admin/methods.js';
+
 import type { Backplane } from '../../api/backplane.js';
+import { type Admin, type Handler, METHODS, type MethodName } from '../../api/methods/table.js';
 import { MeshError } from '../../errors.js';
 import { mergeMetrics } from '../../observability/merge-metrics.js';
 import type { Sibling, WorkerGroup } from './worker-group.js';
@@ -12,10 +13,9 @@ import type { Sibling, WorkerGroup } from './worker-group.js';
 /** Wraps this worker's backplane so that it responds for all workers. */
 export function aggregateWorkers(backplane: Backplane, siblings: WorkerGroup): Backplane {
   siblings.onRequest('metrics', () => backplane.metrics());
-  const forwarded = ADMIN_METHODS.filter(([, { onPrimary }]) => onPrimary).map(([name]) => [
-    name,
-    onPrimaryWorker(name, backplane.admin[name] as Handler, siblings),
-  ]);
+  const forwarded = Object.values(METHODS)
+    .filter(({ onPrimary }) => onPrimary)
+    .map(({ name }) => [name, onPrimaryWorker(name, backplane.admin[name as keyof Admin] as Handler, siblings)]);
   const admin: Admin = { ...backplane.admin, ...Object.fromEntries(forwarded) };
   return {
     ...backplane,
@@ -24,9 +24,13 @@ export function aggregateWorkers(backplane: Backplane, siblings: WorkerGroup): B
       ...admin,
       version: (_, done) =>
         done({ version: backplane.version, node: siblings.machine || backplane.nodeId, nodes: siblings.nodeIds() }),
-      nodes(params, done, fail) {
+      'nodes.list'(params, done, fail) {
         const isLocal = (nodeId: string): boolean => nodeId === backplane.nodeId || siblings.nodeIds().includes(nodeId);
-        admin.nodes(params, (nodes) => done(nodes.map((node) => ({ ...node, self: isLocal(node.nodeId) }))), fail);
+        admin['nodes.list'](
+          params,
+          (page) => done({ ...page, nodes: page.nodes.map((one) => ({ ...one, self: isLocal(one.node) })) }),
+          fail,
+        );
       },
     },
     async metrics() {
@@ -46,7 +50,7 @@ type Outcome = { readonly result: unknown } | { readonly error: Pick<MeshError, 
  * Returns a handler that forwards each request to the primary worker. It handles the request locally if this is the
  * primary or the primary does not respond.
  */
-function onPrimaryWorker(name: AdminName, handler: Handler, siblings: WorkerGroup): Handler {
+function onPrimaryWorker(name: MethodName, handler: Handler, siblings: WorkerGroup): Handler {
   const op = `admin.${name}`;
   const runLocally = (params: unknown) =>
     new Promise<Outcome>((resolve) =>

@@ -49,7 +49,7 @@ t.test('gRPC codec: decodes any PublishRequest that protobufjs encodes', async (
         Buffer.compare(read.data, data) === 0 &&
         read.binary === binary &&
         numberOf(read.id) === id &&
-        read.key === (key || undefined) &&
+        read.idempotencyKey === (key || undefined) &&
         read.traceparent === (traceparent || undefined)
       );
     }),
@@ -59,7 +59,7 @@ t.test('gRPC codec: decodes any PublishRequest that protobufjs encodes', async (
 
 t.test('gRPC codec: rejects invalid UTF-8 but accepts U+FFFD', async (t) => {
   const bytes = PublishStream.requestSerialize({ channel: 'a\ufffd', key: 'k' }) as Buffer;
-  t.match(readPublish(bytes), { channel: 'a\ufffd', key: 'k' });
+  t.match(readPublish(bytes), { channel: 'a\ufffd', idempotencyKey: 'k' });
   for (const at of [bytes.indexOf('a'), bytes.indexOf('k')]) {
     const wrong = Buffer.from(bytes);
     wrong[at] = 0xff;
@@ -132,8 +132,8 @@ t.test('gRPC codec: protobufjs decodes any encoded Message', async (t) => {
 t.test('gRPC codec: keys, positions, gaps and recovery results match protobufjs', async (t) => {
   const position = { epoch: '1k2f9x-3', offset: 57 };
   const request = (fields: object) => readPublish(PublishStream.requestSerialize(fields) as Buffer);
-  t.equal(request({ channel: 'c', key: 'ü1', id: '7' }).key, 'ü1');
-  t.match(request({ channel: 'c', key: '' }), { key: undefined, data: { length: 0 } });
+  t.equal(request({ channel: 'c', key: 'ü1', id: '7' }).idempotencyKey, 'ü1');
+  t.match(request({ channel: 'c', key: '' }), { idempotencyKey: undefined, data: { length: 0 } });
   const result = { success: 1, fail: 0, unconfirmed: [], position };
   const { id } = request({ id: '9' });
   t.match(readReply(encodeReply(id, null, result)), { position: '1k2f9x-3:57', id: '9' });

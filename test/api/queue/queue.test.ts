@@ -165,7 +165,7 @@ t.test('Queue: limits unacknowledged values to the window and redelivers them af
   push(queue, 'a', 1, 2, 3, 4, 5);
   turn();
   t.strictSame(one.got, [1, 2]);
-  t.equal(queue.acknowledge(one, one.numbers.get(1)), null);
+  t.equal(queue.acknowledge(one, [one.numbers.get(1)]), null);
   turn();
   t.strictSame(one.got, [1, 2, 3]);
   t.strictSame([...queue.unacknowledged()], [['a', 2]]);
@@ -220,25 +220,16 @@ t.test('Queue: a consumer can acknowledge values after it cancels', async (t) =>
 t.test('Queue: reports an unknown acknowledgment number and applies the valid ones', async (t) => {
   const { queue, turn } = local();
   const one = new FakeConsumer();
-  t.match(queue.acknowledge(one, 1), {
+  t.match(queue.acknowledge(one, [1]), {
     code: 101,
-    message: 'q: value 1 is not awaiting acknowledgement on this connection',
+    message: 'value 1 is not awaiting acknowledgement on this connection',
   });
   queue.consume(one, ['a'], 10);
   push(queue, 'a', 1, 2);
   turn();
-  t.match(queue.acknowledge(one, 77), { code: 101, message: /value 77 is not awaiting acknowledgement/ });
-  for (const wrong of ['1', null, undefined, {}, 1.5, [one.numbers.get(1), '1']]) {
-    t.match(queue.acknowledge(one, wrong), { code: 101, message: /^the field q must be the sequence number/ });
-  }
+  t.match(queue.acknowledge(one, [77]), { code: 101, message: /value 77 is not awaiting acknowledgement/ });
   t.match(queue.acknowledge(one, [one.numbers.get(1), one.numbers.get(1)]), { code: 101 }, 'twice');
   t.strictSame([...queue.unacknowledged()], [['a', 1]]);
-  for (const window of [0, -1, 1.5, 10_001, '5', true]) {
-    t.match(queue.consume(new FakeConsumer(), ['a'], window), {
-      code: 101,
-      message: /^the field k must be an integer from 1/,
-    });
-  }
 });
 
 t.test('Queue: every value is acknowledged once or remains queued, for any sequence of operations', async (t) => {
@@ -267,7 +258,7 @@ t.test('Queue: every value is acknowledged once or remains queued, for any seque
           const { numbers } = consumers[one.consumer];
           for (const [value, number] of [...numbers].slice(0, one.share)) {
             numbers.delete(value);
-            if (queue.acknowledge(consumers[one.consumer], number) !== null) return false;
+            if (queue.acknowledge(consumers[one.consumer], [number]) !== null) return false;
             done.push(value);
           }
         }
@@ -318,8 +309,6 @@ t.test('Queue: enforces the topic size and count limits and rejects invalid topi
   t.match(queue.push('', '1', '1'), { ok: false });
   t.strictSame(drops, ['queue_full', 'queue_topics']);
   t.match(queue.consume(new FakeConsumer(), ['c']), { code: 201 });
-  t.match(queue.consume(new FakeConsumer(), 'a'), { code: 101 });
-  t.match(queue.consume(new FakeConsumer(), [1]), { code: 101 });
 });
 
 t.test('Queue: counts values against the byte limit until they are complete', async (t) => {
@@ -384,7 +373,11 @@ t.test('Queue: returns error 202 for a second pop and 203 for an unpop without a
   queue.push('a', '1', '1');
   t.match(JSON.parse(await client.request({ m: 'queue.pop', p: { t: ['a'] } })), { E: null });
   t.match(JSON.parse(await client.next()), { e: 'queue.pop', p: { d: 1 } });
-  for (const p of [{}, { t: ['\ud800'] }]) t.match(await client.request({ m: 'queue.pop', p }), '{"E":{"c":101');
+  const windows = [0, -1, 1.5, 10_001, '5', true].map((k) => ({ t: ['a'], k }));
+  for (const p of [{}, { t: ['\ud800'] }, { t: 'a' }, { t: [1] }, ...windows])
+    t.match(await client.request({ m: 'queue.pop', p }), '{"E":{"c":101');
+  for (const q of ['1', null, undefined, {}, 1.5, [1, '1']])
+    t.match(JSON.parse(await client.request({ m: 'queue.ack', p: { q } })), { E: { c: 101, m: /sequence number/ } });
 });
 
 t.test('Queue: redelivers unsent values after a stalled WebSocket connection is reset', async (t) => {

@@ -99,7 +99,7 @@ t.test('Queue sharing: borrows at most the window and forwards acknowledgments t
   settle();
   t.strictSame(consumer.got, [1, 2]);
   t.strictSame([waiting(queue('b')), lent(queue('b'))], [3, 2]);
-  queue('a').acknowledge(consumer, consumer.numbers.shift());
+  queue('a').acknowledge(consumer, [consumer.numbers.shift()]);
   settle();
   t.strictSame(consumer.got, [1, 2, 3]);
   t.strictSame([waiting(queue('b')), lent(queue('b'))], [2, 2]);

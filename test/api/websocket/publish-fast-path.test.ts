@@ -1,5 +1,6 @@
 import t from 'tap';
-import { encodePublishResponse, parseFastPublish } from '../../../src/api/websocket/publish-fast-path.js';
+import { VERSION_1 } from '../../../src/api/v1/websocket.js';
+import { JSON_RPC } from '../../../src/api/v2/json-rpc.js';
 import fc from '../../property.js';
 
 /** Parses the request with JSON.parse, for comparison. */
@@ -10,8 +11,8 @@ function general(text: string) {
 }
 
 const quick = (text: string) => {
-  const read = parseFastPublish(Buffer.from(text));
-  return read === null ? null : { ...read, data: Buffer.from(read.data).toString() };
+  const read = VERSION_1.fastPath.parse(Buffer.from(text));
+  return read === null ? null : { channel: read.channel, data: Buffer.from(read.data).toString(), id: read.id };
 };
 
 t.test('Publish fast path: parses the common request form', async (t) => {
@@ -43,7 +44,8 @@ t.test('Publish fast path: encodes responses exactly as JSON.stringify does', as
     fc.property(fc.array(fc.tuple(number, number, number), { minLength: 1 }), (answers) =>
       answers.every(
         ([s, f, i]) =>
-          Buffer.from(encodePublishResponse(s, f, i)).toString() === JSON.stringify({ E: null, r: { s, f }, i }),
+          Buffer.from(VERSION_1.fastPath.encodeResponse(s, f, i)).toString() ===
+          JSON.stringify({ E: null, r: { s, f }, i }),
       ),
     ),
   );
@@ -76,4 +78,27 @@ t.test('Publish fast path: declines requests in any other form', async (t) => {
   ]) {
     t.equal(quick(odd), null, odd);
   }
+});
+
+t.test('Publish fast path: agrees with the general path of version 2', async (t) => {
+  const word = fc.string({ unit: 'grapheme-ascii' });
+  let common = 0;
+  fc.assert(
+    fc.property(word, word, fc.nat(), fc.maxSafeNat(), fc.maxSafeNat(), (channel, data, id, delivered, failed) => {
+      const receipt = JSON_RPC.receipt({ delivered, failed, unconfirmed: [], position: null, duplicate: false });
+      if (
+        Buffer.from(JSON_RPC.fastPath.encodeResponse(delivered, failed, id)).toString() !==
+        JSON_RPC.result(receipt, `${id}`)
+      )
+        return false;
+      const read = JSON_RPC.fastPath.parse(
+        Buffer.from(JSON.stringify({ jsonrpc: '2.0', method: 'publish', params: { channel, data }, id })),
+      );
+      if (read === null) return true;
+      common++;
+      return read.channel === channel && Buffer.from(read.data).toString() === data && read.id === id;
+    }),
+    { numRuns: 500 },
+  );
+  t.ok(common > 200, `${common} of 500 requests took the fast path`);
 });

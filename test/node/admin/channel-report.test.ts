@@ -1,10 +1,11 @@
 /** `GET /v1/channels/{c}` must be accurate on every node, including nodes that do not own the channel. */
 import t from 'tap';
-import type { ChannelReport } from '../../../src/api/admin/channels.js';
-import type { Admin } from '../../../src/api/admin/methods.js';
+import { withFormerNames } from '../../../src/api/former-names.js';
+import type { Admin } from '../../../src/api/methods/table.js';
 import type { RouteReason } from '../../../src/core/mesh-status.js';
 import { explainLookup } from '../../../src/core/routing/explain.js';
 import { reportChannel } from '../../../src/node/admin/channel-report.js';
+import type { ChannelReport } from '../../../src/node/admin/reports.js';
 import type { SimNode } from '../../../src/sim/world/sim-node.js';
 import { Stage } from '../../sim/stage.js';
 import { Client, startMesh } from '../cluster.js';
@@ -14,7 +15,7 @@ const ASK_TIMEOUT_MS = 50;
 /** Creates a simulated cluster of twelve nodes, three of which own channel `c`. */
 function twelve() {
   const stage = new Stage({ nodes: 12, tuning: { lingerMs: 1000, requestTimeoutMs: ASK_TIMEOUT_MS } }).ready();
-  const reports = stage.sim.cluster.nodes.map(({ mesh }: SimNode): Admin['channel'] => reportChannel(mesh));
+  const reports = stage.sim.cluster.nodes.map(({ mesh }: SimNode): Admin['channels.get'] => reportChannel(mesh));
   const owners = stage.owners('c');
   const others = reports.map((_, i) => i).filter((i) => !owners.includes(i));
   const nameOf = (node: number): string => stage.site(node).nodeId;
@@ -22,9 +23,9 @@ function twelve() {
     let result: ChannelReport | null = null;
     stage.sim.time.turn(stage.node(node), () =>
       reports[node](
-        { c: 'c' },
+        { channel: 'c' },
         (answer) => {
-          result = answer;
+          result = withFormerNames('channels.get', answer);
         },
         t.error,
       ),

@@ -4,10 +4,16 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { connect as connectTcp } from 'node:net';
 import t, { type Test } from 'tap';
-import type { ConnectionList } from '../../../src/api/admin/connections.js';
-import { REFUSAL_METHODS, type RefusalList } from '../../../src/api/admin/refusals.js';
-import { type StartedTrace, TRACE_METHODS, type TraceEvent, type TraceResult } from '../../../src/api/admin/traces.js';
+import { withCurrentNames } from '../../../src/api/former-names.js';
+import { METHODS } from '../../../src/api/methods/table.js';
 import { refusals as printRefusals } from '../../../src/cli/list-commands.js';
+import type {
+  ConnectionList,
+  RefusalList,
+  StartedTrace,
+  TraceEvent,
+  TraceResult,
+} from '../../../src/node/admin/reports.js';
 import { connect, next, SECRET, sign, subscribe, urlOf } from '../../adapters/centrifuge/servers.js';
 import { live } from '../../api/live.js';
 import { MAIN, NODE } from '../../program.js';
@@ -91,7 +97,8 @@ t.test('Refusals: a rejected token is listed once, and names its user only if th
   for (const token of tokens)
     await t.rejects(Client.open(second.addresses.clients[WEBSOCKET], token ? `/?token=${token}` : '/'), /401/);
   const list = await api<RefusalList>('/v1/refusals');
-  t.strictSame(REFUSAL_METHODS.refusals.result.parse(list), list);
+  const current = { ...withCurrentNames('refusals.list', list), nextCursor: null };
+  t.strictSame(METHODS['refusals.list'].result.parse(current), current);
   t.strictSame(list.refusals.map(({ node, action, reason, user }) => [node, action, reason, user].join(' ')).sort(), [
     'node-2 token expired late',
     'node-2 token invalid ',
@@ -209,7 +216,8 @@ t.test('Trace of a user: follows connections on all nodes, without tokens, data 
   t.equal((await trace.lines(10))[9], 'disconnect error');
   t.notMatch(JSON.stringify(trace.events), /eyJ|private|other/);
   const all = await api<TraceResult>('/v1/trace/read', { id: trace.id });
-  t.strictSame(TRACE_METHODS['trace.read'].result.parse(all), all);
+  const current = withCurrentNames('traces.read', all);
+  t.strictSame(METHODS['traces.read'].result.parse(current), current);
   t.strictSame(all.events, trace.events, 'reading does not consume events');
 });
 

@@ -1,10 +1,9 @@
 /** Tests the paginated, cluster-wide lists of the admin API. */
 import t from 'tap';
-import type { ChannelList } from '../../../src/api/admin/channels.js';
-import type { ConnectionList, ConnectionReport } from '../../../src/api/admin/connections.js';
-import { ADMIN_METHODS } from '../../../src/api/admin/methods.js';
-import type { ScriptReport } from '../../../src/api/admin/scripts.js';
+import type { ConnectionReport, ScriptReport } from '../../../src/api/former-names.js';
+import { METHODS } from '../../../src/api/methods/table.js';
 import { listLocalChannels } from '../../../src/node/admin/channel-list.js';
+import type { ChannelList, ConnectionList } from '../../../src/node/admin/reports.js';
 import { until } from '../../until.js';
 import { Client, post, startMesh } from '../cluster.js';
 
@@ -130,11 +129,39 @@ t.test("Script and queue lists: report each node's script version, recent errors
 });
 
 t.test('Admin methods: real results have exactly the declared fields', async (t) => {
-  // This method needs a durable channel, so the tests of consumers cover it.
-  const isListed = (route: string) => route.startsWith('GET') && route !== 'GET /v1/consumers/acknowledged';
-  for (const [name, { route, result }] of ADMIN_METHODS.filter(([, { route }]) => isListed(route))) {
-    const response = await get(route.slice('GET '.length).replace('*', 'a'));
-    t.strictSame(result.parse(response), response, name);
+  // The other methods need a history, a consumer or a trace, so their own tests cover them.
+  const isListed = ({ kind, name, params }) =>
+    kind === 'read' && (name === 'channels.get' || params.safeParse({}).success);
+  for (const { name, result } of Object.values(METHODS).filter(isListed)) {
+    const response = await fetch(
+      `http://${nodes[0].addresses.api}/v2/${name}${name === 'channels.get' ? '?channel=a' : ''}`,
+    );
+    const body = await response.json();
+    t.strictSame(result.parse(body), body, name);
+  }
+});
+
+t.test('Admin methods: following nextCursor on any node returns each item of a short list once', async (t) => {
+  for (const [method, list] of [
+    ['nodes.list', 'nodes'],
+    ['links.list', 'links'],
+    ['scripts.list', 'scripts'],
+    ['storage.status', 'nodes'],
+  ]) {
+    const page = async (node: number, params: object) => {
+      const url = `http://${nodes[node % nodes.length].addresses.api}/v2/${method}`;
+      return (await fetch(url, { method: 'POST', body: JSON.stringify(params) })).json();
+    };
+    const nameOf = ({ node, from, to, server }) => [node, from, to, server].join();
+    const seen = [];
+    let cursor = null;
+    do {
+      const result = await page(seen.length, { limit: 1, cursor });
+      seen.push(...result[list].map(nameOf));
+      cursor = result.nextCursor;
+    } while (cursor !== null);
+    t.ok(seen.length > 1, method);
+    t.strictSame(seen, (await page(0, {}))[list].map(nameOf), method);
   }
 });
 

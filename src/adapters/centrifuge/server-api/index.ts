@@ -1,4 +1,5 @@
 /** Connects Centrifugo's server API to the mesh, and applies control commands from any node to local connections. */
+import { withFormerNames } from '../../../api/former-names.js';
 
 import type { Connection } from '../../../core/connection.js';
 import type { RpcFailure } from '../../../core/message.js';
@@ -42,8 +43,17 @@ export function createServerApi({ config, budgets, mesh, backplane, gateway, sub
     history: (channel, query, done) => backplane.history(channel, query, done),
     removeHistory: (channel, done) => mesh.removeHistory(channel, done),
     channels: (match, limit, done) =>
-      backplane.admin.channels({ prefix: '', match, after: '', limit }, done, unexpected),
-    nodes: (done) => backplane.admin.nodes({ gone: false }, done, unexpected),
+      backplane.admin['channels.list'](
+        { prefix: '', match, cursor: '', limit },
+        (page) => done(withFormerNames('channels.list', page)),
+        unexpected,
+      ),
+    nodes: (done) =>
+      backplane.admin['nodes.list'](
+        { gone: false, cursor: '', limit: Number.MAX_SAFE_INTEGER },
+        (page) => done(withFormerNames('nodes.list', page).nodes),
+        unexpected,
+      ),
     control: (order, done) => commands.sendToAll(order, (results, failures) => done(problemOf(results, failures))),
   });
   return new ServerApi(calls, new ServerGrpc(calls));

@@ -1,0 +1,96 @@
+/**
+ * Runs the calls of every transport and version: it validates the parameters, checks the caller's roles and channels,
+ * and contains the bugs of handlers. It needs no socket, so tests call it directly.
+ */
+import { MeshError } from '../errors.js';
+import type { RequestGuard } from './auth/request-guard.js';
+import type { Backplane } from './backplane.js';
+import { clientHandlers } from './handlers/connections.js';
+import { publishHandlers } from './handlers/publishing.js';
+import { readHandlers } from './handlers/reading.js';
+import type { Fields } from './methods/declaration.js';
+import { parseParams } from './methods/parse.js';
+import type { Call, Handler, MessagingHandlers, Method } from './methods/table.js';
+
+/** `response` is meaningful only if `error` is null. */
+export type Respond<Response = string> = (error: MeshError | null, response: Response) => void;
+
+/** Converts the outcome of a method to the form of one transport and version. */
+export interface Presenter<Response> {
+  /** May return an error if that version treats the result as a failure. */
+  result(result: never, params: never): Response | MeshError;
+  error?(error: MeshError): MeshError;
+  /** Overrides validated parameters, with values that callers cannot pass. */
+  readonly overrides?: Fields;
+}
+
+/** The parameters of a JSON request. */
+export interface JsonRequest {
+  readonly params: Fields;
+  /** Returns the JSON text of the parameters, in which no number is rounded. */
+  source(): string;
+}
+
+/** A method as one version of the JSON API offers it. The response is the result as JSON text. */
+export interface Endpoint {
+  /** The method that it runs. If there are several, this is one of them. */
+  readonly method: Method;
+  /** The transport refuses callers without one of these roles early. The dispatcher then makes the exact check. */
+  readonly roles: Method['roles'];
+  run(dispatcher: Dispatcher, request: JsonRequest, call: Call, respond: Respond): void;
+}
+
+type AnyHandlers = Readonly<Record<string, Handler<never> | undefined>>;
+
+export class Dispatcher {
+  private readonly handlers: MessagingHandlers;
+
+  constructor(
+    private readonly backplane: Backplane,
+    private readonly guard: RequestGuard,
+  ) {
+    this.handlers = { ...publishHandlers(backplane), ...readHandlers(backplane), ...clientHandlers(backplane) };
+  }
+
+  /** Calls `respond` exactly once, possibly synchronously. */
+  run<Response>(
+    method: Method,
+    fields: Fields,
+    call: Call,
+    presenter: Presenter<Response>,
+    respond: Respond<Response>,
+  ): void {
+    let isSettled = false;
+    const settle = (outcome: Response | MeshError): void => {
+      if (isSettled) return;
+      isSettled = true;
+      if (outcome instanceof MeshError) respond(outcome, undefined as never);
+      else respond(null, outcome);
+    };
+    const fail = (error: MeshError): void => settle(presenter.error?.(error) ?? error);
+    try {
+      const parsed = parseParams(method, fields);
+      if (parsed instanceof MeshError) return fail(parsed);
+      const refused = this.guard.callRefusal(call, method, parsed);
+      if (refused !== null) return fail(refused);
+      const params = (presenter.overrides ? { ...parsed, ...presenter.overrides } : parsed) as never;
+      this.handlerOf(method, call)(params, (result) => settle(this.present(presenter, result, params)), fail, call);
+    } catch (error) {
+      fail(this.guard.bug(error));
+    }
+  }
+
+  private handlerOf({ name, needsConnection }: Method, { session }: Call): Handler<never> {
+    if (needsConnection) return (session as AnyHandlers)[name]!;
+    return (this.handlers as AnyHandlers)[name] ?? (this.backplane.admin as AnyHandlers)[name]!;
+  }
+
+  /** A result usually arrives in a callback of the core, which an exception must not reach. */
+  private present<Response>(presenter: Presenter<Response>, result: unknown, params: never): Response | MeshError {
+    try {
+      return presenter.result(result as never, params);
+    } catch (error) {
+      return this.guard.bug(error);
+    }
+  }
+}

@@ -1,0 +1,86 @@
+/** Implements the methods that methods/publishing.ts declares. */
+import type { TraceStep } from '../../core/message.js';
+import { MeshError } from '../../errors.js';
+import type { Backplane } from '../backplane.js';
+import { withCurrentNames } from '../former-names.js';
+import { describeError } from '../methods/error.js';
+import { decodePayload } from '../methods/payload.js';
+import type { PUBLISH_METHODS } from '../methods/publishing.js';
+import type { Handlers, ParamsOf, ResultOf } from '../methods/table.js';
+import {
+  NO_COUNTS,
+  type Outgoing,
+  type Published,
+  type PublisherOptions,
+  publish,
+  publishError,
+  receiptOf,
+  refusalError,
+  tracedBackplane,
+} from '../publisher.js';
+
+type Results = ResultOf<'batch'>;
+
+/** Version 1 sets `stopsAtRefusal`, because its error reports how many channels were published to. */
+type BroadcastParams = ParamsOf<'broadcast'> & { readonly stopsAtRefusal?: true };
+
+export function publishHandlers(backplane: Backplane): Handlers<keyof typeof PUBLISH_METHODS> {
+  return {
+    publish(params, done, fail, context) {
+      const { data, binary } = decodePayload(params);
+      const published: Published = (error, result) => (error === null ? done(receiptOf(result)) : fail(error));
+      const message = { channel: params.channel, data, binary };
+      const refused = publish(tracedBackplane(backplane, context), message, params, published);
+      if (refused !== null) fail(refused);
+    },
+    broadcast(params: BroadcastParams, done, fail, context) {
+      const payload = decodePayload(params);
+      const all = [...new Set(params.channels)].map((channel) => [{ channel, ...payload }, params] as const);
+      publishAll(tracedBackplane(backplane, context), all, done, params.stopsAtRefusal && fail);
+    },
+    batch({ publishes }, done, _fail, context) {
+      const all = publishes.map((one) => [{ channel: one.channel, ...decodePayload(one) }, one] as const);
+      publishAll(tracedBackplane(backplane, context), all, done);
+    },
+    'routes.test'({ channel, data }, done, fail, context) {
+      const steps: TraceStep[] = [];
+      const refusal = tracedBackplane(backplane, context).publish(
+        channel,
+        Buffer.from(data),
+        false,
+        (result) => {
+          const error = publishError(result);
+          if (error === null) done(withCurrentNames('routes.test', { ...receiptOf(result), steps }));
+          else fail(error);
+        },
+        { steps, skipHistory: true },
+      );
+      if (refusal !== null) fail(refusalError(refusal));
+    },
+  };
+}
+
+/** Publishes the messages in order. If `stop` is given, it receives the first refusal and the rest are not published. */
+function publishAll(
+  backplane: Backplane,
+  all: readonly (readonly [Outgoing, PublisherOptions])[],
+  done: (results: Results) => void,
+  stop?: (error: MeshError) => void,
+): void {
+  const results: Results['results'][number][] = [];
+  let pending = all.length;
+  for (const [index, [message, options]] of all.entries()) {
+    const { channel } = message;
+    const published: Published = (error, result) => {
+      results[index] = error === null ? { channel, ...receiptOf(result) } : { channel, error: describeError(error) };
+      if (--pending === 0) done({ results });
+    };
+    const refused = publish(backplane, message, options, published);
+    if (refused === null) continue;
+    if (stop === undefined) published(refused, NO_COUNTS);
+    else {
+      const text = `${refused.message}; ${index} of ${all.length} channels were published to`;
+      return stop(new MeshError(refused.kind, text, refused.retryAfter));
+    }
+  }
+}

@@ -1,0 +1,78 @@
+/** Implements the methods that methods/reading.ts declares. */
+import { deadLetterOf } from '../../core/history/consumers/dead-letter.js';
+import { formatPosition, parsePosition } from '../../core/history/log/position.js';
+import { type HistoryOutcome, type PresenceOutcome, READ_ERRORS } from '../../core/message.js';
+import { infoOf, type PresenceMember } from '../../core/presence/entry-codec.js';
+import { MeshError } from '../../errors.js';
+import { FILTERS_FULL } from '../../flow-control/heap-budget.js';
+import type { Backplane, FollowOutcome } from '../backplane.js';
+import { RawJson } from '../json.js';
+import { encodePayload } from '../methods/payload.js';
+import type { READ_METHODS } from '../methods/reading.js';
+import type { Handlers, ResultOf } from '../methods/table.js';
+
+export function readHandlers(backplane: Backplane): Handlers<keyof typeof READ_METHODS> {
+  return {
+    history({ channel, since, limit, reverse, withTimes }, done, fail) {
+      const query = {
+        reverse,
+        limit,
+        ...(since === undefined ? {} : { since: parsePosition(since)! }),
+        ...(withTimes ? { withAges: true } : {}),
+      };
+      backplane.history(channel, query, (outcome) => {
+        if (outcome.ok) return done(historyOf(outcome));
+        if (outcome.reason === 'no_history')
+          return fail(
+            new MeshError('invalid_argument', 'the channel has no history; enable it with the history setting'),
+          );
+        const text = outcome.problem ?? `cannot read the history of ${channel}: ${READ_ERRORS[outcome.reason]}`;
+        fail(new MeshError('not_ready', text, 1));
+      });
+    },
+    presence: ({ channel, limit }, done, fail) =>
+      backplane.presence(channel, { limit }, (outcome) => {
+        if (outcome.ok) done(memberListOf(outcome));
+        else fail(presenceError(channel, outcome.reason));
+      }),
+  };
+}
+
+function historyOf({
+  position,
+  recovered,
+  reason,
+  messages,
+}: Extract<HistoryOutcome, { ok: true }>): ResultOf<'history'> {
+  const now = Date.now();
+  return {
+    position: formatPosition(position),
+    recovered,
+    reason: reason ?? undefined,
+    messages: messages.map((message) => ({
+      ...encodePayload(message),
+      position: formatPosition(message.position!),
+      at: message.ageMs === undefined ? undefined : new Date(now - message.ageMs).toISOString(),
+      deadLetter: deadLetterOf(message),
+    })),
+  };
+}
+
+export function memberListOf(outcome: Extract<PresenceOutcome, { ok: true }>): ResultOf<'presence'> {
+  const { position, clients, users, complete, members } = outcome;
+  return { position: formatPosition(position), clients, users, complete, members: members.map(memberOf) };
+}
+
+/** JSON info is embedded verbatim so that large numbers keep their digits. Other text becomes a string. */
+export function memberOf({ client, user, info }: PresenceMember): ResultOf<'presence'>['members'][number] {
+  const value = infoOf(info);
+  return { client, user, info: info === '' ? null : value === info ? info : new RawJson(info) };
+}
+
+/** Converts a failed presence query to an API error. */
+export function presenceError(channel: string, reason: Extract<FollowOutcome, { ok: false }>['reason']): MeshError {
+  if (reason === 'no_presence')
+    return new MeshError('invalid_argument', 'the channel has no presence; set presence: true in its history settings');
+  if (reason === 'memory_limit') return new MeshError('overloaded', `cannot follow ${channel}: ${FILTERS_FULL}`, 1);
+  return new MeshError('not_ready', `cannot read the presence of ${channel}: ${reason}`, 1);
+}

@@ -1,0 +1,54 @@
+/** Parses the JSON of requests and encodes that of results, without rounding the numbers of users. */
+import { depthProblem } from '../core/util/bigint-json.js';
+import { MeshError } from '../errors.js';
+
+const BYTE_ORDER_MARK = 0xfeff;
+const OBJECT = /^\ufeff?[ \t\r\n]*\{/;
+
+type JsonObject = Readonly<Record<string, unknown>>;
+
+export const isObject = (value: unknown): value is JsonObject =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
+
+/**
+ * Parses a JSON object, ignoring a byte order mark (RFC 8259, 8.1). Returns null for other input or excessive nesting.
+ */
+export function parseObject(text: string): JsonObject | null {
+  // Check the first character up front: exceptions are expensive, and a flood of non-JSON input would throw one per
+  // message.
+  if (!OBJECT.test(text) || depthProblem(text) !== null) return null;
+  try {
+    return JSON.parse(text.charCodeAt(0) === BYTE_ORDER_MARK ? text.slice(1) : text);
+  } catch (error) {
+    if (error instanceof SyntaxError) return null;
+    throw error;
+  }
+}
+
+/** Describes a request value for an error message. Truncates strings and does not descend into objects. */
+export function excerpt(value: unknown): string {
+  if (typeof value === 'string') return JSON.stringify(value.length > 100 ? `${value.slice(0, 100)}…` : value);
+  if (typeof value === 'object' && value !== null) return Array.isArray(value) ? 'a list' : 'an object';
+  return String(value);
+}
+
+/** Returns true if parsing may have rounded the number. */
+export function mayBeRounded(value: unknown): boolean {
+  return typeof value === 'number' && !Number.isSafeInteger(value);
+}
+
+/** JSON text that `stringifyWithRaw` embeds verbatim, so that large numbers keep their digits. */
+export class RawJson {
+  constructor(readonly text: string) {}
+}
+
+/** Like JSON.stringify, for a value that may contain RawJson. */
+export function stringifyWithRaw(value: unknown): string {
+  if (value instanceof RawJson) return value.text;
+  if (Array.isArray(value)) return `[${value.map(stringifyWithRaw).join(',')}]`;
+  if (!isObject(value)) return JSON.stringify(value);
+  const members = Object.entries(value).filter(([, item]) => item !== undefined);
+  return `{${members.map(([name, item]) => `${JSON.stringify(name)}:${stringifyWithRaw(item)}`).join(',')}}`;
+}
+
+export const invalid = (text: string): MeshError => new MeshError('invalid_argument', text);

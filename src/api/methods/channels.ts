@@ -1,0 +1,134 @@
+/** The methods that list channels and describe one channel. */
+import * as z from 'zod';
+import { count, countByNode, flag, method, nextCursor, number, text, texts } from './declaration.js';
+import { channelName, pageByIndex, pageByName, patternFilter, textFilter } from './params.js';
+
+const channel = text('The channel name.');
+const node = text('The node name.');
+
+const report = z.object({
+  channel,
+  subscribers: countByNode('Subscriptions on each node that has any, including matching patterns.'),
+  patterns: texts('Subscribed patterns on any node that match the channel.'),
+  owners: texts('The nodes that track where the channel has subscribers, in the order in which a publisher asks them.'),
+  route: z
+    .array(z.object({ node, reason: text('Why a publish would be sent to this node.') }))
+    .describe('The nodes that a publish would go to.'),
+  lookup: z
+    .object({ answeredBy: text('The owner that responded, or null if none did.').nullable() })
+    .nullable()
+    .describe('Null if the responding node already knew the route, and so did not ask an owner.'),
+  history: z
+    .object({
+      position: text('Position of the last message. Null if there is none, or the leader did not respond.').nullable(),
+      bytes: count('Approximate size of the retained messages.'),
+      replicas: z
+        .array(
+          z.object({
+            node,
+            messages: count('Number of retained messages, or null if the node did not respond.').nullable(),
+          }),
+        )
+        .describe('The replicas, with the leader first.'),
+    })
+    .nullable()
+    .describe('Null for a channel without history.'),
+  rule: z
+    .object({
+      channels: texts('The channel patterns of the rule.'),
+      size: count('Maximum number of retained messages.'),
+      ttlSeconds: number('Maximum age of retained messages.'),
+    })
+    .nullable()
+    .describe('The `history` rule that applies to the channel, or null if none matches.'),
+  durable: flag('True if the messages are stored on disk.'),
+  presence: flag('True if presence is enabled for the channel.'),
+});
+
+const ROUTE_REASONS = `| Route reason | Meaning |
+|---|---|
+| \`subscribers here\` | This node has subscribers |
+| \`interest\` | The directory lists the node, which it does for a short time after the last subscriber leaves |
+| \`lease\` | A cached response from an owner lists the node |
+| \`pattern\` | The node has a subscriber to a matching pattern |
+| \`other view\` | The node has a different view of the cluster, so it gets the message as a precaution |
+| \`no sync mark\` | The node has not finished registering its subscriptions |
+| \`no owner answered\` | The lookup failed, so every node gets the message |`;
+
+export const CHANNEL_METHODS = {
+  'channels.list': method({
+    summary: 'Lists the channels that have subscribers on any node.',
+    details: 'A user with `channels` patterns must pass a `prefix` or `match` that lies within them.',
+    roles: ['read'],
+    channels: ({ prefix, match }) => [match === '' ? `${prefix}*` : match],
+    kind: 'read',
+    params: z.strictObject({
+      prefix: textFilter('Matches names that begin with this text, such as `user:`.'),
+      match: patternFilter('Matches names by a pattern, such as `*1001*`.'),
+      ...pageByName,
+    }),
+    result: z.object({
+      channels: z
+        .array(
+          z.object({
+            channel,
+            subscribers: count('Number of subscribers in the cluster, excluding pattern subscribers.'),
+            nodes: count('Number of nodes with subscribers.'),
+          }),
+        )
+        .describe('Sorted by name.'),
+      nextCursor,
+      matching: countByNode('Number of matching channels per node, across all pages.'),
+    }),
+    example: {
+      params: { prefix: 'user:', limit: 1 },
+      result: {
+        channels: [{ channel: 'user:1001', subscribers: 3, nodes: 2 }],
+        nextCursor: 'user:1001',
+        matching: { 'node-1': 412, 'node-2': 398 },
+      },
+    },
+  }),
+  'channels.get': method({
+    summary:
+      "Shows where a channel's subscribers are, and how this node would [route](../internals/routing.md) a publish to them.",
+    details: ROUTE_REASONS,
+    roles: ['read'],
+    channels: ({ channel }) => [channel],
+    kind: 'read',
+    params: z.strictObject({ channel: channelName }),
+    result: report,
+    onPrimary: true,
+    example: {
+      params: { channel: 'user:1001' },
+      result: {
+        ...{ channel: 'user:1001', subscribers: { 'node-2': 1 }, patterns: [], owners: ['node-1', 'node-2'] },
+        ...{ route: [{ node: 'node-2', reason: 'interest' }], lookup: null, history: null, rule: null },
+        ...{ durable: false, presence: false },
+      },
+    },
+  }),
+  'channels.traffic': method({
+    summary: 'Lists the busiest channels of the last 2 seconds.',
+    details: 'Nodes measure traffic only while you poll this method, so the first response is empty.',
+    roles: ['read'],
+    kind: 'read',
+    params: z.strictObject(pageByIndex),
+    result: z.object({
+      channels: z
+        .array(
+          z.object({
+            channel,
+            publishesPerSecond: number('Publishes across the cluster.'),
+            deliveriesPerSecond: number('Deliveries across the cluster.'),
+          }),
+        )
+        .describe('The busiest channel is first.'),
+      nextCursor,
+    }),
+    example: {
+      params: {},
+      result: { channels: [{ channel: 'news', publishesPerSecond: 20, deliveriesPerSecond: 8100 }], nextCursor: null },
+    },
+  }),
+};

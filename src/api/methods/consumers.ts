@@ -1,0 +1,290 @@
+/** The methods of named consumers (docs/consumers.md). */
+import * as z from 'zod';
+import { MAX_ATTEMPTS } from '../../config/consumers-schema.js';
+import { deadLetterChannelOf } from '../../core/history/consumers/dead-letter.js';
+import { validateConsumerUser } from '../../core/history/consumers/protocol.js';
+import { parsePosition } from '../../core/history/log/position.js';
+import type { Position } from '../../core/message.js';
+import { excerpt } from '../json.js';
+import {
+  count,
+  EXAMPLE_POSITION,
+  flag,
+  method,
+  nextCursor,
+  noResult,
+  text,
+  texts,
+  unconfirmed,
+} from './declaration.js';
+import { channelFilter, channelName, expected, integer, limit, option, shortText, validatedBy } from './params.js';
+import { deadLetter, payloadFields, position as positionField } from './payload.js';
+import { consumerName, consumerStart } from './subscriptions.js';
+
+const MAX_BATCH = 1000;
+const MAX_LEASE_SECONDS = 43_200;
+const MAX_CURSOR_LENGTH = 2048;
+
+/** Returns the position of a message, or null. Relative positions such as "-20" do not identify a message. */
+export function parseMessagePosition(value: string): Position | null {
+  const parsed = parsePosition(value);
+  return parsed?.epoch ? parsed : null;
+}
+
+export const notAPosition = (value: unknown): string =>
+  `expected the position of a message, such as "1k2f9x-3:57", not ${excerpt(value)}`;
+
+const position = z.string({ error: ({ input }) => notAPosition(input) });
+const seconds = (min: number, max: number) =>
+  z
+    .number(expected(`a number from ${min} to ${max}`))
+    .min(min)
+    .max(max);
+
+const backendConsumer = {
+  channel: channelName.describe('A durable channel.'),
+  consumer: consumerName,
+};
+const anyConsumer = {
+  ...backendConsumer,
+  user: shortText
+    .check(validatedBy(validateConsumerUser))
+    .default('')
+    .describe("The user ID of a client's consumer. Omit it for a backend's consumer."),
+};
+/** The two ways to name pulled messages. */
+const pulledMessages = {
+  leases: z
+    .array(z.string(expected('the lease of a pulled message')), expected(`a list of at most ${MAX_BATCH} leases`))
+    .max(MAX_BATCH)
+    .optional()
+    .describe('The `lease` of each message.'),
+  positions: z
+    .array(position, expected(`a list of at most ${MAX_BATCH} positions`))
+    .max(MAX_BATCH)
+    .optional()
+    .describe(
+      'The positions of the messages, instead of `leases`. They also match a lease that another worker now holds.',
+    ),
+};
+const isOne = (...values: readonly unknown[]): boolean => values.filter((value) => value !== undefined).length === 1;
+const LEASES_OR_POSITIONS = 'either leases or positions is required';
+const leaseSeconds = seconds(0.1, MAX_LEASE_SECONDS).default(30);
+
+const poolLimit = z.enum(['maxPending', 'maxDelayed']);
+
+const pulled = z.object({
+  messages: z
+    .array(
+      z
+        .object({
+          ...payloadFields,
+          position: positionField,
+          attempts: count('Number of times that the message has been pulled, including this one.'),
+          lease: text('Identifies this delivery in `consumers.ack`, `consumers.release` and `consumers.extend`.'),
+          deadLetter,
+        })
+        .meta({ title: 'PulledMessage' }),
+    )
+    .describe('The leased messages.'),
+  gap: flag('True if retention removed unacknowledged messages. It stays true until a later message is acknowledged.'),
+  blockedBy: poolLimit
+    .optional()
+    .describe('Present on a result without messages if this `consumers` setting holds them back.'),
+});
+const leaseChange = z.object({
+  leased: count('Number of messages whose lease was changed.'),
+  refused: texts(
+    'The given leases or positions that were not changed, because the lease has ended or another worker holds the message.',
+  ),
+});
+
+const list = z.object({
+  consumers: z
+    .array(
+      z
+        .object({
+          channel: text('The channel.'),
+          consumer: text('The name of the consumer.'),
+          user: text("The user ID, or an empty string for a backend's consumer."),
+          type: z.enum(['subscription', 'pull']).describe('How the consumer is used.'),
+          position: text('No message up to this position is left to acknowledge.'),
+          lag: count('Number of retained messages that are not acknowledged.'),
+          pending: count('Number of messages that workers have pulled and not acknowledged.'),
+          idleSeconds: count('Approximate time since the last use.'),
+        })
+        .meta({ title: 'Consumer' }),
+    )
+    .describe('Sorted by channel. A page can be short or empty although more follow.'),
+  nextCursor,
+  unconfirmed,
+});
+
+const ofChannel = ({ channel }: { readonly channel: string }): string[] => [channel];
+const NO_CONSUMER = 'The consumer does not exist.';
+const NO_POSITION = 'The position is not in the channel.';
+/** The methods of a worker are not ordered on a WebSocket connection, because a pull can wait for minutes. */
+const working = {
+  roles: ['write', 'consume'],
+  channels: ofChannel,
+  errors: {
+    invalid_argument: 'A position is not in the channel or has not been pulled. Nothing changes in that case.',
+    no_such_consumer: NO_CONSUMER,
+  },
+} as const;
+const managing = { roles: ['write'], channels: ofChannel, kind: 'write', effect: 'change' } as const;
+
+const example = { channel: 'jobs', consumer: 'workers' };
+const lease = `${EXAMPLE_POSITION}.8gk3mz4w`;
+const batchExample = { ...example, leases: [lease] };
+
+export const CONSUMER_METHODS = {
+  'consumers.pull': method({
+    ...working,
+    summary: 'Leases the next messages of a consumer to a worker.',
+    details:
+      'The first pull creates the consumer. A message on its last attempt is handed out alone, so a pull can return one message although more are available. A waiting pull whose caller has disconnected leases nothing.',
+    // The default dead-letter channel counts only if the caller, and not the configuration, sends messages there.
+    channels: ({ channel, maxAttempts, deadLetterChannel }) => [
+      channel,
+      deadLetterChannel || maxAttempts ? deadLetterChannelOf(channel, { deadLetterChannel }) : channel,
+    ],
+    kind: 'write',
+    params: z.strictObject({
+      ...backendConsumer,
+      max: integer(1, MAX_BATCH).default(1).describe('Maximum number of messages.'),
+      waitSeconds: seconds(0, 300).default(0).describe('How long to wait if no message is available.'),
+      leaseSeconds: leaseSeconds.describe('An unacknowledged message is delivered again after this time.'),
+      start: consumerStart,
+      maxAttempts: integer(0, MAX_ATTEMPTS)
+        .optional()
+        .describe('Overrides `consumers.maxAttempts` for this consumer, also in later pulls.'),
+      deadLetterChannel: channelName
+        .optional()
+        .describe(
+          "Receives the messages without attempts left, also in later pulls. The default is the channel's name followed by `:dead`.",
+        ),
+    }),
+    result: pulled,
+    errors: {
+      invalid_argument: 'The consumer belongs to a subscription, or the dead-letter channel is not durable.',
+      overloaded: 'The channel already has `consumers.maxPerChannel` consumers.',
+    },
+    example: {
+      params: { ...example, max: 10 },
+      result: { messages: [{ data: 'resize 17', position: EXAMPLE_POSITION, attempts: 1, lease }], gap: false },
+    },
+  }),
+  'consumers.ack': method({
+    ...working,
+    summary: 'Acknowledges pulled messages, or the messages of a subscription up to a position.',
+    details: 'An acknowledgement counts even if its lease has ended.',
+    kind: 'idempotent',
+    params: z
+      .strictObject({
+        ...anyConsumer,
+        ...pulledMessages,
+        position: position.optional().describe('For a subscription, the position of the last processed message.'),
+      })
+      .refine(
+        ({ leases, positions, position }) => isOne(leases, positions, position),
+        'either positions or leases (for pulled messages) or position (for a subscription) is required',
+      ),
+    result: noResult,
+    example: { params: batchExample, result: {} },
+  }),
+  'consumers.release': method({
+    ...working,
+    summary: 'Ends the leases of pulled messages, so that they are delivered again.',
+    kind: 'write',
+    params: z
+      .strictObject({
+        ...backendConsumer,
+        ...pulledMessages,
+        delaySeconds: seconds(0, MAX_LEASE_SECONDS).default(0).describe('The time until the next delivery.'),
+        countAttempt: option
+          .default(true)
+          .describe(
+            'If false, the delivery does not count as an attempt. Use it to give back a job that you did not try.',
+          ),
+      })
+      .refine(({ leases, positions }) => isOne(leases, positions), LEASES_OR_POSITIONS),
+    result: leaseChange,
+    example: { params: batchExample, result: { leased: 1, refused: [] } },
+  }),
+  'consumers.extend': method({
+    ...working,
+    summary: 'Renews the leases of pulled messages.',
+    kind: 'idempotent',
+    params: z
+      .strictObject({
+        ...backendConsumer,
+        ...pulledMessages,
+        leaseSeconds: leaseSeconds.describe('The leases end this long from now.'),
+      })
+      .refine(({ leases, positions }) => isOne(leases, positions), LEASES_OR_POSITIONS),
+    result: leaseChange,
+    example: { params: { ...batchExample, leaseSeconds: 60 }, result: { leased: 1, refused: [] } },
+  }),
+  'consumers.acknowledged': method({
+    summary: 'Checks whether a consumer has acknowledged a message.',
+    details:
+      'A message also counts as acknowledged if the consumer has passed it because of a reset, a gap or a move to the dead-letter channel.',
+    roles: ['read', 'consume'],
+    channels: ofChannel,
+    kind: 'read',
+    params: z.strictObject({ ...anyConsumer, position: position.describe('The position of the message.') }),
+    result: z.object({ acknowledged: flag('False also if the consumer does not exist or started after the message.') }),
+    errors: { invalid_argument: NO_POSITION },
+    example: {
+      params: { channel: 'user:1001', consumer: 'phone', user: '1001', position: EXAMPLE_POSITION },
+      result: { acknowledged: true },
+    },
+  }),
+  'consumers.list': method({
+    summary: 'Lists consumers with their lag.',
+    roles: ['read', 'consume'],
+    channels: ({ channel }) => (channel === '' ? null : [channel]),
+    kind: 'read',
+    params: z.strictObject({
+      channel: channelFilter('Matches the consumers of this channel.'),
+      cursor: z
+        .string(expected('the nextCursor of the previous page'))
+        .max(MAX_CURSOR_LENGTH)
+        .default('')
+        .describe('The `nextCursor` of the previous page.'),
+      limit,
+    }),
+    result: list,
+    example: {
+      params: { channel: 'jobs' },
+      result: {
+        consumers: [
+          { ...example, user: '', type: 'pull', position: '1k2f9x-3:56', lag: 120, pending: 10, idleSeconds: 0 },
+        ],
+        nextCursor: null,
+        unconfirmed: [],
+      },
+    },
+  }),
+  'consumers.reset': method({
+    ...managing,
+    summary: 'Moves a consumer backward or forward.',
+    details: 'Its leases, attempt counts and subscription end.',
+    params: z.strictObject({
+      ...anyConsumer,
+      position: position.describe('The consumer continues after this position, or at `"oldest"` or `"new"`.'),
+    }),
+    result: z.object({ position: text('The new position.') }),
+    errors: { invalid_argument: NO_POSITION, no_such_consumer: NO_CONSUMER },
+    example: { params: { ...example, position: 'oldest' }, result: { position: '1k2f9x-3:0' } },
+  }),
+  'consumers.delete': method({
+    ...managing,
+    summary: 'Deletes a consumer, and ends its leases and its subscription.',
+    details: 'A later pull or subscribe creates the consumer again.',
+    params: z.strictObject(anyConsumer),
+    result: z.object({ deleted: flag('False if the consumer did not exist.') }),
+    example: { params: example, result: { deleted: true } },
+  }),
+};

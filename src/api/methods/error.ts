@@ -1,0 +1,28 @@
+/** The form in which version 2 reports an error. */
+import * as z from 'zod';
+import { ERRORS, type MeshError } from '../../errors.js';
+import { flag, type Infer, number, text } from './declaration.js';
+import { ParameterError } from './parse.js';
+
+export const apiError = z
+  .object({
+    code: text(`A stable name: ${Object.keys(ERRORS).join(', ')}. A later release may add names.`),
+    message: text('What failed and why. The wording may change.'),
+    field: text('The invalid parameter, such as `channel` or `publishes.2.data`.').optional(),
+    retry: flag('True if repeating the call can help.'),
+    retryAfterSeconds: number('How long to wait before the retry.').optional(),
+  })
+  .meta({ title: 'ApiError' });
+export type ApiError = Infer<typeof apiError>;
+
+export function describeError(error: MeshError): ApiError {
+  const { kind, message, retryAfter } = error;
+  const field = error instanceof ParameterError && error.field !== '' ? error.field : undefined;
+  return {
+    code: kind,
+    message,
+    field,
+    retry: retryAfter !== undefined || kind === 'not_ready',
+    retryAfterSeconds: retryAfter,
+  };
+}

@@ -1,0 +1,72 @@
+/** The payload of a message in requests and results: `data` for text, and `base64` for binary data. */
+import * as z from 'zod';
+import { memberText } from '../../wire/raw-json.js';
+import { isBase64 } from '../../wire/text-encoding.js';
+import { count, type Fields, text } from './declaration.js';
+import { checked } from './params.js';
+
+export interface Payload {
+  readonly data?: string;
+  readonly base64?: string;
+}
+
+/** An unpaired surrogate has no UTF-8 encoding, and encoding it would silently give U+FFFD. */
+export const validateData = (data: unknown): string | null =>
+  typeof data === 'string' && data.isWellFormed() ? null : 'data must not contain an unpaired surrogate';
+
+const validateBase64 = (value: unknown): string | null =>
+  typeof value === 'string' && isBase64(value) ? null : 'expected the payload in base64';
+
+export const payloadParams = {
+  data: checked<string>(validateData, {
+    description: 'The message. Subscribers receive a string as its text, and any other JSON value exactly as written.',
+  }).optional(),
+  base64: checked<string>(validateBase64, {
+    type: 'string',
+    pattern: '^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}(==)?|[A-Za-z0-9+/]{3}=?)?$',
+    description: 'A binary message, instead of `data`.',
+  }).optional(),
+};
+
+export const onePayload = ({ value, issues }: z.core.ParsePayload<Payload>): void => {
+  if ((value.data === undefined) !== (value.base64 === undefined)) return;
+  if (value.data === undefined)
+    issues.push({ code: 'custom', message: 'data is required', path: ['data'], input: value });
+  else issues.push({ code: 'custom', message: 'data and base64 cannot be combined', path: ['base64'], input: value });
+};
+
+/** Replaces a `data` that is not a string with its source text. Serializing it again would round large integers. */
+export function withDataAsText(params: Fields, source: () => string): Fields {
+  const { data, base64 } = params;
+  // Null is a message too, except beside a binary one, where generated clients send it for an omitted field.
+  if (data === undefined || typeof data === 'string' || (data === null && base64 != null)) return params;
+  return { ...params, data: memberText(source(), ['data']) };
+}
+
+export function decodePayload({ data, base64 }: Payload): { readonly data: Buffer; readonly binary: boolean } {
+  if (base64 === undefined) return { data: Buffer.from(data!), binary: false };
+  return { data: Buffer.from(base64, 'base64'), binary: true };
+}
+
+export function encodePayload({ data, binary }: { readonly data: Uint8Array; readonly binary: boolean }): Payload {
+  const bytes = Buffer.from(data.buffer, data.byteOffset, data.byteLength);
+  return binary ? { base64: bytes.toString('base64') } : { data: bytes.toString() };
+}
+
+export const payloadFields = {
+  data: text('The text of the message, as subscribers received it. Absent for a binary message.').optional(),
+  base64: text('A binary message, in base64.').optional(),
+};
+
+export const position = z.string().describe('The position of the message.');
+
+export const deadLetter = z
+  .object({
+    channel: text('The channel in which the message failed.'),
+    consumer: text('The consumer that had no attempts left.'),
+    position: text('The position of the message in that channel.'),
+    attempts: count('Number of attempts that it had.'),
+  })
+  .meta({ title: 'DeadLetter' })
+  .optional()
+  .describe('Present on a message that was moved to a dead-letter channel.');

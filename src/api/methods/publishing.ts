@@ -1,0 +1,209 @@
+/** The methods that publish to channels. */
+import * as z from 'zod';
+import { validateChannelName } from '../../core/channel-name.js';
+import { validateExclude } from '../../core/exclusion.js';
+import { validateKey } from '../../core/history/client/query.js';
+import { validateCondition } from '../../core/history/log/condition.js';
+import { itemTexts, memberText } from '../../wire/raw-json.js';
+import { isObject } from '../json.js';
+import { count, EXAMPLE_POSITION, type Fields, flag, type Infer, method, number, text, texts } from './declaration.js';
+import { apiError } from './error.js';
+import { channelName, channelNames, checked, expected, MAX_NAMES_PER_CALL, option } from './params.js';
+import { withoutNulls } from './parse.js';
+import { onePayload, payloadParams, validateData, withDataAsText } from './payload.js';
+
+const validateIdempotencyKey = (key: unknown): string | null => validateKey(key, 'an idempotency key');
+
+const options = {
+  idempotencyKey: checked<string>(validateIdempotencyKey, {
+    type: 'string',
+    minLength: 1,
+    maxLength: 255,
+    description:
+      'Makes retries safe. If you repeat a key on the same channel within `idempotency.windowSeconds`, the message is not delivered again.',
+  }).optional(),
+  exclude: checked<string>(validateExclude, {
+    type: 'string',
+    pattern: '^[1-9][0-9]{0,18}$',
+    description:
+      'The client ID of a connection that [does not receive the message](../guarantees.md#excluding-a-connection).',
+  }).optional(),
+  wait: option
+    .default(true)
+    .describe(
+      'If false, the call returns zero counts as soon as the node accepts the message. A durable or conditional publish always waits.',
+    ),
+};
+
+const publication = z
+  .strictObject(
+    {
+      channel: channelName,
+      ...payloadParams,
+      ...options,
+      ifPosition: checked<string>(validateCondition, {
+        type: 'string',
+        pattern: '^(0|[0-9a-z]{1,16}-[0-9a-z]{1,16}:[0-9]{1,15})$',
+        description:
+          '[Publishes only if](../history.md#conditional-publishes) this is the last position of the channel. `"0"` means that it never had a message.',
+      }).optional(),
+    },
+    expected('an object'),
+  )
+  .check(onePayload)
+  .meta({ title: 'PublishParams' });
+export type Publication = z.output<typeof publication>;
+
+/** Accepts a text message with valid options. A test checks that the schema gives the same result. */
+function parseTextPublication(params: Fields): Publication | null {
+  for (const name in params) {
+    const value = params[name];
+    if (value === undefined || name === 'channel' || name === 'data') continue;
+    if (value === null) return null;
+    if (name === 'idempotencyKey' && validateIdempotencyKey(value) === null) continue;
+    if (name === 'exclude' && validateExclude(value) === null) continue;
+    if (name === 'ifPosition' && validateCondition(value) === null) continue;
+    if (name !== 'wait' || typeof value !== 'boolean') return null;
+  }
+  const { channel, data, idempotencyKey, exclude, ifPosition, wait = true } = params;
+  if (validateChannelName(channel) !== null || validateData(data) !== null) return null;
+  return { channel, data, idempotencyKey, exclude, ifPosition, wait } as Publication;
+}
+
+const receipt = z.object({
+  delivered: count(
+    'Number of subscribers whose connection accepted the message. It is a lower bound if `unconfirmed` is not empty.',
+  ),
+  failed: count('Number of subscribers for which delivery failed or was not confirmed.'),
+  unconfirmed: texts('Nodes that did not confirm delivery within 2 seconds.'),
+  position: text('The position of the message, or null if the channel has no history.').nullable(),
+  duplicate: flag(
+    'True if the idempotency key was already used. The counts are then zero, and `position` is that of the original.',
+  ),
+});
+export type Receipt = Infer<typeof receipt>;
+
+const channel = text('The channel name.');
+const results = z.object({
+  results: z
+    .array(
+      z.union([
+        z.object({ channel, ...receipt.shape }).meta({ title: 'PublishSuccess' }),
+        z.object({ channel, error: apiError }).meta({ title: 'PublishFailure' }),
+      ]),
+    )
+    .describe(
+      'In the order of the request. Each item has either `error` or the fields of a [publish](#publish) result.',
+    ),
+});
+
+const step = z
+  .object({
+    elapsedMs: number('Time since the publish started, measured on the publishing node.'),
+    event: z
+      .enum(['asked', 'answered', 'sent', 'delivered', 'silent'])
+      .describe(
+        '`asked` and `answered` enclose the request to an [owner](../concepts.md#glossary) for the nodes with subscribers. `silent` means that a node did not confirm.',
+      ),
+    node: text('The node that the step refers to, or null for an owner.').nullable(),
+    delivered: count('Successful deliveries of a `delivered` step.'),
+    failed: count('Failed deliveries of a `delivered` step.'),
+  })
+  .meta({ title: 'RouteStep' });
+
+const common = { roles: ['write', 'publish'], kind: 'write', effect: 'publish' } as const;
+const delivered = { delivered: 3, failed: 0, unconfirmed: [], position: null, duplicate: false };
+const RETRY = 'Retry with the same `idempotencyKey`.';
+
+export const PUBLISH_METHODS = {
+  publish: method({
+    ...common,
+    summary: 'Publishes a message to a channel.',
+    details: '[Guarantees](../guarantees.md) explains what the counts mean and when a message can be lost.',
+    channels: ({ channel }) => [channel],
+    params: publication,
+    keepSource: withDataAsText,
+    parseQuickly: parseTextPublication,
+    result: receipt,
+    errors: {
+      conflict: 'The channel is not at `ifPosition`.',
+      not_ready: `The node or the durable channel is unavailable. ${RETRY}`,
+      overloaded: `The node cannot accept the message, or cannot confirm that it was stored. ${RETRY}`,
+    },
+    example: { params: { channel: 'user:1001', data: { text: 'Hello' } as never }, result: delivered },
+  }),
+  broadcast: method({
+    ...common,
+    summary: 'Publishes the same message to several channels.',
+    details:
+      'A client that subscribes to two of the channels receives the message twice. The idempotency key applies to each channel separately, so a retry reaches only the channels that failed. If a parameter is invalid, nothing is published.',
+    channels: ({ channels }) => channels,
+    params: z
+      .strictObject({
+        channels: channelNames.describe('The channel names. A repeated name counts once.'),
+        ...payloadParams,
+        ...options,
+      })
+      .check(onePayload),
+    keepSource: withDataAsText,
+    result: results,
+    example: {
+      params: { channels: ['user:1001', 'user:1002'], data: 'Hello' },
+      result: { results: ['user:1001', 'user:1002'].map((channel) => ({ channel, ...delivered })) },
+    },
+  }),
+  batch: method({
+    ...common,
+    summary: 'Publishes several messages, and returns a result or an error for each.',
+    details:
+      'Messages to the same channel keep their order. A batch is not atomic: one publish can fail while the others succeed. If a parameter is invalid, nothing is published.',
+    channels: ({ publishes }) => publishes.map(({ channel }) => channel),
+    params: z.strictObject({
+      publishes: z
+        .array(publication, expected(`a list of 1 to ${MAX_NAMES_PER_CALL} publishes`))
+        .min(1)
+        .max(MAX_NAMES_PER_CALL)
+        .describe('Each item has the parameters of [publish](#publish).'),
+    }),
+    keepSource(params, source) {
+      const { publishes } = params;
+      if (!Array.isArray(publishes)) return params;
+      // Validating the items of an oversized list would only waste time.
+      if (publishes.length > MAX_NAMES_PER_CALL)
+        return { ...params, publishes: publishes.slice(0, MAX_NAMES_PER_CALL + 1) };
+      let sources: string[] | undefined;
+      const sourceOf = (i: number): string => {
+        sources ??= itemTexts(memberText(source(), ['publishes']));
+        return sources[i];
+      };
+      const prepare = (item: unknown, i: number) =>
+        isObject(item) ? withoutNulls(withDataAsText(item, () => sourceOf(i))) : item;
+      return { ...params, publishes: publishes.map(prepare) };
+    },
+    result: results,
+    example: {
+      params: { publishes: [{ channel: 'orders.17', data: 'shipped', idempotencyKey: 'order-17' }] },
+      result: { results: [{ channel: 'orders.17', ...delivered, position: EXAMPLE_POSITION }] },
+    },
+  }),
+  'routes.test': method({
+    ...common,
+    summary: 'Publishes a test message and reports each step of its route through the cluster.',
+    details:
+      "Current subscribers receive the message, but it is never stored. On a channel with history, a real publish goes to the channel's leader first, and takes this route from there.",
+    channels: ({ channel }) => [channel],
+    params: z.strictObject({ channel: channelName, data: payloadParams.data.unwrap().default('{"lumesh":"trace"}') }),
+    keepSource: withDataAsText,
+    result: receipt.extend({ steps: z.array(step).describe('Oldest first.') }),
+    example: {
+      params: { channel: 'user:1001' },
+      result: {
+        ...delivered,
+        steps: [
+          { elapsedMs: 0.1, event: 'sent', node: 'node-2', delivered: 0, failed: 0 },
+          { elapsedMs: 1.3, event: 'delivered', node: 'node-2', delivered: 3, failed: 0 },
+        ],
+      },
+    },
+  }),
+};
