@@ -3,7 +3,7 @@
  * much faster than starting a TypeScript loader in each of several hundred test processes.
  */
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build, transform } from 'esbuild';
@@ -11,6 +11,8 @@ import yaml from 'yaml';
 import { loadWithRequire, REQUIRE_BANNER } from '../scripts/require-plugin.mjs';
 
 const OUTPUT = 'build';
+/** Describes the last complete build. */
+const STAMP = join(OUTPUT, 'stamp.json');
 
 /**
  * The suite starts hundreds of processes that run for a few seconds each. These V8 flags save about 25% of their CPU
@@ -79,6 +81,7 @@ const BUNDLE_OPTIONS = {
 
 /** Builds `MAIN` of program.ts. It differs from dist/main.js only in that it includes its dependencies. */
 function bundleProgram() {
+  rmSync(join(OUTPUT, 'parts'), { recursive: true, force: true });
   return build({
     ...BUNDLE_OPTIONS,
     entryPoints: ['src/main.ts'],
@@ -115,15 +118,32 @@ export async function compile(path, output = OUTPUT, text = readFileSync(path, '
   writeFileSync(target, code);
 }
 
-if (process.argv[1] === import.meta.filename) {
-  rmSync(OUTPUT, { recursive: true, force: true });
-  const paths = ['src', 'test'].flatMap((folder) =>
-    readdirSync(folder, { recursive: true }).map((name) => join(folder, name)),
-  );
+const changedAt = (path) => statSync(path, { throwIfNoEntry: false })?.ctimeMs ?? Number.POSITIVE_INFINITY;
+
+/** Builds what has changed since the last build. A change of the tools or dependencies rebuilds everything. */
+async function buildChanged() {
+  const startedAt = Date.now();
+  const paths = ['src', 'test']
+    .flatMap((folder) => readdirSync(folder, { recursive: true }).map((name) => join(folder, name)))
+    .filter((path) => path.endsWith('.ts'));
+  const tools = [import.meta.filename, 'scripts/require-plugin.mjs', 'node_modules/.package-lock.json'];
+  const setup = [process.execPath, process.cwd(), ...tools.map(changedAt)].join();
+  const previous = existsSync(STAMP) ? JSON.parse(readFileSync(STAMP, 'utf8')) : {};
+  const isFull = previous.setup !== setup;
+  rmSync(isFull ? OUTPUT : STAMP, { recursive: true, force: true });
+  const current = new Set(paths);
+  const removed = isFull ? [] : previous.paths.filter((path) => !current.has(path));
+  for (const path of removed) rmSync(join(OUTPUT, path.replace(/\.ts$/, '.js')), { force: true });
+  const known = new Set(isFull ? [] : previous.paths);
+  // File times can lag behind the clock by a few milliseconds.
+  const changed = paths.filter((path) => !known.has(path) || changedAt(path) >= previous.startedAt - 50);
   await Promise.all([
-    ...paths.filter((path) => path.endsWith('.ts')).map((path) => compile(path)),
-    ...Object.entries(BUNDLED).map(([name, contents]) => bundlePackage(name, contents)),
-    bundleProgram(),
+    ...changed.map((path) => compile(path)),
+    ...(isFull ? Object.entries(BUNDLED).map(([name, contents]) => bundlePackage(name, contents)) : []),
+    [...changed, ...removed].some((path) => path.startsWith('src')) && bundleProgram(),
   ]);
-  writeNodeScript();
+  if (isFull) writeNodeScript();
+  writeFileSync(STAMP, JSON.stringify({ setup, startedAt, paths }));
 }
+
+if (process.argv[1] === import.meta.filename) await buildChanged();
