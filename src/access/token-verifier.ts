@@ -1,7 +1,7 @@
 /** Verifies client tokens with the keys, issuer and audience that a listener's options specify. */
 import { decodeProtectedHeader } from 'jose';
 import { nearest } from '../config/errors.js';
-import { parseBigIntJson, stringifyBigIntJson } from '../core/util/bigint-json.js';
+import { depthProblem, parseBigIntJson, stringifyBigIntJson } from '../core/util/bigint-json.js';
 import type { RemoteKeySet } from '../jwt/jwks.js';
 import { type FoundKeys, importKey, Rejected, type VerificationKey } from '../jwt/verification-key.js';
 import { type TokenOptions, verifyWith } from '../jwt/verify.js';
@@ -123,8 +123,9 @@ export class TokenVerifier {
     let header: { alg?: unknown; kid?: unknown };
     try {
       header = decodeProtectedHeader(token);
-    } catch {
-      return new Rejected('not a token');
+    } catch (error) {
+      // jose reports a malformed header as a TypeError.
+      return error instanceof TypeError ? new Rejected('not a token') : Rejected.unexpected(error);
     }
     const algorithm = typeof header.alg === 'string' ? header.alg : 'none';
     const fitting = keys.filter(({ algorithms }) => algorithms.includes(algorithm));
@@ -132,7 +133,7 @@ export class TokenVerifier {
     let rejected: Rejected | undefined;
     for (const key of published === undefined ? fitting : [published]) {
       const result = await verifyWith(token, key, checks);
-      if (!(result instanceof Rejected) || result.reason !== 'invalid') return result;
+      if (!(result instanceof Rejected) || result.reason !== 'invalid' || result.bug !== undefined) return result;
       rejected ??= result;
     }
     return rejected ?? new Rejected(`no key is configured for ${algorithm.slice(0, 20)}`);
@@ -141,14 +142,20 @@ export class TokenVerifier {
 
 /** Parses the payload of a verified token. The first of `userClaims` that it has is the user ID. */
 export function readClaims(payload: Buffer, userClaims: readonly string[]): VerifiedToken | Rejected {
+  const text = payload.toString();
+  const tooDeep = depthProblem(text);
+  if (tooDeep !== null) return new Rejected(`cannot parse the token's claims: ${tooDeep}`);
+  let claims: VerifiedToken['claims'];
   try {
-    const claims = parseBigIntJson(payload.toString()) as VerifiedToken['claims'];
-    const claim = userClaims.find((name) => Object.hasOwn(claims, name));
-    const user = userId(claim === undefined ? null : claims[claim]);
-    return user === null ? new Rejected(`the token's ${claim} is not a valid user ID`) : { user, claims };
+    claims = parseBigIntJson(text) as VerifiedToken['claims'];
   } catch (error) {
-    return new Rejected(`cannot parse the token's claims: ${(error as Error).message}`);
+    // Unlike JSON.parse, jose accepts a byte order mark.
+    if (!(error instanceof SyntaxError)) return Rejected.unexpected(error);
+    return new Rejected(`cannot parse the token's claims: ${error.message}`);
   }
+  const claim = userClaims.find((name) => Object.hasOwn(claims, name));
+  const user = userId(claim === undefined ? null : claims[claim]);
+  return user === null ? new Rejected(`the token's ${claim} is not a valid user ID`) : { user, claims };
 }
 
 /**

@@ -39,14 +39,16 @@ export function uws(): typeof Library {
 
 /** Returns the first package that loads. */
 export function loadFirst(releases: readonly string[]): typeof Library {
+  const causes: string[] = [];
   for (const release of releases) {
     try {
       return load(release) as typeof Library;
-    } catch {
-      // This release has no binary for this Node.js or glibc version. Try the next one.
+    } catch (error) {
+      // Usually this release has no binary for this Node.js or glibc version. Try the next one.
+      causes.push(`\n${release}: ${(error as Error).message.replace(/\s+/g, ' ').slice(0, 400)}`);
     }
   }
-  throw new MeshError('invalid_argument', unsupportedMessage());
+  throw new MeshError('invalid_argument', unsupportedMessage() + causes.join(''));
 }
 
 /** Returns an error message that lists the supported systems and describes this one. */

@@ -94,7 +94,12 @@ export class RemoteKeySet implements FoundKeys {
 }
 
 async function signerOf(token: FlattenedJWSInput, keys: readonly KeyObject[]): Promise<KeyObject | null> {
-  for (const key of keys) if (await flattenedVerify(token, key).catch(() => null)) return key;
+  const notSigner = (error: unknown): null => {
+    // A TypeError means that the key is too weak for the token's algorithm.
+    if (error instanceof errors.JOSEError || error instanceof TypeError) return null;
+    throw error;
+  };
+  for (const key of keys) if (await flattenedVerify(token, key).catch(notSigner)) return key;
   return null;
 }
 

@@ -1,5 +1,6 @@
 /** Counts every rejected client token, reports it as a refusal, and logs a sample of them. The token itself is never logged. */
 import type { Connection } from '../core/connection.js';
+import { recordInternalError } from '../core/internal-error.js';
 import type { Log, Meter } from '../core/ports.js';
 import type { Rejected } from './verification-key.js';
 
@@ -16,10 +17,11 @@ export class RejectionLog {
   ) {}
 
   record(
-    { reason, error, user }: Rejected,
+    { reason, error, user, bug }: Rejected,
     client: Pick<Connection, 'remoteAddress' | 'refused'> | null,
     channel?: string,
   ): void {
+    if (bug !== undefined) recordInternalError({ log: this.log, meter: this.meter }, 'the check of a token', bug);
     client?.refused({ action: 'token', reason, text: error, user, channel });
     this.meter.count('tokens_rejected_total', 1, reason);
     const now = performance.now();

@@ -5,6 +5,7 @@
  */
 import { createPublicKey, createSecretKey, type JsonWebKey, type KeyObject } from 'node:crypto';
 import type { JWTVerifyGetKey } from 'jose';
+import { parseJsonOrNull } from '../core/util/json.js';
 
 /** A key and the algorithms that it can verify. */
 export interface VerificationKey {
@@ -38,7 +39,13 @@ export class Rejected {
     readonly reason: RejectionReason = 'invalid',
     /** The user that the token names. It is set only if the signature is valid, because anyone can write the claims. */
     readonly user?: string,
+    /** The exception, if a bug prevented the check. `RejectionLog` logs it. */
+    readonly bug?: unknown,
   ) {}
+
+  static unexpected(error: unknown): Rejected {
+    return new Rejected('an internal error prevented the check of the token', 'invalid', undefined, error);
+  }
 }
 
 const HMAC = ['HS256', 'HS384', 'HS512'];
@@ -66,15 +73,14 @@ function parseKey(text: Buffer): VerificationKey | Rejected {
   if (trimmed === '') return new Rejected('the key is empty');
   if (trimmed.includes('-----BEGIN')) {
     if (trimmed.includes('PRIVATE KEY-----')) return new Rejected('a private key was given; use the public key');
-    const key = publicKey(() => createPublicKey(trimmed));
+    const key = publicKey(trimmed);
     return key === null ? new Rejected('the PEM text is not a public key or certificate') : withAlgorithms(key);
   }
   if (/^(ssh-|ecdsa-sha2-)/.test(trimmed)) return new Rejected('an SSH key was given; use a public key in PEM format');
   if (trimmed.startsWith('{')) return parseJwk(trimmed, text);
   for (const der of [text, Buffer.from(trimmed, 'base64')]) {
     const key =
-      publicKey(() => createPublicKey({ key: der, format: 'der', type: 'spki' })) ??
-      publicKey(() => createPublicKey({ key: der, format: 'der', type: 'pkcs1' }));
+      publicKey({ key: der, format: 'der', type: 'spki' }) ?? publicKey({ key: der, format: 'der', type: 'pkcs1' });
     if (key !== null) return withAlgorithms(key);
   }
   return { key: createSecretKey(text), algorithms: HMAC };
@@ -85,25 +91,21 @@ function parseKey(text: Buffer): VerificationKey | Rejected {
  * secret.
  */
 function parseJwk(trimmed: string, text: Buffer): VerificationKey | Rejected {
-  let jwk: { kty?: unknown; k?: unknown; keys?: unknown };
-  try {
-    jwk = JSON.parse(trimmed);
-  } catch {
-    return { key: createSecretKey(text), algorithms: HMAC };
-  }
+  const jwk = (parseJsonOrNull(trimmed) ?? {}) as { kty?: unknown; k?: unknown; keys?: unknown };
   if (jwk.keys !== undefined) return new Rejected('a JSON Web Key Set was given; use a single key from it');
   if (jwk.kty === undefined) return { key: createSecretKey(text), algorithms: HMAC };
   if (jwk.kty === 'oct') {
     if (typeof jwk.k !== 'string' || jwk.k === '') return new Rejected('the JSON Web Key has no "k"');
     return { key: createSecretKey(Buffer.from(jwk.k, 'base64url')), algorithms: HMAC };
   }
-  const key = publicKey(() => createPublicKey({ key: jwk as JsonWebKey, format: 'jwk' }));
+  const key = publicKey({ key: jwk as JsonWebKey, format: 'jwk' });
   return key === null ? new Rejected('the JSON Web Key is not a public key') : withAlgorithms(key);
 }
 
-function publicKey(make: () => KeyObject): KeyObject | null {
+/** Returns null for input that is not a public key. Node.js reports that with errors of many types. */
+function publicKey(input: Parameters<typeof createPublicKey>[0]): KeyObject | null {
   try {
-    return make();
+    return createPublicKey(input);
   } catch {
     return null;
   }

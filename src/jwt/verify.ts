@@ -1,5 +1,5 @@
 /** Verifies JSON Web Tokens (RFC 7519) with jose: the signature, validity period, issuer and audience. */
-import { errors, type JWTClaimVerificationOptions, jwtVerify, UnsecuredJWT } from 'jose';
+import { base64url, errors, type JWTClaimVerificationOptions, jwtVerify, UnsecuredJWT } from 'jose';
 import { KeysUnavailable } from './jwks.js';
 import { type FoundKeys, importKey, Rejected, type VerificationKey } from './verification-key.js';
 
@@ -40,9 +40,12 @@ export async function verifyWith(
     return Buffer.from(token.split('.')[1] ?? '', 'base64url');
   } catch (error) {
     if (error instanceof KeysUnavailable) return new Rejected(error.message, 'keys_unavailable');
+    // jose reports an RSA key of fewer than 2,048 bits as a TypeError.
+    const isWeakKey = error instanceof TypeError && error.message.includes('modulusLength');
+    if (!(error instanceof errors.JOSEError) && !isWeakKey) return Rejected.unexpected(error);
     const isEarly =
       error instanceof errors.JWTClaimValidationFailed && error.claim === 'nbf' && error.reason !== 'invalid';
-    return new Rejected(explain(error as Error), isEarly || error instanceof errors.JWTExpired ? 'expired' : 'invalid');
+    return new Rejected(explain(error), isEarly || error instanceof errors.JWTExpired ? 'expired' : 'invalid');
   }
 }
 
@@ -54,7 +57,8 @@ function allowNullTimes(error: unknown, checks: JWTClaimVerificationOptions): vo
   if (!(error instanceof errors.JWTClaimValidationFailed) || error.payload[error.claim] !== null) throw error;
   const { iss, aud, exp, nbf, iat } = error.payload;
   const claims = { iss, aud, exp: exp ?? undefined, nbf: nbf ?? undefined, iat: iat ?? undefined };
-  UnsecuredJWT.decode(new UnsecuredJWT(claims).encode(), checks);
+  const [header, payload] = [{ alg: 'none' }, claims].map((part) => base64url.encode(JSON.stringify(part)));
+  UnsecuredJWT.decode(`${header}.${payload}.`, checks);
 }
 
 function explain(error: Error): string {

@@ -49,3 +49,13 @@ export function textOfHead(head: string): string {
   const bytes = Buffer.from(head, 'latin1');
   return isUtf8(bytes) ? bytes.toString() : head;
 }
+
+/** Returns null if the text is not valid percent-encoded UTF-8. */
+export function percentDecoded(text: string): string | null {
+  try {
+    return decodeURIComponent(text);
+  } catch (error) {
+    if (!(error instanceof URIError)) throw error;
+    return null;
+  }
+}

@@ -1,6 +1,7 @@
 /** Handles the commands of a connected client. See connect.ts and refresh.ts for the others. */
 import { validateChannelName } from '../../core/channel-name.js';
 import type { PublishOptions, PublishResult } from '../../core/message.js';
+import { parseJsonObject } from '../../wire/json-input.js';
 import { authorizeSubscribe, publishError, refuse } from './authorize.js';
 import type { Client } from './client.js';
 import { badRequest, DISCONNECTS, ERRORS, type ErrorCode } from './codes.js';
@@ -193,13 +194,9 @@ function publishOptions(client: Client, channel: string, approval: Allow): Publi
 /** Converts a JSON object of strings to message headers. Returns null for any other JSON. */
 function readTags(json: string | null): string | null {
   if (json === null) return '';
-  try {
-    const tags = JSON.parse(json);
-    const isValid = !Array.isArray(tags) && typeof tags === 'object';
-    return isValid && Object.values(tags).every((tag) => typeof tag === 'string') ? tagsOf(tags) : null;
-  } catch {
-    return null;
-  }
+  const tags = parseJsonObject(json);
+  const isValid = tags !== null && Object.values(tags).every((tag) => typeof tag === 'string');
+  return isValid ? tagsOf(tags as Record<string, string>) : null;
 }
 
 function channelError(channel: string): ErrorCode | null {

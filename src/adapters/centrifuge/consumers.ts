@@ -5,6 +5,7 @@
 
 import { validateConsumerOptions } from '../../core/history/consumers/protocol.js';
 import type { ConsumerEnd, ConsumerOptions } from '../../core/message.js';
+import { parseJsonObject } from '../../wire/json-input.js';
 import type { Client } from './client.js';
 import { badRequest, type DisconnectCode, ERRORS, type ErrorCode, UNSUBSCRIBES } from './codes.js';
 import type { Mesh } from './deps.js';
@@ -25,11 +26,7 @@ const END_CODES: Readonly<Record<ConsumerEnd, DisconnectCode>> = {
 function fieldsOf(payload: Payload | null | undefined): Readonly<Record<string, unknown>> {
   if (!payload) return {};
   const bytes = Buffer.from(payload.data.buffer, payload.data.byteOffset, payload.data.length);
-  try {
-    return JSON.parse(bytes.toString()) ?? {};
-  } catch {
-    return {};
-  }
+  return parseJsonObject(bytes.toString()) ?? {};
 }
 
 /** Returns the consumer that the data of a subscribe names, if any. `end` must unsubscribe the client with the code. */

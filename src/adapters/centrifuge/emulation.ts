@@ -8,7 +8,7 @@ import { isUtf8 } from 'node:buffer';
 import { bootOfClientId } from '../../core/client-id.js';
 import type { HandshakeRequest } from '../../core/connection.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { depthProblem } from '../../core/util/bigint-json.js';
+import { InvalidJson, parseJsonInput } from '../../wire/json-input.js';
 import { Client } from './client.js';
 import type { EmulationRequest } from './wire/frames.js';
 import { readEmulationRequest } from './wire/protobuf.js';
@@ -64,13 +64,8 @@ const idOf = (session: string): string => session.split('.', 1)[0];
 /** Returns the request, a specific error message, or null. */
 function readJsonEmulationRequest(body: Uint8Array): EmulationRequest | string | null {
   if (!isUtf8(body)) return null;
-  const text = Buffer.from(body).toString();
-  const tooDeep = depthProblem(text);
-  if (tooDeep !== null) return tooDeep;
-  try {
-    const { session, data } = JSON.parse(text);
-    return typeof session === 'string' && typeof data === 'string' ? { session, data: Buffer.from(data) } : null;
-  } catch {
-    return null;
-  }
+  const value = parseJsonInput(Buffer.from(body).toString());
+  if (value instanceof InvalidJson) return value.isTooDeep ? value.problem : null;
+  const { session, data } = (value ?? {}) as Readonly<Record<string, unknown>>;
+  return typeof session === 'string' && typeof data === 'string' ? { session, data: Buffer.from(data) } : null;
 }

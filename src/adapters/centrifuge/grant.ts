@@ -50,7 +50,8 @@ export function readGrant({ info, b64info, data, b64data, expire_at: expireAt, o
 
 /** Reads a list of channel names, or an object that maps names to subscription options. */
 export function grantsOf(channels: unknown): ReadonlyMap<string, Grant> {
-  if (Array.isArray(channels)) return new Map(channels.map((channel) => [String(channel), PLAIN]));
+  if (Array.isArray(channels))
+    return new Map(channels.map((name) => [typeof name === 'string' ? name : stringifyBigIntJson(name), PLAIN]));
   if (!isObject(channels)) return new Map();
   return new Map(
     Object.entries(channels).map(([channel, options]) => [channel, isObject(options) ? grantOf(options) : PLAIN]),

@@ -8,6 +8,7 @@ import { recordDrop } from '../../core/drop-reasons.js';
 import type { Message, PresenceOutcome } from '../../core/message.js';
 import { type PresenceChangeEntry, type PresenceMember, presenceEvent } from '../../core/presence/entry-codec.js';
 import { parseBigIntJson, stringifyBigIntJson } from '../../core/util/bigint-json.js';
+import { parseJsonObject } from '../../wire/json-input.js';
 import { badRequest, ERRORS, type ErrorCode, limitExceeded } from './codes.js';
 import type { AdapterDeps, Mesh } from './deps.js';
 import type { Fields } from './wire/frames.js';
@@ -43,15 +44,11 @@ function clientInfo({ client, user, info }: PresenceMember): Fields {
 
 function infosOf(text: string): Fields {
   const asConnectionInfo = { conn_info: Payload.ofText(text) };
-  try {
-    const infos: unknown = parseBigIntJson(text);
-    if (typeof infos !== 'object' || infos === null || Array.isArray(infos)) return asConnectionInfo;
-    const entries = Object.entries(infos);
-    if (!entries.every(([name]) => name === 'conn_info' || name === 'chan_info')) return asConnectionInfo;
-    return Object.fromEntries(entries.map(([name, info]) => [name, Payload.ofText(stringifyBigIntJson(info))]));
-  } catch {
-    return asConnectionInfo;
-  }
+  const infos = parseJsonObject(text, parseBigIntJson);
+  if (infos === null) return asConnectionInfo;
+  const entries = Object.entries(infos);
+  if (!entries.every(([name]) => name === 'conn_info' || name === 'chan_info')) return asConnectionInfo;
+  return Object.fromEntries(entries.map(([name, info]) => [name, Payload.ofText(stringifyBigIntJson(info))]));
 }
 
 /** Returns a join or leave push, or null if the protocol has no push for the event. */

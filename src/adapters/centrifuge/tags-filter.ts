@@ -1,5 +1,7 @@
 /** Compiles the tags filter of a subscribe request (`tf`) into a predicate over publications. */
+
 import type { Message } from '../../core/message.js';
+import { parseJsonObject } from '../../wire/json-input.js';
 
 export type TagsFilter = (message: Message) => boolean;
 
@@ -114,6 +116,7 @@ function asList(value: unknown, name: string): readonly unknown[] {
 let cached: { readonly headers: string; readonly tags: Tags } = { headers: '', tags: {} };
 
 function parseTags(headers = ''): Tags {
-  if (headers !== cached.headers) cached = { headers, tags: (headers !== '' && JSON.parse(headers).tags) || {} };
+  if (headers !== cached.headers)
+    cached = { headers, tags: (headers !== '' && (parseJsonObject(headers)?.tags as typeof cached.tags)) || {} };
   return cached.tags;
 }

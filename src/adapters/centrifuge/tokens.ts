@@ -102,8 +102,7 @@ export class Tokens {
     try {
       result = verified instanceof Rejected ? verified : interpret(verified);
     } catch (error) {
-      // A signed token can still contain user-supplied data that is nested too deeply to serialize.
-      result = new Rejected(`the token's claims cannot be read: ${(error as Error).message}`);
+      result = Rejected.unexpected(error);
     }
     if (result instanceof Rejected) this.access.rejections.record(result, socket, channel);
     return result;

@@ -4,6 +4,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import type { Message } from '../../core/message.js';
+import { isJson, parseJsonObject } from '../../wire/json-input.js';
 
 /** The name of a message that was not published as a Pusher event. */
 const DEFAULT_EVENT = 'message';
@@ -23,7 +24,7 @@ export const isReservedEvent = (name: string): boolean => /^pusher(_internal)?:/
 export const eventHeaders = (tags: EventTags): string => JSON.stringify({ tags });
 
 export function tagsOf({ headers }: Pick<Message, 'headers'>): EventTags {
-  return (headers && JSON.parse(headers).tags) || {};
+  return (headers && parseJsonObject(headers)?.tags) || {};
 }
 
 /** Returns a payload as text. The protocol has no binary frames, so bytes that are not UTF-8 become Base64. */
@@ -39,13 +40,4 @@ export function eventFrame(channel: string | undefined, message: Pick<Message, '
   const text = textOf(message.data);
   const data = pusher_json !== undefined && isJson(text) ? text : JSON.stringify(text);
   return Buffer.from(`${JSON.stringify({ event, channel, user_id }).slice(0, -1)},"data":${data}}`);
-}
-
-export function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
 }

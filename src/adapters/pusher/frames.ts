@@ -1,7 +1,7 @@
 /** Encodes the protocol's own frames and parses clients' JSON. */
 
 import type { FramedConnection } from '../../core/connection.js';
-import { depthProblem } from '../../core/util/bigint-json.js';
+import { parseJsonObject } from '../../wire/json-input.js';
 
 export const CODES = {
   unknownApp: 4001,
@@ -51,11 +51,6 @@ export type JsonObject = Readonly<Record<string, unknown>>;
 
 /** Accepts an object or its JSON text. Returns null for anything else, and for text that is nested too deeply. */
 export function objectOf(value: unknown): JsonObject | null {
-  if (typeof value === 'string' && depthProblem(value) !== null) return null;
-  try {
-    const parsed: unknown = typeof value === 'string' ? JSON.parse(value) : value;
-    return typeof parsed === 'object' && !Array.isArray(parsed) ? (parsed as JsonObject | null) : null;
-  } catch {
-    return null;
-  }
+  if (typeof value === 'string') return parseJsonObject(value);
+  return typeof value === 'object' && !Array.isArray(value) ? (value as JsonObject | null) : null;
 }

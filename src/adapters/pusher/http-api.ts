@@ -1,7 +1,8 @@
 /** Routes and authenticates the requests of Pusher's HTTP API. */
 import { unescape as percentDecode } from 'node:querystring';
 import type { HandshakeRequest } from '../../core/connection.js';
-import type { Log } from '../../core/ports.js';
+import { recordInternalError } from '../../core/internal-error.js';
+import type { Log, Meter } from '../../core/ports.js';
 import type { HttpRoute } from '../../gateway/handlers.js';
 import type { AppService } from './app-service.js';
 import { authenticate } from './http-auth.js';
@@ -36,7 +37,11 @@ export function splitUri(uri: string): [path: string, query: URLSearchParams] {
 }
 
 /** `basePath` is the listener's `path` option without a trailing slash. Signatures do not cover it. */
-export function apiRoute(services: () => readonly AppService[], basePath: string, log: Log): HttpRoute {
+export function apiRoute(
+  services: () => readonly AppService[],
+  basePath: string,
+  reporter: { readonly log: Log; readonly meter: Meter },
+): HttpRoute {
   async function handle({ method, requestUri, remoteAddress }: HandshakeRequest, body: Uint8Array): Promise<object> {
     const [path, query] = splitUri(requestUri.slice(basePath.length));
     const [, id = '', rest = ''] = /^\/apps\/([^/]*)(.*)$/.exec(path) ?? [];
@@ -66,7 +71,7 @@ export function apiRoute(services: () => readonly AppService[], basePath: string
         (result) => respond(200, JSON.stringify(result)),
         (error: unknown) => {
           if (error instanceof HttpError) return respond(error.status, JSON.stringify({ error: error.message }));
-          log.error('Pusher API request failed', { error: String(error) });
+          recordInternalError(reporter, 'a Pusher API request', error);
           respond(500, '{"error":"internal error; see the log of the node"}');
         },
       );

@@ -45,7 +45,7 @@ export function createHandler(node: NodeContext, server: ServerConfig, apps: App
 
   return {
     paths: () => ['/*'],
-    http: () => ({ streams: [], routes: [apiRoute(services, basePath, node.log), ...healthRoutes(node, basePath)] }),
+    http: () => ({ streams: [], routes: [apiRoute(services, basePath, node), ...healthRoutes(node, basePath)] }),
     handshake(connection, { requestUri }, done) {
       const target = route(requestUri);
       if ('code' in target) {

@@ -5,9 +5,9 @@
 import type { FramedConnection } from '../../core/connection.js';
 import type { Cancel, PresenceIdentity } from '../../core/ports.js';
 import type { PresenceChangeEntry, PresenceMember } from '../../core/presence/entry-codec.js';
+import { isJson } from '../../wire/json-input.js';
 import type { NodeContext } from '../adapter.js';
 import type { App } from './app.js';
-import { isJson } from './events.js';
 import { frame, limitReached, type SubscriptionError, unavailable } from './frames.js';
 
 /** A local connection's subscription, from the request until it ends. */

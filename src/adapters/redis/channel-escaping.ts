@@ -7,7 +7,9 @@
  * - A `%` that would read as such an escape is itself escaped: `a%20b` is `a%2520b`. Any other `%` is unchanged.
  * - The empty name is `%-`.
  */
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+import { isUtf8 } from 'node:buffer';
+
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 const EMPTY = '%-';
 /** Matches only the escapes that this file produces. */
 const ESCAPE = /%([01][0-9A-F]|2[05]|7F|[89A-F][0-9A-F])/;
@@ -61,11 +63,7 @@ function readName(name: string): Buffer {
 }
 
 function asText(bytes: Uint8Array): string | null {
-  try {
-    return decoder.decode(bytes);
-  } catch {
-    return null;
-  }
+  return isUtf8(bytes) ? decoder.decode(bytes) : null;
 }
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what this looks for

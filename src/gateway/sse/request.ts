@@ -1,5 +1,7 @@
 /** Parses the channels and resume positions of an SSE request, such as `GET /sse?channel=a&channel=b`. */
+
 import { validateChannelName } from '../../core/channel-name.js';
+import { percentDecoded } from '../../wire/text-encoding.js';
 import { type ChannelPositions, OVERSIZED_ID, parseEventId } from './encoding.js';
 
 export const EVENTS_PATH = '/sse';
@@ -54,11 +56,4 @@ export function eventIdAllowance(
 /**
  * Returns false for invalid percent-encoding, which URLSearchParams would silently decode to a different channel name.
  */
-function isEncoded(query: string): boolean {
-  try {
-    decodeURIComponent(query);
-    return true;
-  } catch {
-    return false;
-  }
-}
+const isEncoded = (query: string): boolean => percentDecoded(query) !== null;

@@ -3,7 +3,7 @@
  * lines of `{"method":…,"params":…}`. Responses have status 200 and either `result` or `error`. A body that is empty or
  * cannot be decoded gets status 400, and none of its commands run.
  */
-import { depthProblem } from '../../../core/util/bigint-json.js';
+import { InvalidJson, parseJsonInput } from '../../../wire/json-input.js';
 import { itemTexts, memberText } from '../../../wire/raw-json.js';
 import { badRequest, type ErrorCode } from '../codes.js';
 import { type Fields, Malformed } from '../wire/frames.js';
@@ -92,14 +92,8 @@ function callOf(method: string, json: string): Call {
 
 function parseObject(json: string): Readonly<Record<string, unknown>> {
   if (json.trim() === '') throw new Malformed('the body is empty; send {} for a request without fields');
-  const tooDeep = depthProblem(json);
-  if (tooDeep !== null) throw new Malformed(tooDeep);
-  let value: unknown;
-  try {
-    value = JSON.parse(json);
-  } catch {
-    throw new Malformed('not JSON');
-  }
+  const value = parseJsonInput(json);
+  if (value instanceof InvalidJson) throw new Malformed(value.isTooDeep ? value.problem : 'not JSON');
   if (typeof value !== 'object' || value === null || Array.isArray(value)) throw new Malformed('not a JSON object');
   return value as Readonly<Record<string, unknown>>;
 }

@@ -2,11 +2,13 @@
  * The methods of Centrifugo's server API (https://centrifugal.dev/docs/server/server_api). Unsupported request fields
  * are refused, never ignored.
  */
+
 import { validateChannelName } from '../../../core/channel-name.js';
 import { validateKey } from '../../../core/history/client/query.js';
 import type { PublishResult } from '../../../core/message.js';
 import { validatePattern } from '../../../core/pattern.js';
 import { forEachBatched } from '../../../runtime/for-each-batched.js';
+import { parseJsonInput } from '../../../wire/json-input.js';
 import { isBase64 } from '../../../wire/text-encoding.js';
 import { badRequest, DISCONNECTS, disconnectOf, ERRORS, type ErrorCode, notAvailable } from '../codes.js';
 import { readHistory, removeHistory } from '../history.js';
@@ -231,7 +233,7 @@ function disconnect(mesh: ServerDeps, request: Request, done: Done): void {
   sendControl(mesh, { act: 'disconnect', user, client, end: disconnectOf(code, reason), spared }, session, done);
 }
 
-const parsedOf = (payload: Payload | null): unknown => (payload === null ? null : JSON.parse(payload.json));
+const parsedOf = (payload: Payload | null): unknown => (payload === null ? null : parseJsonInput(payload.json));
 
 function channels(mesh: ServerDeps, { pattern }: Request, done: Done): void {
   const problem =

@@ -3,7 +3,7 @@
  * source text instead of being reserialized, which would round large numbers.
  */
 import { isUtf8 } from 'node:buffer';
-import { depthProblem } from '../../../core/util/bigint-json.js';
+import { InvalidJson, parseJsonInput } from '../../../wire/json-input.js';
 import { memberText, memberTexts } from '../../../wire/raw-json.js';
 import {
   type Command,
@@ -34,14 +34,8 @@ export function readJson(frame: Uint8Array): Command[] {
 type Raw = Readonly<Record<string, unknown>>;
 
 function readLine(line: string): Command {
-  const tooDeep = depthProblem(line);
-  if (tooDeep !== null) throw new Malformed(tooDeep);
-  let raw: unknown;
-  try {
-    raw = JSON.parse(line);
-  } catch {
-    throw new Malformed('not JSON');
-  }
+  const raw = parseJsonInput(line);
+  if (raw instanceof InvalidJson) throw new Malformed(raw.isTooDeep ? raw.problem : 'not JSON');
   if (!isObject(raw)) throw new Malformed('a command must be an object');
   const id = raw.id ?? 0;
   if (!isCount(id) || id > 0xffffffff) throw new Malformed('id must be a number from 1 to 4294967295');

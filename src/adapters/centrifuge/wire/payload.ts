@@ -3,7 +3,7 @@
  * text as a string, and binary data as a base64 string.
  */
 import { isUtf8 } from 'node:buffer';
-import { depthProblem } from '../../../core/util/bigint-json.js';
+import { isJson as isValidJson } from '../../../wire/json-input.js';
 
 const LINE_BREAKS = /[\r\n]/g;
 /** Text that starts with any other character cannot be JSON and is not parsed. */
@@ -42,12 +42,4 @@ export function jsonOf(data: Uint8Array, binary: boolean): string {
   return isJson(text) ? text.replace(LINE_BREAKS, ' ') : JSON.stringify(text);
 }
 
-function isJson(text: string): boolean {
-  if (!BEGINS_AS_JSON.test(text) || depthProblem(text) !== null) return false;
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
-}
+const isJson = (text: string): boolean => BEGINS_AS_JSON.test(text) && isValidJson(text);

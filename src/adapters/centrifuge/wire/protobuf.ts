@@ -36,17 +36,25 @@ type Raw = Readonly<Record<string, unknown>>;
 export function readProtobuf(frame: Uint8Array): Command[] {
   const reader = new ByteReader(Buffer.from(frame));
   const commands: Command[] = [];
-  try {
-    while (reader.at < reader.end) {
+  const { deserialize } = commandCodec();
+  while (reader.at < reader.end) {
+    const raw = decoded(() => {
       const { buffer, byteOffset, length } = reader.view();
-      const raw = readStrictly(commandCodec().deserialize, Buffer.from(buffer, byteOffset, length));
-      commands.push(commandOf(raw as Raw));
-    }
-  } catch (error) {
-    if (error instanceof Malformed) throw error;
-    throw new Malformed(`not protobuf: ${(error as Error).message}`);
+      return readStrictly(deserialize, Buffer.from(buffer, byteOffset, length));
+    });
+    if (raw instanceof Malformed) throw raw;
+    commands.push(commandOf(raw as Raw));
   }
   return commands;
+}
+
+/** The library reports malformed input with plain errors, so `decode` must do nothing but decode. */
+function decoded(decode: () => object): object | Malformed {
+  try {
+    return decode();
+  } catch (error) {
+    return new Malformed(`not protobuf: ${(error as Error).message}`);
+  }
 }
 
 function commandOf(raw: Raw): Command {
@@ -85,11 +93,9 @@ function payloadOf(data: Buffer | object | null): Payload | null {
 
 /** Decodes an emulation request. Returns null if it is invalid. */
 export function readEmulationRequest(body: Uint8Array): EmulationRequest | null {
-  try {
-    return emulationCodec().deserialize(Buffer.from(body)) as EmulationRequest;
-  } catch {
-    return null;
-  }
+  const { deserialize } = emulationCodec();
+  const request = decoded(() => deserialize(Buffer.from(body)));
+  return request instanceof Malformed ? null : (request as EmulationRequest);
 }
 
 /** Encodes a length-prefixed reply. */

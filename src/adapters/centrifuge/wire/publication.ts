@@ -2,7 +2,9 @@
  * Converts messages and positions to the protocol's form. Clients keep the epoch from their subscribe reply while
  * offsets advance, so any epoch of the same history is accepted from them.
  */
+
 import type { Message, RecoveryResult, Since } from '../../../core/message.js';
+import { parseJsonObject } from '../../../wire/json-input.js';
 import { memberText } from '../../../wire/raw-json.js';
 import type { Fields } from './frames.js';
 import { writeJson } from './json.js';
@@ -75,7 +77,7 @@ export const membersOf = (headers = ''): string => (headers === '' ? '' : `,${he
 
 function fieldsOf(headers = ''): Fields {
   if (headers === '') return {};
-  const { info, tags }: PublicationHeaders = JSON.parse(headers);
+  const { info, tags }: PublicationHeaders = parseJsonObject(headers) ?? {};
   if (info === undefined) return { tags };
   const payloadOf = (name: 'conn_info' | 'chan_info'): Payload | undefined =>
     info[name] === undefined ? undefined : Payload.ofText(memberText(headers, ['info', name]));
