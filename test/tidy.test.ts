@@ -151,9 +151,8 @@ function cyclesOf(imports: ReadonlyMap<string, readonly string[]>): string[][] {
     .map(({ cycle }) => cycle);
 }
 
-t.test('Core: no cycle crosses a folder or exceeds eight files, counting type imports', async (t) => {
-  const core = src.filter(({ path }) => partOf(path) === 'core');
-  const cycles = cyclesOf(new Map(core.map((source) => [source.path, targetsOf(source)])));
+t.test('Imports: no cycle crosses a folder or exceeds eight files, counting type imports', async (t) => {
+  const cycles = cyclesOf(new Map(src.map((source) => [source.path, targetsOf(source)])));
   t.strictSame(
     cycles.filter((cycle) => cycle.length > MAX_CYCLE_FILES || new Set(cycle.map(dirname)).size > 1),
     [],
@@ -331,6 +330,14 @@ t.test('Core: the purity check sees code after and inside template literals', as
     'x.ts uses Date; use Clock.now()',
     'x.ts uses Math.random; use the Random port',
   ]);
+});
+
+t.test('Listeners: parse JSON only through wire/json-input.ts, which limits its depth', async (t) => {
+  const listeners = src.filter(({ path }) => ['gateway', 'adapters'].includes(partOf(path)));
+  t.strictSame(
+    listeners.filter(({ text }) => /JSON\.parse\(|parseBigIntJson\(/.test(text)).map(({ path }) => path),
+    [],
+  );
 });
 
 t.test('Drop reasons: every counted reason is declared', async (t) => {

@@ -51,4 +51,11 @@ export const streamListenerFields = {
     300,
     's',
   ),
+  sseSeconds: integer(
+    'With protocol `durable-streams`, an SSE connection is closed after about this long, and the client reconnects at its last offset. 0 keeps it open.',
+    60,
+    0,
+    86_400,
+    's',
+  ),
 };

@@ -9,6 +9,8 @@ import type { Clock } from '../core/ports.js';
 export interface BufferedConnection {
   /** Buffered bytes that closing this connection would free. */
   readonly socketBufferedBytes: number;
+  /** Further memory that other connections may hold too. Each buffer counts once, divided among its holders. */
+  readonly sharedBuffers?: readonly Uint8Array[];
   /** Closes the connection without a close handshake and frees its send buffer. */
   evict(): void;
 }
@@ -21,6 +23,8 @@ const LOW_WATER_FRACTION = 0.75;
 const CLOSING_FRACTION = 0.25;
 /** How long a closed socket can retain unsent data. uWebSockets.js discards it after 16 to 20 s. */
 const CLOSING_TIMEOUT_MS = 20_000;
+
+const NONE: readonly Uint8Array[] = [];
 
 /** The part of the budget that listeners outside the gateway use. */
 export type SharedBudget = Pick<OutboundBudget, 'track' | 'recordWrite'>;
@@ -64,16 +68,28 @@ export class OutboundBudget {
   }
 
   private enforce(): void {
-    const buffers = this.sources
+    const holders = new Map<Uint8Array, number>();
+    const clients = this.sources
       .flatMap((source) => [...source()])
-      .map((client) => ({ client, bytes: client.socketBufferedBytes }));
-    let sum = buffers.reduce((total, { bytes }) => total + bytes, this.closingBytes);
+      .map((client) => ({ client, own: client.socketBufferedBytes, shared: client.sharedBuffers ?? NONE, share: 0 }));
+    let sum = this.closingBytes;
+    for (const { own, shared } of clients) {
+      sum += own;
+      for (const buffer of shared) holders.set(buffer, (holders.get(buffer) ?? 0) + 1);
+    }
+    for (const { length } of holders.keys()) sum += length;
     if (sum > this.maxBytes) {
-      buffers.sort((a, b) => b.bytes - a.bytes);
-      for (const { client, bytes } of buffers) {
-        if (sum <= this.maxBytes * LOW_WATER_FRACTION || bytes === 0) break;
+      for (const one of clients)
+        one.share = one.shared.reduce((share, buffer) => share + buffer.length / holders.get(buffer)!, one.own);
+      for (const { client, own, shared, share } of clients.sort((a, b) => b.share - a.share)) {
+        if (sum <= this.maxBytes * LOW_WATER_FRACTION || share === 0) break;
         client.evict();
-        sum -= bytes;
+        sum -= own;
+        for (const buffer of shared) {
+          const remaining = holders.get(buffer)! - 1;
+          holders.set(buffer, remaining);
+          if (remaining === 0) sum -= buffer.length;
+        }
       }
     }
     this.headroom = this.maxBytes - sum;

@@ -4,6 +4,7 @@ import type { ServerConfig } from '../config/schema.js';
 import { type ClientObserver, NO_OBSERVER } from '../core/client-observer.js';
 import type { Connection } from '../core/connection.js';
 import type { Clock, LocalDelivery, Log, Meter, OutputThrottle, Random, Subscriber } from '../core/ports.js';
+import { createHeapBudgets, type HeapBudget } from '../flow-control/heap-budget.js';
 import { InboundBudget } from '../flow-control/inbound-budget.js';
 import { type BufferedConnection, OutboundBudget } from '../flow-control/outbound-budget.js';
 import { TrustedProxies } from '../net/trusted-proxies.js';
@@ -12,6 +13,7 @@ import { Fanout } from './fanout.js';
 import type { Subscribe, TcpHandler, WebSocketHandler } from './handlers.js';
 import { InputThrottle } from './input-throttle.js';
 import type { ServerOptions } from './listener-context.js';
+import { OutputPacer } from './output-pacer.js';
 import { ReadThrottle } from './read-throttle.js';
 import { TcpListener } from './tcp/listener.js';
 import { raiseHeaderLimit } from './uws.js';
@@ -47,6 +49,8 @@ export interface GatewayOptions {
   readonly waitingBytes?: number;
   /** Limits unprocessed client input. Unlimited by default. */
   readonly unfinished?: InboundBudget;
+  /** Limits the memory of HTTP requests that an adapter has not answered yet. Unlimited by default. */
+  readonly requests?: HeapBudget;
 }
 
 /** The connections of one transport. */
@@ -116,12 +120,14 @@ export class Gateway {
     const proxies = new TrustedProxies(options.trustedProxies ?? []);
     this.shared = {
       unfinished: new InboundBudget(),
+      requests: createHeapBudgets().requests,
       ...options,
       observer,
       share,
       batcher: turn,
       readThrottle: intake,
       inputThrottle: new InputThrottle(clock, turn),
+      outputPacer: new OutputPacer(turn),
       outboundBudget: this.outbound,
       waitingBytes,
       proxies,

@@ -6,7 +6,7 @@
 import type { Connection, ContextStore, FramedConnection, HandshakeRequest } from '../core/connection.js';
 import type { ClientSubscribeOptions, Message, SubscribeOutcome } from '../core/message.js';
 import type { CloseReason } from './close-reasons.js';
-import type { ExchangeRoute } from './http/exchange-handler.js';
+import type { ExchangeRoute } from './exchange.js';
 
 /** Transforms a channel message for a group of subscribers. */
 export interface MessageEncoder {
@@ -72,7 +72,10 @@ export interface HttpRoute {
   readonly maxBodyBytes?: number;
   /** Names the settings that determine `maxBodyBytes`, for the error message. */
   readonly maxBodySource?: string;
-  /** Must call `respond` once, which may be after the client has disconnected. */
+  /**
+   * Must call `respond` once, even after the client has disconnected. Until then, a large body is charged to the budget for
+   * waiting requests.
+   */
   serve(request: HandshakeRequest, body: Uint8Array, respond: (status: number, json?: string) => void): void;
 }
 

@@ -7,6 +7,7 @@ import { clientFields, recordDrop } from '../core/drop-reasons.js';
 import type { Message } from '../core/message.js';
 import type { Clock, Log, Meter, Random, Subscriber } from '../core/ports.js';
 import { TokenBucket } from '../core/util/token-bucket.js';
+import type { HeapBudget } from '../flow-control/heap-budget.js';
 import type { InboundBudget } from '../flow-control/inbound-budget.js';
 import type { OutboundBudget } from '../flow-control/outbound-budget.js';
 import type { SendLimit } from '../flow-control/session.js';
@@ -14,6 +15,7 @@ import type { TrustedProxies } from '../net/trusted-proxies.js';
 import type { MessageEncoder, ServerScript, Subscribe } from './handlers.js';
 import { Responder } from './http/responder.js';
 import type { InputThrottle } from './input-throttle.js';
+import type { OutputPacer } from './output-pacer.js';
 import type { ReadThrottle } from './read-throttle.js';
 import { Compression } from './websocket/compression.js';
 import type { WriteBatcher } from './write-batcher.js';
@@ -43,7 +45,9 @@ export interface ServerOptions<Script> {
   readonly readThrottle: ReadThrottle;
   readonly inputThrottle: InputThrottle;
   readonly outboundBudget: OutboundBudget;
+  readonly outputPacer: OutputPacer;
   readonly unfinished: InboundBudget;
+  readonly requests: HeapBudget;
   /** The node-wide buffer limit, which also limits how much of an oversized message uWebSockets.js buffers. */
   readonly waitingBytes: number;
   /** Proxies that are trusted to report the client's address. */
@@ -78,7 +82,10 @@ export class ListenerContext<Script extends ServerScript> {
   readonly inputThrottle: InputThrottle;
   readonly responder: Responder;
   readonly outboundBudget: OutboundBudget;
+  readonly outputPacer: OutputPacer;
   readonly unfinished: InboundBudget;
+  /** Limits the memory of HTTP requests that an adapter has not answered yet. */
+  readonly requests: HeapBudget;
   /** Removes a closing or closed connection from all channels. Idempotent. */
   readonly unsubscribe: (subscriber: Subscriber) => void;
   /** Number of the current idle sweep, which connections record as their last activity. */
@@ -112,7 +119,9 @@ export class ListenerContext<Script extends ServerScript> {
       readThrottle: intake,
       inputThrottle,
       outboundBudget,
+      outputPacer,
       unfinished,
+      requests,
       unsubscribe,
     }: ServerOptions<Script>,
     private readonly protocol: 'websocket' | 'socket',
@@ -132,9 +141,11 @@ export class ListenerContext<Script extends ServerScript> {
     this.readThrottle = intake;
     this.inputThrottle = inputThrottle;
     const onEvicted = (): void => recordDrop(this, 'waiting_bytes', { port: config.port });
-    this.responder = new Responder(clock, turn, outboundBudget, onEvicted);
+    this.responder = new Responder(clock, turn, outputPacer, outboundBudget, onEvicted);
     this.outboundBudget = outboundBudget;
+    this.outputPacer = outputPacer;
     this.unfinished = unfinished;
+    this.requests = requests;
     this.unsubscribe = unsubscribe;
   }
 

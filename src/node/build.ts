@@ -210,6 +210,7 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   const random = createRandom();
   const limits = memoryLimits(config, memoryFor(options.processes ?? 1));
   const unfinished = new InboundBudget(unfinishedBytes(config, limits), { log, meter: metrics });
+  const budgets = createHeapBudgets(heapBytes(), { log, meter: metrics });
   const observer = new NodeObserver(metrics);
   const gateway = new Gateway({
     observer,
@@ -225,6 +226,7 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
     maxHeaderBytes: Math.max(0, ...config.servers.map((server) => server.maxHeaderBytes)),
     waitingBytes: limits.waitingBytes,
     unfinished,
+    requests: budgets.requests,
   });
   // The listeners open only after the node has joined, so fail now if their library cannot load.
   if (config.servers.some(({ protocol }) => protocol !== 'socket')) uws();
@@ -249,7 +251,6 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   cleanup.add(() => mesh.stop());
   const traces = new LocalTraces(mesh, gateway, observer);
   cleanup.add(() => traces.close());
-  const budgets = createHeapBudgets(heapBytes(), { log, meter: metrics });
   const resources = { clock, unfinished, budgets, limits, store };
   return { config, log, events, metrics, ...resources, links, gateway, observer, traces, mesh };
 }

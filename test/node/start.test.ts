@@ -133,6 +133,7 @@ t.test('Startup: the maximum value of every duration setting causes no timer ove
     servers: ['websocket', 'centrifuge'].map((protocol) => ({
       ...longest('servers.0.'),
       longPollSeconds: undefined,
+      sseSeconds: undefined,
       port: 0,
       bind: '127.0.0.1',
       protocol,

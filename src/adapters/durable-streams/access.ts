@@ -9,7 +9,7 @@ import type { Principal } from '../../api/auth/authenticator.js';
 import type { ServerConfig } from '../../config/schema.js';
 import type { Refusal } from '../../core/client-refusal.js';
 import type { MeshError } from '../../errors.js';
-import type { Exchange } from '../../gateway/http/exchange.js';
+import type { Exchange } from '../../gateway/exchange.js';
 import { Rejected } from '../../jwt/verification-key.js';
 import type { ScriptAccess } from '../../scripting/script-access.js';
 import { Refused } from './refused.js';

@@ -1,7 +1,7 @@
 /** Connects the Durable Streams protocol to a node. See docs/compatibility/durable-streams.md. */
 import type { ServerConfig } from '../../config/schema.js';
+import type { ExchangeRoute } from '../../gateway/exchange.js';
 import type { WebSocketHandler } from '../../gateway/handlers.js';
-import type { ExchangeRoute } from '../../gateway/http/exchange-handler.js';
 import type { Script } from '../../scripting/script.js';
 import type { Adapter, NodeContext } from '../adapter.js';
 import { METHODS, StreamService } from './service.js';
@@ -46,7 +46,8 @@ function createHandler(node: NodeContext, server: ServerConfig, script: Script):
       ],
       maxBodyBytes: node.config.streams.maxBodyBytes,
       maxBodySource: 'streams.maxBodyBytes',
-      serve: (exchange) => service.serve(exchange),
+      authorize: (exchange, admit) => service.authorize(exchange, admit),
+      overloaded: (exchange) => service.overloaded(exchange),
     };
   };
   return {

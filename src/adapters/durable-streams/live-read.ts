@@ -1,15 +1,14 @@
-/** A long poll or an event stream. It ends when the stream is closed or deleted, or when the reader's access ends. */
+/** A long poll or an SSE connection. It ends when the stream is closed or deleted, or when the reader's access ends. */
 import type { AdapterSession } from '../../core/connection.js';
 import type { Failure, Page } from '../../core/history/durable/resumable/requests.js';
 import type { Cancel } from '../../core/ports.js';
-import type { Exchange } from '../../gateway/http/exchange.js';
-import type { HeldRequest, HeldRequestEvents } from '../../gateway/http/held-request.js';
-import type { Reply } from '../../gateway/http/responder.js';
+import type { Exchange, HeldExchange, HeldExchangeEvents, Reply } from '../../gateway/exchange.js';
 import { ConnectionState } from '../../scripting/connection-state.js';
 import type { ScriptLogins } from '../../scripting/script-logins.js';
 import type { Caller, StreamAccess } from './access.js';
-import { encodeEvents, eventHeaders } from './events.js';
+import { controlEvent, eventHeaders } from './events.js';
 import { Follower, type FollowerDeps, type PageSink } from './follower.js';
+import type { PageCache } from './page-cache.js';
 import { Refused } from './refused.js';
 import type { ParsedRead } from './requests.js';
 import { failureReply, pageReply } from './responses.js';
@@ -18,6 +17,10 @@ export interface LiveReadDeps extends FollowerDeps {
   readonly access: StreamAccess;
   readonly logins: ScriptLogins;
   readonly longPollMs: number;
+  /** 0 keeps an SSE connection open. */
+  readonly sseMs: number;
+  readonly bodies: PageCache;
+  readonly dataEvents: PageCache;
   /** `isPaced` is true if the client had to wait for the response, so that it cannot request many of them. */
   respond(exchange: Exchange, reply: Reply, isPaced?: boolean): void;
   count(status: number): void;
@@ -25,6 +28,8 @@ export interface LiveReadDeps extends FollowerDeps {
 
 /** The interval of keep-alive comments and of the check of a backend's login. */
 const CHECK_MS = 15_000;
+/** SSE connections last up to this fraction longer, so that readers that connected together do not reconnect together. */
+const SSE_JITTER = 0.1;
 const UNAVAILABLE = new Refused(503, 'This node is full or shutting down; retry, possibly on another node.');
 
 /** The API cannot subscribe a stream's reader to channels. */
@@ -35,16 +40,16 @@ const SESSION: AdapterSession = {
   unsubscribeAll() {},
 };
 
-export class LiveRead implements PageSink, HeldRequestEvents {
+export class LiveRead implements PageSink, HeldExchangeEvents {
   private readonly follower: Follower;
-  private connection!: HeldRequest;
+  private connection!: HeldExchange;
   private hasBegun = false;
   private cancelTimer: Cancel = () => {};
 
   constructor(
     private readonly deps: LiveReadDeps,
     private readonly exchange: Exchange,
-    name: string,
+    private readonly name: string,
     private readonly request: ParsedRead,
     private readonly caller: Caller,
   ) {
@@ -64,7 +69,8 @@ export class LiveRead implements PageSink, HeldRequestEvents {
     if (token !== null) deps.logins.checkToken(token, connection);
     const refusal = deps.logins.admit(connection, connection.user);
     if (refusal !== null) return deps.respond(exchange, new Refused(429, `The user has ${refusal}.`));
-    this.checkLater(this.request.live === 'sse' ? Number.POSITIVE_INFINITY : deps.clock.now() + deps.longPollMs);
+    const ms = this.request.live === 'sse' ? deps.sseMs * (1 + SSE_JITTER * Math.random()) : deps.longPollMs;
+    this.checkLater(ms === 0 ? Number.POSITIVE_INFINITY : deps.clock.now() + ms);
     this.follower.start();
   }
 
@@ -75,10 +81,19 @@ export class LiveRead implements PageSink, HeldRequestEvents {
     const ms = Math.max(0, Math.min(CHECK_MS, deadline - clock.now(), expiresAt - Date.now()));
     this.cancelTimer = clock.after(ms, () => {
       const isValid = backend === null || (!access.backends.open && access.backends.isValid(backend, 'read'));
-      if (!isValid || clock.now() >= deadline || Date.now() >= expiresAt) return this.connection.close();
-      this.checkLater(deadline);
+      if (!isValid || Date.now() >= expiresAt) return this.connection.close();
+      const isDue = clock.now() >= deadline;
+      // The checks continue while a slow client reads the rest.
+      this.checkLater(isDue ? Number.POSITIVE_INFINITY : deadline);
+      if (isDue) return this.finish();
       this.connection.ping();
     });
+  }
+
+  /** Ends the read without losing events that are queued for the client. */
+  private finish(): void {
+    this.follower.stop();
+    this.connection.closeWhenFlushed();
   }
 
   hasRoom(): boolean {
@@ -92,12 +107,17 @@ export class LiveRead implements PageSink, HeldRequestEvents {
     if (!this.hasBegun) {
       this.hasBegun = true;
       deps.count(200);
-      connection.beginEvents(eventHeaders(page.settings), encodeEvents(page, request.cursor));
-    } else if (isNews) connection.writeMissed(encodeEvents(page, request.cursor));
-    if (page.closed) connection.close();
+      connection.beginEvents(eventHeaders(page.settings), this.eventsOf(page));
+    } else if (isNews) connection.writeEvents(this.eventsOf(page));
+    if (page.closed) this.finish();
   }
 
-  /** An event stream closes cleanly, and the client learns the reason when it reconnects. */
+  private eventsOf(page: Page): Buffer[] {
+    const control = controlEvent(page, this.request.cursor);
+    return page.chunks.length === 0 ? [control] : [this.deps.dataEvents.get(this.name, page), control];
+  }
+
+  /** An SSE connection closes cleanly, and the client learns the reason when it reconnects. */
   onFailure(failure: Failure): void {
     if (this.hasBegun) this.connection.close();
     else this.deps.respond(this.exchange, failureReply(failure));
@@ -117,6 +137,7 @@ export class LiveRead implements PageSink, HeldRequestEvents {
   }
 
   private replyOf(page: Page): Reply {
-    return pageReply(page, { isCacheable: this.request.from !== 'end', cursor: this.request.cursor });
+    const body = (): Buffer => this.deps.bodies.get(this.name, page);
+    return pageReply(page, body, { isCacheable: this.request.from !== 'end', cursor: this.request.cursor });
   }
 }

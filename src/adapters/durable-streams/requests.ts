@@ -3,7 +3,10 @@ import { isUtf8 } from 'node:buffer';
 import { validateChannelName } from '../../core/channel-name.js';
 import type { Append, Create, ProducerStamp, Read } from '../../core/history/durable/resumable/requests.js';
 import type { Position } from '../../core/message.js';
-import type { Exchange } from '../../gateway/http/exchange.js';
+import type { Exchange } from '../../gateway/exchange.js';
+import { jsonProblem } from '../../wire/json-input.js';
+import { percentDecoded } from '../../wire/text-encoding.js';
+import { lowestCursor } from './cursor.js';
 import { Refused } from './refused.js';
 
 export const JSON_FORMAT = 'application/json';
@@ -23,6 +26,7 @@ export interface ParsedWrite<Action> {
 export interface ParsedRead {
   readonly from: Read['from'];
   readonly live: 'long-poll' | 'sse' | null;
+  /** The lowest cursor that a response may have. */
   readonly cursor: number;
 }
 
@@ -35,12 +39,8 @@ export function formatOffset({ epoch, offset }: Position): string {
 
 /** Decodes the part of the path after the prefix, once. Some clients encode the slashes of a name. */
 export function parseName(encoded: string): string | Refused {
-  let name: string;
-  try {
-    name = decodeURIComponent(encoded);
-  } catch {
-    return invalid('The stream name is not valid percent-encoded UTF-8.');
-  }
+  const name = percentDecoded(encoded);
+  if (name === null) return invalid('The stream name is not valid percent-encoded UTF-8.');
   if (/[^!-~]/.test(encoded)) return invalid('Percent-encode the characters of a stream name that are not ASCII.');
   const problem = validateChannelName(name);
   if (problem !== null) return invalid(`Invalid stream name: ${problem.replace('a channel', 'it')}.`);
@@ -53,14 +53,16 @@ export function parseName(encoded: string): string | Refused {
   return name;
 }
 
-export function parseRead(query: URLSearchParams): ParsedRead | Refused {
-  const [offset, ...others] = query.getAll('offset');
+export function parseRead(query: URLSearchParams, headers: Exchange['headers']): ParsedRead | Refused {
+  const [inQuery, ...others] = query.getAll('offset');
   const live = query.get('live');
+  // An EventSource reconnects with its original URL, and sends its position in this header.
+  const offset = (live === 'sse' && headers.get('last-event-id')) || inQuery;
   if (others.length > 0) return invalid('The offset parameter must be given only once.');
   if (live !== null && live !== 'long-poll' && live !== 'sse') return invalid('live must be long-poll or sse.');
   if (live !== null && offset === undefined) return invalid('A live read needs an offset, such as -1 or now.');
   const given = query.get('cursor') ?? '';
-  const cursor = /^\d{1,15}$/.test(given) ? Number(given) : 0;
+  const cursor = /^\d{1,15}$/.test(given) ? lowestCursor(Number(given)) : 0;
   if (offset === undefined || offset === '-1') return { from: 'start', live, cursor };
   if (offset === 'now') return { from: 'end', live, cursor };
   const parts = OFFSET.exec(offset);
@@ -68,7 +70,7 @@ export function parseRead(query: URLSearchParams): ParsedRead | Refused {
   return { from: { offset: Number(parts[1]), epoch: parts[2] }, live, cursor };
 }
 
-export function parseCreate({ headers, body }: Exchange): ParsedWrite<Create> | Refused {
+export function parseCreate({ headers }: Exchange, body: Buffer): ParsedWrite<Create> | Refused {
   const contentType = headers.get('content-type') || DEFAULT_TYPE;
   const format = formatOf(contentType);
   const ttl = headers.get('stream-ttl');
@@ -86,7 +88,7 @@ export function parseCreate({ headers, body }: Exchange): ParsedWrite<Create> | 
   return { action: { op: 'create', settings: { contentType, format, ttlSeconds, expiresAt }, close }, data };
 }
 
-export function parseAppend({ headers, body }: Exchange): ParsedWrite<Append> | Refused {
+export function parseAppend({ headers }: Exchange, body: Buffer): ParsedWrite<Append> | Refused {
   const close = isClosing(headers);
   const producer = parseProducer(headers);
   const seq = headers.get('stream-seq') ?? null;
@@ -149,11 +151,8 @@ function trimmed(bytes: Buffer): Buffer {
 /** Returns the body's values, separated by commas. The bytes are kept, because serializing again would round large numbers. */
 function jsonItems(body: Buffer): Buffer | Refused {
   if (!isUtf8(body)) return invalid('The body of a JSON stream must be UTF-8.');
-  try {
-    JSON.parse(body.toString());
-  } catch (error) {
-    return invalid(`The body is not valid JSON: ${(error as Error).message.slice(0, 200)}`);
-  }
+  const problem = jsonProblem(body.toString());
+  if (problem !== null) return invalid(`The body is not valid JSON: ${problem.slice(0, 200)}.`);
   const value = trimmed(body);
   return value[0] === 0x5b ? trimmed(value.subarray(1, -1)) : value;
 }

@@ -1,8 +1,9 @@
 /** Converts the results of stream requests to the responses of the Durable Streams protocol. */
 import type { Failure, Page, ProducerStamp, Written } from '../../core/history/durable/resumable/requests.js';
 import type { Position } from '../../core/message.js';
-import type { Reply } from '../../gateway/http/responder.js';
+import type { Reply } from '../../gateway/exchange.js';
 import type { HeaderList } from '../../gateway/http/response-headers.js';
+import { cursorFrom } from './cursor.js';
 import { Refused } from './refused.js';
 import { formatOffset, JSON_FORMAT } from './requests.js';
 
@@ -14,14 +15,6 @@ const NO_STORE: Header = ['cache-control', 'no-store'];
 const REVALIDATE: Header = ['cache-control', 'private, no-cache'];
 const CLOSED: Header = ['stream-closed', 'true'];
 const [OPEN_ARRAY, COMMA, CLOSE_ARRAY] = ['[', ',', ']'].map((text) => Buffer.from(text));
-/** The protocol's cursor counts intervals of this length since this time. */
-const CURSOR_ORIGIN = Date.UTC(2024, 9, 9);
-const CURSOR_INTERVAL_MS = 20_000;
-
-/** A cursor must exceed that of the request, so that a cache cannot answer successive polls with one response. */
-export function nextCursor(requested: number): string {
-  return String(Math.max(requested + 1, Math.floor((Date.now() - CURSOR_ORIGIN) / CURSOR_INTERVAL_MS)));
-}
 
 function endHeaders(next: Position, closed: boolean): Header[] {
   const offset: Header = ['stream-next-offset', formatOffset(next)];
@@ -55,23 +48,24 @@ export function bodyOf({ settings, chunks }: Page): Buffer {
 export interface PageOptions {
   /** False for a read from `now`, whose result depends on the time. */
   readonly isCacheable: boolean;
-  /** The cursor of a long poll's request. */
+  /** The lowest cursor of a long poll's response. */
   readonly cursor?: number;
   readonly ifNoneMatch?: string;
 }
 
-export function pageReply(page: Page, { isCacheable, cursor, ifNoneMatch }: PageOptions): Reply {
+/** `body` returns the result of `bodyOf`. */
+export function pageReply(page: Page, body: () => Buffer, { isCacheable, cursor, ifNoneMatch }: PageOptions): Reply {
   const { settings, from, next, chunks, isAtEnd, closed } = page;
   const headers = endHeaders(next, closed);
   if (isAtEnd) headers.push(['stream-up-to-date', 'true']);
-  if (cursor !== undefined && !closed) headers.push(['stream-cursor', nextCursor(cursor)]);
+  if (cursor !== undefined && !closed) headers.push(['stream-cursor', cursorFrom(cursor)]);
   if (cursor !== undefined && chunks.length === 0)
     return { status: 204, headers: [...headers, NO_STORE], body: NO_BODY };
   // A cache keeps the headers that a 304 omits, so the tag changes when the page stops being the end.
   const etag = `"${formatOffset(from)}:${formatOffset(next)}${closed ? ':closed' : isAtEnd ? '' : ':more'}"`;
   headers.push(...(isCacheable ? [REVALIDATE, ['etag', etag] as const] : [NO_STORE]));
   if (isCacheable && ifNoneMatch?.includes(etag)) return { status: 304, headers, body: null };
-  return { status: 200, headers: [['content-type', settings.contentType], ...headers], body: bodyOf(page) };
+  return { status: 200, headers: [['content-type', settings.contentType], ...headers], body: body() };
 }
 
 /** `sent` is the producer of a failed append. */

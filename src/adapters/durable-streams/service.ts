@@ -2,15 +2,16 @@
 import type { ServerConfig } from '../../config/schema.js';
 import type { Write, Written } from '../../core/history/durable/resumable/requests.js';
 import { REQUESTS_FULL } from '../../flow-control/heap-budget.js';
-import type { Exchange } from '../../gateway/http/exchange.js';
-import type { Reply } from '../../gateway/http/responder.js';
+import type { Exchange, Reply } from '../../gateway/exchange.js';
 import type { Script } from '../../scripting/script.js';
 import type { NodeContext } from '../adapter.js';
 import { type Caller, type Permission, StreamAccess } from './access.js';
+import { dataEvent } from './events.js';
 import { LiveRead, type LiveReadDeps } from './live-read.js';
+import { PageCache } from './page-cache.js';
 import { Refused } from './refused.js';
 import { type ParsedWrite, parseAppend, parseCreate, parseName, parseRead } from './requests.js';
-import { failureReply, headReply, NO_BODY, pageReply, writeReply } from './responses.js';
+import { bodyOf, failureReply, headReply, NO_BODY, pageReply, writeReply } from './responses.js';
 import { Watches } from './watches.js';
 
 export const METHODS = 'GET, HEAD, PUT, POST, DELETE, OPTIONS';
@@ -21,8 +22,6 @@ const PERMISSIONS: ReadonlyMap<string, Permission> = new Map([
   ['post', 'write'],
   ['delete', 'delete'],
 ]);
-/** The approximate memory of a request, apart from its headers and body. */
-const REQUEST_BYTES = 1024;
 const NO_QUERY = new URLSearchParams();
 const NO_MEMORY = new Refused(429, `Cannot accept the request: ${REQUESTS_FULL}.`);
 const RETRY_READ = new Refused(503, 'The listener is busy; send the request again.');
@@ -48,65 +47,61 @@ export class StreamService {
       access: this.access,
       logins: script.access.logins,
       longPollMs: server.longPollSeconds * 1000,
+      sseMs: server.sseSeconds * 1000,
+      bodies: new PageCache(bodyOf),
+      dataEvents: new PageCache(dataEvent),
       respond: (...response) => this.respond(...response),
       count: (status) => this.count(status),
     };
   }
 
-  serve(exchange: Exchange): void {
+  authorize(exchange: Exchange, admit: (serve: (body: Buffer) => void) => void): void {
     const wanted = PERMISSIONS.get(exchange.method);
     if (wanted === undefined) return this.respond(exchange, new Refused(405, `Use ${METHODS}.`, [['allow', METHODS]]));
     const name = parseName(exchange.path.slice(this.prefix.length));
     if (name instanceof Refused) return this.respond(exchange, name);
-    let bytes = REQUEST_BYTES + exchange.body.length + exchange.query.length;
-    for (const [header, value] of exchange.headers) {
-      bytes += 64 + header.length + value.length;
+    for (const header of exchange.headers.keys()) {
       if (header.startsWith('stream-fork'))
         return this.respond(exchange, new Refused(400, 'This server does not support forks.'));
     }
-    // A request can wait for a key set, a password check or a new leader, even after its client has disconnected.
-    const reservation = this.node.budgets.requests.reserve(bytes);
-    if (reservation === null) return this.respond(exchange, NO_MEMORY);
     const query = exchange.query === '' ? NO_QUERY : new URLSearchParams(exchange.query);
     this.access.authorize(exchange, name, wanted, query.get('token'), (caller) => {
-      const done = (reply: Reply | null): void => {
-        reservation.release();
-        if (reply !== null) this.respond(exchange, reply, !(caller instanceof Refused) && caller.backend !== null);
-      };
-      if (caller instanceof Refused) done(caller);
-      else if (wanted === 'read') this.read(exchange, name, query, caller, done);
-      else this.write(exchange, name, done);
+      if (caller instanceof Refused) return this.respond(exchange, caller);
+      const done = (reply: Reply): void => this.respond(exchange, reply, caller.backend !== null);
+      admit((body) =>
+        wanted === 'read' ? this.read(exchange, name, query, caller, done) : this.write(exchange, name, body, done),
+      );
     });
   }
 
-  /** `done` receives null if the request has become a live read. */
+  overloaded(exchange: Exchange): void {
+    this.respond(exchange, NO_MEMORY);
+  }
+
+  /** `done` is not called if the request becomes a live read. */
   private read(
     exchange: Exchange,
     name: string,
     query: URLSearchParams,
     caller: Caller,
-    done: (reply: Reply | null) => void,
+    done: (reply: Reply) => void,
   ): void {
-    const { streams } = this.live;
+    const { streams, bodies } = this.live;
     if (exchange.method === 'head')
       return streams.read(name, 'head', (page) => done(page.outcome === 'page' ? headReply(page) : failureReply(page)));
-    const request = parseRead(query);
+    const request = parseRead(query, exchange.headers);
     if (request instanceof Refused) return done(request);
-    if (request.live !== null) {
-      done(null);
-      exchange.forgetRequest();
-      return new LiveRead(this.live, exchange, name, request, caller).start();
-    }
+    if (request.live !== null) return new LiveRead(this.live, exchange, name, request, caller).start();
     const options = { isCacheable: request.from !== 'end', ifNoneMatch: exchange.headers.get('if-none-match') };
     streams.read(name, request.from, (page) =>
-      done(page.outcome === 'page' ? pageReply(page, options) : failureReply(page)),
+      done(page.outcome === 'page' ? pageReply(page, () => bodies.get(name, page), options) : failureReply(page)),
     );
   }
 
-  private write(exchange: Exchange, name: string, done: (reply: Reply) => void): void {
+  private write(exchange: Exchange, name: string, body: Buffer, done: (reply: Reply) => void): void {
     const { method } = exchange;
     const parsed: ParsedWrite<Write> | Refused =
-      method === 'put' ? parseCreate(exchange) : method === 'post' ? parseAppend(exchange) : DELETE;
+      method === 'put' ? parseCreate(exchange, body) : method === 'post' ? parseAppend(exchange, body) : DELETE;
     if (parsed instanceof Refused) return done(parsed);
     const { action, data } = parsed;
     this.node.mesh.streams.write(name, action, data, (result) => {
@@ -137,9 +132,8 @@ export class StreamService {
 
   /** Unless `isTrusted`, a response without a body is sometimes replaced by one that shows whether the client reads. */
   private respond(exchange: Exchange, reply: Reply, isTrusted = false): void {
-    if (exchange.isOver) return;
     const { method } = exchange;
-    this.count(reply.status);
+    if (!exchange.isOver) this.count(reply.status);
     if (isTrusted) return exchange.respond(reply);
     const isWritten = method !== 'get' && method !== 'head';
     const status = reply.status === 204 ? 200 : reply.status;

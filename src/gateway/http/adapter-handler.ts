@@ -4,14 +4,15 @@
  */
 
 import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
+import { REQUESTS_FULL, SMALL_REQUEST_BYTES } from '../../flow-control/heap-budget.js';
 import { endpointText } from '../../net/address.js';
 import type { HandshakeOutcome, HttpEndpoints, HttpRoute, StreamCodec, WebSocketHandler } from '../handlers.js';
 import type { ListenerContext, ServerOptions } from '../listener-context.js';
 import { headerSizeRefusal, originRefusal, remoteOf, requestOf } from '../websocket/handshake.js';
 import { HttpStreamConnection } from './adapter-connection.js';
 import { readBody, whenAdmitted } from './body.js';
-import type { ExchangeHost } from './exchange.js';
 import { serveExchange } from './exchange-handler.js';
+import type { ExchangeHost } from './http-exchange.js';
 import { corsHeaders, type HeaderList, preflightHeaders, STREAM_HEADERS } from './response-headers.js';
 import { remover, type StreamConnection } from './stream-connection.js';
 
@@ -117,11 +118,15 @@ export class HttpStreamHandler implements ExchangeHost {
     const request = requestOf(req, this.addressOf(res, req));
     this.read(res, req, head, request.remoteAddress, route, (body) => {
       this.shared.countReceived();
+      const reservation = this.shared.requests.reserve(body.length < SMALL_REQUEST_BYTES ? 0 : body.length);
+      if (reservation === null)
+        return this.shared.responder.respond(res, 429, head, JSON.stringify({ error: REQUESTS_FULL }));
       let aborted = false;
       res.onAborted(() => {
         aborted = true;
       });
       route.serve(request, body, (status, json) => {
+        reservation.release();
         if (!aborted) this.shared.responder.respond(res, status, head, json);
       });
     });

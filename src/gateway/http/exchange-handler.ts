@@ -1,23 +1,10 @@
 /** Passes all requests under one path to an adapter, after the listener's origin, header and body limits. */
 import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
+import type { ExchangeRoute } from '../exchange.js';
 import { headerSizeRefusal, originRefusal } from '../websocket/handshake.js';
-import { readBody, whenAdmitted } from './body.js';
-import { Exchange, type ExchangeHost } from './exchange.js';
+import { readBody } from './body.js';
+import { type ExchangeHost, HttpExchange } from './http-exchange.js';
 import { corsHeaders, type HeaderList, preflightHeaders } from './response-headers.js';
-
-export interface ExchangeRoute {
-  /** Ends in `/*`. */
-  readonly path: string;
-  /** The methods that a preflight allows, and the response headers that a page may read. */
-  readonly methods: string;
-  readonly exposedHeaders: string;
-  /** The headers of every response. */
-  readonly headers: HeaderList;
-  readonly maxBodyBytes: number;
-  /** Names the setting of `maxBodyBytes`, for the error message. */
-  readonly maxBodySource: string;
-  serve(exchange: Exchange): void;
-}
 
 export function serveExchange(
   host: ExchangeHost,
@@ -35,7 +22,7 @@ export function serveExchange(
     origin === '' || forbidden !== null
       ? route.headers
       : [...route.headers, ...corsHeaders(origin, config), ['access-control-expose-headers', route.exposedHeaders]];
-  const exchange = new Exchange(host, app, res, req, head);
+  const exchange = new HttpExchange(host, app, res, req, head);
   const refuse = (why: { readonly status: number; readonly body: string; readonly drop: string | null }): void => {
     shared.refused(exchange.remoteAddress, why);
     shared.responder.refuse(res, why.status, exchange.method === 'head' ? null : why.body, head);
@@ -43,13 +30,8 @@ export function serveExchange(
   if (refusal !== null) return readBody(res, req, 0, () => refuse(refusal));
   if (exchange.method === 'options')
     return shared.responder.respond(res, 204, preflightHeaders(req, config, route.methods));
-  const serve = (body: Buffer): void => {
-    shared.countReceived();
-    exchange.begin(body);
-    route.serve(exchange);
-  };
   const read = (body: Buffer | null): void => {
-    if (body !== null) return whenAdmitted(shared, res, body, serve);
+    if (body !== null) return exchange.begin(route, body);
     const text = `The request body exceeds ${route.maxBodyBytes} bytes (${route.maxBodySource}).\n`;
     refuse({ status: 413, body: text, drop: 'too_large' });
   };

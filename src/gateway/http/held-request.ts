@@ -1,42 +1,51 @@
 /**
- * A request that waits for data: a long poll, or an event stream that its adapter encodes. It counts, drains and is listed
+ * A request that waits for data: a long poll, or an SSE connection whose events its adapter encodes. It counts, drains and is listed
  * like any connection, but it receives no messages from the cluster.
  */
 import type { SendOutcome } from '../../core/connection.js';
 import type { CloseReason } from '../close-reasons.js';
+import type { HeldExchange, HeldExchangeEvents } from '../exchange.js';
 import type { HeaderList } from './response-headers.js';
 import { StreamConnection } from './stream-connection.js';
 
-export interface HeldRequestEvents {
-  /** The node is closing a connection whose response has not started. The adapter must respond now. */
-  interrupted(): void;
-  /** The last event. */
-  closed(): void;
-}
-
 const COMMENT = Buffer.from(':\n\n');
 
-export class HeldRequest extends StreamConnection {
+export class HeldRequest extends StreamConnection implements HeldExchange {
   private head: HeaderList = [];
-  private events!: HeldRequestEvents;
+  private events!: HeldExchangeEvents;
+  private isLastWritten = false;
   protected readonly filler = COMMENT;
 
   get transport(): 'sse' | 'http_stream' {
     return this.phase === 'open' ? 'sse' : 'http_stream';
   }
 
-  accept(head: HeaderList, events: HeldRequestEvents): void {
+  accept(head: HeaderList, events: HeldExchangeEvents): void {
     this.head = head;
     this.events = events;
     this.phase = 'joining';
+    this.response.pacer = this.shared.outputPacer;
   }
 
-  /** Starts an event stream with its first events. */
-  beginEvents(headers: HeaderList, first: Buffer): void {
-    this.enqueue(first, false);
+  beginEvents(headers: HeaderList, first: readonly Buffer[]): void {
+    this.writeEvents(first);
     if (!this.isOpen) return;
     this.phase = 'open';
     this.response.begin([['content-type', 'text/event-stream'], ...this.head, ...headers]);
+  }
+
+  writeEvents(events: readonly Buffer[]): void {
+    for (const event of events) this.writeMissed(event);
+  }
+
+  closeWhenFlushed(): void {
+    this.isLastWritten = true;
+    if (this.bufferedBytes === 0) this.close();
+  }
+
+  protected override written(): void {
+    super.written();
+    if (this.isLastWritten) this.closeWhenFlushed();
   }
 
   /** Ignores the send buffer limit. The adapter paces itself with `hasRoom`. */

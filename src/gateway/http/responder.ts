@@ -11,6 +11,8 @@ import type { HttpResponse } from 'uWebSockets.js';
 import { STATUS_CODES } from 'node:http';
 import type { Clock } from '../../core/ports.js';
 import type { BufferedConnection, SharedBudget } from '../../flow-control/outbound-budget.js';
+import type { Reply } from '../exchange.js';
+import type { OutputPacer } from '../output-pacer.js';
 import type { WriteBatcher } from '../write-batcher.js';
 import type { HeaderList } from './response-headers.js';
 
@@ -20,13 +22,6 @@ interface Response {
   /** Null for a response to HEAD, which must not have a body. */
   readonly body: string | null;
   readonly close: boolean;
-}
-
-/** A response of an adapter that implements an HTTP protocol. `body` is null if the response must not have one. */
-export interface Reply {
-  readonly status: number;
-  readonly headers: HeaderList;
-  readonly body: Buffer | null;
 }
 
 /** The share of the replies without a body that are replaced while responses are being checked. */
@@ -43,6 +38,8 @@ const KEEP_ALIVE = ['keep-alive', 'timeout=7'] as const;
  * request. One read can contain thousands of requests, and answering them would block the event loop.
  */
 const RESPONSES_PER_TICK = 500;
+/** A response with a larger body waits if the node has written enough in this tick. */
+const MAX_UNPACED_BYTES = 16_384;
 const CLOSE = ['connection', 'close'] as const;
 const JSON_TYPE = ['content-type', 'application/json'] as const;
 const TEXT_TYPE = ['content-type', 'text/plain; charset=utf-8'] as const;
@@ -51,12 +48,13 @@ export class Responder {
   private responsesInTick = 0;
   private uncheckedBytes = 0;
   private checkAllUntil = Number.NEGATIVE_INFINITY;
-  /** Responses that the kernel has not accepted completely. */
+  /** Responses that wait for their turn, or that the kernel has not accepted completely. */
   private readonly unsent = new Set<BufferedConnection>();
 
   constructor(
     private readonly clock: Clock,
     private readonly batcher: WriteBatcher,
+    private readonly pacer: OutputPacer,
     private readonly budget: SharedBudget,
     /** Called when a response is discarded at the node-wide limit for send buffers. */
     private readonly onEvicted: () => void,
@@ -83,8 +81,8 @@ export class Responder {
    * random few while responses are being checked. A client without a `substitute` is trusted to read.
    */
   reply(res: HttpResponse, reply: Reply, close: boolean, substitute?: Reply): void {
-    this.inTurn(res, () => {
-      const { status, body } = reply;
+    const { status, body } = reply;
+    this.inTurn(res, body, () => {
       const headers = [...reply.headers, close ? CLOSE : KEEP_ALIVE];
       if (body?.length) return this.writeChecked(res, status, headers, body);
       if (substitute === undefined || this.admitUnchecked({ headers, body: null }) || Math.random() > SUBSTITUTE_SHARE)
@@ -97,17 +95,31 @@ export class Responder {
   }
 
   private send(res: HttpResponse, response: Response): void {
-    this.inTurn(res, () => this.write(res, response));
+    this.inTurn(res, response.body, () => this.write(res, response));
   }
 
-  private inTurn(res: HttpResponse, write: () => void): void {
+  private inTurn(res: HttpResponse, body: string | Buffer | null, write: () => void): void {
     if (this.responsesInTick++ === 0) this.batcher.atEnd(this.resetCount);
-    if (this.responsesInTick <= RESPONSES_PER_TICK) return write();
-    let isAborted = false;
-    res.onAborted(() => {
-      isAborted = true;
-    });
-    this.batcher.atEnd(() => isAborted || write());
+    const hasRoom = (body?.length ?? 0) <= MAX_UNPACED_BYTES || this.pacer.hasRoom;
+    if (hasRoom && this.responsesInTick <= RESPONSES_PER_TICK) return write();
+    const entry = this.track(res, body ?? '');
+    this.pacer.defer(() => this.unsent.delete(entry) && write());
+  }
+
+  /** Charges a body to the node-wide limit. The entry is removed from `unsent` if the connection closes. */
+  private track(res: HttpResponse, body: string | Buffer): BufferedConnection {
+    const entry: BufferedConnection = {
+      socketBufferedBytes: typeof body === 'string' ? body.length : 0,
+      sharedBuffers: typeof body === 'string' ? [] : [body],
+      evict: () => {
+        this.onEvicted();
+        res.close();
+      },
+    };
+    res.onAborted(() => this.unsent.delete(entry));
+    this.unsent.add(entry);
+    this.budget.recordWrite(body.length);
+    return entry;
   }
 
   private readonly resetCount = (): void => {
@@ -138,6 +150,7 @@ export class Responder {
   private writeChecked(res: HttpResponse, status: number, headers: HeaderList, data: string | Buffer): void {
     const body = typeof data === 'string' ? Buffer.from(data) : data;
     let isDone = false;
+    this.pacer.count(body.length);
     res.cork(() => {
       [, isDone] = writeHead(res, status, headers).tryEnd(body, body.length);
     });
@@ -145,21 +158,26 @@ export class Responder {
   }
 
   private writeRest(res: HttpResponse, body: Buffer): void {
-    const entry: BufferedConnection = {
-      socketBufferedBytes: body.length,
-      evict: () => {
-        this.onEvicted();
-        res.close();
-      },
-    };
-    res.onAborted(() => this.unsent.delete(entry));
-    res.onWritable((offset) => {
+    let isDeferred = false;
+    const write = (): boolean => {
+      const offset = res.getWriteOffset();
       const [isAccepted, isDone] = res.tryEnd(body.subarray(offset), body.length);
+      this.pacer.count(isDone ? body.length - offset : res.getWriteOffset() - offset);
       if (isDone) this.unsent.delete(entry);
       return isAccepted;
+    };
+    const resume = (): void => {
+      isDeferred = false;
+      if (this.unsent.has(entry)) res.cork(write);
+    };
+    res.onWritable(() => {
+      if (isDeferred) return true;
+      if (this.pacer.hasRoom) return write();
+      isDeferred = true;
+      this.pacer.defer(resume);
+      return true;
     });
-    this.unsent.add(entry);
-    this.budget.recordWrite(body.length);
+    const entry = this.track(res, body);
   }
 }
 

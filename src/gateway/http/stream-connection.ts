@@ -29,11 +29,12 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     private readonly onClosed: () => void,
   ) {
     super(id, remoteAddress, shared, { ...shared.sendLimit, skip: false });
-    // A write counts as activity, so the next keep-alive follows half an idle timeout later.
-    const onWrite = (): void => {
-      this.lastActivityTick = shared.tick;
-    };
-    this.response = new StreamingResponse(res, shared.batcher, () => this.filler, onWrite);
+    this.response = new StreamingResponse(
+      res,
+      shared.batcher,
+      () => this.filler,
+      () => this.written(),
+    );
     res.onAborted(() => this.cleanUp());
   }
 
@@ -56,6 +57,12 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   get bufferedBytes(): number {
     return this.response.bufferedBytes;
   }
+  override get socketBufferedBytes(): number {
+    return this.response.ownBytes;
+  }
+  get sharedBuffers(): readonly Buffer[] {
+    return this.response.sharedBuffers;
+  }
   get isOpen(): boolean {
     return (this.phase === 'joining' || this.phase === 'open') && this.closeReason === null;
   }
@@ -76,6 +83,11 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   }
   deliver(data: Uint8Array, binary: boolean): SendOutcome {
     return this.send(data, binary);
+  }
+
+  /** A write counts as activity, so the next keep-alive follows half an idle timeout later. */
+  protected written(): void {
+    this.lastActivityTick = this.shared.tick;
   }
 
   protected enqueue(chunk: Buffer, bounded: boolean): SendOutcome {

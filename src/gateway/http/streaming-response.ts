@@ -1,15 +1,23 @@
 /** A long-lived HTTP response that is written in chunks, with backpressure. */
 import type { HttpResponse } from 'uWebSockets.js';
+import type { OutputPacer } from '../output-pacer.js';
 import type { WriteBatcher } from '../write-batcher.js';
 
-/** Target size of one write. The socket buffers whatever the kernel does not accept. */
+/** Maximum size of one write. The socket copies whatever the kernel does not accept. */
 const WRITE_BYTES = 65_536;
+/** Smaller chunks are charged to every response that holds them. */
+const MIN_SHARED_BYTES = 4096;
 
 export class StreamingResponse {
   /** Tells WriteBatcher that these writes need no ordering relative to topic messages. */
   readonly topics = 0;
   private queue: Buffer[] = [];
   private queuedBytes = 0;
+  /** The number of bytes of the first chunk that have been written. */
+  private writtenOfFirst = 0;
+  /** Set if the sender waits for the client, so that writes can be spread over several ticks. */
+  pacer: OutputPacer | null = null;
+  private isDeferred = false;
   /** Length of the last write if the socket is still buffering part of it, or else 0. */
   private unflushedBytes = 0;
   private phase: 'waiting' | 'begun' | 'ending' | 'over' = 'waiting';
@@ -30,6 +38,16 @@ export class StreamingResponse {
     return this.queuedBytes + this.unflushedBytes;
   }
 
+  /** The queued chunks that other responses may hold too. */
+  get sharedBuffers(): readonly Buffer[] {
+    return this.queue.filter(({ length }) => length >= MIN_SHARED_BYTES);
+  }
+
+  /** The memory of everything except `sharedBuffers`. */
+  get ownBytes(): number {
+    return this.queue.reduce((sum, { length }) => sum + (length < MIN_SHARED_BYTES ? length : 0), this.unflushedBytes);
+  }
+
   /** Queues a chunk until the end of the tick, or until `begin` if the response has not started. */
   add(chunk: Buffer): void {
     this.queuedBytes += chunk.length;
@@ -46,20 +64,50 @@ export class StreamingResponse {
 
   /** Called by WriteBatcher. */
   flush(): void {
-    if (this.phase === 'begun' && this.unflushedBytes === 0 && this.queue.length > 0) this.res.cork(() => this.write());
+    if (this.phase === 'begun' && this.unflushedBytes === 0 && this.queue.length > 0 && this.mayWrite())
+      this.res.cork(() => this.write());
+  }
+
+  /** Returns false, and schedules a flush, if the node has written enough in this tick. */
+  private mayWrite(): boolean {
+    if (this.pacer === null || this.phase === 'ending') return true;
+    if (this.isDeferred) return false;
+    if (this.pacer.hasRoom) return true;
+    this.isDeferred = true;
+    this.pacer.defer(() => {
+      this.isDeferred = false;
+      this.flush();
+    });
+    return false;
   }
 
   private write(): void {
     while (this.queue.length > 0 && this.unflushedBytes === 0) {
-      let count = 0;
-      let bytes = 0;
-      while (count < this.queue.length && bytes < WRITE_BYTES) bytes += this.queue[count++].length;
-      const chunk = count === 1 ? this.queue[0] : Buffer.concat(this.queue.slice(0, count), bytes);
-      this.queue = this.queue.slice(count);
-      this.queuedBytes -= bytes;
-      if (!this.res.write(chunk)) this.unflushedBytes = bytes;
+      const bytes = this.takeWrite();
+      this.pacer?.count(bytes.length);
+      if (!this.res.write(bytes)) this.unflushedBytes = bytes.length;
+      else if (this.queue.length > 0 && !this.mayWrite()) break;
     }
     this.onWrite();
+  }
+
+  /** Removes up to WRITE_BYTES from the queue. */
+  private takeWrite(): Buffer {
+    const parts: Buffer[] = [];
+    let count = 0;
+    let bytes = 0;
+    while (count < this.queue.length && bytes < WRITE_BYTES) {
+      const chunk = this.queue[count];
+      const start = this.writtenOfFirst;
+      const end = Math.min(chunk.length, start + WRITE_BYTES - bytes);
+      parts.push(end - start === chunk.length ? chunk : chunk.subarray(start, end));
+      bytes += end - start;
+      this.writtenOfFirst = end === chunk.length ? 0 : end;
+      if (end === chunk.length) count++;
+    }
+    this.queue = this.queue.slice(count);
+    this.queuedBytes -= bytes;
+    return parts.length === 1 ? parts[0] : Buffer.concat(parts, bytes);
   }
 
   /**

@@ -4,9 +4,9 @@
  */
 
 import type { Tuning } from '../../core/mesh-options.js';
-import type { TurnShape } from '../scenario/swarm.js';
 import type { LatencyShape } from '../world/network.js';
 import { SeededRandom } from '../world/random.js';
+import type { TurnShape } from '../world/sim-node.js';
 
 /**
  * - `power`: crashes and power losses.

@@ -7,7 +7,7 @@ import { type ProfileName, PROFILES as SWIM } from '../../core/membership/timing
 import type { Tuning } from '../../core/mesh-options.js';
 import type { LatencyShape } from '../world/network.js';
 import { SeededRandom } from '../world/random.js';
-import type { SimOccupancy } from '../world/sim-node.js';
+import type { SimOccupancy, TurnShape } from '../world/sim-node.js';
 import {
   drawDiscoveryFaults,
   drawFaults,
@@ -22,18 +22,6 @@ import {
 import type { HistoryShape, Load, Patterns, PresenceShape } from './workloads.js';
 import { backgroundLoad, drawHistory, drawHistoryTuning, drawPresence, drawPresenceTuning } from './workloads.js';
 import { drawZones, type ZoneShape } from './zones.js';
-
-/** How a process's events are grouped into turns (event-loop iterations). */
-export interface TurnShape {
-  /**
-   * The fraction of events after which the turn continues for up to `spanMs`, so that it covers several reads and
-   * timers.
-   */
-  readonly longShare: number;
-  readonly spanMs: number;
-  /** If true, due timers run before buffered input after a stall. Otherwise, events run in time order. */
-  readonly timersFirst: boolean;
-}
 
 export interface Swarm {
   readonly seed: number;

@@ -8,7 +8,6 @@ import type { ChannelSubscribers, Delivered, Log, LogFields, Meter, Ports } from
 import type { PresenceEvent } from '../../core/presence/entry-codec.js';
 import type { OccupancySink } from '../../core/presence/occupancy.js';
 import type { SafetyRule } from '../safety-rules.js';
-import type { TurnShape } from '../scenario/swarm.js';
 import { lacksZones, type ZoneShape } from '../scenario/zones.js';
 import type { Trace } from '../trace.js';
 import type { NameService } from './dns.js';
@@ -19,6 +18,18 @@ import { SimMesh } from './sim-mesh.js';
 import type { SimDisk } from './sim-store.js';
 import { SkewedClock } from './skewed-clock.js';
 import type { Host, VirtualTime } from './time.js';
+
+/** How a process's events are grouped into turns (event-loop iterations). */
+export interface TurnShape {
+  /**
+   * The fraction of events after which the turn continues for up to `spanMs`, so that it covers several reads and
+   * timers.
+   */
+  readonly longShare: number;
+  readonly spanMs: number;
+  /** If true, due timers run before buffered input after a stall. Otherwise, events run in time order. */
+  readonly timersFirst: boolean;
+}
 
 /** A host on which processes with the same node ID run one after another. */
 export interface Site {

@@ -24,7 +24,15 @@ const nodes = await startStreamNodes(t, {
     clients: { token: { hmacSecret: TOKEN_SECRET } },
     streams: { maxBodyBytes: 1_000_000, maxStreamBytes: 4_000_000, maxBytes: 6_000_000 },
     trustedProxies: ['127.0.0.1'],
-    servers: [{ port: 0, bind: '127.0.0.1', protocol: 'durable-streams', options: [{ name: 'path', value: '/s/' }] }],
+    servers: [
+      {
+        port: 0,
+        bind: '127.0.0.1',
+        protocol: 'durable-streams',
+        sseSeconds: 1,
+        options: [{ name: 'path', value: '/s/' }],
+      },
+    ],
   },
 });
 const gateway = nodes[2];
@@ -164,7 +172,29 @@ t.test('Durable Streams: keeps JSON numbers and leading spaces, and builds Locat
     'content-security-policy': 'sandbox',
   });
   await call('PUT', 'spaces', { ...BACKEND, ...CLOSE }, ' a\r\n b\nc');
-  t.match(await (await call('GET', 'spaces?offset=-1&live=sse')).text(), 'data:  a\ndata:  b\ndata:c\n\n');
+  t.match(await (await call('GET', 'spaces?offset=-1&live=sse')).text(), 'data:  a\ndata:  b\ndata:c\nid:');
+});
+
+t.test('Durable Streams: closes an SSE connection after sseSeconds, and continues at Last-Event-ID', async (t) => {
+  await call('PUT', 'brief', BACKEND, 'one');
+  const read = async (headers = {}): Promise<string> => {
+    const url = `http://${gateway.addresses.clients[1]}/s/brief?offset=-1&live=sse`;
+    return (await fetch(url, { headers: { ...BACKEND, ...headers } })).text();
+  };
+  const first = await read();
+  t.match(first, /^event: data\ndata:one\nid:/);
+  t.notMatch(first, 'streamClosed');
+  await call('POST', 'brief', { ...BACKEND, ...CLOSE }, 'two');
+  t.match(await read({ 'last-event-id': /^id:(.*)/m.exec(first)![1] }), /^event: data\ndata:two\nid:/);
+});
+
+t.test('Durable Streams: adds a random time of up to an hour to a cursor that is not old', async (t) => {
+  await call('PUT', 'cursors', BACKEND, 'a');
+  const next = async (cursor: number): Promise<number> =>
+    Number((await call('GET', `cursors?offset=-1&live=long-poll&cursor=${cursor}`)).headers.get('stream-cursor'));
+  const ahead = (await next(1)) + 1000;
+  const steps = await Promise.all(Array.from({ length: 10 }, async () => (await next(ahead)) - ahead));
+  t.ok(steps.every((step) => step >= 1 && step <= 180) && new Set(steps).size > 1, steps.join());
 });
 
 t.test('Durable Streams: one of several creates wins, and no append follows a close', async (t) => {

@@ -1,12 +1,17 @@
-/** One request to an adapter that implements an HTTP protocol itself, and the ways to answer it. */
+/**
+ * One request to an adapter that implements an HTTP protocol itself. Until the adapter has authorized it, the request counts
+ * as unfinished input, of which the oldest is discarded first. It then counts as a waiting request until it is answered.
+ */
 import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import type { Refusal } from '../../core/client-refusal.js';
+import type { Reservation } from '../../flow-control/heap-budget.js';
+import type { InboundSource } from '../../flow-control/inbound-budget.js';
 import { endpointText, ipOfBytes } from '../../net/address.js';
+import type { Exchange, ExchangeRoute, HeldExchangeEvents, Reply } from '../exchange.js';
 import type { WebSocketHandler } from '../handlers.js';
 import type { ListenerContext, ServerOptions } from '../listener-context.js';
 import { remoteOf } from '../websocket/handshake.js';
-import { HeldRequest, type HeldRequestEvents } from './held-request.js';
-import type { Reply } from './responder.js';
+import { HeldRequest } from './held-request.js';
 import type { HeaderList } from './response-headers.js';
 import { remover, type StreamConnection } from './stream-connection.js';
 
@@ -21,22 +26,22 @@ export interface ExchangeHost {
 }
 
 const NO_BODY = Buffer.alloc(0);
+/** The approximate memory of a request and of each header, apart from their text. */
+const REQUEST_BYTES = 1024;
+const HEADER_BYTES = 64;
 
-export class Exchange {
-  /** In lowercase. */
+export class HttpExchange implements Exchange, InboundSource {
   readonly method: string;
-  /** The path and the query string as they were sent. */
   readonly path: string;
   readonly query: string;
-  /** The values of a repeated header are joined with commas. */
   readonly headers = new Map<string, string>();
   readonly ip: string;
   readonly remoteAddress: string;
-  /** True if the socket's peer is a trusted proxy, so that its forwarding headers can be believed. */
   readonly isProxied: boolean;
-  body: Buffer = NO_BODY;
-  /** True once the request has been answered or the client has disconnected. */
   isOver = false;
+  /** The body, until it is passed to the adapter. */
+  private body: Buffer = NO_BODY;
+  private reservation: Reservation | null = null;
   private held: HeldRequest | null = null;
 
   constructor(
@@ -62,21 +67,56 @@ export class Exchange {
   }
 
   /** Called once the body has been read. */
-  begin(body: Buffer): void {
+  begin(route: ExchangeRoute, body: Buffer): void {
+    const { shared } = this.host;
+    let bytes = REQUEST_BYTES + this.query.length + body.length;
+    for (const [name, value] of this.headers) bytes += HEADER_BYTES + name.length + value.length;
     this.body = body;
     this.res.onAborted(() => {
       this.isOver = true;
+      this.takeBody();
     });
+    shared.countReceived();
+    shared.unfinished.update(this, bytes);
+    const admit = (serve: (body: Buffer) => void): void =>
+      this.throttled(this.body.length, () => {
+        this.reservation = shared.requests.reserve(bytes);
+        if (this.reservation === null) route.overloaded(this);
+        else serve(this.takeBody());
+      });
+    this.throttled(0, () => route.authorize(this, admit));
   }
 
-  /** Frees the headers and the body of a request that will be held. */
-  forgetRequest(): void {
-    this.headers.clear();
+  /** Runs `handle`, in a later tick if the node is overloaded, unless the request is over by then. */
+  private throttled(bytes: number, handle: () => void): void {
+    const { inputThrottle } = this.host.shared;
+    const runSlice = (): boolean => {
+      if (!this.isOver) handle();
+      return false;
+    };
+    if (inputThrottle.admits(bytes)) runSlice();
+    else inputThrottle.defer({ runSlice, endSlice() {} });
+  }
+
+  private takeBody(): Buffer {
+    const { body } = this;
     this.body = NO_BODY;
+    this.host.shared.unfinished.forget(this);
+    return body;
   }
 
-  /** Does nothing if the request has ended. See `Responder.reply` for `substitute`. */
+  private release(): void {
+    this.takeBody();
+    this.reservation?.release();
+    this.reservation = null;
+  }
+
+  rejectPartial(): void {
+    this.res.close();
+  }
+
   respond(reply: Reply, substitute?: Reply): void {
+    this.release();
     if (this.isOver) return;
     this.isOver = true;
     this.held?.cleanUp();
@@ -88,13 +128,13 @@ export class Exchange {
     return { status, headers: [...this.head, ...headers], body: this.method === 'head' ? null : body };
   }
 
-  /** Reports a refusal to operators. */
   refused(refusal: Refusal): void {
     this.host.shared.observer.refused({ id: '', user: refusal.user ?? '', remoteAddress: this.remoteAddress }, refusal);
   }
 
-  /** Turns the request into a connection that waits for data. Returns null if the listener is full or draining. */
-  hold(events: HeldRequestEvents): HeldRequest | null {
+  hold(events: HeldExchangeEvents): HeldRequest | null {
+    this.release();
+    this.headers.clear();
     const { options, shared, connections } = this.host;
     if (this.isOver || this.host.isUnavailable(this.remoteAddress)) return null;
     const id = options.newClientId();
