@@ -15,6 +15,7 @@ const SLOW = [
   /^test\/processes\/(?!recovery\.)/,
   /^test\/cli\/(command-line|demo|init|secrets|signals|storage-commands|workers)\./,
   /^test\/adapters\/(pusher\/failover|redis\/socketio)\./,
+  /^test\/conformance\/adapters\/budgets\./,
   /^test\/sim\/(history|history-rules|late-reads)\./,
 ];
 

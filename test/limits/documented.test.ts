@@ -392,6 +392,7 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
   'Client input': 'gateway/input-throttle',
   Decompression: 'gateway/input-throttle',
   'HTTP responses of a client listener': 'gateway/http/responder',
+  'HTTP output of client listeners': 'gateway/output-pacer conformance/adapters/budgets',
   'Backend input': 'flow-control/fair-scheduler',
   'Script callbacks': 'scripting/callback-throttle',
   Delivery: 'gateway/websocket/compression',

@@ -3,6 +3,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { Refusal } from '../../core/client-refusal.js';
 import { parseBigIntJson } from '../../core/util/bigint-json.js';
+import { InvalidJson, parseJsonInput } from '../../wire/json-input.js';
 import { DISCONNECTS, disconnectOf, ERRORS, errorOf, MAX_DISCONNECT_CODE, MIN_DISCONNECT_CODE } from './codes.js';
 import type { Headers, HookValue, Script, Socket } from './deps.js';
 import { Payload } from './wire/payload.js';
@@ -44,10 +45,12 @@ export class Allow {
   flag(name: string): boolean {
     return this.field(name) === true;
   }
-  /** Parses a field that holds a nested table. */
+  /** Parses a field that holds a nested table. Any other text is returned unchanged. */
   json(name: string): unknown {
     const value = this.field(name);
-    return Buffer.isBuffer(value) ? parseBigIntJson(value.toString()) : null;
+    if (!Buffer.isBuffer(value)) return null;
+    const parsed = parseJsonInput(value.toString(), parseBigIntJson);
+    return parsed instanceof InvalidJson ? value.toString() : parsed;
   }
 }
 

@@ -24,7 +24,8 @@ export const OPEN = {
 /** A node that needs credentials on every port. */
 export const GUARDED = {
   servers: [...SERVERS, streamListener],
-  access: { users: [{ username: 'app', password: 'secret' }] },
+  // Each port has its own user, because failed logins delay the user's later ones.
+  access: { users: ['redis', 'app'].map((username) => ({ username, password: 'secret' })) },
   clients: { token: { hmacSecret: TOKEN_SECRET } },
 };
 
@@ -149,7 +150,7 @@ export const LOADS: Readonly<Record<string, Loads>> = {
     publish,
     sendLarge: ({ redis }, fill) => exchangeLine(redis, fill(1_000_000).replaceAll('[', '*1\r\n')),
     nested: /^-ERR Protocol error|^closed/,
-    logIn: ({ redis }, secret) => exchangeLine(redis, words('AUTH', 'app', secret) + words('PING', padding(FRAME))),
+    logIn: ({ redis }, secret) => exchangeLine(redis, words('AUTH', 'redis', secret) + words('PING', padding(FRAME))),
     accepted: /^\+OK/,
     refused: /^-/,
   },
