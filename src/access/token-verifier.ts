@@ -31,6 +31,9 @@ interface TokenKind {
   readonly userClaims: readonly string[];
 }
 
+/** Leaves room for a claim that is nested as deeply as other JSON may be. Much deeper claims would overflow the stack. */
+const MAX_CLAIMS_DEPTH = 1500;
+
 const TOKEN_OPTIONS = [...KEY_OPTIONS, ...CLAIM_OPTIONS, SUBSCRIPTION_SECRET, ...SUBSCRIPTION_CLAIMS];
 
 /** Centrifugo's names for the keys, with or without the `token_` prefix. */
@@ -143,7 +146,7 @@ export class TokenVerifier {
 /** Parses the payload of a verified token. The first of `userClaims` that it has is the user ID. */
 export function readClaims(payload: Buffer, userClaims: readonly string[]): VerifiedToken | Rejected {
   const text = payload.toString();
-  const tooDeep = depthProblem(text);
+  const tooDeep = depthProblem(text, MAX_CLAIMS_DEPTH);
   if (tooDeep !== null) return new Rejected(`cannot parse the token's claims: ${tooDeep}`);
   let claims: VerifiedToken['claims'];
   try {

@@ -21,8 +21,11 @@ export function withLongIntegersAsText(text: string): string {
 /** The maximum nesting depth of JSON from clients and API callers. Parsing deeper input takes a disproportionate amount of CPU time. */
 export const MAX_JSON_DEPTH = 1000;
 
-/** Returns an error message if `text` exceeds MAX_JSON_DEPTH, and null otherwise. Call it before parsing; `text` need not be valid JSON. */
-export function depthProblem(text: string): string | null {
+/**
+ * Returns an error message if `text` exceeds `maxDepth`, and null otherwise. Call it before parsing; `text` need not be valid
+ * JSON. `maxDepth` must not be below MAX_JSON_DEPTH.
+ */
+export function depthProblem(text: string, maxDepth = MAX_JSON_DEPTH): string | null {
   if (text.length <= MAX_JSON_DEPTH || countUpToLimit(text, '[') + countUpToLimit(text, '{') <= MAX_JSON_DEPTH)
     return null;
   let depth = 0;
@@ -32,8 +35,8 @@ export function depthProblem(text: string): string | null {
     if (char === '"') inString = !inString;
     else if (inString) i += char === '\\' ? 1 : 0;
     else if (char === ']' || char === '}') depth--;
-    else if ((char === '[' || char === '{') && ++depth > MAX_JSON_DEPTH)
-      return `JSON is nested more than ${MAX_JSON_DEPTH} levels deep`;
+    else if ((char === '[' || char === '{') && ++depth > maxDepth)
+      return `JSON is nested more than ${maxDepth} levels deep`;
   }
   return null;
 }

@@ -50,7 +50,7 @@ t.test('Centrifugo tokens: a signed token with too deeply nested claims is rejec
   const node = new FakeNode({}, { token_hmac_secret: SECRET });
   const claims = Buffer.from(`{"sub":"ann","info":${'['.repeat(10_000)}${']'.repeat(10_000)}}`);
   const token = await new CompactSign(claims).setProtectedHeader({ alg: 'HS256' }).sign(Buffer.from(SECRET));
-  t.match(await connect(node, token), { code: 3500, reason: /cannot be read/ });
+  t.match(await connect(node, token), { code: 3500, reason: /nested more than 1500 levels/ });
 });
 
 t.test('Centrifugo tokens: an empty key or a misspelled option is a configuration error', (t) => {
