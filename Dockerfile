@@ -37,9 +37,10 @@ RUN mkdir -p /var/lib/lumesh && chown 1000:1000 /var/lib/lumesh
 EXPOSE 6786 6787 6788 6789 6790 6791
 USER 1000:1000
 # The node rewrites this file every second while it is ready, so the check works with any API settings. /dev/shm is
-# writable even if the root file system is not.
+# writable even if the root file system is not. The start period allows for opening a large store, and it ends at the
+# first success.
 ENV LUMESH_READY_FILE=/dev/shm/lumesh-ready
-HEALTHCHECK --interval=5s --timeout=3s --start-period=20s \
+HEALTHCHECK --interval=5s --timeout=3s --start-period=5m \
   CMD test -n "$(find "$LUMESH_READY_FILE" -newermt '5 seconds ago')"
 # Limits V8's young generation to 24 MB. The default is up to 192 MB on a large machine (docs/sizing.md).
 ENTRYPOINT ["node", "--max-semi-space-size=8", "/app/dist/main.js"]
