@@ -10,6 +10,7 @@ import { type Loaded, loadConfig, type Origins } from '../config/load.js';
 import { SCRYPT_HASH } from '../config/password-hash.js';
 import { isSecretName, redactUrls } from '../config/redact.js';
 import { documentedPath } from '../config/renamed.js';
+import { retentionWarnings } from '../config/retention-warnings.js';
 import type { Config } from '../config/schema.js';
 import { memoryLimits } from '../node/mesh-settings.js';
 import { memoryFor } from '../runtime/memory.js';
@@ -123,7 +124,7 @@ export async function checkConfig(origins: Origins, print: Print, warn: Print): 
   const { checkTlsFiles } = await import('../node/check-tls.js');
   const { problems: scriptProblems, warnings } = await checkScripts(loaded);
   const problems = [...checkTlsFiles(loaded), ...scriptProblems];
-  for (const warning of warnings) warn(`warning: ${warning}`);
+  for (const warning of [...warnings, ...retentionWarnings(loaded)]) warn(`warning: ${warning}`);
   for (const [i, { username, passwordHash }] of loaded.config.access.users.entries()) {
     if (passwordHash === '' || SCRYPT_HASH.test(passwordHash)) continue;
     warn(

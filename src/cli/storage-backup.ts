@@ -2,6 +2,7 @@
 import { resolve } from 'node:path';
 import type { BackupPart, BackupStart } from '../node/admin/reports.js';
 import { escapeControlChars } from '../observability/escape-control-chars.js';
+import { StorageError } from '../storage/files/errors.js';
 import { type BackupSource, writeBackup } from '../storage/offline/backup.js';
 import { call } from './api-client.js';
 import type { ApiCommandOptions } from './api-commands.js';
@@ -26,9 +27,13 @@ export async function backup(
     // The node releases the snapshot after its last part, or when it is no longer read.
     return { totalBytes: started.bytes, next: () => readPage(options, started), close: () => Promise.resolve() };
   };
-  const summary = await writeBackup(directory, openSource, progressPrinter(warn)).catch(({ message, cause }: Error) => {
-    throw cause instanceof CommandError ? cause : new CommandError(EXIT.refused, message);
+  const summary = await writeBackup(directory, openSource, progressPrinter(warn)).catch((error) => {
+    throw error instanceof StorageError ? new CommandError(EXIT.refused, error.message) : error;
   });
+  if (!summary.hasOtherFiles)
+    warn(
+      `warning: ${escapeControlChars(node!)} runs a release before 0.6.0, which sends only its store; copy revocations.json and set-aside/ from its data directory into the backup`,
+    );
   const { channels, messages, bytes } = summary;
   print(
     options.json

@@ -4,6 +4,7 @@
  */
 
 import { clientProtocol } from '../adapters/index.js';
+import { retentionWarnings } from '../config/retention-warnings.js';
 import { scriptSlots } from '../config/script-slots.js';
 import { isInternalChannel } from '../core/internal-names.js';
 import { MeshError } from '../errors.js';
@@ -80,7 +81,10 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   // Callers need not await `ready`, so prevent an unhandled rejection.
   ready.catch(() => undefined);
 
-  const reload: RunningNode['reload'] = (changed) => applyConfig(components, changed.config);
+  const reload: RunningNode['reload'] = (changed) => {
+    for (const warning of retentionWarnings(changed)) log.warn(warning);
+    applyConfig(components, changed.config);
+  };
   const addresses = addressesOf(components, clients);
   const reasons = (): string[] => notReadyReasons(components);
   const crashed = guardCrashes(components);

@@ -1,8 +1,10 @@
 /** Opens the node's data directory. LevelDB is loaded on demand, so that a node without a directory does not need it. */
 import { resolve } from 'node:path';
 import type { Loaded } from '../config/load.js';
+import { retentionWarnings } from '../config/retention-warnings.js';
 import type { Log, Meter } from '../core/ports.js';
 import { claimStore, markBypassedStores, type StoreOwner } from '../storage/files/bypass.js';
+import { StorageError } from '../storage/files/errors.js';
 import type { LevelStore } from '../storage/level-store.js';
 import type { CleanupStack } from './cleanup-stack.js';
 import { StartError } from './running-node.js';
@@ -14,6 +16,7 @@ export async function openDataDirectory(
   cleanup: CleanupStack,
 ): Promise<LevelStore | undefined> {
   const { config, folder } = loaded;
+  for (const warning of retentionWarnings(loaded)) log.warn(warning);
   if (config.storage.directory === '') {
     await markBypassedStores(ownerOf(loaded), process.env, log);
     return undefined;
@@ -24,7 +27,7 @@ export async function openDataDirectory(
   });
   const { minFreeBytes, eraseSeconds } = config.storage;
   const store = await openStore({ directory, minFreeBytes, eraseSeconds, log, meter }).catch((error: Error) => {
-    throw new StartError(error.message, { cause: error });
+    throw error instanceof StorageError ? new StartError(error.message, { cause: error }) : error;
   });
   cleanup.add(() => store.close());
   await claimStore(directory, ownerOf(loaded), process.env, log);

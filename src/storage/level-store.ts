@@ -9,11 +9,12 @@ import type {
   StoredChannel,
   StoreTotals,
 } from '../core/history/durable/model/store.js';
+import { recordInternalError } from '../core/internal-error.js';
 import type { Meter } from '../core/ports.js';
 import { invariant } from '../errors.js';
 import { setSharedInterval } from '../runtime/timers.js';
 import type { Database } from './files/database.js';
-import { damageOf, type StorageError, StoreDamage, storageError } from './files/errors.js';
+import { damageOf, isClosed, isExpected, isOutOfDescriptors, type StorageError, storageError } from './files/errors.js';
 import type { Unlock } from './files/lock.js';
 import { markSuspect, unmarkBypassed, writeUncheckedStarts } from './files/marks.js';
 import { ChannelHandle, LogVersions } from './log/channel-handle.js';
@@ -21,8 +22,10 @@ import { Committer } from './log/committer.js';
 import { LogReader } from './log/log-reader.js';
 import { copyOf, LogWriter } from './log/log-writer.js';
 import { SetAsideFile } from './log/set-aside.js';
+import { FileMonitor } from './maintenance/file-monitor.js';
 import { Maintenance, type MaintenanceOptions } from './maintenance/maintenance.js';
 import { type BackupSource, type BackupSummary, encodePage, writeBackup } from './offline/backup.js';
+import { BackupFileReader } from './offline/backup-files.js';
 import type { ProgressReport } from './offline/progress.js';
 import { findOffset } from './records/key-index.js';
 import { putNode } from './records/node-record.js';
@@ -40,7 +43,10 @@ export interface OpenedDatabase extends Pick<Store, 'node' | 'wasDamaged' | 'was
   readonly totals: Totals;
   /** False if the store was too large to verify before the start. */
   readonly isVerified: boolean;
+  readonly hasHardLinks: boolean;
 }
+
+const noResult = (): void => undefined;
 
 export class LevelStore implements Store {
   readonly directory: string;
@@ -58,6 +64,7 @@ export class LevelStore implements Store {
   private readonly writer: LogWriter;
   private readonly committer: Committer;
   private readonly maintenance: Maintenance;
+  private readonly files: FileMonitor;
   private readonly stopTimer: () => void;
   private isWriting = false;
   private isSuspended = false;
@@ -70,7 +77,7 @@ export class LevelStore implements Store {
     private readonly options: StoreOptions,
   ) {
     const { directory } = options;
-    const { database, isVerified } = opened;
+    const { database, isVerified, hasHardLinks } = opened;
     const { versions } = this;
     const fail = (error: unknown): void => this.fail('write to', error);
     const reserve = (bytes: number): Promise<void> | undefined => this.maintenance.reserve(bytes);
@@ -95,9 +102,18 @@ export class LevelStore implements Store {
     const setAside = new SetAsideFile(directory, options.log, reserve);
     this.writer = new LogWriter({ reader, versions, setAside, onProgress: () => committer.noteProgress() });
     this.maintenance = new Maintenance(
-      { database, reader, committer, versions, isVerified, fail: (error) => this.fail('read from', error) },
+      {
+        database,
+        reader,
+        committer,
+        versions,
+        isVerified,
+        hasHardLinks,
+        fail: (error) => this.fail('read from', error),
+      },
       options,
     );
+    this.files = new FileMonitor(database, directory);
     this.stopTimer = setSharedInterval(1000, () => void this.tick());
   }
 
@@ -180,7 +196,13 @@ export class LevelStore implements Store {
   async tick(): Promise<void> {
     if (this.failure !== null) return;
     this.committer.tick();
-    if (!this.committer.isStopped) await Promise.all([this.committer.advanceMarker(), this.maintenance.tick()]);
+    if (this.committer.isStopped) return;
+    await Promise.all([this.committer.advanceMarker(), this.maintenance.tick(), this.checkFiles()]);
+  }
+
+  /** A lack of file descriptors is not a failure of the disk, so the next tick tries again. */
+  private checkFiles(): Promise<void> {
+    return this.files.check().catch((error) => (isOutOfDescriptors(error) ? undefined : this.fail('write to', error)));
   }
 
   /** Measures the database and the disk. */
@@ -198,17 +220,24 @@ export class LevelStore implements Store {
     return writeBackup(directory, () => this.snapshot(), onProgress);
   }
 
-  /** Returns the records of the store as they are now. The store erases nothing until the snapshot is closed. */
+  /** Returns the records as they are now, and then the other files. The store erases nothing until the snapshot is closed. */
   snapshot(): BackupSource {
     const scan = new Scan(this.database, {});
+    const files = new BackupFileReader(this.directory);
     this.maintenance.snapshots.add(scan);
+    const release = (): void => void this.maintenance.snapshots.delete(scan);
+    const nextPage = async (): Promise<Buffer> => {
+      const records = await this.reader.queue.run(() => scan.next());
+      return encodePage(records, records.length > 0 ? null : await files.next());
+    };
     return {
       totalBytes: this.committer.totals.recordBytes,
       next: () =>
-        this.reader.queue
-          .run(() => scan.next())
-          .then(encodePage, (error) => Promise.reject(damageOf(error) === null ? error : this.failRead(error))),
-      close: () => scan.close().finally(() => this.maintenance.snapshots.delete(scan)),
+        nextPage().catch((error) => {
+          if (!isExpected(error) && !isClosed(error)) recordInternalError(this.options, 'a backup', error);
+          throw damageOf(error) === null ? error : this.failRead(error);
+        }),
+      close: () => Promise.all([scan.close(), files.close()]).then(noResult).finally(release),
     };
   }
 
@@ -226,6 +255,7 @@ export class LevelStore implements Store {
       try {
         await this.committer.stop();
         await this.maintenance.settled();
+        if (this.failure === null) await this.checkFiles();
         if (this.failure === null) await writeUncheckedStarts(this.directory, 0);
       } finally {
         await this.database.close().finally(this.unlock);
@@ -256,7 +286,7 @@ export class LevelStore implements Store {
 
   /** Fails the store, unless the read has only found it closed. Returns the error to throw. */
   private failRead(error: unknown): unknown {
-    if (this.closing === null || error instanceof StoreDamage) this.fail('read from', error);
+    if (this.closing === null || !isClosed(error)) this.fail('read from', error);
     return this.failure ?? error;
   }
 
@@ -264,8 +294,10 @@ export class LevelStore implements Store {
     if (this.failure !== null) return;
     const damage = damageOf(error);
     const place = `${this.directory} (storage.directory)`;
-    this.failure = storageError(damage === null ? `cannot ${action} ${place}` : `${place} is damaged`, damage ?? error);
+    const operation = damage === null ? `cannot ${action} ${place}` : `${place} is damaged`;
+    this.failure = storageError(operation, this.directory, damage ?? error);
     this.committer.noteFailure();
+    if (!isExpected(error)) recordInternalError(this.options, 'the store', error);
     if (damage !== null || action === 'read from') markSuspect(this.directory, this.failure.message);
     this.options.log.error(
       damage !== null

@@ -2,8 +2,9 @@
 import { access, constants, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { openDatabase, openWithoutDiagnostics } from './files/database.js';
-import { isOutOfSpace, StoreDamage, storageError } from './files/errors.js';
+import { isOutOfSpace, orIfFailed, StoreDamage, throwStorageError } from './files/errors.js';
 import {
+  checkRoom,
   createDirectory,
   namesIn,
   removeDatabase,
@@ -14,6 +15,7 @@ import {
   syncFiles,
 } from './files/files.js';
 import { holdsStore, NAMES, readFormat, removeLeftovers, writeMarker, writePendingFormat } from './files/layout.js';
+import { linkOrCopy, supportsHardLinks } from './files/links.js';
 import { lockDirectory } from './files/lock.js';
 import {
   isMarkedSynced,
@@ -26,7 +28,7 @@ import {
 import { LevelStore, type OpenedDatabase, type StoreOptions } from './level-store.js';
 import { moveDamagedStore } from './offline/damaged.js';
 import { convertFormat1 } from './offline/format-1/convert.js';
-import { deleteUnfinishedTables, linkOrCopy, recover } from './offline/recovery.js';
+import { deleteUnfinishedTables, recover } from './offline/recovery.js';
 import { summarize } from './offline/verify.js';
 import { checkBatches, checkRecords } from './records/checks.js';
 import { readNode } from './records/node-record.js';
@@ -54,16 +56,16 @@ export async function openStore(options: OpenOptions): Promise<LevelStore> {
     await access(directory, constants.W_OK);
     const unlock = await lockDirectory(directory);
     const opened = await prepareWithRoom(options).catch(async (error) => {
-      await removeTree(join(directory, NAMES.pendingDatabase)).catch(() => undefined);
+      await orIfFailed(removeTree(join(directory, NAMES.pendingDatabase)), undefined);
       await unlock();
       throw error;
     });
     const store = new LevelStore(opened, unlock, options);
     // If the disk has failed, the first write reports it.
-    await store.measure().catch(() => undefined);
+    await orIfFailed(store.measure(), undefined);
     return store;
   } catch (error) {
-    throw storageError(`cannot open ${directory} (storage.directory)`, error);
+    return throwStorageError(`cannot open ${directory} (storage.directory)`, directory, error);
   }
 }
 
@@ -80,8 +82,15 @@ async function prepareWithRoom(options: OpenOptions): Promise<OpenedDatabase> {
 }
 
 async function prepare(options: OpenOptions): Promise<OpenedDatabase> {
-  const { directory } = options;
-  const contents = (await holdsStore(directory)) ? await recoverOrReplace(options) : await create(directory);
+  const { directory, log } = options;
+  const hasHardLinks = await supportsHardLinks(directory);
+  if (!hasHardLinks)
+    log.warn(
+      'the file system of storage.directory has no hard links, so every start copies the whole store, and the store can use less than half of the disk; use a file system such as ext4 or XFS',
+      { directory },
+    );
+  const isStore = await holdsStore(directory);
+  const contents = isStore ? await recoverOrReplace(options, hasHardLinks) : await create(directory);
   if (contents.isVerified) await markVerified(directory);
   const names = await namesIn(directory);
   const wasDamaged = contents.totals.records === 0 && names.includes(NAMES.damaged);
@@ -91,18 +100,23 @@ async function prepare(options: OpenOptions): Promise<OpenedDatabase> {
     await sync(database.location);
     await markSynced(database.location);
     await writeMarker(directory, contents.totals.batch);
-    return { ...contents, database, node: readNode(database), wasDamaged, wasBypassed: names.includes(NAMES.bypassed) };
+    const wasBypassed = names.includes(NAMES.bypassed);
+    return { ...contents, database, node: readNode(database), wasDamaged, wasBypassed, hasHardLinks };
   } catch (error) {
     await database.close();
     throw error;
   }
 }
 
-async function recoverOrReplace(options: OpenOptions): Promise<Contents> {
+async function recoverOrReplace(options: OpenOptions, hasHardLinks: boolean): Promise<Contents> {
   const { directory, log } = options;
   try {
     await removeLeftovers(directory);
     if ((await readFormat(directory)) === 1) await convertFormat1(directory, log);
+    if (!hasHardLinks) {
+      const bytes = await sizeOfFiles(join(directory, NAMES.database));
+      await checkRoom(directory, bytes, 'the copy that a start makes on a file system without hard links');
+    }
     return await recoverInPlace(options);
   } catch (error) {
     if (!(error instanceof StoreDamage)) throw error;

@@ -1,12 +1,12 @@
 /** Checks backups of a running store. */
-import { readdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import t from 'tap';
 import { SeededRandom } from '../../src/sim/world/random.js';
-import { writeBackup } from '../../src/storage/offline/backup.js';
+import { encodePage, writeBackup } from '../../src/storage/offline/backup.js';
 import { verifyStore } from '../../src/storage/offline/verify.js';
 import { Model } from './model.js';
-import { entry, holdsText, maintain, NODE_RECORD, open, reopen, temporaryDirectory, write } from './stores.js';
+import { entry, filesIn, holdsText, maintain, NODE_RECORD, open, reopen, temporaryDirectory, write } from './stores.js';
 
 const directory = temporaryDirectory(t);
 const model = new Model();
@@ -37,6 +37,52 @@ t.test('Backup: holds the store as of one batch, while writes and sweeps continu
   t.strictSame(await reopen(target), { wasDamaged: false, channels: contents });
 });
 
+t.test('Backup: has the other files of the data directory, but none that concern only the original', async (t) => {
+  const target = temporaryDirectory(t);
+  const files = {
+    'revocations.json': '{}',
+    'lumesh.bypassed': '',
+    'set-aside/1.jsonl': 'a line\n'.repeat(100_000),
+    'damaged/1/db/000003.log': 'a log',
+  };
+  for (const [path, text] of Object.entries({ ...files, 'lumesh.owner': 'x', 'revocations.json.new': '{' })) {
+    mkdirSync(dirname(join(directory, path)), { recursive: true });
+    writeFileSync(join(directory, path), text);
+  }
+  t.match(await store.backup(target, () => undefined), { hasOtherFiles: true });
+  const others = filesIn(target).filter((path) => !/^(db\/|lumesh.(format|marker))/.test(path));
+  t.strictSame(Object.fromEntries(others.map((path) => [path, readFileSync(join(target, path), 'utf8')])), files);
+});
+
+/** Returns a source that sends the store's records, and then `pages` in place of its other files. */
+function withPages(...pages: Buffer[]) {
+  const source = store.snapshot();
+  const next = () => source.next().then((page) => (page[0] > 0 ? page : (pages.shift() ?? Buffer.alloc(0))));
+  return () => ({ ...source, next });
+}
+
+t.test('Backup: reports that an earlier release has sent only its store', async (t) => {
+  t.match(await writeBackup(temporaryDirectory(t), withPages(), () => undefined), { hasOtherFiles: false });
+});
+
+t.test('Backup: refuses a file that is incomplete or has a name outside the target', async (t) => {
+  const page = (path: string, offset = 0) => encodePage([], { path, offset, data: Buffer.from('text') });
+  for (const [pages, error] of [
+    [[page('set-aside/../../outside')], /invalid name/],
+    [[page('/absolute')], /invalid name/],
+    [[page('db/CURRENT')], /invalid name/],
+    [[page('file'), page('file', 8)], /a part of "file" was lost/],
+    [[page('file').fill(0, 9, 10)], /"file" was altered/],
+  ] as const) {
+    const target = temporaryDirectory(t);
+    await t.rejects(
+      writeBackup(target, withPages(...pages), () => undefined),
+      error,
+    );
+    t.strictSame(readdirSync(target), []);
+  }
+});
+
 t.test('Backup: erasing waits for a snapshot and then continues', async (t) => {
   await model.append(store, [entry(1, 'a secret')], 0, 'secrets');
   const source = store.snapshot();
@@ -52,11 +98,11 @@ t.test('Backup: refuses a target that is not empty, and accepts an empty one', a
   await t.resolves(store.backup(target, () => undefined));
   await t.rejects(
     store.backup(target, () => undefined),
-    /it contains "db"; use a new or empty directory/,
+    /it contains "damaged"; use a new or empty directory/,
   );
   await t.rejects(
     store.backup(directory, () => undefined),
-    /it contains "db"/,
+    /it contains "damaged"/,
   );
   writeFileSync(join(target, 'file'), '');
   await t.rejects(

@@ -72,7 +72,7 @@ t.test('LevelStore: on a 48 MiB disk', { skip: missing('unshare', ...UNSHARE, 't
   const child = join(NODE, '../test/storage/small-disk.js');
   const script = 'mount -t tmpfs -o size=48m none "$2" && exec "$0" "$1" "$2"';
   const output = execFileSync('unshare', [...UNSHARE, 'sh', '-c', script, NODE, child, temporaryDirectory(t)]);
-  const { expiry, largeWrite, failedCompaction, noRoom, setAside } = JSON.parse(output.toString());
+  const { expiry, largeWrite, failedCompaction, noRoom, setAside, noLinks } = JSON.parse(output.toString());
   t.strictSame(expiry, { resumed: 6, isEmptied: true, failure: null, isComplete: true }, 'expiry frees the disk');
   t.match(
     largeWrite,
@@ -81,6 +81,11 @@ t.test('LevelStore: on a 48 MiB disk', { skip: missing('unshare', ...UNSHARE, 't
   );
   t.strictSame(failedCompaction, { isComplete: true, isDeleted: true }, 'a start deletes unfinished tables');
   t.strictSame(noRoom, { warnings: 1, isErased: true, failure: null }, 'a compaction waits for room');
+  t.match(
+    noLinks,
+    { warnings: 1, isNearlyFullInTime: true, isComplete: true, error: /No space left for the copy that a start makes/ },
+    'without hard links, the node keeps room for the copy that a start makes',
+  );
   t.match(
     setAside,
     { failure: /No space left for a write/, isComplete: true },

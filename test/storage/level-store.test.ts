@@ -67,6 +67,18 @@ t.test('LevelStore: a batch is not written if its messages cannot be set aside',
   t.strictSame((await reopen(directory)).channels, contents);
 });
 
+t.test('LevelStore: a bug during a write is logged with its stack, and nothing is written', async (t) => {
+  const directory = temporaryDirectory(t);
+  const lines: LogLine[] = [];
+  const store = await open(directory, lines);
+  const changes = [{ stored: store.open('orders'), operations: [], head: {} as never }];
+  store.write({ node: null, changes }, () => t.fail('a failed write must not call back'));
+  await store.failed;
+  await store.close();
+  t.match(lines, [{ event: 'internal_error', stack: /TypeError/ }, { event: 'storage_failed' }]);
+  t.strictSame(await reopen(directory), { wasDamaged: false, channels: [] });
+});
+
 t.test('LevelStore: an append that trims reads nothing', async (t) => {
   const model = new Model();
   const store = await open(temporaryDirectory(t));

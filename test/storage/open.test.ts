@@ -1,8 +1,19 @@
 /** Checks that a directory which cannot be used causes a clear error, is not mistaken for damage and loses nothing. */
 import { execFile } from 'node:child_process';
-import { chmodSync, cpSync, mkdirSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  chownSync,
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { ClassicLevel } from 'classic-level';
 import t, { type Test } from 'tap';
 import { numberFileText } from '../../src/storage/files/files.js';
 import { isMarkedSynced } from '../../src/storage/files/marks.js';
@@ -113,7 +124,9 @@ t.test('Data directory: an unreadable file is an error, not damage', async (t) =
   for (const name of filesIn(directory).filter((one) => outsideLock(one) && !/LOCK|LOG|SYNCED/.test(one))) {
     chmodAll(directory, 0o666, 0o777);
     chmodSync(join(directory, name), 0);
-    await withoutRoot(() => t.rejects(open(directory), /EACCES.*give this user read and write access/, name));
+    await withoutRoot(() =>
+      t.rejects(open(directory), /EACCES.*; (give this user read and write access|.* run `chown -R)/, name),
+    );
   }
   chmodAll(directory, 0o666, 0o777);
   t.strictSame(fingerprint(directory, outsideLock), before);
@@ -124,10 +137,40 @@ t.test('Data directory: cannot be opened but can be verified if it is read-only'
   const { directory, checkIntact } = await populate(t);
   chmodAll(directory, 0o444, 0o555);
   await withoutRoot(async () => {
-    await t.rejects(open(directory), /give this user read and write access/);
+    await t.rejects(open(directory), /give this user read and write access|run `chown -R/);
     t.match(await verifyStore(directory), { damage: null, wasLocked: false, summary: { messages: 2 } });
   });
   chmodAll(directory, 0o644, 0o755);
+  await checkIntact();
+});
+
+const needsRoot = process.geteuid?.() !== 0 && 'only root can create files of another user';
+
+t.test('Data directory: a permission error names the owner and the fix', { skip: needsRoot }, async (t) => {
+  const { directory } = await populate(t);
+  const ownerIs = (path: string) => `; ${path} belongs to user ID 0, but lumesh runs as user ID 65534; `;
+  const chown = (path: string) => `run \`chown -R 65534:${process.getegid!()} ${path}\``;
+  const refuses = (path: string, text: string) =>
+    withoutRoot(async () => t.match(await open(path).catch(({ message }) => message), text));
+  await refuses(directory, `${ownerIs(directory)}${chown(directory)} as root`);
+  chmodAll(directory, 0o644, 0o755);
+  const child = join(directory, "it's new");
+  await refuses(
+    child,
+    `${ownerIs(directory)}as root, create the directory and ${chown(`'${directory}/it'\\''s new'`)}`,
+  );
+  chownSync(directory, 65_534, 0);
+  await refuses(directory, `belongs to user ID 0, but lumesh runs as user ID 65534; ${chown(directory)} as root`);
+});
+
+t.test('Data directory: a bug during a start is thrown unchanged and is not taken for damage', async (t) => {
+  const { directory, checkIntact } = await populate(t);
+  const bug = new TypeError('a bug');
+  const { restore } = t.capture(ClassicLevel.prototype as { iterator(): unknown }, 'iterator', () => {
+    throw bug;
+  });
+  t.equal(await open(directory).catch((error) => error), bug);
+  restore();
   await checkIntact();
 });
 

@@ -1,5 +1,6 @@
 /** A child process for compaction.test.ts, which mounts a 48 MiB disk for it. It prints its results as JSON. */
-import { appendFileSync, readdirSync, rmSync, statfsSync } from 'node:fs';
+import fs, { appendFileSync, readdirSync, rmSync, statfsSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import type { LevelStore } from '../../src/storage/level-store.js';
 import { Model } from './model.js';
@@ -81,15 +82,20 @@ async function postponeCompaction(): Promise<object> {
   rmSync(join(disk, '.filler'));
   await store.tick();
   const isErased = store.bytesOnDisk < 4 * large.data.length;
-  expectedEntries = model.totals.entries;
   await store.close();
   return { warnings, isErased, failure: store.failure?.message ?? null };
 }
 
+function emptyDisk(): void {
+  for (const name of readdirSync(disk)) rmSync(join(disk, name), { recursive: true });
+}
+
 /** The saved copy of the messages does not fit beside them. */
 async function setAsideTooMuch(): Promise<object> {
+  emptyDisk();
   const store = await openStore();
-  await change(store, 10, 0);
+  expectedEntries = 10;
+  await new Model().append(store, Array(expectedEntries).fill(large), 0, 'large');
   fill(join(disk, '.filler'), 18 * MIB);
   await store.measure();
   const stored = store.open('large');
@@ -99,11 +105,36 @@ async function setAsideTooMuch(): Promise<object> {
   return { failure: store.failure?.message, isComplete: await isComplete() };
 }
 
+/** Fills the disk as far as the node allows, on a file system that refuses hard links. */
+async function fillWithoutHardLinks(): Promise<object> {
+  emptyDisk();
+  fs.linkSync = () => {
+    throw Object.assign(new Error('EPERM: operation not permitted, link'), { code: 'EPERM', syscall: 'link' });
+  };
+  syncBuiltinESMExports();
+  lines.length = 0;
+  const store = await open(disk, lines);
+  const empty = new Model();
+  while (!store.isNearlyFull) await empty.append(store, [large]);
+  const isNearlyFullInTime = store.failure === null && empty.totals.entries <= 18;
+  while (store.failure === null) {
+    expectedEntries = empty.totals.entries;
+    await Promise.race([empty.append(store, [large]), store.failed]);
+  }
+  await store.close();
+  const warnings = lines.filter(({ message }) => message.includes('has no hard links')).length;
+  fill(join(disk, '.filler'), 5 * MIB);
+  const error = await isComplete().catch(({ message }) => message);
+  rmSync(join(disk, '.filler'));
+  return { warnings, isNearlyFullInTime, error, isComplete: await isComplete() };
+}
+
 const results = {
   expiry: await fillAndExpire(),
   largeWrite: await writeTooMuch(),
   failedCompaction: await startAfterFailedCompaction(),
   noRoom: await postponeCompaction(),
   setAside: await setAsideTooMuch(),
+  noLinks: await fillWithoutHardLinks(),
 };
 process.stdout.write(JSON.stringify(results));

@@ -8,7 +8,7 @@ import { readFile, rm, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import type { Log } from '../../core/ports.js';
-import { DirectoryInUse } from './errors.js';
+import { DirectoryInUse, isExpected, isSystemError, orIfFailed, StorageError } from './errors.js';
 import { createDirectory, namesIn } from './files.js';
 import { NAMES } from './layout.js';
 import { markBypassed } from './marks.js';
@@ -30,7 +30,7 @@ const keyOf = ({ identity }: StoreOwner): string => createHash('sha256').update(
 const pointersIn = (env: NodeJS.ProcessEnv): string =>
   join(env.XDG_STATE_HOME || join(homedir(), '.local/state'), 'lumesh/stores');
 
-const textOf = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '');
+const textOf = (path: string): Promise<string> => orIfFailed(readFile(path, 'utf8'), '');
 
 /** Records in the directory which node uses it, and outside it where that node's directory is. */
 export async function claimStore(
@@ -51,6 +51,7 @@ export async function claimStore(
       if (target !== '' && !existsSync(target)) await rm(join(pointers, name), { force: true });
     }
   } catch (error) {
+    if (!isSystemError(error)) throw error;
     log.debug('cannot record the location of the data directory', { error: (error as Error).message });
   }
 }
@@ -60,7 +61,7 @@ export async function markBypassedStores(owner: StoreOwner, env: NodeJS.ProcessE
   const key = keyOf(owner);
   for (const directory of await candidatesFor(key, env)) {
     if ((await textOf(join(directory, NAMES.owner))) !== key) continue;
-    const error = await mark(directory).catch((cause: Error) => cause);
+    const error = await mark(directory).catch((cause: Error) => (isExpected(cause) ? cause : Promise.reject(cause)));
     if (error instanceof DirectoryInUse) continue;
     log.warn(
       'this node has a data directory from an earlier run, but storage.directory is not set; clients cannot recover across this run if the directory is used again',
@@ -73,19 +74,22 @@ async function candidatesFor(key: string, env: NodeJS.ProcessEnv): Promise<Set<s
   const candidates = new Set<string>();
   for (const parent of [...(env.STATE_DIRECTORY?.split(':') ?? []), USUAL_DIRECTORY]) {
     candidates.add(parent);
-    for (const name of await namesIn(parent).catch(() => [])) candidates.add(join(parent, name));
+    for (const name of await orIfFailed(namesIn(parent), [])) candidates.add(join(parent, name));
   }
   try {
     candidates.add(await readFile(join(pointersIn(env), key), 'utf8'));
-  } catch {
+  } catch (error) {
     // The node has left no pointer, or its user has no home directory.
+    if (!isSystemError(error)) throw error;
   }
   return candidates;
 }
 
 async function mark(directory: string): Promise<void> {
   // The lock needs LevelDB, which a node without a data directory otherwise does not load.
-  const { lockDirectory } = await import('./lock.js');
+  const { lockDirectory } = await import('./lock.js').catch(({ message }: Error) => {
+    throw new StorageError(`cannot load classic-level: ${message.split('\n', 1)[0]}`);
+  });
   const unlock = await lockDirectory(directory);
   await markBypassed(directory).finally(unlock);
 }

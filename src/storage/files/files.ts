@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, open, readdir, readFile, rename, rm, stat, statfs } fro
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { StorageError, StoreDamage } from './errors.js';
+import { orIfFailed, StorageError, StoreDamage } from './errors.js';
 
 /** Syncs a file, or the entries of a directory. */
 export async function sync(path: string): Promise<void> {
@@ -56,8 +56,9 @@ export async function createDirectory(path: string): Promise<void> {
 }
 
 /** Creates a temporary directory outside the data directory. A container with a read-only root can still use /dev/shm. */
-export const createScratchDirectory = (): Promise<string> =>
-  mkdtemp(join(tmpdir(), 'lumesh-')).catch(() => mkdtemp('/dev/shm/lumesh-'));
+export async function createScratchDirectory(): Promise<string> {
+  return (await orIfFailed(mkdtemp(join(tmpdir(), 'lumesh-')), null)) ?? mkdtemp('/dev/shm/lumesh-');
+}
 
 export const removeTree = (path: string): Promise<void> => rm(path, { recursive: true, force: true });
 
@@ -78,10 +79,10 @@ export async function namesIn(path: string): Promise<string[]> {
 }
 
 /** Writes a file, or appends to it if `flag` is `a`, and syncs its contents but not its directory entry. */
-export async function writeSynced(path: string, text: string, flag: 'w' | 'a' = 'w'): Promise<void> {
+export async function writeSynced(path: string, contents: string | Uint8Array, flag: 'w' | 'a' = 'w'): Promise<void> {
   const handle = await open(path, flag);
   try {
-    await handle.writeFile(text);
+    await handle.writeFile(contents);
     await handle.sync();
   } finally {
     await handle.close();

@@ -34,10 +34,10 @@ const FORMAT_LABEL = 'lumesh storage format';
 const MARKER_LABEL = 'synced batch';
 
 /** Matches the names that file systems and tools create in an otherwise empty directory. */
-const IGNORED_NAME = /^(\..*|lost\+found)$/;
+export const isIgnoredName = (name: string): boolean => /^(\..*|lost\+found)$/.test(name);
 
 export const visibleNamesIn = async (directory: string): Promise<string[]> =>
-  (await namesIn(directory)).filter((name) => !IGNORED_NAME.test(name));
+  (await namesIn(directory)).filter((name) => !isIgnoredName(name));
 
 /**
  * Returns true if the directory holds a store, intact or not, and false if a store can be created in it. Throws a

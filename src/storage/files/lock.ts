@@ -6,7 +6,7 @@
 import { mkdir, stat, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Database, openDatabase } from './database.js';
-import { DirectoryInUse, isOutOfSpace, rootCause } from './errors.js';
+import { DirectoryInUse, isOutOfSpace, isSystemError, rootCause } from './errors.js';
 import { createScratchDirectory, namesIn, removeTree } from './files.js';
 import { NAMES } from './layout.js';
 
@@ -25,7 +25,7 @@ export function lockDirectory(directory: string): Promise<Unlock> {
     try {
       return await openDatabase(path, { createIfMissing: true });
     } catch (error) {
-      if (isHeld(error)) throw error;
+      if (isHeld(error) || !isSystemError(error)) throw error;
       if (isOutOfSpace(error) && (await namesIn(path)).includes('LOCK')) return openOnFullDisk(path);
       // The database has no contents, so damage to it is repaired by creating it again.
       for (const name of await namesIn(path)) if (name !== 'LOCK') await removeTree(join(path, name));

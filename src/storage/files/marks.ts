@@ -2,7 +2,7 @@
 import { closeSync, fsyncSync, openSync, writeFileSync } from 'node:fs';
 import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { StoreDamage } from './errors.js';
+import { isSystemError, orIfFailed, StoreDamage } from './errors.js';
 import { namesIn, numberFileText, readNumberFile, removeTree, sync, unlessMissing, writeSynced } from './files.js';
 import { NAMES } from './layout.js';
 
@@ -35,8 +35,9 @@ export function markSuspect(directory: string, reason: string): void {
     } finally {
       closeSync(descriptor);
     }
-  } catch {
+  } catch (error) {
     // The scrub of the next start finds the damage again.
+    if (!isSystemError(error)) throw error;
   }
 }
 
@@ -62,7 +63,7 @@ export async function markSynced(database: string): Promise<void> {
 
 /** Returns false if the tables may exist only in the page cache, for example after a restore from a backup. */
 export async function isMarkedSynced(database: string): Promise<boolean> {
-  return (await readFile(join(database, SYNCED), 'utf8').catch(() => null)) === (await identityOf(database));
+  return (await orIfFailed(readFile(join(database, SYNCED), 'utf8'), null)) === (await identityOf(database));
 }
 
 /** Records that the node has run without this directory. */

@@ -24,9 +24,10 @@ function isIntactTable(table: Buffer): boolean {
     return [readBlock(table, footer), readBlock(table, footer)].every(
       (index) => index !== null && hasIntactBlocks(table, index),
     );
-  } catch {
-    // A damaged footer can make a read go out of range.
-    return false;
+  } catch (error) {
+    // A damaged footer can hold an invalid number, or make a read go out of range.
+    if (error instanceof RangeError || (error as Error).message === 'invalid varint encoding') return false;
+    throw error;
   }
 }
 

@@ -1,7 +1,7 @@
 /** Writes batches one at a time, advances the marker behind them, and detects writes that stall. */
 import { Fifo } from '../../core/util/fifo.js';
 import type { Database } from '../files/database.js';
-import { isOutOfDescriptors } from '../files/errors.js';
+import { isOutOfDescriptors, StorageError } from '../files/errors.js';
 import { writeMarker } from '../files/layout.js';
 import { RecordBatch, type RecordObserver } from '../records/record-batch.js';
 import type { Totals } from '../records/totals.js';
@@ -76,7 +76,7 @@ export class Committer {
   tick(): void {
     this.ticks++;
     if ([this.batchTick, this.markerTick].some((tick) => tick !== null && this.ticks - tick > STALL_SECONDS))
-      this.options.fail(new Error(`the disk has not completed a write in ${STALL_SECONDS} seconds`));
+      this.options.fail(new StorageError(`the disk has not completed a write in ${STALL_SECONDS} seconds`));
   }
 
   noteFailure(): void {

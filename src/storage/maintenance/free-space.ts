@@ -1,6 +1,7 @@
 /** Tracks the free space of a data directory's file system, so that publishes are refused before a write fails. */
 import { statfs } from 'node:fs/promises';
 import type { Log } from '../../core/ports.js';
+import { orIfFailed } from '../files/errors.js';
 
 /** The disk is no longer nearly full once it has this multiple of its reserve free. */
 const RESUME_FACTOR = 1.25;
@@ -22,7 +23,7 @@ export class FreeSpace {
     private readonly directory: string,
     private readonly minFreeBytes: number,
     private readonly log: Log,
-    /** Returns the space that a compaction may need. */
+    /** Returns the space that a compaction or a restart may need. */
     private readonly workingBytes: () => number = () => 0,
   ) {}
 
@@ -31,7 +32,7 @@ export class FreeSpace {
     return this.bytes < 2 * this.reservedBytes;
   }
 
-  /** The space that must stay free. It exceeds `minFreeBytes` if that setting leaves too little room for a compaction. */
+  /** The space that must stay free. It exceeds `minFreeBytes` if that setting leaves too little room to work. */
   private get reservedBytes(): number {
     return Math.max(this.minFreeBytes, this.workingBytes() + IN_FLIGHT_BYTES);
   }
@@ -46,13 +47,12 @@ export class FreeSpace {
   measure(): Promise<void> {
     if (this.measuring !== null) return this.measuring;
     this.usedWhenMeasured = this.used;
-    this.measuring = statfs(this.directory)
-      .then(({ bavail, bsize, blocks }) => {
+    // After an error, the estimate remains in effect. If the disk has failed, the next write reports it.
+    this.measuring = orIfFailed(statfs(this.directory), null)
+      .then((disk) => {
         // Some network file systems do not report their size.
-        if (blocks > 0) this.update(bavail * bsize - (this.used - this.usedWhenMeasured));
+        if (disk?.blocks) this.update(disk.bavail * disk.bsize - (this.used - this.usedWhenMeasured));
       })
-      // The estimate remains in effect. If the disk has failed, the next write reports it.
-      .catch(() => undefined)
       .finally(() => {
         this.measuring = null;
       });
@@ -68,7 +68,7 @@ export class FreeSpace {
     const fields = { directory, freeBytes: this.bytes, minFreeBytes, reservedBytes };
     if (isNearlyFull)
       this.log.error(
-        'the disk has less free space than storage.minFreeBytes or than compaction needs, so durable publishes are refused; free some space or enlarge the disk',
+        'the disk has less free space than storage.minFreeBytes or than a compaction or a restart needs, so durable publishes are refused; free some space or enlarge the disk',
         { event: 'storage_full', ...fields },
       );
     else this.log.info('the disk has enough free space again', { event: 'storage_freed', ...fields });

@@ -1,7 +1,7 @@
 /** Decides when a store sweeps, compacts and scrubs itself, and keeps room on the disk for its writes. */
 import type { Log } from '../../core/ports.js';
 import type { Database } from '../files/database.js';
-import { isOutOfDescriptors } from '../files/errors.js';
+import { isOutOfDescriptors, StorageError } from '../files/errors.js';
 import { writeUncheckedStarts } from '../files/marks.js';
 import type { LogVersions } from '../log/channel-handle.js';
 import type { Committer } from '../log/committer.js';
@@ -26,6 +26,8 @@ export interface MaintenanceDeps {
   readonly versions: LogVersions;
   /** True if this start has verified the whole store. */
   readonly isVerified: boolean;
+  /** False if a start has to copy the database. */
+  readonly hasHardLinks: boolean;
   fail(error: unknown): void;
 }
 
@@ -63,13 +65,18 @@ export class Maintenance {
   ) {
     const { database, reader, committer, versions, isVerified } = deps;
     const { directory, minFreeBytes, log } = options;
-    this.space = new FreeSpace(directory, minFreeBytes, log, () => this.compactor.workingBytes);
+    this.space = new FreeSpace(directory, minFreeBytes, log, () => this.compactor.workingBytes + this.copyBytes);
     this.compactor = new Compactor(database, this.space, log);
     this.sweeper = new Sweeper(database, reader, committer, versions);
     this.scrubber = new Scrubber(database, reader.queue, committer);
     this.areTablesChecked = isVerified;
     this.scrubAt = isVerified ? performance.now() + SCRUB_INTERVAL_MS : 0;
     if (!this.hasGarbage) this.eraseAt = Number.POSITIVE_INFINITY;
+  }
+
+  /** The space that the next start needs for its working copy of the database. */
+  private get copyBytes(): number {
+    return this.deps.hasHardLinks ? 0 : this.compactor.bytes;
   }
 
   private get removedBytes(): number {
@@ -213,7 +220,7 @@ export class Maintenance {
 
   /** Returns true if the node could still start after a write of this size. A start copies LevelDB's logs to tables. */
   private hasRoomFor(bytes: number): boolean {
-    return this.space.bytes - bytes >= this.compactor.logBytes + bytes + START_BYTES;
+    return this.space.bytes - bytes >= this.compactor.logBytes + this.copyBytes + bytes + START_BYTES;
   }
 
   /** Reclaims what space it can. It cannot sweep, because a sweep would wait for the write that needs the space. */
@@ -224,7 +231,9 @@ export class Maintenance {
     if (this.isCompactionWorthwhile()) await this.compact();
     await this.measure();
     if (!this.hasRoomFor(bytes))
-      throw new Error(`No space left for a write of ${bytes} bytes, because a restart needs the remaining space`);
+      throw new StorageError(
+        `No space left for a write of ${bytes} bytes, because a restart needs the remaining space`,
+      );
     this.space.reserve(bytes);
   }
 }

@@ -1,11 +1,12 @@
-/** Copies the records of a running store, as of one batch, into a new data directory. */
+/** Copies the records of a running store, as of one batch, and its other files into a new data directory. */
 import { join } from 'node:path';
-import { StorageError, storageError } from '../files/errors.js';
-import { createDirectory, renameSynced, writeSynced } from '../files/files.js';
+import { StorageError, throwStorageError } from '../files/errors.js';
+import { createDirectory, namesIn, removeTree, renameSynced, writeSynced } from '../files/files.js';
 import { formatFileText, NAMES, visibleNamesIn, writeMarker } from '../files/layout.js';
 import { ByteReader, ByteWriter } from '../records/bytes.js';
 import { checkRecords } from '../records/checks.js';
 import type { StoredRecord } from '../records/records.js';
+import { BackupFileWriter, type FilePart, readPart, writePart } from './backup-files.js';
 import { buildDatabase, checkRoomForCopy } from './new-database.js';
 import { Progress, type ProgressReport } from './progress.js';
 
@@ -21,15 +22,20 @@ export interface BackupSummary {
   readonly channels: number;
   readonly messages: number;
   readonly bytes: number;
+  /** False if the node runs a release before 0.6.0, which sends only its store. */
+  readonly hasOtherFiles: boolean;
 }
 
 /** The name of the database until it is complete. A node refuses a directory that contains only this. */
 const UNFINISHED = 'unfinished-backup';
+const UNFINISHED_FILES = 'unfinished-backup-files';
 
-export function encodePage(records: readonly StoredRecord[]): Buffer {
+/** The part of a file follows the list of records, where the command of a release before 0.6.0 ignores it. */
+export function encodePage(records: readonly StoredRecord[], part: FilePart | null): Buffer {
   const writer = new ByteWriter();
-  if (records.length > 0) writer.number(records.length);
+  if (records.length > 0 || part !== null) writer.number(records.length);
   for (const [key, value] of records) writer.bytes(key).bytes(value);
+  if (part !== null) writePart(writer, part);
   return writer.view();
 }
 
@@ -47,9 +53,11 @@ export async function writeBackup(
       throw new StorageError(`it contains ${JSON.stringify(other)}; use a new or empty directory`);
     await createDirectory(directory);
     const source = await openSource();
-    return await copy(source, directory, onProgress).finally(() => source.close());
+    return await copy(source, directory, onProgress)
+      .finally(() => source.close())
+      .finally(() => removeTree(join(directory, UNFINISHED_FILES)));
   } catch (error) {
-    throw storageError(`cannot write a backup to ${directory}`, error);
+    return throwStorageError(`cannot write a backup to ${directory}`, directory, error);
   }
 }
 
@@ -61,17 +69,27 @@ async function copy(
   await checkRoomForCopy(directory, source.totalBytes, 'the backup');
   const progress = new Progress(source.totalBytes, onProgress);
   const unfinished = join(directory, UNFINISHED);
+  const files = new BackupFileWriter(join(directory, UNFINISHED_FILES));
   const totals = await buildDatabase(unfinished, async (database) => {
     for (let page = await source.next(); page.length > 0; page = await source.next()) {
-      const records = new ByteReader(page).list((reader) => [toBuffer(reader.bytes()), toBuffer(reader.bytes())]);
+      const reader = new ByteReader(page);
+      const records = reader.list(() => [toBuffer(reader.bytes()), toBuffer(reader.bytes())]);
       await database.batch(records.map(([key, value]) => ({ type: 'put', key, value })));
+      if (records.length === 0 && !reader.isAtEnd) await files.add(readPart(reader));
       progress.advance(page.length);
     }
     return () => checkRecords(database, 0);
   });
+  for (const name of await namesIn(join(directory, UNFINISHED_FILES)))
+    await renameSynced(join(directory, UNFINISHED_FILES, name), join(directory, name));
   await renameSynced(unfinished, join(directory, NAMES.database));
   // Until the marker exists, the directory is refused or counts as damaged. It never looks like an empty store.
-  await writeSynced(join(directory, NAMES.format), formatFileText());
+  await writeSynced(join(directory, NAMES.format), formatFileText(files.format ?? 2));
   await writeMarker(directory, totals.batch);
-  return { channels: totals.channels, messages: totals.entries, bytes: totals.recordBytes };
+  return {
+    channels: totals.channels,
+    messages: totals.entries,
+    bytes: totals.recordBytes,
+    hasOtherFiles: files.format !== null,
+  };
 }

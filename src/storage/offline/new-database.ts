@@ -1,7 +1,7 @@
 /** Writes the new database of a conversion, downgrade or backup. */
 import { dirname } from 'node:path';
 import { type Database, openDatabase } from '../files/database.js';
-import { damageOf, StorageError } from '../files/errors.js';
+import { damageOf, orIfFailed, StorageError } from '../files/errors.js';
 import { checkRoom, removeTree, sync, syncFiles } from '../files/files.js';
 import { checkTables } from '../records/checks.js';
 
@@ -29,7 +29,7 @@ export async function buildDatabase<T>(
     await sync(dirname(path));
     return result;
   } catch (error) {
-    await removeTree(path).catch(() => undefined);
+    await orIfFailed(removeTree(path), undefined);
     throw error;
   }
 }

@@ -2,13 +2,13 @@
  * Reads and verifies a store without changing it. Opening a LevelDB database rewrites it and deletes whatever it cannot
  * read, so LevelDB only opens a working copy, which consists mostly of links to the original files.
  */
-import { linkSync } from 'node:fs';
 import { copyFile, mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { type Database, openDatabase } from '../files/database.js';
-import { damageOf, StoreDamage } from '../files/errors.js';
+import { damageOf, isExpected, StorageError, StoreDamage } from '../files/errors.js';
 import { createScratchDirectory, namesIn, removeDatabase, removeTree } from '../files/files.js';
 import { currentDatabase, NAMES, readFormat, readMarker } from '../files/layout.js';
+import { linkOrCopy } from '../files/links.js';
 import { checkTable } from '../files/table-checksums.js';
 
 export interface RecoveryOptions {
@@ -47,15 +47,6 @@ export async function recover<T>(directory: string, options: RecoveryOptions, ch
   }
 }
 
-/** Creates a hard link, or a copy on a file system without them. A large store has too many files to link asynchronously. */
-export async function linkOrCopy(from: string, to: string): Promise<void> {
-  try {
-    linkSync(from, to);
-  } catch {
-    await copyFile(from, to);
-  }
-}
-
 /**
  * Deletes the tables that the database does not use, and returns true if there were any. It needs no space in the data
  * directory. It deletes nothing unless the store passes all checks without those tables.
@@ -70,8 +61,10 @@ export async function deleteUnfinishedTables(directory: string, check: RecordChe
     const scratch = await createScratchDirectory();
     const workingCopy = join(scratch, NAMES.database);
     await recover(directory, { workingCopy, link }, check).finally(() => removeTree(scratch));
-  } catch {
-    return false;
+  } catch (error) {
+    // The caller reports the lack of space.
+    if (isExpected(error)) return false;
+    throw error;
   }
   const database = (await currentDatabase(directory))!;
   const unused = (await namesIn(database)).filter((name) => TABLE_NAME.test(name) && !used.has(name));
@@ -122,5 +115,5 @@ async function copyManifest(original: string, names: readonly string[], to: stri
 /** LevelDB reports an I/O error during log replay only in its diagnostic file, and continues without those records. */
 async function checkLogsWereRead(workingCopy: string): Promise<void> {
   const ignored = /ignoring error.*?(IO error.*)/i.exec(await readFile(join(workingCopy, 'LOG'), 'utf8'));
-  if (ignored !== null) throw new Error(ignored[1]);
+  if (ignored !== null) throw new StorageError(ignored[1]);
 }

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { NodeRecord } from '../../core/history/durable/model/store.js';
 import type { Database } from '../files/database.js';
-import { StorageError, StoreDamage, storageError } from '../files/errors.js';
+import { isExpected, orIfFailed, StorageError, StoreDamage, throwStorageError } from '../files/errors.js';
 import { namesIn, removeTree } from '../files/files.js';
 import { holdsStore, NAMES } from '../files/layout.js';
 import { lockReadOnly } from '../files/lock.js';
@@ -44,13 +44,15 @@ export interface Verification {
 /** Returns the subdirectories in which the workers of `--workers` keep their stores, or else the directory itself. */
 export async function storesIn(directory: string): Promise<string[]> {
   // `verifyStore` reports why a directory cannot be read.
-  const names = await namesIn(directory).catch((): string[] => []);
+  const names = await orIfFailed<string[], string[]>(namesIn(directory), []);
   if (names.includes(NAMES.format)) return [directory];
   const stores: string[] = [];
-  for (const path of names.map((name) => join(directory, name)))
-    if (await holdsStore(path).catch(() => existsSync(join(path, NAMES.format)))) stores.push(path);
+  for (const path of names.map((name) => join(directory, name))) if (await looksLikeStore(path)) stores.push(path);
   return stores.length > 0 ? stores : [directory];
 }
+
+const looksLikeStore = (path: string): Promise<boolean> =>
+  holdsStore(path).catch((error) => (isExpected(error) ? existsSync(join(path, NAMES.format)) : Promise.reject(error)));
 
 /** Rejects with a StorageError if the store at the absolute path cannot be read. */
 export async function verifyStore(directory: string): Promise<Verification> {
@@ -59,7 +61,7 @@ export async function verifyStore(directory: string): Promise<Verification> {
     const scratch = await mkdtemp(join(tmpdir(), 'lumesh-verify-'));
     return await verifyIn(directory, scratch).finally(() => removeTree(scratch));
   } catch (error) {
-    throw storageError(`cannot verify ${directory}`, error);
+    return throwStorageError(`cannot verify ${directory}`, directory, error);
   }
 }
 

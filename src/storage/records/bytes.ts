@@ -85,6 +85,10 @@ export class ByteReader {
 
   constructor(private readonly buffer: Buffer) {}
 
+  get isAtEnd(): boolean {
+    return this.at >= this.buffer.length;
+  }
+
   number(): number {
     const { buffer } = this;
     let byte = buffer[this.at++];

@@ -1,7 +1,7 @@
 /** Reads records and verifies their checksums. A value ends with the CRC-32 of the key and of the rest of the value. */
 import { crc32 } from 'node:zlib';
 import type { Database } from '../files/database.js';
-import { StoreDamage } from '../files/errors.js';
+import { isClosed, isSystemError, StoreDamage } from '../files/errors.js';
 import { type KeyRange, LAST_KEY } from './keys.js';
 
 export type StoredRecord = readonly [key: Buffer, value: Buffer];
@@ -81,14 +81,16 @@ export class Scan {
 
   /**
    * classic-level keeps a native copy of the last page until a full garbage collection, and V8 does not know its size.
-   * Reading an empty page frees the copy. An error does not matter, because the caller already has its records.
+   * Reading an empty page frees the copy. A read error does not matter, because the caller already has its records.
    */
   private async releasePage(): Promise<void> {
     this.pageBytes = 0;
     try {
       this.iterator.seek(LAST_KEY);
       await this.iterator.nextv(1);
-    } catch {}
+    } catch (error) {
+      if (!isSystemError(error) && !isClosed(error)) throw error;
+    }
   }
 
   async *[Symbol.asyncIterator](): AsyncIterator<StoredRecord[]> {

@@ -10,6 +10,7 @@ import type { Database } from '../../files/database.js';
 import { StorageError } from '../../files/errors.js';
 import { sizeOfFiles } from '../../files/files.js';
 import { NAMES, removeLeftovers, writeFormat } from '../../files/layout.js';
+import { linkOrCopy } from '../../files/links.js';
 import { ChannelHandle, LogVersions } from '../../log/channel-handle.js';
 import { ChannelUpdate } from '../../log/channel-update.js';
 import { checkRecords } from '../../records/checks.js';
@@ -20,7 +21,7 @@ import { RecordBatch } from '../../records/record-batch.js';
 import { emptyTotals, type Totals } from '../../records/totals.js';
 import { blameCopy, buildDatabase, checkRoomForCopy } from '../new-database.js';
 import { Progress } from '../progress.js';
-import { linkOrCopy, recover } from '../recovery.js';
+import { recover } from '../recovery.js';
 import { type Format1Entry, type Format1Record, type Format1Stream, readFormat1 } from './records.js';
 
 /** The number of publishers that a converted head remembers. They matter only to retries of the last few seconds. */

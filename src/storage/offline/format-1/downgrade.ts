@@ -6,9 +6,10 @@ import { ringOf } from '../../../core/history/durable/model/roster.js';
 import type { Head, NodeRecord } from '../../../core/history/durable/model/store.js';
 import { isResumableChannel } from '../../../core/internal-names.js';
 import type { Database } from '../../files/database.js';
-import { damageOf, StorageError, storageError } from '../../files/errors.js';
+import { damageOf, StorageError, throwStorageError } from '../../files/errors.js';
 import { namesIn, removeTree, renameSynced } from '../../files/files.js';
 import { holdsStore, NAMES, readFormat, removeLeftovers, writeFormat } from '../../files/layout.js';
+import { linkOrCopy } from '../../files/links.js';
 import { lockDirectory } from '../../files/lock.js';
 import { markVerified } from '../../files/marks.js';
 import { LogReader } from '../../log/log-reader.js';
@@ -19,7 +20,7 @@ import { readNode } from '../../records/node-record.js';
 import { PAGE, Scan } from '../../records/records.js';
 import { blameCopy, buildDatabase, checkRoomForCopy } from '../new-database.js';
 import { Progress, type ProgressReport } from '../progress.js';
-import { linkOrCopy, recover } from '../recovery.js';
+import { recover } from '../recovery.js';
 import { type Format1Record, Format1Writer, readFormat1 } from './records.js';
 
 export interface DowngradeSummary {
@@ -48,7 +49,8 @@ export async function downgradeStore(
     const unlock = await lockDirectory(directory);
     return await downgrade(directory, onProgress).finally(unlock);
   } catch (error) {
-    throw storageError(`cannot downgrade ${directory}${damageOf(error) === null ? '' : ', which is damaged'}`, error);
+    const damaged = damageOf(error) === null ? '' : ', which is damaged';
+    return throwStorageError(`cannot downgrade ${directory}${damaged}`, directory, error);
   }
 }
 

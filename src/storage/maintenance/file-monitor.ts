@@ -1,0 +1,93 @@
+/**
+ * Notices that another program has deleted or replaced files of a running store. LevelDB would keep using the files that
+ * it has open, so the node would acknowledge writes that its next start cannot find.
+ */
+import { open } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type Database, tablesOf } from '../files/database.js';
+import { isSystemError, StorageError, StoreDamage } from '../files/errors.js';
+import { namesIn, unlessMissing } from '../files/files.js';
+import { NAMES } from '../files/layout.js';
+import { FIRST_KEY } from '../records/keys.js';
+
+/** The header of the first record in a log. It has a checksum, so a log that was emptied does not get it again. */
+const HEADER_BYTES = 7;
+const ADVICE = 'exclude the data directory from cleanup jobs and log rotation';
+
+interface LogIdentity {
+  readonly name: string;
+  readonly inode: bigint;
+  /** Empty until the log has a record. */
+  readonly header: string;
+}
+
+export class FileMonitor {
+  /** The tables at the last check, and the newest of LevelDB's write-ahead logs. */
+  private tables: readonly string[];
+  private log: LogIdentity | null = null;
+  private checking: Promise<void> | null = null;
+
+  constructor(
+    private readonly database: Database,
+    private readonly directory: string,
+  ) {
+    this.tables = tablesOf(database).map(({ name }) => name);
+  }
+
+  /** Rejects if a file that the next start needs is gone. */
+  check(): Promise<void> {
+    this.checking ??= this.checkFiles().finally(() => {
+      this.checking = null;
+    });
+    return this.checking;
+  }
+
+  private async checkFiles(): Promise<void> {
+    // A listing can miss a file that is being renamed or created, so a second one must confirm the result.
+    const missing = (await this.findMissing()) === null ? null : await this.findMissing();
+    if (missing === null) return;
+    if (missing !== 'log') throw new StoreDamage(`${missing} is missing`);
+    const problem = `the write-ahead log (${NAMES.database}/*.log) was deleted or replaced`;
+    // The log's records are still in memory, and this call writes them to a table.
+    await this.database.compactRange(FIRST_KEY, FIRST_KEY).catch((error) => {
+      throw isSystemError(error) ? new StorageError(`${problem}; ${ADVICE}`) : error;
+    });
+    throw new StorageError(`${problem}; the node has written its contents to another file; ${ADVICE}`);
+  }
+
+  private async findMissing(): Promise<string | null> {
+    const [outer, names] = await Promise.all([namesIn(this.directory), namesIn(this.database.location)]);
+    const file = [NAMES.format, NAMES.marker].find((name) => !outer.includes(name));
+    if (file !== undefined) return file;
+    if (!names.includes('CURRENT')) return `${NAMES.database}/CURRENT`;
+    if (!names.some((name) => name.startsWith('MANIFEST-'))) return `the manifest in ${NAMES.database}/`;
+    const present = new Set(names);
+    const gone = new Set(this.tables.filter((name) => !present.has(name)));
+    const table = gone.size === 0 ? undefined : tablesOf(this.database).find(({ name }) => gone.has(name));
+    if (table !== undefined) return `the table ${table.name}`;
+    this.tables = names.filter((name) => name.endsWith('.ldb'));
+    return (await this.hasLog(names)) ? null : 'log';
+  }
+
+  private async hasLog(names: readonly string[]): Promise<boolean> {
+    const logs = names.filter((one) => /^\d+\.log$/.test(one));
+    const name = logs.sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10)).at(-1);
+    if (name === undefined) return false;
+    const [known, found] = [this.log, await unlessMissing(this.identify(name))];
+    // LevelDB has moved on to its next log.
+    if (found === null) return true;
+    if (known?.name === name && (known.inode !== found.inode || !found.header.startsWith(known.header))) return false;
+    this.log = found;
+    return true;
+  }
+
+  private async identify(name: string): Promise<LogIdentity> {
+    const file = await open(join(this.database.location, name));
+    try {
+      const { buffer, bytesRead } = await file.read(Buffer.alloc(HEADER_BYTES), 0, HEADER_BYTES, 0);
+      return { name, inode: (await file.stat({ bigint: true })).ino, header: buffer.toString('hex', 0, bytesRead) };
+    } finally {
+      await file.close();
+    }
+  }
+}
