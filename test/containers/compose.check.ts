@@ -225,7 +225,7 @@ test('Image: a container of 128 MB refuses subscriptions before it runs out of m
       response = await Promise.race([client.request({ op: 'subscribe', channel }), closed]);
     }
   }
-  t.match(response.error, /memory/);
+  t.match(response.error, /too many subscriptions on this node/);
   t.equal(await sh(`docker stop ${id} >/dev/null && docker inspect --format '{{.State.ExitCode}}' ${id}`), '0');
 });
 
