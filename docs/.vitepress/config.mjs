@@ -57,7 +57,7 @@ export default {
       },
       section('Compatibility', inDirectory('compatibility', ['centrifugo', 'pusher', 'redis', 'durable-streams', 'connmix'])),
       section('Evaluating lumesh', ['comparison', 'performance']),
-      section('Internals', inDirectory('internals', ['architecture', 'routing', 'history', 'durability', 'storage-format', 'revocations', 'consumers', 'resumable-streams', 'peer-protocol', 'dependencies'])),
+      section('Internals', inDirectory('internals', ['architecture', 'routing', 'history', 'durability', 'storage-format', 'revocations', 'log-service', 'consumers', 'resumable-streams', 'peer-protocol', 'dependencies'])),
       { text: 'Project', items: [{ text: 'Contributing', link: '/CONTRIBUTING' }, { text: 'Changelog', link: '/CHANGELOG' }] },
     ],
   },

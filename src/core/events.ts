@@ -33,6 +33,9 @@ export const EVENTS = {
   storage_waiting: 'Durable channels are unavailable; the message names the cause and the missing nodes.',
   storage_forgotten:
     'An operator declared a disk permanently lost. The event also reports a channel that lost its oldest messages with that disk, and a forgotten disk that returned and whose messages were saved in set-aside/.',
+  consumer_missed: 'Retention removed messages before a backend consumer acknowledged them.',
+  consumer_blocked:
+    'A worker pool hands out no new messages because it has reached `consumers.maxPending` or `consumers.maxDelayed`.',
   scripts_reloaded: 'Changed scripts were loaded.',
   scripts_refused: 'Changed scripts failed to load, and the previous version keeps running.',
   certificate_replaced: 'New certificates were loaded for new connections.',

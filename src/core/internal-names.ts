@@ -6,7 +6,7 @@ import { channelOfPresenceStream } from './presence-stream-name.js';
 
 export const RESUMABLE_PREFIX = 'stream ';
 
-/** Returns the durable channel that stores a resumable stream (history/durable/resumable). */
+/** Returns the durable channel that stores a resumable stream (history/streams). */
 export function resumableChannelOf(name: string): string {
   return RESUMABLE_PREFIX + name;
 }

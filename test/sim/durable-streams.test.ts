@@ -1,6 +1,6 @@
 /** Runs resumable streams in the simulator. `STREAM_SEEDS=200` runs more seeds of each profile. */
 import t from 'tap';
-import type { Failure, Page, Write, Written } from '../../src/core/history/durable/resumable/requests.js';
+import type { Failure, Page, Write, Written } from '../../src/core/history/streams/requests.js';
 import { type DurableScenario, drawDurableScenario, quietScenario } from '../../src/sim/durable/scenario.js';
 import { DurableSimulation } from '../../src/sim/durable/simulation.js';
 import { StreamWorkload } from '../../src/sim/durable/stream-workload.js';

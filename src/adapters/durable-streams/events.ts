@@ -1,5 +1,5 @@
 /** Encodes pages as the Server-Sent Events of the Durable Streams protocol. */
-import type { Page, StreamSettings } from '../../core/history/durable/resumable/requests.js';
+import type { Page, StreamSettings } from '../../core/history/streams/requests.js';
 import type { HeaderList } from '../../gateway/http/response-headers.js';
 import { cursorFrom } from './cursor.js';
 import { formatOffset, JSON_FORMAT } from './requests.js';

@@ -1,6 +1,6 @@
 /** A long poll or an SSE connection. It ends when the stream is closed or deleted, or when the reader's access ends. */
 import type { AdapterSession } from '../../core/connection.js';
-import type { Failure, Page } from '../../core/history/durable/resumable/requests.js';
+import type { Failure, Page } from '../../core/history/streams/requests.js';
 import type { Cancel } from '../../core/ports.js';
 import type { Exchange, HeldExchange, HeldExchangeEvents, Reply } from '../../gateway/exchange.js';
 import { ConnectionState } from '../../scripting/connection-state.js';

@@ -2,7 +2,7 @@
  * Encodes a page once for all of its readers, which then share one Buffer. The entries are weak references, so a Buffer lives
  * only as long as a response holds it, and the send buffer limits cover it.
  */
-import type { Page } from '../../core/history/durable/resumable/requests.js';
+import type { Page } from '../../core/history/streams/requests.js';
 import { setBounded } from '../../core/util/bounded-map.js';
 import { formatOffset } from './requests.js';
 

@@ -1,7 +1,7 @@
 /** Parses the requests of the Durable Streams protocol. Each function returns a `Refused` for an invalid request. */
 import { isUtf8 } from 'node:buffer';
 import { validateChannelName } from '../../core/channel-name.js';
-import type { Append, Create, ProducerStamp, Read } from '../../core/history/durable/resumable/requests.js';
+import type { Append, Create, ProducerStamp, Read } from '../../core/history/streams/requests.js';
 import type { Position } from '../../core/message.js';
 import type { Exchange } from '../../gateway/exchange.js';
 import { jsonProblem } from '../../wire/json-input.js';

@@ -1,5 +1,5 @@
 /** Converts the results of stream requests to the responses of the Durable Streams protocol. */
-import type { Failure, Page, ProducerStamp, Written } from '../../core/history/durable/resumable/requests.js';
+import type { Failure, Page, ProducerStamp, Written } from '../../core/history/streams/requests.js';
 import type { Position } from '../../core/message.js';
 import type { Reply } from '../../gateway/exchange.js';
 import type { HeaderList } from '../../gateway/http/response-headers.js';

@@ -1,6 +1,6 @@
 /** Serves the requests of one Durable Streams listener: it authorizes and parses them, and passes them to the core. */
 import type { ServerConfig } from '../../config/schema.js';
-import type { Write, Written } from '../../core/history/durable/resumable/requests.js';
+import type { Write, Written } from '../../core/history/streams/requests.js';
 import { REQUESTS_FULL } from '../../flow-control/heap-budget.js';
 import type { Exchange, Reply } from '../../gateway/exchange.js';
 import type { Script } from '../../scripting/script.js';

@@ -22,6 +22,7 @@ import { StreamReceivers } from './client/receiver.js';
 import { RecoveryCoordinator } from './client/recovery.js';
 import { type ConsumerHost, Consumers } from './consumers/consumers.js';
 import { DurableGroup } from './durable/durable-group.js';
+import { LogService } from './durable/service/log-service.js';
 import type { GroupOwner, ReplicationGroup } from './leader/group.js';
 import type { ReadReply, ReadRequest } from './leader/read-handler.js';
 import { ClusterRules } from './log/cluster-rules.js';
@@ -31,6 +32,7 @@ import type { AnyStream } from './log/stream.js';
 import { MemoryGroup } from './memory/memory-group.js';
 import type { HistoryHost } from './ports.js';
 import { type HistoryCounts, reportStream, type StreamReport, sumCounts } from './status.js';
+import { Streams } from './streams/streams.js';
 
 export class History implements GroupOwner, ClientParts, ConsumerHost {
   readonly policies: ClusterRules;
@@ -41,7 +43,9 @@ export class History implements GroupOwner, ClientParts, ConsumerHost {
   private readonly producer: Producer;
   readonly receivers: StreamReceivers;
   readonly recoveries: RecoveryCoordinator;
+  private readonly service: LogService;
   readonly consumers: Consumers;
+  readonly streams: Streams;
 
   constructor(
     private readonly context: CoreContext,
@@ -56,7 +60,9 @@ export class History implements GroupOwner, ClientParts, ConsumerHost {
     this.producer = new Producer(context, this);
     this.receivers = new StreamReceivers(context, this);
     this.recoveries = new RecoveryCoordinator(context, this);
-    this.consumers = new Consumers(context, this);
+    this.service = new LogService(context, this, this.durable);
+    this.consumers = new Consumers(context, this, this.service);
+    this.streams = new Streams(context, this.service);
   }
 
   // ── rules and groups ──
@@ -261,11 +267,16 @@ export class History implements GroupOwner, ClientParts, ConsumerHost {
 
   /** Returns true once a leaving node has no pending publishes and has transferred all its streams (rule 18). */
   handedOver(): boolean {
-    return this.producer.waiting === 0 && (!this.hasReplicas || this.groups.every((group) => group.handedOver()));
+    return this.producer.waiting === 0 && (!this.hasReplicas || (this.memory.handedOver() && this.durableHandedOver()));
+  }
+
+  durableHandedOver(): boolean {
+    return !this.streams.isWriting && this.durable.handedOver();
   }
 
   stop(): void {
     this.consumers.stop();
+    this.service.stop();
     for (const part of [this.producer, this.reader, this.recoveries, this.receivers, ...this.groups]) part.stop();
   }
 

@@ -107,7 +107,7 @@ export class GracefulLeave {
       // The first measure also grows once, when the reports start. That can happen after this step has begun.
       const hasMemoryMoved = untransferred !== history.memory.untransferred;
       if (progress !== history.durable.cluster.progress) movedAt = steps + 1;
-      const hasDurableMoved = steps - movedAt < MAX_STALLED_STEPS && !history.durable.handedOver();
+      const hasDurableMoved = steps - movedAt < MAX_STALLED_STEPS && !history.durableHandedOver();
       untransferred = history.memory.untransferred;
       progress = history.durable.cluster.progress;
       steps++;

@@ -11,10 +11,10 @@ import type { Frame, MemberRecord } from '../frames/index.js';
 import type { HistoryQuery } from '../history/client/query.js';
 import type { Consumers } from '../history/consumers/consumers.js';
 import type { StorageStatus, StoredChannelInfo } from '../history/durable/model/status.js';
-import type { ResumableClient } from '../history/durable/resumable/resumable-client.js';
-import type { StreamTotals } from '../history/durable/resumable/sweeper.js';
 import { encodeCondition } from '../history/log/condition.js';
 import type { HistoryCounts, StreamReport } from '../history/status.js';
+import type { Streams } from '../history/streams/streams.js';
+import type { StreamTotals } from '../history/streams/sweeper.js';
 import type { HistoryRule, HistorySettings, MeshOptions } from '../mesh-options.js';
 import type { ChannelExplanation, DepartedMember, MeshCounts, PeerReport, Phase } from '../mesh-status.js';
 import type {
@@ -413,11 +413,11 @@ export class Mesh implements LinkEvents {
   }
 
   /** Reads and writes resumable streams. To follow one, subscribe to its channel (`resumableChannelOf`). */
-  get streams(): Pick<ResumableClient, 'read' | 'write'> {
-    return this.parts.needHistory().durable.resumable;
+  get streams(): Pick<Streams, 'read' | 'write'> {
+    return this.parts.needHistory().streams;
   }
   streamTotals(): StreamTotals {
-    return this.parts.history?.durable.streamTotals ?? { streams: 0, bytes: 0 };
+    return this.parts.history?.streams.totals ?? { streams: 0, bytes: 0 };
   }
 
   /** Returns the state of durable history, or null if the node has no store. */

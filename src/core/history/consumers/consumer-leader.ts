@@ -2,24 +2,28 @@
 
 import { validateChannelName } from '../../channel-name.js';
 import type { ConsumerEnd } from '../../message.js';
-import type { DurableLeaderState } from '../durable/replication/durable-leader-state.js';
-import type { Term } from '../durable/term.js';
-import { formatPosition } from '../log/position.js';
+import type { LedChannel } from '../durable/service/led-channel.js';
+import type { LedChannels } from '../durable/service/led-channels.js';
+import type { Handler } from '../durable/service/log-service.js';
+import { advance, isAcknowledged, settle, unknownPosition, wrongKind } from './acknowledgements.js';
+import { ConsumerChannel } from './consumer-channel.js';
 import { deadLetterChannelOf, maxAttemptsOf } from './dead-letter.js';
 import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
 import { Inventory, usedAtPrecision } from './inventory.js';
-import { LedChannel, runningTime } from './led-channel.js';
+import { Losses } from './losses.js';
+import type { Monitor } from './monitor.js';
 import { Pending } from './pending.js';
-import { changeLeases, takeBackUnseen } from './pool.js';
+import { takeBackUnseen } from './pool.js';
 import {
   type ConsumerId,
   describe,
   type Failure,
   failure,
+  isSharedHolder,
   type Outcome,
-  type PositionRange,
   type Request,
   type Respond,
+  sharedHolderOf,
 } from './protocol.js';
 import { ReadAhead } from './read-ahead.js';
 import { type ConsumerRecord, consumersIn } from './record.js';
@@ -28,13 +32,12 @@ import { earlierResult, forgetResults, hasRoomForResult, keepResult } from './re
 export interface LeaderDeps extends Pick<DispatcherDeps, 'publish'> {
   /** Tells the node of a subscription that the subscription no longer holds its consumer. */
   endSubscription(holder: string, why: ConsumerEnd): void;
-  /** Returns true if the disk of one of the channel's replicas is nearly full. */
-  isFull(channel: string): boolean;
+  readonly monitor: Monitor;
 }
 
 /** A channel and the dispatchers of its pull consumers, by name. */
 interface Served {
-  readonly channel: LedChannel;
+  readonly channel: ConsumerChannel;
   readonly dispatchers: Map<string, Dispatcher>;
 }
 
@@ -43,31 +46,44 @@ const OK = { ok: true } as const;
 const RESULT_TIMEOUTS = 4;
 const MAX_OPEN_RESULTS = 8;
 
-export class ConsumerLeader {
-  readonly inventory: Inventory;
+export class ConsumerLeader implements Handler<Request, Outcome> {
+  private readonly inventory: Inventory;
+  private readonly losses: Losses;
   private readonly readAhead = new ReadAhead();
-  private readonly served = new WeakMap<DurableLeaderState, Served>();
+  private readonly served = new WeakMap<LedChannel, Served>();
 
   constructor(
-    readonly term: Term,
+    readonly channels: LedChannels,
     private readonly deps: LeaderDeps,
   ) {
-    this.inventory = new Inventory(term, (id) => this.expire(id));
+    this.inventory = new Inventory(channels, deps.monitor, (id) => this.expire(id));
+    this.losses = new Losses(channels.context);
+  }
+
+  tick(): void {
+    this.inventory.tick();
+    this.deps.monitor.tick(this.channels, (id) =>
+      this.withRecord(id, ({ channel, dispatchers }, record) => {
+        this.losses.count(channel, id, record);
+        dispatchers.get(id.name)?.run();
+      }),
+    );
   }
 
   handle(request: Request, respond: Respond): void {
+    const { channels } = this;
     const { id } = request;
-    const isAssigned = (): boolean => this.term.leadership.isAssigned(this.term.cache.get(id.channel));
-    if (request.op === 'delete' && isAssigned() && !this.term.owner.policies.of(id.channel)?.durable) {
-      const stream = this.term.cache.get(id.channel);
-      // A channel without a durable rule must not be created.
-      if (stream.term === 0)
-        return respond(this.term.leadership.isAbsent(stream) ? { ok: true, deleted: false } : null);
+    // Like a read, any request creates the channel, which needs a durable rule and room on the disks.
+    if (channels.isNew(id.channel)) {
+      if (request.op === 'delete' && !channels.ruleOf(id.channel)?.durable)
+        return respond(channels.isAbsent(id.channel) ? { ok: true, deleted: false } : null);
+      const refusal = this.diskFailure(id);
+      if (refusal !== null) return respond(refusal);
     }
-    // Like a read, any request creates the channel.
-    if (this.deps.isFull(id.channel) && isAssigned() && this.term.cache.get(id.channel).term === 0)
-      return respond(diskFull(id));
-    this.whenReady(id.channel, respond, (served) => {
+    channels.open(id.channel, (log) => {
+      if (log === null) return respond(null);
+      const served = this.servedOf(log);
+      log.touch();
       const { channel, dispatchers } = served;
       if (request.op === 'pull') return this.pull(served, request, respond);
       const outcome = this.apply(channel, request);
@@ -81,29 +97,23 @@ export class ConsumerLeader {
     });
   }
 
-  private whenReady(name: string, refuse: (outcome: null) => void, act: (served: Served) => void): void {
-    const { term } = this;
-    if (term.hasEnded) return refuse(null);
-    const stream = term.cache.get(name);
-    const state = term.leadership.leaderStateOf(stream);
-    if (!term.leadership.isAssigned(stream)) return refuse(null);
-    if (!state?.ready) {
-      if (stream.term === 0) stream.setRule(term.ruleFor(name, { size: stream.maxEntries, ttlMs: stream.ttlMs }));
-      return term.leader.park(
-        stream,
-        () => this.whenReady(name, refuse, act),
-        () => refuse(null),
-      );
-    }
-    const served = this.served.get(state) ?? { channel: new LedChannel(term, stream, state), dispatchers: new Map() };
-    this.served.set(state, served);
-    stream.touchedAt = term.context.clock.now();
-    term.expiry.trim(stream);
-    act(served);
+  private servedOf(log: LedChannel): Served {
+    const served = this.served.get(log) ?? { channel: new ConsumerChannel(this.channels, log), dispatchers: new Map() };
+    this.served.set(log, served);
+    return served;
+  }
+
+  /** Acts on a consumer once its channel is ready, if the consumer exists and this node leads the channel. */
+  private withRecord(id: ConsumerId, act: (served: Served, record: ConsumerRecord) => void): void {
+    this.channels.open(id.channel, (log) => {
+      const served = log && this.servedOf(log);
+      const record = served?.channel.find(id);
+      if (served && record) act(served, record);
+    });
   }
 
   /** Returns null if the request must be repeated later. */
-  private apply(channel: LedChannel, request: Exclude<Request, { op: 'pull' }>): Outcome | null {
+  private apply(channel: ConsumerChannel, request: Exclude<Request, { op: 'pull' }>): Outcome | null {
     const { id, stamp } = request;
     if (request.op === 'open') return this.open(channel, request);
     const record = channel.find(id);
@@ -126,26 +136,29 @@ export class ConsumerLeader {
     return outcome;
   }
 
-  private forgetResults({ now, context }: LedChannel, record: ConsumerRecord, { stamp }: Request): void {
+  private forgetResults({ now, context }: ConsumerChannel, record: ConsumerRecord, { stamp }: Request): void {
     forgetResults(record, now - RESULT_TIMEOUTS * context.tuning.subscribeTimeoutMs, stamp);
   }
 
-  private saveUsed(channel: LedChannel, id: ConsumerId, record: ConsumerRecord): void {
-    record.usedAt = runningTime(this.term);
+  private saveUsed(channel: ConsumerChannel, id: ConsumerId, record: ConsumerRecord): void {
+    record.usedAt = channel.now;
     channel.save(id, record);
-    this.inventory.meter(id);
+    this.deps.monitor.watch(id, true);
   }
 
   // ── creation and deletion ──
 
-  private findOrCreate(channel: LedChannel, { op, id, start }: Request<'open' | 'pull'>): ConsumerRecord | Failure {
+  private findOrCreate(
+    channel: ConsumerChannel,
+    { op, id, start }: Request<'open' | 'pull'>,
+  ): ConsumerRecord | Failure {
     const kind = op === 'open' ? 'subscription' : 'pull';
     const known = channel.find(id);
     if (known !== undefined) return known.kind === kind ? known : wrongKind(id, known);
-    const refusal = this.deps.isFull(id.channel) ? diskFull(id) : this.exceededLimit(channel, id);
+    const refusal = this.diskFailure(id) ?? this.exceededLimit(channel, id);
     if (refusal !== null) return refusal;
-    const offset = start === 'new' ? channel.state.committed : channel.beforeOldest;
-    const now = runningTime(this.term);
+    const offset = start === 'new' ? channel.log.committed : channel.log.beforeOldest;
+    const now = channel.now;
     const record = {
       kind,
       offset,
@@ -161,10 +174,15 @@ export class ConsumerLeader {
     return record;
   }
 
+  private diskFailure(id: ConsumerId): Failure | null {
+    const problem = this.channels.diskProblem(id.channel);
+    return problem === null ? null : failure('unavailable', `cannot create ${describe(id)}: ${problem}`);
+  }
+
   /** Clients and backends have separate limits, so that clients cannot block a backend's consumer. */
-  private exceededLimit({ stream }: LedChannel, id: ConsumerId): Failure | null {
-    const { tuning } = this.term.context;
-    const users = consumersIn(id.channel, stream.attachments).map(({ user }) => user);
+  private exceededLimit({ log }: ConsumerChannel, id: ConsumerId): Failure | null {
+    const { tuning } = this.channels.context;
+    const users = consumersIn(id.channel, log.attachments).map(({ user }) => user);
     const own = users.filter((user) => user === id.user).length;
     const limits: [count: number, limit: number, setting: string][] =
       id.user === ''
@@ -181,7 +199,7 @@ export class ConsumerLeader {
   }
 
   private deleteIfSame(
-    channel: LedChannel,
+    channel: ConsumerChannel,
     record: ConsumerRecord | undefined,
     { id, isQuery, createdAt }: Request<'delete'>,
   ): Outcome<'delete'> {
@@ -191,43 +209,40 @@ export class ConsumerLeader {
     return { ok: true, deleted: (createdAt ?? found) !== undefined };
   }
 
-  private delete(channel: LedChannel, id: ConsumerId, record: ConsumerRecord): void {
+  private delete(channel: ConsumerChannel, id: ConsumerId, record: ConsumerRecord): void {
     this.setHolder(channel, record, undefined, 'deleted');
     channel.remove(id);
     this.inventory.changed(id, -1);
   }
 
   private expire(id: ConsumerId): void {
-    this.whenReady(
-      id.channel,
-      () => {},
-      ({ channel }) => {
-        const record = channel.find(id);
-        if (record === undefined || this.inventory.expiresIn(record) > 0) return;
-        this.delete(channel, id, record);
-        this.term.context.meter.count('consumers_expired_total');
-      },
-    );
+    this.withRecord(id, ({ channel }, record) => {
+      if (this.inventory.expiresIn(record) > 0) return;
+      this.delete(channel, id, record);
+      channel.context.meter.count('consumers_expired_total');
+    });
   }
 
-  private reset(channel: LedChannel, record: ConsumerRecord, { id, to }: Request<'reset'>): Outcome<'reset'> {
+  private reset(channel: ConsumerChannel, record: ConsumerRecord, { id, to }: Request<'reset'>): Outcome<'reset'> {
     if (typeof to !== 'string' && !channel.contains([to.epoch, to.offset, to.offset]))
       return unknownPosition(id, [to.epoch, to.offset, to.offset]);
-    record.offset = to === 'oldest' ? channel.beforeOldest : to === 'new' ? channel.state.committed : to.offset;
+    record.offset = to === 'oldest' ? channel.log.beforeOldest : to === 'new' ? channel.log.committed : to.offset;
     record.start = Math.min(record.start, record.offset);
     record.pending = new Pending();
-    record.gapAt = undefined;
-    record.resetAt = Math.max(record.resetAt + 1, runningTime(this.term));
+    Object.assign(record, { gapAt: undefined, isGapNew: undefined, missed: undefined, countedUpTo: undefined });
+    record.resetAt = Math.max(record.resetAt + 1, channel.now);
     this.setHolder(channel, record, undefined, 'reset');
     return { ok: true, position: channel.positionAt(record.offset) };
   }
 
   // ── subscriptions ──
 
-  private open(channel: LedChannel, request: Request<'open'>): Outcome<'open'> {
+  private open(channel: ConsumerChannel, request: Request<'open'>): Outcome<'open'> {
     const record = this.findOrCreate(channel, request);
     if ('ok' in record) return record;
-    const { id, holder, stamp } = request;
+    const { id, stamp, shared } = request;
+    const joins = shared && isSharedHolder(record.holder);
+    const holder = joins ? record.holder : shared ? sharedHolderOf(request.holder) : request.holder;
     if (earlierResult(record, stamp) === undefined) {
       this.forgetResults(channel, record, request);
       // Each subscribe adds a result, so the oldest ones go if a client subscribes again and again.
@@ -236,12 +251,19 @@ export class ConsumerLeader {
     } else if (record.holder !== holder)
       return failure('unavailable', `${describe(id)} was reset or taken over while this subscribe was in progress`);
     this.setHolder(channel, record, holder, 'replaced');
-    this.saveUsed(channel, request.id, record);
-    const offset = Math.max(record.offset, channel.beforeOldest);
-    return { ok: true, since: channel.positionAt(offset), gap: offset > record.offset || record.gapAt !== undefined };
+    this.losses.count(channel, id, record);
+    this.saveUsed(channel, id, record);
+    const offset = Math.max(record.offset, channel.log.beforeOldest);
+    const gap = offset > record.offset || record.gapAt !== undefined;
+    return { ok: true, since: channel.positionAt(offset), gap, holder };
   }
 
-  private setHolder(channel: LedChannel, record: ConsumerRecord, holder: string | undefined, why: ConsumerEnd): void {
+  private setHolder(
+    channel: ConsumerChannel,
+    record: ConsumerRecord,
+    holder: string | undefined,
+    why: ConsumerEnd,
+  ): void {
     const previous = record.holder;
     record.holder = holder;
     if (previous !== undefined && previous !== holder)
@@ -259,19 +281,19 @@ export class ConsumerLeader {
     const record = this.deadLetterProblem(id, maxAttempts, deadLetterChannel) ?? this.findOrCreate(channel, request);
     if ('ok' in record) return channel.confirm(record, respond);
     const isChanged = record.maxAttempts !== maxAttempts || record.deadLetterChannel !== deadLetterChannel;
-    const isUseOld = runningTime(this.term) - record.usedAt > usedAtPrecision(this.term.context.tuning.consumerIdleMs);
+    const isUseOld = channel.now - record.usedAt > usedAtPrecision(this.channels.context.tuning.consumerIdleMs);
     const hadUnseen = request.lease !== undefined && takeBackUnseen(record.pending, request.lease, channel.now);
     if (isChanged || isUseOld || hadUnseen)
       this.saveUsed(channel, id, Object.assign(record, { maxAttempts, deadLetterChannel }));
-    this.inventory.meter(id);
+    this.deps.monitor.watch(id, true);
     this.dispatcherOf(served, id).add(request, respond);
   }
 
   private deadLetterProblem(id: ConsumerId, maxAttempts?: number, deadLetterChannel?: string): Failure | null {
-    const { context, owner } = this.term;
+    const { context } = this.channels;
     if (maxAttemptsOf(id.channel, { maxAttempts }, context.tuning) === 0) return null;
     const target = deadLetterChannelOf(id.channel, { deadLetterChannel });
-    if (target !== id.channel && validateChannelName(target) === null && owner.policies.of(target)?.durable)
+    if (target !== id.channel && validateChannelName(target) === null && this.channels.ruleOf(target)?.durable)
       return null;
     return failure(
       'invalid',
@@ -279,88 +301,24 @@ export class ConsumerLeader {
     );
   }
 
-  /** The stream stays in the cache while one of its consumers has a dispatcher. */
+  /** The channel stays in the cache while one of its consumers has a dispatcher. */
   private dispatcherOf({ channel, dispatchers }: Served, id: ConsumerId): Dispatcher {
     const known = dispatchers.get(id.name);
     if (known !== undefined) return known;
     const dispatcher = new Dispatcher(channel, id, {
       publish: this.deps.publish,
       readAhead: this.readAhead,
+      losses: this.losses,
       finished: () => {
         dispatchers.delete(id.name);
-        channel.stream.pins--;
+        channel.log.unpin();
       },
     });
     dispatchers.set(id.name, dispatcher);
-    channel.stream.pins++;
-    channel.state.onCommit ??= () => {
+    channel.log.pin();
+    channel.log.onCommit(() => {
       for (const one of [...dispatchers.values()]) one.run();
-    };
+    });
     return dispatcher;
   }
-}
-
-const diskFull = (id: ConsumerId): Failure =>
-  failure('unavailable', `cannot create ${describe(id)}: a replica has less free space than storage.minFreeBytes`);
-
-const wrongKind = (id: ConsumerId, { kind }: ConsumerRecord): Failure =>
-  failure(
-    'invalid',
-    kind === 'pull'
-      ? `${describe(id)} belongs to a worker pool, so it can only be pulled and takes a list of positions`
-      : `${describe(id)} belongs to a subscription, so it cannot be pulled and takes one position`,
-  );
-
-const unknownPosition = ({ channel }: ConsumerId, [epoch, , offset]: PositionRange): Failure =>
-  failure('invalid', `${formatPosition({ epoch, offset })} is not a position of ${channel}`);
-
-function closeGap(record: ConsumerRecord, acknowledged: number): void {
-  if (record.gapAt !== undefined && acknowledged > record.gapAt) record.gapAt = undefined;
-}
-
-/** Moves the position of a subscription forward. After a reset, earlier subscriptions must not move it again. */
-function advance(channel: LedChannel, record: ConsumerRecord, request: Request<'advance' | 'keepAlive'>): Outcome {
-  const { id, holder } = request;
-  if (record.kind !== 'subscription') return wrongKind(id, record);
-  if (record.holder === undefined)
-    return { ...failure('invalid', `${describe(id)} was reset; subscribe again`), ended: 'reset' };
-  if (holder !== undefined && holder !== record.holder)
-    return { ...failure('invalid', `a newer subscription uses ${describe(id)}`), ended: 'replaced' };
-  if (request.op === 'keepAlive') return OK;
-  const { offset } = request.position;
-  const range = [request.position.epoch || channel.positionAt(offset).epoch, offset, offset] as const;
-  if (!channel.contains(range)) return unknownPosition(id, range);
-  record.offset = Math.max(record.offset, offset);
-  closeGap(record, offset);
-  return OK;
-}
-
-/** Acknowledges, releases or extends the leases of a worker. Nothing changes if a position is invalid. */
-function settle(channel: LedChannel, record: ConsumerRecord, request: Request<'ack' | 'release' | 'extend'>): Outcome {
-  const { id, ranges } = request;
-  if (record.kind !== 'pull') return wrongKind(id, record);
-  for (const range of ranges) {
-    const [epoch, , offset] = range;
-    if (!channel.contains(range)) return unknownPosition(id, range);
-    if (offset > record.offset)
-      return failure('invalid', `${formatPosition({ epoch, offset })} has not been pulled by ${describe(id)}`);
-  }
-  if (request.op === 'ack') {
-    for (const [, from, to] of ranges) if (record.pending.remove(from, to) > 0) closeGap(record, to);
-    return OK;
-  }
-  const { now } = channel;
-  if (request.op === 'release' && request.unseenBefore !== undefined)
-    takeBackUnseen(record.pending, request.unseenBefore, now);
-  return { ok: true, ...changeLeases(record.pending, request, now) };
-}
-
-function isAcknowledged(
-  channel: LedChannel,
-  record: ConsumerRecord | undefined,
-  { id, position: { epoch, offset } }: Request<'isAcknowledged'>,
-): Outcome<'isAcknowledged'> {
-  if (!channel.contains([epoch, offset, offset])) return unknownPosition(id, [epoch, offset, offset]);
-  const isCovered = record !== undefined && offset > record.start && offset <= record.offset;
-  return { ok: true, acknowledged: isCovered && record.pending.find(offset) === undefined };
 }

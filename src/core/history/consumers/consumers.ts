@@ -8,15 +8,19 @@ import { CONSUMERS } from '../../features.js';
 import { type ConsumerEnd, READ_ERRORS } from '../../message.js';
 import { ofFeature, PeerRequest } from '../../peers/request.js';
 import type { ClientParts } from '../client/parts.js';
-import type { DurableGroup } from '../durable/durable-group.js';
+import type { LogService, Registration } from '../durable/service/log-service.js';
 import type { GroupOwner } from '../leader/group.js';
+import { ConsumerClient, notDurable } from './consumer-client.js';
 import { ConsumerLeader, type LeaderDeps } from './consumer-leader.js';
-import { type ConsumerInfo, compareCursors, cursorOf, type InventoryPage, type ListQuery } from './inventory.js';
-import { LeaderClient, notDurable } from './leader-client.js';
+import type { ConsumerInfo } from './figures.js';
+import { type ConsumerList, type ListQuery, listLed, mergePages, type NodePage } from './listing.js';
+import { Monitor } from './monitor.js';
+import { OUTCOME_CODEC } from './outcome-codec.js';
 import {
   type ConsumerId,
   type Failure,
   failure,
+  isSharedHolder,
   type Operation,
   type Outcome,
   type PullOptions,
@@ -26,16 +30,7 @@ import {
 import { Puller } from './puller.js';
 import { ConsumerSubscriptions } from './subscriptions.js';
 
-export interface ConsumerList {
-  readonly ok: true;
-  readonly consumers: readonly ConsumerInfo[];
-  readonly next: string | null;
-  /** The nodes that did not respond. The consumers of the channels that they lead are missing. */
-  readonly unconfirmed: readonly string[];
-}
-
 export interface ConsumerHost extends GroupOwner, ClientParts {
-  readonly durable: DurableGroup;
   readonly publishDurable: LeaderDeps['publish'];
 }
 
@@ -43,22 +38,31 @@ const NOT_READY = failure('unavailable', READ_ERRORS.not_ready);
 
 export class Consumers {
   readonly subscriptions: ConsumerSubscriptions;
-  private readonly client: LeaderClient;
+  private readonly monitor: Monitor;
+  private readonly registration: Registration<Request, Outcome, ConsumerLeader>;
+  private readonly client: ConsumerClient;
   private readonly puller: Puller;
-  private current: ConsumerLeader | null = null;
   private readonly ended: PeerRequest<{ readonly holder: string; readonly why: ConsumerEnd }, null>;
-  private readonly listed: PeerRequest<ListQuery, InventoryPage | null>;
+  private readonly listed: PeerRequest<ListQuery, NodePage | null>;
 
   constructor(
     context: CoreContext,
     private readonly history: ConsumerHost,
+    private readonly service: LogService,
   ) {
-    const { durable, host } = history;
-    this.client = new LeaderClient(context, history, durable, (request, respond) => {
-      const { leader } = this;
-      if (leader === null) respond(null);
-      else leader.handle(request, respond);
-    });
+    const { host } = history;
+    this.monitor = new Monitor(context.clock);
+    const deps: LeaderDeps = {
+      monitor: this.monitor,
+      publish: history.publishDurable,
+      endSubscription: (holder, why) => this.endSubscription(holder, why),
+    };
+    const type = { ...ofFeature(CONSUMERS, 'request'), response: OUTCOME_CODEC };
+    this.registration = service.register<Request, Outcome, ConsumerLeader>(
+      type,
+      (channels) => new ConsumerLeader(channels, deps),
+    );
+    this.client = new ConsumerClient(context, service, this.registration.client, (channel) => this.isDurable(channel));
     this.puller = new Puller(context, this.client, () => host.phase === 'ready');
     this.subscriptions = new ConsumerSubscriptions(context, history, this.client);
     this.ended = new PeerRequest(host.rpc, ofFeature(CONSUMERS, 'ended'), ({ holder, why }, respond) => {
@@ -66,28 +70,20 @@ export class Consumers {
       respond(null);
     });
     this.listed = new PeerRequest(host.rpc, ofFeature(CONSUMERS, 'list'), (query, respond) => {
-      const { leader } = this;
-      if (leader === null) respond(durable.cluster.placement === null ? null : { consumers: [], upTo: null });
-      else leader.inventory.list(query, respond);
+      const leader = this.registration.handler();
+      if (leader === null) respond(service.isAvailable ? { consumers: [], upTo: null } : null);
+      else listLed(leader.channels, query, respond);
     });
-    if (durable.storage !== null) durable.storage.onTick = () => this.leader?.inventory.tick();
   }
 
-  /** The leader of the current term, or null. An older release would not replicate the consumers. */
-  private get leader(): ConsumerLeader | null {
-    const { durable, publishDurable } = this.history;
-    const term = durable.storage?.agent.term;
-    if (!term?.isActive || !term.isIncremental) this.current = null;
-    else if (this.current?.term !== term)
-      this.current = new ConsumerLeader(term, {
-        publish: publishDurable,
-        isFull: (channel) => durable.refusal(channel)?.reason === 'overloaded',
-        endSubscription: (holder, why) => {
-          const member = this.history.host.peers.view.members.find(({ boot }) => holder.startsWith(`${boot}.`));
-          if (member !== undefined) this.ended.send(member.nodeId, { holder, why }, () => {});
-        },
-      });
-    return this.current;
+  /** The leader does not know the nodes of shared subscriptions, so it tells all of them. */
+  private endSubscription(holder: string, why: ConsumerEnd): void {
+    for (const { nodeId, boot } of this.history.host.peers.view.members)
+      if (isSharedHolder(holder) || holder.startsWith(`${boot}.`)) this.ended.send(nodeId, { holder, why }, () => {});
+  }
+
+  private isDurable(channel: string): boolean {
+    return this.history.policies.of(channel)?.durable === true;
   }
 
   private get isServing(): boolean {
@@ -108,7 +104,7 @@ export class Consumers {
       if (!found.ok || found.deleted) done(found);
       else if (found.createdAt !== undefined)
         this.client.send<'delete'>({ op: 'delete', id, createdAt: found.createdAt }, done);
-      else done(this.history.policies.of(id.channel)?.durable ? { ok: true, deleted: false } : notDurable(id.channel));
+      else done(this.isDurable(id.channel) ? { ok: true, deleted: false } : notDurable(id.channel));
     });
   }
 
@@ -120,48 +116,27 @@ export class Consumers {
 
   /** Lists consumers by channel, name and user. A page can be short or empty although more pages follow. */
   list(query: ListQuery, done: (outcome: ConsumerList | Failure) => void): void {
-    const { durable, policies } = this.history;
+    const { client } = this;
     const { channel } = query;
-    const isDurable = channel === '' || policies.of(channel)?.durable;
-    // Consumers outlive the durable rule of their channel.
-    const mayHaveConsumers = isDurable || durable.replicasOf(channel).length > 0;
-    const refusal = !this.isServing ? NOT_READY : mayHaveConsumers ? this.client.versionProblem() : notDurable(channel);
+    const isDurable = channel === '' || this.isDurable(channel);
+    const refusal = !this.isServing ? NOT_READY : isDurable ? client.versionProblem() : client.refusal(channel, true);
     if (refusal !== null) return done(refusal);
-    const [leaderId] = channel === '' ? [] : durable.replicasOf(channel);
-    const nodeIds = leaderId === undefined ? durable.cluster.view.nodeIds : [leaderId];
-    const pages = new Map<string, InventoryPage | null>();
-    if (nodeIds.length === 0) return done(mergePages(pages, query.limit));
-    for (const nodeId of nodeIds)
-      this.listed.send(nodeId, query, (page) => {
-        if (pages.set(nodeId, page).size < nodeIds.length) return;
-        const list = mergePages(pages, query.limit);
-        done(isDurable || query.after !== '' || list.consumers.length > 0 ? list : notDurable(channel));
-      });
+    const leaderId = channel === '' ? undefined : this.service.leaderOf(channel);
+    const nodeIds = leaderId === undefined ? this.service.storageNodes : [leaderId];
+    const merge = (pages: ReadonlyMap<string, NodePage | null>): void => {
+      const list = mergePages(pages, query);
+      done(isDurable || query.after !== '' || list.consumers.length > 0 ? list : notDurable(channel));
+    };
+    if (nodeIds.length === 0) merge(new Map());
+    else this.listed.sendToAll(query, merge, nodeIds);
   }
 
   /** Returns the backend consumers that this node reports in its metrics. */
   metered(): ConsumerInfo[] {
-    return this.leader?.inventory.meteredConsumers() ?? [];
+    return this.monitor.metered(this.registration.handler()?.channels ?? null);
   }
 
   stop(): void {
     this.subscriptions.stop();
-    this.client.stop();
   }
-}
-
-/** The merged page ends where the first node stopped, because that node may have more consumers after it. */
-function mergePages(byNode: ReadonlyMap<string, InventoryPage | null>, limit: number): ConsumerList {
-  const pages = [...byNode.values()].filter((page) => page !== null);
-  const [upTo = null] = pages.flatMap((page) => page.upTo ?? []).sort(compareCursors);
-  const complete = pages
-    .flatMap((page) => page.consumers)
-    .filter((consumer) => upTo === null || compareCursors(cursorOf(consumer), upTo) <= 0)
-    .sort((a, b) => compareCursors(cursorOf(a), cursorOf(b)));
-  return {
-    ok: true,
-    consumers: complete.slice(0, limit),
-    next: complete.length > limit ? cursorOf(complete[limit - 1]) : upTo,
-    unconfirmed: [...byNode.keys()].filter((nodeId) => byNode.get(nodeId) === null).sort(),
-  };
 }

@@ -4,8 +4,8 @@ import type { Message, PublishResult } from '../../message.js';
 import { hash128 } from '../../peers/hash128.js';
 import type { Entry } from '../log/entry-log.js';
 import { formatPosition } from '../log/position.js';
+import type { ConsumerChannel } from './consumer-channel.js';
 import { deadLetterChannelOf, withOrigin } from './dead-letter.js';
-import type { LedChannel } from './led-channel.js';
 import type { Run } from './pending.js';
 import type { ConsumerId } from './protocol.js';
 import type { ConsumerRecord } from './record.js';
@@ -28,7 +28,7 @@ export class DeadLetterMover {
   notBefore = 0;
 
   constructor(
-    private readonly channel: LedChannel,
+    private readonly channel: ConsumerChannel,
     private readonly id: ConsumerId,
     private readonly publish: PublishDurable,
     /** Called when a step has ended. */
@@ -48,8 +48,8 @@ export class DeadLetterMover {
     };
     this.isMoving = true;
     channel.confirm({ ok: true }, (outcome) => {
-      if (outcome === null) return ended();
-      channel.read(run.from, Math.min(run.to, run.from + MESSAGES_PER_STEP - 1), (entries) => {
+      if (outcome === null || !channel.log.isLed) return ended();
+      channel.log.read(run.from, Math.min(run.to, run.from + MESSAGES_PER_STEP - 1), (entries) => {
         if (entries === null) this.notBefore = channel.now + RETRY_MS;
         for (const entry of entries ?? []) {
           remaining++;
@@ -61,7 +61,7 @@ export class DeadLetterMover {
   }
 
   private recordSince(resetAt: number): ConsumerRecord | undefined {
-    const record = this.channel.isLed ? this.channel.find(this.id) : undefined;
+    const record = this.channel.find(this.id);
     return record?.resetAt === resetAt ? record : undefined;
   }
 

@@ -5,9 +5,10 @@
 
 import type { Cancel } from '../../ports.js';
 import type { Entry } from '../log/entry-log.js';
+import type { ConsumerChannel } from './consumer-channel.js';
 import { maxAttemptsOf, originOnly } from './dead-letter.js';
 import { DeadLetterMover, type PublishDurable } from './dead-letter-mover.js';
-import type { LedChannel } from './led-channel.js';
+import type { Losses } from './losses.js';
 import type { Pending } from './pending.js';
 import { isExhausted, reachedLimit, type Survey, surveyOf } from './pool.js';
 import type { ConsumerId, PoolLimit, PulledMessage, Request, Respond, Results } from './protocol.js';
@@ -20,6 +21,7 @@ const MAX_PAUSE_MS = 1000;
 
 export interface DispatcherDeps {
   readonly readAhead: ReadAhead;
+  readonly losses: Losses;
   readonly publish: PublishDurable;
   /** Called when the dispatcher has nothing left to do. */
   finished(): void;
@@ -38,14 +40,12 @@ export class Dispatcher {
   private isReading = false;
   /** A finished dispatcher does not keep its channel in the cache, so it must not use it. */
   private isFinished = false;
-  /** True if no pull has been notified of the current gap, so that one must return even without messages. */
-  private isGapNew = false;
   private surveyed: { pending: Pending; version: number; maxAttempts: number; survey: Survey } | null = null;
   private wakesAt = Number.POSITIVE_INFINITY;
   private cancelTimer: Cancel = () => {};
 
   constructor(
-    private readonly channel: LedChannel,
+    private readonly channel: ConsumerChannel,
     private readonly id: ConsumerId,
     private readonly deps: DispatcherDeps,
   ) {
@@ -68,7 +68,7 @@ export class Dispatcher {
       return;
     }
     const { now } = this.channel;
-    this.skipRemoved(record, now);
+    this.deps.losses.count(this.channel, this.id, record);
     const survey = this.survey(record, now);
     if (survey.exhausted !== undefined) this.mover.move(record, survey.exhausted);
     if (this.isReading) return;
@@ -79,7 +79,7 @@ export class Dispatcher {
   }
 
   private get record(): ConsumerRecord | undefined {
-    const record = this.channel.isLed ? this.channel.find(this.id) : undefined;
+    const record = this.channel.find(this.id);
     return record?.kind === 'pull' ? record : undefined;
   }
 
@@ -99,24 +99,6 @@ export class Dispatcher {
     return this.surveyed.survey;
   }
 
-  /** Forgets the messages that retention has removed. A worker can still finish a leased one, so it stays for now. */
-  private skipRemoved(record: ConsumerRecord, now: number): void {
-    const { beforeOldest, context } = this.channel;
-    let missed = Math.max(0, beforeOldest - record.offset);
-    if (record.pending.runs[0]?.from <= beforeOldest)
-      record.pending.update(0, beforeOldest, (part) => {
-        if (part.leaseEnd > now) return part;
-        missed += part.to - part.from + 1;
-        return null;
-      });
-    if (missed === 0) return;
-    record.offset = Math.max(record.offset, beforeOldest);
-    record.gapAt = record.offset;
-    this.isGapNew = true;
-    context.meter.count('consumer_missed_total', missed);
-    this.channel.save(this.id, record);
-  }
-
   /** Returns the offsets that include the next messages for the waiting pulls, or null if there are none. */
   private availableRange(record: ConsumerRecord, survey: Survey, now: number): { from: number; to: number } | null {
     const maxAttempts = this.maxAttemptsOf(record);
@@ -132,7 +114,7 @@ export class Dispatcher {
     if (survey.hasAvailable && wanted > 0)
       for (const run of record.pending.runs)
         if (run.leaseEnd <= now && !isExhausted(run, maxAttempts)) include(run.from, run.to);
-    include(record.offset + 1, Math.min(this.channel.committed, record.offset + this.roomOf(survey)));
+    include(record.offset + 1, Math.min(this.channel.log.committed, record.offset + this.roomOf(survey)));
     return from === 0 ? null : { from, to };
   }
 
@@ -162,12 +144,12 @@ export class Dispatcher {
   private distribute(record: ConsumerRecord, entries: readonly Entry[]): void {
     const { channel } = this;
     const { now } = channel;
-    this.skipRemoved(record, now);
+    this.deps.losses.count(channel, this.id, record);
     const offer = { entries, last: record.offset + this.roomOf(this.survey(record, now)), next: 0 };
     for (const pull of this.waiting.all()) {
       const result = this.lease(record, offer, pull.request, now);
       if (result.messages.length === 0) return;
-      this.isGapNew = false;
+      record.isGapNew = undefined;
       channel.save(this.id, record);
       channel.confirm<'pull'>({ ok: true, ...result }, this.waiting.remove(pull).respond);
     }
@@ -196,7 +178,7 @@ export class Dispatcher {
       else pending.update(offset, offset, () => ({ attempts, leaseEnd, lease, isUnconfirmed }));
       if (attempts > 1) channel.context.meter.count('consumer_redeliveries_total');
       const position = channel.positionAt(offset);
-      messages.push({ channel: this.id.channel, data, binary, position, attempts, headers: originOnly(headers) });
+      messages.push({ data, binary, position, attempts, headers: originOnly(headers) });
     }
     if (record.offset > before)
       pending.append({ from: before + 1, to: record.offset, attempts: 1, leaseEnd, lease, isUnconfirmed });
@@ -206,10 +188,11 @@ export class Dispatcher {
   /** Responds without messages to the pulls whose time is up. */
   private endWaits(record: ConsumerRecord, survey: Survey): void {
     const { channel } = this;
-    const ended = this.waiting.takeDue(this.isGapNew);
+    const ended = this.waiting.takeDue(record.isGapNew === true);
     if (ended.length === 0) return;
-    this.isGapNew = false;
-    const blockedBy = (record.offset < channel.committed && this.limitOf(survey)) || undefined;
+    if (record.isGapNew) channel.save(this.id, Object.assign(record, { isGapNew: undefined }));
+    const blockedBy = (record.offset < channel.log.committed && this.limitOf(survey)) || undefined;
+    if (blockedBy !== undefined) this.deps.losses.blocked(this.id, blockedBy);
     const outcome = { ok: true, messages: [], gap: record.gapAt !== undefined, blockedBy } as const;
     // An idle worker must not cause writes, but the creation of its consumer must be confirmed.
     for (const { respond } of ended)

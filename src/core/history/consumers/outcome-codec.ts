@@ -1,5 +1,7 @@
 /** Encodes the leader's responses: the length of a JSON header, the header, and the payloads of pulled messages. */
 
+import type { Codec } from '../../peers/request.js';
+import { parseJsonOrNull } from '../../util/json.js';
 import type { Outcome, PulledMessage } from './protocol.js';
 
 type MessageHead = [epoch: string, offset: number, attempts: number, binary: 0 | 1, bytes: number, headers?: string];
@@ -8,7 +10,7 @@ const LENGTH_BYTES = 4;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-export function encodeOutcome(outcome: Outcome | null): Uint8Array {
+function encode(outcome: Outcome | null): Uint8Array {
   const messages = outcome !== null && 'messages' in outcome ? outcome.messages : null;
   let payloadBytes = 0;
   const heads = messages?.map(({ position, attempts, binary, data, headers }): MessageHead => {
@@ -29,21 +31,24 @@ export function encodeOutcome(outcome: Outcome | null): Uint8Array {
   return body;
 }
 
-/** Returns null for a malformed body, so that the request fails instead of the node. */
-export function decodeOutcome(channel: string, body: Uint8Array): Outcome | null {
-  try {
-    let at = LENGTH_BYTES + new DataView(body.buffer, body.byteOffset, body.length).getUint32(0);
-    const outcome = JSON.parse(decoder.decode(body.subarray(LENGTH_BYTES, at)));
-    if (outcome?.messages === undefined) return outcome;
-    const messages = (outcome.messages as MessageHead[]).map(
-      ([epoch, offset, attempts, binary, bytes, headers]): PulledMessage => {
-        at += bytes;
-        const data = body.subarray(at - bytes, at);
-        return { channel, data, binary: binary === 1, position: { epoch, offset }, attempts, headers };
-      },
-    );
-    return { ...outcome, messages };
-  } catch {
-    return null;
-  }
+function decode(body: Uint8Array): Outcome | null | undefined {
+  if (body.length < LENGTH_BYTES) return undefined;
+  let at = LENGTH_BYTES + new DataView(body.buffer, body.byteOffset, body.length).getUint32(0);
+  const outcome = parseJsonOrNull(decoder.decode(body.subarray(LENGTH_BYTES, at))) as Outcome | null;
+  const heads: unknown = (outcome as { messages?: unknown } | null)?.messages;
+  if (heads === undefined) return outcome;
+  if (!Array.isArray(heads) || !heads.every(Array.isArray)) return undefined;
+  const messages = (heads as MessageHead[]).map(([epoch, offset, attempts, binary, bytes, headers]): PulledMessage => {
+    at += bytes;
+    return {
+      data: body.subarray(at - bytes, at),
+      binary: binary === 1,
+      position: { epoch, offset },
+      attempts,
+      headers,
+    };
+  });
+  return at === body.length ? ({ ...outcome, messages } as Outcome) : undefined;
 }
+
+export const OUTCOME_CODEC: Codec<Outcome | null> = { encode, decode };

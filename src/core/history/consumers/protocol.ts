@@ -34,8 +34,8 @@ export interface PullOptions {
 
 /** The fields of each request, apart from the consumer's ID. */
 export interface Requests {
-  /** `holder` identifies the subscription in the cluster. */
-  readonly open: { readonly holder: string; readonly start?: 'oldest' | 'new' };
+  /** `holder` identifies the subscription in the cluster. Shared subscriptions take the one that the result names. */
+  readonly open: { readonly holder: string; readonly start?: 'oldest' | 'new'; readonly shared?: boolean };
   readonly keepAlive: { readonly holder: string };
   /** Acknowledges all messages up to a position. With `holder`, the epoch may be empty. */
   readonly advance: { readonly position: Position; readonly holder?: string };
@@ -59,13 +59,14 @@ export interface Requests {
 }
 
 /** A message as the leader sends it. It has headers only if it is a dead letter. */
-export interface PulledMessage extends Message {
+export interface PulledMessage extends Omit<Message, 'channel'> {
   readonly position: Position;
   /** The number of times that the message has been leased, including this one. */
   readonly attempts: number;
 }
 
 export interface LeasedMessage extends PulledMessage {
+  readonly channel: string;
   /** The token with which the worker acknowledges or releases the message, or extends its lease. */
   readonly lease: string;
 }
@@ -86,7 +87,7 @@ interface LeaseChange {
 
 export interface Results {
   /** The subscription continues after `since`. `gap` is true if unacknowledged messages before it are gone. */
-  readonly open: { readonly since: Position; readonly gap: boolean };
+  readonly open: { readonly since: Position; readonly gap: boolean; readonly holder?: string };
   readonly keepAlive: object;
   readonly advance: object;
   readonly pull: Omit<PullResult, 'messages'> & {
@@ -127,6 +128,12 @@ export const failure = (reason: Failure['reason'], text: string): Failure => ({ 
 
 export const describe = ({ channel, user, name }: ConsumerId): string =>
   `the consumer ${name}${user === '' ? '' : ` of user ${JSON.stringify(user)}`} on ${channel}`;
+
+const SHARED = 'shared.';
+
+/** Returns the holder that all shared subscriptions of a consumer use. It is named after the first one. */
+export const sharedHolderOf = (first: string): string => SHARED + first;
+export const isSharedHolder = (holder: string | undefined): boolean => holder?.startsWith(SHARED) ?? false;
 
 const NAME = /^[\w.:@-]{1,64}$/;
 const MAX_USER_LENGTH = 255;

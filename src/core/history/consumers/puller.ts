@@ -1,7 +1,7 @@
 /** Performs the pulls that workers send to this node. */
 
 import type { CoreContext } from '../../context.js';
-import type { LeaderClient } from './leader-client.js';
+import type { ConsumerClient } from './consumer-client.js';
 import { formatLease, LeaseIds, leaseOfAttempt } from './leases.js';
 import type { ConsumerId, Outcome, PositionRange, PullOptions, PullOutcome } from './protocol.js';
 
@@ -12,7 +12,7 @@ export class Puller {
 
   constructor(
     private readonly context: CoreContext,
-    private readonly client: LeaderClient,
+    private readonly client: ConsumerClient,
     private readonly isReady: () => boolean,
   ) {
     this.leaseIds = new LeaseIds(context.boot);
@@ -52,7 +52,7 @@ export class Puller {
       lease = leaseOfAttempt(first, attempt);
       return { ...options, op: 'pull', id, lease } as const;
     };
-    this.client.sendAttempts<'pull'>(id, requestFor, (outcome) => {
+    this.client.sendAttempts<'pull'>({ op: 'pull', id }, requestFor, (outcome) => {
       if (!outcome.ok) {
         if (outcome.reason === 'unavailable' && lease !== 0) this.giveBack(id, [], lease);
         return done(outcome);
@@ -61,7 +61,7 @@ export class Puller {
         const isWanted = isHeld && !isCancelled();
         if (!isWanted && outcome.messages.length > 0) this.giveBack(id, rangesOf(outcome, lease), lease);
         const messages = (isWanted ? outcome.messages : []).map((message) =>
-          Object.assign(message, { lease: formatLease(message.position, lease) }),
+          Object.assign(message, { channel: id.channel, lease: formatLease(message.position, lease) }),
         );
         done({ ok: true, messages, gap: outcome.gap, ...(outcome.blockedBy && { blockedBy: outcome.blockedBy }) });
       };

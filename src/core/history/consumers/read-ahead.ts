@@ -4,7 +4,7 @@
  */
 
 import type { Entry } from '../log/entry-log.js';
-import type { LedChannel } from './led-channel.js';
+import type { ConsumerChannel } from './consumer-channel.js';
 
 /** A read covers this many times the requested offsets, as far as they fit in one page. */
 const FACTOR = 10;
@@ -13,28 +13,27 @@ const MAX_ENTRIES = 4000;
 const MAX_PAGES = 16;
 
 export class ReadAhead {
-  private readonly pages = new Map<string, { readonly channel: LedChannel; readonly entries: readonly Entry[] }>();
+  private readonly pages = new Map<string, { readonly channel: ConsumerChannel; readonly entries: readonly Entry[] }>();
 
   /** Reads consecutive retained entries for a consumer. `done` may be called at once, and receives null on failure. */
   read(
-    channel: LedChannel,
+    channel: ConsumerChannel,
     name: string,
     from: number,
     to: number,
     done: (entries: readonly Entry[] | null) => void,
   ): void {
-    const { stream, state, term } = channel;
-    const key = `${stream.name} ${name}`;
+    const { log } = channel;
+    const key = `${log.name} ${name}`;
     const kept = this.pages.get(key);
     const start = kept?.channel === channel ? from - kept.entries[0].offset : -1;
     const count = to - from + 1;
-    if (kept !== undefined && start >= 0 && start + count <= kept.entries.length && from >= stream.firstOffset)
+    if (kept !== undefined && start >= 0 && start + count <= kept.entries.length && from >= log.firstOffset)
       return done(kept.entries.slice(start, start + count));
     this.pages.delete(key);
-    const last = Math.min(state.committed, Math.max(to, from + Math.min(MAX_ENTRIES, FACTOR * count) - 1));
-    term.pages.loadPage(stream, from, last, (page) => {
-      if (typeof page === 'string') return done(null);
-      const { entries } = page;
+    const last = Math.min(log.committed, Math.max(to, from + Math.min(MAX_ENTRIES, FACTOR * count) - 1));
+    log.read(from, last, (entries) => {
+      if (entries === null) return done(null);
       if (entries.length > count) this.pages.set(key, { channel, entries });
       if (this.pages.size > MAX_PAGES) this.pages.delete(this.pages.keys().next().value!);
       done(entries);

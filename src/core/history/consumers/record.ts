@@ -14,12 +14,17 @@ export interface ConsumerRecord {
   start: number;
   /** The consumer is notified of a gap until it acknowledges a message after this offset. */
   gapAt?: number;
+  /** True if no pull has been notified of the gap, so that one must return even without messages. */
+  isGapNew?: true;
+  /** The number of missed messages (losses.ts). For a subscription, it includes those up to `countedUpTo`. */
+  missed?: number;
+  countedUpTo?: number;
   /** The time of the creation. It is absent if a release before 0.6.0 created the consumer. */
   readonly createdAt?: number;
   /** The time of the creation or the last reset, and the approximate time of the last use. */
   resetAt: number;
   usedAt: number;
-  /** The current subscription, as the instance ID of its node and a counter. */
+  /** The current subscription, as the instance ID of its node and a counter, or the holder of the shared ones. */
   holder?: string;
   maxAttempts?: number;
   deadLetterChannel?: string;

@@ -14,7 +14,7 @@ import type {
 } from '../../message.js';
 import type { Cancel, Subscriber } from '../../ports.js';
 import type { ClientParts } from '../client/parts.js';
-import type { LeaderClient } from './leader-client.js';
+import type { ConsumerClient } from './consumer-client.js';
 import { type ConsumerId, type Failure, failure, type Outcome, validateConsumerUser } from './protocol.js';
 
 /** How often a replay may start again because retention has overtaken it. */
@@ -51,7 +51,7 @@ export class ConsumerSubscriptions {
   constructor(
     private readonly context: CoreContext,
     private readonly history: ClientParts,
-    private readonly leader: LeaderClient,
+    private readonly leader: ConsumerClient,
   ) {}
 
   subscribe(

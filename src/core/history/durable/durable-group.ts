@@ -4,9 +4,8 @@
  */
 
 import type { CoreContext } from '../../context.js';
-import { DURABLE, DURABLE_INCREMENTAL, STREAMS } from '../../features.js';
+import { DURABLE, DURABLE_INCREMENTAL } from '../../features.js';
 import type { DurableBatch } from '../../frames/durable.js';
-import { resumableChannelOf } from '../../internal-names.js';
 import type { Peer } from '../../peers/peer.js';
 import { ofFeature, PeerRequest } from '../../peers/request.js';
 import { notReady, overloaded, type PublishRefusal } from '../../publish-refusal.js';
@@ -15,10 +14,6 @@ import { APPEND_REFUSED, type AppendRequest } from '../leader/leader.js';
 import { READ_REFUSED, type ReadReply, type ReadRequest } from '../leader/read-handler.js';
 import type { AppendCallback } from '../log/leader-state.js';
 import type { RosterObstacle } from './model/status.js';
-import type { StreamRequest } from './resumable/requests.js';
-import { ResumableClient } from './resumable/resumable-client.js';
-import type { Respond } from './resumable/resumable-leader.js';
-import type { StreamTotals } from './resumable/sweeper.js';
 import { ClusterState } from './roster/cluster-state.js';
 import type { RosterUpdate } from './roster/roster-coordinator.js';
 import { obstacleOf } from './roster/roster-plan.js';
@@ -30,7 +25,6 @@ export class DurableGroup implements ReplicationGroup {
   readonly cluster: ClusterState;
   /** Null on a gateway, which is a node without a data directory. */
   readonly storage: StorageNode | null;
-  readonly resumable: ResumableClient;
   /** The coordinator sends its updates to the gateways, and a gateway asks for one when it connects. */
   private readonly gatewayUpdate: PeerRequest<{ readonly from: string; readonly update: RosterUpdate }, null>;
   private readonly gatewayJoined: PeerRequest<null, null>;
@@ -53,11 +47,6 @@ export class DurableGroup implements ReplicationGroup {
     this.subscribed = new PeerRequest(rpc, ofFeature(DURABLE_INCREMENTAL, 'subscribed'), (channel, respond) =>
       respond(channels.hasSubscribers(channel) || peers.unsynced().length > 0),
     );
-    this.resumable = new ResumableClient(context, owner.host, {
-      leaderOf: (channel) => this.replicasOf(channel)[0],
-      whyWaiting: (channel) => this.streamsUnsupported() ?? this.refusal(channel)?.text,
-      serve: (...request) => this.serveResumable(...request),
-    });
     this.storage = ports.store
       ? new StorageNode(context, owner, this.cluster, ports.store, {
           updateGateway: (nodeId, update) =>
@@ -129,7 +118,6 @@ export class DurableGroup implements ReplicationGroup {
   /** Returns true once a leaving node has transferred its channels, or all that can be transferred. */
   handedOver(): boolean {
     const { obstacle, transfer, placement } = this.cluster;
-    if (this.resumable.writes > 0 && obstacle === null) return false;
     if (this.storage === null || (placement !== null && this.term === null)) return true;
     // A goodbye could overtake the update that settles the roster, and the others would then still need this disk.
     if (transfer === 'complete' && this.storage.agent.coordinator.unconfirmedUpdates > 0) return false;
@@ -137,7 +125,6 @@ export class DurableGroup implements ReplicationGroup {
   }
 
   stop(): void {
-    this.resumable.stop();
     this.storage?.stop();
   }
 
@@ -192,25 +179,6 @@ export class DurableGroup implements ReplicationGroup {
     const hasNoRoom = this.fullReplicaOf(channel) !== undefined && term?.cache.get(channel).term === 0;
     if (term === null || (hasNoRoom && term.leadership.transfer !== 'running')) reply(READ_REFUSED);
     else term.read(request, reply);
-  }
-
-  private serveResumable(request: StreamRequest, data: Uint8Array, respond: Respond): void {
-    const { term } = this;
-    if (!term?.isIncremental || this.streamsUnsupported() !== undefined) return respond(null);
-    const full = this.fullReplicaOf(resumableChannelOf(request.name));
-    const diskProblem = full === undefined ? null : `the disk of ${full} has less free space than storage.minFreeBytes`;
-    term.needResumable().serve(request, data, diskProblem, respond);
-  }
-
-  private streamsUnsupported(): string | undefined {
-    const lacking = this.owner.host.peers.lacking(STREAMS);
-    if (lacking.length === 0) return undefined;
-    return `streams need release 0.5.0 on all nodes; upgrade ${lacking.map(({ nodeId }) => nodeId).join(', ')}`;
-  }
-
-  /** The resumable streams in this node's store, as of the last scan. */
-  get streamTotals(): StreamTotals {
-    return this.term?.resumable?.sweeper.totals ?? { streams: 0, bytes: 0 };
   }
 
   receive(peer: Peer, batch: DurableBatch): void {

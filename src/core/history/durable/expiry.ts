@@ -3,8 +3,8 @@
  * Cached channels are visited every few seconds, and the others are found by a scan of the store when one of them is due.
  */
 
-import { isResumableChannel } from '../../internal-names.js';
-import { RESUMABLE_RULE } from '../log/policy.js';
+import { isInternalChannel } from '../../internal-names.js';
+import { UNLIMITED_RULE } from '../log/policy.js';
 import type { ChannelReplica } from './disk/channel-replica.js';
 import type { ChannelSummary, Head } from './model/store.js';
 import { type DurableLeaderState, stateOf } from './replication/durable-leader-state.js';
@@ -27,8 +27,6 @@ const CROWDED_TTL_MS = 10_000;
 type Retained = Pick<Head, 'firstOffset' | 'lastOffset' | 'firstTime' | 'lastTime'>;
 
 export class Expiry {
-  /** True once a scan has found a resumable stream. Those expire as a whole (resumable/lifetime.ts). */
-  hasResumable = false;
   private readonly startedAt: number;
   private walk: Iterator<ChannelReplica> | null = null;
   /** The earliest time at which a channel outside the cache needs a visit, and the earliest start of the next scan. */
@@ -94,7 +92,7 @@ export class Expiry {
     if (replica.leaderState === null) return;
     this.dueAt = Math.min(this.dueAt, clock.now() + this.dueIn(replica));
     const isOutdated = replica.touchedAt - replica.savedTouchedAt > tuning.historyMetaTtlMs / 4;
-    const isRead = isResumableChannel(replica.name) && replica.touchedAt > replica.savedTouchedAt;
+    const isRead = isInternalChannel(replica.name) && replica.touchedAt > replica.savedTouchedAt;
     if (isRead || (isOutdated && replica.log.first === undefined)) replica.save();
   }
 
@@ -121,7 +119,6 @@ export class Expiry {
 
   private isDue({ channel, head }: ChannelSummary): boolean {
     const { term } = this;
-    this.hasResumable ||= isResumableChannel(channel);
     if (term.replicasOf(channel)[0] !== term.context.selfId || term.cache.find(channel)?.leaderState) return false;
     const { size, ttlMs } = term.ruleFor(channel, head);
     const dueIn = this.timeUntilDue(head, size, ttlMs, term.retention.ageOf(head.touchedAt));
@@ -148,8 +145,8 @@ export class Expiry {
     if (lastOffset === 0 && this.crowdedAt !== null) return Math.min(historyMetaTtlMs, CROWDED_TTL_MS) - idleMs;
     const graceIn = this.startedAt + Math.min(RECONNECT_MS, historyMetaTtlMs) - context.clock.now();
     // A channel outlives its purged entries, so that they have expired on a returning disk when the channel is gone.
-    // The entries of a resumable stream never expire, so its channel stays only for `historyMetaTtlMs`.
-    const purgedMs = ttlMs === RESUMABLE_RULE.ttlMs ? 0 : ttlMs;
+    // The entries of an internal channel never expire, so it stays only for `historyMetaTtlMs`.
+    const purgedMs = ttlMs === UNLIMITED_RULE.ttlMs ? 0 : ttlMs;
     return Math.max(graceIn, historyMetaTtlMs - idleMs, lastOffset === 0 ? 0 : purgedMs - lastAgeMs);
   }
 

@@ -20,8 +20,6 @@ const STATES = { running: 'transferring', blocked: 'degraded', complete: 'settle
 export class StorageNode {
   readonly disk: LocalDisk;
   readonly agent: RosterAgent;
-  /** Called about once per second. */
-  onTick = (): void => {};
   private wasDamaged = false;
   /** The number of channels whose acknowledged messages this node has set aside. */
   private diverged = 0;
@@ -103,7 +101,6 @@ export class StorageNode {
     const { term } = this.agent;
     if (hasAged) term?.expiry.rescan();
     if (term?.isActive) term.tick();
-    this.onTick();
     this.owner.reserveMemory(this.disk.cache.bytes);
   }
 

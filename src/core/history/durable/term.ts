@@ -23,7 +23,6 @@ import { ReplicaReader } from './replication/replica-reader.js';
 import { SegmentHandler } from './replication/segment-handler.js';
 import type { TermLink } from './replication/term-link.js';
 import { type TermDeps, TermScope } from './replication/term-scope.js';
-import { ResumableLeader } from './resumable/resumable-leader.js';
 import { DurableLeadership } from './takeover/durable-leadership.js';
 
 export class Term extends TermScope {
@@ -35,9 +34,7 @@ export class Term extends TermScope {
   readonly leaderCheck: LeaderCheck;
   readonly expiry: Expiry;
   readonly pages: PageLoader;
-  /** Null until this node is known to store or lead a resumable stream. */
-  resumable: ResumableLeader | null = null;
-  private readonly reader: ReplicaReader;
+  readonly reader: ReplicaReader;
 
   constructor(definition: TermDefinition, context: CoreContext, owner: GroupOwner, deps: TermDeps) {
     super(definition, context, owner, deps);
@@ -122,13 +119,6 @@ export class Term extends TermScope {
   tick(): void {
     this.leadership.tick();
     this.expiry.step();
-    if (this.isIncremental && (this.expiry.hasResumable || this.resumable)) this.needResumable().sweeper.tick();
-  }
-
-  needResumable(): ResumableLeader {
-    const { leadership, replicator, reader, readHandler } = this;
-    this.resumable ??= new ResumableLeader({ term: this, leadership, replicator, reader, readHandler });
-    return this.resumable;
   }
 
   end(): void {

@@ -9,7 +9,7 @@ import { Pattern } from '../../pattern.js';
 export type RuleSet = readonly HistoryRule[];
 
 /** The rule of every channel that stores a resumable stream. Its limits are never reached. */
-export const RESUMABLE_RULE: HistoryRule = { channels: [], size: 1e9, ttlMs: 3e12, presence: false, durable: true };
+export const UNLIMITED_RULE: HistoryRule = { channels: [], size: 1e9, ttlMs: 3e12, presence: false, durable: true };
 
 type Patterns = readonly { readonly pattern: Pattern; readonly rule: HistoryRule }[];
 
@@ -50,7 +50,7 @@ export class HistoryPolicies {
 
   /** Returns the channel's policy, even if it retains no messages. */
   match(channel: string): HistoryRule | null {
-    if (isResumableChannel(channel)) return RESUMABLE_RULE;
+    if (isResumableChannel(channel)) return UNLIMITED_RULE;
     // Invalid channel names, such as the internal names of patterns, have no history. A peer closes the link if a
     // request contains such a name.
     if (this.sets.length === 0 || validateChannelName(channel) !== null) return null;

@@ -1,21 +1,16 @@
 /** Tests the limits of named consumers that are not settings. */
 import t from 'tap';
-import { LeaderClient } from '../../../../src/core/history/consumers/leader-client.js';
+import { ConsumerClient } from '../../../../src/core/history/consumers/consumer-client.js';
 import { type Outcome, type Respond, validateConsumerName } from '../../../../src/core/history/consumers/protocol.js';
+import { LeaderClient } from '../../../../src/core/history/durable/service/leader-client.js';
 
 /** Returns a client on the channel's leader. Its requests stay open until the test responds to them. */
 function openClient() {
   const context = { selfId: 'a', clock: { now: () => 0, after: () => () => {} }, tuning: { subscribeTimeoutMs: 1000 } };
-  const owner = {
-    policies: { of: () => ({ durable: true }) },
-    host: { rpc: { handle: () => {} }, peers: { lacking: () => [] }, supports: () => true },
-  };
-  const durable = { cluster: { view: { isIncremental: true } }, refusal: () => null, replicasOf: () => ['a'] };
+  const service = { outdatedNodes: () => null, whyWaiting: () => null };
   const open: Respond[] = [];
-  const serve = (_request: unknown, respond: Respond) => open.push(respond);
-  const client = new LeaderClient(
-    ...([context, owner, durable, serve] as unknown as ConstructorParameters<typeof LeaderClient>),
-  );
+  const request = { send: (_nodeId: string, _request: unknown, respond: Respond) => open.push(respond) };
+  const client = new ConsumerClient(context, service, new LeaderClient(context.clock, request, () => 'a'), () => true);
   /** Sends requests, and returns the outcomes of those that ended at once. */
   const send = (user: string, count: number): Outcome[] => {
     const outcomes: Outcome[] = [];
@@ -26,7 +21,7 @@ function openClient() {
   return { open, send };
 }
 
-t.test('LeaderClient: a node has at most 65,536 open requests, and clients may use half of them', async (t) => {
+t.test('ConsumerClient: a node has at most 65,536 open requests, and clients may use half of them', async (t) => {
   const { open, send } = openClient();
   const refusal = (limit: number) => [
     { ok: false, reason: 'unavailable', text: `this node has ${limit} open consumer requests` },

@@ -1,6 +1,6 @@
 /** Where the durable channels are during one term. Every member knows this, including those without a data directory. */
 
-import { isResumableChannel } from '../../../internal-names.js';
+import { isInternalChannel } from '../../../internal-names.js';
 import type { Ring } from '../../../peers/ring.js';
 import { HistoryPolicies, hasDurableRule, type RuleSet } from '../../log/policy.js';
 import { type Disk, openRosters, type Roster, type RosterLog, ringOf, ruleSetsOf } from './roster.js';
@@ -78,7 +78,7 @@ export class Placement {
 
   /** Returns true if publishes may have bypassed the channel's log between the term `since` and this one. */
   wasBypassed(channel: string, since: number): boolean {
-    if (isResumableChannel(channel)) return false;
+    if (isInternalChannel(channel)) return false;
     if (this.roster.followsBypass && since < this.number) return true;
     return this.earlier.some(
       ({ roster, rules }) =>

@@ -104,7 +104,7 @@ export interface StoredChannel {
   readonly channel: string;
   /** The head and the attachments when the handle was opened. The head is null if the channel was not stored. */
   readonly head: Head | null;
-  /** Small named values that are replicated with the channel, such as the position of a consumer. */
+  /** Small named values that are replicated with the channel, in which applications keep their state. */
   readonly attachments: ReadonlyMap<string, Uint8Array>;
   /** The approximate size of the stored entries now. */
   readonly bytes: number;

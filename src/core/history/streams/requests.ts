@@ -3,7 +3,7 @@
  * is never trimmed, checks conditions on each append, and can be closed. See docs/internals/resumable-streams.md.
  */
 
-import type { Position } from '../../../message.js';
+import type { Position } from '../../message.js';
 
 export interface StreamSettings {
   /** Describes the data to readers. The core only stores it. */
@@ -52,6 +52,7 @@ export interface StreamRequest {
   readonly by: number;
   readonly id: number;
   readonly action: Write | Read;
+  readonly data: Uint8Array;
 }
 
 export interface Written {

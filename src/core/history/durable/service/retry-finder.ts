@@ -2,7 +2,6 @@
 
 import type { ChannelReplica } from '../disk/channel-replica.js';
 import type { ReplicaReader } from '../replication/replica-reader.js';
-import type { StreamRequest } from './requests.js';
 
 /** A write is retried for less than this time, so older entries need not be searched. */
 const SEARCH_MS = 60_000;
@@ -15,20 +14,21 @@ export type Found = number | 'none' | 'unknown' | 'unreadable';
 /** Calls `done` with the entry's offset. The call is synchronous unless a later write of the same node came first. */
 export function findEarlierAttempt(
   reader: ReplicaReader,
-  stream: ChannelReplica,
-  { by, id }: StreamRequest,
+  replica: ChannelReplica,
+  by: number,
+  id: number,
   done: (found: Found) => void,
 ): void {
-  const latest = stream.log.publishers.find((publisher) => publisher.by === by);
+  const latest = replica.log.publishers.find((publisher) => publisher.by === by);
   if (latest === undefined || latest.seq < id) return done('none');
   if (latest.seq === id) return done(latest.offset);
   const searchBefore = (end: number): void => {
-    const first = Math.max(stream.firstOffset, end - STEP_ENTRIES);
-    if (first >= end) done(stream.firstOffset === 1 ? 'none' : 'unknown');
+    const first = Math.max(replica.firstOffset, end - STEP_ENTRIES);
+    if (first >= end) done(replica.firstOffset === 1 ? 'none' : 'unknown');
     else search(first, first, end - 1, false);
   };
   const search = (first: number, from: number, to: number, isOldEnough: boolean): void =>
-    reader.read(stream, { from, to }, PAGE_BYTES, (page) => {
+    reader.read(replica, { from, to }, PAGE_BYTES, (page) => {
       if (page === null || page.length === 0) return done('unreadable');
       const at = page.findIndex((entry) => entry.by === by && entry.seq === id);
       const isLast = isOldEnough || page[0].ageMs > SEARCH_MS;
@@ -37,5 +37,5 @@ export function findEarlierAttempt(
       else if (isLast) done('none');
       else searchBefore(first);
     });
-  searchBefore(stream.lastOffset + 1);
+  searchBefore(replica.lastOffset + 1);
 }

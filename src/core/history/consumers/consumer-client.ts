@@ -1,0 +1,93 @@
+/** Sends the requests of consumers to the leaders of their channels. */
+
+import type { CoreContext } from '../../context.js';
+import { CONSUMERS } from '../../features.js';
+import { READ_ERRORS } from '../../message.js';
+import type { LeaderClient } from '../durable/service/leader-client.js';
+import type { LogService } from '../durable/service/log-service.js';
+import {
+  type ConsumerId,
+  describe,
+  type Failure,
+  failure,
+  type Operation,
+  type Outcome,
+  type Request,
+} from './protocol.js';
+import { Stamps } from './repeats.js';
+
+/** The maximum number of requests, including waiting pulls, that one node has open. Clients may use half of them. */
+const MAX_REQUESTS = 65_536;
+/** The requests that must not take effect twice. */
+const STAMPED: readonly Operation[] = ['open', 'release', 'extend', 'reset'];
+
+export class ConsumerClient {
+  private readonly stamps: Stamps;
+
+  constructor(
+    private readonly context: CoreContext,
+    private readonly service: LogService,
+    private readonly client: LeaderClient<Request, Outcome>,
+    private readonly isDurable: (channel: string) => boolean,
+  ) {
+    this.stamps = new Stamps(context.boot);
+  }
+
+  /** Calls `done` once, possibly before it returns. */
+  send<Op extends Operation>(request: Request<Op>, done: (outcome: Outcome<Op>) => void): void {
+    const { id, op } = request;
+    if (!STAMPED.includes(op)) return this.sendAttempts({ op, id }, () => request, done);
+    const { stamp, end } = this.stamps.begin(id);
+    this.sendAttempts<Op>(
+      { op, id },
+      () => ({ ...request, stamp: stamp() }),
+      (outcome) => {
+        end();
+        // A leader before 0.6.0 does not list the refused messages.
+        done('leased' in outcome ? Object.assign({ refused: [] }, outcome) : outcome);
+      },
+    );
+  }
+
+  /** Like `send`, for a request that differs in each attempt. */
+  sendAttempts<Op extends Operation>(
+    { op, id }: { readonly op: Operation; readonly id: ConsumerId },
+    requestFor: (attempt: number) => Request<Op>,
+    done: (outcome: Outcome<Op>) => void,
+  ): void {
+    const limit = id.user === '' ? MAX_REQUESTS : MAX_REQUESTS / 2;
+    if (this.client.size >= limit) return done(failure('unavailable', `this node has ${limit} open consumer requests`));
+    this.client.send({
+      channel: id.channel,
+      timeoutMs: this.context.tuning.subscribeTimeoutMs,
+      requestFor: requestFor as (attempt: number) => Request,
+      refusal: () => this.refusal(id.channel, op === 'delete'),
+      failure: (why) =>
+        failure(
+          'unavailable',
+          why === 'stopped' ? READ_ERRORS.not_ready : `cannot reach ${describe(id)}: ${READ_ERRORS.unavailable}`,
+        ),
+      done: done as (outcome: Outcome) => void,
+    });
+  }
+
+  /** Returns the failure for a cluster in which a node lacks the feature, or null. */
+  versionProblem(feature = CONSUMERS, requirement = 'consumers require lumesh 0.5.0'): Failure | null {
+    const outdated = this.service.outdatedNodes(feature);
+    const nodes = outdated?.join(', ') || 'the older nodes';
+    return outdated && failure('unavailable', `${requirement} or later on all nodes; upgrade ${nodes}`);
+  }
+
+  /** Consumers outlive the durable rule of their channel, and can then still be listed and deleted. */
+  refusal(channel: string, needsNoRule: boolean): Failure | null {
+    if (!this.isDurable(channel) && !(needsNoRule && this.service.isAvailable)) return notDurable(channel);
+    const waiting = this.service.whyWaiting(channel);
+    return this.versionProblem() ?? (waiting === null ? null : failure('unavailable', waiting));
+  }
+}
+
+export const notDurable = (channel: string): Failure =>
+  failure(
+    'invalid',
+    `consumers require a durable channel, but ${channel} is not durable; add it to a history rule with durable: true`,
+  );

@@ -1,0 +1,166 @@
+/** This node's durable channels in one term, as an application's handler sees them. */
+
+import type { CoreContext } from '../../../context.js';
+import type { HistoryRule } from '../../../mesh-options.js';
+import type { ChannelSummary, Head } from '../model/store.js';
+import { type DurableLeaderState, stateOf } from '../replication/durable-leader-state.js';
+import type { Term } from '../term.js';
+import { LedChannel } from './led-channel.js';
+
+const SCAN_PAGE = 250;
+/** A scan pauses after each page, for this multiple of the time that the page took, and at least for the minimum. */
+const PAUSE_FACTOR = 4;
+const MIN_PAUSE_MS = 5;
+
+/** The newest state of a channel on this node, which need not lead it. */
+export interface ChannelView {
+  readonly head: Head;
+  readonly attachments: ReadonlyMap<string, Uint8Array>;
+  readonly idleMs: number;
+}
+
+export interface ScanVisitor {
+  /** The scan covers the channels whose names begin with this. */
+  readonly prefix: string;
+  /** Receives the stored channels in the order of their names. */
+  visit(page: readonly ChannelSummary[]): void;
+  /** Not called if the term ends first. */
+  end(): void;
+}
+
+export class LedChannels {
+  readonly context: CoreContext;
+  readonly startedAt: number;
+  private readonly opened = new WeakMap<DurableLeaderState, LedChannel>();
+
+  constructor(private readonly term: Term) {
+    this.context = term.context;
+    this.startedAt = term.context.clock.now();
+  }
+
+  /** The cluster's running time in whole milliseconds, which continues through a change of the leader. */
+  get runningTime(): number {
+    return this.term.retention.runningMs ?? 0;
+  }
+
+  get wallTime(): number {
+    return this.term.deps.store.wallTime();
+  }
+
+  /** True if no missing disk can have a newer state of any channel. */
+  get isSettled(): boolean {
+    return this.term.isSettled;
+  }
+
+  /** True while channels that this node leads may still be missing from its store. */
+  get isTransferring(): boolean {
+    return this.term.leadership.transfer === 'running';
+  }
+
+  ruleOf(name: string): HistoryRule | null {
+    return this.term.owner.policies.of(name);
+  }
+
+  leads(name: string): boolean {
+    return this.term.replicasOf(name)[0] === this.context.selfId;
+  }
+
+  /** Returns why the channel's replicas accept no more data, or null. */
+  diskProblem(name: string): string | null {
+    const full = this.term.replicasOf(name).find((nodeId) => this.term.deps.isFull(nodeId));
+    return full === undefined ? null : `the disk of ${full} has less free space than storage.minFreeBytes`;
+  }
+
+  /** Returns true if this node leads the channel and has no replica of it, so that `open` may create it. */
+  isNew(name: string): boolean {
+    const replica = this.term.cache.get(name);
+    return replica.term === 0 && this.term.leadership.isAssigned(replica);
+  }
+
+  /** Returns true if this node leads the channel and the term's reports show that no node has it. */
+  isAbsent(name: string): boolean {
+    return this.isNew(name) && this.term.leadership.isAbsent(this.term.cache.get(name));
+  }
+
+  /** Like `LedChannel.confirm`, for a channel that is absent. It stores nothing. */
+  confirmAbsent(name: string, done: (isConfirmed: boolean) => void): void {
+    this.term.leaderCheck.confirm(this.term.cache.get(name), done);
+  }
+
+  /**
+   * Calls `done` once, possibly before it returns, when this node has taken over or created the channel. It receives null
+   * if this node does not lead the channel.
+   */
+  open(name: string, done: (channel: LedChannel | null) => void): void {
+    const { term } = this;
+    if (term.hasEnded) return done(null);
+    const replica = term.cache.get(name);
+    const state = term.leadership.leaderStateOf(replica);
+    if (!term.leadership.isAssigned(replica)) return done(null);
+    if (state?.ready) {
+      term.expiry.trim(replica);
+      return done(this.find(name));
+    }
+    if (replica.term === 0) replica.setRule(term.ruleFor(name, { size: replica.maxEntries, ttlMs: replica.ttlMs }));
+    term.leader.park(
+      replica,
+      () => this.open(name, done),
+      () => done(null),
+    );
+  }
+
+  /** Returns the channel if it is in the cache and this node has begun to lead it. */
+  find(name: string): LedChannel | null {
+    const replica = this.term.cache.find(name);
+    const state = replica && stateOf(replica);
+    if (!state || this.term.hasEnded) return null;
+    const channel = this.opened.get(state) ?? new LedChannel(this.term, replica, state);
+    this.opened.set(state, channel);
+    return channel;
+  }
+
+  /** Returns true if the stored channel can have attachments, without reading them. */
+  mayHaveAttachments({ channel, head }: ChannelSummary): boolean {
+    return (this.term.cache.find(channel) ?? head).revision > 0;
+  }
+
+  /** Reads a channel without adding it to the cache. Returns null if this node has no replica. */
+  peek(name: string): ChannelView | null {
+    const { cache, deps, retention } = this.term;
+    const cached = cache.find(name);
+    const { head, attachments } = cached
+      ? { head: cached.head(), attachments: cached.attachments }
+      : deps.store.open(name);
+    return head && { head, attachments, idleMs: cached?.idleMs ?? retention.ageOf(head.touchedAt) };
+  }
+
+  /** Reports the age of an entry, or null if this node does not hold it. `done` is called later. */
+  ageOf(name: string, offset: number, done: (ageMs: number | null) => void): void {
+    const { cache, retention } = this.term;
+    cache.get(name).read(offset, offset, 1, ([entry]) => done(entry ? retention.ageOf(entry.time) : null));
+  }
+
+  /** Lists one page of the stored channels after a name. */
+  list(after: string, done: (page: readonly ChannelSummary[], isLast: boolean) => void): void {
+    this.term.deps.store.list(after, SCAN_PAGE, (page) => done(page, page.length < SCAN_PAGE));
+  }
+
+  /** Visits the stored channels in the background. Each page waits until the changes of the previous one are on disk. */
+  scan(visitor: ScanVisitor): void {
+    const { term } = this;
+    const { clock } = this.context;
+    const continueAfter = (after: string, limit: number): void =>
+      term.deps.store.list(after, limit, (stored) => {
+        if (term.hasEnded) return;
+        const startedAt = clock.now();
+        const page = stored.filter(({ channel }) => channel.startsWith(visitor.prefix));
+        visitor.visit(page);
+        if (page.length < limit) return visitor.end();
+        const pauseMs = Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * (clock.now() - startedAt));
+        const next = (): unknown => term.hasEnded || continueAfter(page.at(-1)!.channel, SCAN_PAGE);
+        term.journal.afterSync(() => clock.after(pauseMs, next));
+      });
+    // The first page is small, because most stores have no channel with the prefix.
+    continueAfter(visitor.prefix, visitor.prefix === '' ? SCAN_PAGE : 1);
+  }
+}

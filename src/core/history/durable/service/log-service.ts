@@ -1,0 +1,116 @@
+/**
+ * Offers durable channels to applications that keep their own state with a channel. An application registers a codec and
+ * a handler, and its requests reach the handler on the channel's leader. See docs/internals/log-service.md.
+ */
+
+import type { CoreContext } from '../../../context.js';
+import { PeerRequest, type RequestType } from '../../../peers/request.js';
+import type { Cancel } from '../../../ports.js';
+import type { GroupOwner } from '../../leader/group.js';
+import type { DurableGroup } from '../durable-group.js';
+import type { Term } from '../term.js';
+import { LeaderClient } from './leader-client.js';
+import { LedChannels } from './led-channels.js';
+
+const TICK_MS = 1000;
+
+/** An application's part on the leader. Each term gets a new one, so it never has to recover from a change of roles. */
+export interface Handler<Request, Response> {
+  /** Responds with null if the sender must try again, possibly with another leader. */
+  handle(request: Request, respond: (response: Response | null) => void): void;
+  /** Runs about once per second. */
+  tick(): void;
+}
+
+export interface Registration<Request, Response, Served> {
+  readonly client: LeaderClient<Request, Response>;
+  /** Returns the handler of the current term, or null if this node leads no channels now. */
+  handler(): Served | null;
+}
+
+export class LogService {
+  private readonly registrations: Registration<never, unknown, Handler<never, unknown>>[] = [];
+  private led: { readonly term: Term; readonly channels: LedChannels } | null = null;
+  private cancelTimer: Cancel = () => {};
+
+  constructor(
+    private readonly context: CoreContext,
+    private readonly owner: GroupOwner,
+    private readonly durable: DurableGroup,
+  ) {
+    if (durable.storage !== null) this.tick();
+  }
+
+  register<Request, Response, Served extends Handler<Request, Response>>(
+    type: RequestType<Request, Response | null>,
+    createHandler: (channels: LedChannels) => Served,
+  ): Registration<Request, Response, Served> {
+    let current: { readonly channels: LedChannels; readonly served: Served } | null = null;
+    const handler = (): Served | null => {
+      const { channels } = this;
+      if (channels !== current?.channels) current = channels && { channels, served: createHandler(channels) };
+      return current?.served ?? null;
+    };
+    const request = new PeerRequest(this.owner.host.rpc, type, (body, respond) => {
+      const served = handler();
+      if (served === null) respond(null);
+      else served.handle(body, respond);
+    });
+    const client = new LeaderClient(this.context.clock, request, (channel) => this.leaderOf(channel));
+    const registration = { client, handler };
+    this.registrations.push(registration as never);
+    return registration;
+  }
+
+  /** A term with a release before 0.5.0 would not replicate the applications' state. */
+  private get channels(): LedChannels | null {
+    const term = this.durable.storage?.agent.term;
+    if (!term?.isActive || !term.isIncremental) this.led = null;
+    else if (this.led?.term !== term) this.led = { term, channels: new LedChannels(term) };
+    return this.led?.channels ?? null;
+  }
+
+  leaderOf(channel: string): string | undefined {
+    return this.durable.replicasOf(channel)[0];
+  }
+
+  /** The nodes with a data directory. */
+  get storageNodes(): readonly string[] {
+    return this.durable.cluster.view.nodeIds;
+  }
+
+  /** True while the channels have leaders. */
+  get isAvailable(): boolean {
+    return this.durable.cluster.placement !== null;
+  }
+
+  /** True if no leaders are expected until nodes return or an operator acts. */
+  get isBlocked(): boolean {
+    return this.durable.cluster.obstacle !== null;
+  }
+
+  /** Returns the members that lack a feature, or null if all members can serve it. The list can be empty. */
+  outdatedNodes(feature: string): string[] | null {
+    const { host } = this.owner;
+    const outdated = host.peers.lacking(feature).map(({ nodeId }) => nodeId);
+    return outdated.length === 0 && host.supports(feature) && this.durable.cluster.view.isIncremental ? null : outdated;
+  }
+
+  /** Returns why the channel cannot have a leader soon, or null. */
+  whyWaiting(channel: string): string | null {
+    const refusal = this.durable.refusal(channel);
+    return refusal?.reason === 'not_ready' ? refusal.text : null;
+  }
+
+  private tick(): void {
+    this.cancelTimer = this.context.clock.after(TICK_MS, () => {
+      this.tick();
+      for (const { handler } of this.registrations) handler()?.tick();
+    });
+  }
+
+  stop(): void {
+    this.cancelTimer();
+    for (const { client } of this.registrations) client.stop();
+  }
+}

@@ -1,0 +1,54 @@
+/**
+ * Decides when a resumable stream expires, and deletes streams. A stream's last use is its channel's `touchedAt`. Writes
+ * replicate that time, but reads do so only every few minutes.
+ */
+
+import type { LedChannel } from '../durable/service/led-channel.js';
+import type { LedChannels } from '../durable/service/led-channels.js';
+import { NO_DEDUP_KEY } from '../log/entry-log.js';
+import { MARKS } from './requests.js';
+import { encodeState, STATE_ATTACHMENT, type StreamState } from './state.js';
+
+/** The longest time for which the replicas may be unaware of a read. */
+const UNREPLICATED_MS = 300_000;
+export const NO_DATA: Uint8Array = new Uint8Array(0);
+
+export class Lifetime {
+  /** For each stream that this leader has seen in use, the time of the last use that the replicas know. */
+  private readonly replicatedUse = new WeakMap<LedChannel, number>();
+
+  constructor(private readonly channels: LedChannels) {}
+
+  /** A new leader allows for reads that only its predecessor saw, and gives clients time to reconnect. */
+  hasExpired({ settings, idleLimitMs }: StreamState, idleMs: number, channel: LedChannel | null): boolean {
+    const { context, startedAt } = this.channels;
+    if (settings.expiresAt !== null) return this.channels.wallTime >= settings.expiresAt;
+    if (idleLimitMs === 0 || idleMs < idleLimitMs) return false;
+    if (channel !== null && this.replicatedUse.has(channel)) return true;
+    if (context.clock.now() - startedAt < Math.min(idleLimitMs, UNREPLICATED_MS)) return false;
+    return idleLimitMs <= UNREPLICATED_MS || idleMs >= idleLimitMs + UNREPLICATED_MS;
+  }
+
+  /** Stores the state on all replicas, together with the entries of this tick. This counts as a use. */
+  save(channel: LedChannel, state: StreamState): void {
+    channel.touch();
+    this.replicatedUse.set(channel, this.channels.context.clock.now());
+    channel.attach(STATE_ATTACHMENT, encodeState(state));
+  }
+
+  touch(channel: LedChannel, state: StreamState): void {
+    const now = this.channels.context.clock.now();
+    const replicatedAt = this.replicatedUse.get(channel) ?? now - channel.lastAppendAgeMs;
+    if (state.idleLimitMs > 0 && now - replicatedAt >= UNREPLICATED_MS) return this.save(channel, state);
+    channel.touch();
+    this.replicatedUse.set(channel, replicatedAt);
+  }
+
+  /** Removes the state, and appends an entry that tells live readers. The entries are purged once it is committed. */
+  delete(channel: LedChannel, publish = NO_DEDUP_KEY): void {
+    channel.attach(STATE_ATTACHMENT, null);
+    channel.append({ ...publish, binary: true, data: NO_DATA, headers: MARKS.delete });
+    const { lastOffset } = channel;
+    channel.confirm((isConfirmed) => isConfirmed && channel.purge(lastOffset));
+  }
+}

@@ -1,0 +1,218 @@
+/**
+ * Serves the requests for the streams that this node leads in one term. A request is judged against the newest
+ * state, including uncommitted changes, so every result waits until the replicas have confirmed that state.
+ */
+
+import { resumableChannelOf } from '../../internal-names.js';
+import type { LedChannel } from '../durable/service/led-channel.js';
+import type { LedChannels } from '../durable/service/led-channels.js';
+import type { Handler } from '../durable/service/log-service.js';
+import type { Found } from '../durable/service/retry-finder.js';
+import { NO_DEDUP_KEY } from '../log/entry-log.js';
+import { Lifetime, NO_DATA } from './lifetime.js';
+import { type Append, type Create, MARKS, type Read, type StreamRequest, type StreamResult } from './requests.js';
+import {
+  addData,
+  checkAppend,
+  decodeState,
+  ENTRY_BYTES,
+  isSameStream,
+  latestOf,
+  newState,
+  recordAppend,
+  type StreamState,
+  sizeProblem,
+} from './state.js';
+import { STREAM_BYTES, Sweeper } from './sweeper.js';
+
+/** Receives null if the sender must retry, possibly with another leader. */
+type Respond = (result: StreamResult | null) => void;
+
+const NOT_FOUND: StreamResult = { outcome: 'not_found' };
+
+export class StreamLeader implements Handler<StreamRequest, StreamResult> {
+  readonly sweeper: Sweeper;
+  private readonly lifetime: Lifetime;
+  /** The writes that wait for a search of their earlier attempts, by sender and ID. */
+  private readonly searching = new Set<string>();
+
+  constructor(
+    private readonly channels: LedChannels,
+    /** Returns true if all members know streams. */
+    private readonly isSupported: () => boolean,
+  ) {
+    this.lifetime = new Lifetime(channels);
+    this.sweeper = new Sweeper(channels, this.lifetime, (name) => this.sweep(name));
+  }
+
+  tick(): void {
+    this.sweeper.tick();
+  }
+
+  handle(request: StreamRequest, respond: Respond): void {
+    const { channels } = this;
+    const { action } = request;
+    const name = resumableChannelOf(request.name);
+    if (!this.isSupported()) return respond(null);
+    // Opening a channel creates it, so a request that would store nothing is answered without that.
+    const refusal = channels.isAbsent(name) && (action.op === 'create' ? this.roomFailure(name) : NOT_FOUND);
+    if (refusal) return channels.confirmAbsent(name, (isConfirmed) => respond(isConfirmed ? refusal : null));
+    channels.open(name, (channel) => {
+      if (channel === null) respond(null);
+      else if (action.op === 'read') this.read(channel, action, respond);
+      else this.writeOnce(channel, request, respond);
+    });
+  }
+
+  /** Returns the stream's state, after deleting the stream if it has expired. */
+  private currentState(channel: LedChannel): StreamState | null {
+    const state = decodeState(channel.attachments);
+    if (state === null || !this.lifetime.hasExpired(state, channel.idleMs, channel)) return state;
+    this.lifetime.delete(channel);
+    this.channels.context.meter.count('stream_changes_total', 1, 'expired');
+    return null;
+  }
+
+  private sweep(name: string): void {
+    // Under an unsettled roster, a missing disk may know of a later use.
+    if (!this.channels.isSettled) return;
+    this.channels.open(name, (channel) => {
+      if (channel === null) return;
+      const state = this.currentState(channel);
+      if (channel.isIdle) channel.purge(state === null ? channel.lastOffset : state.start - 1);
+    });
+  }
+
+  // ── writes ──
+
+  private writeOnce(channel: LedChannel, request: StreamRequest, respond: Respond): void {
+    const key = `${request.by} ${request.id}`;
+    if (this.searching.has(key)) return respond(null);
+    this.searching.add(key);
+    channel.findAppended(request.by, request.id, (found) => {
+      this.searching.delete(key);
+      if (found === 'unreadable' || !channel.isLed || channel.isOverloaded) respond(null);
+      else confirm(channel, this.write(channel, request, found), respond);
+    });
+  }
+
+  private write(channel: LedChannel, request: StreamRequest, found: Found): StreamResult {
+    const { action, by, id, data } = request;
+    const state = this.currentState(channel);
+    if (found === 'unknown')
+      return { outcome: 'unavailable', problem: 'the stream was deleted while the request was being retried' };
+    if (typeof found === 'number') {
+      const tail = channel.positionAt(data.length === 0 && state !== null ? Math.min(found, state.tail) : found);
+      const producer = (action.op === 'append' && action.producer) || undefined;
+      return { outcome: 'written', tail, closed: 'close' in action && action.close, producer };
+    }
+    if (action.op === 'create') return this.create(channel, request, state, action);
+    if (state === null) return NOT_FOUND;
+    if (action.op === 'append') return this.append(channel, request, state, action);
+    this.lifetime.delete(channel, { key: '', by, seq: id });
+    this.channels.context.meter.count('stream_changes_total', 1, 'deleted');
+    return { outcome: 'written', tail: channel.positionAt(state.tail), closed: state.closed };
+  }
+
+  private create(
+    channel: LedChannel,
+    request: StreamRequest,
+    existing: StreamState | null,
+    action: Create,
+  ): StreamResult {
+    const { data } = request;
+    if (existing !== null) {
+      if (!isSameStream(existing, action)) return { outcome: 'settings_differ' };
+      this.lifetime.touch(channel, existing);
+      return { outcome: 'unchanged', tail: channel.positionAt(existing.tail), closed: existing.closed };
+    }
+    const state = newState(action, channel.lastOffset + 1, this.channels.context.tuning.streamTtlMs);
+    const failure = this.sizeFailure(request, state) ?? this.roomFailure(channel.name);
+    if (failure !== null) return failure;
+    // The first entry has no data, so that its position is the start of the stream.
+    if (data.length === 0) this.store(channel, request, state, MARKS.create);
+    else {
+      channel.append({ ...NO_DEDUP_KEY, binary: true, data: NO_DATA, headers: MARKS.create });
+      this.store(channel, request, state, action.close ? MARKS.close : '');
+    }
+    this.sweeper.totals.streams++;
+    this.sweeper.totals.bytes += STREAM_BYTES;
+    this.channels.context.meter.count('stream_changes_total', 1, 'created');
+    return { outcome: 'written', tail: channel.positionAt(state.tail), closed: state.closed };
+  }
+
+  private append(channel: LedChannel, request: StreamRequest, state: StreamState, action: Append): StreamResult {
+    const { data } = request;
+    const outcome = checkAppend(state, action, data.length);
+    if (outcome !== null) {
+      if (outcome === 'unchanged') this.lifetime.touch(channel, state);
+      const producer = latestOf(state, action.producer);
+      return { outcome, tail: channel.positionAt(state.tail), closed: state.closed, producer };
+    }
+    const failure = this.sizeFailure(request, state) ?? (data.length > 0 && this.roomFailure(channel.name));
+    if (failure) return failure;
+    recordAppend(state, action);
+    this.store(channel, request, state, action.close ? MARKS.close : '');
+    this.channels.context.meter.count('stream_changes_total', 1, action.close ? 'closed' : 'appended');
+    const producer = action.producer ?? undefined;
+    return { outcome: 'written', tail: channel.positionAt(state.tail), closed: state.closed, producer };
+  }
+
+  private store(channel: LedChannel, { by, id, data }: StreamRequest, state: StreamState, headers: string): void {
+    addData(state, channel.lastOffset + 1, data.length);
+    this.lifetime.save(channel, state);
+    channel.append({ key: '', by, seq: id, binary: true, data, headers });
+    this.sweeper.totals.bytes += data.length + ENTRY_BYTES;
+  }
+
+  private sizeFailure({ data }: StreamRequest, state: StreamState): StreamResult | null {
+    const problem = sizeProblem(state, data.length, this.channels.context.tuning.streamBytes);
+    return problem === null ? null : { outcome: 'stream_full', problem };
+  }
+
+  private roomFailure(name: string): StreamResult | null {
+    const diskProblem = this.channels.diskProblem(name);
+    const { tuning, selfId } = this.channels.context;
+    if (diskProblem !== null) return { outcome: 'node_full', problem: diskProblem };
+    if (this.sweeper.totals.bytes < tuning.allStreamsBytes) return null;
+    const problem = `the streams on ${selfId} have reached ${tuning.allStreamsBytes} bytes (streams.maxBytes); raise it, delete streams or shorten their TTL`;
+    return { outcome: 'node_full', problem };
+  }
+
+  // ── reads ──
+
+  private read(channel: LedChannel, { from: wanted }: Read, respond: Respond): void {
+    const state = this.currentState(channel);
+    if (state === null) return confirm(channel, NOT_FOUND, respond);
+    const { settings, idleLimitMs, start, tail, closed } = state;
+    const from = channel.positionAt(typeof wanted !== 'string' ? wanted.offset : wanted === 'start' ? start : tail);
+    if (typeof wanted !== 'string' && (from.epoch !== wanted.epoch || from.offset < start || from.offset > tail))
+      return confirm(channel, { outcome: 'gone' }, respond);
+    if (wanted !== 'head') this.lifetime.touch(channel, state);
+    const end = {
+      outcome: 'page',
+      settings,
+      idleLimitMs,
+      from,
+      next: from,
+      chunks: [],
+      isAtEnd: true,
+      closed,
+    } as const;
+    confirm(channel, end, (result) => {
+      if (result === null || from.offset === tail) return respond(result);
+      if (!channel.isLed) return respond(null);
+      channel.read(from.offset + 1, tail, (entries) => {
+        if (entries === null) return respond(null);
+        if (entries[0]?.offset !== from.offset + 1) return respond({ outcome: 'gone' });
+        const next = channel.positionAt(from.offset + entries.length);
+        const isAtEnd = next.offset === tail;
+        respond({ ...end, next, chunks: entries.map(({ data }) => data), isAtEnd, closed: closed && isAtEnd });
+      });
+    });
+  }
+}
+
+function confirm(channel: LedChannel, result: StreamResult, respond: Respond): void {
+  channel.confirm((isConfirmed) => respond(isConfirmed ? result : null));
+}

@@ -1,0 +1,84 @@
+/**
+ * The streams on one node. It sends their requests to their leaders and retries them through a failover. A retried write
+ * takes effect once, because the leader recognizes it by this node's instance ID and the request's ID.
+ */
+
+import type { CoreContext } from '../../context.js';
+import { STREAMS } from '../../features.js';
+import { resumableChannelOf } from '../../internal-names.js';
+import { ofFeature } from '../../peers/request.js';
+import type { LogService, Registration } from '../durable/service/log-service.js';
+import { REQUEST_CODEC, RESULT_CODEC } from './codec.js';
+import { NO_DATA } from './lifetime.js';
+import type { Failure, Page, Read, StreamRequest, StreamResult, Write, Written } from './requests.js';
+import { StreamLeader } from './stream-leader.js';
+import type { StreamTotals } from './sweeper.js';
+
+/** Writers often do not retry, so a write outlasts the detection of a failed leader. Readers do retry. */
+const WRITE_TIMEOUT_MS = 20_000;
+const READ_TIMEOUT_MS = 10_000;
+
+export class Streams {
+  private readonly registration: Registration<StreamRequest, StreamResult, StreamLeader>;
+  /** The number of writes without a result. */
+  private writes = 0;
+  private lastId = 0;
+
+  constructor(
+    private readonly context: CoreContext,
+    private readonly service: LogService,
+  ) {
+    const type = { ...ofFeature(STREAMS, 'request'), request: REQUEST_CODEC, response: RESULT_CODEC };
+    const isSupported = (): boolean => this.versionProblem() === null;
+    this.registration = service.register(type, (channels) => new StreamLeader(channels, isSupported));
+  }
+
+  /** Takes ownership of `data`. Calls `done` once, possibly synchronously. The caller limits the number of requests. */
+  write(name: string, action: Write, data: Uint8Array, done: (result: Written | Failure) => void): void {
+    this.writes++;
+    this.send(name, action, data, (result) => {
+      this.writes--;
+      done(result as Written | Failure);
+    });
+  }
+
+  /** Reads one page. Calls `done` once, possibly synchronously. */
+  read(name: string, from: Read['from'], done: (result: Page | Failure) => void): void {
+    this.send(name, { op: 'read', from }, NO_DATA, done as (result: StreamResult) => void);
+  }
+
+  private send(name: string, action: Write | Read, data: Uint8Array, done: (result: StreamResult) => void): void {
+    const request = { name, by: this.context.boot, id: ++this.lastId, action, data };
+    const channel = resumableChannelOf(name);
+    this.registration.client.send({
+      channel,
+      timeoutMs: action.op === 'read' ? READ_TIMEOUT_MS : WRITE_TIMEOUT_MS,
+      isLargeRead: action.op === 'read',
+      requestFor: () => request,
+      failure: (why) => ({
+        outcome: 'unavailable',
+        problem: why === 'stopped' ? 'this node has left the cluster' : this.whyTimedOut(channel),
+      }),
+      done,
+    });
+  }
+
+  private whyTimedOut(channel: string): string {
+    return this.versionProblem() ?? this.service.whyWaiting(channel) ?? "the stream's leader did not respond in time";
+  }
+
+  private versionProblem(): string | null {
+    const outdated = this.service.outdatedNodes(STREAMS);
+    return outdated?.length ? `streams need release 0.5.0 on all nodes; upgrade ${outdated.join(', ')}` : null;
+  }
+
+  /** True while a leaving node must stay, because its writes can still succeed. */
+  get isWriting(): boolean {
+    return this.writes > 0 && !this.service.isBlocked;
+  }
+
+  /** The streams in this node's store, as of the last scan. */
+  get totals(): StreamTotals {
+    return this.registration.handler()?.sweeper.totals ?? { streams: 0, bytes: 0 };
+  }
+}
