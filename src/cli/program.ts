@@ -21,6 +21,7 @@ const DAY_SECONDS = 86_400;
 const SIM_RUN_OPTIONS = [
   'durable',
   'consumers',
+  'streams',
   'seeds',
   'from',
   'seed',
@@ -108,7 +109,8 @@ function program(): Command {
     .option('--presence', 'enable presence in every run')
     .option('--no-presence', 'disable presence in every run')
     .option('--zones', 'assign random zones, and mix in nodes that do not support them')
-    .addOption(new Option('--consumers', 'add named consumers to --durable').implies({ durable: true }))
+    .addOption(new Option('--consumers', 'add named consumers to every run of --durable').implies({ durable: true }))
+    .addOption(new Option('--streams', 'add Durable Streams to every run of --durable').implies({ durable: true }))
     .addOption(
       new Option('--durable', 'test durable history with power losses and disk faults').conflicts([
         'patterns',

@@ -23,6 +23,7 @@ export interface SimOptions {
   readonly zones?: boolean;
   readonly durable?: boolean;
   readonly consumers?: boolean;
+  readonly streams?: boolean;
   readonly without?: string;
 }
 
@@ -91,6 +92,7 @@ export function flagsOf(options: Omit<SimOptions, 'seeds'>): string {
   return [
     durable ? ' --durable' : '',
     options.consumers ? ' --consumers' : '',
+    options.streams ? ' --streams' : '',
     nodes === undefined ? '' : ` --nodes ${nodes}`,
     profile === undefined ? '' : ` --profile ${profile}`,
     patterns === undefined ? '' : patterns ? ' --patterns' : ' --no-patterns',

@@ -1,31 +1,21 @@
-/** Runs resumable streams in the simulator. `STREAM_SEEDS=200` runs more seeds of each profile. */
+/** Runs resumable streams in the simulator. `lumesh sim --streams` runs more seeds. */
 import t from 'tap';
-import type { Failure, Page, Write, Written } from '../../src/core/history/streams/requests.js';
-import { type DurableScenario, drawDurableScenario, quietScenario } from '../../src/sim/durable/scenario.js';
+import type { Failure, Page, Write, Written } from '../../src/core/history/durable/resumable/requests.js';
+import { runDurableSeed } from '../../src/sim/durable/run-seeds.js';
+import { type DurableScenario, quietScenario } from '../../src/sim/durable/scenario.js';
 import { DurableSimulation } from '../../src/sim/durable/simulation.js';
 import { StreamWorkload } from '../../src/sim/durable/stream-workload.js';
 import type { SimNode } from '../../src/sim/world/sim-node.js';
 
-const SEEDS = Number(process.env.STREAM_SEEDS ?? 1);
-/** The profiles whose faults the guarantees cover without an exception. */
-const PROFILES = ['power', 'splits', 'membership', 'disks', 'stragglers', 'transfers'] as const;
-
-function run(scenario: DurableScenario): DurableSimulation {
-  const sim = new DurableSimulation(scenario);
-  const streams = new StreamWorkload(sim);
-  streams.begin();
-  if (sim.run().violations.length === 0) streams.finish();
-  return sim;
-}
-
 t.test('Resumable streams: keep their guarantees under faults', async (t) => {
   const reached = new Set<string>();
-  for (const [i, profile] of PROFILES.entries())
-    for (let seed = 1 + i; seed <= SEEDS * PROFILES.length; seed += PROFILES.length) {
-      const { violations, cluster } = run(drawDurableScenario(seed, { profile }));
-      t.strictSame(violations, [], `${profile}, seed ${seed}`);
-      for (const name of cluster.coverage.keys()) reached.add(name);
-    }
+  for (const [i, profile] of (
+    ['power', 'splits', 'membership', 'disks', 'stragglers', 'restores'] as const
+  ).entries()) {
+    const { violations, coverage } = runDurableSeed(i + 1, { profile, streams: true });
+    t.strictSame(violations, [], profile);
+    for (const name of coverage.keys()) reached.add(name);
+  }
   for (const outcome of ['written', 'unchanged', 'closed', 'not_found'])
     t.ok(reached.has(`stream writes: ${outcome}`), outcome);
 });
@@ -102,7 +92,7 @@ t.test('Resumable streams: the checker notices a stream that disappears', async 
   const { sim, remove } = stage();
   const workload = new StreamWorkload(sim);
   workload.begin();
-  sim.runFor(1000);
+  sim.runFor(2000);
   sim.workload.isStopped = true;
   remove(workload.streams.find(({ isCreated, mayBeGone }) => isCreated && !mayBeGone)!.name);
   workload.finish();

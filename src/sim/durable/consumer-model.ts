@@ -4,24 +4,38 @@
  */
 
 import type { Message, Position } from '../../core/message.js';
-import type { LogModel } from './log-model.js';
+import type { LogModel, ReferenceLog } from './log-model.js';
+import { idOf } from './workload.js';
 
 export interface ConsumerModelDeps {
   now(): number;
-  /** True if the channel's history, and with it its consumers, may have been lost. */
-  mayReset(): boolean;
+  /** Set if the consumer has a dead-letter channel. */
+  isDeadLetter?(id: number): boolean;
   report(invariant: string, text: string): void;
 }
 
-export class ConsumerModel {
+/** A worker's lease of one message. */
+export interface Lease {
+  readonly position: Position;
+  /** The time until which the worker certainly holds the message, unless it releases it. */
+  readonly until: number;
+  /** The time at which the worker's release was confirmed, infinity before that, and null without a release. */
+  releasedAt: number | null;
+}
+
+/** What the consumer has done in one history of its channel. */
+class Progress {
   /** The offsets for which an acknowledgement was sent, and the time at which each one was first confirmed. */
-  private readonly sent = new Set<number>();
-  private readonly confirmedAt = new Map<number, number>();
-  /** The earliest time at which each offset may be leased again. */
-  private readonly leasedUntil = new Map<number, number>();
-  private readonly wasReleased = new Set<number>();
-  private lowestDelivered = Number.POSITIVE_INFINITY;
-  hadGap = false;
+  sent = new Set<number>();
+  confirmedAt = new Map<number, number>();
+  readonly leases = new Map<number, Lease[]>();
+  lowestDelivered = Number.POSITIVE_INFINITY;
+  /** The highest offset that a reported gap can cover. */
+  gapUpTo = 0;
+}
+
+export class ConsumerModel {
+  private readonly histories = new Map<ReferenceLog, Progress>();
 
   constructor(
     readonly name: string,
@@ -30,69 +44,116 @@ export class ConsumerModel {
   ) {}
 
   private report(invariant: string, text: string): void {
-    if (!this.deps.mayReset()) this.deps.report(invariant, `${this.name} ${text}`);
+    this.deps.report(invariant, `${this.name} ${text}`);
+  }
+
+  /** A consumer starts again with an empty channel, and continues in a channel that was reset with its messages. */
+  private progressIn(log: ReferenceLog): Progress {
+    const known = this.histories.get(log);
+    if (known !== undefined) return known;
+    const progress = new Progress();
+    this.histories.set(log, progress);
+    if (log.predecessor === null) return progress;
+    const { sent, confirmedAt } = this.progressIn(log.predecessor);
+    return Object.assign(progress, log.isComplete ? { sent, confirmedAt } : { sent });
+  }
+
+  private progressAt(position: Position): Progress {
+    return this.progressIn(this.log.seePosition(position));
   }
 
   /** Checks a message that a pull or a subscription has received. `requestedAt` is when that request began. */
   delivered({ data, position }: Message, requestedAt: number): void {
     const { offset } = position!;
-    const known = this.log.seePosition(position!).messages.get(offset);
-    if (known !== undefined && known.id !== new DataView(data.buffer, data.byteOffset).getUint32(0))
+    const progress = this.progressAt(position!);
+    const known = this.log.logOf(position!).messages.get(offset);
+    if (known !== undefined && known.id !== idOf(data))
       this.report('message integrity', `received another message than #${known.id} at offset ${offset}`);
-    if ((this.confirmedAt.get(offset) ?? requestedAt) < requestedAt)
+    if ((progress.confirmedAt.get(offset) ?? requestedAt) < requestedAt)
       this.report('confirmed acknowledgements are final', `received offset ${offset} again`);
-    this.lowestDelivered = Math.min(this.lowestDelivered, offset);
+    progress.lowestDelivered = Math.min(progress.lowestDelivered, offset);
   }
 
   /** Checks that no other worker holds the message, and records the time until which this one certainly does. */
-  leased({ offset }: Position, until: number): void {
-    if (this.deps.now() < (this.leasedUntil.get(offset) ?? 0))
-      this.report('a leased message has one worker', `leased offset ${offset} twice`);
-    if (!this.wasReleased.has(offset)) this.leasedUntil.set(offset, until);
+  leased(position: Position, until: number): Lease {
+    const { leases } = this.progressAt(position);
+    const now = this.deps.now();
+    const others = leases.get(position.offset) ?? [];
+    const isHeld = now < until && others.some((other) => other.releasedAt === null && now < other.until);
+    // A release that arrives after the end of its own lease can end the lease of another worker.
+    const hadLateRelease = others.some(
+      (other) => other.releasedAt !== null && other.until < Math.min(now, other.releasedAt),
+    );
+    if (isHeld && !hadLateRelease)
+      this.report('a leased message has one worker', `leased offset ${position.offset} twice`);
+    const lease = { position, until, releasedAt: null };
+    leases.set(position.offset, [...others, lease]);
+    return lease;
   }
 
-  /** A release that is delayed can end any later lease, so the message is no longer checked. */
-  released({ offset }: Position): void {
-    this.leasedUntil.delete(offset);
-    this.wasReleased.add(offset);
-  }
-
-  /** Records an acknowledgement. Call the returned function if it is confirmed. */
-  acknowledge(offsets: readonly number[]): () => void {
-    for (const offset of offsets) this.sent.add(offset);
+  /** Records a release. Call the returned function if it is confirmed. */
+  release(leases: readonly Lease[]): () => void {
+    for (const lease of leases) lease.releasedAt = Number.POSITIVE_INFINITY;
     return () => {
-      for (const offset of offsets) if (!this.confirmedAt.has(offset)) this.confirmedAt.set(offset, this.deps.now());
+      for (const lease of leases) lease.releasedAt = this.deps.now();
     };
   }
 
-  /** Reports that the cluster has refused to acknowledge messages that it had delivered. */
-  refused(text: string): void {
-    this.report('delivered messages can be acknowledged', `was refused: ${text}`);
+  /** Records an acknowledgement of offsets in the history of `position`. Call the returned function if it is confirmed. */
+  acknowledge(position: Position, offsets: readonly number[]): () => void {
+    const { sent, confirmedAt } = this.progressAt(position);
+    for (const offset of offsets) sent.add(offset);
+    return () => {
+      for (const offset of offsets) if (!confirmedAt.has(offset)) confirmedAt.set(offset, this.deps.now());
+    };
   }
 
-  /** Checks that a subscription that continues at `offset` without a gap has skipped nothing. */
-  checkContinues(previous: number | null, offset: number): void {
-    const isNext =
-      previous === null ? offset <= this.lowestDelivered || this.sent.has(offset - 1) : offset === previous + 1;
+  /** Records a gap. It covers at most the messages that retention can have removed by now. */
+  sawGap(): void {
+    const { current, highestWritten } = this.log;
+    if (current === null) return;
+    const progress = this.progressIn(current);
+    const oldest = this.log.firstRequired(current, 1, current.head, Math.max(current.head, highestWritten));
+    progress.gapUpTo = Math.max(progress.gapUpTo, oldest === null ? highestWritten : oldest - 1);
+  }
+
+  /** Checks that a subscription that continues at `position` without a gap has skipped nothing. */
+  checkContinues(previous: number | null, position: Position): void {
+    const { offset } = position;
+    const { lowestDelivered, sent } = this.progressAt(position);
+    const isNext = previous === null ? offset <= lowestDelivered || sent.has(offset - 1) : offset === previous + 1;
     if (!isNext) this.report('messages are delivered until acknowledged', `skipped to offset ${offset} without a gap`);
   }
 
-  /** Returns the first message that the channel must still have and that has no acknowledgement, or null. */
-  firstUnacknowledged(): number | null {
-    const { current } = this.log;
-    if (current === null || this.deps.mayReset()) return null;
-    for (let from = 1; ; ) {
-      const offset = this.log.firstRequired(current, from, current.head);
-      if (offset === null || !this.sent.has(offset)) return offset;
-      from = offset + 1;
-    }
+  /**
+   * Call it when a backup begins. The returned function forgets what the consumer has done since then, and takes the
+   * highest offset of the channel in the backup.
+   */
+  checkpoint(): (lastOffset: number) => void {
+    const takenAt = this.deps.now();
+    return (lastOffset) => {
+      for (const progress of this.histories.values()) {
+        for (const offset of progress.sent) if (offset > lastOffset) progress.sent.delete(offset);
+        for (const [offset, at] of progress.confirmedAt) if (at >= takenAt) progress.confirmedAt.delete(offset);
+        progress.leases.clear();
+        // The backup may be older than the consumer.
+        progress.lowestDelivered = Number.POSITIVE_INFINITY;
+      }
+    };
   }
 
-  /** Returns the first message since the first delivery that was neither acknowledged nor covered by a gap, or null. */
-  firstUnreported(): number | null {
-    if (this.hadGap || this.deps.mayReset()) return null;
-    for (let offset = this.lowestDelivered; offset <= (this.log.current?.head ?? 0); offset++)
-      if (!this.sent.has(offset)) return offset;
+  /** Returns the first message that is neither acknowledged, nor a dead letter, nor removed with a reported gap, or null. */
+  firstUnfinished(): number | null {
+    const { current } = this.log;
+    if (current === null) return null;
+    const { isDeadLetter } = this.deps;
+    const { sent, lowestDelivered, gapUpTo } = this.progressIn(current);
+    for (let offset = 1; offset <= current.head; offset++) {
+      const id = current.messages.get(offset)?.id;
+      if (sent.has(offset) || (isDeadLetter !== undefined && (id === undefined || isDeadLetter(id)))) continue;
+      const needsGap = offset >= lowestDelivered && offset > gapUpTo;
+      if (needsGap || this.log.firstRequired(current, offset, offset, current.head) !== null) return offset;
+    }
     return null;
   }
 }

@@ -1,16 +1,18 @@
 /** A simulated cluster whose sites have disks, and the operations that faults and scripted tests are made of. */
 
 import { DURABLE_INCREMENTAL, SHARED_RULES } from '../../core/features.js';
-import type { StorageStatus } from '../../core/history/durable/model/status.js';
+import type { StorageStatus } from '../../core/history/durable/status.js';
+import type { Lane } from '../../core/ports.js';
 import { Cluster } from '../world/cluster.js';
 import { SeededRandom } from '../world/random.js';
 import type { SimNode, Site, World } from '../world/sim-node.js';
 import { SimDisk } from '../world/sim-store.js';
 import { RosterModel, replicasIn } from './roster-model.js';
-import type { DurableScenario } from './scenario.js';
+import type { DurableScenario, FaultKind } from './scenario.js';
 
 const SLOW_SYNC_MS = 80;
-const GATEWAYS = 2;
+/** The faults that can empty any number of disks. */
+const EMPTYING_FAULTS: readonly FaultKind[] = ['disaster', 'rollingReplacement', 'restore'];
 
 export interface DurableSite extends Site {
   readonly disk: SimDisk;
@@ -39,6 +41,7 @@ export class DurableCluster extends Cluster {
   /** Counts the faults and the states in which they struck. */
   readonly coverage = new Map<string, number>();
   partition: Partition | null = null;
+  hasBlockedRoutes = false;
   hadWrongClock = false;
   /** Decides whether a batch that is in flight when its process exits reaches the disk. */
   keepsUnsynced: (site: DurableSite) => boolean;
@@ -53,10 +56,9 @@ export class DurableCluster extends Cluster {
     this.diskRandom = new SeededRandom(scenario.seed, 'disks');
     this.keepsUnsynced = () => this.diskRandom.chance(0.5);
     for (let i = 0; i < scenario.nodes + scenario.spare; i++) this.addDurableSite();
-    for (let i = 0; i < GATEWAYS; i++) this.place(this.addSite());
-    this.gateways = this.sites.splice(-GATEWAYS);
-    // The first process on each of the first sites runs the previous protocol, so each restart is an upgrade.
-    if (scenario.profile === 'upgrade')
+    for (let i = 0; i < scenario.gateways; i++) this.place(this.addSite());
+    this.gateways = this.sites.splice(-scenario.gateways);
+    if (this.hasOlderNodes)
       for (const site of this.sites.slice(0, scenario.nodes)) site.lacks = [DURABLE_INCREMENTAL, SHARED_RULES];
   }
 
@@ -66,7 +68,7 @@ export class DurableCluster extends Cluster {
   }
 
   get hasOlderNodes(): boolean {
-    return this.scenario.profile === 'upgrade';
+    return this.scenario.startsOlder ?? this.scenario.profile === 'upgrade';
   }
 
   private addDurableSite(): void {
@@ -89,7 +91,7 @@ export class DurableCluster extends Cluster {
   preventSecondCluster(site: Site): void {
     const { nodes, spare, faults } = this.scenario;
     const losses = faults.filter(({ kind }) => kind === 'loseDisk').length;
-    if (spare + losses >= nodes || faults.some(({ kind }) => kind === 'disaster'))
+    if (spare + losses >= nodes || faults.some(({ kind }) => EMPTYING_FAULTS.includes(kind)))
       site.storage = { ...site.storage, bootstrap: nodes + spare + 1 };
   }
 
@@ -112,6 +114,8 @@ export class DurableCluster extends Cluster {
       this.note(site.nodeId, `${keeps ? 'keeps' : 'loses'} its unsynced batch`);
     }
     site.disk.close(keeps);
+    // The next process is an upgrade.
+    if (site.lacks !== undefined && this.scenario.profile === 'idle') site.disk.convertFromFormat1();
     site.lacks = undefined;
   }
 
@@ -148,7 +152,7 @@ export class DurableCluster extends Cluster {
 
   /** Runs `lumesh storage forget` on the node. Must be called in a turn of the node. */
   forget(node: SimNode, nodeId: string): void {
-    this.rosters.forget(nodeId);
+    this.rosters.forget(nodeId, node.site.disk!.nodeRecord?.rosters?.settled?.number);
     // The sides may have other majorities now.
     if (this.partition !== null) this.partition = { ...this.partition, minorities: [] };
     const result = node.mesh.forgetStorageNode(nodeId);
@@ -168,6 +172,7 @@ export class DurableCluster extends Cluster {
         network.hold(this.place(b), this.place(a));
       }
     }
+    this.hasBlockedRoutes = true;
     const open = this.rosters.open();
     const isMinority = (sites: readonly DurableSite[]): boolean =>
       this.rosters.newestSettled() !== null &&
@@ -180,7 +185,13 @@ export class DurableCluster extends Cluster {
     this.partition = { sides: [side, rest], minorities: [side, rest].filter(isMinority), fewestReplicas };
   }
 
+  override hold(from: Site, to: Site, lanes?: readonly Lane[]): void {
+    this.hasBlockedRoutes = true;
+    super.hold(from, to, lanes);
+  }
+
   heal(): void {
+    this.hasBlockedRoutes = false;
     this.note('network', 'heals');
     this.partition = null;
     this.world.network.releaseAll();

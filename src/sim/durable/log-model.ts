@@ -3,12 +3,13 @@
  * must stay at that offset until retention or a purge removes it, whichever node answers and whatever has failed.
  */
 
-import type { StoreBatch } from '../../core/history/durable/model/store.js';
+import { sharedOffset } from '../../core/history/durable/epoch-names.js';
+import type { Head, StoreBatch } from '../../core/history/durable/store.js';
 import type { Message, Position } from '../../core/message.js';
 import type { DurableChannel } from './scenario.js';
 
 /** A message may expire this much early, because each copy of it rounds its timestamp. No clock runs fast. */
-const TTL_ROUNDING_MS = 100;
+const TTL_ROUNDING_MS = 10;
 
 /** One message of the workload, which may be sent several times with the same key. */
 export interface Publication {
@@ -18,10 +19,17 @@ export interface Publication {
   readonly bytes: number;
   /** The virtual time of the first attempt. */
   readonly requestedAt: number;
+  readonly ifPosition?: Position;
 }
 
 /** A history from its start or its last reset. Its offsets continue across epochs. */
-class ReferenceLog {
+export class ReferenceLog {
+  /** The last head that a node has written. */
+  written: Head | null = null;
+  /** The history that this one continues under new epoch names, or null. */
+  predecessor: ReferenceLog | null = null;
+  /** True if this history must have everything that its predecessor had. */
+  isComplete = false;
   /** The epoch of each offset that a client has seen. */
   readonly epochs = new Map<number, string>();
   readonly messages = new Map<number, Publication>();
@@ -30,6 +38,22 @@ class ReferenceLog {
   head = 0;
   /** The highest offset that a confirmed purge has certainly removed. */
   purgedUpTo = 0;
+
+  /** Returns true if this is the other history or continues it. */
+  descendsFrom(other: ReferenceLog | undefined): boolean {
+    return this === other || (this.predecessor?.descendsFrom(other) ?? false);
+  }
+
+  record(offset: number, publication: Publication): void {
+    this.messages.set(offset, publication);
+    this.offsets.set(publication, [...(this.offsets.get(publication) ?? []), offset]);
+  }
+
+  /** Requires this history to have the messages of the earlier one. */
+  inherit(earlier: ReferenceLog): void {
+    for (const [offset, publication] of earlier.messages) this.record(offset, publication);
+    Object.assign(this, { predecessor: earlier, isComplete: true, head: earlier.head, purgedUpTo: earlier.purgedUpTo });
+  }
 }
 
 /** What clients knew about a channel when a request began. */
@@ -47,6 +71,7 @@ export interface LogModelDeps {
   clockDriftMs(): number;
   hasReplacedLeader(channel: string): boolean;
   mayReset(channel: string): boolean;
+  mayRestartEmpty(channel: string): boolean;
   /** Returns the newest entry whose only copies an operator has forgotten while a replica was receiving it. */
   lastUncopied(channel: string): Position | undefined;
   report(invariant: string, text: string, channel: string): void;
@@ -60,14 +85,18 @@ export class LogModel {
   /** The newest history that a client has seen, or null. */
   current: ReferenceLog | null = null;
   /** The highest offset that any node has written, which no leader can have exceeded. */
-  private highestWritten = 0;
+  highestWritten = 0;
   /** The number of histories that began after the first one. */
   restarts = 0;
   private readonly byEpoch = new Map<string, ReferenceLog>();
   private readonly seen = new Set<ReferenceLog>();
+  /** The positions that a restore may have removed, with their messages if clients have seen them. */
+  private readonly discarded = new Map<string, Publication | undefined>();
+  /** The conditional publications that were refused. */
+  private readonly conflicts = new Set<Publication>();
   /** The number of purges that may still take effect, and how many of them failed without a known result. */
   private openPurges = 0;
-  private failedPurges = 0;
+  failedPurges = 0;
   private lastPurgeAt = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -86,6 +115,9 @@ export class LogModel {
     this.highestWritten = Math.max(this.highestWritten, head.lastOffset);
     const known = head.epochHistory.find(({ epoch }) => this.byEpoch.has(epoch));
     const log = known === undefined ? new ReferenceLog() : this.byEpoch.get(known.epoch)!;
+    if (known === undefined)
+      log.predecessor = [...this.seen].findLast(({ written }) => written && sharedOffset(written, head) >= 0) ?? null;
+    log.written = head;
     for (const { epoch } of head.epochHistory) this.byEpoch.set(epoch, log);
   }
 
@@ -116,8 +148,9 @@ export class LogModel {
     this.current = log;
     if (current === null) return;
     this.restarts++;
-    if (deps.mayReset(this.channel.name)) return;
+    if (deps.mayRestartEmpty(this.channel.name)) return;
     if (deps.expiresStreams && this.firstRequired(current, 1, current.head) === null) return;
+    if (deps.mayReset(this.channel.name)) return log.inherit(current);
     this.report(
       'only forget resets a channel',
       `the history had reached offset ${current.head}, but it started again at ${show(position)}`,
@@ -128,17 +161,71 @@ export class LogModel {
   seeMessage(publication: Publication, position: Position): void {
     const log = this.seePosition(position);
     const { offset } = position;
-    const known = log.messages.get(offset);
-    if (known === publication) return;
-    if (known !== undefined)
+    if (log.messages.get(offset) === publication) return;
+    const known = log.messages.get(offset) ?? this.discarded.get(show(position)) ?? publication;
+    if (known !== publication)
       return this.report('unique positions', `${show(position)} is both #${known.id} and #${publication.id}`);
-    log.messages.set(offset, publication);
-    const others = log.offsets.get(publication) ?? [];
-    const twin = others.find((other) => Math.abs(other - offset) <= this.channel.size);
+    const twin = log.offsets.get(publication)?.find((other) => Math.abs(other - offset) <= this.channel.size);
     if (twin !== undefined && this.isRetained(publication))
       this.report('a message is stored once', `#${publication.id} is at offsets ${twin} and ${offset}`);
-    log.offsets.set(publication, [...others, offset]);
+    log.record(offset, publication);
+    this.checkCondition(publication, position);
   }
+
+  // ── Conditional publishes ──
+
+  private checkCondition(publication: Publication, position: Position): void {
+    const { id, ifPosition } = publication;
+    if (ifPosition === undefined) return;
+    if (this.conflicts.has(publication))
+      this.report('a conflict stores nothing', `#${id} had a conflict but is at ${show(position)}`);
+    const log = this.logOf(position);
+    const epochBefore = log.epochs.get(ifPosition.offset) ?? ifPosition.epoch;
+    const isSameHistory = epochBefore === ifPosition.epoch && log.descendsFrom(this.byEpoch.get(ifPosition.epoch));
+    if (position.offset !== ifPosition.offset + 1 || (ifPosition.offset > 0 && !isSameHistory))
+      this.report('ifPosition is honored', `#${id} had to follow ${show(ifPosition)} but is at ${show(position)}`);
+  }
+
+  /** Returns the newest position that a client has seen, in the form that `ifPosition` takes. */
+  lastPosition(): Position {
+    const epoch = this.current?.epochs.get(this.current.head);
+    return epoch === undefined ? { epoch: '', offset: 0 } : { epoch, offset: this.current!.head };
+  }
+
+  /** Records that the only attempt of a conditional publish had a conflict. */
+  seeConflict(publication: Publication): void {
+    this.conflicts.add(publication);
+    if ([...this.seen].some(({ offsets }) => offsets.has(publication)))
+      this.report('a conflict stores nothing', `#${publication.id} had a conflict but was stored`);
+  }
+
+  // ── Backups ──
+
+  /** Call it when a backup begins. The returned function forgets what clients have seen since then, for a restore. */
+  checkpoint(): () => void {
+    const { log, head, purgedUpTo } = this.baseline();
+    return () => {
+      for (const one of this.seen) this.discardAfter(one, one === log ? head : 0);
+      this.current = log;
+      this.seen.clear();
+      if (log !== null) this.seen.add(Object.assign(log, { purgedUpTo }));
+    };
+  }
+
+  private discardAfter(log: ReferenceLog, head: number): void {
+    const kept = [...log.messages].filter(([offset]) => offset <= head);
+    for (const [offset, epoch] of log.epochs) {
+      if (offset <= head) continue;
+      this.discarded.set(show({ epoch, offset }), log.messages.get(offset));
+      log.epochs.delete(offset);
+    }
+    log.messages.clear();
+    log.offsets.clear();
+    for (const [offset, publication] of kept) log.record(offset, publication);
+    Object.assign(log, { head, purgedUpTo: 0 });
+  }
+
+  // ── Retention ──
 
   /** Returns true if neither the TTL nor a purge can have removed the message. */
   private isRetained({ requestedAt }: Publication): boolean {
@@ -149,7 +236,7 @@ export class LogModel {
   /** Returns the first offset from `from` to `to` that a log ending at `head` must hold, or null. */
   firstRequired(log: ReferenceLog, from: number, to: number, head = to): number | null {
     const uncopied = this.deps.lastUncopied(this.channel.name);
-    const lostUpTo = uncopied !== undefined && this.byEpoch.get(uncopied.epoch) === log ? uncopied.offset : 0;
+    const lostUpTo = uncopied !== undefined && log.descendsFrom(this.byEpoch.get(uncopied.epoch)) ? uncopied.offset : 0;
     for (let offset = Math.max(from, head - this.channel.size + 1, lostUpTo + 1); offset <= to; offset++) {
       const publication = log.messages.get(offset);
       if (publication !== undefined && this.isRetained(publication)) return offset;
@@ -229,6 +316,7 @@ export class LogModel {
     // The node's own position may still be in a history that has just been reset. Resets are checked separately.
     if (log !== this.logOf(since) || log !== this.current) return;
     if (reason === 'unknown_epoch' && this.deps.mayReset(this.channel.name)) return;
+    if (this.discarded.has(show(since)) && log.epochs.get(since.offset) !== since.epoch) return;
     const next = since.offset + 1;
     // The leader may be ahead of the node, and applies the size limit to its own last offset.
     const last = reason === 'too_old' ? Math.max(end.offset, this.highestWritten) : end.offset;

@@ -28,15 +28,18 @@ export class Mistakes {
 
   /**
    * Makes wall clocks wrong or corrects them, often across a restart. The guarantee covers any error of one clock among
-   * three or more nodes, and errors of more than five minutes on any number of nodes, so a run has only one kind.
+   * three or more nodes, and errors of more than five minutes on any number of nodes if they last less than 30
+   * minutes, so a run has only one kind.
    */
   stepClocks(trigger: DurableSite): void {
     const { cluster, random, scenario } = this;
-    const isSmall = scenario.seed % 2 === 0 && scenario.nodes >= 3;
-    const sizeMs = isSmall ? random.logUniform(100, 600_000) : random.pick(LARGE_ERRORS_MS);
+    const isIdle = scenario.profile === 'idle';
+    if (isIdle && (scenario.nodes < 3 || cluster.hasOlderNodes)) return;
+    const isSingle = isIdle || (scenario.seed % 2 === 0 && scenario.nodes >= 3);
+    const sizeMs = isSingle && !isIdle ? random.logUniform(100, 600_000) : random.pick(LARGE_ERRORS_MS);
     const errorMs = random.pick([-1, 0, 1, 1]) * sizeMs;
     const restarts = random.chance(0.7);
-    for (const site of isSmall ? cluster.sites.slice(0, 1) : random.chance(0.5) ? cluster.sites : [trigger]) {
+    for (const site of isSingle ? cluster.sites.slice(0, 1) : random.chance(0.5) ? cluster.sites : [trigger]) {
       if (restarts) cluster.crash(site, false);
       cluster.setClock(site, errorMs);
     }

@@ -3,18 +3,29 @@
 import type { StoreBatch } from '../../core/history/durable/model/store.js';
 import { SeededRandom } from '../world/random.js';
 import type { DiskSnapshot } from '../world/sim-store.js';
+import { Backups } from './backups.js';
 import { rosterBlocker } from './convergence.js';
 import { type DurableCluster, type DurableSite, statusOf } from './durable-cluster.js';
+import { FaultTimers } from './fault-timers.js';
+import { ForeignNode } from './foreign-node.js';
+import { IdleTime } from './idle-time.js';
 import { Mistakes } from './mistakes.js';
+import { Rollout } from './rollout.js';
 import { replicasIn } from './roster-model.js';
 import type { DurableScenario, FaultKind, FaultWindow } from './scenario.js';
-import type { DurableWorkload } from './workload.js';
+import type { DurableWorkload, Report } from './workload.js';
 
-const POLL_MS = 100;
 /** The longest time that a disk fault waits for the cluster to be able to tolerate it. */
 const TOLERANCE_WAIT_MS = 3000;
 /** The longest time that a stale disk suspends the other faults. A cluster that has not settled by then is stuck. */
 const STALE_WAIT_MS = 30_000;
+
+/** The faults that take time. The next fault waits until they have ended. */
+type Procedure = Extract<
+  FaultKind,
+  | ('staleDisk' | 'stragglers' | 'longPartition' | 'foreignNode')
+  | ('rollingRestart' | 'rollingReplacement' | 'backup' | 'restore')
+>;
 
 function windowsOf({ disk }: DurableSite, { node, changes }: StoreBatch): FaultWindow[] {
   const isRoster = node?.rosters && JSON.stringify(node.rosters) !== JSON.stringify(disk.nodeRecord?.rosters);
@@ -34,42 +45,54 @@ export class DurableNemesis {
   isDone = false;
   /** True if more disks were lost than the guarantee covers. */
   hadDisaster = false;
-  private isStopped = false;
   private next = 0;
   /** The window that the next fault waits for, and the function that triggers it. */
   private armed: { readonly window: FaultWindow; readonly strike: (site: DurableSite) => void } | null = null;
   /** Counts the network faults, so that the end of one does not heal its successor. */
   private networkFaults = 0;
-  /** Sites with a timer that will start them. Replacing or deleting an entry cancels the timer. */
-  private readonly starts = new Map<DurableSite, () => void>();
-  private readonly backups = new Map<DurableSite, DiskSnapshot>();
+  private readonly snapshots = new Map<DurableSite, DiskSnapshot>();
   private readonly random: SeededRandom;
+  private readonly timers: FaultTimers;
+  private readonly idleTime: IdleTime;
+  private readonly foreignNode: ForeignNode;
+  private readonly rollout: Rollout;
+  readonly backups: Backups;
   readonly mistakes: Mistakes;
 
   constructor(
     private readonly scenario: DurableScenario,
     private readonly cluster: DurableCluster,
     private readonly workload: DurableWorkload,
+    report: Report,
   ) {
     this.random = new SeededRandom(scenario.seed, 'durable faults');
     this.mistakes = new Mistakes(scenario, cluster, workload, this.random);
+    this.timers = new FaultTimers(cluster);
+    this.idleTime = new IdleTime(scenario, cluster, workload, this.random);
+    this.rollout = new Rollout(cluster, workload, this.timers, this.random, report);
+    this.foreignNode = new ForeignNode(cluster, this.timers, this.random);
+    this.backups = new Backups(cluster, this.timers, this.random);
   }
 
   /** Starts the first nodes. In most runs, the faults begin once those nodes have formed a cluster. */
   begin(): void {
     const { cluster, random, scenario } = this;
-    for (const site of cluster.sites.slice(0, scenario.nodes)) this.startAfter(site, random.between(0, 100));
-    if (scenario.profile === 'mistakes') this.later(random.between(0, 2000), () => this.mistakes.toggleGateway());
-    if (random.chance(0.1)) return this.planNext();
-    const isServing = (): boolean => this.workload.acknowledged.size > 0;
-    this.when(isServing, STALE_WAIT_MS, () => this.planNext());
+    for (const site of cluster.sites.slice(0, scenario.nodes)) this.timers.startAfter(site, random.between(0, 100));
+    if (scenario.profile === 'mistakes')
+      this.timers.later(random.between(0, 2000), () => this.mistakes.toggleGateway());
+    if (scenario.profile === 'gateways')
+      for (const site of cluster.gateways)
+        this.timers.later(random.between(0, 100), () => cluster.start(site, cluster.sites));
+    if (random.chance(0.1) && scenario.profile !== 'gateways') return this.planNext();
+    const isServing = (): boolean =>
+      scenario.channels.length > 0 ? this.workload.acknowledged.size > 0 : cluster.rosters.newestSettled() !== null;
+    this.timers.when(isServing, STALE_WAIT_MS, () => this.planNext());
   }
 
   /** Ends all temporary faults. A pause in progress runs to its end. */
   stop(): void {
-    this.isStopped = true;
+    this.timers.stop();
     this.armed = null;
-    this.starts.clear();
     this.repair();
   }
 
@@ -84,32 +107,11 @@ export class DurableNemesis {
     }
   }
 
-  private later(ms: number, act: () => void): void {
-    const { time } = this.cluster.world;
-    time.at(time.now + ms, null, () => {
-      if (!this.isStopped) act();
-    });
-  }
-
-  /** Calls `then` as soon as the condition holds, or after `timeoutMs`. */
-  private when(condition: () => boolean, timeoutMs: number, then: () => void): void {
-    if (timeoutMs <= 0 || condition()) then();
-    else this.later(POLL_MS, () => this.when(condition, timeoutMs - POLL_MS, then));
-  }
-
-  private startAfter(site: DurableSite, ms: number): void {
-    const start = (): void => {
-      if (this.starts.get(site) === start) this.cluster.boot(site);
-    };
-    this.starts.set(site, start);
-    this.later(ms, start);
-  }
-
   /** Restarts most processes that end. The others stay down until a `restart` fault or the end of the run. */
   onEnd(site: DurableSite): void {
-    this.starts.delete(site);
+    this.timers.cancelStart(site);
     if (this.scenario.faults.length === 0 || this.random.chance(0.15)) return;
-    this.startAfter(site, this.random.logUniform(20, 3000));
+    this.timers.startAfter(site, this.random.logUniform(20, 3000));
   }
 
   /** Triggers the next fault if it waits for a batch like this one. */
@@ -120,7 +122,7 @@ export class DurableNemesis {
     // The fault strikes during the sync, or just after it while the confirmation is in flight.
     const delayMs =
       random.between(0, 1.5 * site.disk.syncMs()) + (random.chance(0.3) ? this.scenario.latency.minMs : 0);
-    this.later(delayMs, () => armed.strike(site));
+    this.timers.later(delayMs, () => armed.strike(site));
   }
 
   private planNext(): void {
@@ -132,13 +134,13 @@ export class DurableNemesis {
     const { kind, window, delayMs } = fault;
     const armed = { window, strike: (site: DurableSite) => this.strike(kind, site) };
     const needsTolerance = kind === 'loseDisk' || kind === 'staleDisk';
-    this.takeBackup();
-    this.when(
+    this.takeSnapshot();
+    this.timers.when(
       () => !needsTolerance || this.cluster.rosters.toleratesDiskLoss(),
       TOLERANCE_WAIT_MS,
       () => {
         if (window !== 'timer') this.armed = armed;
-        this.later(delayMs, () => {
+        this.timers.later(delayMs, () => {
           if (window !== 'timer' && this.armed !== armed) return;
           this.armed = null;
           armed.strike(this.anySite());
@@ -165,15 +167,31 @@ export class DurableNemesis {
     if (cluster.partition !== null && (kind === 'join' || kind === 'leave'))
       cluster.count('joins and leaves in a partition');
     cluster.count('faults');
-    if (kind === 'staleDisk') return this.staleDisk(() => this.planNext());
-    if (kind === 'stragglers') return this.stragglers(() => this.planNext());
-    this.actions[kind](site);
-    this.planNext();
+    const next = (): void => {
+      // The quiet period after idle time lasts for one further fault.
+      this.workload.isQuiet &&= kind === 'idle';
+      this.planNext();
+    };
+    if (kind in this.procedures) return this.procedures[kind as Procedure](next, site);
+    this.actions[kind as Exclude<FaultKind, Procedure>](site);
+    next();
   }
 
-  private readonly actions: Readonly<
-    Record<Exclude<FaultKind, 'staleDisk' | 'stragglers'>, (site: DurableSite) => void>
-  > = {
+  private readonly procedures: Readonly<Record<Procedure, (then: () => void, site: DurableSite) => void>> = {
+    staleDisk: (then) => this.staleDisk(then),
+    stragglers: (then) => this.stragglers(then),
+    longPartition: (then, site) => this.longPartition(site, then),
+    foreignNode: (then) => this.foreignNode.visit(then),
+    rollingRestart: (then) => this.rollout.run('restart', then),
+    rollingReplacement: (then) => this.rollout.run('replace', then),
+    backup: (then) => this.backups.take(then),
+    restore: (then) => this.backups.restore(then),
+  };
+
+  private readonly actions: Readonly<Record<Exclude<FaultKind, Procedure>, (site: DurableSite) => void>> = {
+    idle: () => this.idleTime.pass(),
+    trialStart: () => this.idleTime.startSparesOnce(),
+    outage: () => this.idleTime.outage(),
     crash: (site) => this.cluster.crash(site, this.random.chance(0.4)),
     powerLoss: () => {
       this.cluster.count('power losses');
@@ -202,12 +220,13 @@ export class DurableNemesis {
         0,
         this.scenario.profile === 'transfers' ? spare.length : this.random.integer(1, 3),
       ))
-        this.startAfter(site, this.random.logUniform(1, 200));
+        this.timers.startAfter(site, this.random.logUniform(1, 200));
     },
     leave: (site) => this.leave(site),
     shutdown: () => {
       const spreadMs = this.random.logUniform(1, 1000);
-      for (const site of this.cluster.sites) this.later(this.random.between(0, spreadMs), () => this.leave(site));
+      for (const site of this.cluster.sites)
+        this.timers.later(this.random.between(0, spreadMs), () => this.leave(site));
     },
     loseDisk: (site) => {
       if (!this.cluster.rosters.toleratesDiskLoss()) return;
@@ -226,7 +245,7 @@ export class DurableNemesis {
     fullDisk: ({ nodeId, disk }) => {
       this.cluster.note(nodeId, 'has a nearly full disk');
       disk.isNearlyFull = true;
-      this.later(this.random.logUniform(200, 4000), () => {
+      this.timers.later(this.random.logUniform(200, 4000), () => {
         disk.isNearlyFull = false;
       });
     },
@@ -237,7 +256,7 @@ export class DurableNemesis {
       this.cluster.note(nodeId, 'has a disk on which every sync is slow');
       this.cluster.count('slow disks');
       disk.extraSyncMs = this.random.logUniform(800, 5000);
-      this.later(this.random.logUniform(3000, 15_000), () => {
+      this.timers.later(this.random.logUniform(3000, 15_000), () => {
         disk.extraSyncMs = 0;
       });
     },
@@ -271,13 +290,13 @@ export class DurableNemesis {
     const lateMs = scenario.coldStartMs + random.between(1000, 2500);
     for (const { disk } of replicas.slice(1)) disk.stall(200);
     this.workload.burst(name, 1);
-    this.later(50, () => this.workload.burst(name, 8));
-    this.later(190, () => {
+    this.timers.later(50, () => this.workload.burst(name, 8));
+    this.timers.later(190, () => {
       cluster.count('power losses');
       cluster.powerLoss();
       for (const site of cluster.sites)
-        if (site.node !== null) this.startAfter(site, late.includes(site) ? lateMs : random.between(1, 100));
-      this.later(lateMs, then);
+        if (site.node !== null) this.timers.startAfter(site, late.includes(site) ? lateMs : random.between(1, 100));
+      this.timers.later(lateMs, then);
     });
   }
 
@@ -286,7 +305,7 @@ export class DurableNemesis {
   /** Heals the network after a random time, unless another network fault has begun. */
   private healLater(shortestMs: number): void {
     const fault = ++this.networkFaults;
-    this.later(this.random.logUniform(shortestMs, 8000), () => {
+    this.timers.later(this.random.logUniform(shortestMs, 8000), () => {
       if (fault === this.networkFaults) this.cluster.heal();
     });
   }
@@ -301,6 +320,14 @@ export class DurableNemesis {
     // Frames that were in flight are lost with their links, or else arrive when the network heals.
     if (random.chance(0.5)) for (const other of cluster.partition!.sides[1]) cluster.reset(site, other);
     this.healLater(1000);
+  }
+
+  /** Cuts off a node and some gateways until the workload has stopped, so that no later message reveals a gap. */
+  private longPartition(site: DurableSite, then: () => void): void {
+    const { cluster, random } = this;
+    this.repair();
+    cluster.split([site], random.shuffle([...cluster.gateways]).slice(0, random.integer(1, 3)));
+    this.timers.later(random.between(2000, 4000), then);
   }
 
   /** Blocks the route between two nodes in one or both directions. */
@@ -318,17 +345,17 @@ export class DurableNemesis {
   private loseDisk(site: DurableSite): void {
     const { cluster, random } = this;
     const remaining = cluster.sites.filter((other) => other !== site && !other.isRetired);
-    this.backups.delete(site);
+    this.snapshots.delete(site);
     cluster.loseDisk(site, random.pick(['damage', 'wipe', remaining.length >= 2 ? 'retire' : 'wipe'] as const));
     // A node without data is most dangerous if it returns first.
-    if (random.chance(0.5)) this.startAfter(site, 1);
+    if (random.chance(0.5)) this.timers.startAfter(site, 1);
   }
 
-  private takeBackup(): void {
+  private takeSnapshot(): void {
     const site = this.anySite();
-    const wantsBackup = this.scenario.faults.some(({ kind }) => kind === 'staleDisk') && !this.backups.has(site);
-    if (wantsBackup && this.cluster.rosters.toleratesDiskLoss() && site.disk.nodeRecord?.rosters?.settled)
-      this.backups.set(site, site.disk.snapshot());
+    const wantsSnapshot = this.scenario.faults.some(({ kind }) => kind === 'staleDisk') && !this.snapshots.has(site);
+    if (wantsSnapshot && this.cluster.rosters.toleratesDiskLoss() && site.disk.nodeRecord?.rosters?.settled)
+      this.snapshots.set(site, site.disk.snapshot());
   }
 
   /**
@@ -337,19 +364,19 @@ export class DurableNemesis {
    */
   private staleDisk(then: () => void): void {
     const { cluster, random } = this;
-    if (this.backups.size === 0 || !cluster.rosters.toleratesDiskLoss()) return then();
-    const [site, backup] = random.pick([...this.backups]);
+    if (this.snapshots.size === 0 || !cluster.rosters.toleratesDiskLoss()) return then();
+    const [site, backup] = random.pick([...this.snapshots]);
     const isCalm = rosterBlocker(cluster) === null && cluster.partition === null;
     const isPaused = cluster.nodes.some(({ stalledUntil }) => stalledUntil > cluster.world.time.now);
     if (!isCalm || isPaused || random.chance(0.7)) cluster.powerLoss();
     cluster.crash(site, false);
     this.repair();
-    this.backups.clear();
+    this.snapshots.clear();
     cluster.note(site.nodeId, 'has its disk rolled back');
     cluster.count('stale disks');
     site.disk.restore(backup);
-    for (const other of cluster.sites) if (other.node !== null) this.startAfter(other, random.between(1, 400));
-    this.later(500, () => this.when(() => rosterBlocker(cluster) === null, STALE_WAIT_MS, then));
+    for (const other of cluster.sites) if (other.node !== null) this.timers.startAfter(other, random.between(1, 400));
+    this.timers.later(500, () => this.timers.when(() => rosterBlocker(cluster) === null, STALE_WAIT_MS, then));
   }
 
   /** Destroys several disks at once. At least one disk that knows the cluster remains. */

@@ -28,6 +28,8 @@ export class RosterModel {
   highestTerm = 0;
   /** The IDs of the disks that an operator has tried to forget. */
   private readonly forgotten = new Set<string>();
+  /** The number of the oldest roster that was open on a node that received a request to forget. */
+  private oldestAffected = Number.POSITIVE_INFINITY;
   /** Every roster that a node has written, without regard to duplicates. */
   private readonly written: Roster[] = [];
 
@@ -87,7 +89,8 @@ export class RosterModel {
   }
 
   /** Records that an operator forgets the node, which covers all of its lost disks. */
-  forget(nodeId: string): void {
+  forget(nodeId: string, settledNumber = 0): void {
+    this.oldestAffected = Math.min(this.oldestAffected, settledNumber);
     for (const { voters } of this.written)
       for (const voter of voters) if (voter.nodeId === nodeId && !this.exists(voter)) this.forgotten.add(voter.diskId);
     if (this.forgotten.size > 0) this.noteUncopied();
@@ -108,14 +111,21 @@ export class RosterModel {
     return this.forgotten.has(diskId);
   }
 
+  private affects(isAffected: (roster: Roster) => boolean): boolean {
+    return this.forgotten.size > 0 && this.written.some((one) => one.number >= this.oldestAffected && isAffected(one));
+  }
+
+  /** Returns true if the channel may lose its messages, because all its replicas under an open roster were forgotten. */
+  mayRestartEmpty(channel: string): boolean {
+    return this.affects((roster) => replicasIn(roster, channel).every((disk) => this.isForgotten(disk)));
+  }
+
   /**
-   * Returns true if the channel's newest messages are unprovable because, under some roster, all its replicas were
-   * forgotten, or enough voters for the others to continue without a true majority, which takes at least two.
+   * Returns true if the channel's positions may become invalid. That also happens if enough voters were forgotten for the
+   * others to continue without a true majority, which takes at least two.
    */
   mayReset(channel: string): boolean {
-    const isForgotten = (disk: Disk): boolean => this.isForgotten(disk);
-    const isUnprovable = (roster: Roster): boolean =>
-      roster.voters.filter(isForgotten).length >= 2 || replicasIn(roster, channel).every(isForgotten);
-    return this.forgotten.size > 0 && this.written.some(isUnprovable);
+    const lacksMajority = ({ voters }: Roster): boolean => voters.filter((disk) => this.isForgotten(disk)).length >= 2;
+    return this.affects(lacksMajority) || this.mayRestartEmpty(channel);
   }
 }

@@ -18,7 +18,7 @@ export function runDurableSim(options: SimOptions, print: Print): SimEnd {
     print(`Available profiles with --durable: ${DURABLE_PROFILES.join(', ')}`);
     return 'unknown-profile';
   }
-  const choice: DurableChoice = { nodes, profile, consumers: options.consumers };
+  const choice: DurableChoice = { nodes, profile, consumers: options.consumers, streams: options.streams };
   if (options.seed !== undefined) return replay(options.seed, choice, without, print);
   const totals = { ms: 0, steps: 0, coverage: new Map<string, number>() };
   for (let done = 0; done < seeds; ) {

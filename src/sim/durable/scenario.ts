@@ -21,7 +21,7 @@ import type { TurnShape } from '../world/sim-node.js';
  * - `mixed`: a random selection of all faults within the guarantee.
  * - `disaster`: more lost disks than the guarantee covers. Channels must wait until an operator forgets the nodes.
  */
-export const DURABLE_PROFILES = [
+const FAULT_PROFILES = [
   'power',
   'splits',
   'membership',
@@ -34,6 +34,18 @@ export const DURABLE_PROFILES = [
   'mixed',
   'disaster',
 ] as const;
+
+/**
+ * - `idle`: hours of idle time and outages, with spare nodes that were started once and stores of release 0.4.0.
+ * - `replacements`: an operator restarts the nodes or replaces their disks as soon as `/readyz` allows it.
+ * - `gateways`: partitions of a cluster with more than eight members, most of which are gateways.
+ * - `restores`: backups of a running cluster, and restores of all nodes.
+ * - `foreign`: a node of another cluster joins briefly.
+ */
+const OPERATION_PROFILES = ['idle', 'replacements', 'gateways', 'restores', 'foreign'] as const;
+const OPERATION_SHARE = 0.25;
+
+export const DURABLE_PROFILES = [...FAULT_PROFILES, ...OPERATION_PROFILES] as const;
 export type DurableProfile = (typeof DURABLE_PROFILES)[number];
 
 const PROCESS_FAULTS = ['crash', 'powerLoss', 'stragglers', 'pause', 'restart'] as const;
@@ -48,7 +60,11 @@ const COVERED_FAULTS = [
   ...DISK_FAULTS,
   ...MISTAKES,
 ] as const;
-export type FaultKind = (typeof COVERED_FAULTS)[number] | 'disaster' | 'forget' | 'forgottenReturns';
+export type FaultKind =
+  | (typeof COVERED_FAULTS)[number]
+  | ('disaster' | 'forget' | 'forgottenReturns')
+  | ('idle' | 'outage' | 'trialStart' | 'foreignNode' | 'longPartition')
+  | ('rollingRestart' | 'rollingReplacement' | 'backup' | 'restore');
 
 /** The faults of each profile. A kind that is listed twice is drawn twice as often. */
 const FAULTS_OF: Readonly<Record<Exclude<DurableProfile, 'mixed'>, readonly FaultKind[]>> = {
@@ -62,6 +78,20 @@ const FAULTS_OF: Readonly<Record<Exclude<DurableProfile, 'mixed'>, readonly Faul
   upgrade: ['leave', 'leave', 'crash', 'crash', 'restart', 'powerLoss', 'join', 'partition', 'loseDisk'],
   reverted: ['crash'],
   disaster: ['forget', 'forgottenReturns', 'crash', 'powerLoss', 'restart', 'join', 'leave', 'loseDisk'],
+  idle: ['idle', 'idle', 'outage', 'rollingRestart', 'join', 'leave', 'crash', 'restart', 'loseDisk', 'clockStep'],
+  replacements: ['rollingRestart', 'join', 'crash', 'powerLoss'],
+  gateways: ['partition', 'gateway', 'crash', 'pause'],
+  restores: ['restore', 'crash', 'powerLoss', 'join', 'partition', 'pause'],
+  foreign: ['foreignNode', 'foreignNode', 'crash', 'powerLoss', 'restart'],
+};
+
+/** The faults that every run of a profile has before and after its drawn faults, and the maximum number of those. */
+const SCRIPT_OF: Partial<Record<DurableProfile, { before: FaultKind[]; drawn: number; after: FaultKind[] }>> = {
+  idle: { before: ['trialStart', 'idle', 'rollingRestart', 'join'], drawn: 4, after: ['idle'] },
+  replacements: { before: [], drawn: 2, after: ['rollingReplacement'] },
+  gateways: { before: [], drawn: 1, after: ['longPartition'] },
+  restores: { before: ['backup'], drawn: 2, after: ['restore', 'pause'] },
+  foreign: { before: ['foreignNode'], drawn: 3, after: [] },
 };
 
 /**
@@ -96,6 +126,8 @@ export interface DurableLoad {
   readonly purgeMs: number;
   /** The fraction of publishes that have an idempotency key. */
   readonly keyShare: number;
+  /** The fraction of publishes that have `ifPosition`. */
+  readonly conditionShare?: number;
   readonly subscribers: number;
   /** The mean time for which a subscriber stays connected. */
   readonly stayMs: number;
@@ -107,6 +139,10 @@ export interface DurableScenario {
   /** The number of nodes that start the cluster, and of those that may join later. */
   readonly nodes: number;
   readonly spare: number;
+  /** The number of sites without a disk. */
+  readonly gateways: number;
+  /** If true, the first process on each of the first sites runs the protocol of release 0.4.0. */
+  readonly startsOlder?: boolean;
   /** The zone of each site, by its index. */
   readonly zones: readonly string[];
   readonly coldStartMs: number;
@@ -120,17 +156,21 @@ export interface DurableScenario {
   readonly channels: readonly DurableChannel[];
   readonly load: DurableLoad;
   readonly faults: readonly PlannedFault[];
-  /** Adds the workload of named consumers. */
+  /** These add the workloads of named consumers and of streams. */
   readonly hasConsumers?: boolean;
+  readonly hasStreams?: boolean;
 }
 
+/** Narrows the scenario. A choice of one of the fault profiles also omits the workloads that it does not ask for. */
 export interface DurableChoice {
   readonly nodes?: number;
   readonly profile?: DurableProfile;
   readonly consumers?: boolean;
+  readonly streams?: boolean;
 }
 
 const MAX_SITES = 7;
+const GATEWAYS = 2;
 const HOUR_MS = 3_600_000;
 
 /** Short timeouts, because the cost of a seed grows with its virtual time. */
@@ -149,12 +189,63 @@ const FAST_TUNING = {
 } as const satisfies Partial<Tuning>;
 
 export function drawDurableScenario(seed: number, choice: DurableChoice = {}): DurableScenario {
+  const random = new SeededRandom(seed, 'durable variant');
+  const isOperation = random.chance(OPERATION_SHARE);
+  const operation = random.pick(OPERATION_PROFILES);
+  const base = drawBase(seed, { ...choice, profile: choice.profile ?? (isOperation ? operation : undefined) });
+  const isNarrowed = choice.profile !== undefined && !(choice.profile in SCRIPT_OF);
+  const [hasConsumers, hasStreams, hasConditions] = [0.25, 0.15, 0.3].map(
+    (share) => random.chance(share) && !isNarrowed,
+  );
+  const load = { ...base.load, conditionShare: hasConditions ? 0.4 : 0 };
+  const drawn = adaptToProfile(random, { ...base, load, hasConsumers, hasStreams });
+  return {
+    ...drawn,
+    hasConsumers: choice.consumers ?? drawn.hasConsumers,
+    hasStreams: choice.streams ?? drawn.hasStreams,
+  };
+}
+
+/** Adjusts the cluster and the workload so that the operations of the profile have an effect. */
+function adaptToProfile(random: SeededRandom, scenario: DurableScenario): DurableScenario {
+  const { profile, load, channels, nodes } = scenario;
+  const { historyMetaTtlMs: _, ...tuning } = scenario.tuning;
+  switch (profile) {
+    case 'idle': {
+      const startsOlder = random.chance(0.4);
+      const lasting = channels.map((one) => ({ ...one, size: 50, ttlMs: random.pick([1, 1, 4]) * HOUR_MS }));
+      // The wall clock of release 0.4.0 stamps its messages, and the simulated one does not drift.
+      return { ...scenario, startsOlder, channels: lasting, slowestClock: startsOlder ? 1 : scenario.slowestClock };
+    }
+    case 'replacements':
+      return random.chance(0.25) ? { ...scenario, channels: [], hasStreams: true } : scenario;
+    case 'gateways':
+      return {
+        ...scenario,
+        gateways: Math.max(GATEWAYS, 9 - nodes) + random.below(2),
+        load: { ...load, subscribers: 10 * channels.length, stayMs: 60_000 },
+      };
+    case 'restores':
+      return { ...scenario, tuning, channels: channels.slice(0, 2), hasConsumers: random.chance(0.6) };
+    case 'foreign':
+      return { ...scenario, channels: channels.slice(0, 2), hasConsumers: true };
+    default:
+      return scenario;
+  }
+}
+
+function usualNodes(profile: DurableProfile, drawn: number): number {
+  if (profile === 'transfers') return 2 + (drawn % 2);
+  if (profile === 'replacements' || profile === 'gateways') return Math.min(4, Math.max(3, drawn));
+  return profile in SCRIPT_OF ? Math.min(5, drawn) : drawn;
+}
+
+function drawBase(seed: number, choice: DurableChoice): DurableScenario {
   const random = new SeededRandom(seed, 'durable scenario');
-  const drawnProfile = random.pick([...DURABLE_PROFILES, 'mixed'] as const);
+  const drawnProfile = random.pick([...FAULT_PROFILES, 'mixed'] as const);
   const profile = choice.profile ?? drawnProfile;
   const drawnNodes = random.pick([1, 2, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 7]);
-  const usualNodes = profile === 'transfers' ? 2 + (drawnNodes % 2) : drawnNodes;
-  const nodes = profile === 'reverted' ? 3 : (choice.nodes ?? usualNodes);
+  const nodes = profile === 'reverted' ? 3 : (choice.nodes ?? usualNodes(profile, drawnNodes));
   const faults = profile === 'reverted' ? [] : drawFaults(random, profile);
   const joins = faults.filter(({ kind }) => kind === 'join').length;
   const minMs = random.logUniform(0.1, 5);
@@ -168,6 +259,8 @@ export function drawDurableScenario(seed: number, choice: DurableChoice = {}): D
       0,
       Math.min(MAX_SITES - nodes, profile === 'transfers' ? MAX_SITES : joins + random.below(joins + 1)),
     ),
+    gateways: GATEWAYS,
+    startsOlder: profile === 'upgrade',
     zones: drawZones(random),
     // A stale disk is covered only if the other nodes return while the cluster waits for them.
     coldStartMs: faults.some(({ kind }) => kind === 'staleDisk') ? 6000 : random.logUniform(100, 3000),
@@ -197,7 +290,6 @@ export function drawDurableScenario(seed: number, choice: DurableChoice = {}): D
       stayMs: random.logUniform(500, 8000),
     },
     faults,
-    hasConsumers: choice.consumers,
   };
 }
 
@@ -248,6 +340,12 @@ function drawFaults(random: SeededRandom, profile: DurableProfile): PlannedFault
   const kinds =
     profile === 'mixed' ? random.shuffle([...COVERED_FAULTS]).slice(0, random.integer(3, 9)) : FAULTS_OF[profile];
   const faults = Array.from({ length: random.integer(2, 9) }, () => drawFault(random, random.pick(kinds)));
+  const script = SCRIPT_OF[profile];
+  if (script !== undefined) {
+    const draw = (kind: FaultKind): PlannedFault => ({ kind, window: 'timer', delayMs: random.between(100, 1500) });
+    const drawn = faults.slice(0, random.integer(0, script.drawn));
+    return [...script.before.map(draw), ...drawn, ...script.after.map(draw)];
+  }
   if (profile === 'transfers')
     faults.splice(
       0,
@@ -271,6 +369,7 @@ export function quietScenario(overrides: Partial<DurableScenario> = {}): Durable
     profile: 'mixed',
     nodes: 3,
     spare: 0,
+    gateways: GATEWAYS,
     zones: ownZones(),
     coldStartMs: 2000,
     syncMs: 2,

@@ -18,11 +18,13 @@ import type { SimNode, World } from '../world/sim-node.js';
 import { VirtualTime } from '../world/time.js';
 import { ConsumerWorkload } from './consumer-workload.js';
 import { checkDisks, placementBlocker, rosterBlocker } from './convergence.js';
+import { DEAD_LETTER_RULE, DEAD_LETTERS } from './dead-letters.js';
 import { DurableCluster, type DurableSite } from './durable-cluster.js';
 import { LogModel, type Publication } from './log-model.js';
 import { DurableNemesis } from './nemesis.js';
 import { RevertedDisk } from './reverted-disk.js';
 import type { DurableScenario } from './scenario.js';
+import { StreamWorkload } from './stream-workload.js';
 import { DurableWorkload } from './workload.js';
 
 const POLL_MS = 100;
@@ -49,9 +51,12 @@ export class DurableSimulation {
   readonly cluster: DurableCluster;
   readonly models: readonly LogModel[];
   readonly workload: DurableWorkload;
+  readonly streams: StreamWorkload;
   private readonly consumers: ConsumerWorkload;
   private readonly nemesis: DurableNemesis;
   private readonly random: SeededRandom;
+  /** The number of failed purges at the previous poll, or 0 if the cluster was not calm then. */
+  private calmPurges = 0;
 
   constructor(
     readonly scenario: DurableScenario,
@@ -63,19 +68,22 @@ export class DurableSimulation {
     this.time = new VirtualTime(scenario.turns.timersFirst);
     const cluster = new DurableCluster(this.world(without), scenario);
     const deps = {
-      now: () => this.time.now,
-      clockDriftMs: () => (cluster.hadWrongClock ? (1 - scenario.slowestClock) * this.time.now : 0),
+      now: () => this.time.elapsed,
+      clockDriftMs: () => (cluster.hadWrongClock ? (1 - scenario.slowestClock) * this.time.elapsed : 0),
       hasReplacedLeader: (channel: string) => cluster.hasReplacedLeader(channel),
       mayReset: (channel: string) => cluster.rosters.mayReset(channel),
+      mayRestartEmpty: (channel: string) => cluster.rosters.mayRestartEmpty(channel),
       lastUncopied: (channel: string) => cluster.rosters.uncopied.get(channel),
       report: this.report,
-      expiresStreams: scenario.tuning.historyMetaTtlMs !== undefined,
+      expiresStreams: scenario.tuning.historyMetaTtlMs !== undefined || scenario.profile === 'idle',
     };
     this.cluster = cluster;
     this.models = scenario.channels.map((channel) => new LogModel(channel, deps));
     this.workload = new DurableWorkload(scenario, cluster, this.models, this.report);
-    this.consumers = new ConsumerWorkload(scenario, cluster, this.models, this.report);
-    this.nemesis = new DurableNemesis(scenario, cluster, this.workload);
+    this.consumers = new ConsumerWorkload(this);
+    this.streams = new StreamWorkload(this);
+    this.nemesis = new DurableNemesis(scenario, cluster, this.workload, this.report);
+    this.nemesis.backups.models.push(...this.models, this.consumers, this.streams);
     this.connect();
   }
 
@@ -96,7 +104,10 @@ export class DurableSimulation {
       zones: { names: zones, olderShare: 0 },
       network: new Network(time, new SeededRandom(seed, 'network'), latency, LANE_BATCHES),
       names: new NameService(time, new SeededRandom(seed, 'names'), false),
-      history: channels.map(({ name, size, ttlMs }) => ({ channels: [name], size, ttlMs, durable: true })),
+      history: [
+        ...channels.map(({ name, size, ttlMs }) => ({ channels: [name], size, ttlMs, durable: true })),
+        ...(this.scenario.hasConsumers ? [DEAD_LETTER_RULE] : []),
+      ],
       hooks: false,
       events: {
         delivered: (_node, message, subscribers) => this.workload.deliver(message, subscribers),
@@ -130,7 +141,9 @@ export class DurableSimulation {
       site.disk.onWrite = (batch) => this.onWrite(site, batch);
       site.disk.onSynced = (batch) => {
         if (trace.recording) cluster.note(site.nodeId, 'has synced');
-        for (const { data } of addedEntries(batch)) this.workload.onSynced(site.nodeId, data);
+        for (const { channel, data } of addedEntries(batch))
+          if (channel === DEAD_LETTERS) this.consumers.deadLetters.onSynced(data);
+          else this.workload.onSynced(site.nodeId, data);
       };
     }
     if (!trace.recording) return;
@@ -175,11 +188,23 @@ export class DurableSimulation {
   private runFaults(): void {
     this.workload.begin();
     if (this.scenario.hasConsumers) this.consumers.begin();
+    if (this.scenario.hasStreams) this.streams.begin();
     this.nemesis.begin();
-    while (!this.nemesis.isDone && this.runFor(POLL_MS));
+    while (!this.nemesis.isDone && this.runFor(POLL_MS)) this.closeFailedPurges();
     // After a disaster, the clients keep trying for longer than the cluster waits for the lost nodes.
     this.runFor(this.random.logUniform(10, 3000) + (this.nemesis.hadDisaster ? this.scenario.coldStartMs : 0));
     this.finish();
+  }
+
+  /** A failed purge can take effect until the cluster has been calm for a whole poll interval. */
+  private closeFailedPurges(): void {
+    const { cluster, models } = this;
+    const failed = models.reduce((sum, { failedPurges }) => sum + failedPurges, 0);
+    const isCalm =
+      failed > 0 && !cluster.hasBlockedRoutes && (rosterBlocker(cluster) ?? this.activityBlocker()) === null;
+    const hasStayedCalm = isCalm && failed === this.calmPurges;
+    if (hasStayedCalm) for (const model of models) model.closeFailedPurges();
+    this.calmPurges = isCalm && !hasStayedCalm ? failed : 0;
   }
 
   /** Runs events for `ms` of virtual time. Stops and returns false on a violation. */
@@ -224,8 +249,11 @@ export class DurableSimulation {
     nemesis.mistakes.returnForgottenDisk();
     if (!this.waitFor(clusterBlocker)) return;
     for (const model of models) model.closeFailedPurges();
+    // The subscribers must catch up without the help of a further message.
+    if (!this.waitFor(() => clusterBlocker() ?? workload.convergenceBlocker())) return;
     for (const model of models) if (!this.checkChannel(model, clusterBlocker)) return;
     if (!this.waitFor(() => workload.convergenceBlocker() ?? this.consumers.convergenceBlocker())) return;
+    if (!this.streams.finish()) return;
     for (const { node } of cluster.gateways) if (node !== null && !this.checkGateway(node)) return;
     for (const node of cluster.nodes) this.checkResets(node);
   }

@@ -3,14 +3,15 @@
  * docs/guarantees.md. Each name is used for one stream only, so its results must form a single history.
  */
 
-import type { Append, Failure, Page, Write, Written } from '../../core/history/streams/requests.js';
+import type { Append, Failure, Page, Write, Written } from '../../core/history/durable/resumable/requests.js';
+import { resumableChannelOf } from '../../core/internal-names.js';
 import type { Position } from '../../core/message.js';
 import { SeededRandom } from '../world/random.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { DurableSimulation } from './simulation.js';
 
-const WRITERS = 3;
-const PAUSE_MS = 60;
+const WRITERS = 2;
+const PAUSE_MS = 200;
 /** The interval at which a waiting client checks whether its node has crashed. */
 const CRASH_POLL_MS = 100;
 const NO_DATA = new Uint8Array(0);
@@ -30,6 +31,8 @@ class StreamModel {
   /** True once a close or delete has been sent. */
   mayBeClosed = false;
   mayBeGone: boolean;
+  /** True if a restore may have removed writes of the producer. */
+  wasRestored = false;
 
   constructor(
     readonly name: string,
@@ -37,10 +40,22 @@ class StreamModel {
   ) {
     this.mayBeGone = ttlSeconds !== null;
   }
+
+  /** Forgets all results except the known facts. */
+  rollBack({ isCreated, tail, closedAt, isGone }: Known): void {
+    Object.assign(this, { isCreated, tail, closedAt, isGone, wasRestored: true });
+    for (const [offset, chunk] of this.chunks) {
+      if (offset <= tail) continue;
+      this.chunks.delete(offset);
+      this.offsets.delete(chunk);
+    }
+  }
 }
 
 /** The facts that were known when a request was sent. Its result must reflect them. */
 type Known = Pick<StreamModel, 'isCreated' | 'tail' | 'closedAt' | 'isGone'>;
+
+const NOTHING_KNOWN: Known = { isCreated: false, tail: 0, closedAt: null, isGone: false };
 
 export class StreamWorkload {
   readonly streams: StreamModel[] = [];
@@ -57,13 +72,21 @@ export class StreamWorkload {
     this.later(() => this.readSome());
   }
 
-  /** Reads every stream from its start. Call it after the simulation has converged. */
-  finish(): void {
+  /** Reads every stream from its start. Call it after the simulation has converged. Returns false after a violation. */
+  finish(): boolean {
     const unread = new Set(this.streams.filter(({ isCreated }) => isCreated));
     const read = (stream: StreamModel): void =>
       this.read(stream, 'start', (isComplete) => (isComplete ? unread.delete(stream) : this.later(() => read(stream))));
     for (const stream of unread) read(stream);
-    this.sim.waitFor(() => (unread.size === 0 ? null : `the stream ${[...unread][0].name} cannot be read`));
+    return this.sim.waitFor(() => (unread.size === 0 ? null : `the stream ${[...unread][0].name} cannot be read`));
+  }
+
+  /** Call it when a backup begins. The returned function forgets what clients have seen since then, for a restore. */
+  checkpoint(): () => void {
+    const known = this.streams.map((stream): Known => ({ ...stream }));
+    return () => {
+      for (const [i, stream] of this.streams.entries()) stream.rollBack(known[i] ?? NOTHING_KNOWN);
+    };
   }
 
   private later(act: () => void, ms = this.random.exponential(PAUSE_MS)): void {
@@ -93,7 +116,10 @@ export class StreamWorkload {
   }
 
   private fail({ name }: StreamModel, invariant: string, text: string): void {
-    this.sim.report(invariant, `${name}: ${text}`);
+    const { rosters } = this.sim.cluster;
+    const channel = resumableChannelOf(name);
+    if (!rosters.mayRestartEmpty(channel) && !rosters.uncopied.has(channel))
+      this.sim.report(invariant, `${name}: ${text}`, channel);
   }
 
   // ── writers ──
@@ -118,6 +144,7 @@ export class StreamWorkload {
   private produce(stream: StreamModel, seq: number, chunk: string): void {
     const { random } = this;
     if (this.sim.workload.isStopped) return;
+    if (stream.wasRestored) return this.startStream();
     const append: Append = { op: 'append', format: 'text', close: false, producer: null, seq: null };
     for (let i = random.below(3); i > 0; i--) this.write(stream, append, this.newChunk(), () => {});
     if (random.chance(0.06)) {
@@ -129,7 +156,8 @@ export class StreamWorkload {
     }
     this.write(stream, { ...append, producer: { id: 'p', epoch: 0, seq } }, chunk, (result) => {
       const { outcome = 'unavailable' } = result ?? {};
-      if (outcome === 'producer_gap') this.fail(stream, 'producers are remembered', `write ${seq} found a gap`);
+      if (outcome === 'producer_gap' && !stream.wasRestored)
+        this.fail(stream, 'producers are remembered', `write ${seq} found a gap`);
       if (outcome === 'closed' || outcome === 'not_found') this.later(() => this.startStream());
       else if (outcome !== 'written' && outcome !== 'unchanged') this.later(() => this.produce(stream, seq, chunk));
       // A client also retries if it loses the response.

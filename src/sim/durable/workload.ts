@@ -38,6 +38,8 @@ const headersOf = (id: number): string => (id % 3 === 0 ? `h${id}` : '');
 
 export class DurableWorkload {
   isStopped = false;
+  /** While this is true, no new messages are published. */
+  isQuiet = false;
   /** The publications that were acknowledged. */
   readonly acknowledged = new Set<Publication>();
   private readonly publications: Publication[] = [];
@@ -47,6 +49,7 @@ export class DurableWorkload {
   /** For each node, the callbacks that fail its pending requests when it ends. */
   private readonly pending = new Map<SimNode, Set<() => void>>();
   private readonly random: SeededRandom;
+  private readonly conditions: SeededRandom;
   private connections = 0;
   private largeMessages = 0;
 
@@ -57,9 +60,11 @@ export class DurableWorkload {
     private readonly report: Report,
   ) {
     this.random = new SeededRandom(scenario.seed, 'durable workload');
+    this.conditions = new SeededRandom(scenario.seed, 'conditions');
   }
 
   begin(): void {
+    if (this.models.length === 0) return;
     const { publishMs, readMs, purgeMs, subscribers } = this.scenario.load;
     const purged = this.models.filter(({ channel }) => channel.isPurged);
     for (let i = 0; i < subscribers; i++) this.addClient(this.random.pick(this.models));
@@ -98,8 +103,8 @@ export class DurableWorkload {
    * guarantee covers its clients. A node that has stored a roster must know that the channels are durable.
    */
   isInCluster({ name, mesh, site }: SimNode): boolean {
-    const channel = this.models[0].channel.name;
-    if (mesh.isDurable(channel)) return true;
+    const channel = this.models[0]?.channel.name;
+    if (channel === undefined || mesh.isDurable(channel)) return true;
     if (site.disk?.nodeRecord?.rosters?.settled)
       this.report('durable channels stay durable', `${name} would publish without the durable log`, channel);
     return false;
@@ -135,15 +140,18 @@ export class DurableWorkload {
   }
 
   private publishSome(): void {
+    if (this.isQuiet) return;
     const model = this.random.pick(this.models);
     const count = this.random.chance(0.8) ? 1 : this.random.integer(2, 4);
     this.onAnyNode((node) => {
-      for (let i = 0; i < count; i++) this.publish(node, model, this.random.chance(this.scenario.load.keyShare));
+      const { keyShare, conditionShare = 0 } = this.scenario.load;
+      const ifPosition = this.conditions.chance(conditionShare) ? model.lastPosition() : undefined;
+      for (let i = 0; i < count; i++) this.publish(node, model, this.random.chance(keyShare), ifPosition);
     });
   }
 
   /** Publishes a new message. Must be called in a turn of the node. */
-  publish(node: SimNode, model: LogModel, hasKey: boolean): Publication {
+  publish(node: SimNode, model: LogModel, hasKey: boolean, ifPosition?: Position): Publication {
     const { channel } = model;
     const id = this.publications.length;
     const isLarge = channel.isLarge && this.largeMessages++ < MAX_LARGE_MESSAGES;
@@ -152,7 +160,8 @@ export class DurableWorkload {
       channel,
       key: hasKey ? `key${id}` : undefined,
       bytes: isLarge ? LARGE_BYTES : ID_BYTES + (id % 5),
-      requestedAt: this.cluster.world.time.now,
+      requestedAt: this.cluster.world.time.elapsed,
+      ifPosition,
     };
     this.publications.push(publication);
     this.send(node, model, publication, 1);
@@ -164,7 +173,7 @@ export class DurableWorkload {
 
   /** Sends a message once. Must be called in a turn of the node. */
   private send(node: SimNode, model: LogModel, publication: Publication, attempt: number): void {
-    const { id, key, bytes, channel } = publication;
+    const { id, key, bytes, channel, ifPosition } = publication;
     const data = new Uint8Array(bytes);
     new DataView(data.buffer).setUint32(0, id);
     const minority = attempt === 1 ? this.cluster.minorityOf(node) : null;
@@ -173,14 +182,21 @@ export class DurableWorkload {
     const done = (result: PublishResult): void => {
       finished();
       this.note(node, model, () => `result of #${id}: ${JSON.stringify(result)}`);
+      if (result.isConflict) this.cluster.count('conditional publishes refused');
+      // A publication with a key may have other attempts.
+      if (result.isConflict && key === undefined) model.seeConflict(publication);
       if (result.problem !== undefined) return failed();
       if (minority !== null && minority === this.cluster.partition)
         this.report('a minority acknowledges nothing', `${node.name} acknowledged #${id}`, channel.name);
       this.acknowledge(model, publication, result);
     };
     if (minority !== null) this.cluster.count('publishes on a minority');
-    this.note(node, model, () => `publishes #${id} ${key ?? ''}`);
-    const refusal = node.mesh.publish(channel.name, data, id % 2 === 0, done, { key, headers: headersOf(id) });
+    this.note(node, model, () => `publishes #${id} ${key ?? ''} ${ifPosition ? `if at ${ifPosition.offset}` : ''}`);
+    const refusal = node.mesh.publish(channel.name, data, id % 2 === 0, done, {
+      key,
+      ifPosition,
+      headers: headersOf(id),
+    });
     if (refusal !== null) done({ success: 0, fail: 0, unconfirmed: [], problem: refusal.text });
   }
 
@@ -304,6 +320,8 @@ export class DurableWorkload {
     if (since !== null) this.cluster.count(recovered ? 'recoveries succeeded' : 'recoveries failed');
     if (since !== null && !recovered) model.checkFailedRecovery(name, since, position, String(reason));
     if (recovered) {
+      // A restore can have removed the position.
+      if (since !== null) model.seePosition(since);
       model.checkNotPurged(name, before, replay);
       for (const message of replay) this.receive(connection, message);
       this.checkContinues(client, position, 0);
@@ -376,6 +394,6 @@ export class DurableWorkload {
   }
 }
 
-function idOf(data: Uint8Array): number {
+export function idOf(data: Uint8Array): number {
   return data.length < ID_BYTES ? -1 : new DataView(data.buffer, data.byteOffset).getUint32(0);
 }

@@ -112,6 +112,13 @@ export class SimDisk {
     this.restore({ nodeRecord: null, logs: new Map(), wasDamaged: false });
   }
 
+  /** Replaces the stored clock as the conversion of a store of release 0.4.0 does, which knows only its newest message. */
+  convertFromFormat1(): void {
+    const time = Math.max(0, ...[...this.logs.values()].map(({ head }) => head.lastTime));
+    const clock = time > 0 ? { time, wallTime: time, runningMs: null, gaps: [] } : null;
+    this.nodeRecord &&= { ...this.nodeRecord, clock };
+  }
+
   snapshot(): DiskSnapshot {
     return { nodeRecord: this.nodeRecord, logs: new Map(this.logs), wasDamaged: this.wasDamaged };
   }
@@ -125,7 +132,7 @@ export class SimDisk {
   }
 
   wallTime(): number {
-    return Math.floor(WALL_CLOCK_START + this.time.now + this.wallClockOffset);
+    return Math.floor(WALL_CLOCK_START + this.time.elapsed + this.wallClockOffset);
   }
 
   /** Passes the result of a read to the process after a delay, unless the process has exited. */

@@ -14,7 +14,7 @@ export class SkewedClock implements Clock {
   ) {}
 
   now(): number {
-    return this.zero + this.time.now * this.rate;
+    return this.zero + this.time.elapsed * this.rate;
   }
 
   /** Follows Node.js timers: a delay below 1 ms or above 2^31 - 1 ms becomes 1 ms, during which frames may arrive. */

@@ -19,7 +19,7 @@ export interface Host {
 export interface Event {
   at: number;
   /** The originally scheduled time. Earlier than `at` if a stall postponed the event. */
-  readonly due: number;
+  due: number;
   readonly order: number;
   readonly host: Host | null;
   /** True for a timer of the host, false for external input. */
@@ -30,6 +30,8 @@ export interface Event {
 export class VirtualTime {
   /** Milliseconds since the start of the run. */
   now = 0;
+  /** The total idle time that `skip` has left out of `now`. */
+  skippedMs = 0;
   /** The number of events that have run. */
   steps = 0;
   /** Called after each turn of a process. */
@@ -51,6 +53,23 @@ export class VirtualTime {
     const event: Event = { at, due: at, order: this.scheduled++, host, timer, fn };
     this.push(event);
     return event;
+  }
+
+  /** The time that the clocks of the processes and the oracle measure. */
+  get elapsed(): number {
+    return this.now + this.skippedMs;
+  }
+
+  /**
+   * Advances all clocks without running the events in between, so that hours of idle time cost nothing. The timers that
+   * were due in that time fire at once, as they do after a pause of all hosts.
+   */
+  skip(ms: number): void {
+    this.skippedMs += ms;
+    for (const event of this.heap.splice(0)) {
+      if (event.timer) Object.assign(event, { at: Math.max(this.now, event.at - ms), due: event.due - ms });
+      this.push(event);
+    }
   }
 
   /** Runs `fn` immediately as a turn of the process. */
