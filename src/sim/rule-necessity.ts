@@ -51,6 +51,11 @@ const DURABLE_CHOICE_OF: Readonly<Record<DurableRule, DurableChoice>> = {
   'durable-confirmed-downtime': { profile: 'mistakes', nodes: 3 },
   'durable-generous-rules': { profile: 'mistakes', nodes: 3 },
   'durable-ancestry': { profile: 'reverted', nodes: 3 },
+  'durable-downtime-once': { profile: 'idle', nodes: 3 },
+  'durable-confirm-reads': { profile: 'splits', nodes: 3 },
+  'durable-ready-after-copy': { profile: 'replacements', nodes: 3 },
+  'durable-own-running-time': { profile: 'foreign', nodes: 3 },
+  'durable-check-after-cut': { profile: 'gateways', nodes: 3 },
 };
 
 /** The seed at which the search starts for each rule. It is known to fail quickly without the rule. */
@@ -95,6 +100,11 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'durable-confirmed-downtime': 27,
   'durable-generous-rules': 6,
   'durable-ancestry': 2,
+  'durable-downtime-once': 1,
+  'durable-confirm-reads': 1,
+  'durable-ready-after-copy': 1,
+  'durable-own-running-time': 1,
+  'durable-check-after-cut': 1,
 };
 
 /** The invariant that each rule protects. A seed proves the rule only if this invariant is the first to be violated. */
@@ -141,6 +151,11 @@ export const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
   'durable-confirmed-downtime': 'committed messages survive',
   'durable-generous-rules': 'committed messages survive',
   'durable-ancestry': 'acknowledged messages are kept',
+  'durable-downtime-once': 'committed messages survive',
+  'durable-confirm-reads': 'purged messages stay deleted',
+  'durable-ready-after-copy': 'convergence',
+  'durable-own-running-time': 'a leased message has one worker',
+  'durable-check-after-cut': 'convergence',
 };
 
 export interface RuleProof {

@@ -78,6 +78,17 @@ export const RULES = {
   'durable-confirmed-downtime': { rule: 'D8', without: 'a node counts the downtime that its own wall clock shows' },
   'durable-generous-rules': { rule: 'D9', without: 'a leader applies its own history rules' },
   'durable-ancestry': { rule: 'D10', without: 'replicas from another branch of the cluster are compared by term' },
+  'durable-downtime-once': {
+    rule: 'D8',
+    without: 'a store without a running time trusts its own downtime, which also counts for the messages that it copies',
+  },
+  'durable-confirm-reads': { rule: 'D11', without: 'a leader serves reads without asking whether it was replaced' },
+  'durable-ready-after-copy': { rule: 'D12', without: 'a new disk counts as ready whenever the cluster is waiting' },
+  'durable-own-running-time': { rule: 'D13', without: 'the nodes adopt the running time of a node of another cluster' },
+  'durable-check-after-cut': {
+    rule: 'D14',
+    without: 'a node that was cut off does not check its subscribed channels for missed messages',
+  },
 } as const;
 
 export type SafetyRule = keyof typeof RULES;

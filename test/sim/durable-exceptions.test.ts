@@ -13,7 +13,7 @@ function setUp(overrides = {}) {
   const model = new LogModel(CHANNEL, {
     now: () => state.now,
     clockDriftMs: () => 0,
-    hasReplacedLeader: () => false,
+    mayRestartEmpty: () => false,
     mayReset: () => false,
     lastUncopied: () => undefined,
     report: (invariant) => violations.push(invariant),
@@ -32,7 +32,7 @@ function setUp(overrides = {}) {
     model.seePosition(at(0, 'y-1'));
     return violations;
   };
-  return { state, model, readNothing, reset };
+  return { state, model, violations, readNothing, reset };
 }
 
 const LOST = ['committed messages survive'];
@@ -41,7 +41,7 @@ const RESET = ['only forget resets a channel'];
 t.test('Durable oracle: a message may be missing after its TTL, but not shortly before', async (t) => {
   for (const [now, clockDriftMs, expected] of [
     [10_000, 0, []],
-    [9800, 0, LOST],
+    [9980, 0, LOST],
     [9500, 500, []],
     [9000, 500, LOST],
   ]) {
@@ -60,18 +60,57 @@ t.test('Durable oracle: a purge excuses only the messages before it', async (t) 
   t.strictSame(readNothing(3), LOST);
 });
 
-t.test('Durable oracle: only a replaced leader of the same channel may answer with an older state', async (t) => {
-  t.strictSame(setUp({ hasReplacedLeader: (channel) => channel === 'a' }).readNothing(0), []);
-  t.strictSame(setUp({ hasReplacedLeader: (channel) => channel === 'b' }).readNothing(0), LOST);
-  const stage = new DurableStage();
-  const [leader, follower] = stage.replicas;
-  for (const [paused, expected] of [
-    [follower, false],
-    [leader, true],
+t.test('Durable oracle: no read may show an older state', async (t) => {
+  t.strictSame(setUp().readNothing(0), LOST);
+  const { model, violations } = setUp();
+  model.purge()(true);
+  model.checkRead('reader', model.baseline(), at(2), [{ position: at(2) }]);
+  t.strictSame(violations, ['purged messages stay deleted']);
+});
+
+t.test('Durable oracle: a channel that keeps a replica may lose its positions, but not its messages', async (t) => {
+  for (const [mayRestartEmpty, expected] of [
+    [true, []],
+    [false, LOST],
   ]) {
-    stage.cluster.stall(paused, 12_000);
-    t.equal(stage.run().cluster.hasReplacedLeader('orders'), expected);
-    stage.run().settle();
+    const { model, reset } = setUp({ mayReset: () => true, mayRestartEmpty: () => mayRestartEmpty });
+    const violations = reset();
+    model.checkRead('reader', model.baseline(), at(0, 'y-1'), []);
+    t.strictSame(violations, expected);
+  }
+});
+
+t.test('Durable oracle: a restore may remove only the messages after the start of its backup', async (t) => {
+  const third = { id: 3, channel: CHANNEL, requestedAt: 0 };
+  const restored = () => {
+    const stage = setUp();
+    const rollBack = stage.model.checkpoint();
+    stage.model.seeMessage(third, at(3));
+    rollBack();
+    return stage;
+  };
+  const { model, violations, readNothing } = restored();
+  model.checkFailedRecovery('client', at(3), at(2), 'unknown_epoch');
+  model.seeMessage({ ...third, id: 4 }, at(3, 'x-2'));
+  t.strictSame(violations, []);
+  t.strictSame(readNothing(3), ['committed offsets are final', ...LOST]);
+  t.strictSame(restored().readNothing(), LOST);
+  const reused = restored();
+  reused.model.seeMessage({ ...third, id: 4 }, at(3));
+  t.strictSame(reused.violations, ['unique positions']);
+});
+
+t.test('Durable oracle: a conditional publish directly follows its position, or is never stored', async (t) => {
+  for (const [offset, hasConflict, expected] of [
+    [3, false, []],
+    [4, false, ['ifPosition is honored']],
+    [3, true, ['a conflict stores nothing']],
+  ]) {
+    const { model, violations } = setUp();
+    const publication = { id: 3, channel: CHANNEL, requestedAt: 0, ifPosition: model.lastPosition() };
+    if (hasConflict) model.seeConflict(publication);
+    model.seeMessage(publication, at(offset));
+    t.strictSame(violations, expected);
   }
 });
 
@@ -92,6 +131,7 @@ t.test('Durable oracle: forgetting one of three disks excuses no reset, but forg
     return cluster.rosters.mayReset('orders');
   });
   t.strictSame(results, [false, true]);
+  t.notOk(cluster.rosters.mayRestartEmpty('orders'), 'one replica remains');
 });
 
 t.test('Durable oracle: forgotten disks excuse only the messages that had not been copied', async (t) => {

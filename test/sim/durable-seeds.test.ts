@@ -37,19 +37,19 @@ t.test('runDurableSim: prints the violation and the command to reproduce a faili
 t.test(
   'Durable simulation: keeps the first message of a channel that both branches of a cluster created',
   async (t) => {
-    const { violations } = runDurableSeed(772_086, {});
+    const { violations } = runDurableSeed(772_086, { profile: 'reverted' });
     t.strictSame(violations, []);
   },
 );
 
 t.test('Durable simulation: does not activate a roster that a slow disk has not synced', async (t) => {
-  t.strictSame(runDurableSeed(20_000_097, {}).violations, []);
+  t.strictSame(runDurableSeed(20_000_097, { profile: 'mistakes' }).violations, []);
 });
 
 t.test('Durable simulation: does not count the drift of a clock before a crash as downtime', async (t) => {
-  t.strictSame(runDurableSeed(20_001_535, {}).violations, []);
+  t.strictSame(runDurableSeed(20_001_535, { profile: 'stragglers' }).violations, []);
 });
 
 t.test('Durable simulation: a channel continues after the entries that only forgotten disks held', async (t) => {
-  t.strictSame(runDurableSeed(32_001_270, {}).violations, []);
+  t.strictSame(runDurableSeed(32_001_270, { profile: 'disaster' }).violations, []);
 });

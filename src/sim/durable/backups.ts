@@ -46,12 +46,16 @@ export class Backups {
     });
   }
 
-  /** Stops all nodes, replaces every store with its copy or with an empty one, and starts the nodes again. */
+  /**
+   * Stops all nodes, replaces every store with its copy or with an empty one, and starts the nodes again. They must all
+   * return while the cluster waits for them, so no further fault strikes until it has settled.
+   */
   restore(then: () => void): void {
     const { cluster, timers, random } = this;
     const latest = this.latest;
     if (latest === null) return then();
     cluster.powerLoss();
+    cluster.heal();
     cluster.note('world', 'restores the backup');
     cluster.count('restores');
     for (const site of cluster.sites) {
@@ -62,6 +66,6 @@ export class Backups {
     }
     cluster.rosters.highestTerm = 0;
     for (const rollBack of latest.rollbacks) rollBack();
-    timers.later(random.between(500, 4000), then);
+    timers.later(500, () => timers.whenSettled(then));
   }
 }

@@ -7,7 +7,7 @@ import { Cluster } from '../world/cluster.js';
 import { SeededRandom } from '../world/random.js';
 import type { SimNode, Site, World } from '../world/sim-node.js';
 import { SimDisk } from '../world/sim-store.js';
-import { RosterModel, replicasIn } from './roster-model.js';
+import { RosterModel } from './roster-model.js';
 import type { DurableScenario, FaultKind } from './scenario.js';
 
 const SLOW_SYNC_MS = 80;
@@ -121,15 +121,6 @@ export class DurableCluster extends Cluster {
 
   powerLoss(): void {
     for (const site of this.sites) this.crash(site, true);
-  }
-
-  /** Returns true if a running node may still lead the channel under a roster that has been replaced. */
-  hasReplacedLeader(channel: string): boolean {
-    return this.storingNodes.some((node) => {
-      const { state, term, members } = statusOf(node);
-      if (state === 'waiting' || term >= this.rosters.highestTerm) return false;
-      return replicasIn({ members, replicas: 1 }, channel)[0].nodeId === node.nodeId;
-    });
   }
 
   // ── Disks ──

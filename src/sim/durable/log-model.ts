@@ -61,15 +61,12 @@ export interface Baseline {
   readonly log: ReferenceLog | null;
   readonly head: number;
   readonly purgedUpTo: number;
-  /** True if a replaced leader may still answer, with an older state of the channel. */
-  readonly mayBeStale: boolean;
 }
 
 export interface LogModelDeps {
   now(): number;
   /** Returns how much older than it is a node may consider a message, because monotonic clocks run at different rates. */
   clockDriftMs(): number;
-  hasReplacedLeader(channel: string): boolean;
   mayReset(channel: string): boolean;
   mayRestartEmpty(channel: string): boolean;
   /** Returns the newest entry whose only copies an operator has forgotten while a replica was receiving it. */
@@ -246,12 +243,7 @@ export class LogModel {
 
   baseline(): Baseline {
     const { current: log } = this;
-    return {
-      log,
-      head: log?.head ?? 0,
-      purgedUpTo: log?.purgedUpTo ?? 0,
-      mayBeStale: this.deps.hasReplacedLeader(this.channel.name),
-    };
+    return { log, head: log?.head ?? 0, purgedUpTo: log?.purgedUpTo ?? 0 };
   }
 
   // ── Purges ──
@@ -280,7 +272,7 @@ export class LogModel {
 
   /** Checks that a read or replay includes no message that was purged before it began. */
   checkNotPurged(reader: string, before: Baseline, [first]: readonly Pick<Message, 'position'>[]): void {
-    if (first === undefined || before.mayBeStale || this.logOf(first.position!) !== before.log) return;
+    if (first === undefined || this.logOf(first.position!) !== before.log) return;
     if (first.position!.offset <= before.purgedUpTo)
       this.report(
         'purged messages stay deleted',
@@ -295,9 +287,9 @@ export class LogModel {
     if (messages.some(({ position }, i) => position!.offset !== first + i))
       return this.report('contiguous offsets', `${reader} found a gap before ${show(end)}`);
     this.checkNotPurged(reader, before, messages);
-    if (!before.mayBeStale && log !== before.log && log !== this.current)
+    if (log !== before.log && log !== this.current)
       return this.report('a reset is final', `${reader} found ${show(end)}, which is in a discarded history`);
-    if (!before.mayBeStale && log === before.log && end.offset < before.head)
+    if (log === before.log && end.offset < before.head)
       return this.report(
         'committed messages survive',
         `${reader} found the end at ${show(end)}, not at ${before.head}`,

@@ -1,5 +1,7 @@
 /** The deliberately wrong variants of durable history, one for each of its safety rules (see world/sim-mesh.ts). */
 
+import type { RosterUpdate } from '../../core/history/durable/roster/roster-coordinator.js';
+import type { NodeState } from '../../core/history/durable/roster/roster-plan.js';
 import type { StorageNode } from '../../core/history/durable/storage-node.js';
 import type { Term } from '../../core/history/durable/term.js';
 import { HistoryPolicies } from '../../core/history/log/policy.js';
@@ -16,7 +18,26 @@ function inEachTerm(storage: StorageNode, change: (term: Term) => void): void {
   });
 }
 
-export const DURABLE_OVERRIDES: Readonly<Record<DurableRule, (storage: StorageNode, node: MeshComponents) => void>> = {
+/** Disables the rule on a node with or without a disk. */
+export function disableDurableRule(rule: DurableRule, node: MeshComponents): void {
+  if (rule !== 'durable-check-after-cut') {
+    const storage = node.history?.durable.storage;
+    if (storage) STORAGE_OVERRIDES[rule](storage, node);
+  } else override(node.needHistory().durable.cluster, 'wasCutOff', () => () => {});
+}
+
+type StorageRule = Exclude<DurableRule, 'durable-check-after-cut'>;
+
+/** The private members that the overrides use. */
+interface ClockInternals {
+  countOutage(ms: number): void;
+}
+interface CoordinatorInternals {
+  readonly polling: { readonly states: readonly NodeState[] };
+  conclude(fields: Partial<RosterUpdate>, ...rest: unknown[]): void;
+}
+
+const STORAGE_OVERRIDES: Readonly<Record<StorageRule, (storage: StorageNode, node: MeshComponents) => void>> = {
   'durable-sync-first': (storage, { context }) =>
     inEachTerm(storage, (term) => {
       Object.assign(term, { journal: { afterSync: (done: () => void) => context.clock.defer(done) } });
@@ -72,6 +93,29 @@ export const DURABLE_OVERRIDES: Readonly<Record<DurableRule, (storage: StorageNo
       const { runningMs, downtimeMs } = retention.report();
       resume(agreement && { ...agreement, runningMs: (runningMs ?? 0) + downtimeMs });
     }),
+  'durable-downtime-once': ({ disk: { retention } }) => {
+    retention.reset = () => {};
+    retention.timeOfCopy = retention.timeAt;
+    override(retention, 'resume', (resume) => (agreement) => {
+      const { runningMs, downtimeMs } = retention.report();
+      resume(agreement);
+      if (runningMs === null) (retention as unknown as ClockInternals).countOutage(downtimeMs);
+    });
+  },
+  'durable-confirm-reads': (storage) =>
+    inEachTerm(storage, ({ leaderCheck }) => override(leaderCheck, 'confirm', () => (_channel, done) => done(true))),
+  'durable-ready-after-copy': ({ agent }) => Object.defineProperty(agent.readiness, 'lacksCopies', { value: false }),
+  'durable-own-running-time': ({ agent, disk }) => {
+    const coordinator = agent.coordinator as unknown as CoordinatorInternals;
+    override(coordinator, 'conclude', (conclude) => (fields, ...rest) => {
+      const runningMs = Math.max(0, ...coordinator.polling.states.map(({ clock }) => clock?.runningMs ?? 0));
+      conclude({ ...fields, clock: { runningMs, outageMs: 0, differing: [] } }, ...rest);
+    });
+    override(agent, 'update', (update) => (conclusion) => {
+      disk.retention.follow(conclusion.clock?.runningMs ?? 0);
+      update(conclusion);
+    });
+  },
   'durable-generous-rules': (storage, { options }) => {
     const own = new HistoryPolicies(options.history ?? []);
     inEachTerm(storage, (term) => {

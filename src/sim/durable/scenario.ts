@@ -90,7 +90,7 @@ const SCRIPT_OF: Partial<Record<DurableProfile, { before: FaultKind[]; drawn: nu
   idle: { before: ['trialStart', 'idle', 'rollingRestart', 'join'], drawn: 4, after: ['idle'] },
   replacements: { before: [], drawn: 2, after: ['rollingReplacement'] },
   gateways: { before: [], drawn: 1, after: ['longPartition'] },
-  restores: { before: ['backup'], drawn: 2, after: ['restore', 'pause'] },
+  restores: { before: ['backup'], drawn: 2, after: ['restore', 'pause', 'pause'] },
   foreign: { before: ['foreignNode'], drawn: 3, after: [] },
 };
 
@@ -262,8 +262,8 @@ function drawBase(seed: number, choice: DurableChoice): DurableScenario {
     gateways: GATEWAYS,
     startsOlder: profile === 'upgrade',
     zones: drawZones(random),
-    // A stale disk is covered only if the other nodes return while the cluster waits for them.
-    coldStartMs: faults.some(({ kind }) => kind === 'staleDisk') ? 6000 : random.logUniform(100, 3000),
+    // A stale or restored disk is covered only if the other nodes return while the cluster waits for them.
+    coldStartMs: faults.some(({ kind }) => kind === 'staleDisk' || kind === 'restore') ? 6000 : random.logUniform(100, 3000),
     syncMs: random.logUniform(0.2, 20),
     latency: {
       minMs,

@@ -70,7 +70,6 @@ export class DurableSimulation {
     const deps = {
       now: () => this.time.elapsed,
       clockDriftMs: () => (cluster.hadWrongClock ? (1 - scenario.slowestClock) * this.time.elapsed : 0),
-      hasReplacedLeader: (channel: string) => cluster.hasReplacedLeader(channel),
       mayReset: (channel: string) => cluster.rosters.mayReset(channel),
       mayRestartEmpty: (channel: string) => cluster.rosters.mayRestartEmpty(channel),
       lastUncopied: (channel: string) => cluster.rosters.uncopied.get(channel),

@@ -251,7 +251,7 @@ export class DurableWorkload {
       const { position, messages } = outcome;
       const ids = messages.map(({ data }) => idOf(data));
       this.note(node, model, () => `reads [${ids}] up to ${position.epoch}:${position.offset}`);
-      this.cluster.count(before.mayBeStale ? 'reads that may be stale' : 'reads that must be current');
+      this.cluster.count('reads');
       for (const message of messages) this.see(model, message);
       model.checkRead(node.name, before, position, messages);
       done(ids);

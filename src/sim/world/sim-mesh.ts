@@ -9,16 +9,15 @@ import type { MeshOptions } from '../../core/mesh-options.js';
 import { View } from '../../core/peers/view.js';
 import type { Ports } from '../../core/ports.js';
 import { planAsOwner, planFromLookup } from '../../core/routing/recipients.js';
-import { DURABLE_OVERRIDES } from '../durable/overrides.js';
+import { disableDurableRule } from '../durable/overrides.js';
 import { type DurableRule, isDurableRule, type SafetyRule } from '../safety-rules.js';
 import { override } from './override.js';
 
 export class SimMesh extends Mesh {
   constructor(options: MeshOptions, ports: Ports, disabledRule?: SafetyRule) {
     super(options, ports);
-    const storage = this.parts.history?.durable.storage;
-    if (isDurableRule(disabledRule) && storage) DURABLE_OVERRIDES[disabledRule](storage, this.parts);
-    else if (disabledRule !== undefined && !isDurableRule(disabledRule)) OVERRIDES[disabledRule](this.parts);
+    if (isDurableRule(disabledRule)) disableDurableRule(disabledRule, this.parts);
+    else if (disabledRule !== undefined) OVERRIDES[disabledRule](this.parts);
     // The simulator passes frames unencoded, so this override stands in for a decoder that does not know the field.
     if (this.self().zone === '')
       override(this.parts.sessions, 'received', (received) => (link, lane, frames) => {
