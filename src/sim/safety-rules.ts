@@ -80,7 +80,8 @@ export const RULES = {
   'durable-ancestry': { rule: 'D10', without: 'replicas from another branch of the cluster are compared by term' },
   'durable-downtime-once': {
     rule: 'D8',
-    without: 'a store without a running time trusts its own downtime, which also counts for the messages that it copies',
+    without:
+      'a store without a running time trusts its own downtime, which also counts for the messages that it copies',
   },
   'durable-confirm-reads': { rule: 'D11', without: 'a leader serves reads without asking whether it was replaced' },
   'durable-ready-after-copy': { rule: 'D12', without: 'a new disk counts as ready whenever the cluster is waiting' },

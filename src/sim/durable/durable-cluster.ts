@@ -1,7 +1,7 @@
 /** A simulated cluster whose sites have disks, and the operations that faults and scripted tests are made of. */
 
 import { DURABLE_INCREMENTAL, SHARED_RULES } from '../../core/features.js';
-import type { StorageStatus } from '../../core/history/durable/status.js';
+import type { StorageStatus } from '../../core/history/durable/model/status.js';
 import type { Lane } from '../../core/ports.js';
 import { Cluster } from '../world/cluster.js';
 import { SeededRandom } from '../world/random.js';

@@ -3,8 +3,8 @@
  * must stay at that offset until retention or a purge removes it, whichever node answers and whatever has failed.
  */
 
-import { sharedOffset } from '../../core/history/durable/epoch-names.js';
-import type { Head, StoreBatch } from '../../core/history/durable/store.js';
+import { sharedOffset } from '../../core/history/durable/model/epoch-names.js';
+import type { Head, StoreBatch } from '../../core/history/durable/model/store.js';
 import type { Message, Position } from '../../core/message.js';
 import type { DurableChannel } from './scenario.js';
 

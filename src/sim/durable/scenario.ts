@@ -263,7 +263,9 @@ function drawBase(seed: number, choice: DurableChoice): DurableScenario {
     startsOlder: profile === 'upgrade',
     zones: drawZones(random),
     // A stale or restored disk is covered only if the other nodes return while the cluster waits for them.
-    coldStartMs: faults.some(({ kind }) => kind === 'staleDisk' || kind === 'restore') ? 6000 : random.logUniform(100, 3000),
+    coldStartMs: faults.some(({ kind }) => kind === 'staleDisk' || kind === 'restore')
+      ? 6000
+      : random.logUniform(100, 3000),
     syncMs: random.logUniform(0.2, 20),
     latency: {
       minMs,
