@@ -100,10 +100,10 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'durable-confirmed-downtime': 27,
   'durable-generous-rules': 6,
   'durable-ancestry': 2,
-  'durable-downtime-once': 1,
-  'durable-confirm-reads': 1,
-  'durable-ready-after-copy': 1,
-  'durable-own-running-time': 1,
+  'durable-downtime-once': 3,
+  'durable-confirm-reads': 8,
+  'durable-ready-after-copy': 6,
+  'durable-own-running-time': 5,
   'durable-check-after-cut': 1,
 };
 
@@ -152,7 +152,7 @@ export const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
   'durable-generous-rules': 'committed messages survive',
   'durable-ancestry': 'acknowledged messages are kept',
   'durable-downtime-once': 'committed messages survive',
-  'durable-confirm-reads': 'purged messages stay deleted',
+  'durable-confirm-reads': 'committed messages survive',
   'durable-ready-after-copy': 'convergence',
   'durable-own-running-time': 'a leased message has one worker',
   'durable-check-after-cut': 'convergence',

@@ -78,6 +78,12 @@ export interface LogModelDeps {
 
 const show = ({ epoch, offset }: Position): string => `${epoch}:${offset}`;
 
+/** Ignores the tag that a reset adds to the names of the epochs that it keeps. */
+function isSameEpoch(...epochs: [string, string]): boolean {
+  const [a, b] = epochs.map((epoch) => ({ epochHistory: [{ epoch, from: 1, unverified: false }], lastOffset: 0 }));
+  return sharedOffset(a, b) === 0;
+}
+
 export class LogModel {
   /** The newest history that a client has seen, or null. */
   current: ReferenceLog | null = null;
@@ -178,7 +184,7 @@ export class LogModel {
       this.report('a conflict stores nothing', `#${id} had a conflict but is at ${show(position)}`);
     const log = this.logOf(position);
     const epochBefore = log.epochs.get(ifPosition.offset) ?? ifPosition.epoch;
-    const isSameHistory = epochBefore === ifPosition.epoch && log.descendsFrom(this.byEpoch.get(ifPosition.epoch));
+    const isSameHistory = isSameEpoch(epochBefore, ifPosition.epoch) && log.descendsFrom(this.byEpoch.get(ifPosition.epoch));
     if (position.offset !== ifPosition.offset + 1 || (ifPosition.offset > 0 && !isSameHistory))
       this.report('ifPosition is honored', `#${id} had to follow ${show(ifPosition)} but is at ${show(position)}`);
   }

@@ -322,12 +322,20 @@ export class DurableNemesis {
     this.healLater(1000);
   }
 
-  /** Cuts off a node and some gateways until the workload has stopped, so that no later message reveals a gap. */
+  /**
+   * Cuts off a node and a gateway with subscribers, and publishes to every channel once the others have continued. The
+   * partition lasts until the workload has stopped, so that no later message reveals a gap.
+   */
   private longPartition(site: DurableSite, then: () => void): void {
-    const { cluster, random } = this;
+    const { cluster, random, timers, workload } = this;
+    const gateway = random.pick(cluster.gateways);
     this.repair();
-    cluster.split([site], random.shuffle([...cluster.gateways]).slice(0, random.integer(1, 3)));
-    this.timers.later(random.between(2000, 4000), then);
+    if (gateway.node?.alive && gateway.node.mesh.phase === 'ready') workload.subscribeAll(gateway.node);
+    timers.later(300, () => cluster.split([site], [gateway]));
+    timers.later(random.between(3000, 4000), () => {
+      for (const { name } of this.scenario.channels) workload.burst(name, 1);
+      then();
+    });
   }
 
   /** Blocks the route between two nodes in one or both directions. */

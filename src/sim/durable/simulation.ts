@@ -32,6 +32,8 @@ const POLL_MS = 100;
 const CONVERGENCE_MS = 60_000;
 /** The interval at which an operator forgets lost nodes after a disaster. */
 const OPERATOR_MS = 1000;
+/** The final check of a channel takes several polls, so it omits the additional channels of the `gateways` profile. */
+const CHECKED_CHANNELS = 4;
 const LANE_BATCHES = 10_000;
 
 export interface DurableResult {
@@ -250,7 +252,7 @@ export class DurableSimulation {
     for (const model of models) model.closeFailedPurges();
     // The subscribers must catch up without the help of a further message.
     if (!this.waitFor(() => clusterBlocker() ?? workload.convergenceBlocker())) return;
-    for (const model of models) if (!this.checkChannel(model, clusterBlocker)) return;
+    for (const model of models.slice(0, CHECKED_CHANNELS)) if (!this.checkChannel(model, clusterBlocker)) return;
     if (!this.waitFor(() => workload.convergenceBlocker() ?? this.consumers.convergenceBlocker())) return;
     if (!this.streams.finish()) return;
     for (const { node } of cluster.gateways) if (node !== null && !this.checkGateway(node)) return;

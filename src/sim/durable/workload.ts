@@ -274,9 +274,21 @@ export class DurableWorkload {
   // ── Subscribing ──
 
   addClient(model: LogModel): void {
+    this.connectLater(this.newClient(model));
+  }
+
+  /** Adds a client for each channel, whose first connection is to this node. */
+  subscribeAll(node: SimNode): void {
+    const { time } = this.cluster.world;
+    time.at(time.now, node, () => {
+      if (this.isInCluster(node)) for (const model of this.models) this.connect(this.newClient(model), node);
+    });
+  }
+
+  private newClient(model: LogModel): Client {
     const client: Client = { name: `client${this.clients.length}`, model, position: null, connection: null };
     this.clients.push(client);
-    this.connectLater(client);
+    return client;
   }
 
   private connectLater(client: Client): void {
