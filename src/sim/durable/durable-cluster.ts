@@ -181,6 +181,16 @@ export class DurableCluster extends Cluster {
     super.hold(from, to, lanes);
   }
 
+  /** Reconnects one site of a partition's side, while `except` stays cut off from the other side. */
+  rejoin(site: Site, except: Site): void {
+    this.partition = null;
+    for (const other of [...this.sites, ...this.gateways]) {
+      if (other === site || other === except) continue;
+      this.release(site, other);
+      this.release(other, site);
+    }
+  }
+
   heal(): void {
     this.hasBlockedRoutes = false;
     this.note('network', 'heals');

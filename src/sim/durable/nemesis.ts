@@ -324,7 +324,7 @@ export class DurableNemesis {
 
   /**
    * Cuts off a node and a gateway with subscribers, and publishes to every channel once the others have continued. The
-   * partition lasts until the workload has stopped, so that no later message reveals a gap.
+   * node usually returns first. The gateway returns when the workload has stopped, so no later message reveals a gap.
    */
   private longPartition(site: DurableSite, then: () => void): void {
     const { cluster, random, timers, workload } = this;
@@ -332,9 +332,12 @@ export class DurableNemesis {
     this.repair();
     if (gateway.node?.alive && gateway.node.mesh.phase === 'ready') workload.subscribeAll(gateway.node);
     timers.later(300, () => cluster.split([site], [gateway]));
-    timers.later(random.between(3000, 4000), () => {
+    timers.later(random.between(2600, 3500), () => {
       for (const { name } of this.scenario.channels) workload.burst(name, 1);
-      then();
+      timers.later(300, () => {
+        if (random.chance(0.8)) cluster.rejoin(site, gateway);
+        then();
+      });
     });
   }
 
