@@ -56,6 +56,8 @@ const DURABLE_CHOICE_OF: Readonly<Record<DurableRule, DurableChoice>> = {
   'durable-ready-after-copy': { profile: 'replacements', nodes: 3 },
   'durable-own-running-time': { profile: 'foreign', nodes: 3 },
   'durable-check-after-cut': { profile: 'gateways', nodes: 3 },
+  'durable-dead-letter-epoch': { profile: 'restores', consumers: true },
+  'durable-request-once': { profile: 'power', nodes: 3, consumers: true },
 };
 
 /** The seed at which the search starts for each rule. It is known to fail quickly without the rule. */
@@ -104,7 +106,9 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'durable-confirm-reads': 8,
   'durable-ready-after-copy': 6,
   'durable-own-running-time': 5,
-  'durable-check-after-cut': 1,
+  'durable-check-after-cut': 3,
+  'durable-dead-letter-epoch': 1,
+  'durable-request-once': 1,
 };
 
 /** The invariant that each rule protects. A seed proves the rule only if this invariant is the first to be violated. */
@@ -156,6 +160,8 @@ export const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
   'durable-ready-after-copy': 'convergence',
   'durable-own-running-time': 'a leased message has one worker',
   'durable-check-after-cut': 'convergence',
+  'durable-dead-letter-epoch': 'convergence',
+  'durable-request-once': 'a leased message has one worker',
 };
 
 export interface RuleProof {

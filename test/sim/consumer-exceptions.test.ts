@@ -64,13 +64,14 @@ t.test('Consumer oracle: acknowledgements survive a reset, unless the channel re
   }
 });
 
-t.test('Consumer oracle: a release ends only its own lease, unless it arrives after that lease', async (t) => {
-  for (const [confirmedAt, expected] of [
-    [50, TWO_WORKERS],
-    [150, []],
+t.test('Consumer oracle: a release ends only its own lease, unless it is late and has no token', async (t) => {
+  for (const [confirmedAt, hasToken, expected] of [
+    [50, false, TWO_WORKERS],
+    [150, false, []],
+    [150, true, TWO_WORKERS],
   ]) {
     const { state, model, violations } = setUp();
-    const confirm = model.release([model.leased(at(1), 100)]);
+    const confirm = model.release([model.leased(at(1), 100)], hasToken);
     model.leased(at(1), 1000);
     t.strictSame(violations, []);
     state.now = confirmedAt;

@@ -18,8 +18,8 @@ export interface ConsumerModelDeps {
 export interface Lease {
   readonly position: Position;
   /** The time until which the worker certainly holds the message, unless it releases it. */
-  readonly until: number;
-  /** The time at which the worker's release was confirmed, infinity before that, and null without a release. */
+  until: number;
+  /** The latest time at which the worker's release can end the lease of another worker, or null without a release. */
   releasedAt: number | null;
 }
 
@@ -80,7 +80,7 @@ export class ConsumerModel {
     const now = this.deps.now();
     const others = leases.get(position.offset) ?? [];
     const isHeld = now < until && others.some((other) => other.releasedAt === null && now < other.until);
-    // A release that arrives after the end of its own lease can end the lease of another worker.
+    // A release by position that arrives after the end of its own lease can end the lease of another worker.
     const hadLateRelease = others.some(
       (other) => other.releasedAt !== null && other.until < Math.min(now, other.releasedAt),
     );
@@ -92,10 +92,10 @@ export class ConsumerModel {
   }
 
   /** Records a release. Call the returned function if it is confirmed. */
-  release(leases: readonly Lease[]): () => void {
-    for (const lease of leases) lease.releasedAt = Number.POSITIVE_INFINITY;
+  release(leases: readonly Lease[], hasTokens = false): () => void {
+    for (const lease of leases) lease.releasedAt = hasTokens ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
     return () => {
-      for (const lease of leases) lease.releasedAt = this.deps.now();
+      for (const lease of leases) lease.releasedAt = Math.min(lease.releasedAt!, this.deps.now());
     };
   }
 

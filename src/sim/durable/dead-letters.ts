@@ -10,7 +10,7 @@ export const DEAD_LETTER_RULE = { channels: [DEAD_LETTERS], size: 10_000, ttlMs:
 
 export class DeadLetters {
   /** The IDs of the messages that have reached a disk, and of those that the last read has found. */
-  private readonly synced = new Set<number>();
+  readonly synced = new Set<number>();
   private found = new Set<number>();
   /** The IDs of the dead letters that were stored before a restore, which may have removed them. */
   private readonly discarded = new Set<number>();

@@ -184,7 +184,8 @@ export class LogModel {
       this.report('a conflict stores nothing', `#${id} had a conflict but is at ${show(position)}`);
     const log = this.logOf(position);
     const epochBefore = log.epochs.get(ifPosition.offset) ?? ifPosition.epoch;
-    const isSameHistory = isSameEpoch(epochBefore, ifPosition.epoch) && log.descendsFrom(this.byEpoch.get(ifPosition.epoch));
+    const isSameHistory =
+      isSameEpoch(epochBefore, ifPosition.epoch) && log.descendsFrom(this.byEpoch.get(ifPosition.epoch));
     if (position.offset !== ifPosition.offset + 1 || (ifPosition.offset > 0 && !isSameHistory))
       this.report('ifPosition is honored', `#${id} had to follow ${show(ifPosition)} but is at ${show(position)}`);
   }

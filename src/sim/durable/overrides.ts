@@ -1,10 +1,12 @@
 /** The deliberately wrong variants of durable history, one for each of its safety rules (see world/sim-mesh.ts). */
 
+import type { Stamps } from '../../core/history/consumers/repeats.js';
 import { segmentOf } from '../../core/history/durable/replication/term-link.js';
 import type { RosterUpdate } from '../../core/history/durable/roster/roster-coordinator.js';
 import type { NodeState } from '../../core/history/durable/roster/roster-plan.js';
 import type { StorageNode } from '../../core/history/durable/storage-node.js';
 import type { Term } from '../../core/history/durable/term.js';
+import type { History } from '../../core/history/history.js';
 import { HistoryPolicies } from '../../core/history/log/policy.js';
 import type { MeshComponents } from '../../core/mesh/components.js';
 import type { DurableRule } from '../safety-rules.js';
@@ -21,15 +23,32 @@ function inEachTerm(storage: StorageNode, change: (term: Term) => void): void {
 
 /** Disables the rule on a node with or without a disk. */
 export function disableDurableRule(rule: DurableRule, node: MeshComponents): void {
-  if (rule !== 'durable-check-after-cut') {
-    const storage = node.history?.durable.storage;
-    if (storage) STORAGE_OVERRIDES[rule](storage, node);
-  } else override(node.needHistory().durable.cluster, 'wasCutOff', () => () => {});
+  const storage = node.history?.durable.storage;
+  if (rule in NODE_OVERRIDES) NODE_OVERRIDES[rule as NodeRule](node.needHistory());
+  else if (storage) STORAGE_OVERRIDES[rule as StorageRule](storage, node);
 }
 
-type StorageRule = Exclude<DurableRule, 'durable-check-after-cut'>;
+/** The rules that also apply to nodes without a disk. */
+const NODE_OVERRIDES = {
+  'durable-check-after-cut': ({ durable }) => override(durable.cluster, 'wasCutOff', () => () => {}),
+  'durable-dead-letter-epoch': (history) =>
+    override(history, 'publish', (publish) => (message, rule, key, done) => {
+      return publish(message, rule, key?.replace(/^(dead-.*-)\w+-\w+:/, '$1'), done);
+    }),
+  'durable-request-once': ({ consumers }) =>
+    override((consumers as unknown as ConsumerInternals).client.stamps, 'begin', (begin) => (id) => ({
+      stamp: () => begin(id).stamp(),
+      end: () => {},
+    })),
+} satisfies Partial<Record<DurableRule, (history: History) => void>>;
+
+type NodeRule = keyof typeof NODE_OVERRIDES;
+type StorageRule = Exclude<DurableRule, NodeRule>;
 
 /** The private members that the overrides use. */
+interface ConsumerInternals {
+  readonly client: { readonly stamps: Stamps };
+}
 interface ClockInternals {
   countOutage(ms: number): void;
 }

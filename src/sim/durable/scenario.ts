@@ -221,10 +221,21 @@ function adaptToProfile(random: SeededRandom, scenario: DurableScenario): Durabl
       return random.chance(0.25) ? { ...scenario, channels: [], hasStreams: true } : scenario;
     case 'gateways': {
       // Few channels have a leader that is not also one of their owners.
-      const more = Array.from({ length: 20 }, (_, i) => ({ ...channels[0], name: `g${channels[0].name}.${i}`, ttlMs: HOUR_MS, isLarge: false }));
+      const more = Array.from({ length: 20 }, (_, i) => ({
+        ...channels[0],
+        name: `g${channels[0].name}.${i}`,
+        ttlMs: HOUR_MS,
+        isLarge: false,
+      }));
       // Without `replicateAllUpTo`, a small cluster routes like a large one and costs less.
       const gateways = tuning.replicateAllUpTo === 0 ? 3 : Math.max(GATEWAYS, 9 - nodes) + random.below(2);
-      return { ...scenario, gateways, channels: [...channels, ...more], load: { ...load, stayMs: 60_000 }, hasConsumers: false };
+      return {
+        ...scenario,
+        gateways,
+        channels: [...channels, ...more],
+        load: { ...load, stayMs: 60_000 },
+        hasConsumers: false,
+      };
     }
     case 'restores':
       return { ...scenario, tuning, channels: channels.slice(0, 2), hasConsumers: random.chance(0.6) };

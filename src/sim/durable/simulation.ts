@@ -234,7 +234,7 @@ export class DurableSimulation {
     cluster.note('world', 'faults stop');
     nemesis.stop();
     workload.isStopped = true;
-    this.consumers.isDraining = true;
+    this.consumers.clients.isDraining = true;
     for (const { site } of cluster.nodes) if (site.lacks !== undefined) cluster.crash(site, false);
     for (const site of cluster.sites) if (site.node !== null && this.random.chance(0.5)) cluster.boot(site);
     let operatorAt = this.time.now + this.scenario.coldStartMs + OPERATOR_MS;
