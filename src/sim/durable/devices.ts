@@ -16,7 +16,8 @@ export class Device {
 
   /** The device does not close its earlier subscription, so the cluster must replace it. */
   subscribe(node: SimNode): void {
-    const { clients, model } = this;
+    const clients = this.clients;
+    const model = this.model;
     const { mesh } = node;
     const channel = model.log.channel.name;
     const requestedAt = clients.now;

@@ -1,7 +1,6 @@
 /** The deliberately wrong variants of durable history, one for each of its safety rules (see world/sim-mesh.ts). */
 
 import type { Stamps } from '../../core/history/consumers/repeats.js';
-import { segmentOf } from '../../core/history/durable/replication/term-link.js';
 import type { RosterUpdate } from '../../core/history/durable/roster/roster-coordinator.js';
 import type { NodeState } from '../../core/history/durable/roster/roster-plan.js';
 import type { StorageNode } from '../../core/history/durable/storage-node.js';

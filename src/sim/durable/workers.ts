@@ -31,6 +31,8 @@ export class Workers {
   private readonly id: ConsumerId;
   /** If false, the workers name messages by their positions, as programs for earlier releases do. */
   private readonly usesTokens: boolean;
+  /** The fraction of the messages that the workers acknowledge. */
+  private readonly successShare: number;
 
   constructor(
     private readonly clients: ConsumerClients,
@@ -39,6 +41,7 @@ export class Workers {
   ) {
     this.id = { channel: model.log.channel.name, user: '', name: model.name };
     this.usesTokens = clients.random.chance(0.5);
+    this.successShare = clients.random.pick([0.2, 0.6]);
   }
 
   /** Returns the time until which a lease certainly lasts if it is requested now. */
@@ -54,7 +57,8 @@ export class Workers {
 
   /** Must be called in a turn of the node. */
   pull(node: SimNode): void {
-    const { clients, model, settings } = this;
+    const { clients, model } = this;
+    const settings = this.settings;
     const { random, now: requestedAt } = clients;
     const leaseMs = Math.round(random.logUniform(200, settings.maxAttempts ? 1000 : 12_000));
     const until = this.endOf(leaseMs);
@@ -79,9 +83,9 @@ export class Workers {
   private work(jobs: readonly Job[], leaseMs: number): void {
     const { clients } = this;
     const { random } = clients;
-    const finished = jobs.filter(() => clients.isDraining || random.chance(0.6));
+    const finished = jobs.filter(() => clients.isDraining || random.chance(this.successShare));
     const others = jobs.filter((job) => !finished.includes(job) && (leaseMs > 3000 || random.chance(0.6)));
-    const delay = (): number => (random.chance(0.15) ? random.between(0, 1500) : random.logUniform(1, 500));
+    const delay = (): number => (random.chance(0.3) ? random.between(0, 1500) : random.logUniform(1, 500));
     if (finished.length > 0) clients.later(delay(), (node) => this.acknowledge(node, finished));
     if (others.length === 0) return;
     if (this.usesTokens && random.chance(0.4)) clients.later(delay(), (node) => this.extend(node, others[0]));
@@ -89,7 +93,10 @@ export class Workers {
   }
 
   private release(node: SimNode, jobs: readonly Job[]): void {
-    const { clients, model, id } = this;
+    const { clients, id } = this;
+    const model = this.model;
+    // A late release by position ends the checks of its message, so most workers do not send one.
+    if (!this.usesTokens && jobs[0].lease.until < clients.now + 500 && clients.random.chance(0.9)) return;
     const leases = jobs.map(({ lease }) => lease);
     const confirm = model.release(leases, this.usesTokens);
     const request = {
