@@ -56,8 +56,8 @@ const DURABLE_CHOICE_OF: Readonly<Record<DurableRule, DurableChoice>> = {
   'durable-ready-after-copy': { profile: 'replacements', nodes: 3 },
   'durable-own-running-time': { profile: 'foreign', nodes: 3 },
   'durable-check-after-cut': { profile: 'gateways', nodes: 3 },
-  'durable-dead-letter-epoch': { profile: 'restores', consumers: true },
-  'durable-request-once': { profile: 'power', nodes: 3, consumers: true },
+  'durable-dead-letter-epoch': { profile: 'restores', nodes: 4, consumers: true },
+  'durable-request-once': { profile: 'repeats', nodes: 3 },
 };
 
 /** The seed at which the search starts for each rule. It is known to fail quickly without the rule. */

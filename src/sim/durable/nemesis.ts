@@ -23,7 +23,7 @@ const STALE_WAIT_MS = 30_000;
 /** The faults that take time. The next fault waits until they have ended. */
 type Procedure = Extract<
   FaultKind,
-  | ('staleDisk' | 'stragglers' | 'longPartition' | 'foreignNode')
+  | ('staleDisk' | 'stragglers' | 'longPartition' | 'lateResponses' | 'foreignNode')
   | ('rollingRestart' | 'rollingReplacement' | 'backup' | 'restore')
 >;
 
@@ -180,6 +180,7 @@ export class DurableNemesis {
   private readonly procedures: Readonly<Record<Procedure, (then: () => void, site: DurableSite) => void>> = {
     staleDisk: (then) => this.staleDisk(then),
     stragglers: (then) => this.stragglers(then),
+    lateResponses: (then) => this.lateResponses(then),
     longPartition: (then, site) => this.longPartition(site, then),
     foreignNode: (then) => this.foreignNode.visit(then),
     rollingRestart: (then) => this.rollout.run('restart', then),
@@ -338,6 +339,20 @@ export class DurableNemesis {
         if (random.chance(0.8)) cluster.rejoin(site, gateway);
         then();
       });
+    });
+  }
+
+  /** Delays the responses of a channel's leader beyond the request timeout, for the nodes that its syncs do not need. */
+  private lateResponses(then: () => void): void {
+    const { cluster } = this;
+    const roster = cluster.rosters.newestSettled();
+    if (roster === null) return then();
+    const replicas = replicasIn(roster, this.scenario.channels[0].name).map(({ nodeId }) => nodeId);
+    const leader = cluster.sites.find(({ nodeId }) => nodeId === replicas[0])!;
+    for (const site of cluster.sites) if (!replicas.includes(site.nodeId)) cluster.hold(leader, site, ['data']);
+    this.timers.later(this.random.between(2100, 4000), () => {
+      this.repair();
+      then();
     });
   }
 

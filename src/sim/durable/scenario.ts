@@ -41,7 +41,7 @@ const FAULT_PROFILES = [
  * - `gateways`: partitions of a cluster with more than eight members, most of which are gateways.
  * - `restores`: backups of a running cluster, and restores of all nodes.
  * - `foreign`: a node of another cluster joins briefly.
- * - `repeats`: terms end while consumer requests wait for their sync, so that the nodes repeat those requests.
+ * - `repeats`: responses of a leader are delayed or lost, so that the nodes repeat consumer requests.
  */
 const OPERATION_PROFILES = ['idle', 'replacements', 'gateways', 'restores', 'foreign', 'repeats'] as const;
 const OPERATION_SHARE = 0.25;
@@ -64,7 +64,7 @@ const COVERED_FAULTS = [
 export type FaultKind =
   | (typeof COVERED_FAULTS)[number]
   | ('disaster' | 'forget' | 'forgottenReturns')
-  | ('idle' | 'outage' | 'trialStart' | 'foreignNode' | 'longPartition')
+  | ('idle' | 'outage' | 'trialStart' | 'foreignNode' | 'longPartition' | 'lateResponses')
   | ('rollingRestart' | 'rollingReplacement' | 'backup' | 'restore');
 
 /** The faults of each profile. A kind that is listed twice is drawn twice as often. */
@@ -83,7 +83,7 @@ const FAULTS_OF: Readonly<Record<Exclude<DurableProfile, 'mixed'>, readonly Faul
   replacements: ['rollingRestart', 'join', 'crash', 'powerLoss'],
   gateways: ['partition', 'gateway', 'crash', 'pause'],
   restores: ['restore', 'crash', 'powerLoss', 'join', 'partition', 'pause'],
-  repeats: ['reset', 'slowDisk', 'pause', 'crash'],
+  repeats: ['reset', 'reset', 'slowDisk', 'pause', 'crash'],
   foreign: ['foreignNode', 'foreignNode', 'crash', 'powerLoss', 'restart'],
 };
 
@@ -93,7 +93,7 @@ const SCRIPT_OF: Partial<Record<DurableProfile, { before: FaultKind[]; drawn: nu
   replacements: { before: [], drawn: 2, after: ['rollingReplacement'] },
   gateways: { before: [], drawn: 1, after: ['longPartition'] },
   restores: { before: ['backup'], drawn: 2, after: ['restore', 'pause', 'pause'] },
-  repeats: { before: Array(12).fill('reset'), drawn: 2, after: [] },
+  repeats: { before: ['lateResponses', 'reset', 'lateResponses', 'lateResponses'], drawn: 4, after: [] },
   foreign: { before: ['foreignNode'], drawn: 3, after: [] },
 };
 
@@ -249,7 +249,7 @@ function adaptToProfile(random: SeededRandom, scenario: DurableScenario): Durabl
         hasConsumers: random.chance(0.6),
       };
     case 'repeats':
-      return { ...scenario, syncMs: random.between(20, 60), channels: [{ ...channels[0], size: 50, ttlMs: HOUR_MS, isLarge: false }], hasConsumers: true };
+      return { ...scenario, tuning: { ...scenario.tuning, replicas: 2 }, channels: [{ ...channels[0], size: 50, ttlMs: HOUR_MS, isLarge: false }], hasConsumers: true };
     case 'foreign':
       return { ...scenario, channels: channels.slice(0, 2), hasConsumers: true };
     default:
@@ -367,7 +367,7 @@ function drawFaults(random: SeededRandom, profile: DurableProfile): PlannedFault
   const faults = Array.from({ length: random.integer(2, 9) }, () => drawFault(random, random.pick(kinds)));
   const script = SCRIPT_OF[profile];
   if (script !== undefined) {
-    const draw = (kind: FaultKind): PlannedFault => ({ kind, window: 'timer', delayMs: random.between(100, profile === 'repeats' ? 600 : 1500) });
+    const draw = (kind: FaultKind): PlannedFault => ({ kind, window: 'timer', delayMs: random.between(100, 1500) });
     const drawn = faults.slice(0, random.integer(0, script.drawn));
     return [...script.before.map(draw), ...drawn, ...script.after.map(draw)];
   }

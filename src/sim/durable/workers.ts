@@ -60,7 +60,7 @@ export class Workers {
     const { clients, model } = this;
     const settings = this.settings;
     const { random, now: requestedAt } = clients;
-    const leaseMs = Math.round(random.logUniform(200, settings.maxAttempts ? 1000 : 12_000));
+    const leaseMs = Math.round(settings.maxAttempts || random.chance(0.4) ? random.logUniform(200, 1500) : random.between(3000, 8000));
     const until = this.endOf(leaseMs);
     const options = { ...settings, max: random.pick([1, 3, 100]), waitMs: random.pick([0, 0, 300, 1500]), leaseMs };
     this.openPulls++;
