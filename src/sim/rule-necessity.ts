@@ -107,7 +107,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'durable-ready-after-copy': 6,
   'durable-own-running-time': 5,
   'durable-check-after-cut': 3,
-  'durable-dead-letter-epoch': 1,
+  'durable-dead-letter-epoch': 22,
   'durable-request-once': 1,
 };
 

@@ -38,7 +38,8 @@ export class Backups {
         if (rosterBlocker(cluster) !== null || cluster.rosters.newestSettled()!.number !== term) return then();
         cluster.note(site.nodeId, 'is backed up');
         backup.copies.set(site, site.disk.snapshot());
-        if (rest.length > 0) return this.timers.later(this.random.logUniform(rest.length === 1 ? 1000 : 20, 4000), () => copy(rest));
+        if (rest.length > 0)
+          return this.timers.later(this.random.logUniform(rest.length === 1 ? 1000 : 20, 4000), () => copy(rest));
         this.latest = backup;
         then();
       };

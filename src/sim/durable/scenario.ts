@@ -249,7 +249,12 @@ function adaptToProfile(random: SeededRandom, scenario: DurableScenario): Durabl
         hasConsumers: random.chance(0.6),
       };
     case 'repeats':
-      return { ...scenario, tuning: { ...scenario.tuning, replicas: 2 }, channels: [{ ...channels[0], size: 50, ttlMs: HOUR_MS, isLarge: false }], hasConsumers: true };
+      return {
+        ...scenario,
+        tuning: { ...scenario.tuning, replicas: 2 },
+        channels: [{ ...channels[0], size: 50, ttlMs: HOUR_MS, isLarge: false }],
+        hasConsumers: true,
+      };
     case 'foreign':
       return { ...scenario, channels: channels.slice(0, 2), hasConsumers: true };
     default:
@@ -259,7 +264,8 @@ function adaptToProfile(random: SeededRandom, scenario: DurableScenario): Durabl
 
 function usualNodes(profile: DurableProfile, drawn: number): number {
   if (profile === 'transfers') return 2 + (drawn % 2);
-  if (profile === 'replacements' || profile === 'gateways' || profile === 'repeats') return Math.min(4, Math.max(3, drawn));
+  if (profile === 'replacements' || profile === 'gateways' || profile === 'repeats')
+    return Math.min(4, Math.max(3, drawn));
   return profile in SCRIPT_OF ? Math.min(5, drawn) : drawn;
 }
 

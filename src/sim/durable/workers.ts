@@ -60,7 +60,9 @@ export class Workers {
     const { clients, model } = this;
     const settings = this.settings;
     const { random, now: requestedAt } = clients;
-    const leaseMs = Math.round(settings.maxAttempts || random.chance(0.4) ? random.logUniform(200, 1500) : random.between(3000, 8000));
+    const leaseMs = Math.round(
+      settings.maxAttempts || random.chance(0.4) ? random.logUniform(200, 1500) : random.between(3000, 8000),
+    );
     const until = this.endOf(leaseMs);
     const options = { ...settings, max: random.pick([1, 3, 100]), waitMs: random.pick([0, 0, 300, 1500]), leaseMs };
     this.openPulls++;
@@ -85,7 +87,8 @@ export class Workers {
     const { random } = clients;
     const finished = jobs.filter(() => clients.isDraining || random.chance(this.successShare));
     const others = jobs.filter((job) => !finished.includes(job) && (leaseMs > 3000 || random.chance(0.6)));
-    const delay = (): number => (random.chance(0.3) ? random.between(0, 1500) : random.logUniform(1, 500));
+    const isSlow = !clients.isDraining && random.chance(0.4);
+    const delay = (): number => (isSlow ? random.between(0, Math.min(4000, 2 * leaseMs)) : random.logUniform(1, 500));
     if (finished.length > 0) clients.later(delay(), (node) => this.acknowledge(node, finished));
     if (others.length === 0) return;
     if (this.usesTokens && random.chance(0.4)) clients.later(delay(), (node) => this.extend(node, others[0]));
