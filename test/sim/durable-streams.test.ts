@@ -1,6 +1,6 @@
 /** Runs resumable streams in the simulator. `lumesh sim --streams` runs more seeds. */
 import t from 'tap';
-import type { Failure, Page, Write, Written } from '../../src/core/history/durable/resumable/requests.js';
+import type { Failure, Page, Write, Written } from '../../src/core/history/streams/requests.js';
 import { runDurableSeed } from '../../src/sim/durable/run-seeds.js';
 import { type DurableScenario, quietScenario } from '../../src/sim/durable/scenario.js';
 import { DurableSimulation } from '../../src/sim/durable/simulation.js';

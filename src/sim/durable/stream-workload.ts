@@ -3,7 +3,7 @@
  * docs/guarantees.md. Each name is used for one stream only, so its results must form a single history.
  */
 
-import type { Append, Failure, Page, Write, Written } from '../../core/history/durable/resumable/requests.js';
+import type { Append, Failure, Page, Write, Written } from '../../core/history/streams/requests.js';
 import { resumableChannelOf } from '../../core/internal-names.js';
 import type { Position } from '../../core/message.js';
 import { SeededRandom } from '../world/random.js';
