@@ -31,6 +31,27 @@ export const streams = z.strictObject({
     1_125_899_906_842_624,
     'bytes',
   ),
+  clientPercent: integer(
+    'Clients can write only while the streams on a node take less than this share of `maxBytes`. The rest is reserved for backends.',
+    75,
+    1,
+    100,
+    '%',
+  ),
+  maxBytesPerUser: integer(
+    'Maximum size of the streams that the clients of one user have created and one node leads. All anonymous clients count as one user.',
+    67_108_864,
+    1024,
+    1_125_899_906_842_624,
+    'bytes',
+  ),
+  maxClientTtlSeconds: integer(
+    'The longest `Stream-TTL`, and the latest `Stream-Expires-At` from now, that a client can request. Backends have no such limit.',
+    2_592_000,
+    1,
+    3_153_600_000,
+    's',
+  ),
 });
 
 const patterns = (doc: string) =>
@@ -49,6 +70,13 @@ export const streamListenerFields = {
     20,
     1,
     300,
+    's',
+  ),
+  idleCloseSeconds: integer(
+    'With protocol `durable-streams`, a stream that is created on this listener is closed after this long without an append, so that its readers learn that the writer has failed. 0 keeps it open.',
+    0,
+    0,
+    31_536_000,
     's',
   ),
   sseSeconds: integer(

@@ -147,7 +147,7 @@ export const METRICS = {
   stream_bytes: { type: 'gauge', help: 'Size of the streams on this node, which streams.maxBytes limits.' },
   stream_changes_total: {
     type: 'counter',
-    help: 'Changes of the streams that this node leads, by kind: created, appended, closed, deleted or expired.',
+    help: 'Changes of the streams that this node leads, by kind: created, appended, closed, abandoned (closed for lack of appends), deleted or expired.',
     label: 'kind',
   },
   stream_responses_total: {

@@ -134,6 +134,7 @@ t.test('Startup: the maximum value of every duration setting causes no timer ove
       ...longest('servers.0.'),
       longPollSeconds: undefined,
       sseSeconds: undefined,
+      idleCloseSeconds: undefined,
       port: 0,
       bind: '127.0.0.1',
       protocol,

@@ -69,7 +69,9 @@ export class StreamService {
       if (caller instanceof Refused) return this.respond(exchange, caller);
       const done = (reply: Reply): void => this.respond(exchange, reply, caller.backend !== null);
       admit((body) =>
-        wanted === 'read' ? this.read(exchange, name, query, caller, done) : this.write(exchange, name, body, done),
+        wanted === 'read'
+          ? this.read(exchange, name, query, caller, done)
+          : this.write(exchange, name, body, caller, done),
       );
     });
   }
@@ -98,17 +100,35 @@ export class StreamService {
     );
   }
 
-  private write(exchange: Exchange, name: string, body: Buffer, done: (reply: Reply) => void): void {
+  private write(exchange: Exchange, name: string, body: Buffer, caller: Caller, done: (reply: Reply) => void): void {
     const { method } = exchange;
     const parsed: ParsedWrite<Write> | Refused =
       method === 'put' ? parseCreate(exchange, body) : method === 'post' ? parseAppend(exchange, body) : DELETE;
     if (parsed instanceof Refused) return done(parsed);
-    const { action, data } = parsed;
-    this.node.mesh.streams.write(name, action, data, (result) => {
+    const action = this.withSettings(parsed.action, caller);
+    if (action instanceof Refused) return done(action);
+    this.node.mesh.streams.write(name, action, parsed.data, (result) => {
       if (result.outcome === 'written' || result.outcome === 'unchanged') done(this.written(exchange, parsed, result));
       else
         done(failureReply(result as Exclude<typeof result, Written>, action.op === 'append' ? action.producer : null));
     });
+  }
+
+  /** Adds the listener's settings and a client's limits to a write. */
+  private withSettings(action: Write, { backend, token }: Caller): Write | Refused {
+    if (action.op === 'delete') return action;
+    const { maxBytesPerUser: maxBytes, clientPercent, maxClientTtlSeconds } = this.node.config.streams;
+    const client = backend === null ? { user: token?.user ?? '', maxBytes, share: clientPercent / 100 } : undefined;
+    if (action.op === 'append') return { ...action, client };
+    const { ttlSeconds, expiresAt } = action.settings;
+    const seconds = ttlSeconds ?? (expiresAt === null ? 0 : (expiresAt - Date.now()) / 1000);
+    if (client !== undefined && seconds > maxClientTtlSeconds)
+      return new Refused(
+        400,
+        `A client's stream must expire within ${maxClientTtlSeconds} seconds (streams.maxClientTtlSeconds).`,
+      );
+    const idleCloseMs = this.server.idleCloseSeconds * 1000 || undefined;
+    return { ...action, settings: { ...action.settings, idleCloseMs }, client };
   }
 
   private written(exchange: Exchange, { action, data }: ParsedWrite<Write>, result: Written): Reply {

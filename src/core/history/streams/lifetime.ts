@@ -1,11 +1,12 @@
 /**
- * Decides when a resumable stream expires, and deletes streams. A stream's last use is its channel's `touchedAt`. Writes
+ * Decides when a stream expires or is closed for lack of appends, and carries that out. A stream's last use is its channel's `touchedAt`. Writes
  * replicate that time, but reads do so only every few minutes.
  */
 
 import type { LedChannel } from '../durable/service/led-channel.js';
 import type { LedChannels } from '../durable/service/led-channels.js';
 import { NO_DEDUP_KEY } from '../log/entry-log.js';
+import { RETIRED_ATTACHMENT } from './producers.js';
 import { MARKS } from './requests.js';
 import { encodeState, STATE_ATTACHMENT, type StreamState } from './state.js';
 
@@ -29,6 +30,23 @@ export class Lifetime {
     return idleLimitMs <= UNREPLICATED_MS || idleMs >= idleLimitMs + UNREPLICATED_MS;
   }
 
+  /** Writers may have had to wait for a new leader, so they get the whole time again in each term. */
+  isAbandoned({ settings: { idleCloseMs }, closed }: StreamState, lastAppendAgeMs: number): boolean {
+    const { context, startedAt, isSettled } = this.channels;
+    if (closed || !idleCloseMs || !isSettled) return false;
+    return Math.min(lastAppendAgeMs, context.clock.now() - startedAt) >= idleCloseMs;
+  }
+
+  close(channel: LedChannel, state: StreamState): void {
+    state.closed = true;
+    this.save(channel, state);
+    channel.append({ ...NO_DEDUP_KEY, binary: true, data: NO_DATA, headers: MARKS.close });
+  }
+
+  removeProducers(channel: LedChannel): void {
+    if (channel.attachments.has(RETIRED_ATTACHMENT)) channel.attach(RETIRED_ATTACHMENT, null);
+  }
+
   /** Stores the state on all replicas, together with the entries of this tick. This counts as a use. */
   save(channel: LedChannel, state: StreamState): void {
     channel.touch();
@@ -47,6 +65,7 @@ export class Lifetime {
   /** Removes the state, and appends an entry that tells live readers. The entries are purged once it is committed. */
   delete(channel: LedChannel, publish = NO_DEDUP_KEY): void {
     channel.attach(STATE_ATTACHMENT, null);
+    this.removeProducers(channel);
     channel.append({ ...publish, binary: true, data: NO_DATA, headers: MARKS.delete });
     const { lastOffset } = channel;
     channel.confirm((isConfirmed) => isConfirmed && channel.purge(lastOffset));

@@ -13,6 +13,18 @@ export interface StreamSettings {
   /** The stream expires after this long without a read or write, or at `expiresAt` (Unix time in milliseconds). */
   readonly ttlSeconds: number | null;
   readonly expiresAt: number | null;
+  /** The stream is closed after this long without an append. */
+  readonly idleCloseMs?: number;
+}
+
+/** The client that makes a write, and its limits. A backend's write has none. Leaders of release 0.5 ignore it. */
+export interface ClientQuota {
+  /** Empty for an anonymous client. */
+  readonly user: string;
+  /** The maximum size of the streams that one user has created and one node leads. */
+  readonly maxBytes: number;
+  /** The fraction of a node's limit for all streams up to which clients can write. */
+  readonly share: number;
 }
 
 /** Identifies one write of a producer. A higher epoch fences the producer's earlier instances. */
@@ -26,6 +38,7 @@ export interface Create {
   readonly op: 'create';
   readonly settings: StreamSettings;
   readonly close: boolean;
+  readonly client?: ClientQuota;
 }
 
 export interface Append {
@@ -36,6 +49,7 @@ export interface Append {
   readonly producer: ProducerStamp | null;
   /** Must sort after the `seq` of all earlier appends. */
   readonly seq: string | null;
+  readonly client?: ClientQuota;
 }
 
 export type Write = Create | Append | { readonly op: 'delete' };

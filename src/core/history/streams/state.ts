@@ -15,16 +15,16 @@ export interface StreamState {
   bytes: number;
   closed: boolean;
   seq?: string;
-  /** The latest write of each producer, with the most recent one last. */
+  /** The latest write of each recent producer, with the most recent one last. See producers.ts for the others. */
   producers: ProducerStamp[];
+  hasRetired?: boolean;
+  /** The user of the client that created the stream, which is empty for an anonymous one. Absent if a backend did. */
+  readonly owner?: string;
 }
 
 /** The approximate storage overhead of an entry. */
 export const ENTRY_BYTES = 16;
 const MAX_APPENDS = 100_000;
-/** The state is written with every append, so it remembers only the most recent producers. */
-const MAX_PRODUCERS = 128;
-const MAX_PRODUCER_ID_CHARACTERS = 8192;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -36,28 +36,24 @@ export function decodeState(attachments: ReadonlyMap<string, Uint8Array>): Strea
   return value === undefined ? null : JSON.parse(decoder.decode(value));
 }
 
-export function newState({ settings, close }: Create, start: number, defaultTtlMs: number): StreamState {
+export function newState({ settings, close, client }: Create, start: number, defaultTtlMs: number): StreamState {
   const { ttlSeconds, expiresAt } = settings;
   // A TTL of 0 expires at once, whereas a limit of 0 means no limit.
   const idleLimitMs = ttlSeconds !== null ? Math.max(1, ttlSeconds * 1000) : expiresAt !== null ? 0 : defaultTtlMs;
-  return { settings, idleLimitMs, start, tail: start, bytes: 0, closed: close, producers: [] };
+  return { settings, idleLimitMs, start, tail: start, bytes: 0, closed: close, producers: [], owner: client?.user };
 }
 
 export function isSameStream({ settings: a, closed }: StreamState, { settings: b, close }: Create): boolean {
   return a.format === b.format && a.ttlSeconds === b.ttlSeconds && a.expiresAt === b.expiresAt && closed === close;
 }
 
-export function latestOf({ producers }: StreamState, producer: ProducerStamp | null): ProducerStamp | undefined {
-  return producer === null ? undefined : producers.find(({ id }) => id === producer.id);
-}
-
-/** Returns why the append must not be stored, or null. */
+/** Returns why the append must not be stored, or null. `latest` is the latest write of its producer. */
 export function checkAppend(
   state: StreamState,
   { format, close, producer, seq }: Append,
   bytes: number,
+  latest: ProducerStamp | undefined,
 ): Failure['outcome'] | 'unchanged' | null {
-  const latest = latestOf(state, producer);
   const isRepeated = latest !== undefined && producer!.epoch === latest.epoch && producer!.seq <= latest.seq;
   // A pipelining producer may retry any of its writes after its last one has closed the stream.
   if (state.closed) return isRepeated || (close && bytes === 0 && producer === null) ? 'unchanged' : 'closed';
@@ -83,14 +79,4 @@ export function addData(state: StreamState, offset: number, bytes: number): void
   if (bytes === 0) return;
   state.tail = offset;
   state.bytes += bytes + ENTRY_BYTES;
-}
-
-export function recordAppend(state: StreamState, { close, producer, seq }: Append): void {
-  state.closed = close;
-  if (seq !== null) state.seq = seq;
-  if (producer === null) return;
-  const producers = [...state.producers.filter(({ id }) => id !== producer.id), producer].slice(-MAX_PRODUCERS);
-  let characters = producers.reduce((sum, { id }) => sum + id.length, 0);
-  while (characters > MAX_PRODUCER_ID_CHARACTERS) characters -= producers.shift()!.id.length;
-  state.producers = producers;
 }

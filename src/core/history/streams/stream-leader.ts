@@ -10,16 +10,23 @@ import type { Handler } from '../durable/service/log-service.js';
 import type { Found } from '../durable/service/retry-finder.js';
 import { NO_DEDUP_KEY } from '../log/entry-log.js';
 import { Lifetime, NO_DATA } from './lifetime.js';
-import { type Append, type Create, MARKS, type Read, type StreamRequest, type StreamResult } from './requests.js';
+import { Producers, RETIRED_ATTACHMENT, TOO_MANY_PRODUCERS } from './producers.js';
+import {
+  type Append,
+  type ClientQuota,
+  type Create,
+  MARKS,
+  type Read,
+  type StreamRequest,
+  type StreamResult,
+} from './requests.js';
 import {
   addData,
   checkAppend,
   decodeState,
   ENTRY_BYTES,
   isSameStream,
-  latestOf,
   newState,
-  recordAppend,
   type StreamState,
   sizeProblem,
 } from './state.js';
@@ -55,7 +62,8 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
     const name = resumableChannelOf(request.name);
     if (!this.isSupported()) return respond(null);
     // Opening a channel creates it, so a request that would store nothing is answered without that.
-    const refusal = channels.isAbsent(name) && (action.op === 'create' ? this.roomFailure(name) : NOT_FOUND);
+    const refusal =
+      channels.isAbsent(name) && (action.op === 'create' ? this.createFailure(name, action, request.data) : NOT_FOUND);
     if (refusal) return channels.confirmAbsent(name, (isConfirmed) => respond(isConfirmed ? refusal : null));
     channels.open(name, (channel) => {
       if (channel === null) respond(null);
@@ -73,12 +81,21 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
     return null;
   }
 
+  /** A write never closes the stream in this way, because it shows that a writer is still alive. */
+  private closeIfAbandoned(channel: LedChannel, state: StreamState): void {
+    if (!this.lifetime.isAbandoned(state, channel.lastAppendAgeMs)) return;
+    this.lifetime.close(channel, state);
+    this.channels.context.meter.count('stream_changes_total', 1, 'abandoned');
+  }
+
   private sweep(name: string): void {
     // Under an unsettled roster, a missing disk may know of a later use.
     if (!this.channels.isSettled) return;
     this.channels.open(name, (channel) => {
       if (channel === null) return;
       const state = this.currentState(channel);
+      if (state === null) this.lifetime.removeProducers(channel);
+      else this.closeIfAbandoned(channel, state);
       if (channel.isIdle) channel.purge(state === null ? channel.lastOffset : state.start - 1);
     });
   }
@@ -127,7 +144,7 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
       return { outcome: 'unchanged', tail: channel.positionAt(existing.tail), closed: existing.closed };
     }
     const state = newState(action, channel.lastOffset + 1, this.channels.context.tuning.streamTtlMs);
-    const failure = this.sizeFailure(request, state) ?? this.roomFailure(channel.name);
+    const failure = this.sizeFailure(request, state) ?? this.createFailure(channel.name, action, data);
     if (failure !== null) return failure;
     // The first entry has no data, so that its position is the start of the stream.
     if (data.length === 0) this.store(channel, request, state, MARKS.create);
@@ -136,22 +153,33 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
       this.store(channel, request, state, action.close ? MARKS.close : '');
     }
     this.sweeper.totals.streams++;
-    this.sweeper.totals.bytes += STREAM_BYTES;
+    this.sweeper.add(state, STREAM_BYTES);
     this.channels.context.meter.count('stream_changes_total', 1, 'created');
     return { outcome: 'written', tail: channel.positionAt(state.tail), closed: state.closed };
   }
 
   private append(channel: LedChannel, request: StreamRequest, state: StreamState, action: Append): StreamResult {
     const { data } = request;
-    const outcome = checkAppend(state, action, data.length);
+    const producers = new Producers(state, channel.attachments);
+    const latest = action.producer === null ? undefined : producers.latestOf(action.producer.id);
+    const outcome = checkAppend(state, action, data.length, latest);
+    const isOneTooMany = action.producer !== null && latest === undefined && producers.isFull;
     if (outcome !== null) {
       if (outcome === 'unchanged') this.lifetime.touch(channel, state);
-      const producer = latestOf(state, action.producer);
-      return { outcome, tail: channel.positionAt(state.tail), closed: state.closed, producer };
+      // A producer that can never be admitted must not be told to send its earlier writes again.
+      if (outcome !== 'producer_gap' || !isOneTooMany)
+        return { outcome, tail: channel.positionAt(state.tail), closed: state.closed, producer: latest };
     }
-    const failure = this.sizeFailure(request, state) ?? (data.length > 0 && this.roomFailure(channel.name));
+    if (isOneTooMany) return { outcome: 'stream_full', problem: TOO_MANY_PRODUCERS };
+    const failure =
+      this.sizeFailure(request, state) ??
+      (data.length > 0 &&
+        (this.roomFailure(channel.name) ?? this.quotaFailure(action.client, state.owner, data.length)));
     if (failure) return failure;
-    recordAppend(state, action);
+    state.closed = action.close;
+    if (action.seq !== null) state.seq = action.seq;
+    const retired = action.producer && producers.record(action.producer);
+    if (retired) channel.attach(RETIRED_ATTACHMENT, retired);
     this.store(channel, request, state, action.close ? MARKS.close : '');
     this.channels.context.meter.count('stream_changes_total', 1, action.close ? 'closed' : 'appended');
     const producer = action.producer ?? undefined;
@@ -162,12 +190,27 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
     addData(state, channel.lastOffset + 1, data.length);
     this.lifetime.save(channel, state);
     channel.append({ key: '', by, seq: id, binary: true, data, headers });
-    this.sweeper.totals.bytes += data.length + ENTRY_BYTES;
+    this.sweeper.add(state, data.length + ENTRY_BYTES);
   }
 
   private sizeFailure({ data }: StreamRequest, state: StreamState): StreamResult | null {
     const problem = sizeProblem(state, data.length, this.channels.context.tuning.streamBytes);
     return problem === null ? null : { outcome: 'stream_full', problem };
+  }
+
+  private createFailure(name: string, { client }: Create, data: Uint8Array): StreamResult | null {
+    return this.roomFailure(name) ?? this.quotaFailure(client, client?.user, STREAM_BYTES + data.length);
+  }
+
+  /** `owner` is the user who is charged for the stream, if a client created it. */
+  private quotaFailure(client: ClientQuota | undefined, owner: string | undefined, bytes: number): StreamResult | null {
+    if (client === undefined) return null;
+    const { tuning, selfId } = this.channels.context;
+    const full = (problem: string): StreamResult => ({ outcome: 'node_full', problem });
+    if (this.sweeper.totals.bytes + bytes > tuning.allStreamsBytes * client.share)
+      return full(`the remaining space for streams on ${selfId} is reserved for backends (streams.clientPercent)`);
+    if (owner === undefined || this.sweeper.bytesOf(owner) + bytes <= client.maxBytes) return null;
+    return full(`the user's streams on ${selfId} would exceed ${client.maxBytes} bytes (streams.maxBytesPerUser)`);
   }
 
   private roomFailure(name: string): StreamResult | null {
@@ -184,6 +227,7 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
   private read(channel: LedChannel, { from: wanted }: Read, respond: Respond): void {
     const state = this.currentState(channel);
     if (state === null) return confirm(channel, NOT_FOUND, respond);
+    this.closeIfAbandoned(channel, state);
     const { settings, idleLimitMs, start, tail, closed } = state;
     const from = channel.positionAt(typeof wanted !== 'string' ? wanted.offset : wanted === 'start' ? start : tail);
     if (typeof wanted !== 'string' && (from.epoch !== wanted.epoch || from.offset < start || from.offset > tail))

@@ -17,6 +17,7 @@ export interface ChannelView {
   readonly head: Head;
   readonly attachments: ReadonlyMap<string, Uint8Array>;
   readonly idleMs: number;
+  readonly lastAppendAgeMs: number;
 }
 
 export interface ScanVisitor {
@@ -131,7 +132,9 @@ export class LedChannels {
     const { head, attachments } = cached
       ? { head: cached.head(), attachments: cached.attachments }
       : deps.store.open(name);
-    return head && { head, attachments, idleMs: cached?.idleMs ?? retention.ageOf(head.touchedAt) };
+    if (!head) return null;
+    const idleMs = cached?.idleMs ?? retention.ageOf(head.touchedAt);
+    return { head, attachments, idleMs, lastAppendAgeMs: retention.ageOf(head.lastTime) };
   }
 
   /** Reports the age of an entry, or null if this node does not hold it. `done` is called later. */
