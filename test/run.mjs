@@ -25,7 +25,7 @@ const DURATIONS = JSON.parse(readFileSync('test/durations.json', 'utf8'));
 const DEFAULT_SECONDS = 0.5;
 
 /** Tests that mostly wait for other processes, so their files run in parallel, and tests of the test tools themselves. */
-const OWN_PROCESS = /^test\/((deploy|examples|processes|upgrade)\/|[^/]+$)/;
+const OWN_PROCESS = /^test\/((clients|deploy|examples|guides|processes|upgrade)\/|[^/]+$)/;
 /** A file whose text matches changes or measures the state of its process, so it cannot share one. */
 const USES_PROCESS_STATE =
   /\bprocess\.(on|once|chdir|std\w+|memoryUsage|getActiveResourcesInfo|env\.\w+ =)\W|globalThis|setGlobal|\.prototype\.\w+ =|HeaderLimit|maxHeaderBytes|t\.plan\(0/;

@@ -2,9 +2,10 @@
 
 /** These tests run lumesh with other software: earlier releases, deployment tools, proxies, browsers and other languages. */
 const EXTERNAL = [
-  /^test\/(console|deploy|examples|upgrade)\//,
+  /^test\/(console|deploy|examples|guides|upgrade)\//,
   /^test\/adapters\/(centrifuge\/(failover|gocent|libraries)|pusher\/(echo|java)|redis\/(clients|django-channels))\./,
   /^test\/adapters\/durable-streams\/(conformance|clients)\./,
+  /^test\/clients\/(python|runtimes)\./,
   /^test\/api\/(nginx|openapi\/generated-client)\./,
   /^test\/(bench|gateway\/sse\/readers|library\/packed|net\/documented-proxies|processes\/streamed-response)\./,
 ];
@@ -16,6 +17,7 @@ const SLOW = [
   /^test\/cli\/(command-line|demo|init|secrets|signals|storage-commands|workers)\./,
   /^test\/adapters\/(pusher\/failover|redis\/socketio)\./,
   /^test\/conformance\/adapters\/budgets\./,
+  /^test\/clients\/node\./,
   /^test\/sim\/(history|history-rules|late-reads)\./,
 ];
 

@@ -2,37 +2,16 @@
  * Installs lumesh outside the checkout in each documented way and uses it. These tests download packages from the npm
  * registry, so `npm run test:install` runs them and `npm test` does not. They install the last commit.
  */
-import { execFile, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { fileURLToPath, pathToFileURL } from 'node:url';
-import { promisify } from 'node:util';
+import { pathToFileURL } from 'node:url';
 import t, { type Test } from 'tap';
+import { env, root, run, temporaryFolder } from './commands.js';
 
-const root = fileURLToPath(new URL('../..', import.meta.url));
 const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-
-/** A user's environment: without tap's loaders and without the variables that `npm run` sets for this checkout. */
-const EXCLUDED = /^(npm_(?!config_(registry|cache|cafile)$)|NODE_OPTIONS|_?TAP)/;
-const env = {
-  ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !EXCLUDED.test(name))),
-  npm_config_prefer_offline: 'true',
-  npm_config_audit: 'false',
-  npm_config_fund: 'false',
-};
-
-async function run(cwd: string, command: string, ...args: string[]): Promise<string> {
-  return (await promisify(execFile)(command, args, { cwd, env })).stdout.trim();
-}
-
-function temporaryFolder(t: Test): string {
-  const folder = mkdtempSync(join(tmpdir(), 'lumesh-install-'));
-  t.teardown(() => rmSync(folder, { recursive: true }));
-  return folder;
-}
 
 /** Starts a node with `command`, subscribes over SSE, publishes over HTTP, and expects the message. */
 async function deliversMessage(t: Test, cwd: string, [command, ...args]: readonly string[]): Promise<void> {

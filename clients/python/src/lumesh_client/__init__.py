@@ -1,0 +1,25 @@
+"""Publish messages, run workers and sign tokens for lumesh."""
+
+from . import api
+from ._client import AsyncLumesh, Lumesh
+from ._error import LumeshError
+from ._publish import Message
+from ._tokens import sign_subscription_token, sign_token
+from ._webhooks import OccupancyEvent, PresenceEvent, Webhook, verify_webhook
+from ._worker import Job, WorkOptions
+
+__all__ = [
+    "AsyncLumesh",
+    "Job",
+    "Lumesh",
+    "LumeshError",
+    "Message",
+    "OccupancyEvent",
+    "PresenceEvent",
+    "Webhook",
+    "WorkOptions",
+    "api",
+    "sign_subscription_token",
+    "sign_token",
+    "verify_webhook",
+]

@@ -1,0 +1,266 @@
+"""The synchronous and the asynchronous client for lumesh's backend API."""
+
+import asyncio
+import inspect
+import ssl
+import threading
+from collections.abc import Awaitable, Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, Generic, TypeVar
+
+import httpx
+
+from . import api
+from ._codec import OMITTED, Omitted, Params, ResultT
+from ._publish import Message, batch_call, broadcast_call, publish_params
+from ._transport import Attempts, Call, Cluster, HttpOptions, check_duration, parse_urls
+from ._worker import Consumer, Job, Worker, WorkOptions
+
+HttpT = TypeVar("HttpT", httpx.Client, httpx.AsyncClient)
+
+
+class _Client(Generic[HttpT]):
+    _http_class: type[HttpT]
+
+    def __init__(
+        self,
+        url: str | Sequence[str] = "http://127.0.0.1:6789",
+        *,
+        user: str | None = None,
+        password: str | None = None,
+        timeout_seconds: float = 30,
+        attempt_timeout_seconds: float = 10,
+        ssl_context: ssl.SSLContext | None = None,
+    ) -> None:
+        """Creates a client, which connects on its first call.
+
+        Args:
+            url: The API address of a node, or of several. The client uses one until it fails.
+            user: The name of an API user in `access.users`.
+            password: That user's password.
+            timeout_seconds: The time limit for a call, including its retries.
+            attempt_timeout_seconds: The time after which a node counts as failed if it has not responded.
+            ssl_context: Trusted authorities and a client certificate for https addresses.
+        """
+        if (user is None) != (password is None):
+            raise ValueError("give both user and password, or neither")
+        self._cluster = Cluster(
+            parse_urls(url),
+            check_duration("timeout_seconds", timeout_seconds),
+            check_duration("attempt_timeout_seconds", attempt_timeout_seconds),
+        )
+        self._http_options = HttpOptions(
+            auth=None if user is None or password is None else (user, password),
+            verify=ssl_context or True,
+            # A worker has one request for each job, one pull and one extension. None of them may wait for another.
+            limits=httpx.Limits(max_connections=1024, max_keepalive_connections=20),
+        )
+        self._http: HttpT = self._http_class(**self._http_options)
+
+
+class Lumesh(_Client[httpx.Client]):
+    """A synchronous client. Threads can share it."""
+
+    _http_class = httpx.Client
+
+    def __enter__(self) -> "Lumesh":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        self._http.close()
+
+    def call(self, params: Params[ResultT], *, timeout_seconds: float | None = None) -> ResultT:
+        """Calls the method to which a class in `lumesh_client.api` belongs. It is retried if that is harmless."""
+        return Attempts(self._cluster, Call(params), timeout_seconds).run(self._http)
+
+    def publish(
+        self,
+        channel: str,
+        data: Any,
+        *,
+        idempotency_key: str | Omitted | None = OMITTED,
+        if_position: str | None = None,
+        exclude: str | None = None,
+        wait: bool | None = None,
+        timeout_seconds: float | None = None,
+    ) -> api.PublishResult:
+        """Publishes a string as text, bytes as binary data, and any other value as JSON.
+
+        The message gets a random idempotency key, so that a retry is not delivered twice. `None` sends no key.
+        """
+        message = Message(
+            channel, data, idempotency_key=idempotency_key, if_position=if_position, exclude=exclude, wait=wait
+        )
+        return self.call(publish_params(message), timeout_seconds=timeout_seconds)
+
+    def broadcast(
+        self,
+        channels: Sequence[str],
+        data: Any,
+        *,
+        idempotency_key: str | Omitted | None = OMITTED,
+        exclude: str | None = None,
+        wait: bool | None = None,
+        timeout_seconds: float | None = None,
+    ) -> api.BroadcastResult:
+        """Publishes one message to several channels. Returns a result or an error for each distinct channel."""
+        call = broadcast_call(channels, data, idempotency_key, exclude, wait)
+        if not channels:
+            return api.BroadcastResult(results=[])
+        return Attempts(self._cluster, call, timeout_seconds).run(self._http)
+
+    def batch(self, messages: Sequence[Message], *, timeout_seconds: float | None = None) -> api.BatchResult:
+        """Publishes several messages in one request. Returns a result or an error for each, in the same order."""
+        if not messages:
+            return api.BatchResult(results=[])
+        return Attempts(self._cluster, batch_call(messages), timeout_seconds).run(self._http)
+
+    def history(
+        self,
+        channel: str,
+        *,
+        since: str | None = None,
+        limit: int | None = None,
+        reverse: bool | None = None,
+        with_times: bool | None = None,
+        timeout_seconds: float | None = None,
+    ) -> api.HistoryResult:
+        """Reads a channel's retained messages."""
+        params = api.HistoryParams(channel=channel, since=since, limit=limit, reverse=reverse, with_times=with_times)
+        return self.call(params, timeout_seconds=timeout_seconds)
+
+    def presence(
+        self, channel: str, *, limit: int | None = None, timeout_seconds: float | None = None
+    ) -> api.PresenceResult:
+        """Lists the clients that are subscribed to a channel with presence."""
+        return self.call(api.PresenceParams(channel=channel, limit=limit), timeout_seconds=timeout_seconds)
+
+    def work(
+        self,
+        channel: str,
+        consumer: str,
+        handler: Callable[[Job], object],
+        options: WorkOptions | None = None,
+        *,
+        stop: threading.Event | None = None,
+    ) -> None:
+        """Runs `handler` in threads for the messages of a durable channel. See `AsyncLumesh.work`."""
+        if inspect.iscoroutinefunction(handler):
+            raise TypeError("handler is an async function; use AsyncLumesh.work for it")
+        options = options or WorkOptions()
+
+        def handle(job: Job) -> None:
+            if inspect.isawaitable(handler(job)):
+                raise TypeError("handler returned an awaitable, which was not run; use AsyncLumesh.work")
+
+        async def run(threads: ThreadPoolExecutor, options: WorkOptions) -> None:
+            loop = asyncio.get_running_loop()
+            async with httpx.AsyncClient(**self._http_options) as http:
+                source = Consumer(self._cluster, http, channel, consumer)
+                await Worker(source, lambda job: loop.run_in_executor(threads, handle, job), options, stop).run()
+
+        with ThreadPoolExecutor(options.concurrency, thread_name_prefix="lumesh-worker") as threads:
+            asyncio.run(run(threads, options))
+
+
+class AsyncLumesh(_Client[httpx.AsyncClient]):
+    """A client for asyncio, with the same methods as `Lumesh`."""
+
+    _http_class = httpx.AsyncClient
+
+    async def __aenter__(self) -> "AsyncLumesh":
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+    async def aclose(self) -> None:
+        await self._http.aclose()
+
+    async def call(self, params: Params[ResultT], *, timeout_seconds: float | None = None) -> ResultT:
+        """Calls the method to which a class in `lumesh_client.api` belongs. It is retried if that is harmless."""
+        return await Attempts(self._cluster, Call(params), timeout_seconds).run_async(self._http)
+
+    async def publish(
+        self,
+        channel: str,
+        data: Any,
+        *,
+        idempotency_key: str | Omitted | None = OMITTED,
+        if_position: str | None = None,
+        exclude: str | None = None,
+        wait: bool | None = None,
+        timeout_seconds: float | None = None,
+    ) -> api.PublishResult:
+        """Publishes a string as text, bytes as binary data, and any other value as JSON.
+
+        The message gets a random idempotency key, so that a retry is not delivered twice. `None` sends no key.
+        """
+        message = Message(
+            channel, data, idempotency_key=idempotency_key, if_position=if_position, exclude=exclude, wait=wait
+        )
+        return await self.call(publish_params(message), timeout_seconds=timeout_seconds)
+
+    async def broadcast(
+        self,
+        channels: Sequence[str],
+        data: Any,
+        *,
+        idempotency_key: str | Omitted | None = OMITTED,
+        exclude: str | None = None,
+        wait: bool | None = None,
+        timeout_seconds: float | None = None,
+    ) -> api.BroadcastResult:
+        """Publishes one message to several channels. Returns a result or an error for each distinct channel."""
+        call = broadcast_call(channels, data, idempotency_key, exclude, wait)
+        if not channels:
+            return api.BroadcastResult(results=[])
+        return await Attempts(self._cluster, call, timeout_seconds).run_async(self._http)
+
+    async def batch(self, messages: Sequence[Message], *, timeout_seconds: float | None = None) -> api.BatchResult:
+        """Publishes several messages in one request. Returns a result or an error for each, in the same order."""
+        if not messages:
+            return api.BatchResult(results=[])
+        return await Attempts(self._cluster, batch_call(messages), timeout_seconds).run_async(self._http)
+
+    async def history(
+        self,
+        channel: str,
+        *,
+        since: str | None = None,
+        limit: int | None = None,
+        reverse: bool | None = None,
+        with_times: bool | None = None,
+        timeout_seconds: float | None = None,
+    ) -> api.HistoryResult:
+        """Reads a channel's retained messages."""
+        params = api.HistoryParams(channel=channel, since=since, limit=limit, reverse=reverse, with_times=with_times)
+        return await self.call(params, timeout_seconds=timeout_seconds)
+
+    async def presence(
+        self, channel: str, *, limit: int | None = None, timeout_seconds: float | None = None
+    ) -> api.PresenceResult:
+        """Lists the clients that are subscribed to a channel with presence."""
+        return await self.call(api.PresenceParams(channel=channel, limit=limit), timeout_seconds=timeout_seconds)
+
+    async def work(
+        self,
+        channel: str,
+        consumer: str,
+        handler: Callable[[Job], Awaitable[object]],
+        options: WorkOptions | None = None,
+        *,
+        stop: asyncio.Event | None = None,
+    ) -> None:
+        """Runs `handler` for the messages of a durable channel, shared with all workers that use the same consumer.
+
+        A message is acknowledged when the handler returns, and delivered again later if it raises an exception.
+
+        If `stop` is set or the task is cancelled, the worker finishes its running jobs and ends. It does the same, and
+        then raises `LumeshError`, after an error that retrying cannot fix, such as a wrong password.
+        """
+        source = Consumer(self._cluster, self._http, channel, consumer)
+        await Worker(source, handler, options or WorkOptions(), stop).run()

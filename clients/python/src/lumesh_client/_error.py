@@ -1,0 +1,28 @@
+"""The exception of this package."""
+
+
+class LumeshError(Exception):
+    """A failed call or a refused webhook.
+
+    `code` is one of the API's error codes, or one that the client adds: `unreachable`, `timeout`, `invalid_response`,
+    `lease_lost` or `invalid_signature`. `retry` is true if repeating the call can help, and `field` names the parameter
+    that caused the error, as the API spells it.
+    """
+
+    def __init__(
+        self,
+        code: str,
+        message: str,
+        retry: bool = False,
+        field: str | None = None,
+        retry_after_seconds: float | None = None,
+    ) -> None:
+        super().__init__(code, message)
+        self.code = code
+        self.message = message
+        self.retry = retry
+        self.field = field
+        self.retry_after_seconds = retry_after_seconds
+
+    def __str__(self) -> str:
+        return f"{self.message} ({self.code})"

@@ -1,0 +1,95 @@
+"""Prepares publishes, and repeats the parts of a broadcast or batch that failed temporarily."""
+
+import base64
+import dataclasses
+import uuid
+from collections.abc import Sequence
+from dataclasses import KW_ONLY, dataclass
+from typing import Any, TypeVar
+
+from . import api
+from ._codec import OMITTED, Omitted
+from ._error import LumeshError
+from ._transport import Call, to_exception
+
+ListResultT = TypeVar("ListResultT", api.BroadcastResult, api.BatchResult)
+
+
+@dataclass(frozen=True)
+class Message:
+    """One message of a batch. The fields are the arguments of `Lumesh.publish`."""
+
+    channel: str
+    data: Any
+    _: KW_ONLY
+    idempotency_key: str | Omitted | None = OMITTED
+    if_position: str | None = None
+    exclude: str | None = None
+    wait: bool | None = None
+
+
+def _content(data: Any, key: str | Omitted | None) -> dict[str, Any]:
+    """Encodes binary data and adds an idempotency key."""
+    is_binary = isinstance(data, bytes | bytearray | memoryview)
+    payload = {"base64": base64.b64encode(data).decode()} if is_binary else {"data": data}
+    return {**payload, "idempotency_key": str(uuid.uuid4()) if key is OMITTED else key}
+
+
+def publish_params(message: Message) -> api.PublishParams:
+    return api.PublishParams(
+        channel=message.channel,
+        if_position=message.if_position,
+        exclude=message.exclude,
+        wait=message.wait,
+        **_content(message.data, message.idempotency_key),
+    )
+
+
+class ListCall(Call[ListResultT]):
+    """A call that has one result for each item of the list parameter `field`."""
+
+    def __init__(self, params: Any, field: str, is_repeatable: bool) -> None:
+        super().__init__(params)
+        self.is_repeatable = is_repeatable
+        self._field = field
+        self._original = params
+        self._pending = list(range(len(getattr(params, field))))
+        self._merged: ListResultT | None = None
+
+    def accept(self, result: ListResultT) -> ListResultT:
+        merged = self._merged = self._merged or result
+        results: list[Any] = merged.results
+        for index, one in zip(self._pending, list[Any](result.results), strict=True):
+            results[index] = one
+        self._pending = [index for index in self._pending if (error := _error_of(results[index])) and error.retry]
+        if not self._pending:
+            return merged
+        items = getattr(self._original, self._field)
+        self.params = dataclasses.replace(self._original, **{self._field: [items[index] for index in self._pending]})
+        raise to_exception(results[self._pending[0]].error)
+
+    def give_up(self, error: LumeshError) -> ListResultT:
+        # After the first response, every item has a result or an error of its own, which the caller needs.
+        if self._merged is None:
+            raise error
+        return self._merged
+
+
+def _error_of(result: object) -> api.ApiError | None:
+    return getattr(result, "error", None)
+
+
+def broadcast_call(
+    channels: Sequence[str], data: Any, key: str | Omitted | None, exclude: str | None, wait: bool | None
+) -> Call[api.BroadcastResult]:
+    if isinstance(channels, str):
+        raise TypeError("channels must be a list of names; use publish for one channel")
+    distinct = list(dict.fromkeys(channels))
+    params = api.BroadcastParams(channels=distinct, exclude=exclude, wait=wait, **_content(data, key))
+    return ListCall[api.BroadcastResult](params, "channels", is_repeatable=key is not None)
+
+
+def batch_call(messages: Sequence[Message]) -> Call[api.BatchResult]:
+    params = api.BatchParams(publishes=[publish_params(message) for message in messages])
+    is_repeatable = all(message.idempotency_key is not None for message in messages)
+    return ListCall[api.BatchResult](params, "publishes", is_repeatable)

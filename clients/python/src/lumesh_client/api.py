@@ -1,0 +1,1611 @@
+"""The parameters and results of the API's methods. Generated from the OpenAPI description by `npm run docs`. Do not edit."""
+
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from ._codec import OMITTED, Params
+
+
+@dataclass(frozen=True, kw_only=True)
+class ApiError:
+    code: str
+    """A stable name: invalid_argument, not_authorised, forbidden, too_large, overloaded, not_ready, no_such_method, conflict, consume_failed, already_consuming, cancel_failed, call_failed, send_failed, no_such_consumer, consumer_ended, internal. A later release may add names."""
+    message: str
+    """What failed and why. The wording may change."""
+    field: str | None = None
+    """The invalid parameter, such as `channel` or `publishes.2.data`."""
+    retry: bool
+    """True if repeating the call can help."""
+    retry_after_seconds: float | None = None
+    """How long to wait before the retry."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class PublishResult:
+    delivered: int
+    """Number of subscribers whose connection accepted the message. It is a lower bound if `unconfirmed` is not empty."""
+    failed: int
+    """Number of subscribers for which delivery failed or was not confirmed."""
+    unconfirmed: list[str]
+    """Nodes that did not confirm delivery within 2 seconds."""
+    position: str | None
+    """The position of the message, or null if the channel has no history."""
+    duplicate: bool
+    """True if the idempotency key was already used. The counts are then zero, and `position` is that of the original."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class PublishParams(Params[PublishResult]):
+    """Publishes a message to a channel."""
+
+    _method = "publish"
+    _is_repeatable = False
+    channel: str
+    """The channel name."""
+    data: Any = OMITTED
+    """The message. Subscribers receive a string as its text, and any other JSON value exactly as written."""
+    base64: str | None = None
+    """A binary message, instead of `data`."""
+    idempotency_key: str | None = None
+    """Makes retries safe. If you repeat a key on the same channel within `idempotency.windowSeconds`, the message is not delivered again."""
+    exclude: str | None = None
+    """The client ID of a connection that does not receive the message."""
+    wait: bool | None = None
+    """If false, the call returns zero counts as soon as the node accepts the message. A durable or conditional publish always waits."""
+    if_position: str | None = None
+    """Publishes only if this is the last position of the channel. `\"0\"` means that it never had a message."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class PublishSuccess:
+    channel: str
+    """The channel name."""
+    delivered: int
+    """Number of subscribers whose connection accepted the message. It is a lower bound if `unconfirmed` is not empty."""
+    failed: int
+    """Number of subscribers for which delivery failed or was not confirmed."""
+    unconfirmed: list[str]
+    """Nodes that did not confirm delivery within 2 seconds."""
+    position: str | None
+    """The position of the message, or null if the channel has no history."""
+    duplicate: bool
+    """True if the idempotency key was already used. The counts are then zero, and `position` is that of the original."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class PublishFailure:
+    channel: str
+    """The channel name."""
+    error: ApiError
+
+
+@dataclass(frozen=True, kw_only=True)
+class BroadcastResult:
+    results: list[PublishSuccess | PublishFailure]
+    """In the order of the request. Each item has either `error` or the fields of a publish result."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class BroadcastParams(Params[BroadcastResult]):
+    """Publishes the same message to several channels."""
+
+    _method = "broadcast"
+    _is_repeatable = False
+    channels: list[str]
+    """The channel names. A repeated name counts once."""
+    data: Any = OMITTED
+    """The message. Subscribers receive a string as its text, and any other JSON value exactly as written."""
+    base64: str | None = None
+    """A binary message, instead of `data`."""
+    idempotency_key: str | None = None
+    """Makes retries safe. If you repeat a key on the same channel within `idempotency.windowSeconds`, the message is not delivered again."""
+    exclude: str | None = None
+    """The client ID of a connection that does not receive the message."""
+    wait: bool | None = None
+    """If false, the call returns zero counts as soon as the node accepts the message. A durable or conditional publish always waits."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class BatchResult:
+    results: list[PublishSuccess | PublishFailure]
+    """In the order of the request. Each item has either `error` or the fields of a publish result."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class BatchParams(Params[BatchResult]):
+    """Publishes several messages, and returns a result or an error for each."""
+
+    _method = "batch"
+    _is_repeatable = False
+    publishes: list[PublishParams]
+    """Each item has the parameters of publish."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class RouteStep:
+    elapsed_ms: float
+    """Time since the publish started, measured on the publishing node."""
+    event: Literal["asked", "answered", "sent", "delivered", "silent"]
+    """`asked` and `answered` enclose the request to an owner for the nodes with subscribers. `silent` means that a node did not confirm."""
+    node: str | None
+    """The node that the step refers to, or null for an owner."""
+    delivered: int
+    """Successful deliveries of a `delivered` step."""
+    failed: int
+    """Failed deliveries of a `delivered` step."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class RoutesTestResult:
+    delivered: int
+    """Number of subscribers whose connection accepted the message. It is a lower bound if `unconfirmed` is not empty."""
+    failed: int
+    """Number of subscribers for which delivery failed or was not confirmed."""
+    unconfirmed: list[str]
+    """Nodes that did not confirm delivery within 2 seconds."""
+    position: str | None
+    """The position of the message, or null if the channel has no history."""
+    duplicate: bool
+    """True if the idempotency key was already used. The counts are then zero, and `position` is that of the original."""
+    steps: list[RouteStep]
+    """Oldest first."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class RoutesTestParams(Params[RoutesTestResult]):
+    """Publishes a test message and reports each step of its route through the cluster."""
+
+    _method = "routes.test"
+    _is_repeatable = False
+    channel: str
+    """The channel name."""
+    data: Any = OMITTED
+    """The message. Subscribers receive a string as its text, and any other JSON value exactly as written."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class DeadLetter:
+    channel: str
+    """The channel in which the message failed."""
+    consumer: str
+    """The consumer that had no attempts left."""
+    position: str
+    """The position of the message in that channel."""
+    attempts: int
+    """Number of attempts that it had."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class HistoryMessage:
+    data: str | None = None
+    """The text of the message, as subscribers received it. Absent for a binary message."""
+    base64: str | None = None
+    """A binary message, in base64."""
+    position: str
+    """The position of the message."""
+    at: str | None = None
+    """When the message was stored, accurate to about 0.1 seconds. Present with `withTimes` only."""
+    dead_letter: DeadLetter | None = None
+    """Present on a message that was moved to a dead-letter channel."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class HistoryResult:
+    position: str
+    """The latest position of the channel."""
+    recovered: bool
+    """False if some messages after `since` are unavailable. `messages` is then empty."""
+    reason: str | None = None
+    """Why recovery failed."""
+    messages: list[HistoryMessage]
+    """Oldest first, unless `reverse` is set."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class HistoryParams(Params[HistoryResult]):
+    """Reads the stored messages of a channel with history."""
+
+    _method = "history"
+    _is_repeatable = True
+    channel: str
+    """The channel name."""
+    since: str | None = None
+    """Reads after this position. `\"0\"` is the beginning, and `\"-20\"` is 20 messages before the end."""
+    limit: int | None = None
+    """Maximum number of messages."""
+    reverse: bool | None = None
+    """Returns the newest message first."""
+    with_times: bool | None = None
+    """Adds `at` to each message."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Member:
+    client: str
+    """The client ID."""
+    user: str
+    """The user ID, or empty for an anonymous client."""
+    info: Any
+    """The member's info, or null."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class PresenceResult:
+    position: str
+    """The position of this list in the channel's log of presence changes."""
+    clients: int
+    """Number of connections on the channel."""
+    users: int
+    """Number of distinct users. All anonymous clients count as one."""
+    complete: bool
+    """False if the list was cut off by `limit`, `presence.maxListSize` or the size limit of 2 MB."""
+    members: list[Member]
+    """The members."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class PresenceParams(Params[PresenceResult]):
+    """Lists the members of a channel with presence."""
+
+    _method = "presence"
+    _is_repeatable = True
+    channel: str
+    """The channel name."""
+    limit: int | None = None
+    """Maximum number of members. 0 returns only the counts."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsSendResult:
+    pass
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsSendParams(Params[ConnectionsSendResult]):
+    """Sends a message to one client on any node."""
+
+    _method = "connections.send"
+    _is_repeatable = False
+    client: str
+    """The client ID."""
+    data: Any = OMITTED
+    """The message. Subscribers receive a string as its text, and any other JSON value exactly as written."""
+    base64: str | None = None
+    """A binary message, instead of `data`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsSubscribeResult:
+    pass
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsSubscribeParams(Params[ConnectionsSubscribeResult]):
+    """Subscribes a client to channels."""
+
+    _method = "connections.subscribe"
+    _is_repeatable = True
+    client: str
+    """The client ID."""
+    channels: list[str]
+    """The channel names."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsUnsubscribeResult:
+    pass
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsUnsubscribeParams(Params[ConnectionsUnsubscribeResult]):
+    """Unsubscribes a client from channels."""
+
+    _method = "connections.unsubscribe"
+    _is_repeatable = True
+    client: str
+    """The client ID."""
+    channels: list[str] | None = None
+    """The channel names. The default is all."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsSubscribePatternsResult:
+    pass
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsSubscribePatternsParams(Params[ConnectionsSubscribePatternsResult]):
+    """Subscribes a client to patterns."""
+
+    _method = "connections.subscribePatterns"
+    _is_repeatable = True
+    client: str
+    """The client ID."""
+    patterns: list[str]
+    """The patterns."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsUnsubscribePatternsResult:
+    pass
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsUnsubscribePatternsParams(Params[ConnectionsUnsubscribePatternsResult]):
+    """Unsubscribes a client from patterns."""
+
+    _method = "connections.unsubscribePatterns"
+    _is_repeatable = True
+    client: str
+    """The client ID."""
+    patterns: list[str] | None = None
+    """The patterns. The default is all."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsSetContextResult:
+    pass
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsSetContextParams(Params[ConnectionsSetContextResult]):
+    """Replaces the context of a client's connection."""
+
+    _method = "connections.setContext"
+    _is_repeatable = True
+    client: str
+    """The client ID."""
+    context: dict[str, Any]
+    """The new context."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsSetContextValueResult:
+    pass
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsSetContextValueParams(Params[ConnectionsSetContextValueResult]):
+    """Sets one context value, and resumes a script that waits for it in `conn:wait_context_value`."""
+
+    _method = "connections.setContextValue"
+    _is_repeatable = True
+    client: str
+    """The client ID."""
+    key: str
+    """The key."""
+    value: Any = OMITTED
+    """The value. Null, or no value, removes the key."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsDisconnectResult:
+    pass
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsDisconnectParams(Params[ConnectionsDisconnectResult]):
+    """Closes one connection, after the messages that you sent to it earlier."""
+
+    _method = "connections.disconnect"
+    _is_repeatable = False
+    client: str
+    """The client ID."""
+    code: int | None = None
+    """The WebSocket close code: 1000, 1001, 1003, 1008 to 1013, or 3000 to 4999."""
+    reason: str | None = None
+    """The close reason, of at most 123 bytes."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Connection:
+    client: str
+    """The client ID."""
+    node: str
+    """The node that holds the connection."""
+    user: str
+    """The user ID, or empty if none has been set."""
+    protocol: str
+    """`socket` for a TCP listener, and `websocket` for all others."""
+    transport: str | None = None
+    """`websocket`, `tcp`, `sse` or `http_stream`. Nodes of releases before 0.5.0 omit it."""
+    adapter: str | None = None
+    """`centrifuge` or `pusher`. Null if a script defines the protocol, and for `/sse`."""
+    address: str
+    """The IP address and port."""
+    age_seconds: int
+    """Age of the connection."""
+    buffered_bytes: int
+    """Size of the send buffer."""
+    subscriptions: int
+    """Number of subscribed channels and patterns."""
+    channels: list[str]
+    """The first five subscribed channels and patterns."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsListResult:
+    connections: list[Connection]
+    """Sorted by client ID."""
+    next_cursor: str | None
+    """The `cursor` of the next page, or null on the last page."""
+    matching: dict[str, int | None]
+    """Number of matching connections per node, across all pages. Null for a node that did not respond in time."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsListParams(Params[ConnectionsListResult]):
+    """Lists the client connections of all nodes."""
+
+    _method = "connections.list"
+    _is_repeatable = True
+    client: str | None = None
+    """Matches the connection with this client ID."""
+    node: str | None = None
+    """Matches connections on this node."""
+    user: str | None = None
+    """Matches connections of this user, as set by a token or `conn:set_user`."""
+    channel: str | None = None
+    """Matches connections subscribed to this channel, directly or through a pattern."""
+    address: str | None = None
+    """Matches client addresses. `*` matches any characters, as in `10.0.*`."""
+    cursor: str | None = None
+    """The `nextCursor` of the previous page."""
+    limit: int | None = None
+    """Maximum number of items."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsCloseResult:
+    closed: int
+    """Number of closed connections."""
+    unconfirmed: list[str]
+    """Nodes that did not respond in time. They may still have closed connections."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectionsCloseParams(Params[ConnectionsCloseResult]):
+    """Closes every connection in the cluster that matches all of the given filters."""
+
+    _method = "connections.close"
+    _is_repeatable = False
+    client: str | None = None
+    """Matches the connection with this client ID."""
+    node: str | None = None
+    """Matches connections on this node."""
+    user: str | None = None
+    """Matches connections of this user, as set by a token or `conn:set_user`."""
+    channel: str | None = None
+    """Matches connections subscribed to this channel, directly or through a pattern."""
+    address: str | None = None
+    """Matches client addresses. `*` matches any characters, as in `10.0.*`."""
+    code: int | None = None
+    """The WebSocket close code: 1000, 1001, 1003, 1008 to 1013, or 3000 to 4999."""
+    reason: str | None = None
+    """The close reason, of at most 123 bytes."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class TokensRevokeResult:
+    user: str
+    """The user ID."""
+    revoked_at: str
+    """Tokens that were issued until this time, or that have no `iat` claim, are refused."""
+    expires_at: str
+    """The end of the revocation."""
+    closed: int
+    """Number of closed connections."""
+    unconfirmed: list[str]
+    """Nodes that did not respond in time or could not save the change. They apply it when they can."""
+    unsupported: list[str]
+    """Nodes that run a release without revocations. They accept revoked tokens until they are upgraded."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class TokensRevokeParams(Params[TokensRevokeResult]):
+    """Closes a user's connections, and refuses the user's tokens that were issued until now or have no `iat` claim."""
+
+    _method = "tokens.revoke"
+    _is_repeatable = True
+    user: str
+    """The user ID, as in the `sub` claim of the tokens."""
+    ttl_seconds: int | None = None
+    """How long the revocation lasts. The default is `clients.revocations.ttlSeconds`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class TokensRestoreResult:
+    restored: bool
+    """False if the user had no revocation."""
+    unconfirmed: list[str]
+    """Nodes that did not respond in time or could not save the change. They apply it when they can."""
+    unsupported: list[str]
+    """Nodes that run a release without revocations. They accept revoked tokens until they are upgraded."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class TokensRestoreParams(Params[TokensRestoreResult]):
+    """Undoes a user's revocation, so that the user's earlier tokens are accepted again."""
+
+    _method = "tokens.restore"
+    _is_repeatable = True
+    user: str
+    """The user ID, as in the `sub` claim of the tokens."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class TokensRevocationsRevocationsItem:
+    user: str
+    """The user ID."""
+    revoked_at: str
+    """Tokens that were issued until this time, or that have no `iat` claim, are refused."""
+    expires_at: str
+    """The end of the revocation."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class TokensRevocationsResult:
+    revocations: list[TokensRevocationsRevocationsItem]
+    """Sorted by user ID."""
+    next_cursor: str | None
+    """The `cursor` of the next page, or null on the last page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class TokensRevocationsParams(Params[TokensRevocationsResult]):
+    """Lists the revocations that are in effect on the responding node."""
+
+    _method = "tokens.revocations"
+    _is_repeatable = True
+    user: str | None = None
+    """Matches the revocation of this user."""
+    limit: int | None = None
+    """Maximum number of items."""
+    cursor: str | None = None
+    """The `nextCursor` of the previous page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class PulledMessage:
+    data: str | None = None
+    """The text of the message, as subscribers received it. Absent for a binary message."""
+    base64: str | None = None
+    """A binary message, in base64."""
+    position: str
+    """The position of the message."""
+    attempts: int
+    """Number of times that the message has been pulled, including this one."""
+    lease: str
+    """Identifies this delivery in `consumers.ack`, `consumers.release` and `consumers.extend`."""
+    dead_letter: DeadLetter | None = None
+    """Present on a message that was moved to a dead-letter channel."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersPullResult:
+    messages: list[PulledMessage]
+    """The leased messages."""
+    gap: bool
+    """True if retention removed unacknowledged messages. It stays true until a later message is acknowledged."""
+    blocked_by: Literal["maxPending", "maxDelayed"] | None = None
+    """Present on a result without messages if this `consumers` setting holds them back."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersPullParams(Params[ConsumersPullResult]):
+    """Leases the next messages of a consumer to a worker."""
+
+    _method = "consumers.pull"
+    _is_repeatable = False
+    channel: str
+    """A durable channel."""
+    consumer: str
+    """The name of the consumer."""
+    max: int | None = None
+    """Maximum number of messages."""
+    wait_seconds: float | None = None
+    """How long to wait if no message is available."""
+    lease_seconds: float | None = None
+    """An unacknowledged message is delivered again after this time."""
+    start: Literal["oldest", "new"] | None = None
+    """Where a new consumer starts. The default is the oldest retained message."""
+    max_attempts: int | None = None
+    """Overrides `consumers.maxAttempts` for this consumer, also in later pulls."""
+    dead_letter_channel: str | None = None
+    """Receives the messages without attempts left, also in later pulls. The default is the channel's name followed by `:dead`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersAckResult:
+    pass
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersAckParams(Params[ConsumersAckResult]):
+    """Acknowledges pulled messages, or the messages of a subscription up to a position."""
+
+    _method = "consumers.ack"
+    _is_repeatable = True
+    channel: str
+    """A durable channel."""
+    consumer: str
+    """The name of the consumer."""
+    user: str | None = None
+    """The user ID of a client's consumer. Omit it for a backend's consumer."""
+    leases: list[str] | None = None
+    """The `lease` of each message."""
+    positions: list[str] | None = None
+    """The positions of the messages, instead of `leases`. They also match a lease that another worker now holds."""
+    position: str | None = None
+    """For a subscription, the position of the last processed message."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersReleaseResult:
+    leased: int
+    """Number of messages whose lease was changed."""
+    refused: list[str]
+    """The given leases or positions that were not changed, because the lease has ended or another worker holds the message."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersReleaseParams(Params[ConsumersReleaseResult]):
+    """Ends the leases of pulled messages, so that they are delivered again."""
+
+    _method = "consumers.release"
+    _is_repeatable = False
+    channel: str
+    """A durable channel."""
+    consumer: str
+    """The name of the consumer."""
+    leases: list[str] | None = None
+    """The `lease` of each message."""
+    positions: list[str] | None = None
+    """The positions of the messages, instead of `leases`. They also match a lease that another worker now holds."""
+    delay_seconds: float | None = None
+    """The time until the next delivery."""
+    count_attempt: bool | None = None
+    """If false, the delivery does not count as an attempt. Use it to give back a job that you did not try."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersExtendResult:
+    leased: int
+    """Number of messages whose lease was changed."""
+    refused: list[str]
+    """The given leases or positions that were not changed, because the lease has ended or another worker holds the message."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersExtendParams(Params[ConsumersExtendResult]):
+    """Renews the leases of pulled messages."""
+
+    _method = "consumers.extend"
+    _is_repeatable = True
+    channel: str
+    """A durable channel."""
+    consumer: str
+    """The name of the consumer."""
+    leases: list[str] | None = None
+    """The `lease` of each message."""
+    positions: list[str] | None = None
+    """The positions of the messages, instead of `leases`. They also match a lease that another worker now holds."""
+    lease_seconds: float | None = None
+    """The leases end this long from now."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersAcknowledgedResult:
+    acknowledged: bool
+    """False also if the consumer does not exist or started after the message."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersAcknowledgedParams(Params[ConsumersAcknowledgedResult]):
+    """Checks whether a consumer has acknowledged a message."""
+
+    _method = "consumers.acknowledged"
+    _is_repeatable = True
+    channel: str
+    """A durable channel."""
+    consumer: str
+    """The name of the consumer."""
+    user: str | None = None
+    """The user ID of a client's consumer. Omit it for a backend's consumer."""
+    position: str
+    """The position of the message."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Consumer:
+    channel: str
+    """The channel."""
+    consumer: str
+    """The name of the consumer."""
+    user: str
+    """The user ID, or an empty string for a backend's consumer."""
+    type: Literal["subscription", "pull"]
+    """How the consumer is used."""
+    position: str
+    """No message up to this position is left to acknowledge."""
+    lag: int
+    """Number of retained messages that are not acknowledged."""
+    pending: int
+    """Number of messages that workers have pulled and not acknowledged."""
+    idle_seconds: int
+    """Approximate time since the last use."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersListResult:
+    consumers: list[Consumer]
+    """Sorted by channel. A page can be short or empty although more follow."""
+    next_cursor: str | None
+    """The `cursor` of the next page, or null on the last page."""
+    unconfirmed: list[str]
+    """Nodes that did not respond in time, or whose release lacks this method."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersListParams(Params[ConsumersListResult]):
+    """Lists consumers with their lag."""
+
+    _method = "consumers.list"
+    _is_repeatable = True
+    channel: str | None = None
+    """Matches the consumers of this channel."""
+    cursor: str | None = None
+    """The `nextCursor` of the previous page."""
+    limit: int | None = None
+    """Maximum number of items."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersResetResult:
+    position: str
+    """The new position."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersResetParams(Params[ConsumersResetResult]):
+    """Moves a consumer backward or forward."""
+
+    _method = "consumers.reset"
+    _is_repeatable = False
+    channel: str
+    """A durable channel."""
+    consumer: str
+    """The name of the consumer."""
+    user: str | None = None
+    """The user ID of a client's consumer. Omit it for a backend's consumer."""
+    position: str
+    """The consumer continues after this position, or at `\"oldest\"` or `\"new\"`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersDeleteResult:
+    deleted: bool
+    """False if the consumer did not exist."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersDeleteParams(Params[ConsumersDeleteResult]):
+    """Deletes a consumer, and ends its leases and its subscription."""
+
+    _method = "consumers.delete"
+    _is_repeatable = False
+    channel: str
+    """A durable channel."""
+    consumer: str
+    """The name of the consumer."""
+    user: str | None = None
+    """The user ID of a client's consumer. Omit it for a backend's consumer."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Queue:
+    node: str
+    """The node that holds the queue."""
+    topic: str
+    """The topic."""
+    waiting: int
+    """Number of values that wait for a reader."""
+    oldest_age_seconds: float
+    """Age of the oldest waiting value."""
+    unacknowledged: int
+    """Number of values that were delivered but not yet acknowledged."""
+    readers: int
+    """Number of connections that read the topic."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class QueuesListResult:
+    queues: list[Queue]
+    """One item for each node and topic."""
+    next_cursor: str | None
+    """The `cursor` of the next page, or null on the last page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class QueuesListParams(Params[QueuesListResult]):
+    """Shows the state of each topic on each node."""
+
+    _method = "queues.list"
+    _is_repeatable = True
+    limit: int | None = None
+    """Maximum number of items."""
+    cursor: str | None = None
+    """The `nextCursor` of the previous page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChannelsListChannelsItem:
+    channel: str
+    """The channel name."""
+    subscribers: int
+    """Number of subscribers in the cluster, excluding pattern subscribers."""
+    nodes: int
+    """Number of nodes with subscribers."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChannelsListResult:
+    channels: list[ChannelsListChannelsItem]
+    """Sorted by name."""
+    next_cursor: str | None
+    """The `cursor` of the next page, or null on the last page."""
+    matching: dict[str, int | None]
+    """Number of matching channels per node, across all pages. Null for a node that did not respond in time."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChannelsListParams(Params[ChannelsListResult]):
+    """Lists the channels that have subscribers on any node."""
+
+    _method = "channels.list"
+    _is_repeatable = True
+    prefix: str | None = None
+    """Matches names that begin with this text, such as `user:`."""
+    match: str | None = None
+    """Matches names by a pattern, such as `*1001*`."""
+    limit: int | None = None
+    """Maximum number of items."""
+    cursor: str | None = None
+    """The `nextCursor` of the previous page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChannelsGetRouteItem:
+    node: str
+    """The node name."""
+    reason: str
+    """Why a publish would be sent to this node."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChannelsGetLookup:
+    answered_by: str | None
+    """The owner that responded, or null if none did."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChannelsGetHistoryReplicasItem:
+    node: str
+    """The node name."""
+    messages: int | None
+    """Number of retained messages, or null if the node did not respond."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChannelsGetHistory:
+    position: str | None
+    """Position of the last message. Null if there is none, or the leader did not respond."""
+    bytes: int
+    """Approximate size of the retained messages."""
+    replicas: list[ChannelsGetHistoryReplicasItem]
+    """The replicas, with the leader first."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChannelsGetRule:
+    channels: list[str]
+    """The channel patterns of the rule."""
+    size: int
+    """Maximum number of retained messages."""
+    ttl_seconds: float
+    """Maximum age of retained messages."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChannelsGetResult:
+    channel: str
+    """The channel name."""
+    subscribers: dict[str, int | None]
+    """Subscriptions on each node that has any, including matching patterns. Null for a node that did not respond in time."""
+    patterns: list[str]
+    """Subscribed patterns on any node that match the channel."""
+    owners: list[str]
+    """The nodes that track where the channel has subscribers, in the order in which a publisher asks them."""
+    route: list[ChannelsGetRouteItem]
+    """The nodes that a publish would go to."""
+    lookup: ChannelsGetLookup | None
+    """Null if the responding node already knew the route, and so did not ask an owner."""
+    history: ChannelsGetHistory | None
+    """Null for a channel without history."""
+    rule: ChannelsGetRule | None
+    """The `history` rule that applies to the channel, or null if none matches."""
+    durable: bool
+    """True if the messages are stored on disk."""
+    presence: bool
+    """True if presence is enabled for the channel."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChannelsGetParams(Params[ChannelsGetResult]):
+    """Shows where a channel's subscribers are, and how this node would route a publish to them."""
+
+    _method = "channels.get"
+    _is_repeatable = True
+    channel: str
+    """The channel name."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChannelsTrafficChannelsItem:
+    channel: str
+    """The channel name."""
+    publishes_per_second: float
+    """Publishes across the cluster."""
+    deliveries_per_second: float
+    """Deliveries across the cluster."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChannelsTrafficResult:
+    channels: list[ChannelsTrafficChannelsItem]
+    """The busiest channel is first."""
+    next_cursor: str | None
+    """The `cursor` of the next page, or null on the last page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChannelsTrafficParams(Params[ChannelsTrafficResult]):
+    """Lists the busiest channels of the last 2 seconds."""
+
+    _method = "channels.traffic"
+    _is_repeatable = True
+    limit: int | None = None
+    """Maximum number of items."""
+    cursor: str | None = None
+    """The `nextCursor` of the previous page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class RefusalsListTotalsItem:
+    action: Literal["token", "connect", "subscribe", "publish"]
+    """The kind of request that was refused."""
+    reason: str
+    """One of missing, invalid, expired, mismatch, revoked, keys_unavailable, unauthenticated, rule, signature, script, origin, bad_request, rate_limit, limit, unavailable. A later release may add reasons."""
+    count: int
+    """Number of refusals since each node started."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Refusal:
+    at: str
+    """Time of the latest occurrence."""
+    node: str
+    """The node that refused."""
+    action: Literal["token", "connect", "subscribe", "publish"]
+    """The kind of request that was refused."""
+    reason: str
+    """One of missing, invalid, expired, mismatch, revoked, keys_unavailable, unauthenticated, rule, signature, script, origin, bad_request, rate_limit, limit, unavailable. A later release may add reasons."""
+    client: str
+    """The client ID, or empty if the request did not become a connection."""
+    user: str
+    """The user ID, or empty if it is unknown. A token with an invalid signature has no user."""
+    address: str
+    """The IP address, with the port if it is known."""
+    channel: str
+    """The channel, or empty."""
+    text: str
+    """An explanation."""
+    occurrences: int
+    """Number of occurrences for this user, or address, and channel."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class RefusalsListResult:
+    totals: list[RefusalsListTotalsItem]
+    """Counts for the whole cluster. The filters do not apply to them."""
+    refusals: list[Refusal]
+    """Newest first."""
+    next_cursor: str | None
+    """The `cursor` of the next page, or null on the last page."""
+    unconfirmed: list[str]
+    """Nodes that did not respond in time, or whose release lacks this method."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class RefusalsListParams(Params[RefusalsListResult]):
+    """Lists the tokens, connections, subscribes and publishes of clients that any node refused recently."""
+
+    _method = "refusals.list"
+    _is_repeatable = True
+    user: str | None = None
+    """Matches the refusals of this user."""
+    channel: str | None = None
+    """Matches the refusals on this channel."""
+    limit: int | None = None
+    """Maximum number of items."""
+    cursor: str | None = None
+    """The `nextCursor` of the previous page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class TracesStartResult:
+    id: str
+    """Identifies the trace."""
+    remaining_seconds: int
+    """Time until the trace ends."""
+    unconfirmed: list[str]
+    """Nodes that did not respond in time, or whose release lacks this method."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class TracesStartParams(Params[TracesStartResult]):
+    """Starts a live trace of one user, client or channel on all nodes."""
+
+    _method = "traces.start"
+    _is_repeatable = False
+    user: str | None = None
+    """Traces all connections of this user."""
+    client: str | None = None
+    """Traces the connection with this client ID."""
+    channel: str | None = None
+    """Traces this channel."""
+    duration_seconds: int | None = None
+    """Time until the trace ends."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class TraceEvent:
+    at: str
+    """Time of the event, on the clock of its node."""
+    node: str
+    """The node on which the event occurred."""
+    event: Literal["existing", "connect", "subscribe", "unsubscribe", "refusal", "publish", "delivery", "drop", "disconnect"]
+    """The kind of event."""
+    client: str
+    """The client ID, or empty."""
+    user: str
+    """The user ID, or empty."""
+    channel: str
+    """The channel or pattern, or empty."""
+    reason: str
+    """A code for the cause of a refusal, missed delivery, drop or disconnect. Empty for other events."""
+    text: str
+    """An explanation. It never contains message data."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class TracesReadResult:
+    events: list[TraceEvent]
+    """Oldest first, and up to 250 from each node."""
+    omitted: int
+    """Number of events since the previous read that were dropped because there were too many."""
+    next_cursor: str | None
+    """The `cursor` of the next read, or null if the trace has ended and has no more events."""
+    remaining_seconds: int
+    """Time until the trace ends."""
+    unconfirmed: list[str]
+    """Nodes that did not respond in time, or whose release lacks this method."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class TracesReadParams(Params[TracesReadResult]):
+    """Returns the events of a trace without waiting for new ones."""
+
+    _method = "traces.read"
+    _is_repeatable = True
+    id: str
+    """The `id` that `traces.start` returned."""
+    cursor: str | None = None
+    """The `nextCursor` of the previous page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class TracesStopResult:
+    unconfirmed: list[str]
+    """Nodes that did not respond in time, or whose release lacks this method."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class TracesStopParams(Params[TracesStopResult]):
+    """Ends a trace early."""
+
+    _method = "traces.stop"
+    _is_repeatable = True
+    id: str
+    """The `id` that `traces.start` returned."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodeStatsLimits:
+    history_bytes: int
+    """Memory limit for history, either configured or derived from the available memory."""
+    buffered_bytes: int
+    """Memory limit for all send buffers, either configured or derived from the available memory."""
+    webhook_bytes: int | None = None
+    """Memory limit for undelivered webhook events. Releases before 0.5.0 omit it."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodeStats:
+    uptime_seconds: float
+    """Uptime. All counters cover this period."""
+    publishes: int
+    """Publishes that entered the cluster at this node."""
+    deliveries: int
+    """Messages delivered to subscribers on this node."""
+    received: int
+    """Messages received from clients."""
+    drops: dict[str, int]
+    """Dropped messages and connections, by reason."""
+    cpu_seconds: float
+    """CPU time used by the process."""
+    memory_bytes: int
+    """Resident memory of the process."""
+    loop_delay_ms: float
+    """Maximum event-loop delay in the last second."""
+    limits: NodeStatsLimits
+    """The effective memory limits."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodeGone:
+    age_seconds: int
+    """Time since the responding node learned of the departure."""
+    reason: str
+    """The reason for the departure."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodeLink:
+    round_trip_ms: float | None
+    """Round-trip time in milliseconds."""
+    last_canary_ms: float | None
+    """Milliseconds since the peer last answered a test message."""
+    queue_bytes: int
+    """Bytes queued for sending."""
+    dropped: int
+    """Number of dropped messages."""
+    digest: str
+    """Hash of the last member list that the node announced. Nodes that agree on the members have the same hash."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Node:
+    node: str
+    """The node name."""
+    state: str
+    """alive, suspect, dead or left. The responding node can also be joining, starting or leaving."""
+    role: str
+    """joining, full, or leaving."""
+    address: str
+    """The host:port for peer connections."""
+    api: str
+    """The host:port of the API."""
+    version: str
+    """The lumesh version."""
+    zone: str
+    """The failure domain (node.zone). Empty for a node of a release before 0.3.0."""
+    self: bool
+    """True for the responding node and, with --workers, for every node that shares its port."""
+    connections: int | None
+    """Number of client connections, or null if the node did not respond in time."""
+    channels: int | None
+    """Number of channels with subscribers on the node."""
+    subscriptions: int | None
+    """Number of subscriptions on the node."""
+    reasons: list[str] | None
+    """The reasons that /readyz reports. Empty if the node is ready, and null if it did not respond in time."""
+    stats: NodeStats | None
+    """Node statistics, or null if the node did not respond in time."""
+    gone: NodeGone | None
+    """Null for a live node."""
+    link: NodeLink | None
+    """The link from the responding node. Null for the responding node itself."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodesListResult:
+    nodes: list[Node]
+    """The members."""
+    next_cursor: str | None
+    """The `cursor` of the next page, or null on the last page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodesListParams(Params[NodesListResult]):
+    """Lists the members of the cluster as this node sees them."""
+
+    _method = "nodes.list"
+    _is_repeatable = True
+    gone: bool | None = None
+    """Includes nodes that died or left within the last hour."""
+    limit: int | None = None
+    """Maximum number of items."""
+    cursor: str | None = None
+    """The `nextCursor` of the previous page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Link:
+    from_: str
+    """The reporting node."""
+    to: str
+    """The peer node."""
+    state: Literal["open", "closed"]
+    """The state of the link."""
+    through: str | None
+    """The relay node, if the link is not direct."""
+    round_trip_ms: float | None
+    """Round-trip time in milliseconds."""
+    last_canary_ms: float | None
+    """Milliseconds since the peer last answered a test message."""
+    queue_bytes: int
+    """Bytes queued for sending."""
+    dropped: int
+    """Number of dropped messages."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class LinksListResult:
+    links: list[Link]
+    """Each link appears twice, once as seen from each end."""
+    next_cursor: str | None
+    """The `cursor` of the next page, or null on the last page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class LinksListParams(Params[LinksListResult]):
+    """Lists the links between nodes."""
+
+    _method = "links.list"
+    _is_repeatable = True
+    limit: int | None = None
+    """Maximum number of items."""
+    cursor: str | None = None
+    """The `nextCursor` of the previous page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class VersionResult:
+    version: str
+    """The lumesh version."""
+    node: str
+    """The node name, or the machine name with `--workers`."""
+    nodes: list[str] | None = None
+    """The nodes that share the port. Present with `--workers` only."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class VersionParams(Params[VersionResult]):
+    """Returns the lumesh version and the name of the node."""
+
+    _method = "version"
+    _is_repeatable = True
+
+
+@dataclass(frozen=True, kw_only=True)
+class ScriptLatestItem:
+    at: str
+    """Time of the error."""
+    callback: str
+    """The callback that failed."""
+    error: str
+    """Message and traceback."""
+    occurrences: int
+    """Number of occurrences."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Script:
+    node: str
+    """The node that runs the script."""
+    server: int
+    """Index of the server in the configuration."""
+    protocol: str
+    """The protocol of that server."""
+    entry: str
+    """Path of the entry file."""
+    version: str
+    """Identical on all nodes that run the same files."""
+    age_seconds: int
+    """Time since this version was loaded."""
+    reloads: int
+    """Number of reloads."""
+    refused: str | None
+    """The error that prevents the current files from loading."""
+    callbacks: int
+    """Callbacks started."""
+    errors: int
+    """Number of callbacks that failed."""
+    waiting: int
+    """Number of suspended callbacks."""
+    connections: int
+    """Number of connections that the script handles."""
+    timers: int
+    """Number of active timers."""
+    memory_bytes: int
+    """Memory used by the Lua VM."""
+    memory_limit_bytes: int
+    """Memory limit of the Lua VM (lua.memoryLimitMb)."""
+    latest: list[ScriptLatestItem]
+    """Recent errors, newest first."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ScriptsListResult:
+    scripts: list[Script]
+    """One item for each node and script."""
+    next_cursor: str | None
+    """The `cursor` of the next page, or null on the last page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ScriptsListParams(Params[ScriptsListResult]):
+    """Shows the state of each listener's Lua script on each node."""
+
+    _method = "scripts.list"
+    _is_repeatable = True
+    limit: int | None = None
+    """Maximum number of items."""
+    cursor: str | None = None
+    """The `nextCursor` of the previous page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ClusterEvent:
+    at: str
+    """Time of the event, from the first node that reported it."""
+    event: str
+    """The event name. Nodes of a later release may report other names."""
+    level: Literal["info", "warn", "error"]
+    """The log level."""
+    text: str
+    """The log message."""
+    occurrences: int
+    """Number of consecutive occurrences."""
+    nodes: list[str]
+    """The nodes that reported the event."""
+    fields: dict[str, Any]
+    """The log fields, such as `member` and `reason`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class EventsListResult:
+    events: list[ClusterEvent]
+    """Newest first."""
+    next_cursor: str | None
+    """The `cursor` of the next page, or null on the last page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class EventsListParams(Params[EventsListResult]):
+    """Lists recent events from all nodes."""
+
+    _method = "events.list"
+    _is_repeatable = True
+    limit: int | None = None
+    """Maximum number of items."""
+    cursor: str | None = None
+    """The `nextCursor` of the previous page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodeStorageStorageObstacle:
+    reason: str
+    """A short code, such as bootstrap, cold_start or majority."""
+    nodes: list[str]
+    """The nodes that the reason refers to."""
+    text: str
+    """The cause and the remedy."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodeStorageStorageMembersItem:
+    node: str
+    """The node name."""
+    disk_id: str
+    """The random ID of the node's data directory."""
+    zone: str
+    """The zone of the node."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodeStorageStorageMissingItem:
+    node: str
+    """The node name."""
+    disk_id: str
+    """The random ID of the node's data directory."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodeStorageStorageWarningsItem:
+    reason: str
+    """One of rules_differ, clock_differs, downtime, slow_disk and diverged."""
+    nodes: list[str]
+    """The nodes that the warning refers to."""
+    text: str
+    """The condition and its effect."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodeStorageStorage:
+    state: Literal["waiting", "degraded", "transferring", "settled"]
+    """The storage state."""
+    disk_id: str
+    """The random ID of the node's data directory."""
+    cluster_id: str | None
+    """Null until the node has joined a cluster with durable history."""
+    obstacle: NodeStorageStorageObstacle | None
+    """Why all durable channels are unavailable, or null."""
+    term: int
+    """The version of the list of nodes that store durable messages, or 0 if the node has no list yet."""
+    members: list[NodeStorageStorageMembersItem]
+    """The nodes on that list."""
+    missing: list[NodeStorageStorageMissingItem]
+    """Absent nodes that may hold acknowledged messages."""
+    full: list[str]
+    """Nodes whose disk is nearly full."""
+    warnings: list[NodeStorageStorageWarningsItem]
+    """Conditions that do not stop durable channels, but need attention."""
+    compared_channels: int
+    """Channels whose replicas the node has compared since the last membership change."""
+    copied_bytes: int
+    """Bytes of large channels that the node has copied since the last membership change."""
+    was_damaged: bool
+    """True if the node found a damaged store at startup."""
+    channels: int
+    """Durable channels with a replica on the node."""
+    entries: int
+    """Messages in those replicas."""
+    bytes: int
+    """Memory used by the cache of those replicas."""
+    waiting_channels: int
+    """Channels with a replica on the node that cannot be served."""
+    disk_bytes: int
+    """Size of the store on disk."""
+    free_bytes: int | None
+    """Free space on the disk, or null if it is unknown."""
+    syncs: int
+    """Disk syncs since the node started."""
+    sync_seconds: float
+    """Total duration of those syncs."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodeStorage:
+    node: str
+    """The node name."""
+    self: bool
+    """True for the responding node."""
+    state: Literal["waiting", "degraded", "transferring", "settled", "disabled", "unsupported", "unknown"]
+    """`disabled`: the node has no data directory. `unsupported`: it runs an older release. `unknown`: it did not respond in time."""
+    storage: NodeStorageStorage | None
+    """Null in those three states."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageStatusResult:
+    nodes: list[NodeStorage]
+    """One item for each member."""
+    next_cursor: str | None
+    """The `cursor` of the next page, or null on the last page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageStatusParams(Params[StorageStatusResult]):
+    """Shows the state of durable history on each node."""
+
+    _method = "storage.status"
+    _is_repeatable = True
+    limit: int | None = None
+    """Maximum number of items."""
+    cursor: str | None = None
+    """The `nextCursor` of the previous page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageChannelsChannelsItem:
+    channel: str
+    """The channel name."""
+    messages: int
+    """Number of stored messages."""
+    bytes: int
+    """Approximate size of those messages on one replica."""
+    oldest_age_seconds: int | None
+    """Age of the oldest message, which may be overestimated, or null if there is none."""
+    newest_age_seconds: int | None
+    """Age of the newest message, or null if there is none."""
+    replicas: int
+    """Number of responding nodes that store the channel."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageChannelsResult:
+    channels: list[StorageChannelsChannelsItem]
+    """Sorted by the UTF-8 bytes of the name."""
+    next_cursor: str | None
+    """The `cursor` of the next page, or null on the last page."""
+    matching: dict[str, int | None]
+    """Number of stored channels per node, across all pages. Null for a node that did not respond in time."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageChannelsParams(Params[StorageChannelsResult]):
+    """Lists the durable channels that any node stores, including those without subscribers."""
+
+    _method = "storage.channels"
+    _is_repeatable = True
+    limit: int | None = None
+    """Maximum number of items."""
+    cursor: str | None = None
+    """The `nextCursor` of the previous page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageBackupResult:
+    node: str
+    """The node whose store is copied."""
+    id: str
+    """The ID of the snapshot, for `storage.backup.read`."""
+    bytes: int
+    """Approximate size of the backup."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageBackupParams(Params[StorageBackupResult]):
+    """Takes a snapshot of a node's store."""
+
+    _method = "storage.backup"
+    _is_repeatable = False
+    node: str | None = None
+    """The name of any node. The default is the responding node."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageBackupReadResult:
+    base64: str
+    """Up to 512 KiB of the snapshot, in base64. It is empty at the end of the snapshot."""
+    continues: bool
+    """True if `base64` is incomplete and must be joined with the next part before it is decoded."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageBackupReadParams(Params[StorageBackupReadResult]):
+    """Returns the next part of a snapshot."""
+
+    _method = "storage.backup.read"
+    _is_repeatable = False
+    node: str
+    """The `node` of the snapshot."""
+    id: str
+    """Its `id`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageForgetResult:
+    pass
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageForgetParams(Params[StorageForgetResult]):
+    """Declares the data of a node permanently lost, so that durable channels can resume without it."""
+
+    _method = "storage.forget"
+    _is_repeatable = False
+    node: str
+    """A node that is missing or has replaced a damaged store."""

@@ -1,0 +1,132 @@
+/** The client for lumesh's backend API. */
+
+import { toBase64 } from './encoding.js';
+import { LumeshError } from './error.js';
+import type * as api from './generated/api.js';
+import { REPEATABLE_METHODS } from './generated/repeatable.js';
+import { checkNoOthers } from './options.js';
+import { type CallOptions, type LumeshOptions, type Send, Transport } from './transport.js';
+import { type JobHandler, Worker, type WorkOptions } from './worker.js';
+
+interface KeyOption {
+  /** Identifies the message, so that a retry is not delivered twice. Default: a random key. `null` sends no key. */
+  readonly idempotencyKey?: string | null | undefined;
+}
+
+type Supplied = 'channel' | 'channels' | 'data' | 'base64' | 'idempotencyKey';
+export type PublishOptions = Omit<api.PublishParams, Supplied> & KeyOption & CallOptions;
+export type BroadcastOptions = Omit<api.BroadcastParams, Supplied> & KeyOption & CallOptions;
+export type BatchItem = Omit<api.PublishParams, Supplied> & KeyOption & { channel: string; data: unknown };
+
+export class Lumesh {
+  private readonly transport: Transport;
+
+  constructor(options: LumeshOptions = {}) {
+    this.transport = new Transport(options);
+  }
+
+  /** Calls any method of the API with exactly these parameters. It is retried if repeating it is harmless. */
+  async call<Method extends keyof api.Methods>(
+    method: Method,
+    params: api.Methods[Method]['params'],
+    { signal, timeoutSeconds, ...others }: CallOptions = {},
+  ): Promise<api.Methods[Method]['result']> {
+    checkNoOthers('call', others);
+    const { idempotencyKey, waitSeconds } = params as { idempotencyKey?: string; waitSeconds?: number };
+    const isRepeatable = REPEATABLE_METHODS.has(method) || idempotencyKey !== undefined;
+    const options = { signal, timeoutSeconds, isRepeatable, waitSeconds };
+    return (await this.transport.retry(options, (send) => send(method, params))) as api.Methods[Method]['result'];
+  }
+
+  /** Publishes a string as text, a `Uint8Array` as binary data, and any other value as JSON. */
+  async publish(channel: string, data: unknown, options: PublishOptions = {}): Promise<api.PublishResult> {
+    const { signal, timeoutSeconds, ...params } = options;
+    return this.call('publish', toParams({ ...params, channel, data }), { signal, timeoutSeconds });
+  }
+
+  /** Publishes one message to several channels. Returns a result or an error for each distinct channel. */
+  async broadcast(
+    channels: readonly string[],
+    data: unknown,
+    options: BroadcastOptions = {},
+  ): Promise<api.BroadcastResult> {
+    const { signal, timeoutSeconds, ...rest } = options;
+    const params = toParams({ ...rest, data });
+    const retry = { signal, timeoutSeconds, hasKey: () => params.idempotencyKey !== undefined };
+    return this.publishEach([...new Set(channels)], retry, (send, pending) =>
+      send('broadcast', { ...params, channels: pending }),
+    );
+  }
+
+  /** Publishes several messages in one request. Returns a result or an error for each message, in the same order. */
+  async batch(messages: readonly BatchItem[], options: CallOptions = {}): Promise<api.BatchResult> {
+    const { signal, timeoutSeconds, ...others } = options;
+    checkNoOthers('batch', others);
+    const publishes = messages.map(toParams);
+    const retry = { signal, timeoutSeconds, hasKey: (one: KeyOption) => one.idempotencyKey !== undefined };
+    return this.publishEach(publishes, retry, (send, pending) => send('batch', { publishes: pending }));
+  }
+
+  /** Reads a channel's retained messages. */
+  async history(
+    channel: string,
+    { signal, timeoutSeconds, ...params }: Omit<api.HistoryParams, 'channel'> & CallOptions = {},
+  ): Promise<api.HistoryResult> {
+    return this.call('history', { ...params, channel }, { signal, timeoutSeconds });
+  }
+
+  /** Lists the clients that are subscribed to a channel with presence. */
+  async presence(
+    channel: string,
+    { signal, timeoutSeconds, ...params }: Omit<api.PresenceParams, 'channel'> & CallOptions = {},
+  ): Promise<api.PresenceResult> {
+    return this.call('presence', { ...params, channel }, { signal, timeoutSeconds });
+  }
+
+  /**
+   * Runs `handler` for the messages of a durable channel, which it shares with all workers that use the same consumer.
+   * A message is acknowledged when the handler returns, and delivered again later if it throws.
+   *
+   * Resolves when `options.signal` is aborted and the running jobs have finished. Rejects, also after the running jobs,
+   * on an error that retrying cannot fix, such as a wrong password.
+   */
+  async work(channel: string, consumer: string, handler: JobHandler, options: WorkOptions = {}): Promise<void> {
+    await new Worker(this.transport, { channel, consumer }, handler, options).run();
+  }
+
+  /** Sends a call that has one result for each item, and repeats it with the items that failed temporarily. */
+  private async publishEach<Item, Result extends object>(
+    items: readonly Item[],
+    { hasKey, ...options }: CallOptions & { hasKey: (item: Item) => boolean },
+    request: (send: Send, pending: Item[]) => Promise<unknown>,
+  ): Promise<{ results: Result[] }> {
+    const results: Result[] = [];
+    let pending = items.map((item, index) => ({ item, index }));
+    if (pending.length === 0) return { results };
+    try {
+      await this.transport.retry({ ...options, isRepeatable: items.every(hasKey) }, async (send) => {
+        const sent = pending.map(({ item }) => item);
+        const response = (await request(send, sent)) as { results: Result[] };
+        pending.forEach(({ index }, i) => (results[index] = response.results[i]!));
+        pending = pending.filter(({ index }) => errorOf(results[index]!)?.retry);
+        if (pending[0]) throw new LumeshError(errorOf(results[pending[0].index]!)!);
+      });
+    } catch (error) {
+      // After the first response, every item has a result or an error of its own, which the caller needs.
+      if (!(error instanceof LumeshError) || results.length === 0) throw error;
+    }
+    return { results };
+  }
+}
+
+const errorOf = (result: { error?: api.ApiError }): api.ApiError | undefined => result.error;
+
+/** Encodes binary data and adds an idempotency key. */
+function toParams<Message extends KeyOption & { data: unknown }>({ data, idempotencyKey, ...others }: Message) {
+  const bytes = data instanceof ArrayBuffer ? new Uint8Array(data) : data;
+  return {
+    ...others,
+    ...(bytes instanceof Uint8Array ? { base64: toBase64(bytes) } : { data }),
+    idempotencyKey: idempotencyKey === null ? undefined : (idempotencyKey ?? crypto.randomUUID()),
+  };
+}

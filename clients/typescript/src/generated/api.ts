@@ -1,0 +1,1370 @@
+/** Generated from the OpenAPI description by `npm run docs`. Do not edit. */
+
+export interface ApiError {
+  /** A stable name: invalid_argument, not_authorised, forbidden, too_large, overloaded, not_ready, no_such_method, conflict, consume_failed, already_consuming, cancel_failed, call_failed, send_failed, no_such_consumer, consumer_ended, internal. A later release may add names. */
+  code: string;
+  /** What failed and why. The wording may change. */
+  message: string;
+  /** The invalid parameter, such as `channel` or `publishes.2.data`. */
+  field?: string | undefined;
+  /** True if repeating the call can help. */
+  retry: boolean;
+  /** How long to wait before the retry. */
+  retryAfterSeconds?: number | undefined;
+}
+
+export interface PublishResult {
+  /** Number of subscribers whose connection accepted the message. It is a lower bound if `unconfirmed` is not empty. */
+  delivered: number;
+  /** Number of subscribers for which delivery failed or was not confirmed. */
+  failed: number;
+  /** Nodes that did not confirm delivery within 2 seconds. */
+  unconfirmed: Array<string>;
+  /** The position of the message, or null if the channel has no history. */
+  position: string | null;
+  /** True if the idempotency key was already used. The counts are then zero, and `position` is that of the original. */
+  duplicate: boolean;
+}
+
+export interface PublishParams {
+  /** The channel name. */
+  channel: string;
+  /** The message. Subscribers receive a string as its text, and any other JSON value exactly as written. */
+  data?: unknown | undefined;
+  /** A binary message, instead of `data`. */
+  base64?: string | undefined;
+  /** Makes retries safe. If you repeat a key on the same channel within `idempotency.windowSeconds`, the message is not delivered again. */
+  idempotencyKey?: string | undefined;
+  /** The client ID of a connection that does not receive the message. */
+  exclude?: string | undefined;
+  /** If false, the call returns zero counts as soon as the node accepts the message. A durable or conditional publish always waits. */
+  wait?: boolean | undefined;
+  /** Publishes only if this is the last position of the channel. `"0"` means that it never had a message. */
+  ifPosition?: string | undefined;
+}
+
+export interface PublishSuccess {
+  /** The channel name. */
+  channel: string;
+  /** Number of subscribers whose connection accepted the message. It is a lower bound if `unconfirmed` is not empty. */
+  delivered: number;
+  /** Number of subscribers for which delivery failed or was not confirmed. */
+  failed: number;
+  /** Nodes that did not confirm delivery within 2 seconds. */
+  unconfirmed: Array<string>;
+  /** The position of the message, or null if the channel has no history. */
+  position: string | null;
+  /** True if the idempotency key was already used. The counts are then zero, and `position` is that of the original. */
+  duplicate: boolean;
+}
+
+export interface PublishFailure {
+  /** The channel name. */
+  channel: string;
+  error: ApiError;
+}
+
+export interface BroadcastResult {
+  /** In the order of the request. Each item has either `error` or the fields of a publish result. */
+  results: Array<PublishSuccess | PublishFailure>;
+}
+
+export interface BroadcastParams {
+  /** The channel names. A repeated name counts once. */
+  channels: Array<string>;
+  /** The message. Subscribers receive a string as its text, and any other JSON value exactly as written. */
+  data?: unknown | undefined;
+  /** A binary message, instead of `data`. */
+  base64?: string | undefined;
+  /** Makes retries safe. If you repeat a key on the same channel within `idempotency.windowSeconds`, the message is not delivered again. */
+  idempotencyKey?: string | undefined;
+  /** The client ID of a connection that does not receive the message. */
+  exclude?: string | undefined;
+  /** If false, the call returns zero counts as soon as the node accepts the message. A durable or conditional publish always waits. */
+  wait?: boolean | undefined;
+}
+
+export interface BatchResult {
+  /** In the order of the request. Each item has either `error` or the fields of a publish result. */
+  results: Array<PublishSuccess | PublishFailure>;
+}
+
+export interface BatchParams {
+  /** Each item has the parameters of publish. */
+  publishes: Array<PublishParams>;
+}
+
+export interface RouteStep {
+  /** Time since the publish started, measured on the publishing node. */
+  elapsedMs: number;
+  /** `asked` and `answered` enclose the request to an owner for the nodes with subscribers. `silent` means that a node did not confirm. */
+  event: "asked" | "answered" | "sent" | "delivered" | "silent";
+  /** The node that the step refers to, or null for an owner. */
+  node: string | null;
+  /** Successful deliveries of a `delivered` step. */
+  delivered: number;
+  /** Failed deliveries of a `delivered` step. */
+  failed: number;
+}
+
+export interface RoutesTestResult {
+  /** Number of subscribers whose connection accepted the message. It is a lower bound if `unconfirmed` is not empty. */
+  delivered: number;
+  /** Number of subscribers for which delivery failed or was not confirmed. */
+  failed: number;
+  /** Nodes that did not confirm delivery within 2 seconds. */
+  unconfirmed: Array<string>;
+  /** The position of the message, or null if the channel has no history. */
+  position: string | null;
+  /** True if the idempotency key was already used. The counts are then zero, and `position` is that of the original. */
+  duplicate: boolean;
+  /** Oldest first. */
+  steps: Array<RouteStep>;
+}
+
+export interface RoutesTestParams {
+  /** The channel name. */
+  channel: string;
+  /** The message. Subscribers receive a string as its text, and any other JSON value exactly as written. */
+  data?: unknown | undefined;
+}
+
+export interface DeadLetter {
+  /** The channel in which the message failed. */
+  channel: string;
+  /** The consumer that had no attempts left. */
+  consumer: string;
+  /** The position of the message in that channel. */
+  position: string;
+  /** Number of attempts that it had. */
+  attempts: number;
+}
+
+export interface HistoryMessage {
+  /** The text of the message, as subscribers received it. Absent for a binary message. */
+  data?: string | undefined;
+  /** A binary message, in base64. */
+  base64?: string | undefined;
+  /** The position of the message. */
+  position: string;
+  /** When the message was stored, accurate to about 0.1 seconds. Present with `withTimes` only. */
+  at?: string | undefined;
+  /** Present on a message that was moved to a dead-letter channel. */
+  deadLetter?: DeadLetter | undefined;
+}
+
+export interface HistoryResult {
+  /** The latest position of the channel. */
+  position: string;
+  /** False if some messages after `since` are unavailable. `messages` is then empty. */
+  recovered: boolean;
+  /** Why recovery failed. */
+  reason?: string | undefined;
+  /** Oldest first, unless `reverse` is set. */
+  messages: Array<HistoryMessage>;
+}
+
+export interface HistoryParams {
+  /** The channel name. */
+  channel: string;
+  /** Reads after this position. `"0"` is the beginning, and `"-20"` is 20 messages before the end. */
+  since?: string | undefined;
+  /** Maximum number of messages. */
+  limit?: number | undefined;
+  /** Returns the newest message first. */
+  reverse?: boolean | undefined;
+  /** Adds `at` to each message. */
+  withTimes?: boolean | undefined;
+}
+
+export interface Member {
+  /** The client ID. */
+  client: string;
+  /** The user ID, or empty for an anonymous client. */
+  user: string;
+  /** The member's info, or null. */
+  info: unknown;
+}
+
+export interface PresenceResult {
+  /** The position of this list in the channel's log of presence changes. */
+  position: string;
+  /** Number of connections on the channel. */
+  clients: number;
+  /** Number of distinct users. All anonymous clients count as one. */
+  users: number;
+  /** False if the list was cut off by `limit`, `presence.maxListSize` or the size limit of 2 MB. */
+  complete: boolean;
+  /** The members. */
+  members: Array<Member>;
+}
+
+export interface PresenceParams {
+  /** The channel name. */
+  channel: string;
+  /** Maximum number of members. 0 returns only the counts. */
+  limit?: number | undefined;
+}
+
+export type ConnectionsSendResult = Record<string, never>;
+
+export interface ConnectionsSendParams {
+  /** The client ID. */
+  client: string;
+  /** The message. Subscribers receive a string as its text, and any other JSON value exactly as written. */
+  data?: unknown | undefined;
+  /** A binary message, instead of `data`. */
+  base64?: string | undefined;
+}
+
+export type ConnectionsSubscribeResult = Record<string, never>;
+
+export interface ConnectionsSubscribeParams {
+  /** The client ID. */
+  client: string;
+  /** The channel names. */
+  channels: Array<string>;
+}
+
+export type ConnectionsUnsubscribeResult = Record<string, never>;
+
+export interface ConnectionsUnsubscribeParams {
+  /** The client ID. */
+  client: string;
+  /** The channel names. The default is all. */
+  channels?: Array<string> | undefined;
+}
+
+export type ConnectionsSubscribePatternsResult = Record<string, never>;
+
+export interface ConnectionsSubscribePatternsParams {
+  /** The client ID. */
+  client: string;
+  /** The patterns. */
+  patterns: Array<string>;
+}
+
+export type ConnectionsUnsubscribePatternsResult = Record<string, never>;
+
+export interface ConnectionsUnsubscribePatternsParams {
+  /** The client ID. */
+  client: string;
+  /** The patterns. The default is all. */
+  patterns?: Array<string> | undefined;
+}
+
+export type ConnectionsSetContextResult = Record<string, never>;
+
+export interface ConnectionsSetContextParams {
+  /** The client ID. */
+  client: string;
+  /** The new context. */
+  context: Record<string, unknown>;
+}
+
+export type ConnectionsSetContextValueResult = Record<string, never>;
+
+export interface ConnectionsSetContextValueParams {
+  /** The client ID. */
+  client: string;
+  /** The key. */
+  key: string;
+  /** The value. Null, or no value, removes the key. */
+  value?: unknown | undefined;
+}
+
+export type ConnectionsDisconnectResult = Record<string, never>;
+
+export interface ConnectionsDisconnectParams {
+  /** The client ID. */
+  client: string;
+  /** The WebSocket close code: 1000, 1001, 1003, 1008 to 1013, or 3000 to 4999. */
+  code?: number | undefined;
+  /** The close reason, of at most 123 bytes. */
+  reason?: string | undefined;
+}
+
+export interface Connection {
+  /** The client ID. */
+  client: string;
+  /** The node that holds the connection. */
+  node: string;
+  /** The user ID, or empty if none has been set. */
+  user: string;
+  /** `socket` for a TCP listener, and `websocket` for all others. */
+  protocol: string;
+  /** `websocket`, `tcp`, `sse` or `http_stream`. Nodes of releases before 0.5.0 omit it. */
+  transport?: string | undefined;
+  /** `centrifuge` or `pusher`. Null if a script defines the protocol, and for `/sse`. */
+  adapter?: string | null | undefined;
+  /** The IP address and port. */
+  address: string;
+  /** Age of the connection. */
+  ageSeconds: number;
+  /** Size of the send buffer. */
+  bufferedBytes: number;
+  /** Number of subscribed channels and patterns. */
+  subscriptions: number;
+  /** The first five subscribed channels and patterns. */
+  channels: Array<string>;
+}
+
+export interface ConnectionsListResult {
+  /** Sorted by client ID. */
+  connections: Array<Connection>;
+  /** The `cursor` of the next page, or null on the last page. */
+  nextCursor: string | null;
+  /** Number of matching connections per node, across all pages. Null for a node that did not respond in time. */
+  matching: Record<string, number | null>;
+}
+
+export interface ConnectionsListParams {
+  /** Matches the connection with this client ID. */
+  client?: string | undefined;
+  /** Matches connections on this node. */
+  node?: string | undefined;
+  /** Matches connections of this user, as set by a token or `conn:set_user`. */
+  user?: string | undefined;
+  /** Matches connections subscribed to this channel, directly or through a pattern. */
+  channel?: string | undefined;
+  /** Matches client addresses. `*` matches any characters, as in `10.0.*`. */
+  address?: string | undefined;
+  /** The `nextCursor` of the previous page. */
+  cursor?: string | undefined;
+  /** Maximum number of items. */
+  limit?: number | undefined;
+}
+
+export interface ConnectionsCloseResult {
+  /** Number of closed connections. */
+  closed: number;
+  /** Nodes that did not respond in time. They may still have closed connections. */
+  unconfirmed: Array<string>;
+}
+
+export interface ConnectionsCloseParams {
+  /** Matches the connection with this client ID. */
+  client?: string | undefined;
+  /** Matches connections on this node. */
+  node?: string | undefined;
+  /** Matches connections of this user, as set by a token or `conn:set_user`. */
+  user?: string | undefined;
+  /** Matches connections subscribed to this channel, directly or through a pattern. */
+  channel?: string | undefined;
+  /** Matches client addresses. `*` matches any characters, as in `10.0.*`. */
+  address?: string | undefined;
+  /** The WebSocket close code: 1000, 1001, 1003, 1008 to 1013, or 3000 to 4999. */
+  code?: number | undefined;
+  /** The close reason, of at most 123 bytes. */
+  reason?: string | undefined;
+}
+
+export interface TokensRevokeResult {
+  /** The user ID. */
+  user: string;
+  /** Tokens that were issued until this time, or that have no `iat` claim, are refused. */
+  revokedAt: string;
+  /** The end of the revocation. */
+  expiresAt: string;
+  /** Number of closed connections. */
+  closed: number;
+  /** Nodes that did not respond in time or could not save the change. They apply it when they can. */
+  unconfirmed: Array<string>;
+  /** Nodes that run a release without revocations. They accept revoked tokens until they are upgraded. */
+  unsupported: Array<string>;
+}
+
+export interface TokensRevokeParams {
+  /** The user ID, as in the `sub` claim of the tokens. */
+  user: string;
+  /** How long the revocation lasts. The default is `clients.revocations.ttlSeconds`. */
+  ttlSeconds?: number | undefined;
+}
+
+export interface TokensRestoreResult {
+  /** False if the user had no revocation. */
+  restored: boolean;
+  /** Nodes that did not respond in time or could not save the change. They apply it when they can. */
+  unconfirmed: Array<string>;
+  /** Nodes that run a release without revocations. They accept revoked tokens until they are upgraded. */
+  unsupported: Array<string>;
+}
+
+export interface TokensRestoreParams {
+  /** The user ID, as in the `sub` claim of the tokens. */
+  user: string;
+}
+
+export interface TokensRevocationsRevocationsItem {
+  /** The user ID. */
+  user: string;
+  /** Tokens that were issued until this time, or that have no `iat` claim, are refused. */
+  revokedAt: string;
+  /** The end of the revocation. */
+  expiresAt: string;
+}
+
+export interface TokensRevocationsResult {
+  /** Sorted by user ID. */
+  revocations: Array<TokensRevocationsRevocationsItem>;
+  /** The `cursor` of the next page, or null on the last page. */
+  nextCursor: string | null;
+}
+
+export interface TokensRevocationsParams {
+  /** Matches the revocation of this user. */
+  user?: string | undefined;
+  /** Maximum number of items. */
+  limit?: number | undefined;
+  /** The `nextCursor` of the previous page. */
+  cursor?: string | undefined;
+}
+
+export interface PulledMessage {
+  /** The text of the message, as subscribers received it. Absent for a binary message. */
+  data?: string | undefined;
+  /** A binary message, in base64. */
+  base64?: string | undefined;
+  /** The position of the message. */
+  position: string;
+  /** Number of times that the message has been pulled, including this one. */
+  attempts: number;
+  /** Identifies this delivery in `consumers.ack`, `consumers.release` and `consumers.extend`. */
+  lease: string;
+  /** Present on a message that was moved to a dead-letter channel. */
+  deadLetter?: DeadLetter | undefined;
+}
+
+export interface ConsumersPullResult {
+  /** The leased messages. */
+  messages: Array<PulledMessage>;
+  /** True if retention removed unacknowledged messages. It stays true until a later message is acknowledged. */
+  gap: boolean;
+  /** Present on a result without messages if this `consumers` setting holds them back. */
+  blockedBy?: "maxPending" | "maxDelayed" | undefined;
+}
+
+export interface ConsumersPullParams {
+  /** A durable channel. */
+  channel: string;
+  /** The name of the consumer. */
+  consumer: string;
+  /** Maximum number of messages. */
+  max?: number | undefined;
+  /** How long to wait if no message is available. */
+  waitSeconds?: number | undefined;
+  /** An unacknowledged message is delivered again after this time. */
+  leaseSeconds?: number | undefined;
+  /** Where a new consumer starts. The default is the oldest retained message. */
+  start?: "oldest" | "new" | undefined;
+  /** Overrides `consumers.maxAttempts` for this consumer, also in later pulls. */
+  maxAttempts?: number | undefined;
+  /** Receives the messages without attempts left, also in later pulls. The default is the channel's name followed by `:dead`. */
+  deadLetterChannel?: string | undefined;
+}
+
+export type ConsumersAckResult = Record<string, never>;
+
+export interface ConsumersAckParams {
+  /** A durable channel. */
+  channel: string;
+  /** The name of the consumer. */
+  consumer: string;
+  /** The user ID of a client's consumer. Omit it for a backend's consumer. */
+  user?: string | undefined;
+  /** The `lease` of each message. */
+  leases?: Array<string> | undefined;
+  /** The positions of the messages, instead of `leases`. They also match a lease that another worker now holds. */
+  positions?: Array<string> | undefined;
+  /** For a subscription, the position of the last processed message. */
+  position?: string | undefined;
+}
+
+export interface ConsumersReleaseResult {
+  /** Number of messages whose lease was changed. */
+  leased: number;
+  /** The given leases or positions that were not changed, because the lease has ended or another worker holds the message. */
+  refused: Array<string>;
+}
+
+export interface ConsumersReleaseParams {
+  /** A durable channel. */
+  channel: string;
+  /** The name of the consumer. */
+  consumer: string;
+  /** The `lease` of each message. */
+  leases?: Array<string> | undefined;
+  /** The positions of the messages, instead of `leases`. They also match a lease that another worker now holds. */
+  positions?: Array<string> | undefined;
+  /** The time until the next delivery. */
+  delaySeconds?: number | undefined;
+  /** If false, the delivery does not count as an attempt. Use it to give back a job that you did not try. */
+  countAttempt?: boolean | undefined;
+}
+
+export interface ConsumersExtendResult {
+  /** Number of messages whose lease was changed. */
+  leased: number;
+  /** The given leases or positions that were not changed, because the lease has ended or another worker holds the message. */
+  refused: Array<string>;
+}
+
+export interface ConsumersExtendParams {
+  /** A durable channel. */
+  channel: string;
+  /** The name of the consumer. */
+  consumer: string;
+  /** The `lease` of each message. */
+  leases?: Array<string> | undefined;
+  /** The positions of the messages, instead of `leases`. They also match a lease that another worker now holds. */
+  positions?: Array<string> | undefined;
+  /** The leases end this long from now. */
+  leaseSeconds?: number | undefined;
+}
+
+export interface ConsumersAcknowledgedResult {
+  /** False also if the consumer does not exist or started after the message. */
+  acknowledged: boolean;
+}
+
+export interface ConsumersAcknowledgedParams {
+  /** A durable channel. */
+  channel: string;
+  /** The name of the consumer. */
+  consumer: string;
+  /** The user ID of a client's consumer. Omit it for a backend's consumer. */
+  user?: string | undefined;
+  /** The position of the message. */
+  position: string;
+}
+
+export interface Consumer {
+  /** The channel. */
+  channel: string;
+  /** The name of the consumer. */
+  consumer: string;
+  /** The user ID, or an empty string for a backend's consumer. */
+  user: string;
+  /** How the consumer is used. */
+  type: "subscription" | "pull";
+  /** No message up to this position is left to acknowledge. */
+  position: string;
+  /** Number of retained messages that are not acknowledged. */
+  lag: number;
+  /** Number of messages that workers have pulled and not acknowledged. */
+  pending: number;
+  /** Approximate time since the last use. */
+  idleSeconds: number;
+}
+
+export interface ConsumersListResult {
+  /** Sorted by channel. A page can be short or empty although more follow. */
+  consumers: Array<Consumer>;
+  /** The `cursor` of the next page, or null on the last page. */
+  nextCursor: string | null;
+  /** Nodes that did not respond in time, or whose release lacks this method. */
+  unconfirmed: Array<string>;
+}
+
+export interface ConsumersListParams {
+  /** Matches the consumers of this channel. */
+  channel?: string | undefined;
+  /** The `nextCursor` of the previous page. */
+  cursor?: string | undefined;
+  /** Maximum number of items. */
+  limit?: number | undefined;
+}
+
+export interface ConsumersResetResult {
+  /** The new position. */
+  position: string;
+}
+
+export interface ConsumersResetParams {
+  /** A durable channel. */
+  channel: string;
+  /** The name of the consumer. */
+  consumer: string;
+  /** The user ID of a client's consumer. Omit it for a backend's consumer. */
+  user?: string | undefined;
+  /** The consumer continues after this position, or at `"oldest"` or `"new"`. */
+  position: string;
+}
+
+export interface ConsumersDeleteResult {
+  /** False if the consumer did not exist. */
+  deleted: boolean;
+}
+
+export interface ConsumersDeleteParams {
+  /** A durable channel. */
+  channel: string;
+  /** The name of the consumer. */
+  consumer: string;
+  /** The user ID of a client's consumer. Omit it for a backend's consumer. */
+  user?: string | undefined;
+}
+
+export interface Queue {
+  /** The node that holds the queue. */
+  node: string;
+  /** The topic. */
+  topic: string;
+  /** Number of values that wait for a reader. */
+  waiting: number;
+  /** Age of the oldest waiting value. */
+  oldestAgeSeconds: number;
+  /** Number of values that were delivered but not yet acknowledged. */
+  unacknowledged: number;
+  /** Number of connections that read the topic. */
+  readers: number;
+}
+
+export interface QueuesListResult {
+  /** One item for each node and topic. */
+  queues: Array<Queue>;
+  /** The `cursor` of the next page, or null on the last page. */
+  nextCursor: string | null;
+}
+
+export interface QueuesListParams {
+  /** Maximum number of items. */
+  limit?: number | undefined;
+  /** The `nextCursor` of the previous page. */
+  cursor?: string | undefined;
+}
+
+export interface ChannelsListChannelsItem {
+  /** The channel name. */
+  channel: string;
+  /** Number of subscribers in the cluster, excluding pattern subscribers. */
+  subscribers: number;
+  /** Number of nodes with subscribers. */
+  nodes: number;
+}
+
+export interface ChannelsListResult {
+  /** Sorted by name. */
+  channels: Array<ChannelsListChannelsItem>;
+  /** The `cursor` of the next page, or null on the last page. */
+  nextCursor: string | null;
+  /** Number of matching channels per node, across all pages. Null for a node that did not respond in time. */
+  matching: Record<string, number | null>;
+}
+
+export interface ChannelsListParams {
+  /** Matches names that begin with this text, such as `user:`. */
+  prefix?: string | undefined;
+  /** Matches names by a pattern, such as `*1001*`. */
+  match?: string | undefined;
+  /** Maximum number of items. */
+  limit?: number | undefined;
+  /** The `nextCursor` of the previous page. */
+  cursor?: string | undefined;
+}
+
+export interface ChannelsGetRouteItem {
+  /** The node name. */
+  node: string;
+  /** Why a publish would be sent to this node. */
+  reason: string;
+}
+
+export interface ChannelsGetLookup {
+  /** The owner that responded, or null if none did. */
+  answeredBy: string | null;
+}
+
+export interface ChannelsGetHistoryReplicasItem {
+  /** The node name. */
+  node: string;
+  /** Number of retained messages, or null if the node did not respond. */
+  messages: number | null;
+}
+
+export interface ChannelsGetHistory {
+  /** Position of the last message. Null if there is none, or the leader did not respond. */
+  position: string | null;
+  /** Approximate size of the retained messages. */
+  bytes: number;
+  /** The replicas, with the leader first. */
+  replicas: Array<ChannelsGetHistoryReplicasItem>;
+}
+
+export interface ChannelsGetRule {
+  /** The channel patterns of the rule. */
+  channels: Array<string>;
+  /** Maximum number of retained messages. */
+  size: number;
+  /** Maximum age of retained messages. */
+  ttlSeconds: number;
+}
+
+export interface ChannelsGetResult {
+  /** The channel name. */
+  channel: string;
+  /** Subscriptions on each node that has any, including matching patterns. Null for a node that did not respond in time. */
+  subscribers: Record<string, number | null>;
+  /** Subscribed patterns on any node that match the channel. */
+  patterns: Array<string>;
+  /** The nodes that track where the channel has subscribers, in the order in which a publisher asks them. */
+  owners: Array<string>;
+  /** The nodes that a publish would go to. */
+  route: Array<ChannelsGetRouteItem>;
+  /** Null if the responding node already knew the route, and so did not ask an owner. */
+  lookup: ChannelsGetLookup | null;
+  /** Null for a channel without history. */
+  history: ChannelsGetHistory | null;
+  /** The `history` rule that applies to the channel, or null if none matches. */
+  rule: ChannelsGetRule | null;
+  /** True if the messages are stored on disk. */
+  durable: boolean;
+  /** True if presence is enabled for the channel. */
+  presence: boolean;
+}
+
+export interface ChannelsGetParams {
+  /** The channel name. */
+  channel: string;
+}
+
+export interface ChannelsTrafficChannelsItem {
+  /** The channel name. */
+  channel: string;
+  /** Publishes across the cluster. */
+  publishesPerSecond: number;
+  /** Deliveries across the cluster. */
+  deliveriesPerSecond: number;
+}
+
+export interface ChannelsTrafficResult {
+  /** The busiest channel is first. */
+  channels: Array<ChannelsTrafficChannelsItem>;
+  /** The `cursor` of the next page, or null on the last page. */
+  nextCursor: string | null;
+}
+
+export interface ChannelsTrafficParams {
+  /** Maximum number of items. */
+  limit?: number | undefined;
+  /** The `nextCursor` of the previous page. */
+  cursor?: string | undefined;
+}
+
+export interface RefusalsListTotalsItem {
+  /** The kind of request that was refused. */
+  action: "token" | "connect" | "subscribe" | "publish";
+  /** One of missing, invalid, expired, mismatch, revoked, keys_unavailable, unauthenticated, rule, signature, script, origin, bad_request, rate_limit, limit, unavailable. A later release may add reasons. */
+  reason: string;
+  /** Number of refusals since each node started. */
+  count: number;
+}
+
+export interface Refusal {
+  /** Time of the latest occurrence. */
+  at: string;
+  /** The node that refused. */
+  node: string;
+  /** The kind of request that was refused. */
+  action: "token" | "connect" | "subscribe" | "publish";
+  /** One of missing, invalid, expired, mismatch, revoked, keys_unavailable, unauthenticated, rule, signature, script, origin, bad_request, rate_limit, limit, unavailable. A later release may add reasons. */
+  reason: string;
+  /** The client ID, or empty if the request did not become a connection. */
+  client: string;
+  /** The user ID, or empty if it is unknown. A token with an invalid signature has no user. */
+  user: string;
+  /** The IP address, with the port if it is known. */
+  address: string;
+  /** The channel, or empty. */
+  channel: string;
+  /** An explanation. */
+  text: string;
+  /** Number of occurrences for this user, or address, and channel. */
+  occurrences: number;
+}
+
+export interface RefusalsListResult {
+  /** Counts for the whole cluster. The filters do not apply to them. */
+  totals: Array<RefusalsListTotalsItem>;
+  /** Newest first. */
+  refusals: Array<Refusal>;
+  /** The `cursor` of the next page, or null on the last page. */
+  nextCursor: string | null;
+  /** Nodes that did not respond in time, or whose release lacks this method. */
+  unconfirmed: Array<string>;
+}
+
+export interface RefusalsListParams {
+  /** Matches the refusals of this user. */
+  user?: string | undefined;
+  /** Matches the refusals on this channel. */
+  channel?: string | undefined;
+  /** Maximum number of items. */
+  limit?: number | undefined;
+  /** The `nextCursor` of the previous page. */
+  cursor?: string | undefined;
+}
+
+export interface TracesStartResult {
+  /** Identifies the trace. */
+  id: string;
+  /** Time until the trace ends. */
+  remainingSeconds: number;
+  /** Nodes that did not respond in time, or whose release lacks this method. */
+  unconfirmed: Array<string>;
+}
+
+export interface TracesStartParams {
+  /** Traces all connections of this user. */
+  user?: string | undefined;
+  /** Traces the connection with this client ID. */
+  client?: string | undefined;
+  /** Traces this channel. */
+  channel?: string | undefined;
+  /** Time until the trace ends. */
+  durationSeconds?: number | undefined;
+}
+
+export interface TraceEvent {
+  /** Time of the event, on the clock of its node. */
+  at: string;
+  /** The node on which the event occurred. */
+  node: string;
+  /** The kind of event. */
+  event: "existing" | "connect" | "subscribe" | "unsubscribe" | "refusal" | "publish" | "delivery" | "drop" | "disconnect";
+  /** The client ID, or empty. */
+  client: string;
+  /** The user ID, or empty. */
+  user: string;
+  /** The channel or pattern, or empty. */
+  channel: string;
+  /** A code for the cause of a refusal, missed delivery, drop or disconnect. Empty for other events. */
+  reason: string;
+  /** An explanation. It never contains message data. */
+  text: string;
+}
+
+export interface TracesReadResult {
+  /** Oldest first, and up to 250 from each node. */
+  events: Array<TraceEvent>;
+  /** Number of events since the previous read that were dropped because there were too many. */
+  omitted: number;
+  /** The `cursor` of the next read, or null if the trace has ended and has no more events. */
+  nextCursor: string | null;
+  /** Time until the trace ends. */
+  remainingSeconds: number;
+  /** Nodes that did not respond in time, or whose release lacks this method. */
+  unconfirmed: Array<string>;
+}
+
+export interface TracesReadParams {
+  /** The `id` that `traces.start` returned. */
+  id: string;
+  /** The `nextCursor` of the previous page. */
+  cursor?: string | undefined;
+}
+
+export interface TracesStopResult {
+  /** Nodes that did not respond in time, or whose release lacks this method. */
+  unconfirmed: Array<string>;
+}
+
+export interface TracesStopParams {
+  /** The `id` that `traces.start` returned. */
+  id: string;
+}
+
+export interface NodeStatsLimits {
+  /** Memory limit for history, either configured or derived from the available memory. */
+  historyBytes: number;
+  /** Memory limit for all send buffers, either configured or derived from the available memory. */
+  bufferedBytes: number;
+  /** Memory limit for undelivered webhook events. Releases before 0.5.0 omit it. */
+  webhookBytes?: number | undefined;
+}
+
+export interface NodeStats {
+  /** Uptime. All counters cover this period. */
+  uptimeSeconds: number;
+  /** Publishes that entered the cluster at this node. */
+  publishes: number;
+  /** Messages delivered to subscribers on this node. */
+  deliveries: number;
+  /** Messages received from clients. */
+  received: number;
+  /** Dropped messages and connections, by reason. */
+  drops: Record<string, number>;
+  /** CPU time used by the process. */
+  cpuSeconds: number;
+  /** Resident memory of the process. */
+  memoryBytes: number;
+  /** Maximum event-loop delay in the last second. */
+  loopDelayMs: number;
+  /** The effective memory limits. */
+  limits: NodeStatsLimits;
+}
+
+export interface NodeGone {
+  /** Time since the responding node learned of the departure. */
+  ageSeconds: number;
+  /** The reason for the departure. */
+  reason: string;
+}
+
+export interface NodeLink {
+  /** Round-trip time in milliseconds. */
+  roundTripMs: number | null;
+  /** Milliseconds since the peer last answered a test message. */
+  lastCanaryMs: number | null;
+  /** Bytes queued for sending. */
+  queueBytes: number;
+  /** Number of dropped messages. */
+  dropped: number;
+  /** Hash of the last member list that the node announced. Nodes that agree on the members have the same hash. */
+  digest: string;
+}
+
+export interface Node {
+  /** The node name. */
+  node: string;
+  /** alive, suspect, dead or left. The responding node can also be joining, starting or leaving. */
+  state: string;
+  /** joining, full, or leaving. */
+  role: string;
+  /** The host:port for peer connections. */
+  address: string;
+  /** The host:port of the API. */
+  api: string;
+  /** The lumesh version. */
+  version: string;
+  /** The failure domain (node.zone). Empty for a node of a release before 0.3.0. */
+  zone: string;
+  /** True for the responding node and, with --workers, for every node that shares its port. */
+  self: boolean;
+  /** Number of client connections, or null if the node did not respond in time. */
+  connections: number | null;
+  /** Number of channels with subscribers on the node. */
+  channels: number | null;
+  /** Number of subscriptions on the node. */
+  subscriptions: number | null;
+  /** The reasons that /readyz reports. Empty if the node is ready, and null if it did not respond in time. */
+  reasons: Array<string> | null;
+  /** Node statistics, or null if the node did not respond in time. */
+  stats: NodeStats | null;
+  /** Null for a live node. */
+  gone: NodeGone | null;
+  /** The link from the responding node. Null for the responding node itself. */
+  link: NodeLink | null;
+}
+
+export interface NodesListResult {
+  /** The members. */
+  nodes: Array<Node>;
+  /** The `cursor` of the next page, or null on the last page. */
+  nextCursor: string | null;
+}
+
+export interface NodesListParams {
+  /** Includes nodes that died or left within the last hour. */
+  gone?: boolean | undefined;
+  /** Maximum number of items. */
+  limit?: number | undefined;
+  /** The `nextCursor` of the previous page. */
+  cursor?: string | undefined;
+}
+
+export interface Link {
+  /** The reporting node. */
+  from: string;
+  /** The peer node. */
+  to: string;
+  /** The state of the link. */
+  state: "open" | "closed";
+  /** The relay node, if the link is not direct. */
+  through: string | null;
+  /** Round-trip time in milliseconds. */
+  roundTripMs: number | null;
+  /** Milliseconds since the peer last answered a test message. */
+  lastCanaryMs: number | null;
+  /** Bytes queued for sending. */
+  queueBytes: number;
+  /** Number of dropped messages. */
+  dropped: number;
+}
+
+export interface LinksListResult {
+  /** Each link appears twice, once as seen from each end. */
+  links: Array<Link>;
+  /** The `cursor` of the next page, or null on the last page. */
+  nextCursor: string | null;
+}
+
+export interface LinksListParams {
+  /** Maximum number of items. */
+  limit?: number | undefined;
+  /** The `nextCursor` of the previous page. */
+  cursor?: string | undefined;
+}
+
+export interface VersionResult {
+  /** The lumesh version. */
+  version: string;
+  /** The node name, or the machine name with `--workers`. */
+  node: string;
+  /** The nodes that share the port. Present with `--workers` only. */
+  nodes?: Array<string> | undefined;
+}
+
+export type VersionParams = Record<string, never>;
+
+export interface ScriptLatestItem {
+  /** Time of the error. */
+  at: string;
+  /** The callback that failed. */
+  callback: string;
+  /** Message and traceback. */
+  error: string;
+  /** Number of occurrences. */
+  occurrences: number;
+}
+
+export interface Script {
+  /** The node that runs the script. */
+  node: string;
+  /** Index of the server in the configuration. */
+  server: number;
+  /** The protocol of that server. */
+  protocol: string;
+  /** Path of the entry file. */
+  entry: string;
+  /** Identical on all nodes that run the same files. */
+  version: string;
+  /** Time since this version was loaded. */
+  ageSeconds: number;
+  /** Number of reloads. */
+  reloads: number;
+  /** The error that prevents the current files from loading. */
+  refused: string | null;
+  /** Callbacks started. */
+  callbacks: number;
+  /** Number of callbacks that failed. */
+  errors: number;
+  /** Number of suspended callbacks. */
+  waiting: number;
+  /** Number of connections that the script handles. */
+  connections: number;
+  /** Number of active timers. */
+  timers: number;
+  /** Memory used by the Lua VM. */
+  memoryBytes: number;
+  /** Memory limit of the Lua VM (lua.memoryLimitMb). */
+  memoryLimitBytes: number;
+  /** Recent errors, newest first. */
+  latest: Array<ScriptLatestItem>;
+}
+
+export interface ScriptsListResult {
+  /** One item for each node and script. */
+  scripts: Array<Script>;
+  /** The `cursor` of the next page, or null on the last page. */
+  nextCursor: string | null;
+}
+
+export interface ScriptsListParams {
+  /** Maximum number of items. */
+  limit?: number | undefined;
+  /** The `nextCursor` of the previous page. */
+  cursor?: string | undefined;
+}
+
+export interface ClusterEvent {
+  /** Time of the event, from the first node that reported it. */
+  at: string;
+  /** The event name. Nodes of a later release may report other names. */
+  event: string;
+  /** The log level. */
+  level: "info" | "warn" | "error";
+  /** The log message. */
+  text: string;
+  /** Number of consecutive occurrences. */
+  occurrences: number;
+  /** The nodes that reported the event. */
+  nodes: Array<string>;
+  /** The log fields, such as `member` and `reason`. */
+  fields: Record<string, unknown>;
+}
+
+export interface EventsListResult {
+  /** Newest first. */
+  events: Array<ClusterEvent>;
+  /** The `cursor` of the next page, or null on the last page. */
+  nextCursor: string | null;
+}
+
+export interface EventsListParams {
+  /** Maximum number of items. */
+  limit?: number | undefined;
+  /** The `nextCursor` of the previous page. */
+  cursor?: string | undefined;
+}
+
+export interface NodeStorageStorageObstacle {
+  /** A short code, such as bootstrap, cold_start or majority. */
+  reason: string;
+  /** The nodes that the reason refers to. */
+  nodes: Array<string>;
+  /** The cause and the remedy. */
+  text: string;
+}
+
+export interface NodeStorageStorageMembersItem {
+  /** The node name. */
+  node: string;
+  /** The random ID of the node's data directory. */
+  diskId: string;
+  /** The zone of the node. */
+  zone: string;
+}
+
+export interface NodeStorageStorageMissingItem {
+  /** The node name. */
+  node: string;
+  /** The random ID of the node's data directory. */
+  diskId: string;
+}
+
+export interface NodeStorageStorageWarningsItem {
+  /** One of rules_differ, clock_differs, downtime, slow_disk and diverged. */
+  reason: string;
+  /** The nodes that the warning refers to. */
+  nodes: Array<string>;
+  /** The condition and its effect. */
+  text: string;
+}
+
+export interface NodeStorageStorage {
+  /** The storage state. */
+  state: "waiting" | "degraded" | "transferring" | "settled";
+  /** The random ID of the node's data directory. */
+  diskId: string;
+  /** Null until the node has joined a cluster with durable history. */
+  clusterId: string | null;
+  /** Why all durable channels are unavailable, or null. */
+  obstacle: NodeStorageStorageObstacle | null;
+  /** The version of the list of nodes that store durable messages, or 0 if the node has no list yet. */
+  term: number;
+  /** The nodes on that list. */
+  members: Array<NodeStorageStorageMembersItem>;
+  /** Absent nodes that may hold acknowledged messages. */
+  missing: Array<NodeStorageStorageMissingItem>;
+  /** Nodes whose disk is nearly full. */
+  full: Array<string>;
+  /** Conditions that do not stop durable channels, but need attention. */
+  warnings: Array<NodeStorageStorageWarningsItem>;
+  /** Channels whose replicas the node has compared since the last membership change. */
+  comparedChannels: number;
+  /** Bytes of large channels that the node has copied since the last membership change. */
+  copiedBytes: number;
+  /** True if the node found a damaged store at startup. */
+  wasDamaged: boolean;
+  /** Durable channels with a replica on the node. */
+  channels: number;
+  /** Messages in those replicas. */
+  entries: number;
+  /** Memory used by the cache of those replicas. */
+  bytes: number;
+  /** Channels with a replica on the node that cannot be served. */
+  waitingChannels: number;
+  /** Size of the store on disk. */
+  diskBytes: number;
+  /** Free space on the disk, or null if it is unknown. */
+  freeBytes: number | null;
+  /** Disk syncs since the node started. */
+  syncs: number;
+  /** Total duration of those syncs. */
+  syncSeconds: number;
+}
+
+export interface NodeStorage {
+  /** The node name. */
+  node: string;
+  /** True for the responding node. */
+  self: boolean;
+  /** `disabled`: the node has no data directory. `unsupported`: it runs an older release. `unknown`: it did not respond in time. */
+  state: "waiting" | "degraded" | "transferring" | "settled" | "disabled" | "unsupported" | "unknown";
+  /** Null in those three states. */
+  storage: NodeStorageStorage | null;
+}
+
+export interface StorageStatusResult {
+  /** One item for each member. */
+  nodes: Array<NodeStorage>;
+  /** The `cursor` of the next page, or null on the last page. */
+  nextCursor: string | null;
+}
+
+export interface StorageStatusParams {
+  /** Maximum number of items. */
+  limit?: number | undefined;
+  /** The `nextCursor` of the previous page. */
+  cursor?: string | undefined;
+}
+
+export interface StorageChannelsChannelsItem {
+  /** The channel name. */
+  channel: string;
+  /** Number of stored messages. */
+  messages: number;
+  /** Approximate size of those messages on one replica. */
+  bytes: number;
+  /** Age of the oldest message, which may be overestimated, or null if there is none. */
+  oldestAgeSeconds: number | null;
+  /** Age of the newest message, or null if there is none. */
+  newestAgeSeconds: number | null;
+  /** Number of responding nodes that store the channel. */
+  replicas: number;
+}
+
+export interface StorageChannelsResult {
+  /** Sorted by the UTF-8 bytes of the name. */
+  channels: Array<StorageChannelsChannelsItem>;
+  /** The `cursor` of the next page, or null on the last page. */
+  nextCursor: string | null;
+  /** Number of stored channels per node, across all pages. Null for a node that did not respond in time. */
+  matching: Record<string, number | null>;
+}
+
+export interface StorageChannelsParams {
+  /** Maximum number of items. */
+  limit?: number | undefined;
+  /** The `nextCursor` of the previous page. */
+  cursor?: string | undefined;
+}
+
+export interface StorageBackupResult {
+  /** The node whose store is copied. */
+  node: string;
+  /** The ID of the snapshot, for `storage.backup.read`. */
+  id: string;
+  /** Approximate size of the backup. */
+  bytes: number;
+}
+
+export interface StorageBackupParams {
+  /** The name of any node. The default is the responding node. */
+  node?: string | undefined;
+}
+
+export interface StorageBackupReadResult {
+  /** Up to 512 KiB of the snapshot, in base64. It is empty at the end of the snapshot. */
+  base64: string;
+  /** True if `base64` is incomplete and must be joined with the next part before it is decoded. */
+  continues: boolean;
+}
+
+export interface StorageBackupReadParams {
+  /** The `node` of the snapshot. */
+  node: string;
+  /** Its `id`. */
+  id: string;
+}
+
+export type StorageForgetResult = Record<string, never>;
+
+export interface StorageForgetParams {
+  /** A node that is missing or has replaced a damaged store. */
+  node: string;
+}
+
+export interface Methods {
+  /** Publishes a message to a channel. */
+  "publish": { params: PublishParams; result: PublishResult };
+  /** Publishes the same message to several channels. */
+  "broadcast": { params: BroadcastParams; result: BroadcastResult };
+  /** Publishes several messages, and returns a result or an error for each. */
+  "batch": { params: BatchParams; result: BatchResult };
+  /** Publishes a test message and reports each step of its route through the cluster. */
+  "routes.test": { params: RoutesTestParams; result: RoutesTestResult };
+  /** Reads the stored messages of a channel with history. */
+  "history": { params: HistoryParams; result: HistoryResult };
+  /** Lists the members of a channel with presence. */
+  "presence": { params: PresenceParams; result: PresenceResult };
+  /** Sends a message to one client on any node. */
+  "connections.send": { params: ConnectionsSendParams; result: ConnectionsSendResult };
+  /** Subscribes a client to channels. */
+  "connections.subscribe": { params: ConnectionsSubscribeParams; result: ConnectionsSubscribeResult };
+  /** Unsubscribes a client from channels. */
+  "connections.unsubscribe": { params: ConnectionsUnsubscribeParams; result: ConnectionsUnsubscribeResult };
+  /** Subscribes a client to patterns. */
+  "connections.subscribePatterns": { params: ConnectionsSubscribePatternsParams; result: ConnectionsSubscribePatternsResult };
+  /** Unsubscribes a client from patterns. */
+  "connections.unsubscribePatterns": { params: ConnectionsUnsubscribePatternsParams; result: ConnectionsUnsubscribePatternsResult };
+  /** Replaces the context of a client's connection. */
+  "connections.setContext": { params: ConnectionsSetContextParams; result: ConnectionsSetContextResult };
+  /** Sets one context value, and resumes a script that waits for it in `conn:wait_context_value`. */
+  "connections.setContextValue": { params: ConnectionsSetContextValueParams; result: ConnectionsSetContextValueResult };
+  /** Closes one connection, after the messages that you sent to it earlier. */
+  "connections.disconnect": { params: ConnectionsDisconnectParams; result: ConnectionsDisconnectResult };
+  /** Lists the client connections of all nodes. */
+  "connections.list": { params: ConnectionsListParams; result: ConnectionsListResult };
+  /** Closes every connection in the cluster that matches all of the given filters. */
+  "connections.close": { params: ConnectionsCloseParams; result: ConnectionsCloseResult };
+  /** Closes a user's connections, and refuses the user's tokens that were issued until now or have no `iat` claim. */
+  "tokens.revoke": { params: TokensRevokeParams; result: TokensRevokeResult };
+  /** Undoes a user's revocation, so that the user's earlier tokens are accepted again. */
+  "tokens.restore": { params: TokensRestoreParams; result: TokensRestoreResult };
+  /** Lists the revocations that are in effect on the responding node. */
+  "tokens.revocations": { params: TokensRevocationsParams; result: TokensRevocationsResult };
+  /** Leases the next messages of a consumer to a worker. */
+  "consumers.pull": { params: ConsumersPullParams; result: ConsumersPullResult };
+  /** Acknowledges pulled messages, or the messages of a subscription up to a position. */
+  "consumers.ack": { params: ConsumersAckParams; result: ConsumersAckResult };
+  /** Ends the leases of pulled messages, so that they are delivered again. */
+  "consumers.release": { params: ConsumersReleaseParams; result: ConsumersReleaseResult };
+  /** Renews the leases of pulled messages. */
+  "consumers.extend": { params: ConsumersExtendParams; result: ConsumersExtendResult };
+  /** Checks whether a consumer has acknowledged a message. */
+  "consumers.acknowledged": { params: ConsumersAcknowledgedParams; result: ConsumersAcknowledgedResult };
+  /** Lists consumers with their lag. */
+  "consumers.list": { params: ConsumersListParams; result: ConsumersListResult };
+  /** Moves a consumer backward or forward. */
+  "consumers.reset": { params: ConsumersResetParams; result: ConsumersResetResult };
+  /** Deletes a consumer, and ends its leases and its subscription. */
+  "consumers.delete": { params: ConsumersDeleteParams; result: ConsumersDeleteResult };
+  /** Shows the state of each topic on each node. */
+  "queues.list": { params: QueuesListParams; result: QueuesListResult };
+  /** Lists the channels that have subscribers on any node. */
+  "channels.list": { params: ChannelsListParams; result: ChannelsListResult };
+  /** Shows where a channel's subscribers are, and how this node would route a publish to them. */
+  "channels.get": { params: ChannelsGetParams; result: ChannelsGetResult };
+  /** Lists the busiest channels of the last 2 seconds. */
+  "channels.traffic": { params: ChannelsTrafficParams; result: ChannelsTrafficResult };
+  /** Lists the tokens, connections, subscribes and publishes of clients that any node refused recently. */
+  "refusals.list": { params: RefusalsListParams; result: RefusalsListResult };
+  /** Starts a live trace of one user, client or channel on all nodes. */
+  "traces.start": { params: TracesStartParams; result: TracesStartResult };
+  /** Returns the events of a trace without waiting for new ones. */
+  "traces.read": { params: TracesReadParams; result: TracesReadResult };
+  /** Ends a trace early. */
+  "traces.stop": { params: TracesStopParams; result: TracesStopResult };
+  /** Lists the members of the cluster as this node sees them. */
+  "nodes.list": { params: NodesListParams; result: NodesListResult };
+  /** Lists the links between nodes. */
+  "links.list": { params: LinksListParams; result: LinksListResult };
+  /** Returns the lumesh version and the name of the node. */
+  "version": { params: VersionParams; result: VersionResult };
+  /** Shows the state of each listener's Lua script on each node. */
+  "scripts.list": { params: ScriptsListParams; result: ScriptsListResult };
+  /** Lists recent events from all nodes. */
+  "events.list": { params: EventsListParams; result: EventsListResult };
+  /** Shows the state of durable history on each node. */
+  "storage.status": { params: StorageStatusParams; result: StorageStatusResult };
+  /** Lists the durable channels that any node stores, including those without subscribers. */
+  "storage.channels": { params: StorageChannelsParams; result: StorageChannelsResult };
+  /** Takes a snapshot of a node's store. */
+  "storage.backup": { params: StorageBackupParams; result: StorageBackupResult };
+  /** Returns the next part of a snapshot. */
+  "storage.backup.read": { params: StorageBackupReadParams; result: StorageBackupReadResult };
+  /** Declares the data of a node permanently lost, so that durable channels can resume without it. */
+  "storage.forget": { params: StorageForgetParams; result: StorageForgetResult };
+}

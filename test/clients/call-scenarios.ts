@@ -1,0 +1,191 @@
+/** Scenarios for the calls, retries, tokens and webhooks of the backend clients. */
+import { Centrifuge } from 'centrifuge';
+import { jwtVerify } from 'jose';
+import { WebSocket } from 'ws';
+import { Client } from '../node/cluster.js';
+import { claimPort } from '../ports.js';
+import { until } from '../until.js';
+import { LOGIN, type Scenarios, storedIn, TOKEN_SECRET, WEBHOOK_SECRETS } from './context.js';
+import { startProxy } from './http-proxy.js';
+
+export const CALL_SCENARIOS: Scenarios = {
+  async 'publishes text, JSON, null and bytes, and reads them back'(t, { client, channel }) {
+    const first = await client.run('publish', { channel, data: 'Grüße 👋' });
+    t.match(first, { delivered: 0, failed: 0, unconfirmed: [], duplicate: false, position: /:1$/ });
+    for (const data of [{ snake_case: 1, camelCase: [null] }, null, '', { bytes: [0, 255, 128] }])
+      await client.run('publish', { channel, data });
+    const payloads = [
+      { data: '{"snake_case":1,"camelCase":[null]}' },
+      { data: 'null' },
+      { data: /^$/ },
+      { base64: 'AP+A' },
+    ];
+    t.match(await client.run('history', { channel, since: first.position }), { recovered: true, messages: payloads });
+    t.match(await client.run('history', { channel, limit: 5 }), { messages: [{ data: 'Grüße 👋' }] });
+  },
+
+  async 'passes on a key and a condition, and does not retry a refusal'(t, { client, channel, urls }) {
+    const proxy = await startProxy(t, urls[0]);
+    await client.run('connect', { url: `${proxy.url}/`, ...LOGIN });
+    const { position } = await client.run('publish', { channel, data: 'a', idempotencyKey: 'k' });
+    t.match(await client.run('publish', { channel, data: 'a', idempotencyKey: 'k' }), { position, duplicate: true });
+    await client.run('publish', { channel, data: 'b', ifPosition: position });
+    await t.rejects(client.run('publish', { channel, data: 'c', ifPosition: position }), { code: 'conflict' });
+    const invalid = { code: 'invalid_argument', field: 'channel', retry: false };
+    await t.rejects(client.run('publish', { channel: 'a b', data: 'x' }), invalid);
+    await client.run('connect', { url: proxy.url });
+    await t.rejects(client.run('publish', { channel, data: 'x' }), { code: /^not_authori/, retry: false });
+    t.equal(proxy.count('publish'), 6);
+  },
+
+  async 'refuses invalid options'(t, { client, channel }) {
+    const refuses = (operation: string, args: object, message: RegExp) =>
+      t.rejects(client.run(operation, args), { message });
+    await refuses('publish', { channel, data: 'x', idempotency: 'k' }, /idempotency/);
+    await refuses('work', { channel, consumer: 'w', concurrency: 0 }, /concurrency must be an integer from 1/);
+    await refuses('work', { channel, consumer: 'w', lease: 5 }, /lease/);
+    await refuses('connect', { url: 'localhost:6789' }, /url must be an address such as .* but is "localhost:6789"/);
+    await refuses(
+      'connect',
+      { url: 'http://shop:secret@127.0.0.1:6789' },
+      /^url must not contain credentials; use user and password$/,
+    );
+    await refuses('connect', { url: [] }, /url is an empty list/);
+    await refuses('connect', { user: 'shop' }, /both user and password/);
+    await refuses('connect', { timeoutSeconds: 0 }, /must be a number above 0/);
+    await refuses('signToken', { secret: '', user: 'ann' }, /secret is empty/);
+    await refuses('signToken', { secret: 's', user: 1001 }, /user must be a string/);
+    await refuses('signToken', { secret: 's', user: 'ann', claims: { exp: 1 } }, /must not contain "exp"/);
+  },
+
+  async 'stores a message once if responses are lost'(t, context) {
+    const { client, channel, urls } = context;
+    const proxy = await startProxy(t, urls[0]);
+    await client.run('connect', { url: proxy.url, attemptTimeoutSeconds: 1, timeoutSeconds: 100, ...LOGIN });
+    proxy.faults.push('reset', { status: 502, body: '<h1>Bad Gateway</h1>' }, 'hang');
+    t.match(await client.run('publish', { channel, data: 'once' }), { duplicate: true, position: /:1$/ });
+    t.equal(new Set(proxy.calls.map(({ params }) => params.idempotencyKey)).size, 1);
+    t.strictSame(await storedIn(context, channel), ['once']);
+  },
+
+  async 'repeats a publish without a key only if it was never sent'(t, context) {
+    const { client, channel, urls } = context;
+    const proxy = await startProxy(t, urls[0]);
+    await client.run('connect', { url: [`http://127.0.0.1:${await claimPort()}`, proxy.url], ...LOGIN });
+    proxy.faults.push('reset');
+    const error = { code: 'unreachable', retry: true };
+    await t.rejects(client.run('publish', { channel, data: 'once', idempotencyKey: null }), error);
+    t.strictSame(proxy.calls, [{ method: 'publish', params: { channel, data: 'once' } }]);
+    t.strictSame(await storedIn(context, channel), ['once']);
+  },
+
+  async 'gives up at its time limit, and explains an unexpected response'(t, { client, channel, urls }) {
+    const port = await claimPort();
+    await client.run('connect', { url: `http://127.0.0.1:${port}`, timeoutSeconds: 0.3 });
+    await t.rejects(client.run('history', { channel }), {
+      code: /unreachable|timeout/,
+      message: new RegExp(`:${port}/v2/history`),
+    });
+    const proxy = await startProxy(t, urls[0]);
+    await client.run('connect', { url: proxy.url, ...LOGIN });
+    const error = { code: 'overloaded', message: 'later', retry: true, retryAfterSeconds: 3600 };
+    proxy.faults.push({ status: 429, body: JSON.stringify({ error }) });
+    await t.rejects(client.run('history', { channel }), { code: 'overloaded' }, 'the delay exceeds the time limit');
+    proxy.faults.push(
+      { status: 200, body: '<html>' },
+      { status: 404, body: '{"E":{"c":105}}' },
+      { status: 307, body: '' },
+    );
+    for (let i = 0; i < 3; i++)
+      await t.rejects(client.run('history', { channel }), { code: 'invalid_response', message: /API port/ });
+    t.equal(proxy.count('history'), 4);
+  },
+
+  async 'repeats only the failed parts of a broadcast or batch'(t, context) {
+    const { client, channel, urls } = context;
+    const proxy = await startProxy(t, urls[0]);
+    await client.run('connect', { url: proxy.url, ...LOGIN });
+    const channels = [`${channel}.a`, `${channel}.b`];
+    const stored = { channel: channels[0], delivered: 7, failed: 0, unconfirmed: [], position: null, duplicate: false };
+    const failed = { channel: channels[1], error: { code: 'not_ready', message: 'not ready', retry: true } };
+    proxy.faults.push({ status: 200, body: JSON.stringify({ results: [stored, failed] }) });
+    const { results } = await client.run('broadcast', { channels: [channels[0], ...channels], data: 'all' });
+    t.match(results, [{ delivered: 7 }, { channel: channels[1], position: /:1$/ }]);
+    t.strictSame(proxy.calls[1].params, { ...proxy.calls[0].params, channels: [channels[1]] });
+
+    proxy.faults.push('reset');
+    const messages = [
+      { channel, data: 'a' },
+      { channel: channels[1], data: 'x', ifPosition: 'other-1:9' },
+      { channel, data: 'b' },
+    ];
+    const batch = await client.run('batch', { messages });
+    t.match(batch.results, [{ duplicate: true }, { error: { code: 'conflict' } }, { duplicate: true }]);
+    t.strictSame(await storedIn(context, channel), ['a', 'b']);
+    t.strictSame(await client.run('broadcast', { channels: [], data: 'x' }), { results: [] });
+  },
+
+  async 'stores each of 1,000 publishes once while its node is killed'(t, context) {
+    const { client, channel, cluster } = context;
+    await client.run('connect', { url: context.urls, timeoutSeconds: 100, ...LOGIN });
+    const payloads = Array.from({ length: 1000 }, (_, i) => `message ${i}`);
+    const remaining = payloads.values();
+    let killed: Promise<void> | undefined;
+    const publisher = async (): Promise<void> => {
+      for (const data of remaining) {
+        await client.run('publish', { channel, data });
+        if (data === 'message 300') killed = cluster.kill([cluster.nodes[0]]);
+      }
+    };
+    await Promise.all(Array.from({ length: 16 }, publisher));
+    await killed;
+    t.strictSame((await storedIn(context, channel)).sort(), payloads.sort());
+    await cluster.start([cluster.nodes[0]]);
+  },
+
+  async 'signs tokens that the nodes accept and can revoke'(t, { client, cluster, id }) {
+    const [secret, user, channel] = [TOKEN_SECRET, `änn-${id}`, `private.${id}`];
+    const token = await client.run('signToken', { secret, user, ttlSeconds: 300, claims: { info: { name: 'Ann' } } });
+    const { payload } = await jwtVerify(token, new TextEncoder().encode(secret));
+    t.strictSame(payload, { info: { name: 'Ann' }, sub: user, iat: payload.iat, exp: payload.iat! + 300 });
+
+    const url = `ws://${cluster.nodes[1].addresses.clients[0]}/connection/websocket`;
+    const browser = new Centrifuge(url, { token, websocket: WebSocket });
+    t.teardown(() => browser.disconnect());
+    const grant = await client.run('signSubscriptionToken', { secret, user, channel });
+    const subscription = browser.newSubscription(channel, { token: grant });
+    subscription.subscribe();
+    browser.connect();
+    await subscription.ready(100_000);
+    t.match(await client.run('publish', { channel, data: {} }), { delivered: 1 });
+    t.match(await client.run('call', { method: 'tokens.revoke', user }), { user, closed: 1, revokedAt: /^\d{4}-/ });
+  },
+
+  async 'reads presence and verifies its webhooks'(t, { client, cluster, id, webhooks }) {
+    const channel = `room.${id}`;
+    const token = await client.run('signToken', { secret: TOKEN_SECRET, user: 'jörg' });
+    const member = await Client.open(cluster.nodes[1].addresses.clients[0], `/?token=${token}`);
+    t.teardown(() => member.close());
+    await member.request({ op: 'subscribe', channel });
+    t.match(await client.run('presence', { channel }), { clients: 1, members: [{ user: 'jörg' }] });
+
+    for (const [index, secret] of WEBHOOK_SECRETS.entries()) {
+      const find = () => webhooks.find(({ path, body }) => path === `/${index}` && body.includes(`"${channel}"`));
+      await until(() => find() !== undefined, 'the webhook arrives');
+      const { headers, body } = find()!;
+      const { events } = await client.run('verifyWebhook', { secret, headers, body });
+      t.match(events.at(-1), { event: 'join', channel, user: 'jörg', clients: 1 });
+      const refuses = (change: object, message: RegExp) =>
+        t.rejects(client.run('verifyWebhook', { secret, headers, body, ...change }), {
+          code: 'invalid_signature',
+          message,
+        });
+      await refuses({ body: body.replace('jörg', 'eve') }, /does not match/);
+      await refuses({ secret: 'another' }, /does not match/);
+      await refuses({ headers: { ...headers, 'webhook-signature': 'v1,é v2,' } }, /does not match/);
+      await refuses({ headers: { ...headers, 'webhook-timestamp': '1000' } }, /timestamp/);
+      await refuses({ headers: { ...headers, 'webhook-timestamp': 'now' } }, /timestamp/);
+      await refuses({ headers: {} }, /no webhook-signature header/);
+    }
+  },
+};

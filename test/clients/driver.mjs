@@ -1,0 +1,61 @@
+/** Lets scenarios.ts control the TypeScript client on Node.js, Bun or Deno. driver.ts describes the protocol. */
+import process from 'node:process';
+import { createInterface } from 'node:readline';
+import * as library from '../../clients/typescript/dist/index.js';
+
+const send = (message) => console.log(JSON.stringify(message));
+const describe = ({ code, field, retry, message }) => ({ code, field, retry, message });
+const payloadOf = (data) => (data?.bytes ? Uint8Array.from(data.bytes) : data);
+
+let lumesh;
+let stopping;
+const jobs = new Map();
+
+async function handle(job) {
+  const { position, attempts, deadLetter } = job;
+  const finished = new Promise((resolve) => jobs.set(position, resolve));
+  const json = job.data?.startsWith('{') ? job.json() : undefined;
+  send({ event: 'job', position, attempts, deadLetter, json, bytes: [...job.bytes()] });
+  const error = await finished;
+  send({ event: 'finished', position, isLeaseLost: job.signal.aborted });
+  if (error) throw new Error(error);
+}
+
+const OPERATIONS = {
+  connect(options) {
+    lumesh = new library.Lumesh(options);
+  },
+  publish: ({ channel, data, ...options }) => lumesh.publish(channel, payloadOf(data), options),
+  broadcast: ({ channels, data, ...options }) => lumesh.broadcast(channels, data, options),
+  batch: ({ messages }) => lumesh.batch(messages),
+  history: ({ channel, ...options }) => lumesh.history(channel, options),
+  presence: ({ channel }) => lumesh.presence(channel),
+  call: ({ method, ...params }) => lumesh.call(method, params),
+  signToken: library.signToken,
+  signSubscriptionToken: library.signSubscriptionToken,
+  verifyWebhook: library.verifyWebhook,
+  work({ channel, consumer, retryDelaySeconds, ...options }) {
+    stopping = new AbortController();
+    return lumesh.work(channel, consumer, handle, {
+      ...options,
+      signal: stopping.signal,
+      retryDelaySeconds: retryDelaySeconds === undefined ? undefined : () => retryDelaySeconds,
+      onError: (error, job) => send({ event: 'error', position: job?.position, ...describe(error) }),
+      onGap: () => send({ event: 'gap' }),
+    });
+  },
+  finish: ({ position, error }) => jobs.get(position)(error),
+};
+
+process.on('SIGTERM', () => {
+  stopping.abort();
+  send({ event: 'stopping' });
+});
+createInterface({ input: process.stdin }).on('line', async (line) => {
+  const { id, operation, args } = JSON.parse(line);
+  try {
+    send({ id, result: await OPERATIONS[operation](args) });
+  } catch (error) {
+    send({ id, error: describe(error) });
+  }
+});

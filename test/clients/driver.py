@@ -1,0 +1,128 @@
+"""Lets scenarios.ts control the Python client, with the argument "sync" or "async". driver.ts describes the protocol."""
+
+import asyncio
+import dataclasses
+import inspect
+import json
+import re
+import signal
+import sys
+import threading
+from concurrent.futures import Future, ThreadPoolExecutor
+
+import lumesh_client as library
+
+IS_ASYNC = sys.argv[1] == "async"
+output = threading.Lock()
+jobs = {}
+lumesh = stop = None
+
+
+def to_json(value):
+    if dataclasses.is_dataclass(value):
+        names = [field.name for field in dataclasses.fields(value)]
+        return {re.sub(r"_(.)", lambda m: m[1].upper(), name): getattr(value, name) for name in names}
+    raise TypeError(f"{value!r} is not JSON")
+
+
+def to_arguments(args):
+    return {re.sub(r"[A-Z]", lambda m: f"_{m[0].lower()}", name): value for name, value in args.items()}
+
+
+def send(**message):
+    with output:
+        print(json.dumps(message, default=to_json), flush=True)
+
+
+def describe(error):
+    return {"message": str(error), **{name: getattr(error, name, None) for name in ("code", "field", "retry")}}
+
+
+def begin(job):
+    finished = jobs[job.position] = Future()
+    parsed = job.json() if (job.data or "").startswith("{") else None
+    details = {"attempts": job.attempts, "deadLetter": job.dead_letter, "json": parsed, "bytes": list(job.bytes())}
+    send(event="job", position=job.position, **details)
+    return finished
+
+
+def end(job, error):
+    send(event="finished", position=job.position, isLeaseLost=job.lease_lost)
+    if error:
+        raise RuntimeError(error)
+
+
+def handle(job):
+    end(job, begin(job).result())
+
+
+async def handle_async(job):
+    end(job, await asyncio.wrap_future(begin(job)))
+
+
+def connect(**options):
+    global lumesh
+    lumesh = (library.AsyncLumesh if IS_ASYNC else library.Lumesh)(**options)
+
+
+def publish(data, **options):
+    is_binary = isinstance(data, dict) and "bytes" in data
+    return lumesh.publish(data=bytes(data["bytes"]) if is_binary else data, **options)
+
+
+def call(method, **params):
+    return lumesh.call(getattr(library.api, f"{method.title().replace('.', '')}Params")(**params))
+
+
+def work(channel, consumer, **options):
+    global stop
+    stop = asyncio.Event() if IS_ASYNC else threading.Event()
+    if "retry_delay_seconds" in options:
+        delay = options["retry_delay_seconds"]
+        options["retry_delay_seconds"] = lambda _: delay
+    options["on_error"] = lambda error, job: send(event="error", position=job and job.position, **describe(error))
+    options["on_gap"] = lambda: send(event="gap")
+    handler = handle_async if IS_ASYNC else handle
+    return lumesh.work(channel, consumer, handler, library.WorkOptions(**options), stop=stop)
+
+
+OPERATIONS = {
+    "connect": connect,
+    "publish": publish,
+    "broadcast": lambda **args: lumesh.broadcast(**args),
+    "batch": lambda messages: lumesh.batch([library.Message(**to_arguments(one)) for one in messages]),
+    "history": lambda **args: lumesh.history(**args),
+    "presence": lambda **args: lumesh.presence(**args),
+    "call": call,
+    "signToken": library.sign_token,
+    "signSubscriptionToken": library.sign_subscription_token,
+    "verifyWebhook": library.verify_webhook,
+    "work": work,
+    "finish": lambda position, error=None: jobs[position].set_result(error),
+}
+
+
+async def execute(id, operation, args):
+    function, arguments = OPERATIONS[operation], to_arguments(args)
+    try:
+        result = function(**arguments) if IS_ASYNC else await asyncio.to_thread(function, **arguments)
+        send(id=id, result=await result if inspect.isawaitable(result) else result)
+    except Exception as error:
+        send(id=id, error=describe(error))
+
+
+def on_sigterm():
+    stop.set()
+    send(event="stopping")
+
+
+async def main():
+    loop = asyncio.get_running_loop()
+    loop.set_default_executor(ThreadPoolExecutor(32))
+    loop.add_signal_handler(signal.SIGTERM, on_sigterm)
+    tasks = []
+    while line := await asyncio.to_thread(sys.stdin.readline):
+        tasks.append(asyncio.create_task(execute(**json.loads(line))))
+
+
+asyncio.run(main())

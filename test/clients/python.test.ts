@@ -1,0 +1,32 @@
+/** Runs the scenarios of the backend clients with both Python classes, and checks the Python package's source. */
+import { spawnSync } from 'node:child_process';
+import t from 'tap';
+import { missing } from '../missing.js';
+import { PYTHON_DRIVER } from './driver.js';
+import { runScenarios } from './scenarios.js';
+
+t.test('lumesh-client for Python', { skip: missing('python3', '-c', 'import httpx') }, (t) =>
+  runScenarios(
+    t,
+    ['sync', 'async'].map((name) => ({ name, command: ['python3', PYTHON_DRIVER, name] })),
+  ),
+);
+
+for (const command of [
+  'ruff check --no-cache',
+  'ruff format --check --no-cache',
+  'mypy --cache-dir=../../node_modules/.cache/mypy',
+]) {
+  const words = command.split(' ');
+  t.test(
+    `lumesh-client for Python: passes ${command}`,
+    { skip: missing('python3', '-m', words[0], '--version') },
+    async (t) => {
+      const { status, stdout, stderr } = spawnSync('python3', ['-m', ...words], {
+        cwd: 'clients/python',
+        encoding: 'utf8',
+      });
+      t.equal(status, 0, status === 0 ? 'no findings' : stdout + stderr);
+    },
+  );
+}

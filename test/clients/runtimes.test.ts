@@ -1,0 +1,19 @@
+/** Runs the scenarios of the backend clients with the TypeScript client on Bun and Deno, which install.sh installs. */
+import t from 'tap';
+import { missing } from '../missing.js';
+import { JAVASCRIPT_DRIVER } from './driver.js';
+import { runScenarios } from './scenarios.js';
+
+const BUN = 'node_modules/.cache/runtimes/node_modules/.bin/bun';
+const DENO = 'node_modules/.cache/runtimes/node_modules/deno/deno';
+
+t.test('lumesh-client', (t) =>
+  runScenarios(t, [
+    { name: 'Bun', command: [BUN, '--no-install', JAVASCRIPT_DRIVER], skip: missing(BUN, '--version') },
+    {
+      name: 'Deno',
+      command: [DENO, 'run', '--no-config', '--allow-net=127.0.0.1', JAVASCRIPT_DRIVER],
+      skip: missing(DENO, '--version'),
+    },
+  ]),
+);

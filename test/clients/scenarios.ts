@@ -1,0 +1,78 @@
+/** The scenarios that every backend client must pass against three real nodes. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
+import type { Test } from 'tap';
+import { DurableCluster } from '../processes/durable-cluster.js';
+import { until } from '../until.js';
+import { CALL_SCENARIOS } from './call-scenarios.js';
+import { type Context, LOGIN, TOKEN_SECRET, WEBHOOK_SECRETS } from './context.js';
+import { Driver } from './driver.js';
+import { WORKER_SCENARIOS } from './worker-scenarios.js';
+
+export interface Runtime {
+  readonly name: string;
+  readonly command: readonly string[];
+  readonly skip?: string | false;
+}
+
+async function startWebhookReceiver(t: Test) {
+  const requests: Context['webhooks'] = [];
+  const server = createServer(async (request, response) => {
+    requests.push({ path: request.url!, headers: request.headers, body: await text(request) });
+    response.end();
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => void server.close().closeAllConnections());
+  return { requests, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
+}
+
+/** Starts one cluster, and runs all scenarios with each runtime. */
+export async function runScenarios(t: Test, runtimes: readonly Runtime[]): Promise<void> {
+  const receiver = await startWebhookReceiver(t);
+  const history = [
+    { channels: ['orders.*'], size: 100_000, durable: true },
+    { channels: ['short.*'], size: 2, durable: true },
+    { channels: ['room.*'], presence: true },
+  ];
+  const webhooks = WEBHOOK_SECRETS.map((secret, i) => ({ url: `${receiver.url}/${i}`, secret }));
+  const cluster = new DurableCluster(t, [
+    `history=${JSON.stringify(history)}`,
+    `access.users=${JSON.stringify([{ username: LOGIN.user, password: LOGIN.password }])}`,
+    `clients=${JSON.stringify({ token: { hmacSecret: TOKEN_SECRET }, subscribe: ['room.*'] })}`,
+    `presence.webhooks=${JSON.stringify(webhooks)}`,
+    'servers=[{port: 0, bind: 127.0.0.1, centrifuge: true}]',
+  ]);
+  await cluster.start(await cluster.add(3));
+  const urls = (): string[] => cluster.nodes.map(({ addresses }) => `http://${addresses.api}`);
+  async function api(method: string, params: object) {
+    const headers = { 'content-type': 'application/json', authorization: `Bearer ${LOGIN.user}:${LOGIN.password}` };
+    const url = `http://${cluster.nodes[2].addresses.api}/v2/${method}`;
+    return (await fetch(url, { method: 'POST', headers, body: JSON.stringify(params) })).json();
+  }
+
+  let scenarios = 0;
+  for (const { name, command, skip } of runtimes) {
+    await t.test(name, { skip }, async (t) => {
+      const client = new Driver(t, command);
+      for (const [title, scenario] of Object.entries({ ...CALL_SCENARIOS, ...WORKER_SCENARIOS })) {
+        await t.test(title, async (t) => {
+          await until(async () => (await Promise.all(cluster.nodes.map((node) => node.isReady()))).every(Boolean));
+          const id = `s${++scenarios}`;
+          client.forgetEvents();
+          await client.run('connect', { url: urls(), ...LOGIN });
+          await scenario(t, {
+            client,
+            cluster,
+            urls: urls(),
+            api,
+            id,
+            channel: `orders.${id}`,
+            webhooks: receiver.requests,
+          });
+        });
+      }
+    });
+  }
+}

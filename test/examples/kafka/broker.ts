@@ -1,0 +1,62 @@
+/** Runs the real Kafka broker that install.sh installs. */
+import { execFile, spawn } from 'node:child_process';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+import type { Test } from 'tap';
+import { claimPorts } from '../../ports.js';
+import { until } from '../../until.js';
+
+/** Packages are resolved from this folder and then from the project's node_modules. */
+export const KAFKA_FOLDER = fileURLToPath(new URL('../../../node_modules/.cache/kafka', import.meta.url));
+const CLIENT = join(KAFKA_FOLDER, 'node_modules/@platformatic/kafka/dist/index.js');
+const JAVA_OPTIONS = ['-Xmx400m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-cp', `${KAFKA_FOLDER}/jars/*`];
+
+export const kafkaIsMissing = !existsSync(CLIENT) && 'Kafka is not installed; run test/examples/kafka/install.sh';
+
+/** Starts a broker with one topic. Returns its address and a function that produces records to the topic. */
+export async function startBroker(t: Test, topic: string, partitions: number) {
+  const [port, controllerPort] = await claimPorts(2);
+  const address = `127.0.0.1:${port}`;
+  const folder = mkdtempSync(join(tmpdir(), 'lumesh-kafka-'));
+  const properties = join(folder, 'kafka.properties');
+  writeFileSync(
+    properties,
+    `process.roles=broker,controller
+node.id=1
+listeners=PLAINTEXT://${address},CONTROLLER://127.0.0.1:${controllerPort}
+controller.listener.names=CONTROLLER
+controller.quorum.voters=1@127.0.0.1:${controllerPort}
+log.dirs=${join(folder, 'kafka-data')}
+log.cleaner.dedupe.buffer.size=2097152
+offsets.topic.replication.factor=1
+offsets.topic.num.partitions=1
+group.initial.rebalance.delay.ms=0
+`,
+  );
+  const format = ['kafka.tools.StorageTool', 'format', '-t', 'bHVtZXNoLXRlc3QtMDAwMQ', '-c', properties];
+  await promisify(execFile)('java', [...JAVA_OPTIONS, ...format]);
+  const broker = spawn('java', [...JAVA_OPTIONS, 'kafka.Kafka', properties], { stdio: 'ignore' });
+  const exited = new Promise((resolve) => broker.once('exit', resolve));
+
+  const { Admin, Producer, stringSerializers } = await import(pathToFileURL(CLIENT).href);
+  const options = { clientId: 'test', bootstrapBrokers: [address] };
+  const admin = new Admin({ ...options, retries: 0 });
+  const producer = new Producer({ ...options, serializers: stringSerializers, idempotent: true });
+  t.teardown(async () => {
+    await Promise.all([admin.close(), producer.close()]);
+    broker.kill('SIGKILL');
+    await exited;
+    rmSync(folder, { recursive: true });
+  });
+  const topics = async (): Promise<string[] | null> => admin.listTopics().catch(() => null);
+  await until(async () => broker.exitCode !== null || (await topics()) !== null, 'Kafka has started');
+  await admin.createTopics({ topics: [topic], partitions, replicas: 1 });
+
+  const produce = async (records: readonly { key?: string; value?: string }[]): Promise<void> => {
+    await producer.send({ messages: records.map((record) => ({ topic, ...record })) });
+  };
+  return { address, produce };
+}
