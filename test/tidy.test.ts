@@ -470,7 +470,8 @@ t.test('Documents and comments: every named source file exists', async (t) => {
         violations.push(`${path} names ${name}, which does not exist`);
     }
   }
-  for (const document of ['README.md', ...folder('docs')]) {
+  // A guide names the files that its reader creates.
+  for (const document of ['README.md', ...folder('docs').filter((path) => !path.startsWith('docs/guides/'))]) {
     const content = readFileSync(join(root, document), 'utf8');
     for (const [, name] of content.matchAll(/`((?:[\w.-]+\/)*[\w-]+(?:\.test)?\.ts)`/g)) {
       if (!files.some((file) => file.endsWith(`/${name}`)))

@@ -1,0 +1,19 @@
+/** Follows docs/guides/background-jobs.md. */
+import t from 'tap';
+import { status } from '../cli/running.js';
+import { missing } from '../missing.js';
+import { until } from '../until.js';
+import { testGuide } from './guide.js';
+
+testGuide(t, 'background-jobs', { skip: missing('curl', '--version') }, async (t, guide) => {
+  await guide.startDemo();
+  await guide.run('enqueue.ts');
+  const worker = guide.start('worker.ts');
+  await until(async () => worker.isOver || (await guide.run('jobs:dead')).includes('notes.txt'), 'the job has failed');
+  await guide.check('jobs:dead');
+  t.equal(await status(guide.address(6790), '/sse?channel=jobs'), 403);
+  worker.signal('SIGTERM');
+  t.equal(await worker.ended, 0);
+  // The first two jobs run at the same time.
+  guide.checkOutput('worker.ts', worker.output.split('\n').sort().reverse().join('\n'));
+});
