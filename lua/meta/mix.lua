@@ -50,7 +50,10 @@ local redis = {}
 ---@field reason? string Why recovery failed.
 
 ---@class lumesh.PublishOptions
----@field key? string Idempotency key of 1 to 255 bytes.
+---@field idempotency_key? string Idempotency key of 1 to 255 bytes.
+---@field key? string Another name for `idempotency_key`.
+---@field if_position? string Publishes only if this is the last position of the channel.
+---@field wait? boolean If false, `mix.mesh.publish` returns zero counts at once.
 ---@field exclude? string The client ID of a connection that does not receive the message.
 ---@field traceparent? string W3C trace context.
 

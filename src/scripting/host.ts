@@ -5,7 +5,7 @@ import type { UserConnections } from '../access/user-connections.js';
 import type { Connection } from '../core/connection.js';
 import type { ConsumerSubscriptions } from '../core/history/consumers/subscriptions.js';
 import type { Mesh } from '../core/mesh/mesh.js';
-import type { ClientSubscribeOptions, PublishResult, SubscribeOutcome } from '../core/message.js';
+import type { ClientSubscribeOptions, PublishOptions, PublishResult, SubscribeOutcome } from '../core/message.js';
 import type { Log, Meter } from '../core/ports.js';
 import type { PublishRefusal } from '../core/publish-refusal.js';
 import type { InboundBudget } from '../flow-control/inbound-budget.js';
@@ -63,7 +63,7 @@ export interface ScriptHost
     data: Uint8Array,
     binary: boolean,
     done: ((result: PublishResult) => void) | null,
-    options?: { readonly key?: string; readonly exclude?: string; readonly traceparent?: string },
+    options?: Pick<PublishOptions, 'key' | 'exclude' | 'ifPosition'> & { readonly traceparent?: string },
   ): PublishRefusal | null;
   /** Sends to a client on any node. `done` receives null on success, or an error message. */
   send(clientId: string, data: Uint8Array, binary: boolean, done: (error: string | null) => void): void;

@@ -5,11 +5,13 @@ import type { Stack } from '../vm/stack.js';
 
 export type FailureReason =
   | Extract<SubscribeOutcome | HistoryOutcome | PresenceOutcome, { ok: false }>['reason']
+  | 'conflict'
   | PublishRefusal['reason'];
 
 /** The default protocol passes these codes on to clients, so they must not change. */
 const CODES: Readonly<Record<FailureReason, string | null>> = {
   invalid_argument: null,
+  conflict: 'conflict',
   not_ready: 'unavailable',
   leaving: 'unavailable',
   timeout: 'unavailable',

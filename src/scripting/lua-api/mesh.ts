@@ -3,7 +3,8 @@
 import { NOT_UTF8 as NOT_UTF8_CHANNEL, validateChannelName } from '../../core/channel-name.js';
 import { validateExclude } from '../../core/exclusion.js';
 import { type HistoryQuery, parseHistoryQuery, validateKey } from '../../core/history/client/query.js';
-import { formatPosition } from '../../core/history/log/position.js';
+import { validateCondition } from '../../core/history/log/condition.js';
+import { formatPosition, parsePosition } from '../../core/history/log/position.js';
 import type { HistoryOutcome, PublishResult } from '../../core/message.js';
 import type { PublishRefusal } from '../../core/publish-refusal.js';
 import type { ConnectionState } from '../connection-state.js';
@@ -20,12 +21,27 @@ interface SendArguments {
   readonly binary: boolean;
 }
 
+type PublishArguments = SendArguments & NonNullable<Parameters<ScriptHost['publish']>[4]> & { readonly wait?: boolean };
+
+const PUBLISH_OPTIONS = ['idempotency_key', 'key', 'if_position', 'exclude', 'traceparent'];
+
+/** The result of a publish that does not wait. */
+const ACCEPTED: PublishResult = { success: 0, fail: 0, unconfirmed: [] };
+
+/** A publish must not report success before a durable message is stored or a condition is checked. */
+const mustWait = (host: ScriptHost, { to, ifPosition }: PublishArguments): boolean =>
+  ifPosition !== undefined || host.isDurable?.(to) === true;
+
 export function mesh(host: ScriptHost): ModuleFactory {
   return ({ stack, wait, connection }) => ({
     functions: {
       'mix.mesh.publish'(L) {
-        const args = readPublish(stack, L);
+        const args = readPublish(stack, L, 'wait');
         if (typeof args === 'string') return pushPublishError(stack, L, args);
+        if (args.wait === false && !mustWait(host, args)) {
+          const refused = host.publish(args.to, args.payload, args.binary, null, args);
+          return refused === null ? pushResult(stack, L, ACCEPTED) : pushRefusal(stack, L, refused);
+        }
         return wait(L, (resume) => {
           const refuse = (refusal: PublishRefusal): void => resume((L) => pushRefusal(stack, L, refusal));
           const done = (result: PublishResult): void => {
@@ -39,9 +55,8 @@ export function mesh(host: ScriptHost): ModuleFactory {
       'mix.mesh.publish_nowait'(L) {
         const args = readPublish(stack, L);
         if (typeof args === 'string') return stack.pushTextOrNil(L, args);
-        if (!host.isDurable?.(args.to))
+        if (!mustWait(host, args))
           return stack.pushTextOrNil(L, host.publish(args.to, args.payload, args.binary, null, args)?.text ?? null);
-        // A durable publish must not report success before the message is stored.
         return wait(L, (resume) => {
           const finish = (problem: string | null): void => resume((L) => stack.pushTextOrNil(L, problem));
           const refused = host.publish(
@@ -88,13 +103,13 @@ export function mesh(host: ScriptHost): ModuleFactory {
  * Pushes the success and fail counts. For a channel with history, also pushes the error (if replication is unconfirmed)
  * and the position, followed by the error's code.
  */
-function pushResult(stack: Stack, L: number, { success, fail, problem, position }: PublishResult): number {
+function pushResult(stack: Stack, L: number, { success, fail, problem, position, isConflict }: PublishResult): number {
   stack.pushCount(L, success);
   stack.pushCount(L, fail);
   if (position === undefined && problem === undefined) return 2;
   stack.pushTextOrNil(L, problem ?? null);
   stack.pushTextOrNil(L, position === undefined ? null : formatPosition(position));
-  return problem === undefined ? 4 : 4 + pushFailureCode(stack, L, 'unavailable');
+  return problem === undefined ? 4 : 4 + pushFailureCode(stack, L, isConflict ? 'conflict' : 'unavailable');
 }
 
 function pushRefusal(stack: Stack, L: number, { reason, text }: PublishRefusal): number {
@@ -121,22 +136,23 @@ function read(stack: Stack, L: number): SendArguments | string {
   return { to, payload, binary };
 }
 
-/** Reads the arguments (channel, data [, type [, { key, exclude, traceparent }]]). */
-function readPublish(
-  stack: Stack,
-  L: number,
-): (SendArguments & { readonly key?: string; readonly exclude?: string; readonly traceparent?: string }) | string {
+/** Reads the arguments (channel, data [, type [, options]]). `extraOptions` are those that only one function has. */
+function readPublish(stack: Stack, L: number, ...extraOptions: string[]): PublishArguments | string {
   if (!isText(stack.checkBytes(L, 1))) return NOT_UTF8_CHANNEL;
   const args = read(stack, L);
   if (typeof args === 'string') return args;
   const invalid = validateChannelName(args.to);
   if (invalid !== null || stack.isNil(L, 4)) return invalid ?? args;
-  const options = new Options(stack, L, 4, 'mix.mesh.publish').only('key', 'exclude', 'traceparent');
-  const key = options.utf8('key');
+  const options = new Options(stack, L, 4, 'mix.mesh.publish').only(...PUBLISH_OPTIONS, ...extraOptions);
+  const shortKey = options.utf8('key');
+  const key = options.utf8('idempotency_key') ?? shortKey;
+  if (key !== (shortKey ?? key)) return 'the options key and idempotency_key must not differ';
   const exclude = options.text('exclude');
-  return (
-    validateKey(key) ?? validateExclude(exclude) ?? { ...args, key, exclude, traceparent: options.text('traceparent') }
-  );
+  const condition = options.text('if_position');
+  const problem = validateKey(key) ?? validateExclude(exclude) ?? validateCondition(condition);
+  if (problem !== null) return problem;
+  const ifPosition = condition === undefined ? undefined : parsePosition(condition)!;
+  return { ...args, key, exclude, ifPosition, wait: options.flag('wait'), traceparent: options.text('traceparent') };
 }
 
 /** Reads the arguments (channel [, { limit, since, reverse }]). */
