@@ -23,8 +23,8 @@ export interface AdapterHost {
   loginByHeader(header: string, address: string, done: LoginDone): void;
   /** Counts a request and returns the error to reject it with, or null if it is allowed. Without `scope`, it is refused for users with channel patterns. */
   refusal(caller: Principal, address: string, roles: Roles, scope?: ChannelScope): MeshError | null;
-  /** Returns true if the principal is still valid after a reload and has one of the roles, if any are given. */
-  isValid(caller: Principal, roles?: Roles): boolean;
+  /** Returns true if the principal is still valid after a reload and has one of the roles and may use the channels, if given. */
+  isValid(caller: Principal, roles?: Roles, scope?: ChannelScope): boolean;
   /** Counts an error that was returned to a client. */
   failed(error: MeshError): void;
 }
@@ -65,7 +65,7 @@ export function createAdapterHost(
     login: (name, password, address, done) => guard.access.loginAs({ name, password }, address, done),
     loginByHeader: (header, address, done) => guard.access.login(header, address, done),
     refusal: (caller, address, roles, scope) => guard.refusal(transport, caller, address, roles, scope),
-    isValid: (caller, roles) => guard.access.isValid(caller, roles),
+    isValid: (caller, roles, scope) => guard.access.isValid(caller, roles, scope),
     failed: (error) => guard.failed(error),
   };
 }

@@ -117,6 +117,15 @@ function expand(parts: readonly string[], at: unknown, done: readonly string[]):
   return expand(rest, (at as Record<string, unknown>)?.[part], [...done, part]);
 }
 
+/** `write` sounds like a role that cannot read, but it allows pulling the messages of any durable channel. */
+function roleWarnings({ config }: Loaded): string[] {
+  return config.access.users.flatMap(({ username, roles }, i) =>
+    roles.includes('write') && !roles.includes('read') && !roles.includes('consume')
+      ? `access.users.${i}.roles: with "write", "${username}" can also read messages through consumers; use "publish" if the user only publishes`
+      : [],
+  );
+}
+
 /** Checks the settings and loads the TLS files and scripts as `start` would. Throws ConfigError with every problem. */
 export async function checkConfig(origins: Origins, print: Print, warn: Print): Promise<void> {
   const loaded = loadConfig(origins);
@@ -124,7 +133,8 @@ export async function checkConfig(origins: Origins, print: Print, warn: Print): 
   const { checkTlsFiles } = await import('../node/check-tls.js');
   const { problems: scriptProblems, warnings } = await checkScripts(loaded);
   const problems = [...checkTlsFiles(loaded), ...scriptProblems];
-  for (const warning of [...warnings, ...retentionWarnings(loaded)]) warn(`warning: ${warning}`);
+  for (const warning of [...warnings, ...retentionWarnings(loaded), ...roleWarnings(loaded)])
+    warn(`warning: ${warning}`);
   for (const [i, { username, passwordHash }] of loaded.config.access.users.entries()) {
     if (passwordHash === '' || SCRYPT_HASH.test(passwordHash)) continue;
     warn(

@@ -214,7 +214,7 @@ Console: http://${first.api}/
 Connect a client, type the second line at its prompt to subscribe, then publish from another terminal:
   npx lumesh connect ws://${first.clients[0]}
   {"op":"subscribe","channel":"user:1001"}
-  curl -X POST http://${last.api}/v1/publish -H 'content-type: application/json' -d '{"channel":"user:1001","data":"Hello,World!"}'
+  curl -X POST http://${last.api}/v2/publish -H 'content-type: application/json' -d '{"channel":"user:1001","data":"Hello,World!"}'
 ${browserInstructions(nodes, centrifugeIndex)}
 Press Ctrl-C to stop all nodes.`;
 }

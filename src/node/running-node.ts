@@ -66,7 +66,7 @@ export interface NodeOptions {
   readonly siblings?: WorkerGroup;
   /** The logger. Defaults to one created from the `logging` settings. */
   readonly log?: NodeLog;
-  /** Called for each event that `/v1/events` reports. */
+  /** Called for each event that `events.list` reports. */
   readonly onEvent?: (event: NodeEvent) => void;
   /** Called for the occupied and vacated events of the channels that this node leads. */
   readonly onOccupancy?: (event: OccupancyEvent) => unknown;

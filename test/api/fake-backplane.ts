@@ -10,6 +10,7 @@ import type {
   Message,
   Position,
   PresenceOutcome,
+  PublishOptions,
   PublishResult,
   SubscribeOutcome,
 } from '../../src/core/message.js';
@@ -51,6 +52,8 @@ export class FakeBackplane implements Backplane {
   /** Like `held`, for `send`, `call` and `subscribe`. */
   heldChanges: (() => void)[] | null = null;
   readonly published: (Message & { waited: boolean })[] = [];
+  /** The options of each call of `publish`. */
+  readonly options: (PublishOptions | undefined)[] = [];
   readonly sent: { clientId: string; text: string; binary: boolean }[] = [];
   readonly calls: { clientId: string; call: ConnectionCall; args: readonly unknown[] }[] = [];
   readonly subscribers = new Map<string, Set<Subscriber>>();
@@ -74,7 +77,14 @@ export class FakeBackplane implements Backplane {
     return this.reasons;
   }
 
-  publish(channel: string, data: Uint8Array, binary: boolean, done: ((result: PublishResult) => void) | null) {
+  publish(
+    channel: string,
+    data: Uint8Array,
+    binary: boolean,
+    done: ((result: PublishResult) => void) | null,
+    options?: PublishOptions,
+  ) {
+    this.options.push(options);
     if (this.refusal !== null)
       return { reason: this.reasons.length > 0 ? 'not_ready' : 'overloaded', text: this.refusal } as const;
     const message = { channel, data, binary };

@@ -14,6 +14,7 @@ export interface UserSetting {
   readonly password?: string;
   readonly passwordHash?: string;
   readonly roles?: readonly string[];
+  readonly channels?: readonly string[];
   readonly host?: string;
 }
 
@@ -38,7 +39,7 @@ export interface Live {
   post(path: string, body: unknown, headers?: Record<string, string>): Promise<Response>;
   /** Sends a POST request and returns the status and body. */
   answer(path: string, body: unknown, headers?: Record<string, string>): Promise<[number, string]>;
-  socket(headers?: Record<string, string>): Promise<Client>;
+  socket(headers?: Record<string, string>, path?: string): Promise<Client>;
 }
 
 export function accessOf(options: LiveOptions) {
@@ -83,7 +84,7 @@ export async function live(t: Test, options: LiveOptions = {}): Promise<Live> {
       const response = await post(path, body, headers);
       return [response.status, await response.text()];
     },
-    socket: (headers) => Client.open(`${url.replace('http', 'ws')}/ws/v1`, headers),
+    socket: (headers, path = '/ws/v1') => Client.open(`${url.replace('http', 'ws')}${path}`, headers),
   };
 }
 

@@ -42,6 +42,23 @@ t.test('config check: reports missing and mismatched TLS files of every port, an
   t.match(stderr, /servers\.0\.tls: .*first\.cert\.pem/);
 });
 
+t.test('config check: suggests the role publish to a user who has only write', async (t) => {
+  const users = [['write'], ['read', 'write'], ['publish']].map((roles, i) => ({
+    username: `u${i}`,
+    password: 'p',
+    roles,
+  }));
+  const { status, stderr } = lumesh(
+    t.testdir({ 'lumesh.yaml': JSON.stringify({ access: { users } }) }),
+    'config',
+    'check',
+  );
+  t.equal(status, 0);
+  t.strictSame(stderr.match(/access\.users\.\d\.roles(?=.*through consumers; use "publish")/g), [
+    'access.users.0.roles',
+  ]);
+});
+
 t.test('config check: rejects user host patterns that can never match', async (t) => {
   const invalid = ['localhost', '10.0.0.0/8', '10.0.0', '*.1', '10.1*', '10.0.0.1.*', '[::1]', 'fd00::/8'];
   const valid = [

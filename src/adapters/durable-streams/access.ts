@@ -5,7 +5,7 @@
 import { ChannelRules } from '../../access/channel-rules.js';
 import type { VerifiedToken } from '../../access/token-verifier.js';
 import type { AdapterHost } from '../../api/adapter-host.js';
-import type { Principal } from '../../api/auth/authenticator.js';
+import { type Principal, PUBLISHERS, READERS, type Roles } from '../../api/auth/authenticator.js';
 import type { ServerConfig } from '../../config/schema.js';
 import type { Refusal } from '../../core/client-refusal.js';
 import type { MeshError } from '../../errors.js';
@@ -15,6 +15,9 @@ import type { ScriptAccess } from '../../scripting/script-access.js';
 import { Refused } from './refused.js';
 
 export type Permission = 'read' | 'write' | 'delete';
+
+/** The roles of which a backend needs one. */
+const ROLES: Readonly<Record<Permission, Roles>> = { read: READERS, write: PUBLISHERS, delete: 'write' };
 
 /** A backend, a client with a token, or an anonymous client if both are null. */
 export interface Caller {
@@ -49,7 +52,8 @@ export class StreamAccess {
     if (wanted !== 'read' && (header === '' || /^basic /i.test(header)) && this.isFromOtherSite(exchange))
       return done(this.deny(exchange, name, wanted, 'origin', '', 'Writes from other sites need a Bearer token.'));
     // A token contains no colon, and a backend's `name:password` does.
-    if (header !== '' && (!isBearer || header.includes(':'))) return this.asBackend(exchange, header, wanted, done);
+    if (header !== '' && (!isBearer || header.includes(':')))
+      return this.asBackend(exchange, header, name, wanted, done);
     const token = isBearer ? header.slice('bearer '.length).trim() : queryToken;
     const { tokens } = this.clients.listener.policy;
     if (token === null && this.server.anonymous) return done(this.asClient(exchange, name, wanted, null));
@@ -71,12 +75,12 @@ export class StreamAccess {
     return origin.replace(/^https?:\/\//, '').toLowerCase() !== headers.get('host')?.toLowerCase();
   }
 
-  private asBackend({ ip }: Exchange, header: string, wanted: Permission, done: Done): void {
+  private asBackend({ ip }: Exchange, header: string, name: string, wanted: Permission, done: Done): void {
     const { backends } = this;
     // An API without users trusts everyone, but it is not on a public port.
     if (backends.open) return done(unauthorized('No backend can log in, because access.users is empty.'));
     backends.loginByHeader(header, ip, (loginError, backend) => {
-      const error: MeshError | null = loginError ?? backends.refusal(backend, ip, wanted === 'read' ? 'read' : 'write');
+      const error: MeshError | null = loginError ?? backends.refusal(backend, ip, ROLES[wanted], [name]);
       if (error === null) return done({ backend, token: null });
       backends.failed(error);
       const text = sentence(error.message);

@@ -3,7 +3,7 @@
  * preserves their order. Any other command waits for all earlier commands and blocks later ones.
  */
 import type { Socket } from 'node:net';
-import { ANONYMOUS, type Principal, type Role } from '../../api/auth/authenticator.js';
+import { ANONYMOUS, type Principal, quoteRoles, READERS, type Roles } from '../../api/auth/authenticator.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import { MeshError } from '../../errors.js';
 import type { Schedulable } from '../../flow-control/fair-scheduler.js';
@@ -233,7 +233,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
    */
   private readAhead(): void {
     const { caller, queued } = this;
-    if (caller === null || this.transaction !== null || !this.context.host.isValid(caller, 'read')) return;
+    if (caller === null || this.transaction !== null || !this.context.host.isValid(caller, READERS)) return;
     if (this.isBusy && !this.context.commands.get(this.lastCommand)?.allowedWhileSubscribed) return;
     if (this.inFlight > 0 && queued.length > 0) this.prepare(queued[0]);
     while (this.queuedWords < READ_AHEAD_WORDS && this.queuedBytes < READ_AHEAD_BYTES) {
@@ -251,8 +251,10 @@ export class Client implements CommandClient, Schedulable, InboundSource {
 
   private prepare(request: Buffer[] | ProtocolError): void {
     if (request instanceof ProtocolError) return;
-    const kind = this.commandOf(request[0])?.subscribes;
-    if (kind === undefined) return;
+    const command = this.commandOf(request[0]);
+    const kind = command?.subscribes;
+    if (kind === undefined || this.caller === null) return;
+    if (!this.context.host.isValid(this.caller, READERS, () => command?.channels?.(request) ?? null)) return;
     for (const name of request.slice(1, READ_AHEAD_WORDS)) this.subscriptions.prepare(kind, name);
   }
 
@@ -388,7 +390,12 @@ export class Client implements CommandClient, Schedulable, InboundSource {
       this.caller = null;
       if (!command.allowedUnauthenticated) return failure('NOAUTH Authentication required.');
     } else if (command.role !== null) {
-      const refused = this.context.host.refusal(this.caller, this.ip, command.role);
+      const refused = this.context.host.refusal(
+        this.caller,
+        this.ip,
+        command.role,
+        () => command.channels?.(request) ?? null,
+      );
       if (refused !== null) return this.failure(refused, command.name, command.role);
     }
     if (this.protocol === 2 && this.isSubscribed && !command.allowedWhileSubscribed) {
@@ -399,12 +406,13 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     return null;
   }
 
-  private failure(error: MeshError, command: string, role: Role): Line {
-    this.context.host.failed(error);
-    if (error.kind === 'forbidden')
-      return failure(
-        `NOPERM User ${this.caller?.name} has no permissions to run the '${command}' command: it needs the role "${role}"`,
-      );
+  private failure(error: MeshError, command: string, roles: Roles): Line {
+    const { host } = this.context;
+    host.failed(error);
+    if (error.kind === 'forbidden') {
+      const cause = host.isValid(this.caller!, roles) ? error.message : `it needs the role ${quoteRoles(roles)}`;
+      return failure(`NOPERM User ${this.caller?.name} has no permissions to run the '${command}' command: ${cause}`);
+    }
     return failure(`ERR ${error.message}`);
   }
 

@@ -2,7 +2,9 @@
  * The Redis port of a node and its connections. Programs that use Redis for PUBLISH and SUBSCRIBE can connect to it
  * unchanged. docs/compatibility/redis.md lists the supported commands.
  */
+
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { READERS } from '../../api/auth/authenticator.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import { apiSendLimit } from '../../flow-control/session.js';
 import { type Endpoint, endpointText } from '../../net/address.js';
@@ -120,7 +122,7 @@ export class RedisListener {
   recheck(): void {
     const { host } = this.deps;
     for (const client of this.clients.values())
-      if (client.caller !== null && client.isSubscribed && !host.isValid(client.caller, 'read')) client.close();
+      if (client.caller !== null && client.isSubscribed && !host.isValid(client.caller, READERS)) client.close();
   }
 
   /** Stops accepting connections. Returns the clients, so that the caller can close them gradually. */

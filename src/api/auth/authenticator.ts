@@ -20,8 +20,12 @@ export type Role = AccessConfig['users'][number]['roles'][number];
 /** One role, or a list of which the caller needs one. */
 export type Roles = Role | readonly Role[];
 
-/** The channels and patterns that a request concerns. Null means that it cannot be limited to channels. */
-export type ChannelScope = readonly string[] | null;
+/** The roles that allow reading the messages and members of a channel, and those that allow publishing to it. */
+export const READERS: readonly Role[] = ['read', 'consume'];
+export const PUBLISHERS: readonly Role[] = ['write', 'publish'];
+
+/** The channels and patterns that a request concerns. Null means that it cannot be limited to channels. A function is called only for a user with channel patterns. */
+export type ChannelScope = readonly string[] | null | (() => readonly string[] | null);
 /** The scope of a request that reveals nothing about channels, or whose channels are checked later. */
 export const NO_CHANNELS: ChannelScope = [];
 
@@ -130,11 +134,11 @@ export class Authenticator {
     return problem === null ? null : new MeshError('forbidden', `user ${user.name} ${problem}`);
   }
 
-  /** Returns true if the caller's credentials are unchanged and the user has one of the roles, if any are given. */
-  isValid(caller: Principal, roles?: Roles): boolean {
+  /** Returns true if the caller's credentials are unchanged, and the user has one of the roles and may use the channels. */
+  isValid(caller: Principal, roles?: Roles, scope = NO_CHANNELS): boolean {
     if (this.open) return true;
     const user = this.userOf(caller);
-    return user !== undefined && (roles === undefined || hasRole(user, roles));
+    return user !== undefined && (roles === undefined || hasRole(user, roles)) && channelProblem(user, scope) === null;
   }
 
   private userOf({ name, credentials }: Principal): User | undefined {
@@ -274,8 +278,9 @@ export const quoteRoles = (roles: Roles): string => `"${[roles].flat().join('" o
  */
 function channelProblem({ channels }: User, scope: ChannelScope): string | null {
   if (channels === null) return null;
-  if (scope === null) return 'is limited to certain channels (access.users[].channels), and this call is not';
-  const denied = scope.find((name) => !channels.some((pattern) => pattern.matches(name)));
+  const names = typeof scope === 'function' ? scope() : scope;
+  if (names === null) return 'is limited to certain channels (access.users[].channels), and this call is not';
+  const denied = names.find((name) => !channels.some((pattern) => pattern.matches(name)));
   return denied === undefined ? null : `may not use ${JSON.stringify(denied.slice(0, 200))} (access.users[].channels)`;
 }
 

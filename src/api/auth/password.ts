@@ -20,7 +20,9 @@ export function verifyScrypt(password: string, encoded: string): Promise<boolean
       scrypt(password, salt, expected.length, { N, r, p, maxmem: MAX_MEMORY_BYTES }, (error, hash) =>
         resolve(error === null && timingSafeEqual(hash, expected)),
       );
-    } catch {
+    } catch (error) {
+      // The hash has parameters that scrypt does not accept.
+      if (!(error instanceof RangeError)) throw error;
       resolve(false);
     }
   });

@@ -12,7 +12,7 @@ export interface GrpcAdapter {
   call(
     method: string,
     request: object,
-    authorize: (roles: Roles, scope?: ChannelScope) => MeshError | null,
+    authorize: (roles: Roles, scope: ChannelScope) => MeshError | null,
     respond: (response: object) => void,
   ): void;
 }

@@ -92,8 +92,9 @@ export class GrpcFrameDecoder {
     try {
       return inflate(message, { maxOutputLength: this.maxBytes });
     } catch (error) {
-      const isTooLarge = (error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE';
-      throw isTooLarge ? this.tooLarge() : invalid(`cannot decompress the message as ${this.encoding}`);
+      const { code = '' } = error as NodeJS.ErrnoException;
+      if (code === 'ERR_BUFFER_TOO_LARGE') throw this.tooLarge();
+      throw code.startsWith('Z_') ? invalid(`cannot decompress the message as ${this.encoding}`) : error;
     }
   }
 

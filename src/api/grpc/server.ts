@@ -252,7 +252,7 @@ export class GrpcApi {
       const serve: Unary = (call, callback) => {
         if (call.request instanceof MeshError) return this.refuse(callback, call.request);
         try {
-          const authorize = (roles: Roles, scope: ChannelScope = null) => this.refusal(call, roles, scope);
+          const authorize = (roles: Roles, scope: ChannelScope) => this.refusal(call, roles, scope);
           adapter.call(name, call.request as object, authorize, (response) => callback(null, response));
         } catch (error) {
           this.refuse(callback, this.deps.guard.bug(error));

@@ -18,7 +18,7 @@ export interface HttpAdapter {
   serve(
     path: string,
     body: string,
-    authorize: (roles: Roles, scope?: ChannelScope) => MeshError | null,
+    authorize: (roles: Roles, scope: ChannelScope) => MeshError | null,
     respond: (json: string, status?: number) => void,
   ): void;
   /** The gRPC version of the same API. */
@@ -34,7 +34,7 @@ function post(guard: RequestGuard, maxBodyBytes: number, adapter: HttpAdapter, e
   const key = adapter.keyOf((name) => exchange.request.header(name));
   const identify = (known: (caller: Principal) => void): void => exchange.login(known, key);
   exchange.receive(maxBodyBytes, identify, (caller, body) => {
-    const authorize = (roles: Roles, scope: ChannelScope = null): MeshError | null =>
+    const authorize = (roles: Roles, scope: ChannelScope): MeshError | null =>
       guard.refusal('http', caller, exchange.address, roles, scope);
     try {
       adapter.serve(exchange.request.path, body, authorize, (json, status = 200) =>

@@ -1,5 +1,6 @@
 /** The methods that list, address and close client connections. */
 import * as z from 'zod';
+import { PUBLISHERS } from '../auth/authenticator.js';
 import { isObject } from '../json.js';
 import { validateCloseCode, validateCloseReason, validateContext } from './connection-arguments.js';
 import { count, countByNode, EXAMPLE_CLIENT, method, nextCursor, noResult, text, texts } from './declaration.js';
@@ -82,7 +83,7 @@ const settingContext = {
 export const CLIENT_METHODS = {
   'connections.send': method({
     summary: 'Sends a message to one client on any node.',
-    roles: ['write', 'publish'],
+    roles: PUBLISHERS,
     kind: 'write',
     effect: 'send',
     params: z.strictObject({ client: clientId, ...payloadParams }).check(onePayload),

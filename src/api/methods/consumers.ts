@@ -5,6 +5,7 @@ import { deadLetterChannelOf } from '../../core/history/consumers/dead-letter.js
 import { validateConsumerUser } from '../../core/history/consumers/protocol.js';
 import { parsePosition } from '../../core/history/log/position.js';
 import type { Position } from '../../core/message.js';
+import { READERS } from '../auth/authenticator.js';
 import { excerpt } from '../json.js';
 import {
   count,
@@ -230,7 +231,7 @@ export const CONSUMER_METHODS = {
     summary: 'Checks whether a consumer has acknowledged a message.',
     details:
       'A message also counts as acknowledged if the consumer has passed it because of a reset, a gap or a move to the dead-letter channel.',
-    roles: ['read', 'consume'],
+    roles: READERS,
     channels: ofChannel,
     kind: 'read',
     params: z.strictObject({ ...anyConsumer, position: position.describe('The position of the message.') }),
@@ -243,7 +244,7 @@ export const CONSUMER_METHODS = {
   }),
   'consumers.list': method({
     summary: 'Lists consumers with their lag.',
-    roles: ['read', 'consume'],
+    roles: READERS,
     channels: ({ channel }) => (channel === '' ? null : [channel]),
     kind: 'read',
     params: z.strictObject({

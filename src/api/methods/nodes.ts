@@ -128,10 +128,10 @@ export const NODE_METHODS = {
       nextCursor,
     }),
     example: {
-      params: { limit: 1 },
+      params: {},
       result: {
         links: [{ from: 'node-1', to: 'node-2', state: 'open', through: null, ...exampleLink }],
-        nextCursor: '1',
+        nextCursor: null,
       },
     },
   }),

@@ -5,6 +5,7 @@ import { validateExclude } from '../../core/exclusion.js';
 import { validateKey } from '../../core/history/client/query.js';
 import { validateCondition } from '../../core/history/log/condition.js';
 import { itemTexts, memberText } from '../../wire/raw-json.js';
+import { PUBLISHERS } from '../auth/authenticator.js';
 import { isObject } from '../json.js';
 import { count, EXAMPLE_POSITION, type Fields, flag, type Infer, method, number, text, texts } from './declaration.js';
 import { apiError } from './error.js';
@@ -111,7 +112,7 @@ const step = z
   })
   .meta({ title: 'RouteStep' });
 
-const common = { roles: ['write', 'publish'], kind: 'write', effect: 'publish' } as const;
+const common = { roles: PUBLISHERS, kind: 'write', effect: 'publish' } as const;
 const delivered = { delivered: 3, failed: 0, unconfirmed: [], position: null, duplicate: false };
 const RETRY = 'Retry with the same `idempotencyKey`.';
 

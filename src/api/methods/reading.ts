@@ -2,6 +2,7 @@
 import * as z from 'zod';
 import { MAX_READ } from '../../core/history/client/query.js';
 import { validatePosition } from '../../core/history/log/position.js';
+import { READERS } from '../auth/authenticator.js';
 import { stringifyWithRaw } from '../json.js';
 import { count, EXAMPLE_CLIENT, EXAMPLE_POSITION, flag, method, text, time } from './declaration.js';
 import { channelName, checked, expected, integer, option } from './params.js';
@@ -60,7 +61,7 @@ export const READ_METHODS = {
     summary: 'Reads the stored messages of a channel with [history](../history.md).',
     details:
       "Without `since`, the call returns the newest messages. A response holds at most 16 MB. If its last message is not at `position`, pass that message's position as `since` to read the next page.",
-    roles: ['read', 'consume'],
+    roles: READERS,
     channels: ({ channel }) => [channel],
     kind: 'read',
     params: z.strictObject({
@@ -91,7 +92,7 @@ export const READ_METHODS = {
   presence: method({
     ...memberList,
     summary: 'Lists the members of a channel with [presence](../presence.md).',
-    roles: ['read', 'consume'],
+    roles: READERS,
     channels: ({ channel }) => [channel],
     kind: 'read',
     params: z.strictObject({

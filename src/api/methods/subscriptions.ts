@@ -2,6 +2,7 @@
 import * as z from 'zod';
 import { validateConsumerName } from '../../core/history/consumers/protocol.js';
 import { validatePosition } from '../../core/history/log/position.js';
+import { READERS } from '../auth/authenticator.js';
 import { excerpt, isObject } from '../json.js';
 import { type EventDeclaration, EXAMPLE_POSITION, flag, method, noResult, text } from './declaration.js';
 import { channelName, channelNames, checked, expected, patterns } from './params.js';
@@ -31,7 +32,7 @@ export const consumerStart = z
 
 const channel = text('The channel name.');
 const pattern = text('The matching pattern. Absent for a channel subscription.').optional();
-const common = { roles: ['read', 'consume'], kind: 'idempotent', effect: 'change', needsConnection: true } as const;
+const common = { roles: READERS, kind: 'idempotent', effect: 'change', needsConnection: true } as const;
 /** Ending a subscription reveals nothing about a channel. */
 const ending = { ...common, channels: () => [], result: noResult };
 const errors = {

@@ -473,7 +473,7 @@ t.test("Redis listener: uses the API's users and roles", async (t) => {
   await client.expectReply('AUTH alone\r\nPUBLISH a b\r\n', '+OK\r\n:0\r\n');
   await client.expectReply(
     'AUTH reader r\r\nPUBLISH a b\r\n',
-    `+OK\r\n-NOPERM User reader has no permissions to run the 'publish' command: it needs the role "write"\r\n`,
+    `+OK\r\n-NOPERM User reader has no permissions to run the 'publish' command: it needs the role "write" or "publish"\r\n`,
   );
   await client.expectReply(
     'AUTH writer w\r\nCLIENT LIST\r\nCLIENT KILL ID 0\r\nAUTH reader r\r\n',

@@ -1,6 +1,9 @@
 import { connect } from 'node:net';
 import t from 'tap';
+import { parseObject } from '../../../src/api/json.js';
+import { ROUTED_METHODS } from '../../../src/api/v1/http.js';
 import { until } from '../../until.js';
+import { inProcess } from '../in-process.js';
 import { live, raw } from '../live.js';
 
 const CLIENT = '6442450944000000001';
@@ -130,13 +133,17 @@ const BAD: readonly (readonly [string, string, string, RegExp])[] = [
 ];
 
 t.test('HTTP API: rejects invalid input with error 101 and publishes nothing', async (t) => {
-  const { mesh, answer } = await live(t);
+  const { mesh, run } = inProcess();
+  const { answer } = await live(t);
   for (const [name, path, body, expected] of BAD) {
-    const [status, text] = await answer(path, body);
-    t.equal(status, 400, name);
-    const { E } = JSON.parse(text);
-    t.equal(E.c, 101, name);
-    t.match(E.m, expected, name);
+    // Only a body that is not a JSON object is refused before it reaches a method.
+    if (parseObject(body) === null) {
+      const [status, text] = await answer(path, body);
+      t.match([status, JSON.parse(text).E], [400, { c: 101, m: expected }], name);
+    } else {
+      const method = ROUTED_METHODS.find(({ route }) => route === `POST ${path}`);
+      t.match(await run(method, body), { error: { code: 'invalid_argument', message: expected } }, name);
+    }
   }
   t.strictSame([mesh.published.length, mesh.sent.length, mesh.calls.length], [0, 0, 0]);
 });

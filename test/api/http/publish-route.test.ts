@@ -1,7 +1,9 @@
 /** `POST /v1/publish`: payload fidelity, validation, access control, and positions on a real node. */
 import t from 'tap';
+import { PLAIN_PUBLISH } from '../../../src/api/v1/messaging.js';
 import { startNode } from '../../node/cluster.js';
 import fc from '../../property.js';
+import { inProcess } from '../in-process.js';
 import { live } from '../live.js';
 
 t.test('POST /v1/publish: delivers a string as text and other JSON exactly as written', async (t) => {
@@ -29,10 +31,8 @@ t.test('POST /v1/publish: delivers a string as text and other JSON exactly as wr
 });
 
 t.test('POST /v1/publish: refuses an invalid body and names the field', async (t) => {
-  const { answer, mesh } = await live(t);
+  const { run, mesh } = inProcess();
   for (const [body, message] of [
-    ['[]', /must be a JSON object/],
-    ['{"channel":"a","data":1', /must be a JSON object/],
     ['{"c":"a","d":"x"}', /unknown field "c"; the fields are channel, data, idempotencyKey/],
     ['{"channel":"a","data":1,"idempotency_key":"k"}', /unknown field "idempotency_key"/],
     ['{"data":1}', /channel is missing/],
@@ -43,9 +43,7 @@ t.test('POST /v1/publish: refuses an invalid body and names the field', async (t
     ['{"channel":"a","data":1,"idempotencyKey":1}', /idempotencyKey must be a string/],
     ['{"channel":"a","data":1,"idempotencyKey":""}', /idempotencyKey must have 1 to 255 bytes/],
   ] as const) {
-    const [status, text] = await answer('/v1/publish', body);
-    t.equal(status, 400, body);
-    t.match(JSON.parse(text).E.m, message);
+    t.match(await run(PLAIN_PUBLISH, body), { error: { code: 'invalid_argument', message } }, body);
   }
   t.strictSame(mesh.published, []);
 });

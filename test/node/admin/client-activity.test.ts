@@ -370,5 +370,5 @@ t.test('Channel report: has the rule, and history has the times of messages on r
   t.equal((await api<History>('/v1/channels/room.stored/history')).messages[0].at, undefined);
   const [{ at = '' }] = (await api<History>('/v1/channels/room.stored/history?times=true')).messages;
   t.ok(Date.parse(at) > performance.timeOrigin && Date.parse(at) <= Date.now(), at);
-  await t.rejects(api('/v1/channels/room.stored/history?times=yes'), /times must be true or false/);
+  await t.rejects(api('/v1/channels/room.stored/history?times=yes'), /\btimes: expected true or false/);
 });

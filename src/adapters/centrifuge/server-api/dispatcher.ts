@@ -1,5 +1,6 @@
 /** Authorizes, validates and runs server API calls and batches, independently of their wire format. */
 
+import { type ChannelScope, NO_CHANNELS, type Roles } from '../../../api/auth/authenticator.js';
 import type { MeshError } from '../../../errors.js';
 import { heapBytesOf, REQUESTS_FULL, SMALL_REQUEST_BYTES } from '../../../flow-control/heap-budget.js';
 import { forEachBatched } from '../../../runtime/for-each-batched.js';
@@ -9,10 +10,10 @@ import type { ServerDeps } from './deps.js';
 import { BATCH_SIZE, type Done, type Request, SERVER_METHODS, unsupportedField } from './methods.js';
 
 /**
- * Returns an error if the caller lacks the role or exceeds its rate limit, or null. Every call in a batch is checked
+ * Returns an error if the caller lacks the role or a channel, or exceeds its rate limit, or null. Every call in a batch is checked
  * and counted.
  */
-export type Authorize = (role: 'read' | 'write') => MeshError | null;
+export type Authorize = (roles: Roles, scope: ChannelScope) => MeshError | null;
 
 export interface Call {
   readonly method: string;
@@ -35,15 +36,11 @@ export class MethodDispatcher {
   run({ method, read }: Call, authorize: Authorize, done: Done): void {
     const definition = Object.hasOwn(SERVER_METHODS, method) ? SERVER_METHODS[method] : undefined;
     if (definition === undefined) return done(ERRORS.methodNotFound, {});
-    const refused = authorize(definition.role);
+    const request = decode(read, definition.shape);
+    const isMalformed = request instanceof Malformed;
+    const refused = authorize(definition.roles, isMalformed ? NO_CHANNELS : (definition.channels?.(request) ?? null));
     if (refused !== null) return done(refusalOf(refused), {});
-    let request: Request;
-    try {
-      request = read(definition.shape) as Request;
-    } catch (error) {
-      if (!(error instanceof Malformed)) throw error;
-      return done(badRequest(error.text), {});
-    }
+    if (isMalformed) return done(badRequest(request.text), {});
     const unsupported = unsupportedField(request);
     if (unsupported !== null) return done(notAvailable(unsupported), {});
     definition.run(this.mesh, request, done);
@@ -77,7 +74,7 @@ export class MethodDispatcher {
       return overflow === null ? [null, result] : [overflow, {}];
     };
     const run = (at: number): void => {
-      const isRead = SERVER_METHODS[calls[at].method]?.role === 'read';
+      const isRead = SERVER_METHODS[calls[at].method]?.roles?.includes('read');
       const finish: Done = (error, result) => {
         outcomes[at] = isRead && error === null ? admit(result) : [error, result];
         if (--remaining === 0) {
@@ -94,6 +91,15 @@ export class MethodDispatcher {
     };
     if (parallel) forEachBatched(calls.keys(), run, undefined, BATCH_SIZE);
     else run(0);
+  }
+}
+
+function decode(read: Call['read'], shape: Shape): Request | Malformed {
+  try {
+    return read(shape) as Request;
+  } catch (error) {
+    if (error instanceof Malformed) return error;
+    throw error;
   }
 }
 

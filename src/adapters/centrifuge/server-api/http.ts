@@ -41,7 +41,7 @@ export class ServerApi {
     } catch (error) {
       if (!(error instanceof Malformed)) throw error;
       // A malformed request counts against the rate limit like any other.
-      authorize('read');
+      authorize('read', []);
       respond(envelope(badRequest(error.text), {}), 400);
     }
   }

@@ -3,6 +3,7 @@
  * are refused, never ignored.
  */
 
+import { PUBLISHERS, READERS, type Role } from '../../../api/auth/authenticator.js';
 import { validateChannelName } from '../../../core/channel-name.js';
 import { validateKey } from '../../../core/history/client/query.js';
 import type { PublishResult } from '../../../core/message.js';
@@ -24,7 +25,10 @@ import type { ServerDeps } from './deps.js';
 export type Done = (error: ErrorCode | null, result: Fields) => void;
 
 export interface ServerMethod {
-  readonly role: 'read' | 'write';
+  /** The caller needs one of these roles. */
+  readonly roles: readonly Role[];
+  /** Returns the channels of a request. If it is omitted or returns null, users with channel patterns are refused. */
+  channels?(request: Request): readonly string[] | null;
   readonly shape: Shape;
   run(mesh: ServerDeps, request: Request, done: Done): void;
 }
@@ -81,11 +85,20 @@ const PUBLICATION: Shape = {
 /** Maximum number of channels in one response. */
 const MAX_CHANNELS = 10_000;
 
+const ofChannel = ({ channel }: Request): string[] => [channel];
+const reading = { roles: READERS, channels: ofChannel };
+
 export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
-  publish: { role: 'write', shape: { channel: 'text', ...PUBLICATION }, run: publish },
-  broadcast: { role: 'write', shape: { channels: 'list', ...PUBLICATION }, run: broadcast },
+  publish: { roles: PUBLISHERS, channels: ofChannel, shape: { channel: 'text', ...PUBLICATION }, run: publish },
+  broadcast: {
+    roles: PUBLISHERS,
+    channels: (request) => request.channels,
+    shape: { channels: 'list', ...PUBLICATION },
+    run: broadcast,
+  },
   subscribe: {
-    role: 'write',
+    roles: ['write'],
+    channels: ofChannel,
     shape: {
       ...TARGET,
       channel: 'text',
@@ -100,7 +113,8 @@ export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
     run: subscribe,
   },
   unsubscribe: {
-    role: 'write',
+    roles: ['write'],
+    channels: ({ channel }) => (channel === '' ? null : [channel]),
     shape: { ...TARGET, channel: 'text' },
     run(mesh, { channel, user, client, session }, done) {
       const problem = channel === '' ? null : validateChannelName(channel);
@@ -108,9 +122,13 @@ export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
       sendControl(mesh, { act: 'unsubscribe', channel, user, client }, session, done);
     },
   },
-  disconnect: { role: 'write', shape: { ...TARGET, whitelist: 'list', disconnect: 'payload' }, run: disconnect },
+  disconnect: {
+    roles: ['write', 'sessions'],
+    shape: { ...TARGET, whitelist: 'list', disconnect: 'payload' },
+    run: disconnect,
+  },
   refresh: {
-    role: 'write',
+    roles: ['write'],
     shape: { ...TARGET, expired: 'flag', expire_at: 'number', info: 'payload' },
     run(mesh, { expired, expire_at, info, user, client, session }, done) {
       if (info !== null && info.json !== 'null') return done(notAvailable('info'), {});
@@ -121,15 +139,15 @@ export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
     },
   },
   history: {
-    role: 'read',
+    ...reading,
     shape: { channel: 'text', limit: 'number', since: 'position', reverse: 'flag' },
     run: readHistory,
   },
-  history_remove: { role: 'write', shape: { channel: 'text' }, run: removeHistory },
-  presence: { role: 'read', shape: { channel: 'text' }, run: readPresence },
-  presence_stats: { role: 'read', shape: { channel: 'text' }, run: readPresenceStats },
-  channels: { role: 'read', shape: { pattern: 'text' }, run: channels },
-  info: { role: 'read', shape: {}, run: info },
+  history_remove: { roles: ['write'], channels: ofChannel, shape: { channel: 'text' }, run: removeHistory },
+  presence: { ...reading, shape: { channel: 'text' }, run: readPresence },
+  presence_stats: { ...reading, shape: { channel: 'text' }, run: readPresenceStats },
+  channels: { roles: ['read'], channels: ({ pattern }) => [pattern || '*'], shape: { pattern: 'text' }, run: channels },
+  info: { roles: ['read'], shape: {}, run: info },
 };
 
 /** Returns the payload to publish, or an error if the request is invalid. */
@@ -241,7 +259,7 @@ function channels(mesh: ServerDeps, { pattern }: Request, done: Done): void {
   if (problem !== null) return done(badRequest(`pattern: ${problem}`), {});
   mesh.channels(pattern, MAX_CHANNELS, ({ channels: found, next }) => {
     if (next !== null) {
-      const text = `more than ${MAX_CHANNELS} channels match; use a narrower pattern, or page through GET /v1/channels`;
+      const text = `more than ${MAX_CHANNELS} channels match; use a narrower pattern, or page through /v2/channels.list`;
       return done({ ...ERRORS.limitExceeded, message: text }, {});
     }
     const entries = found.map(({ channel, subscribers }) => [channel, { num_clients: subscribers }] as const);

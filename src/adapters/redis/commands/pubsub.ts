@@ -1,9 +1,11 @@
 /** The publish and subscribe commands, and PUBSUB. */
 import { isUtf8 } from 'node:buffer';
+import { PUBLISHERS, READERS } from '../../../api/auth/authenticator.js';
 import { validateChannelName } from '../../../core/channel-name.js';
 import type { PublishResult } from '../../../core/message.js';
 import { forEachBatched } from '../../../runtime/for-each-batched.js';
 import { bytesOf, nameOf } from '../channel-escaping.js';
+import { Glob } from '../glob.js';
 import type { Kind } from '../push-cache.js';
 import { failure, Push, type Reply } from '../resp/encoder.js';
 import { BATCH_SIZE } from '../subscriptions.js';
@@ -135,16 +137,41 @@ const HELP = [
   'SHARDCHANNELS [<pattern>], SHARDNUMSUB [<channel> ...]: Like CHANNELS and NUMSUB, for shard channels.',
 ];
 
-const common = { allowedWhileSubscribed: true, role: 'read' } as const;
+const namesFrom =
+  (first: number) =>
+  (request: readonly Buffer[]): string[] =>
+    request.slice(first).map(nameOf);
+
+/** Returns mesh patterns that match at least the channels of the Redis globs. */
+const globsFrom =
+  (first: number) =>
+  (request: readonly Buffer[]): string[] =>
+    request.slice(first).map((glob) => new Glob(glob).coarse);
+
+function queriedChannels(request: readonly Buffer[]): string[] | null {
+  const subcommand = request[1].toString().toLowerCase();
+  if (subcommand.endsWith('numsub')) return namesFrom(2)(request);
+  return subcommand.endsWith('channels') && request.length === 3 ? globsFrom(2)(request) : null;
+}
+
+const publishing = {
+  role: PUBLISHERS,
+  isConcurrent: true,
+  channels: (request: readonly Buffer[]) => [nameOf(request[1])],
+  run: publish,
+};
+/** Unsubscribing reveals nothing about a channel, so only the subscribe commands override `channels`. */
+const common = { allowedWhileSubscribed: true, role: READERS, channels: () => [] } as const;
 export const PUBSUB: readonly Command[] = [
-  { name: 'publish', arity: 3, role: 'write', isConcurrent: true, run: publish },
-  { name: 'spublish', arity: 3, role: 'write', isConcurrent: true, keys: 'first', run: publish },
-  { name: 'eval', arity: -3, role: 'write', run: evaluate },
+  { name: 'publish', arity: 3, ...publishing },
+  { name: 'spublish', arity: 3, ...publishing, keys: 'first' },
+  { name: 'eval', arity: -3, role: PUBLISHERS, channels: namesFrom(4), run: evaluate },
   {
     name: 'subscribe',
     arity: -2,
     ...common,
     subscribes: 'channel',
+    channels: namesFrom(1),
     run: (...call) => subscribe('channel', 'subscribe', ...call),
   },
   {
@@ -152,6 +179,7 @@ export const PUBSUB: readonly Command[] = [
     arity: -2,
     ...common,
     subscribes: 'pattern',
+    channels: globsFrom(1),
     run: (...call) => subscribe('pattern', 'psubscribe', ...call),
   },
   {
@@ -159,6 +187,7 @@ export const PUBSUB: readonly Command[] = [
     arity: -2,
     ...common,
     subscribes: 'shard',
+    channels: namesFrom(1),
     keys: 'all',
     run: (...call) => subscribe('shard', 'ssubscribe', ...call),
   },
@@ -171,5 +200,5 @@ export const PUBSUB: readonly Command[] = [
     keys: 'all',
     run: (...call) => unsubscribe('shard', 'sunsubscribe', ...call),
   },
-  { name: 'pubsub', arity: -2, role: 'read', run: query },
+  { name: 'pubsub', arity: -2, role: 'read', channels: queriedChannels, run: query },
 ];

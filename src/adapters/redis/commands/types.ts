@@ -1,6 +1,6 @@
 /** The interfaces between commands and the client that sends them. commands/index.ts lists the commands. */
 
-import type { Principal, Role } from '../../../api/auth/authenticator.js';
+import type { Principal, Roles } from '../../../api/auth/authenticator.js';
 import type { Endpoint } from '../../../net/address.js';
 import type { RedisDeps } from '../deps.js';
 import type { PubSubQueries } from '../pubsub-queries.js';
@@ -18,8 +18,13 @@ export interface Command {
   readonly name: string;
   /** The number of arguments, including the name. A negative value is a minimum. */
   readonly arity: number;
-  /** The required role, or null if none is required. */
-  readonly role: Role | null;
+  /** The role, or roles of which the client needs one. Null if none is required. */
+  readonly role: Roles | null;
+  /**
+   * Returns the channels and patterns that the request concerns. If it is omitted or returns null, a command with a
+   * role is refused for users with channel patterns.
+   */
+  channels?(request: readonly Buffer[]): readonly string[] | null;
   /** Runs concurrently with other such commands instead of waiting for them. */
   readonly isConcurrent?: boolean;
   /** Allowed before authentication. */
