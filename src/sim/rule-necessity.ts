@@ -57,6 +57,7 @@ const DURABLE_CHOICE_OF: Readonly<Record<DurableRule, DurableChoice>> = {
   'durable-own-running-time': { profile: 'foreign', nodes: 3 },
   'durable-check-after-cut': { profile: 'gateways', nodes: 3 },
   'durable-dead-letter-epoch': { profile: 'restores', nodes: 4, consumers: true },
+  'durable-request-once': { profile: 'repeats', nodes: 3 },
 };
 
 /** The seed at which the search starts for each rule. It is known to fail quickly without the rule. */
@@ -107,6 +108,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'durable-own-running-time': 5,
   'durable-check-after-cut': 3,
   'durable-dead-letter-epoch': 22,
+  'durable-request-once': 1,
 };
 
 /** The invariant that each rule protects. A seed proves the rule only if this invariant is the first to be violated. */
@@ -159,6 +161,7 @@ export const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
   'durable-own-running-time': 'a leased message has one worker',
   'durable-check-after-cut': 'convergence',
   'durable-dead-letter-epoch': 'convergence',
+  'durable-request-once': 'a leased message has one worker',
 };
 
 export interface RuleProof {

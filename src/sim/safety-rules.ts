@@ -91,6 +91,7 @@ export const RULES = {
     without: 'a node that was cut off does not check its subscribed channels for missed messages',
   },
   'durable-dead-letter-epoch': { rule: 'consumers 5', without: 'the idempotency key of a dead letter has no epoch' },
+  'durable-request-once': { rule: 'consumers 6', without: 'a release takes effect again when its node repeats it' },
 } as const;
 
 export type SafetyRule = keyof typeof RULES;

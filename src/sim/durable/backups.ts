@@ -25,6 +25,7 @@ export class Backups {
     private readonly cluster: DurableCluster,
     private readonly timers: FaultTimers,
     private readonly random: SeededRandom,
+    private readonly firstChannel: string,
   ) {}
 
   /** Copies the stores one after another. The backup is discarded if the membership changes meanwhile. */
@@ -43,7 +44,10 @@ export class Backups {
         this.latest = backup;
         then();
       };
-      copy(this.random.shuffle(cluster.sites.filter((site) => cluster.isUp(site))));
+      const sites = this.random.shuffle(cluster.sites.filter((site) => cluster.isUp(site)));
+      // The copies of a channel and of its dead letters are furthest apart if the channel's replicas come first.
+      const rank = ({ disk }: DurableSite): number => (disk.logs.has(this.firstChannel) ? 0 : 1);
+      copy(this.random.chance(0.5) ? sites : sites.sort((a, b) => rank(a) - rank(b)));
     });
   }
 

@@ -71,7 +71,7 @@ export class DurableNemesis {
     this.idleTime = new IdleTime(scenario, cluster, workload, this.random);
     this.rollout = new Rollout(cluster, workload, this.timers, this.random, report);
     this.foreignNode = new ForeignNode(cluster, this.timers, this.random);
-    this.backups = new Backups(cluster, this.timers, this.random);
+    this.backups = new Backups(cluster, this.timers, this.random, scenario.channels[0]?.name ?? '');
   }
 
   /** Starts the first nodes. In most runs, the faults begin once those nodes have formed a cluster. */

@@ -1,5 +1,6 @@
 /** The deliberately wrong variants of durable history, one for each of its safety rules (see world/sim-mesh.ts). */
 
+import type { Stamps } from '../../core/history/consumers/repeats.js';
 import type { RosterUpdate } from '../../core/history/durable/roster/roster-coordinator.js';
 import type { NodeState } from '../../core/history/durable/roster/roster-plan.js';
 import type { StorageNode } from '../../core/history/durable/storage-node.js';
@@ -33,12 +34,20 @@ const NODE_OVERRIDES = {
     override(history, 'publish', (publish) => (message, rule, key, done) => {
       return publish(message, rule, key?.replace(/^(dead-.*-)\w+-\w+:/, '$1'), done);
     }),
+  'durable-request-once': ({ consumers }) =>
+    override((consumers as unknown as ConsumerInternals).client.stamps, 'begin', (begin) => (id) => ({
+      stamp: () => begin(id).stamp(),
+      end: () => {},
+    })),
 } satisfies Partial<Record<DurableRule, (history: History) => void>>;
 
 type NodeRule = keyof typeof NODE_OVERRIDES;
 type StorageRule = Exclude<DurableRule, NodeRule>;
 
 /** The private members that the overrides use. */
+interface ConsumerInternals {
+  readonly client: { readonly stamps: Stamps };
+}
 interface ClockInternals {
   countOutage(ms: number): void;
 }

@@ -40,8 +40,10 @@ export class Workers {
     private readonly settings: Pick<PullOptions, 'maxAttempts' | 'deadLetterChannel'> = {},
   ) {
     this.id = { channel: model.log.channel.name, user: '', name: model.name };
-    this.usesTokens = clients.random.chance(0.5);
-    this.successShare = clients.random.pick([0.2, 0.6]);
+    // A repeated request is most harmful if it is a release without a token.
+    const hasRepeats = clients.stage.scenario.profile === 'repeats';
+    this.usesTokens = clients.random.chance(hasRepeats ? 0.2 : 0.5);
+    this.successShare = hasRepeats ? 0.2 : clients.random.pick([0.2, 0.6]);
   }
 
   /** Returns the time until which a lease certainly lasts if it is requested now. */
