@@ -42,6 +42,34 @@ export function openRequester(port) {
   });
 }
 
+/** Opens a connection whose `get(stream, subject)` reads up to 100 messages, and resolves with their number. */
+export async function openDirectGetter(port) {
+  const socket = connect({ port, host: '127.0.0.1', noDelay: true }).setEncoding('latin1');
+  let pending;
+  let input = '';
+  let count = 0;
+  socket.on('data', (text) => {
+    const lines = (input + text).split('\r\n');
+    input = lines.pop();
+    for (const line of lines) {
+      // The headers of a message have no status. Status 204 ends the batch.
+      if (line === 'NATS/1.0') count++;
+      else if (line.startsWith('NATS/1.0 204')) pending.resolve(count);
+      else if (line.startsWith('NATS/1.0 ')) pending.reject(new Error(`a read failed: ${line}`));
+      else if (line === 'PING') socket.write('PONG\r\n');
+    }
+  });
+  socket.write(`CONNECT {"verbose":false,"pedantic":false,"headers":true}\r\nSUB got 1\r\n`);
+  const get = (stream, subject) =>
+    new Promise((resolve, reject) => {
+      pending = { resolve, reject };
+      count = 0;
+      const request = `{"seq":1,"next_by_subj":"${subject}","batch":100}`;
+      socket.write(`PUB $JS.API.DIRECT.GET.${stream} got ${request.length}\r\n${request}\r\n`);
+    });
+  return { get, close: () => socket.destroy() };
+}
+
 const PULL_MESSAGES = 5000;
 
 /** Reads `count` messages from the start of a stream with a new pull consumer, and resolves with their number. */

@@ -29,6 +29,11 @@ export class Server {
     return cpuOfProcess(this.pid);
   }
 
+  /** The bytes that the process has sent to the disk, or has left in the page cache for it. */
+  writtenBytes() {
+    return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${this.pid}/io`, 'latin1'))[1]);
+  }
+
   /** Resident memory in bytes. */
   rss() {
     const pages = Number(readFileSync(`/proc/${this.pid}/statm`, 'latin1').split(' ')[1]);

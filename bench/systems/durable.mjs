@@ -1,8 +1,9 @@
 /**
  * Starts three nodes that sync every message to three disks, on lumesh or NATS JetStream. `writer()` opens a connection
  * with `send(channel, payload, id)`, `flush()` and `onResult(id, error, offset)`, where `channel` is a number.
+ * `reader()` opens one with `read(channel)`, which resolves with the number of messages that it has read.
  */
-import { openRequester } from '../clients/jetstream.mjs';
+import { openDirectGetter, openRequester } from '../clients/jetstream.mjs';
 import { RawClient, textFrame } from '../clients/websocket.mjs';
 import { until } from '../lib/fanout.mjs';
 import { startScript, temporaryFolder } from '../lib/process.mjs';
@@ -13,15 +14,16 @@ const NODES = 3;
 const TTL_SECONDS = 3600;
 
 /** Each channel retains `size` messages. `main` selects another build. */
-export async function startDurableLumesh(size, main) {
+export async function startDurableLumesh(size, main, historyBytes = 1e9) {
   const directories = Array.from({ length: NODES }, temporaryFolder);
   const history = JSON.stringify([{ channels: ['orders.*'], size, ttlSeconds: TTL_SECONDS, durable: true }]);
-  const settings = (node) => ({ main, history, historyBytes: 1e9, 'storage.directory': directories[node] });
+  const settings = (node) => ({ main, history, historyBytes, 'storage.directory': directories[node] });
   const lumesh = await startLumesh(NODES, settings);
   return {
     ...lumesh,
     directories,
     writer: () => openLumeshWriter(lumesh.apis[0]),
+    reader: () => openLumeshReader(lumesh.apis[0]),
     // A graceful stop would first try to transfer the history to the remaining nodes.
     stop: () => Promise.all(lumesh.servers.map((server) => server.stop('SIGKILL'))),
   };
@@ -47,6 +49,22 @@ export async function openLumeshWriter(port) {
   return writer;
 }
 
+async function openLumeshReader(port) {
+  const client = await RawClient.open({ port, path: '/ws/v1' });
+  let pending;
+  client.listen((_client, buffer, start, end) => {
+    const { E: error, r: result } = JSON.parse(buffer.toString('utf8', start, end));
+    if (error) pending.reject(new Error(`a read failed: ${error.m}`));
+    else pending.resolve(result.messages.length);
+  });
+  const read = (channel) =>
+    new Promise((resolve, reject) => {
+      pending = { resolve, reject };
+      client.write(textFrame(`{"m":"history","p":{"c":"orders.${channel}","limit":100},"i":1}`));
+    });
+  return { read, close: () => client.close() };
+}
+
 /** Divides the subjects among `streams` streams. The writer connects to the leader of the first one. */
 export async function startJetStream(size, streams) {
   const nats = await startNats(NODES, { jetStream: true });
@@ -54,7 +72,15 @@ export async function startJetStream(size, streams) {
   const leaders = [];
   for (let stream = 0; stream < streams; stream++) leaders.push(await createStream(admin, `orders${stream}`, size));
   admin.close();
-  return { ...nats, writer: () => openJetStreamWriter(nats.ports[leaders[0]], streams) };
+  const port = nats.ports[leaders[0]];
+  return {
+    ...nats,
+    writer: () => openJetStreamWriter(port, streams),
+    async reader() {
+      const { get, close } = await openDirectGetter(port);
+      return { read: (channel) => get(`orders${channel % streams}`, `orders${channel % streams}.${channel}`), close };
+    },
+  };
 }
 
 /** Returns the number of the stream's leader. It retries, because requests fail until the nodes have held an election. */
@@ -65,6 +91,7 @@ async function createStream(admin, name, size) {
     storage: 'file',
     num_replicas: NODES,
     max_msgs_per_subject: size,
+    allow_direct: true,
     max_age: TTL_SECONDS * 1e9,
   };
   let response = null;

@@ -13,6 +13,7 @@ const COMMITS = {
   '0.3.0': 'fddc799a2a2bfecf0e9c3214ab812300a9918c9f',
   '0.4.0': 'c5f6583fde5e214d661a00a929e47809d9941f6f',
   '0.5.0': '521cd71d68825681c4ef988f60f0c6908f547070',
+  '0.5.1': 'bd6251377da43abff7c47ac2a619c9ea42b44d38',
 };
 
 export type Release = keyof typeof COMMITS;
