@@ -204,11 +204,11 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   cleanup.add(metrics.loop.stop);
   const events = new EventLog(config.logging.events, options.onEvent);
   const log = events.wrap(options.log ?? createLog(config.logging, { node: nodeId }, metrics));
+  const limits = memoryLimits(config, memoryFor(options.processes ?? 1));
   // The store is opened before any port, because peers would connect and time out while it loads.
-  const store = await openDataDirectory(loaded, log, metrics, cleanup);
+  const store = await openDataDirectory(loaded, limits.historyBytes, log, metrics, cleanup);
   const clock = createClock();
   const random = createRandom();
-  const limits = memoryLimits(config, memoryFor(options.processes ?? 1));
   const unfinished = new InboundBudget(unfinishedBytes(config, limits), { log, meter: metrics });
   const budgets = createHeapBudgets(heapBytes(), { log, meter: metrics });
   const observer = new NodeObserver(metrics);

@@ -11,6 +11,7 @@ import { StartError } from './running-node.js';
 
 export async function openDataDirectory(
   loaded: Loaded,
+  historyBytes: number,
   log: Log,
   meter: Meter,
   cleanup: CleanupStack,
@@ -26,12 +27,22 @@ export async function openDataDirectory(
     throw new StartError(`cannot load classic-level, which storage.directory requires: ${message.split('\n', 1)[0]}`);
   });
   const { minFreeBytes, eraseSeconds } = config.storage;
-  const store = await openStore({ directory, minFreeBytes, eraseSeconds, log, meter }).catch((error: Error) => {
+  const options = { directory, minFreeBytes, eraseSeconds, ...storeMemory(historyBytes), log, meter };
+  const store = await openStore(options).catch((error: Error) => {
     throw error instanceof StorageError ? new StartError(error.message, { cause: error }) : error;
   });
   cleanup.add(() => store.close());
   await claimStore(directory, ownerOf(loaded), process.env, log);
   return store;
+}
+
+const MIB = 1_048_576;
+
+function storeMemory(historyBytes: number): { headCacheBytes: number; writeBufferBytes: number } {
+  return {
+    headCacheBytes: Math.min(1024 * MIB, Math.floor(historyBytes / 8)),
+    writeBufferBytes: Math.max(4 * MIB, Math.min(16 * MIB, Math.floor(historyBytes / 16))),
+  };
 }
 
 /** Describes the node in a way that does not depend on its `storage` settings. */

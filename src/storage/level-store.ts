@@ -17,13 +17,13 @@ import type { Database } from './files/database.js';
 import { damageOf, isClosed, isExpected, isOutOfDescriptors, type StorageError, storageError } from './files/errors.js';
 import type { Unlock } from './files/lock.js';
 import { markSuspect, unmarkBypassed, writeUncheckedStarts } from './files/marks.js';
-import { ChannelHandle, LogVersions } from './log/channel-handle.js';
+import { ChannelHandle, HeadSource } from './log/channel-handle.js';
 import { Committer } from './log/committer.js';
 import { LogReader } from './log/log-reader.js';
 import { copyOf, LogWriter } from './log/log-writer.js';
 import { SetAsideFile } from './log/set-aside.js';
 import { FileMonitor } from './maintenance/file-monitor.js';
-import { Maintenance, type MaintenanceOptions } from './maintenance/maintenance.js';
+import { Maintenance, type MaintenanceOptions, TRIM_SHARE } from './maintenance/maintenance.js';
 import { type BackupSource, type BackupSummary, encodePage, writeBackup } from './offline/backup.js';
 import { BackupFileReader } from './offline/backup-files.js';
 import type { ProgressReport } from './offline/progress.js';
@@ -36,6 +36,8 @@ import type { Totals } from './records/totals.js';
 /** `directory` is an absolute path. */
 export interface StoreOptions extends MaintenanceOptions {
   readonly meter: Meter;
+  /** The memory for the most recently written heads. */
+  readonly headCacheBytes?: number;
 }
 
 export interface OpenedDatabase extends Pick<Store, 'node' | 'wasDamaged' | 'wasBypassed'> {
@@ -59,7 +61,7 @@ export class LevelStore implements Store {
   readonly failed: Promise<void>;
   private resolveFailed: () => void = () => undefined;
   private readonly database: Database;
-  private readonly versions = new LogVersions();
+  private readonly heads: HeadSource;
   private readonly reader: LogReader;
   private readonly writer: LogWriter;
   private readonly committer: Committer;
@@ -78,11 +80,13 @@ export class LevelStore implements Store {
   ) {
     const { directory } = options;
     const { database, isVerified, hasHardLinks } = opened;
-    const { versions } = this;
+    const heads = new HeadSource(database, options.headCacheBytes);
+    const { versions } = heads;
     const fail = (error: unknown): void => this.fail('write to', error);
     const reserve = (bytes: number): Promise<void> | undefined => this.maintenance.reserve(bytes);
     this.directory = directory;
     this.database = database;
+    this.heads = heads;
     this.node = opened.node;
     this.wasDamaged = opened.wasDamaged;
     this.wasBypassed = opened.wasBypassed;
@@ -93,6 +97,7 @@ export class LevelStore implements Store {
     const reader = new LogReader(database);
     const committer = new Committer(database, opened.totals, {
       directory,
+      log: options.log,
       reserve,
       onWritten: (bytes) => this.maintenance.noteWritten(bytes),
       fail,
@@ -106,7 +111,7 @@ export class LevelStore implements Store {
         database,
         reader,
         committer,
-        versions,
+        heads,
         isVerified,
         hasHardLinks,
         fail: (error) => this.fail('read from', error),
@@ -126,6 +131,14 @@ export class LevelStore implements Store {
     return this.maintenance.space.isNearlyFull;
   }
 
+  get cacheBytes(): number {
+    return this.heads.cache.usedBytes;
+  }
+
+  get trimDelayMs(): number {
+    return TRIM_SHARE * this.options.eraseSeconds * 1000;
+  }
+
   /** The space on the file system that is available to this process. */
   get freeBytes(): number {
     return this.maintenance.space.bytes;
@@ -143,7 +156,7 @@ export class LevelStore implements Store {
   /** Throws `failure` if the read finds damage, because any result would be wrong. So does `findKey`. */
   open(channel: string): StoredChannel {
     try {
-      return new ChannelHandle(channel, this.database, this.versions);
+      return new ChannelHandle(channel, this.heads).loadAttachments();
     } catch (error) {
       throw this.failRead(error);
     }

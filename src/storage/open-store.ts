@@ -1,34 +1,17 @@
 /** Opens a data directory: locks it, then creates a store, recovers or converts the existing one, or replaces a damaged one. */
-import { access, constants, rename } from 'node:fs/promises';
+import { access, constants } from 'node:fs/promises';
 import { join } from 'node:path';
 import { openDatabase, openWithoutDiagnostics } from './files/database.js';
 import { isOutOfSpace, orIfFailed, StoreDamage, throwStorageError } from './files/errors.js';
-import {
-  checkRoom,
-  createDirectory,
-  namesIn,
-  removeDatabase,
-  removeTree,
-  renameSynced,
-  sizeOfFiles,
-  sync,
-  syncFiles,
-} from './files/files.js';
+import { checkRoom, createDirectory, namesIn, removeTree, renameSynced, sizeOfFiles, sync } from './files/files.js';
 import { holdsStore, NAMES, readFormat, removeLeftovers, writeMarker, writePendingFormat } from './files/layout.js';
 import { linkOrCopy, supportsHardLinks } from './files/links.js';
 import { lockDirectory } from './files/lock.js';
-import {
-  isMarkedSynced,
-  markSynced,
-  markVerified,
-  readSuspicion,
-  readUncheckedStarts,
-  writeUncheckedStarts,
-} from './files/marks.js';
+import { markSynced, markVerified, readSuspicion, readUncheckedStarts, writeUncheckedStarts } from './files/marks.js';
 import { LevelStore, type OpenedDatabase, type StoreOptions } from './level-store.js';
 import { moveDamagedStore } from './offline/damaged.js';
 import { convertFormat1 } from './offline/format-1/convert.js';
-import { deleteUnfinishedTables, recover } from './offline/recovery.js';
+import { adoptWorkingCopy, deleteUnfinishedTables, recover } from './offline/recovery.js';
 import { summarize } from './offline/verify.js';
 import { checkBatches, checkRecords } from './records/checks.js';
 import { readNode } from './records/node-record.js';
@@ -38,6 +21,8 @@ import { emptyTotals } from './records/totals.js';
 export interface OpenOptions extends StoreOptions {
   /** The size of the largest database that is verified completely before it is used. */
   readonly maxVerifiedBytes?: number;
+  /** The size of LevelDB's write buffer. A larger one means fewer compactions. */
+  readonly writeBufferBytes?: number;
 }
 
 type Contents = Pick<OpenedDatabase, 'totals' | 'isVerified'>;
@@ -94,7 +79,7 @@ async function prepare(options: OpenOptions): Promise<OpenedDatabase> {
   if (contents.isVerified) await markVerified(directory);
   const names = await namesIn(directory);
   const wasDamaged = contents.totals.records === 0 && names.includes(NAMES.damaged);
-  const database = await openWithoutDiagnostics(join(directory, NAMES.database));
+  const database = await openWithoutDiagnostics(join(directory, NAMES.database), options.writeBufferBytes);
   try {
     // LevelDB does not sync the directory after it switches to a new manifest.
     await sync(database.location);
@@ -130,8 +115,7 @@ async function recoverInPlace({
   log,
   maxVerifiedBytes = MAX_VERIFIED_BYTES,
 }: OpenOptions): Promise<Contents> {
-  const pathOf = (name: string): string => join(directory, name);
-  const [database, previous, workingCopy] = [NAMES.database, NAMES.previousDatabase, NAMES.pendingDatabase].map(pathOf);
+  const [database, workingCopy] = [NAMES.database, NAMES.pendingDatabase].map((name) => join(directory, name));
   const [suspicion, uncheckedStarts] = [await readSuspicion(directory), await readUncheckedStarts(directory)];
   const isLarge = (await sizeOfFiles(database, maxVerifiedBytes)) > maxVerifiedBytes;
   const isVerified = !isLarge || suspicion !== null || uncheckedStarts >= MAX_UNCHECKED_STARTS;
@@ -147,13 +131,7 @@ async function recoverInPlace({
   );
   if (suspicion !== null)
     log.warn('the store is intact despite an earlier error; check the disk and the memory', { reason: suspicion });
-  // Syncing thousands of tables would take seconds.
-  const areTablesSynced = await isMarkedSynced(database);
-  await syncFiles(workingCopy, (name) => !(areTablesSynced && name.endsWith('.ldb')));
-  await sync(pathOf(NAMES.format));
-  await rename(database, previous);
-  await renameSynced(workingCopy, database);
-  await removeDatabase(previous);
+  await adoptWorkingCopy(directory);
   return { totals, isVerified };
 }
 

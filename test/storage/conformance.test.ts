@@ -71,6 +71,7 @@ const ROSTER: Roster = {
   rules: '[]',
   followsBypass: true,
   diverged: ['2'],
+  losslessSince: 5,
 };
 
 /** Records with empty, typical and extreme values in each field. */

@@ -162,11 +162,11 @@ export class Model {
           lastOffset = add.from + add.entries.length - 1;
         }
       }
-      if (below(5) === 0)
+      while (below(3) === 0)
         operations.push({
           kind: 'attach',
-          name: `n${below(2)}`,
-          value: below(2) === 0 ? null : Uint8Array.of(below(9)),
+          name: `n${below(3)}`,
+          value: below(2) === 0 ? null : new Uint8Array(below(3) === 0 ? 5000 : 1).fill(below(9)),
         });
       firstOffset = Math.max(1, firstOffset + (below(12) === 0 ? -below(8) : below(6)));
       return [this.change(store, name, operations, { firstOffset })];

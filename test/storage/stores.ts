@@ -45,12 +45,20 @@ export function logTo(lines: LogLine[]): Log {
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
 }
 
-type Settings = Partial<Pick<OpenOptions, 'minFreeBytes' | 'eraseSeconds' | 'maxVerifiedBytes'>>;
+type Settings = Partial<Pick<OpenOptions, 'minFreeBytes' | 'eraseSeconds' | 'maxVerifiedBytes' | 'headCacheBytes'>>;
 
 /** Opens a real store. Its log lines are appended to `lines`. */
 export function open(directory: string, lines: LogLine[] = [], settings: Settings = {}): Promise<LevelStore> {
   const meter = { count: () => undefined, observe: () => undefined };
-  return openStore({ directory, minFreeBytes: 1, eraseSeconds: 600, ...settings, log: logTo(lines), meter });
+  return openStore({
+    directory,
+    minFreeBytes: 1,
+    eraseSeconds: 600,
+    headCacheBytes: 1024,
+    ...settings,
+    log: logTo(lines),
+    meter,
+  });
 }
 
 /** Opens a store, reads it and closes it. */

@@ -204,6 +204,8 @@ export class SimStore implements Store {
   readonly node: NodeRecord | null;
   readonly wasDamaged: boolean;
   readonly wasBypassed: boolean;
+  readonly cacheBytes = 0;
+  readonly trimDelayMs = 6000;
   private isWriting = false;
 
   constructor(

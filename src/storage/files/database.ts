@@ -7,7 +7,7 @@ export type Database = ClassicLevel<Buffer, Buffer>;
 
 /** The limit of LevelDB's table cache. It maps tables into memory, so they use neither descriptors nor anonymous memory. */
 const MAX_OPEN_FILES = 266;
-/** The size of the block cache, and of each of the two tables that LevelDB builds in memory. */
+/** The size of the block cache, and the default size of each of the two tables that LevelDB builds in memory. */
 const BUFFER_BYTES = 4_194_304;
 /** LevelDB makes one system call to write each block of a table. It reads a mapped block without copying it. */
 const BLOCK_BYTES = 32_768;
@@ -20,7 +20,10 @@ export interface Table {
   readonly firstKey: Buffer;
 }
 
-export async function openDatabase(path: string, { createIfMissing = false } = {}): Promise<Database> {
+export async function openDatabase(
+  path: string,
+  { createIfMissing = false, writeBufferBytes = BUFFER_BYTES } = {},
+): Promise<Database> {
   const database: Database = new ClassicLevel(path, {
     createIfMissing,
     keyEncoding: 'buffer',
@@ -29,7 +32,7 @@ export async function openDatabase(path: string, { createIfMissing = false } = {
     compression: false,
     maxOpenFiles: MAX_OPEN_FILES,
     cacheSize: BUFFER_BYTES,
-    writeBufferSize: BUFFER_BYTES,
+    writeBufferSize: writeBufferBytes,
     blockSize: BLOCK_BYTES,
   });
   await database.open();
@@ -40,10 +43,10 @@ export async function openDatabase(path: string, { createIfMissing = false } = {
  * Opens a database that has just been closed, for long-term use. LevelDB's diagnostic file, LOG, would grow with every
  * compaction, and no option disables it. LevelDB does without it if it can neither rename nor open that path.
  */
-export async function openWithoutDiagnostics(path: string): Promise<Database> {
+export async function openWithoutDiagnostics(path: string, writeBufferBytes?: number): Promise<Database> {
   await rename(join(path, 'LOG'), join(path, 'LOG.old'));
   await mkdir(join(path, 'LOG'));
-  return openDatabase(path);
+  return openDatabase(path, { writeBufferBytes });
 }
 
 /** Returns the tables that a database uses, by level and then by key. */

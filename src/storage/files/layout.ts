@@ -3,8 +3,9 @@ import { join } from 'node:path';
 import { StorageError, StoreDamage } from './errors.js';
 import { namesIn, numberFileText, readNumberFile, removeTree, renameSynced, sync, writeSynced } from './files.js';
 
-/** The format that this release writes. It converts earlier formats when it starts. */
+/** The format of a new or converted store. A store gets the latest format only when it needs it, which eases rollbacks. */
 const FORMAT_VERSION = 2;
+export const LATEST_FORMAT = 3;
 
 export const NAMES = {
   format: 'lumesh.format',
@@ -18,7 +19,7 @@ export const NAMES = {
   pendingDatabase: 'db.new',
   /** The database while its recovered successor is being renamed into place. */
   previousDatabase: 'db.old',
-  /** The database in format 2 during a conversion or downgrade. It is the current one if the format file says 2. */
+  /** The database in format 2 during a conversion or downgrade. It is the current one unless the format file says 1. */
   format2Database: 'db.v2',
   /** A database in format 1 that a downgrade is writing. It can be deleted at any start. */
   format1Database: 'db.v1',
@@ -62,9 +63,9 @@ export async function holdsStore(directory: string): Promise<boolean> {
 /** Returns the format version. Throws a StorageError if it is newer, and StoreDamage if the file is missing or altered. */
 export async function readFormat(directory: string): Promise<number> {
   const version = await readNumberFile(join(directory, NAMES.format), FORMAT_LABEL);
-  if (version <= FORMAT_VERSION) return version;
+  if (version <= LATEST_FORMAT) return version;
   throw new StorageError(
-    `it has storage format ${version}, but this release reads only formats 1 to ${FORMAT_VERSION}; run a newer release of lumesh`,
+    `it has storage format ${version}, but this release reads only formats 1 to ${LATEST_FORMAT}; run a newer release of lumesh`,
   );
 }
 
@@ -99,7 +100,7 @@ export async function currentDatabase(directory: string): Promise<string | null>
     error instanceof StoreDamage ? null : Promise.reject(error),
   );
   const candidates: string[] = [NAMES.database, NAMES.previousDatabase];
-  if (format === 2) candidates.unshift(NAMES.format2Database);
+  if (format !== null && format >= 2) candidates.unshift(NAMES.format2Database);
   else if (format === null) candidates.push(NAMES.format2Database);
   const name = candidates.find((one) => names.includes(one));
   return name === undefined ? null : join(directory, name);

@@ -2,10 +2,11 @@
 import type { Head, StoredChannel } from '../../core/history/durable/model/store.js';
 import type { Database } from '../files/database.js';
 import { StoreDamage } from '../files/errors.js';
-import { ByteReader } from '../records/bytes.js';
+import { readAttachments } from '../records/attachments.js';
 import { decodeHead, type HeadRecord, retainedBytes } from '../records/head-record.js';
-import { attachmentsKey, headKey } from '../records/keys.js';
+import { headKey } from '../records/keys.js';
 import { type Footprint, footprintOf, getRecord } from '../records/records.js';
+import { HeadCache } from './head-cache.js';
 
 const NO_ATTACHMENTS: ReadonlyMap<string, Uint8Array> = new Map();
 const VERSION_SLOTS = 65_536;
@@ -27,9 +28,28 @@ export class LogVersions {
   }
 }
 
+/** Reads head records, for all handles of one database. */
+export class HeadSource {
+  readonly versions = new LogVersions();
+  /** Has the heads of the batch in flight too. Every write of a head must update it. */
+  readonly cache: HeadCache;
+
+  constructor(
+    readonly database: Database,
+    cacheBytes = 0,
+  ) {
+    this.cache = new HeadCache(cacheBytes);
+  }
+
+  read(key: Buffer): Buffer | undefined {
+    return this.cache.get(key) ?? getRecord(this.database, key);
+  }
+}
+
 export class ChannelHandle implements StoredChannel {
   readonly head: Head | null;
-  readonly attachments: ReadonlyMap<string, Uint8Array>;
+  /** Empty until `loadAttachments` is called. */
+  attachments = NO_ATTACHMENTS;
   readonly key: Buffer;
   /** The head record after the last batch that used this handle. Both are null if the channel is not stored. */
   record: HeadRecord | null = null;
@@ -39,13 +59,11 @@ export class ChannelHandle implements StoredChannel {
 
   constructor(
     readonly channel: string,
-    private readonly database: Database,
-    private readonly versions: LogVersions,
+    readonly source: HeadSource,
   ) {
     this.key = headKey(channel);
     this.load();
     this.head = this.record?.head ?? null;
-    this.attachments = this.record?.hasAttachments ? this.readAttachments().attachments : NO_ATTACHMENTS;
   }
 
   get bytes(): number {
@@ -58,28 +76,24 @@ export class ChannelHandle implements StoredChannel {
 
   /** Reads the head record again if a sweep may have changed it. No batch may be in flight. */
   refresh(): void {
-    if (this.logId !== 0 && this.version !== this.versions.of(this.logId)) this.load();
+    if (this.logId !== 0 && this.version !== this.source.versions.of(this.logId)) this.load();
   }
 
-  /** Reads the attachments, which the channel must have. */
-  readAttachments(): { attachments: Map<string, Uint8Array>; footprint: Footprint } {
-    const value = getRecord(this.database, attachmentsKey(this.channel));
-    if (value === undefined)
-      throw new StoreDamage(
-        `the state that is stored with ${JSON.stringify(this.channel)}, such as its consumers, is missing`,
-      );
-    const pairs = new ByteReader(value).list((reader) => [reader.text(), reader.bytes()] as const);
-    return { attachments: new Map(pairs), footprint: footprintOf(value) };
+  /** No batch in flight may change the attachments. */
+  loadAttachments(): this {
+    const layout = this.record?.attachments ?? 'none';
+    if (layout !== 'none') this.attachments = readAttachments(this.source.database, this.channel, layout);
+    return this;
   }
 
   private load(): void {
-    const value = getRecord(this.database, this.key);
+    const value = this.source.read(this.key);
     if (value === undefined) {
       if (this.record === null) return;
       throw new StoreDamage(`the metadata of ${JSON.stringify(this.channel)} is missing`);
     }
     this.record = decodeHead(value);
     this.footprint = footprintOf(value);
-    this.version = this.versions.of(this.logId);
+    this.version = this.source.versions.of(this.logId);
   }
 }

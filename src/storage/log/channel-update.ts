@@ -1,9 +1,10 @@
 /** Turns the changes of one channel into records of a batch. */
 import type { EntryRecord, Head, OffsetRange } from '../../core/history/durable/model/store.js';
+import { type AttachmentChanges, type AttachmentLayout, AttachmentUpdate } from '../records/attachments.js';
 import { type Chunk, chunkEnd, writeChunk } from '../records/chunk.js';
 import { type HeadRecord, type LogState, retainedBytes, retainedEntries, writeHead } from '../records/head-record.js';
 import { IndexUpdate } from '../records/key-index.js';
-import { attachmentsKey, chunkKey, droppedKey, trimmedKey } from '../records/keys.js';
+import { chunkKey, droppedKey, trimmedKey } from '../records/keys.js';
 import { newValue, type RecordBatch } from '../records/record-batch.js';
 import { emptyFootprintOf, footprintOf } from '../records/records.js';
 import type { Totals } from '../records/totals.js';
@@ -14,7 +15,7 @@ export class ChannelUpdate implements LogState {
   storedEntries: number;
   chunkBytes: number;
   isTrimmed: boolean;
-  private hasAttachments: boolean;
+  private attachments: AttachmentLayout;
   private index: IndexUpdate | null = null;
 
   /** The handle must be up to date. `finish` must be called last. */
@@ -27,7 +28,7 @@ export class ChannelUpdate implements LogState {
     this.storedEntries = record?.storedEntries ?? 0;
     this.chunkBytes = record?.chunkBytes ?? 0;
     this.isTrimmed = record?.isTrimmed ?? false;
-    this.hasAttachments = record?.hasAttachments ?? false;
+    this.attachments = record?.attachments ?? 'none';
   }
 
   /** Leaves the whole log to the sweeper. It must precede the other changes. */
@@ -67,22 +68,12 @@ export class ChannelUpdate implements LogState {
       if (entries[i].key !== '') this.indexUpdate().add(entries[i].key, from + i);
   }
 
-  /** Sets attachments, and removes those whose value is null. Null in place of the map removes them all. */
-  attach(changes: ReadonlyMap<string, Uint8Array | null> | null): void {
-    const stored = this.hasAttachments ? this.handle.readAttachments() : null;
-    const attachments = new Map(changes === null ? [] : stored?.attachments);
-    for (const [name, value] of changes ?? []) {
-      if (value !== null) attachments.set(name, value);
-      // The old record must be erased like a removed one.
-      else if (attachments.delete(name)) this.batch.totals.removedBytes += name.length + 1;
-    }
-    const key = attachmentsKey(this.handle.channel);
-    this.hasAttachments = attachments.size > 0;
-    if (this.hasAttachments) {
-      const writer = newValue().number(attachments.size);
-      for (const [name, value] of attachments) writer.text(name).bytes(value);
-      this.batch.put(key, writer, stored?.footprint ?? null);
-    } else if (stored !== null) this.batch.remove(key, stored.footprint);
+  attach(changes: AttachmentChanges): void {
+    this.attachments = this.attachmentUpdate().apply(changes);
+  }
+
+  joinAttachments(): void {
+    this.attachments = this.attachmentUpdate().join();
   }
 
   /** Writes the head, or deletes the channel if it is null, and updates the handle. */
@@ -92,15 +83,18 @@ export class ChannelUpdate implements LogState {
     this.noteTrimmed(head !== null && this.storedEntries > retainedEntries(head));
     if (handle.record !== null) countHead(batch.totals, handle.record, -1);
     if (head === null) {
-      if (this.hasAttachments) this.attach(null);
+      if (this.attachments !== 'none') this.attachmentUpdate().removeAll();
+      handle.source.cache.delete(handle.key);
       if (handle.footprint !== null) batch.remove(handle.key, handle.footprint);
       handle.record = null;
       handle.footprint = null;
       return;
     }
-    const { logId, storedEntries, chunkBytes, isTrimmed, hasAttachments } = this;
-    handle.record = { logId, storedEntries, chunkBytes, isTrimmed, hasAttachments, head };
-    handle.footprint = batch.put(handle.key, writeHead(newValue(), handle.record), handle.footprint);
+    const { logId, storedEntries, chunkBytes, isTrimmed, attachments } = this;
+    handle.record = { logId, storedEntries, chunkBytes, isTrimmed, attachments, head };
+    const value = writeHead(newValue(), handle.record);
+    handle.footprint = batch.put(handle.key, value, handle.footprint);
+    handle.source.cache.set(handle.key, value.view());
     countHead(batch.totals, handle.record, 1);
   }
 
@@ -123,6 +117,10 @@ export class ChannelUpdate implements LogState {
     this.storedEntries += entries;
     this.chunkBytes += bytes;
     this.batch.totals.chunkBytes += bytes;
+  }
+
+  private attachmentUpdate(): AttachmentUpdate {
+    return new AttachmentUpdate(this.batch, this.handle.channel, this.attachments);
   }
 
   private indexUpdate(): IndexUpdate {

@@ -1,13 +1,15 @@
 /** Writes batches one at a time, advances the marker behind them, and detects writes that stall. */
+import type { Log } from '../../core/ports.js';
 import { Fifo } from '../../core/util/fifo.js';
 import type { Database } from '../files/database.js';
 import { isOutOfDescriptors, StorageError } from '../files/errors.js';
-import { writeMarker } from '../files/layout.js';
+import { LATEST_FORMAT, readFormat, writeFormat, writeMarker } from '../files/layout.js';
 import { RecordBatch, type RecordObserver } from '../records/record-batch.js';
 import type { Totals } from '../records/totals.js';
 
 export interface CommitterOptions {
   readonly directory: string;
+  readonly log: Log;
   /** Accounts for a write. Returns a promise if it has to wait, which rejects if the disk has no room. */
   reserve(bytes: number): Promise<void> | undefined;
   onWritten(bytes: number): void;
@@ -32,6 +34,7 @@ export class Committer {
   private markerWrite: Promise<void> | undefined;
   private markedBatch: number;
   private hasFailed = false;
+  private hasFormat3 = false;
   /** The core, the sweeper, the scrubber and the compactor each wait for at most one turn. */
   private readonly waiting = new Fifo<() => void>();
 
@@ -111,6 +114,19 @@ export class Committer {
     return this.markerWrite;
   }
 
+  /** The format file changes first, so that an earlier release never opens records that it does not know. */
+  private async raiseFormat(): Promise<void> {
+    const { directory, log } = this.options;
+    if ((await readFormat(directory)) < LATEST_FORMAT) {
+      await writeFormat(directory, LATEST_FORMAT);
+      log.info(
+        'the store now has format 3, because a channel has many consumers; before a rollback to release 0.5, run lumesh storage downgrade --format 2',
+        { directory },
+      );
+    }
+    this.hasFormat3 = true;
+  }
+
   private async write(fill: Fill, written?: () => void): Promise<void> {
     if (this.isStopped) return;
     this.batchTick = this.ticks;
@@ -120,6 +136,7 @@ export class Committer {
       if (reading !== undefined) await reading;
       const reclaiming = this.options.reserve(batch.bytes);
       if (reclaiming !== undefined) await reclaiming;
+      if (batch.needsFormat3 && !this.hasFormat3) await this.raiseFormat();
       await batch.write();
       this.totals = batch.totals;
       written?.();

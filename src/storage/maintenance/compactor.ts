@@ -28,7 +28,7 @@ const SLICE_BYTES = 32 * MIB;
 const MAX_WRITTEN_PER_SLICE = 16 * MIB;
 /** Before a slice, LevelDB has up to this long to reduce levels 0 and 1, which every slice merges, to this size. */
 const CATCH_UP_MS = 5000;
-const MAX_UPPER_BYTES = 32 * MIB;
+const MAX_UPPER_BYTES = 64 * MIB;
 const POLL_MS = 100;
 /** No key ends with these bytes, because UTF-8 has no byte 0xff and the keys that end with a number are shorter. */
 const UNUSED_SUFFIX = Buffer.alloc(17, 0xff).fill(0, 0, 1);

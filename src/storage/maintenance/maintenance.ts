@@ -3,7 +3,7 @@ import type { Log } from '../../core/ports.js';
 import type { Database } from '../files/database.js';
 import { isOutOfDescriptors, StorageError } from '../files/errors.js';
 import { writeUncheckedStarts } from '../files/marks.js';
-import type { LogVersions } from '../log/channel-handle.js';
+import type { HeadSource } from '../log/channel-handle.js';
 import type { Committer } from '../log/committer.js';
 import type { LogReader } from '../log/log-reader.js';
 import { Compactor } from './compactor.js';
@@ -23,13 +23,16 @@ export interface MaintenanceDeps {
   readonly database: Database;
   readonly reader: LogReader;
   readonly committer: Committer;
-  readonly versions: LogVersions;
+  readonly heads: HeadSource;
   /** True if this start has verified the whole store. */
   readonly isVerified: boolean;
   /** False if a start has to copy the database. */
   readonly hasHardLinks: boolean;
   fail(error: unknown): void;
 }
+
+/** The share of `eraseSeconds` for which the core may delay a removal. The store's own delay is the rest. */
+export const TRIM_SHARE = 0.1;
 
 const MIB = 1_048_576;
 /** The space that a start needs for LevelDB's manifests and other small files. */
@@ -63,11 +66,11 @@ export class Maintenance {
     private readonly deps: MaintenanceDeps,
     private readonly options: MaintenanceOptions,
   ) {
-    const { database, reader, committer, versions, isVerified } = deps;
+    const { database, reader, committer, heads, isVerified } = deps;
     const { directory, minFreeBytes, log } = options;
     this.space = new FreeSpace(directory, minFreeBytes, log, () => this.compactor.workingBytes + this.copyBytes);
     this.compactor = new Compactor(database, this.space, log);
-    this.sweeper = new Sweeper(database, reader, committer, versions);
+    this.sweeper = new Sweeper(database, reader, committer, heads);
     this.scrubber = new Scrubber(database, reader.queue, committer);
     this.areTablesChecked = isVerified;
     this.scrubAt = isVerified ? performance.now() + SCRUB_INTERVAL_MS : 0;
@@ -105,7 +108,7 @@ export class Maintenance {
   noteWritten(bytes: number): void {
     this.compactor.noteWritten(bytes);
     if (this.eraseAt === Number.POSITIVE_INFINITY && this.hasGarbage)
-      this.eraseAt = performance.now() + this.options.eraseSeconds * 1000;
+      this.eraseAt = performance.now() + (1 - TRIM_SHARE) * this.options.eraseSeconds * 1000;
   }
 
   /** Starts the work that is due. It resolves when space has been reclaimed, and does not wait for a scrub. */

@@ -4,7 +4,7 @@
  */
 
 import type { Database } from '../files/database.js';
-import { ChannelHandle, type LogVersions } from '../log/channel-handle.js';
+import { ChannelHandle, type HeadSource } from '../log/channel-handle.js';
 import { ChannelUpdate } from '../log/channel-update.js';
 import type { Committer } from '../log/committer.js';
 import type { LogReader } from '../log/log-reader.js';
@@ -67,7 +67,7 @@ export class Sweeper {
     private readonly database: Database,
     private readonly reader: LogReader,
     private readonly committer: Committer,
-    private readonly versions: LogVersions,
+    private readonly heads: HeadSource,
   ) {}
 
   /** Deletes everything that was trimmed or dropped before the call. It ends early if the store stops. */
@@ -159,7 +159,7 @@ export class Sweeper {
       for (const { before, chunks } of trims.values()) this.cut(batch, before, chunks);
     };
     await this.committer.commit(fill, () => {
-      for (const { before } of trims.values()) this.versions.advance(before.logId);
+      for (const { before } of trims.values()) this.heads.versions.advance(before.logId);
     });
   }
 
@@ -174,7 +174,7 @@ export class Sweeper {
   }
 
   private open(channel: string): ChannelHandle {
-    return new ChannelHandle(channel, this.database, this.versions);
+    return new ChannelHandle(channel, this.heads);
   }
 }
 

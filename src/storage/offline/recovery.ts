@@ -2,13 +2,22 @@
  * Reads and verifies a store without changing it. Opening a LevelDB database rewrites it and deletes whatever it cannot
  * read, so LevelDB only opens a working copy, which consists mostly of links to the original files.
  */
-import { copyFile, mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, readFile, rename, symlink, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { type Database, openDatabase } from '../files/database.js';
 import { damageOf, isExpected, StorageError, StoreDamage } from '../files/errors.js';
-import { createScratchDirectory, namesIn, removeDatabase, removeTree } from '../files/files.js';
+import {
+  createScratchDirectory,
+  namesIn,
+  removeDatabase,
+  removeTree,
+  renameSynced,
+  sync,
+  syncFiles,
+} from '../files/files.js';
 import { currentDatabase, NAMES, readFormat, readMarker } from '../files/layout.js';
-import { linkOrCopy } from '../files/links.js';
+import { linkOrCopy, supportsHardLinks } from '../files/links.js';
+import { isMarkedSynced } from '../files/marks.js';
 import { checkTable } from '../files/table-checksums.js';
 
 export interface RecoveryOptions {
@@ -45,6 +54,19 @@ export async function recover<T>(directory: string, options: RecoveryOptions, ch
     const damage = damageOf(error);
     throw damage === null ? error : new StoreDamage(damage.message.replace(options.workingCopy, original));
   }
+}
+
+/** Syncs the working copy in the data directory, and makes it the current database. */
+export async function adoptWorkingCopy(directory: string): Promise<void> {
+  const pathOf = (name: string): string => join(directory, name);
+  const [database, previous, workingCopy] = [NAMES.database, NAMES.previousDatabase, NAMES.pendingDatabase].map(pathOf);
+  // Syncing thousands of tables would take seconds. Without hard links, the tables of the working copy are new files.
+  const areTablesSynced = (await isMarkedSynced(database)) && (await supportsHardLinks(directory));
+  await syncFiles(workingCopy, (name) => !(areTablesSynced && name.endsWith('.ldb')));
+  await sync(pathOf(NAMES.format));
+  await rename(database, previous);
+  await renameSynced(workingCopy, database);
+  await removeDatabase(previous);
 }
 
 /**

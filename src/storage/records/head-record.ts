@@ -1,5 +1,6 @@
 /** The head record of a channel: the port's `Head`, and what the store needs to append to the log without reading it. */
 import type { Head } from '../../core/history/durable/model/store.js';
+import type { AttachmentLayout } from './attachments.js';
 import { ByteReader, type ByteWriter } from './bytes.js';
 
 /** The state of the records that hold a channel's entries. */
@@ -15,11 +16,13 @@ export interface LogState {
 
 export interface HeadRecord extends LogState {
   head: Head;
-  hasAttachments: boolean;
+  attachments: AttachmentLayout;
 }
 
 const IS_TRIMMED = 1;
 const HAS_ATTACHMENTS = 2;
+const IS_SPLIT = 4;
+const LAYOUT_FLAGS = { none: 0, shared: HAS_ATTACHMENTS, split: HAS_ATTACHMENTS | IS_SPLIT } as const;
 
 export function retainedEntries({ firstOffset, lastOffset, holes }: Head): number {
   let count = lastOffset - firstOffset + 1;
@@ -34,7 +37,7 @@ export function retainedBytes({ head, storedEntries, chunkBytes }: HeadRecord): 
 
 export function writeHead(writer: ByteWriter, record: HeadRecord): ByteWriter {
   const { head } = record;
-  writer.number((record.isTrimmed ? IS_TRIMMED : 0) | (record.hasAttachments ? HAS_ATTACHMENTS : 0));
+  writer.number((record.isTrimmed ? IS_TRIMMED : 0) | LAYOUT_FLAGS[record.attachments]);
   writer.number(record.logId).number(record.storedEntries).number(record.chunkBytes);
   writer.number(head.term).number(head.epochHistory.length);
   for (const { epoch, from, unverified } of head.epochHistory)
@@ -64,7 +67,7 @@ export function decodeHead(value: Buffer): HeadRecord {
     storedEntries: reader.number(),
     chunkBytes: reader.number(),
     isTrimmed: (flags & IS_TRIMMED) !== 0,
-    hasAttachments: (flags & HAS_ATTACHMENTS) !== 0,
+    attachments: flags & IS_SPLIT ? 'split' : flags & HAS_ATTACHMENTS ? 'shared' : 'none',
     head: {
       term: reader.number(),
       epochHistory: reader.list(readEpoch),

@@ -1,4 +1,4 @@
-/** The LevelDB keys of storage format 2. The first byte is the kind of the record, and numbers are big-endian. */
+/** The LevelDB keys of storage formats 2 and 3. The first byte is the kind of the record, and numbers are big-endian. */
 
 export interface KeyRange {
   readonly gt?: Buffer;
@@ -6,7 +6,17 @@ export interface KeyRange {
   readonly lt?: Buffer;
 }
 
-const KINDS = { attachments: 'a', dropped: 'd', head: 'h', log: 'l', node: 'n', trimmed: 's', totals: 't' } as const;
+const KINDS = {
+  attachments: 'a',
+  attachmentNames: 'b',
+  attachment: 'c',
+  dropped: 'd',
+  head: 'h',
+  log: 'l',
+  node: 'n',
+  trimmed: 's',
+  totals: 't',
+} as const;
 type Kind = keyof typeof KINDS;
 
 /** Within a log, the chunks precede the index of idempotency keys. */
@@ -34,6 +44,10 @@ export const NODE_KEY = Buffer.from(KINDS.node);
 export const totalsKey = (batch: number): Buffer => numbered('totals', batch);
 export const headKey = (channel: string): Buffer => Buffer.from(KINDS.head + channel);
 export const attachmentsKey = (channel: string): Buffer => Buffer.from(KINDS.attachments + channel);
+export const attachmentNamesKey = (channel: string): Buffer => Buffer.from(KINDS.attachmentNames + channel);
+/** UTF-8 has no byte 0xff, so it separates any two names. */
+export const attachmentKey = (channel: string, name: string): Buffer =>
+  Buffer.concat([Buffer.from(KINDS.attachment + channel), LAST_KEY, Buffer.from(name)]);
 /** The key of the note that a channel's log has entries before its first offset. */
 export const trimmedKey = (channel: string): Buffer => Buffer.from(KINDS.trimmed + channel);
 /** The key of the note that no channel uses a log any more. */

@@ -23,6 +23,8 @@ export class RecordBatch {
   readonly totals: Totals;
   /** The approximate size of the write. */
   bytes = 0;
+  /** True if the batch has records that format 2 lacks. */
+  needsFormat3 = false;
   /** A chained batch costs a fraction of the CPU time of a batch that is passed as an array. */
   private readonly operations: ChainedBatch<Database, Buffer, Buffer>;
 
@@ -35,7 +37,7 @@ export class RecordBatch {
     this.operations = database.batch();
   }
 
-  /** Stores a record. `replaced` is the record that has this key now, or null. */
+  /** Appends the checksum to the value, and stores the record. `replaced` is the record that has this key now, or null. */
   put(key: Buffer, value: ByteWriter, replaced: Footprint | null): Footprint {
     if (replaced !== null) this.count(key, replaced, -1);
     const footprint = this.store(key, value);

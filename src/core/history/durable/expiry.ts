@@ -133,12 +133,11 @@ export class Expiry {
 
   private timeUntilDue(log: Retained, size: number, ttlMs: number, idleMs: number): number {
     const { retention, context } = this.term;
-    const { historyMetaTtlMs, publishTimeoutMs } = context.tuning;
+    const { historyMetaTtlMs } = context.tuning;
     const { firstOffset, lastOffset } = log;
     const lastAgeMs = retention.ageOf(log.lastTime);
     if (firstOffset <= lastOffset) {
-      // Entries beyond `size` stay for a few seconds, so that publish retries are recognized.
-      const excessIn = lastOffset - firstOffset >= size ? 2 * publishTimeoutMs - lastAgeMs : Number.POSITIVE_INFINITY;
+      const excessIn = lastOffset - firstOffset >= size ? this.timeUntilTrim(lastAgeMs) : Number.POSITIVE_INFINITY;
       return Math.min(excessIn, ttlMs - retention.ageOf(log.firstTime));
     }
     // Channels that never had a message expire early if there are too many, so that reads cannot fill the disk.
@@ -148,6 +147,18 @@ export class Expiry {
     // The entries of an internal channel never expire, so it stays only for `historyMetaTtlMs`.
     const purgedMs = ttlMs === UNLIMITED_RULE.ttlMs ? 0 : ttlMs;
     return Math.max(graceIn, historyMetaTtlMs - idleMs, lastOffset === 0 ? 0 : purgedMs - lastAgeMs);
+  }
+
+  /**
+   * Entries beyond `size` stay for a few seconds, so that publish retries are recognized. They stay longer if the store
+   * allows it, because the channel's next publish removes them without another write. The times are rounded down, so that
+   * one scan finds many channels.
+   */
+  private timeUntilTrim(lastAgeMs: number): number {
+    const { clock, tuning } = this.term.context;
+    const step = Math.max(1, this.term.deps.store.trimDelayMs / 2);
+    const latest = 2 * step - lastAgeMs;
+    return Math.max(2 * tuning.publishTimeoutMs - lastAgeMs, latest - ((clock.now() + latest) % step));
   }
 
   private visit(replica: ChannelReplica, done: () => void): void {
@@ -162,19 +173,26 @@ export class Expiry {
       done();
     };
     if (replica.log.first === undefined) return this.deleteIfUnused(replica, state, finish);
-    const isQuiet = this.term.retention.ageOf(replica.lastTime) >= 2 * this.term.context.tuning.publishTimeoutMs;
-    if (isQuiet) this.remove(replica, state.committed - replica.maxEntries);
+    this.trimIfQuiet(replica);
     this.trim(replica);
     if (this.term.retention.ageOf(replica.firstTime) < replica.ttlMs) return finish();
     this.search(replica, replica.firstOffset, state.committed, finish);
+  }
+
+  /** Removes the committed entries beyond `size` if all entries are too old for a retry. It runs before every append. */
+  trimIfQuiet(replica: ChannelReplica): void {
+    const excessUpTo = (stateOf(replica)?.committed ?? 0) - replica.maxEntries;
+    if (excessUpTo < replica.firstOffset) return;
+    const { retention, context } = this.term;
+    if (retention.ageOf(replica.lastTime) >= 2 * context.tuning.publishTimeoutMs) this.remove(replica, excessUpTo);
   }
 
   /** Removes the entries beyond `size` that no retry can need any more, also if the channel never becomes quiet. */
   private trimExcess(replica: ChannelReplica, state: DurableLeaderState): void {
     const { clock, tuning } = this.term.context;
     const now = clock.now();
-    if (now - state.markedAt < 2 * tuning.publishTimeoutMs) return;
-    this.remove(replica, Math.min(state.markedOffset, state.committed - replica.maxEntries));
+    if (now - state.markedAt < Math.max(2 * tuning.publishTimeoutMs, this.term.deps.store.trimDelayMs / 2)) return;
+    this.remove(replica, state.markedOffset - replica.maxEntries);
     state.markedOffset = state.committed;
     state.markedAt = now;
   }

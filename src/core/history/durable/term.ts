@@ -69,7 +69,10 @@ export class Term extends TermScope {
       applyRule: (replica: ChannelReplica, rule) => {
         if (replica.term === 0 && rule.size > 0) replica.setRule(rule);
       },
-      append: (replica: ChannelReplica, entry) => replica.append(entry),
+      append: (replica: ChannelReplica, entry) => {
+        this.expiry.trimIfQuiet(replica);
+        return replica.append(entry);
+      },
       trim: (replica: ChannelReplica) => this.expiry.trim(replica),
       remove: (replica: ChannelReplica, upTo) => replica.remove(upTo),
     };

@@ -11,7 +11,7 @@ import { StorageError } from '../../files/errors.js';
 import { sizeOfFiles } from '../../files/files.js';
 import { NAMES, removeLeftovers, writeFormat } from '../../files/layout.js';
 import { linkOrCopy } from '../../files/links.js';
-import { ChannelHandle, LogVersions } from '../../log/channel-handle.js';
+import { ChannelHandle, HeadSource } from '../../log/channel-handle.js';
 import { ChannelUpdate } from '../../log/channel-update.js';
 import { checkRecords } from '../../records/checks.js';
 import { Chunk } from '../../records/chunk.js';
@@ -73,7 +73,7 @@ export async function convertFormat1(directory: string, log: Log): Promise<void>
 
 /** Keeps no state per channel. It merges each page of records into the heads that earlier pages wrote. */
 class Converter {
-  private readonly versions = new LogVersions();
+  private readonly heads: HeadSource;
   private totals: Totals;
   private node: NodeRecord | null = null;
   private newestTime = 0;
@@ -84,6 +84,7 @@ class Converter {
     private readonly database: Database,
     batch: number,
   ) {
+    this.heads = new HeadSource(database);
     this.totals = { ...emptyTotals(), batch };
   }
 
@@ -136,7 +137,7 @@ class Converter {
     entries: Format1Entry[],
   ): void {
     const { expected } = this;
-    const handle = new ChannelHandle(channel, this.database, this.versions);
+    const handle = new ChannelHandle(channel, this.heads);
     const update = new ChannelUpdate(batch, handle);
     let head = handle.head ?? EMPTY_HEAD;
     if (entries.length > 0) {

@@ -6,11 +6,10 @@ import { ringOf } from '../../../core/history/durable/model/roster.js';
 import type { Head, NodeRecord } from '../../../core/history/durable/model/store.js';
 import { isResumableChannel } from '../../../core/internal-names.js';
 import type { Database } from '../../files/database.js';
-import { damageOf, StorageError, throwStorageError } from '../../files/errors.js';
+import { StorageError } from '../../files/errors.js';
 import { namesIn, removeTree, renameSynced } from '../../files/files.js';
-import { holdsStore, NAMES, readFormat, removeLeftovers, writeFormat } from '../../files/layout.js';
+import { NAMES, readFormat, removeLeftovers, writeFormat } from '../../files/layout.js';
 import { linkOrCopy } from '../../files/links.js';
-import { lockDirectory } from '../../files/lock.js';
 import { markVerified } from '../../files/marks.js';
 import { LogReader } from '../../log/log-reader.js';
 import { checkRecords } from '../../records/checks.js';
@@ -18,6 +17,7 @@ import { decodeHead, type HeadRecord } from '../../records/head-record.js';
 import { channelOf, rangeOf } from '../../records/keys.js';
 import { readNode } from '../../records/node-record.js';
 import { PAGE, Scan } from '../../records/records.js';
+import { runDowngrade } from '../downgrade.js';
 import { blameCopy, buildDatabase, checkRoomForCopy } from '../new-database.js';
 import { Progress, type ProgressReport } from '../progress.js';
 import { recover } from '../recovery.js';
@@ -40,18 +40,11 @@ const BATCH_RECORDS = 4096;
 const STREAM_OBSTACLE = 'stores a stream (delete all streams, and keep the cluster running for historyMetaTtlSeconds)';
 
 /** Resolves with null if the store has format 1 already. Rejects with a StorageError, and the store then stays usable. */
-export async function downgradeStore(
+export function downgradeStore(
   directory: string,
   onProgress: (progress: ProgressReport) => void,
 ): Promise<DowngradeSummary | null> {
-  try {
-    if (!(await holdsStore(directory))) throw new StorageError('it does not exist or holds no lumesh store');
-    const unlock = await lockDirectory(directory);
-    return await downgrade(directory, onProgress).finally(unlock);
-  } catch (error) {
-    const damaged = damageOf(error) === null ? '' : ', which is damaged';
-    return throwStorageError(`cannot downgrade ${directory}${damaged}`, directory, error);
-  }
+  return runDowngrade(directory, () => downgrade(directory, onProgress));
 }
 
 async function downgrade(
@@ -59,7 +52,6 @@ async function downgrade(
   onProgress: (progress: ProgressReport) => void,
 ): Promise<DowngradeSummary | null> {
   const pathOf = (name: string): string => join(directory, name);
-  await removeLeftovers(directory);
   if ((await readFormat(directory)) === 1) return null;
   const workingCopy = pathOf(NAMES.pendingDatabase);
   const summary = await recover(directory, { workingCopy, link: linkOrCopy }, async (source, marker) => {
@@ -101,10 +93,10 @@ async function checkFits(database: Database, node: NodeRecord | null, isBypassed
   if (reasons.length > 0) throw new StorageError(`release 0.4.0 could not use it, because ${reasons.join(', and ')}`);
 }
 
-function obstaclesOf({ head, hasAttachments }: HeadRecord): string[] {
+function obstaclesOf({ head, attachments }: HeadRecord): string[] {
   return [
     head.holes.length > 0 && 'is still being copied to this node (start the node, and wait for the state "settled")',
-    hasAttachments && 'has consumers or other state that is stored with it (delete them first)',
+    attachments !== 'none' && 'has consumers or other state that is stored with it (delete them first)',
     head.size > MAX_SIZE && `has a size above ${MAX_SIZE} (lower its history rule's size, and publish to it once)`,
   ].filter((obstacle) => obstacle !== false);
 }

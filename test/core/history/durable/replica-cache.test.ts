@@ -9,7 +9,7 @@ const CAPACITY = 160;
 function openCache(tuning = { historyBytes: 1e9, durableCacheChannels: CAPACITY }) {
   const deferred: (() => void)[] = [];
   const deps = {
-    store: { open: (channel: string) => ({ channel, head: null }) },
+    store: { open: (channel: string) => ({ channel, head: null }), cacheBytes: 0 },
     clock: { now: () => 0, defer: (run: () => void) => deferred.push(run) },
   };
   const cache = new ReplicaCache(deps as unknown as ReplicaDeps, tuning, () => {});
@@ -49,13 +49,13 @@ t.test('ReplicaCache: a stream that is in use is not evicted from a full cache',
   t.equal(cache.find('pinned'), stream);
 });
 
-t.test('ReplicaCache: holds at most 25% of historyBytes, and at most 32,768 channels', async (t) => {
+t.test('ReplicaCache: holds at most 5% of historyBytes, and at most 32,768 channels', async (t) => {
   const filled = (historyBytes: number, channels: number): ReplicaCache => {
     const { cache, hitsOf } = openCache({ ...DEFAULTS, historyBytes });
     hitsOf('channel', channels);
     cache.trim();
     return cache;
   };
-  t.equal(filled(600_000, 1000).bytes, 150_000);
+  t.equal(filled(3_000_000, 1000).bytes, 150_000);
   t.equal([...filled(1e9, 34_000).values()].length, 32_768);
 });

@@ -12,8 +12,8 @@ import { ChannelReplica, type ReplicaDeps } from './channel-replica.js';
 
 /** The approximate memory of a cached replica with its leader state. */
 const REPLICA_BYTES = 1500;
-/** The share of `historyBytes` that the cache may use. */
-const SHARE = 0.25;
+/** The share of `historyBytes` that the cache may use. It is small, because the store caches heads more compactly. */
+const SHARE = 0.05;
 /** The share of the cache for the replicas that stay briefly, and its maximum size. */
 const BRIEF_SHARE = 1 / 16;
 const MAX_BRIEF_REPLICAS = 512;
@@ -43,8 +43,9 @@ export class ReplicaCache {
     this.capacity = replicas - this.briefCapacity;
   }
 
+  /** Includes the store's cache. */
   get bytes(): number {
-    return this.byName.size * REPLICA_BYTES;
+    return this.byName.size * REPLICA_BYTES + this.deps.store.cacheBytes;
   }
 
   values(): IterableIterator<ChannelReplica> {

@@ -158,6 +158,10 @@ export interface Store {
   readonly totals: StoreTotals;
   /** True while the disk is nearly full. Writes still succeed, but the cluster refuses new durable publishes. */
   readonly isNearlyFull: boolean;
+  /** The memory that the store's cache of heads uses now. */
+  readonly cacheBytes: number;
+  /** The part of the time limit for erasing that the core may use before it removes an entry that exceeds `size`. */
+  readonly trimDelayMs: number;
 
   open(channel: string): StoredChannel;
   /** Returns the highest stored offset with this idempotency key, or null. The offset may precede `firstOffset`. */
