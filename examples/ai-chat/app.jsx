@@ -1,8 +1,11 @@
 import { useChat } from '@ai-sdk/react';
-import { createDurableChatTransport } from '@durable-streams/aisdk-transport';
 import { createRoot } from 'react-dom/client';
+import { transport } from './transport.js';
 
-const transport = createDurableChatTransport({ api: '/api/chat', reconnectApi: '/api/resume' });
+function Part({ part }) {
+  if (part.type === 'file') return <img src={part.url} alt="From the model" />;
+  return part.type === 'text' ? part.text : null;
+}
 
 function Chat({ saved }) {
   // If the last question has no saved answer yet, the page reads the answer's stream from its beginning.
@@ -20,7 +23,10 @@ function Chat({ saved }) {
       <ul>
         {messages.map(({ id, role, parts }) => (
           <li key={id} className={role}>
-            {parts.map((part) => (part.type === 'text' ? part.text : '')).join('')}
+            {parts.map((part, index) => (
+              // biome-ignore lint/suspicious/noArrayIndexKey: parts are only appended.
+              <Part key={index} part={part} />
+            ))}
           </li>
         ))}
       </ul>

@@ -17,3 +17,5 @@ servers:
     protocol: durable-streams
     # A user can read only their own answers, and only the backend can write.
     read: ["answers/{user}/*"]
+    # Close the stream of an answer whose backend has died, so that the page stops waiting.
+    idleCloseSeconds: 15

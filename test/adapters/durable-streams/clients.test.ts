@@ -1,10 +1,11 @@
 /** Runs the official client's producer and reader against real processes that are killed in mid-write. */
 import { createRequire } from 'node:module';
+import { Readable } from 'node:stream';
 import t from 'tap';
 import { DurableCluster } from '../../processes/durable-cluster.js';
 import type { NodeProcess } from '../../processes/process.js';
 import { until } from '../../until.js';
-import { BACKEND } from './nodes.js';
+import { BACKEND, startStreamNodes } from './nodes.js';
 import { lacksPackages, packagesOf } from './packages.js';
 
 const SETTINGS = [
@@ -99,4 +100,16 @@ t.test('Durable Streams client: survives the loss of the leader and a restart of
   const late = await retrying(URL_OF_STREAM, { method: 'POST', headers, body: '-1' });
   t.strictSame([late.status, late.headers.get('stream-closed')], [409, 'true'], 'the stream stays closed');
   t.strictSame(await (await retrying(URL_OF_STREAM, { headers })).json(), written);
+});
+
+t.test('Durable Streams transport for the Vercel AI SDK: writes and reads an answer', options, async (t) => {
+  const sdk = createRequire(packagesOf('durable-streams'))('@durable-streams/aisdk-transport');
+  const [node] = await startStreamNodes(t, { storing: 1, listener: { anonymous: true, read: ['*'] } });
+  const chunks = Array.from({ length: 50 }, (_, i) => ({ type: 'text-delta', id: 'text', delta: `${i} ` }));
+  const stream = { writeUrl: `http://${node.addresses.clients[0]}/v1/stream/answer`, headers: BACKEND };
+  const fetchClient = () => sdk.toDurableStreamResponse({ source: Readable.from(chunks), stream });
+  const received = [];
+  const transport = sdk.createDurableChatTransport({ api: '/chat', fetchClient });
+  for await (const chunk of await transport.sendMessages({ messages: [] })) received.push(chunk);
+  t.strictSame(received, chunks);
 });
