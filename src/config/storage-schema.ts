@@ -20,6 +20,10 @@ export const storage = z.strictObject({
     doc: 'How long a restarted cluster waits for all its former members before it resumes durable channels with a majority. A lower value resumes sooner but may copy channels that a late node already has.',
     unit: 's',
   }),
+  restartGraceSeconds: z.number().min(0).max(86_400).default(600).meta({
+    doc: 'How long the durable channels of a stopped or failed node run on their other replicas before they are copied to further nodes. A node that returns within this time fetches only what it missed. 0 copies at once. The lowest value of any node applies.',
+    unit: 's',
+  }),
   minFreeBytes: integer(
     'Durable publishes are refused while the disk has less free space than this, until 25% more is free. The reserve is needed for compaction and for replicas that move to this node. The node reserves more if a compaction could need more.',
     268_435_456,

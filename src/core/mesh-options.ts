@@ -313,9 +313,11 @@ export interface StorageOptions {
   readonly bootstrap: number;
   /** How long a restarted cluster waits for all its former members before it continues with a majority. */
   readonly coldStartMs: number;
+  /** How long the channels of a stopped node run on their other replicas before they are copied to further nodes. */
+  readonly restartGraceMs: number;
 }
 
-export const STORAGE_DEFAULTS: StorageOptions = { bootstrap: 3, coldStartMs: 30_000 };
+export const STORAGE_DEFAULTS: StorageOptions = { bootstrap: 3, coldStartMs: 30_000, restartGraceMs: 600_000 };
 
 export interface HistorySettings {
   /** The `history` setting. If it is omitted, the node uses the rules of the other members. */

@@ -18,7 +18,11 @@ export function meshSettings(
       channels: occupancyChannels(config),
       graceMs: config.occupancy.graceSeconds * 1000,
     },
-    storage: { bootstrap: config.storage.bootstrap, coldStartMs: config.storage.coldStartSeconds * 1000 },
+    storage: {
+      bootstrap: config.storage.bootstrap,
+      coldStartMs: config.storage.coldStartSeconds * 1000,
+      restartGraceMs: config.storage.restartGraceSeconds * 1000,
+    },
     tuning: {
       profile,
       ...ring,

@@ -173,6 +173,10 @@ export class History implements GroupOwner, ClientParts, ConsumerHost {
     this.receivers.checkPaced((channel) => this.groupFor(channel).isDurable && isSelected(channel));
   }
 
+  awaitLeader(channel: string, done: () => void): void {
+    this.reader.read(this.reader.requestFor(channel, null), (response) => response !== null && done());
+  }
+
   reserveMemory(bytes: number): void {
     this.memory.streams.reservedBytes = bytes;
   }

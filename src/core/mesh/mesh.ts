@@ -442,6 +442,11 @@ export class Mesh implements LinkEvents {
     const storage = this.parts.history?.durable.storage;
     return storage ? storage.agent.forget(nodeId) : `cannot forget ${nodeId}: this node has no storage.directory`;
   }
+  /** Replaces the replicas of a stopped node without waiting for its return. Returns an error message if it is not away. */
+  removeStorageNode(nodeId: string): string | null {
+    const storage = this.parts.history?.durable.storage;
+    return storage ? storage.agent.remove(nodeId) : `cannot remove ${nodeId}: this node has no storage.directory`;
+  }
 
   // ── Presence ──
 

@@ -13,6 +13,7 @@ import type { GroupCounts, GroupOwner, ReplicationGroup } from '../leader/group.
 import { APPEND_REFUSED, type AppendRequest } from '../leader/leader.js';
 import { READ_REFUSED, type ReadReply, type ReadRequest } from '../leader/read-handler.js';
 import type { AppendCallback } from '../log/leader-state.js';
+import { Handover } from './handover.js';
 import type { RosterObstacle } from './model/status.js';
 import { ClusterState } from './roster/cluster-state.js';
 import type { RosterUpdate } from './roster/roster-coordinator.js';
@@ -28,6 +29,7 @@ export class DurableGroup implements ReplicationGroup {
   /** The coordinator sends its updates to the gateways, and a gateway asks for one when it connects. */
   private readonly gatewayUpdate: PeerRequest<{ readonly from: string; readonly update: RosterUpdate }, null>;
   private readonly gatewayJoined: PeerRequest<null, null>;
+  private readonly handover: Handover;
   private readonly subscribed: PeerRequest<string, boolean>;
 
   constructor(
@@ -36,6 +38,7 @@ export class DurableGroup implements ReplicationGroup {
   ) {
     const { rpc, peers, ports, channels } = owner.host;
     this.cluster = new ClusterState(context, owner);
+    this.handover = new Handover(owner);
     this.gatewayUpdate = new PeerRequest(rpc, ofFeature(DURABLE_INCREMENTAL, 'update'), ({ from, update }, respond) => {
       if (from === this.cluster.view.nodeIds[0]) this.followAsGateway(update);
       respond(null);
@@ -119,6 +122,7 @@ export class DurableGroup implements ReplicationGroup {
   handedOver(): boolean {
     const { obstacle, transfer, placement } = this.cluster;
     if (this.storage === null || (placement !== null && this.term === null)) return true;
+    if (this.term !== null && this.handover.isDone(this.term)) return true;
     // A goodbye could overtake the update that settles the roster, and the others would then still need this disk.
     if (transfer === 'complete' && this.storage.agent.coordinator.unconfirmedUpdates > 0) return false;
     return transfer !== 'running' || (obstacle !== null && obstacle.reason !== 'unreachable');

@@ -11,6 +11,7 @@ import { randomId } from './disk/disk-identity.js';
 import type { LocalDisk } from './disk/local-disk.js';
 import type { TermDefinition } from './model/placement.js';
 import { diskIdsOf, lastTerm, mergeLogs, missingDisks, nodeIdsOf } from './model/roster.js';
+import { Absences } from './roster/absences.js';
 import type { ClusterState } from './roster/cluster-state.js';
 import { Readiness } from './roster/readiness.js';
 import {
@@ -34,6 +35,7 @@ export class RosterAgent implements RosterParticipant {
   /** Increases while this node compares or copies channels. */
   progress = 0;
   readonly readiness: Readiness;
+  readonly absences: Absences;
   readonly coordinator: RosterCoordinator;
   private version = 0;
   /** The number of the last accepted roster that is on disk. */
@@ -57,6 +59,7 @@ export class RosterAgent implements RosterParticipant {
     const planner = new RosterPlanner(context.tuning.replicas, () => randomId(host.ports.random));
     this.coordinator = new RosterCoordinator(context, host, planner, this);
     this.readiness = new Readiness(disk.identity);
+    this.absences = new Absences(context.clock, { ...STORAGE_DEFAULTS, ...host.options.storage }.restartGraceMs);
     this.startedAt = context.clock.now();
   }
 
@@ -116,6 +119,15 @@ export class RosterAgent implements RosterParticipant {
     return null;
   }
 
+  /** Ends the grace period of a node that will not return. Returns an error message if the node is not away. */
+  remove(nodeId: string): string | null {
+    if (this.view.nodeIds.includes(nodeId)) return `cannot remove ${nodeId}: it is still a member; stop it first`;
+    if (!this.absences.remove(nodeId))
+      return `cannot remove ${nodeId}: no replicas are reserved for that node; \`lumesh storage status\` lists the nodes that are away`;
+    this.coordinator.stateChanged();
+    return null;
+  }
+
   // ── requests from the coordinator ──
 
   describe(respond: (state: NodeState) => void): void {
@@ -140,6 +152,7 @@ export class RosterAgent implements RosterParticipant {
       clock: disk.retention.report(),
       wasBypassed,
       forgetting: [...this.forgetting],
+      overdue: this.absences.overdue,
       uptimeMs: clock.now() - this.startedAt,
       wasActive: this.wasActive,
       hasSettled: this.hasSettled,
@@ -183,6 +196,7 @@ export class RosterAgent implements RosterParticipant {
     this.cluster.obstacle = null;
     this.cluster.missing = missingDisks(log, participants);
     this.forgetting.clear();
+    this.absences.rosterAccepted(this.term.roster);
     this.owner.policies.setRosterSets(this.term.durableRuleSets);
     journal.afterSync(() => {
       this.syncedTerm = lastTerm(log);

@@ -6,7 +6,7 @@ import type { GroupOwner } from '../leader/group.js';
 import { LocalDisk } from './disk/local-disk.js';
 import { formatDuration } from './disk/retention-clock.js';
 import type { TermDefinition } from './model/placement.js';
-import { openRosters, ruleSetsOf } from './model/roster.js';
+import { nodeIdsOf, openRosters, ruleSetsOf, storingMembers } from './model/roster.js';
 import type { StorageStatus, StorageWarning } from './model/status.js';
 import type { Store } from './model/store.js';
 import type { TermDeps } from './replication/term-scope.js';
@@ -124,7 +124,7 @@ export class StorageNode {
       state: placement === null ? 'waiting' : STATES[transfer],
       obstacle,
       term: roster?.number ?? 0,
-      members: roster?.members ?? [],
+      members: roster === undefined ? [] : storingMembers(roster),
       missing,
       full,
       warnings: this.warnings(),
@@ -163,6 +163,11 @@ export class StorageNode {
         'slow_disk',
         this.cluster.slow,
         'the disk of NODES syncs too slowly; the other nodes continue without it if they can',
+      ),
+      ...warning(
+        'node_away',
+        nodeIdsOf(this.agent.absences.members),
+        'the channels of NODES have one replica less until that node returns or storage.restartGraceSeconds have passed; if it will not return, run `lumesh storage remove NODE`',
       ),
       ...warning(
         'diverged',

@@ -54,6 +54,8 @@ export interface GroupOwner {
   retryRequests(): void;
   /** Makes the local subscribers of the selected durable channels check for messages that they have missed. */
   checkSubscribed(isSelected: (channel: string) => boolean): void;
+  /** Makes the channel's leader take it over, and calls `done` once it serves reads. A timeout does not call `done`. */
+  awaitLeader(channel: string, done: () => void): void;
   /** Sets the part of `historyBytes` that is not available to channels in memory. */
   reserveMemory(bytes: number): void;
 }

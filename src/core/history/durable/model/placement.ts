@@ -1,9 +1,18 @@
 /** Where the durable channels are during one term. Every member knows this, including those without a data directory. */
 
 import { isInternalChannel } from '../../../internal-names.js';
-import type { Ring } from '../../../peers/ring.js';
 import { HistoryPolicies, hasDurableRule, type RuleSet } from '../../log/policy.js';
-import { type Disk, openRosters, type Roster, type RosterLog, ringOf, ruleSetsOf } from './roster.js';
+import {
+  type Disk,
+  diskIdsOf,
+  openRosters,
+  type Roster,
+  type RosterLog,
+  type RosterRing,
+  ringOf,
+  ruleSetsOf,
+  storingMembers,
+} from './roster.js';
 import { Witnesses } from './witnesses.js';
 
 export interface Participant extends Disk {
@@ -31,11 +40,11 @@ export class Placement {
   readonly number: number;
   readonly isIncremental: boolean;
   readonly witnesses: Witnesses;
-  private readonly ring: Ring;
+  private readonly ring: RosterRing;
   private readonly rules: HistoryPolicies;
   /** The earlier open rosters with their rules, if they are known. */
   private readonly earlier: readonly { readonly roster: Roster; readonly rules: HistoryPolicies | null }[];
-  private earlierRings: Ring[] | null = null;
+  private earlierRings: RosterRing[] | null = null;
 
   constructor(readonly definition: TermDefinition) {
     const { log, participants, ruleSets, isIncremental = false } = definition;
@@ -61,10 +70,32 @@ export class Placement {
     return this.ring.replicas(channel);
   }
 
+  private get openRings(): RosterRing[] {
+    this.earlierRings ??= this.earlier.map(({ roster }) => ringOf(roster));
+    return [this.ring, ...this.earlierRings];
+  }
+
+  /**
+   * True if each replica was also one under all earlier open rosters, and the members are a majority of their voters. The
+   * members then hold every acknowledged entry already, and can continue without the other participants.
+   */
+  get isSelfSufficient(): boolean {
+    const storing = diskIdsOf(storingMembers(this.roster));
+    const layoutOf = ({ members, replicas }: Roster): string =>
+      JSON.stringify([replicas, members.map(({ nodeId, zone }) => [nodeId, zone])]);
+    return this.earlier.every(({ roster }) => {
+      const { members, voters, replicas } = roster;
+      return (
+        members.filter(({ diskId }) => storing.has(diskId)).length === storing.size &&
+        2 * voters.filter(({ diskId }) => storing.has(diskId)).length > voters.length &&
+        (members.length <= replicas || layoutOf(roster) === layoutOf(this.roster))
+      );
+    });
+  }
+
   /** Returns true if the node leads the channel under any open roster. */
   mayHaveLed(nodeId: string, channel: string): boolean {
-    this.earlierRings ??= this.earlier.map(({ roster }) => ringOf(roster));
-    return [this.ring, ...this.earlierRings].some((ring) => ring.replicas(channel)[0] === nodeId);
+    return this.openRings.some((ring) => ring.replicas(channel)[0] === nodeId);
   }
 
   participant(nodeId: string): Participant {

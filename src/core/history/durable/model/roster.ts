@@ -20,7 +20,7 @@ export interface RosterMember extends Disk {
 export interface Roster {
   /** The term of all writes under this roster. Rosters can share a number, but only one of them is ever activated. */
   readonly number: number;
-  /** The nodes that store replicas, sorted by node ID. */
+  /** The nodes that determine the placement, sorted by node ID. All of them store replicas, except those that are away. */
   readonly members: readonly RosterMember[];
   /** The disks of which a majority must be present to form a later roster (rule D2). */
   readonly voters: readonly Disk[];
@@ -40,6 +40,19 @@ export interface Roster {
    */
   readonly losslessSince?: number;
 }
+
+const AWAY = 'away:';
+
+/**
+ * Rule D15: a member that is away keeps its place on the ring, but receives no writes. It is listed under the ID of a disk
+ * that does not exist, so its real disk is no witness for this roster, even to a release that knows nothing of this rule.
+ */
+export const asAway = (member: RosterMember): RosterMember => ({ ...member, diskId: AWAY + realDiskId(member) });
+export const isAway = ({ diskId }: Disk): boolean => diskId.startsWith(AWAY);
+export const realDiskId = (disk: Disk): string => (isAway(disk) ? disk.diskId.slice(AWAY.length) : disk.diskId);
+
+/** Returns the members that store replicas. */
+export const storingMembers = ({ members }: Roster): RosterMember[] => members.filter((member) => !isAway(member));
 
 export function ruleSetsOf({ rules }: Roster): RuleSet[] | null {
   const sets = rules ? parseJsonOrNull(rules) : null;
@@ -113,7 +126,7 @@ export const nodeIdsOf = (disks: readonly Disk[]): string[] => [...new Set(disks
 /** Returns the members and voters of the open rosters that are neither present nor forgotten. */
 export function missingDisks(log: RosterLog | null, present: readonly Disk[]): Disk[] {
   const accounted = diskIdsOf([...present, ...(log?.forgotten ?? [])]);
-  const disks = openRosters(log).flatMap(({ members, voters }) => [...members, ...voters]);
+  const disks = openRosters(log).flatMap((roster) => [...storingMembers(roster), ...roster.voters]);
   return distinctDisks(disks).filter(({ diskId }) => !accounted.has(diskId));
 }
 
@@ -122,8 +135,26 @@ export function isMajorityAbsent({ voters }: Roster, present: ReadonlySet<string
   return 2 * voters.filter(({ diskId }) => !present.has(diskId)).length > voters.length;
 }
 
+/** The node IDs of each channel's replicas, with the leader first. Equal lists are usually the same array. */
+export type RosterRing = Pick<Ring, 'replicas' | 'replicaSets'>;
+
 /** Returns the replica placement of the roster. It depends only on the stored roster, never on the current view. */
-export function ringOf({ members, replicas }: Roster): Ring {
+export function ringOf({ members, replicas }: Pick<Roster, 'members' | 'replicas'>): RosterRing {
   const zones = new Map(members.map(({ nodeId, zone }) => [nodeId, zone]));
-  return new Ring([...zones.keys()], { replicas, replicateAllUpTo: 0 }, zones);
+  const ring = new Ring([...zones.keys()], { replicas, replicateAllUpTo: 0 }, zones);
+  const away = nodeIdsOf(members.filter(isAway));
+  if (away.length === 0) return ring;
+  const known = new Map<readonly string[], readonly string[]>();
+  const withoutAway = (placed: readonly string[]): readonly string[] => {
+    if (!known.has(placed))
+      known.set(
+        placed,
+        placed.filter((nodeId) => !away.includes(nodeId)),
+      );
+    return known.get(placed)!;
+  };
+  return {
+    replicas: (channel) => withoutAway(ring.replicas(channel)),
+    replicaSets: () => ring.replicaSets().map(withoutAway),
+  };
 }

@@ -37,9 +37,10 @@ export interface StorageWarning {
    * - `clock_differs`: the wall clocks of `nodes` differ from the others'.
    * - `downtime`: an outage does not count toward the age of messages yet.
    * - `slow_disk`: the disks of `nodes` sync too slowly.
+   * - `node_away`: `nodes` are absent, and their replicas are not replaced yet.
    * - `diverged`: this node has saved messages in set-aside/ since it started, because the cluster continued without them.
    */
-  readonly reason: 'rules_differ' | 'clock_differs' | 'downtime' | 'slow_disk' | 'diverged';
+  readonly reason: 'rules_differ' | 'clock_differs' | 'downtime' | 'slow_disk' | 'node_away' | 'diverged';
   readonly nodes: readonly string[];
   readonly text: string;
 }
@@ -67,7 +68,7 @@ export interface StorageStatus {
   readonly state: 'waiting' | 'degraded' | 'transferring' | 'settled';
   /** Set in the `waiting` state, unless a roster is about to form. */
   readonly obstacle: RosterObstacle | null;
-  /** The number and members of the newest roster that this node has accepted. The number is 0 if there is none. */
+  /** The number and storing members of the newest roster that this node has accepted. The number is 0 if there is none. */
   readonly term: number;
   readonly members: readonly RosterMember[];
   /** The disks of the open rosters that are neither present nor forgotten. */

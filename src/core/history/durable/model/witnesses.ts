@@ -3,7 +3,6 @@
  * every acknowledged entry, so such a witness proves that the newest entries are among the present nodes.
  */
 
-import type { Ring } from '../../../peers/ring.js';
 import {
   type Disk,
   diskIdsOf,
@@ -12,12 +11,13 @@ import {
   openRosters,
   type Roster,
   type RosterLog,
+  type RosterRing,
   ringOf,
 } from './roster.js';
 
 /** An open roster with its placement. */
 class OpenRoster {
-  private ring: Ring | null = null;
+  private ring: RosterRing | null = null;
   constructor(readonly roster: Roster) {}
 
   replicasOf(channel: string): readonly Disk[] {

@@ -3,7 +3,7 @@
 import type { CoreContext } from '../../../context.js';
 import type { GroupOwner } from '../../leader/group.js';
 import { Placement } from '../model/placement.js';
-import type { Disk } from '../model/roster.js';
+import { type Disk, nodeIdsOf, storingMembers } from '../model/roster.js';
 import type { RosterObstacle } from '../model/status.js';
 import type { RosterUpdate } from './roster-coordinator.js';
 import { type StorageView, storageViewOf } from './storage-view.js';
@@ -101,7 +101,7 @@ export class ClusterState {
   }
 
   logSettled({ number, roster }: Placement): void {
-    const members = roster.members.map(({ nodeId }) => nodeId);
+    const members = nodeIdsOf(storingMembers(roster));
     this.context.log[this.logged === '' ? 'debug' : 'info']('durable history is available', { term: number, members });
     this.logged = '';
   }

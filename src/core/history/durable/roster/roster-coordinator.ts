@@ -14,15 +14,17 @@ import type { TermDefinition } from '../model/placement.js';
 import {
   type Disk,
   diskIdsOf,
+  isAway,
   lastTerm,
   missingDisks,
   nodeIdsOf,
+  openRosters,
   type RosterLog,
   ruleSetsOf,
 } from '../model/roster.js';
 import type { RosterObstacle } from '../model/status.js';
 import { Witnesses } from '../model/witnesses.js';
-import { type NodeState, obstacleOf, type RosterPlan, type RosterPlanner } from './roster-plan.js';
+import { mayBeAway, type NodeState, obstacleOf, type RosterPlan, type RosterPlanner } from './roster-plan.js';
 import type { StorageView } from './storage-view.js';
 
 /** A coordinator of a release before 0.5.0 omits the optional fields of proposals and updates. */
@@ -190,13 +192,13 @@ export class RosterCoordinator {
     const healthy = states.filter(({ isSlow }) => !isSlow);
     if (view.isIncremental && healthy.length > 0 && healthy.length < states.length) {
       if (this.continueTerm(healthy)) return;
-      const plan = this.planner.plan(healthy, number, true);
+      const plan = this.planner.plan(healthy, number, view);
       if (plan.kind === 'form' && isSufficient(plan.log, healthy)) return this.form(healthy, plan);
     }
     if (this.continueTerm(states)) return;
     // Another roster would have to wait for the same sync.
     if (states.some(({ pendingTerm }) => pendingTerm !== undefined)) return this.pollAfter(RETRY_MS);
-    const plan = this.planner.plan(states, number, view.isIncremental);
+    const plan = this.planner.plan(states, number, view);
     if (plan.kind === 'form') return this.form(states, plan);
     if (plan.kind === 'discard') return this.conclude({ discard: plan.diskIds }, RETRY_MS);
     this.conclude({ obstacle: plan.obstacle, missing: missingDisks(plan.log, states) }, UNSETTLED_MS);
@@ -208,6 +210,8 @@ export class RosterCoordinator {
     if (term === 0 || participants !== states.length || states.some((state) => state.term !== term)) return false;
     const known = [this.proposed, this.self.definition].find((one) => lastTerm(one?.log ?? null) === term);
     if (!known) return false;
+    const away = openRosters(known.log).at(-1)!.members.filter(isAway);
+    if (away.some((member) => !this.self.view.allowsAway || !mayBeAway(member, states))) return false;
     const transfer =
       (['running', 'blocked'] as const).find((stage) => states.some((state) => state.transfer === stage)) ?? 'complete';
     this.conclude({ term, transfer }, transfer === 'complete' ? SETTLED_MS : UNSETTLED_MS, known);

@@ -5,6 +5,7 @@ import { distinctSets, type RuleSet } from '../../log/policy.js';
 import type { ClockReport } from '../disk/retention-clock.js';
 import { type Ancestry, ancestryOf, divergedDisks } from '../model/ancestry.js';
 import {
+  asAway,
   type Disk,
   diskIdsOf,
   isMajorityAbsent,
@@ -16,12 +17,19 @@ import {
   type Roster,
   type RosterLog,
   type RosterMember,
+  realDiskId,
+  ringOf,
+  storingMembers,
 } from '../model/roster.js';
 import type { RosterObstacle } from '../model/status.js';
 import { Witnesses } from '../model/witnesses.js';
+import type { StorageView } from './storage-view.js';
 
 /** The state that a node reports to the coordinator. A release before 0.5.0 omits the optional fields. */
-export interface NodeState extends RosterMember, StorageOptions {
+export interface NodeState extends RosterMember, Omit<StorageOptions, 'restartGraceMs'> {
+  /** A release before 0.6.0 omits the grace period, and the IDs of the disks for which it has ended. */
+  readonly restartGraceMs?: number;
+  readonly overdue?: readonly string[];
   /** Increases whenever the node accepts or abandons a roster. A proposal is valid only for the version that it names. */
   readonly version: number;
   readonly rosters: RosterLog | null;
@@ -94,6 +102,15 @@ export function obstacleOf(reason: RosterObstacle['reason'], nodes: readonly str
   return { reason, nodes, text: texts[reason] };
 }
 
+type Protocol = Pick<StorageView, 'isIncremental' | 'allowsAway'>;
+
+/** Returns true if no node has seen the grace period of the member end. */
+export function mayBeAway(member: Disk, states: readonly NodeState[]): boolean {
+  return states.every(
+    ({ restartGraceMs = 0, overdue = [] }) => restartGraceMs > 0 && !overdue.includes(realDiskId(member)),
+  );
+}
+
 export class RosterPlanner {
   constructor(
     private readonly replicas: number,
@@ -101,7 +118,7 @@ export class RosterPlanner {
   ) {}
 
   /** `states` must be sorted by node ID, and `number` must be higher than every roster number in them. */
-  plan(states: readonly NodeState[], number: number, isIncremental = false): RosterPlan {
+  plan(states: readonly NodeState[], number: number, { isIncremental, allowsAway }: Protocol): RosterPlan {
     const conflict = conflictOf(states);
     if (conflict !== null) return { kind: 'wait', obstacle: conflict, log: null };
     const diskIds = disksToDiscard(states);
@@ -125,7 +142,7 @@ export class RosterPlanner {
     const losslessSince = isOutvoted || mayOverlookChannels(base, states) ? term : lastLosslessSince(base, term);
     const roster: Roster = {
       number: term,
-      members,
+      members: allowsAway ? this.withAway(members, base, states) : members,
       voters,
       replicas: this.replicas,
       minMembers: nextMin,
@@ -133,6 +150,30 @@ export class RosterPlanner {
     };
     const ancestry = isIncremental ? this.ancestryOf(roster, descendants) : undefined;
     return { kind: 'form', log: mergeLogs([base, { ...base, unsettled: [roster] }]), ancestry };
+  }
+
+  /** Adds the established members that are stopping or absent, so that their channels need not be copied. */
+  private withAway(members: RosterMember[], log: RosterLog, states: readonly NodeState[]): RosterMember[] {
+    const established = new Set(log.settled?.members.map(realDiskId));
+    const forgotten = diskIdsOf(log.forgotten);
+    const isAbsent = (member: RosterMember): boolean =>
+      states.every(({ nodeId, diskId, role }) => {
+        const [hasName, hasDisk] = [nodeId === member.nodeId, diskId === realDiskId(member)];
+        return (!hasName && !hasDisk) || (hasName && hasDisk && role === 'leaving');
+      });
+    const away = (openRosters(log).at(-1)?.members ?? [])
+      .filter((member) => established.has(realDiskId(member)) && !forgotten.has(realDiskId(member)))
+      .filter((member) => isAbsent(member) && mayBeAway(member, states));
+    const all = [...members, ...away.map(asAway)].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
+    // In a cluster that has no more members than replicas, every member holds every channel anyway.
+    return away.length > 0 && all.length > this.replicas && this.hasEnoughReplicas(all) ? all : members;
+  }
+
+  /** Rule D15: returns true if each channel lacks at most one of its replicas, and keeps at least two. */
+  hasEnoughReplicas(members: readonly RosterMember[]): boolean {
+    const { replicas } = this;
+    const sets = ringOf({ members, replicas }).replicaSets();
+    return sets.every(({ length }) => length >= Math.max(2, replicas - 1));
   }
 
   diverged(states: readonly NodeState[]): string[] {
@@ -169,7 +210,7 @@ export class RosterPlanner {
       states.some(({ wasActive, uptimeMs, coldStartMs }) => wasActive || uptimeMs >= coldStartMs)
     )
       return null;
-    const members = diskIdsOf(openRosters(log).flatMap((roster) => roster.members));
+    const members = diskIdsOf(openRosters(log).flatMap(storingMembers));
     const running = new Set(states.map(({ nodeId }) => nodeId));
     const expected = missing.filter(({ nodeId, diskId }) => members.has(diskId) && !running.has(nodeId));
     if (expected.length === 0) return null;
@@ -194,7 +235,9 @@ function mayOverlookChannels(log: RosterLog, states: readonly NodeState[]): bool
   const withAllDisks = { ...log, forgotten: [] };
   const trusted = states.filter(({ hasSettled }) => hasSettled);
   const present = diskIdsOf(states);
-  const isAnyAbsent = openRosters(log).some(({ members }) => members.some(({ diskId }) => !present.has(diskId)));
+  const isAnyAbsent = openRosters(log).some(({ members }) =>
+    members.some((member) => !present.has(realDiskId(member))),
+  );
   return isAnyAbsent && !new Witnesses(withAllDisks, trusted).isComplete;
 }
 

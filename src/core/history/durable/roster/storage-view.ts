@@ -1,6 +1,6 @@
 /** The members of the view that take part in rosters. A member without a data directory does not affect them. */
 
-import { DURABLE, DURABLE_INCREMENTAL } from '../../../features.js';
+import { DURABLE, DURABLE_AWAY, DURABLE_INCREMENTAL } from '../../../features.js';
 import { hash128 } from '../../../peers/hash128.js';
 import type { HistoryHost } from '../../ports.js';
 
@@ -13,18 +13,21 @@ export interface StorageView {
   readonly digest: string;
   /** False if a member runs a release before 0.5.0. Such a release expects every member to have a data directory. */
   readonly isIncremental: boolean;
+  /** False if a member runs a release before 0.6.0, which would send requests to a member that is away. */
+  readonly allowsAway: boolean;
 }
 
 export function storageViewOf(host: HistoryHost): StorageView {
   const { peers } = host;
   const { members, shape } = peers.view;
   const isIncremental = host.supports(DURABLE_INCREMENTAL) && peers.lacking(DURABLE_INCREMENTAL).length === 0;
+  const allowsAway = isIncremental && host.supports(DURABLE_AWAY) && peers.lacking(DURABLE_AWAY).length === 0;
   const gateways = peers.inView
     .filter(({ features, offered }) => features !== null && !offered.includes(DURABLE))
     .map(({ nodeId }) => nodeId);
   if (host.ports.store === undefined) gateways.push(peers.selfId);
   if (!isIncremental)
-    return { nodeIds: members.map(({ nodeId }) => nodeId), gateways, digest: peers.digest, isIncremental };
+    return { nodeIds: members.map(({ nodeId }) => nodeId), gateways, digest: peers.digest, isIncremental, allowsAway };
   // A member counts from its first session, which shows whether it has a data directory.
   const storing = members.filter(({ nodeId }) =>
     nodeId === peers.selfId ? host.ports.store !== undefined : peers.find(nodeId)!.offered.includes(DURABLE),
@@ -32,5 +35,5 @@ export function storageViewOf(host: HistoryHost): StorageView {
   const { a, b } = hash128(
     JSON.stringify([shape.replicas, storing.map(({ nodeId, boot, gen, role }) => [nodeId, boot, gen, role])]),
   );
-  return { nodeIds: storing.map(({ nodeId }) => nodeId), gateways, digest: `${a}-${b}`, isIncremental };
+  return { nodeIds: storing.map(({ nodeId }) => nodeId), gateways, digest: `${a}-${b}`, isIncremental, allowsAway };
 }

@@ -110,9 +110,12 @@ export class DigestMatcher {
     const { term } = this;
     this.review.onReport(term.context.selfId, summary);
     if (!term.isIncremental) return;
-    for (const { nodeId, isLeaving, comparedUpTo, expected } of this.senders.values())
-      if ((isLeaving || replicas.includes(nodeId)) && compareNames(summary.channel, comparedUpTo) > 0)
-        expected.push(summary);
+    for (const { nodeId, diskId, isLeaving, comparedUpTo, expected } of this.senders.values()) {
+      const isHolder = isLeaving
+        ? term.witnesses.settledTermOf(summary.channel, diskId) > 0
+        : replicas.includes(nodeId);
+      if (isHolder && compareNames(summary.channel, comparedUpTo) > 0) expected.push(summary);
+    }
   }
 
   onOwnProgress(name: string | null): void {

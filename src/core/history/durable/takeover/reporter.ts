@@ -6,6 +6,7 @@
 import type { ReplicaSummary } from '../../../frames/durable.js';
 import { compareNames } from '../../../util/compare-names.js';
 import { NO_RANGES } from '../model/ranges.js';
+import { storingMembers } from '../model/roster.js';
 import type { ChannelSummary, Head } from '../model/store.js';
 import type { TermScope } from '../replication/term-scope.js';
 import { type DigestMatcher, DigestSender } from './report-digests.js';
@@ -55,7 +56,7 @@ export class Reporter {
     private readonly matcher: DigestMatcher,
     private readonly listed: Listed,
   ) {
-    this.reviewed = new Map(term.isIncremental ? term.roster.members.map(({ nodeId }) => [nodeId, '']) : []);
+    this.reviewed = new Map(term.isIncremental ? storingMembers(term.roster).map(({ nodeId }) => [nodeId, '']) : []);
     this.diskId = term.participant(term.context.selfId).diskId;
     if (term.isIncremental && !term.deps.isRestored)
       for (const [nodeId, link] of term.links) this.senders.set(nodeId, new DigestSender(link));
