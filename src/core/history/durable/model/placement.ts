@@ -44,7 +44,9 @@ export class Placement {
   private readonly rules: HistoryPolicies;
   /** The earlier open rosters with their rules, if they are known. */
   private readonly earlier: readonly { readonly roster: Roster; readonly rules: HistoryPolicies | null }[];
-  private earlierRings: RosterRing[] | null = null;
+  private rings: readonly RosterRing[] | null = null;
+  /** True if a disk of an open roster was forgotten, has diverged or belongs to a node with another ID now. */
+  private readonly isIrregular: boolean;
 
   constructor(readonly definition: TermDefinition) {
     const { log, participants, ruleSets, isIncremental = false } = definition;
@@ -54,6 +56,10 @@ export class Placement {
     this.isIncremental = isIncremental;
     this.witnesses = new Witnesses(log, participants);
     this.ring = ringOf(this.roster);
+    const forgotten = diskIdsOf(log.forgotten);
+    const isIrregular = ({ nodeId, diskId }: Disk): boolean =>
+      forgotten.has(diskId) || participants.some((disk) => disk.diskId === diskId && disk.nodeId !== nodeId);
+    this.isIrregular = open.some(({ members, diverged = [] }) => diverged.length > 0 || members.some(isIrregular));
     this.rules = new HistoryPolicies(...ruleSets);
     this.earlier = open.slice(0, -1).map((roster) => {
       const sets = ruleSetsOf(roster);
@@ -70,9 +76,9 @@ export class Placement {
     return this.ring.replicas(channel);
   }
 
-  private get openRings(): RosterRing[] {
-    this.earlierRings ??= this.earlier.map(({ roster }) => ringOf(roster));
-    return [this.ring, ...this.earlierRings];
+  private get openRings(): readonly RosterRing[] {
+    this.rings ??= [this.ring, ...this.earlier.map(({ roster }) => ringOf(roster))];
+    return this.rings;
   }
 
   /**
@@ -91,6 +97,14 @@ export class Placement {
         (members.length <= replicas || layoutOf(roster) === layoutOf(this.roster))
       );
     });
+  }
+
+  /**
+   * Returns true if the node's replica of the channel can decide a takeover. Any other node has at most a copy that was left
+   * over from before the settled roster.
+   */
+  mayHold(nodeId: string, channel: string): boolean {
+    return this.isIrregular || this.openRings.some((ring) => ring.replicas(channel).includes(nodeId));
   }
 
   /** Returns true if the node leads the channel under any open roster. */

@@ -15,6 +15,7 @@ import type { SegmentHandler } from '../replication/segment-handler.js';
 import type { TermScope } from '../replication/term-scope.js';
 import type { NodeState } from '../roster/roster-plan.js';
 import { Backfill } from './backfill.js';
+import { LeftOvers } from './left-overs.js';
 import { DigestMatcher } from './report-digests.js';
 import { type Listed, Reporter } from './reporter.js';
 import { Review } from './review.js';
@@ -46,6 +47,7 @@ export class DurableLeadership implements ChannelLeadership {
   private readonly starting = new Map<string, ChannelReplica>();
   /** The number of takeovers that wait for former replicas to drop the channel. */
   private dropping = 0;
+  private readonly leftOvers: LeftOvers;
   private readonly window: TransferWindow;
   private isScheduled = false;
   private reportedTransfer: NodeState['transfer'] = 'running';
@@ -67,16 +69,21 @@ export class DurableLeadership implements ChannelLeadership {
     this.matcher = new DigestMatcher(term, this.review);
     this.reporter = new Reporter(term, this.matcher, listed);
     this.takeover = new Takeover(term, reader, handler, replicator);
+    this.leftOvers = new LeftOvers(term, {
+      isStarting: (channel) => this.starting.has(channel),
+      progressed: () => this.progressed(),
+    });
     this.backfill = new Backfill(term, reader, replicator, this.window, () => this.progressed());
   }
 
   /** Once the transfer is complete, further takeovers only create channels, so it stays complete. */
   get transfer(): NodeState['transfer'] {
-    const { review, backfill } = this;
+    const { review, backfill, leftOvers } = this;
     const pending = review.pending + this.starting.size + backfill.active + backfill.paused + this.dropping;
-    if (this.reportedTransfer === 'running' && (!review.isComplete || pending > 0)) return 'running';
+    if (this.reportedTransfer === 'running' && (!review.isComplete || pending > 0 || leftOvers.isRemoving))
+      return 'running';
     const isWhole = this.stale.size + backfill.blocked + backfill.active + backfill.paused + this.dropping === 0;
-    return this.term.witnesses.isComplete && isWhole ? 'complete' : 'blocked';
+    return this.term.witnesses.isComplete && isWhole && leftOvers.isDone ? 'complete' : 'blocked';
   }
 
   /** Returns the leader state. A replica that needs no takeover gets one at once, also after it was evicted. */
@@ -134,8 +141,9 @@ export class DurableLeadership implements ChannelLeadership {
     if (this.leaderStateOf(replica) !== null) return term.leader.unpark(replica);
     this.markStarting(replica);
     if (isCovered) return this.takeOver(replica, review.take(name) ?? new Map());
-    this.queries.set(name, { reports: new Map(), remaining: term.links.size + 1 });
-    for (const link of term.links.values()) link.query(name);
+    const asked = [...term.links].filter(([nodeId]) => term.mayHold(nodeId, name));
+    this.queries.set(name, { reports: new Map(), remaining: asked.length + 1 });
+    for (const [, link] of asked) link.query(name);
     this.onAnswer(term.context.selfId, this.reporter.summaryOf(name));
   }
 
@@ -188,14 +196,18 @@ export class DurableLeadership implements ChannelLeadership {
       if (backfill.active >= MAX_BACKFILLS || backfill.paused >= MAX_PAUSED_BACKFILLS) break;
       review.backlog.delete(channel);
       const replica = term.cache.get(channel);
-      // A request has caused the takeover already, so the reports may be outdated.
-      if (replica.term === term.number || this.starting.has(channel) || this.stale.has(channel)) continue;
+      if (this.stale.has(channel)) continue;
+      if (replica.term === term.number || replica.leaderState !== null || this.starting.has(channel)) {
+        this.leftOvers.add(channel, reports);
+        continue;
+      }
       if (review.postponeIfFull(channel, reports)) continue;
       const bytes = Math.max(...[...reports.values()].map((report) => report.bytes));
       const copied = window.begin(HEAD_BYTES + (term.isIncremental ? Math.min(bytes, durableInlineBytes) : bytes));
       this.markStarting(replica);
       this.takeOver(replica, reports, copied);
     }
+    this.leftOvers.removeDue();
     review.announce();
     const { transfer } = this;
     if (transfer === this.reportedTransfer) return;
