@@ -1,7 +1,7 @@
 /** The interfaces between history and the rest of the node. History imports nothing from the layers above it. */
 
-import type { MemberRecord } from '../frames/index.js';
 import type { JoinGate } from '../membership/join-gate.js';
+import type { Membership } from '../membership/membership.js';
 import type { HistoryRule, MeshOptions } from '../mesh-options.js';
 import type { Phase } from '../mesh-status.js';
 import type { Message, SubscribeOutcome } from '../message.js';
@@ -20,7 +20,7 @@ export interface HistoryHost {
   readonly options: MeshOptions;
   readonly ports: Pick<Ports, 'random' | 'store'>;
   readonly phase: Phase;
-  readonly membership: { self(): MemberRecord };
+  readonly membership: Pick<Membership, 'self' | 'stateOf' | 'probeNow'>;
   readonly gate: Pick<JoinGate, 'knowsMesh'>;
   readonly peers: PeerTable;
   readonly rpc: PeerRpc;

@@ -245,6 +245,16 @@ export class Membership {
     if (record?.state === 'suspect') this.deps.send(nodeId, { kind: 'gossip', updates: [record] });
   }
 
+  /** Probes the member out of turn, because a request has been waiting for it. */
+  probeNow(nodeId: string): void {
+    this.prober.probeNow(nodeId);
+  }
+
+  /** Returns the state of a live member, or undefined. */
+  stateOf(nodeId: string): MemberRecord['state'] | undefined {
+    return this.table.get(nodeId)?.state;
+  }
+
   /** Records the longest event-loop delay since the last report. */
   loopDelay(ms: number): void {
     this.health.loopDelay(ms);

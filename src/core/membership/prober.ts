@@ -69,6 +69,8 @@ export class Prober {
   private readonly lastContact = new Map<string, number>();
   private readonly probes = new Map<number, Probe>();
   private readonly indirectProbes = new Map<number, IndirectProbe>();
+  /** Cancels the probe that `probeNow` has started, by member. */
+  private readonly extraProbes = new Map<string, Cancel>();
   private current: Probe | null = null;
   private seq = 0;
   private cancelTick: Cancel = () => {};
@@ -89,12 +91,14 @@ export class Prober {
     this.cancelIndirect();
     for (const indirectProbe of this.indirectProbes.values()) indirectProbe.cancelNack();
     this.indirectProbes.clear();
+    for (const nodeId of this.extraProbes.keys()) this.endExtraProbe(nodeId);
     this.probes.clear();
   }
 
   /** Inserts a new member at a random position in the round, and cancels any probe of its previous identity. */
   joined(nodeId: string): void {
     this.newcomers.set(nodeId, this.deps.clock.now() + GRACE_INTERVALS * this.timings.probeIntervalMs);
+    this.endExtraProbe(nodeId);
     if (this.current?.target === nodeId) {
       this.cancelIndirect();
       this.probes.delete(this.current.seq);
@@ -111,6 +115,7 @@ export class Prober {
   /** Ends the member's grace period after a failed dial or a broken link. */
   linkLost(nodeId: string): void {
     this.newcomers.delete(nodeId);
+    this.endExtraProbe(nodeId);
   }
 
   /** Schedules the member to be probed next, out of turn. */
@@ -128,6 +133,38 @@ export class Prober {
     const probe = this.begin(nodeId);
     this.indirect(probe);
     this.deps.clock.after(this.timings.probeIntervalMs, () => this.probes.delete(probe.seq));
+  }
+
+  /**
+   * Probes the member at once, beside the regular probes, because a request is waiting for it. Only one such probe of a
+   * member runs at a time, and none soon after a contact.
+   */
+  probeNow(nodeId: string): void {
+    const { clock } = this.deps;
+    const { probeTimeoutMs, probeIntervalMs } = this.timings;
+    const quietMs = clock.now() - (this.lastContact.get(nodeId) ?? Number.NEGATIVE_INFINITY);
+    if (this.extraProbes.has(nodeId) || quietMs < probeTimeoutMs || !this.deps.isOther(nodeId)) return;
+    const probe = this.begin(nodeId);
+    // A lost session has its own probes.
+    if (!this.ping(nodeId, probe.seq)) return void this.probes.delete(probe.seq);
+    const { multiplier } = this.health;
+    const due = clock.now() + probeIntervalMs * multiplier;
+    const cancelIndirect = clock.after(probeTimeoutMs * multiplier, () => this.indirect(probe));
+    const cancelEnd = clock.after(probeIntervalMs * multiplier, () => {
+      this.endExtraProbe(nodeId);
+      const wasStalled = clock.now() - due >= probeTimeoutMs;
+      if (!wasStalled && this.deps.isOther(nodeId)) this.deps.unreached(nodeId);
+    });
+    this.extraProbes.set(nodeId, () => {
+      cancelIndirect();
+      cancelEnd();
+      this.probes.delete(probe.seq);
+    });
+  }
+
+  private endExtraProbe(nodeId: string): void {
+    this.extraProbes.get(nodeId)?.();
+    this.extraProbes.delete(nodeId);
   }
 
   received(from: string, frame: Ping | PingAck | PingRequest | PingNack): void {
@@ -258,6 +295,7 @@ export class Prober {
     if (probe === undefined || probe.reached) return;
     probe.reached = true;
     if (probe === this.current) this.cancelIndirect();
+    this.endExtraProbe(probe.target);
     this.health.probeSucceeded();
     this.deps.reached(probe.target);
   }

@@ -152,7 +152,10 @@ export class MeshComponents implements HistoryHost {
     return new Membership({ nodeId, address, api, version, zone, boot: mesh.boot }, PROFILES[tuning.profile], {
       ...ports,
       send: (nodeId, frame) => this.sendTo(nodeId, frame),
-      changed: (returned) => this.views.follow(returned),
+      changed: (returned) => {
+        this.views.follow(returned);
+        this.history?.durable.suspicionsChanged();
+      },
       heardOfEnd: (record) => this.lostInstances.ended(record),
       isReady: () => this.gate.open,
       replaced: (by) => mesh.replaced(by),

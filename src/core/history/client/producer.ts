@@ -11,12 +11,15 @@ import { bytesOf, type Message, type PublishResult } from '../../message.js';
 import type { Peer, Session } from '../../peers/peer.js';
 import { overloaded, type PublishRefusal } from '../../publish-refusal.js';
 import { Fifo } from '../../util/fifo.js';
+import { STALLED_REQUEST_MS } from '../leader/group.js';
 import type { AppendResult } from '../log/leader-state.js';
 import { formatPosition } from '../log/position.js';
 import type { ClientParts } from './parts.js';
 import { type PendingPublish, PublishQueue } from './publish-queue.js';
 
 const TICK_MS = 25;
+/** The number of the oldest publishes whose replicas are probed if they stall. */
+const MAX_PROBED = 16;
 /**
  * Around a view change, a publish may take this many times `publishTimeoutMs`. The result must be shorter than the
  * reservation of an idempotency key.
@@ -290,15 +293,31 @@ export class Producer {
     });
   }
 
+  /** A publish that waits for a frozen replica gets the time for the change of leaders that follows. */
+  private probeStalled(now: number): void {
+    for (let i = 0; i < MAX_PROBED; i++) {
+      const item = this.pending.at(i);
+      if (item === undefined || now - item.startedAt < STALLED_REQUEST_MS) return;
+      const { channel, rule } = item.queue;
+      if (!item.isFinished && this.history.groupFor(channel, rule).probeReplicas?.(channel)) this.viewProgressed();
+    }
+  }
+
+  private isLeftOut({ queue }: PendingPublish, { nodeId }: Peer): boolean {
+    return this.history.groupFor(queue.channel, queue.rule).isLeftOut?.(nodeId) ?? false;
+  }
+
   private tick(): void {
     this.ticking = true;
     this.context.clock.after(TICK_MS, () => {
       const now = this.context.clock.now();
       const { publishTimeoutMs } = this.context.tuning;
+      this.probeStalled(now);
       const extendedMs = TRANSFER_TIMEOUT_FACTOR * publishTimeoutMs;
       this.expire(now - (now - this.viewProgressedAt < extendedMs ? extendedMs : publishTimeoutMs));
       for (const [id, { item, peer, session }] of this.superseded)
-        if (item.isFinished || (peer !== null && peer.session !== session)) this.forget(id, item);
+        if (item.isFinished || (peer !== null && (peer.session !== session || this.isLeftOut(item, peer))))
+          this.forget(id, item);
       for (const queue of [...this.blocked]) if (this.blocked.has(queue)) this.send(queue);
       this.deleteIdleQueues();
       this.ticking = this.waiting > 0;

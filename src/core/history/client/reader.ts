@@ -8,6 +8,7 @@ import { PAGE_BYTES } from '../../features.js';
 import type { ReadAnswer } from '../../frames/history.js';
 import type { Position } from '../../message.js';
 import type { Peer, Session } from '../../peers/peer.js';
+import { STALLED_REQUEST_MS } from '../leader/group.js';
 import type { ReadReply, ReadRequest } from '../leader/read-handler.js';
 import { positionAt } from '../log/position.js';
 import type { ClientParts } from './parts.js';
@@ -23,6 +24,8 @@ interface PendingRead {
 }
 
 const RETRY_MS = 30;
+/** The number of the oldest reads whose replicas are probed if they stall. */
+const MAX_PROBED = 16;
 const NO_LIMIT = 1_000_000;
 
 export class Reader {
@@ -164,10 +167,20 @@ export class Reader {
     for (const pending of [...this.pendingReads]) this.send(pending);
   }
 
+  private probeStalled(now: number): void {
+    const stalledDeadline = now + this.context.tuning.subscribeTimeoutMs - STALLED_REQUEST_MS;
+    let left = MAX_PROBED;
+    for (const { request, deadline } of this.pendingReads) {
+      if (deadline > stalledDeadline || left-- === 0) return;
+      this.history.groupFor(request.channel).probeReplicas?.(request.channel);
+    }
+  }
+
   private tick(): void {
     this.ticking = true;
     this.context.clock.after(RETRY_MS, () => {
       const now = this.context.clock.now();
+      this.probeStalled(now);
       for (const pending of [...this.pendingReads]) {
         // A durable channel can wait indefinitely, and the caller should learn why.
         const isWaiting = pending.request.durable && this.whyWaiting(pending.request.channel) !== undefined;

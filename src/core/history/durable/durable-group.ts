@@ -18,6 +18,7 @@ import type { RosterObstacle } from './model/status.js';
 import { ClusterState } from './roster/cluster-state.js';
 import type { RosterUpdate } from './roster/roster-coordinator.js';
 import { obstacleOf } from './roster/roster-plan.js';
+import { SilentNodes } from './roster/silent-nodes.js';
 import { StorageNode } from './storage-node.js';
 import type { Term } from './term.js';
 
@@ -30,6 +31,7 @@ export class DurableGroup implements ReplicationGroup {
   private readonly gatewayUpdate: PeerRequest<{ readonly from: string; readonly update: RosterUpdate }, null>;
   private readonly gatewayJoined: PeerRequest<null, null>;
   private readonly handover: Handover;
+  private readonly silent: SilentNodes;
   private readonly subscribed: PeerRequest<string, boolean>;
 
   constructor(
@@ -37,7 +39,8 @@ export class DurableGroup implements ReplicationGroup {
     private readonly owner: GroupOwner,
   ) {
     const { rpc, peers, ports, channels } = owner.host;
-    this.cluster = new ClusterState(context, owner);
+    this.silent = new SilentNodes(context, owner.host, () => this.viewChanged());
+    this.cluster = new ClusterState(context, owner, this.silent.nodeIds);
     this.handover = new Handover(owner);
     this.gatewayUpdate = new PeerRequest(rpc, ofFeature(DURABLE_INCREMENTAL, 'update'), ({ from, update }, respond) => {
       if (from === this.cluster.view.nodeIds[0]) this.followAsGateway(update);
@@ -96,6 +99,10 @@ export class DurableGroup implements ReplicationGroup {
       this.storage?.agent.coordinator.requestPoll();
   }
 
+  suspicionsChanged(): void {
+    this.silent.update();
+  }
+
   private storageChanged(): void {
     if (this.storage !== null) return this.storage.agent.requestRoster();
     this.cluster.obstacle = null;
@@ -129,6 +136,7 @@ export class DurableGroup implements ReplicationGroup {
   }
 
   stop(): void {
+    this.silent.stop();
     this.storage?.stop();
   }
 
@@ -153,6 +161,18 @@ export class DurableGroup implements ReplicationGroup {
     return overloaded(
       `the disk of ${full} has less free space than storage.minFreeBytes, so the durable channel ${channel} refuses publishes; free space or shorten retention`,
     );
+  }
+
+  probeReplicas(channel: string): boolean {
+    const { membership } = this.owner.host;
+    const others = (this.cluster.lastPlacement?.replicasOf(channel) ?? []).filter((id) => id !== this.context.selfId);
+    if (!this.cluster.view.allowsAway) return false;
+    for (const nodeId of others) membership.probeNow(nodeId);
+    return others.some((nodeId) => membership.stateOf(nodeId) === 'suspect');
+  }
+
+  isLeftOut(nodeId: string): boolean {
+    return this.silent.nodeIds.has(nodeId) && !this.cluster.view.nodeIds.includes(nodeId);
   }
 
   private get obstacle(): RosterObstacle | null {

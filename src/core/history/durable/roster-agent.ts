@@ -106,6 +106,8 @@ export class RosterAgent implements RosterParticipant {
     const { obstacle, missing, slow } = this.cluster;
     const isDamaged = obstacle?.reason === 'damaged' && obstacle.nodes.includes(nodeId);
     if (slow.includes(nodeId)) return `cannot forget ${nodeId}: it is running, but its disk is slow`;
+    if (this.owner.host.membership.stateOf(nodeId) === 'suspect' && !this.view.nodeIds.includes(nodeId))
+      return `cannot forget ${nodeId}: it has stopped responding, but is still a member; stop it first`;
     if (!isDamaged && !missing.some((disk) => disk.nodeId === nodeId))
       return `cannot forget ${nodeId}: durable history is not missing a disk of that node; \`lumesh storage status\` lists the missing nodes`;
     this.forgetting.add(nodeId);

@@ -13,6 +13,9 @@ import type { HistoryHost } from '../ports.js';
 import type { AppendRequest } from './leader.js';
 import type { ReadReply, ReadRequest } from './read-handler.js';
 
+/** A request that has waited this long may be waiting for a frozen node. */
+export const STALLED_REQUEST_MS = 300;
+
 export interface GroupCounts {
   readonly streams: number;
   readonly entries: number;
@@ -26,6 +29,13 @@ export interface ReplicationGroup {
   replicasOf(channel: string): readonly string[];
   /** Returns why a publish to the channel cannot succeed soon, or null. */
   refusal(channel: string): PublishRefusal | null;
+  /**
+   * Checks whether the channel's replicas are running, because a request has waited for `STALLED_REQUEST_MS`. Returns true
+   * if the group is about to continue without one of them. Only durable channels do that before a node is declared dead.
+   */
+  probeReplicas?(channel: string): boolean;
+  /** Returns true if the group continues without a member that has stopped responding. */
+  isLeftOut?(nodeId: string): boolean;
   /** Handles a publish from `peer`, or from this node if it is null. Refuses it unless this node leads the channel. */
   append(peer: Peer | null, request: AppendRequest, respond: AppendCallback): void;
   /** Handles a read. Refuses it unless this node leads the channel. */

@@ -29,14 +29,15 @@ export class ClusterState {
   constructor(
     private readonly context: CoreContext,
     private readonly owner: GroupOwner,
+    private readonly silent: ReadonlySet<string>,
   ) {
-    this.view = storageViewOf(owner.host);
+    this.view = storageViewOf(owner.host, silent);
   }
 
   /** Returns true if the nodes with data directories have changed. */
   refreshView(): boolean {
     const before = this.view;
-    this.view = storageViewOf(this.owner.host);
+    this.view = storageViewOf(this.owner.host, this.silent);
     return this.view.digest !== before.digest;
   }
 

@@ -5,7 +5,7 @@ import { hash128 } from '../../../peers/hash128.js';
 import type { HistoryHost } from '../../ports.js';
 
 export interface StorageView {
-  /** Sorted by node ID. The first one is the coordinator. */
+  /** Sorted by node ID, without silent nodes (silent-nodes.ts). The first one is the coordinator. */
   readonly nodeIds: readonly string[];
   /** The members without a data directory. */
   readonly gateways: readonly string[];
@@ -17,7 +17,7 @@ export interface StorageView {
   readonly allowsAway: boolean;
 }
 
-export function storageViewOf(host: HistoryHost): StorageView {
+export function storageViewOf(host: HistoryHost, silent: ReadonlySet<string>): StorageView {
   const { peers } = host;
   const { members, shape } = peers.view;
   const isIncremental = host.supports(DURABLE_INCREMENTAL) && peers.lacking(DURABLE_INCREMENTAL).length === 0;
@@ -29,9 +29,12 @@ export function storageViewOf(host: HistoryHost): StorageView {
   if (!isIncremental)
     return { nodeIds: members.map(({ nodeId }) => nodeId), gateways, digest: peers.digest, isIncremental, allowsAway };
   // A member counts from its first session, which shows whether it has a data directory.
-  const storing = members.filter(({ nodeId }) =>
+  const withDisks = members.filter(({ nodeId }) =>
     nodeId === peers.selfId ? host.ports.store !== undefined : peers.find(nodeId)!.offered.includes(DURABLE),
   );
+  const responsive = withDisks.filter(({ nodeId }) => !silent.has(nodeId));
+  // Without a majority, leaving a node out would only turn waiting requests into failed ones.
+  const storing = allowsAway && 2 * responsive.length > withDisks.length ? responsive : withDisks;
   const { a, b } = hash128(
     JSON.stringify([shape.replicas, storing.map(({ nodeId, boot, gen, role }) => [nodeId, boot, gen, role])]),
   );

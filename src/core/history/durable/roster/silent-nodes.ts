@@ -1,0 +1,52 @@
+/**
+ * Finds the members that have been suspected for a while. A write needs all replicas, so one frozen node would stop most
+ * channels until it is declared dead. The others leave it out of the roster much earlier, because a mistake costs only a
+ * term, whereas a false death loses messages. All nodes learn of a suspicion by gossip, so they reach the same result.
+ */
+
+import type { CoreContext } from '../../../context.js';
+import type { Cancel } from '../../../ports.js';
+import type { HistoryHost } from '../../ports.js';
+
+/** A suspect that is merely busy has this long to refute the suspicion. */
+const REFUTATION_MS = 750;
+
+export class SilentNodes {
+  readonly nodeIds = new Set<string>();
+  private readonly timers = new Map<string, Cancel>();
+
+  constructor(
+    private readonly context: Pick<CoreContext, 'clock'>,
+    private readonly host: Pick<HistoryHost, 'membership' | 'peers'>,
+    private readonly changed: () => void,
+  ) {}
+
+  /** Called when membership records have changed. */
+  update(): void {
+    const { membership, peers } = this.host;
+    const { size } = this.nodeIds;
+    for (const nodeId of this.timers.keys()) if (membership.stateOf(nodeId) !== 'suspect') this.clear(nodeId);
+    for (const { nodeId } of peers.inView)
+      if (membership.stateOf(nodeId) === 'suspect' && !this.timers.has(nodeId))
+        this.timers.set(
+          nodeId,
+          this.context.clock.after(REFUTATION_MS, () => this.add(nodeId)),
+        );
+    if (this.nodeIds.size < size) this.changed();
+  }
+
+  stop(): void {
+    for (const nodeId of this.timers.keys()) this.clear(nodeId);
+  }
+
+  private add(nodeId: string): void {
+    this.nodeIds.add(nodeId);
+    this.changed();
+  }
+
+  private clear(nodeId: string): void {
+    this.timers.get(nodeId)!();
+    this.timers.delete(nodeId);
+    this.nodeIds.delete(nodeId);
+  }
+}
