@@ -83,6 +83,8 @@ export const RULES = {
     without:
       'a store without a running time trusts its own downtime, which also counts for the messages that it copies',
   },
+  'durable-away-witness': { rule: 'D15', without: 'a disk counts as a witness for the time in which it was away' },
+  'durable-one-away': { rule: 'D15', without: 'two replicas of a channel may be away' },
   'durable-confirm-reads': { rule: 'D11', without: 'a leader serves reads without asking whether it was replaced' },
   'durable-ready-after-copy': { rule: 'D12', without: 'a new disk counts as ready whenever the cluster is waiting' },
   'durable-own-running-time': { rule: 'D13', without: 'the nodes adopt the running time of a node of another cluster' },

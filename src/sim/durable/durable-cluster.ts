@@ -1,6 +1,7 @@
 /** A simulated cluster whose sites have disks, and the operations that faults and scripted tests are made of. */
 
-import { DURABLE_INCREMENTAL, SHARED_RULES } from '../../core/features.js';
+import { DURABLE_AWAY, DURABLE_INCREMENTAL, SHARED_RULES } from '../../core/features.js';
+import { isAway, type Roster } from '../../core/history/durable/model/roster.js';
 import type { StorageStatus } from '../../core/history/durable/model/status.js';
 import type { Lane } from '../../core/ports.js';
 import { Cluster } from '../world/cluster.js';
@@ -72,7 +73,7 @@ export class DurableCluster extends Cluster {
   }
 
   private addDurableSite(): void {
-    const { nodes, syncMs, coldStartMs } = this.scenario;
+    const { nodes, syncMs, coldStartMs, restartGraceMs } = this.scenario;
     const site = this.addSite();
     // A host without a process refuses connections.
     this.place(site);
@@ -80,7 +81,7 @@ export class DurableCluster extends Cluster {
     const typicalMs = (isSlow ? SLOW_SYNC_MS : syncMs) * this.diskRandom.logUniform(0.3, 3);
     Object.assign(site, {
       disk: new SimDisk(this.world.time, () => typicalMs * this.diskRandom.between(0.5, 1.5)),
-      storage: { bootstrap: nodes, coldStartMs },
+      storage: { bootstrap: nodes, coldStartMs, restartGraceMs },
       isRetired: false,
     });
     (site as DurableSite).disk.readMs = () => syncMs * this.diskRandom.logUniform(0.02, 3);
@@ -116,7 +117,7 @@ export class DurableCluster extends Cluster {
     site.disk.close(keeps);
     // The next process is an upgrade.
     if (site.lacks !== undefined && this.scenario.profile === 'idle') site.disk.convertFromFormat1();
-    site.lacks = undefined;
+    site.lacks = this.scenario.hasRollbacks && this.diskRandom.chance(0.3) ? [DURABLE_AWAY] : undefined;
   }
 
   powerLoss(): void {
@@ -172,7 +173,9 @@ export class DurableCluster extends Cluster {
         const present = voters.filter((voter) => sites.some(({ nodeId }) => nodeId === voter.nodeId));
         return voters.length > 0 && 2 * present.length <= voters.length;
       });
-    const fewestReplicas = Math.min(...open.map(({ members, replicas }) => Math.min(members.length, replicas)));
+    const fewestIn = ({ members, replicas }: Roster): number =>
+      Math.min(members.length, replicas) - (members.some(isAway) ? 1 : 0);
+    const fewestReplicas = Math.min(...open.map(fewestIn));
     this.partition = { sides: [side, rest], minorities: [side, rest].filter(isMinority), fewestReplicas };
   }
 

@@ -1,6 +1,8 @@
 /** The deliberately wrong variants of durable history, one for each of its safety rules (see world/sim-mesh.ts). */
 
 import type { Stamps } from '../../core/history/consumers/repeats.js';
+import { isAway, type Roster, realDiskId } from '../../core/history/durable/model/roster.js';
+import { Witnesses } from '../../core/history/durable/model/witnesses.js';
 import type { RosterUpdate } from '../../core/history/durable/roster/roster-coordinator.js';
 import type { NodeState } from '../../core/history/durable/roster/roster-plan.js';
 import type { StorageNode } from '../../core/history/durable/storage-node.js';
@@ -141,6 +143,18 @@ const STORAGE_OVERRIDES: Readonly<Record<StorageRule, (storage: StorageNode, nod
       term.ruleFor = (channel, stored) => own.of(channel) ?? stored;
     });
   },
+  'durable-away-witness': (storage) =>
+    inEachTerm(storage, (term) => {
+      const { log, participants } = term.definition;
+      const real = (roster: Roster): Roster => ({
+        ...roster,
+        members: roster.members.map((member) => ({ ...member, diskId: realDiskId(member) })),
+      });
+      const realLog = { ...log, settled: log.settled && real(log.settled), unsettled: log.unsettled.map(real) };
+      Object.assign(term, { witnesses: new Witnesses(realLog, participants) });
+    }),
+  'durable-one-away': ({ agent }) =>
+    override(agent.coordinator.planner, 'hasEnoughReplicas', () => (members) => members.filter(isAway).length < 3),
   'durable-ancestry': (storage) => {
     storage.agent.coordinator.planner.diverged = () => [];
   },

@@ -3,7 +3,13 @@
  * which nodes must return, and which channels an operator's `forget` may reset.
  */
 
-import type { Disk, Roster, RosterLog } from '../../core/history/durable/model/roster.js';
+import {
+  type Disk,
+  isAway,
+  type Roster,
+  type RosterLog,
+  storingMembers,
+} from '../../core/history/durable/model/roster.js';
 import type { StoreBatch } from '../../core/history/durable/model/store.js';
 import type { Position } from '../../core/message.js';
 import { Ring } from '../../core/peers/ring.js';
@@ -20,7 +26,7 @@ function openRostersOf({ settled, unsettled }: RosterLog): readonly Roster[] {
 export function replicasIn({ members, replicas }: Pick<Roster, 'members' | 'replicas'>, channel: string): Disk[] {
   const zones = new Map(members.map(({ nodeId, zone }) => [nodeId, zone]));
   const ids = new Ring([...zones.keys()], { replicateAllUpTo: 0, replicas }, zones).replicas(channel);
-  return ids.map((id) => members.find(({ nodeId }) => nodeId === id)!);
+  return ids.map((id) => members.find(({ nodeId }) => nodeId === id)!).filter((member) => !isAway(member));
 }
 
 export class RosterModel {
@@ -82,7 +88,7 @@ export class RosterModel {
     const isTolerant = ({ voters }: Roster): boolean =>
       voters.length >= TOLERANT_VOTERS && voters.every((voter) => this.exists(voter));
     if (!this.open().every(isTolerant)) return false;
-    return settled.members.every(({ nodeId }) => {
+    return storingMembers(settled).every(({ nodeId }) => {
       const log = this.sites.find((site) => site.nodeId === nodeId)!.disk.nodeRecord?.rosters;
       return log?.settled != null && openRostersOf(log).every(isTolerant);
     });

@@ -57,6 +57,7 @@ function describeScenario({
   spare,
   zones,
   coldStartMs,
+  restartGraceMs,
   channels,
   faults,
   tuning,
@@ -65,6 +66,6 @@ function describeScenario({
     `profile ${profile}: ${nodes} nodes, up to ${spare} more, in the zones ${zones.slice(0, nodes + spare).join(' ')}`,
     `  channels: ${channels.map(({ name, size, ttlMs }) => `${name} (size ${size}, TTL ${ttlMs} ms)`).join(', ')}`,
     `  faults: ${faults.map(({ kind, window }) => `${kind} (${window})`).join(', ')}`,
-    `  settings: ${JSON.stringify({ coldStartMs: Math.round(coldStartMs), ...tuning })}`,
+    `  settings: ${JSON.stringify({ coldStartMs: Math.round(coldStartMs), restartGraceMs, ...tuning })}`,
   ];
 }

@@ -149,6 +149,9 @@ export interface DurableScenario {
   /** The zone of each site, by its index. */
   readonly zones: readonly string[];
   readonly coldStartMs: number;
+  readonly restartGraceMs: number;
+  /** True if a node may restart with release 0.5.1, which knows nothing of members that are away. */
+  readonly hasRollbacks: boolean;
   /** The typical duration of a sync. */
   readonly syncMs: number;
   readonly latency: LatencyShape;
@@ -271,6 +274,7 @@ function usualNodes(profile: DurableProfile, drawn: number): number {
 
 function drawBase(seed: number, choice: DurableChoice): DurableScenario {
   const random = new SeededRandom(seed, 'durable scenario');
+  const restarts = new SeededRandom(seed, 'restarts');
   const drawnProfile = random.pick([...FAULT_PROFILES, 'mixed'] as const);
   const profile = choice.profile ?? drawnProfile;
   const drawnNodes = random.pick([1, 2, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 7]);
@@ -295,6 +299,8 @@ function drawBase(seed: number, choice: DurableChoice): DurableScenario {
     coldStartMs: faults.some(({ kind }) => kind === 'staleDisk' || kind === 'restore')
       ? 6000
       : random.logUniform(100, 3000),
+    restartGraceMs: restarts.pick([0, 500, 5000, 600_000, 600_000]),
+    hasRollbacks: restarts.chance(0.2) && profile !== 'upgrade' && profile !== 'idle',
     syncMs: random.logUniform(0.2, 20),
     latency: {
       minMs,
@@ -403,6 +409,8 @@ export function quietScenario(overrides: Partial<DurableScenario> = {}): Durable
     gateways: GATEWAYS,
     zones: ownZones(),
     coldStartMs: 2000,
+    restartGraceMs: 0,
+    hasRollbacks: false,
     syncMs: 2,
     latency: { minMs: 1, jitterMs: 0, slowShare: 0, slowMs: 0, spread: 1 },
     turns: { longShare: 0, spanMs: 0, timersFirst: false },
