@@ -1,11 +1,12 @@
 /**
  * Writes durable history into the data directories of a stopped cluster through the Store port, which is much faster than
- * publishing it. All directories get the same channels, as if they had been published under the settled roster.
+ * publishing it. Each directory gets its share of the channels, as if they had been published under the settled roster.
  */
 import { randomBytes } from 'node:crypto';
 import { copyFileSync, linkSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 
+const REPLICAS = 3;
 const MESSAGE_BYTES = 128;
 /** The number of a channel's messages that share a record. Under real traffic, these are the ones that share a sync. */
 const MESSAGES_PER_CHANGE = 100;
@@ -31,6 +32,7 @@ const write = (store, node, changes) => new Promise((resolve) => store.write({ n
 
 /** `channels` yields `[name, number of messages]`, and `rule` has the `size` and `ttlSeconds` of their history rule. */
 export async function fillStores(directories, channels, rule) {
+  if (directories.length > REPLICAS) return fillShares(directories, [...channels], rule);
   const [first, ...others] = directories;
   await withStore(first, (store) => fill(store, channels, rule));
   for (const directory of others) {
@@ -38,6 +40,16 @@ export async function fillStores(directories, channels, rule) {
     copyDatabase(first, directory);
     await withStore(directory, (store) => write(store, node, []));
   }
+}
+
+async function fillShares(directories, channels, rule) {
+  const { ringOf } = await import('../../dist/src/core/history/durable/model/roster.js');
+  for (const directory of directories)
+    await withStore(directory, (store) => {
+      const ring = ringOf(store.node.rosters.settled);
+      const share = channels.filter(([name]) => ring.replicas(name).includes(store.node.nodeId));
+      return fill(store, share, rule);
+    });
 }
 
 async function fill(store, channels, { size, ttlSeconds }) {

@@ -20,6 +20,7 @@ import { handover } from './handover.mjs';
 import { history } from './history.mjs';
 import { httpPublish } from './http-publish.mjs';
 import { replay, stalledReplays } from './replay.mjs';
+import { RESTARTS } from './restarts.mjs';
 import { scaleConnections } from './scale-connections.mjs';
 import { scaleNodes } from './scale-nodes.mjs';
 import { soak } from './soak.mjs';
@@ -41,6 +42,7 @@ export const SCENARIOS = {
   ...DURABLE,
   consumers,
   ...STORED,
+  ...RESTARTS,
   replay,
   'stalled-replays': stalledReplays,
   streams,

@@ -1,4 +1,4 @@
-/** Starts three nodes with default settings for the scenarios with more durable history than memory. */
+/** Starts a cluster with default settings for the scenarios with more durable history than memory. */
 import { fillStores } from '../lib/fill-stores.mjs';
 import { quick } from '../lib/measure.mjs';
 import { temporaryFolder } from '../lib/process.mjs';
@@ -6,7 +6,6 @@ import { waitFor } from '../lib/wait.mjs';
 import { openLumeshWriter } from './durable.mjs';
 import { startLumesh } from './lumesh.mjs';
 
-const NODES = 3;
 const TRANSFER_TIMEOUT_MS = 25 * 60_000;
 const SCALE = Number(process.env.BENCH_SCALE ?? (quick ? 0.01 : 1));
 if (!(SCALE > 0)) throw new Error(`BENCH_SCALE must be a positive number, such as 0.1, not ${process.env.BENCH_SCALE}`);
@@ -14,17 +13,18 @@ if (!(SCALE > 0)) throw new Error(`BENCH_SCALE must be a positive number, such a
 /** Applies BENCH_SCALE to a number of messages, channels, clients or seconds. */
 export const scaled = (count) => Math.ceil(count * SCALE);
 
-/** Resolves when the cluster has settled. A fourth node can be added with `startNode(3)`. */
-export async function startStored({ settings = {}, size = 100_000_000, ttlSeconds = 86_400 } = {}) {
-  const directories = Array.from({ length: NODES + 1 }, temporaryFolder);
+/** Resolves when the cluster has settled. One more node can be added with `startNode(nodes)`. */
+export async function startStored({ nodes = 3, settings = {}, size = 100_000_000, ttlSeconds = 86_400 } = {}) {
+  const directories = Array.from({ length: nodes + 1 }, temporaryFolder);
   const history = JSON.stringify([{ channels: ['orders.*'], size, ttlSeconds, durable: true }]);
   const settingsOf = (node) => ({
     history,
     'cluster.profile': '',
     'storage.directory': directories[node],
+    'storage.bootstrap': nodes,
     ...settings,
   });
-  const lumesh = await startLumesh(NODES, settingsOf, { maxBackpressureBytes: undefined }, 1);
+  const lumesh = await startLumesh(nodes, settingsOf, { maxBackpressureBytes: undefined }, 1);
   const get = (node, path) => fetch(`http://127.0.0.1:${lumesh.apis[node]}${path}`);
   const peaks = [];
   const sampler = setInterval(() => {
@@ -44,13 +44,13 @@ export async function startStored({ settings = {}, size = 100_000_000, ttlSecond
       return samples.reduce((sum, [, value]) => sum + Number(value), 0);
     },
     /** Waits until `count` nodes have settled on one roster. Resolves with their storage status, by node number. */
-    settled(count = NODES) {
+    settled(count = nodes) {
       const check = async () => {
-        const { r: nodes } = await (await get(0, '/v1/storage')).json();
+        const { r: rows } = await (await get(0, '/v1/storage')).json();
         const isSettled = ({ state, storage }) =>
           state === 'settled' && storage.members.length === count && storage.missing.length === 0;
-        if (nodes?.length !== count || !nodes.every(isSettled)) return null;
-        return nodes.sort((a, b) => a.node.localeCompare(b.node)).map(({ storage }) => storage);
+        if (rows?.length !== count || !rows.every(isSettled)) return null;
+        return rows.sort((a, b) => a.node.localeCompare(b.node)).map(({ storage }) => storage);
       };
       return waitFor('the storage to settle', check, 250, TRANSFER_TIMEOUT_MS);
     },
@@ -60,10 +60,10 @@ export async function startStored({ settings = {}, size = 100_000_000, ttlSecond
     async fill(channels) {
       await system.settled();
       await system.kill();
-      await fillStores(directories.slice(0, NODES), named(channels), { size, ttlSeconds });
+      await fillStores(directories.slice(0, nodes), named(channels), { size, ttlSeconds });
     },
     /** Starts the killed nodes, without waiting until they are ready. */
-    startAll: () => Promise.all(Array.from({ length: NODES }, (_, node) => lumesh.startNode(node))),
+    startAll: () => Promise.all(Array.from({ length: nodes }, (_, node) => lumesh.startNode(node))),
     stop() {
       clearInterval(sampler);
       return system.kill();

@@ -1,0 +1,124 @@
+/** What a rolling restart and a frozen node cost a cluster with durable history. */
+import { CHANNELS, publishDuring, untilAvailable } from '../lib/durable-load.mjs';
+import { sleep } from '../lib/fanout.mjs';
+import { lower } from '../lib/measure.mjs';
+import { waitFor } from '../lib/wait.mjs';
+import { using } from '../lib/workloads.mjs';
+import { LUMESH } from '../systems/index.mjs';
+import { equalChannels, scaled, startStored } from '../systems/stored.mjs';
+
+const LIMIT_MS = 28 * 60_000;
+const MESSAGE_BYTES = 128;
+const FREEZE_MS = 5000;
+
+const withCluster = (run, options) => () => using(() => startStored(options), run, LIMIT_MS);
+const randomOf = (channels) => () => Math.floor(Math.random() * channels);
+
+async function secondsOf(action) {
+  const began = performance.now();
+  await action();
+  return (performance.now() - began) / 1000;
+}
+
+/** Runs `action` while the node after `node` receives 100 publishes per second. */
+async function publishingBeside(system, node, channels, action) {
+  const writer = await system.writer((node + 1) % system.servers.length);
+  return publishDuring(writer, randomOf(channels), action).finally(() => writer.close());
+}
+
+/** Stops one node, and starts it again after two seconds. Returns the times, and the bytes that all nodes received. */
+async function restart(system, node) {
+  const received = () => Promise.all(system.servers.map((_, i) => system.metric(i, 'peer_received_bytes_total')));
+  const isReady = async () => (await fetch(`http://127.0.0.1:${system.apis[node]}/readyz`)).ok;
+  const before = await received();
+  const stop = await secondsOf(() => system.servers[node].stop('SIGTERM', LIMIT_MS));
+  await sleep(2000);
+  const ready = await secondsOf(async () => {
+    await system.startNode(node);
+    await waitFor('the node to be ready', isReady, 100, LIMIT_MS);
+  });
+  await system.settled();
+  const bytes = (await received()).reduce((sum, after, i) => sum + after - (i === node ? 0 : before[i]), 0);
+  return { stop, ready, bytes };
+}
+
+const rollingRestart = (channels, messages) => async (system) => {
+  await system.fill(equalChannels(channels, messages));
+  await system.startAll();
+  await system.settled();
+  const steps = [];
+  for (const node of system.servers.keys()) {
+    const step = {};
+    const run = async () => Object.assign(step, await restart(system, node));
+    steps.push(Object.assign(step, await publishingBeside(system, node, channels, run)));
+  }
+  const most = (name) => Math.max(...steps.map((step) => step[name]));
+  const total = (name) => steps.reduce((sum, step) => sum + step[name], 0);
+  return {
+    share: (100 * total('bytes')) / (channels * messages * MESSAGE_BYTES),
+    received: total('bytes') / 1e6,
+    failed: total('failed'),
+    slowest: most('slowest'),
+    stop: most('stop'),
+    ready: most('ready'),
+  };
+};
+
+async function frozenNode(system) {
+  const writer = await system.writer();
+  await untilAvailable(writer);
+  writer.close();
+  const steps = [];
+  for (const [node, { pid }] of system.servers.entries()) {
+    const freeze = async () => {
+      await sleep(1000);
+      process.kill(pid, 'SIGSTOP');
+      await sleep(FREEZE_MS);
+      process.kill(pid, 'SIGCONT');
+      await sleep(1000);
+      await system.settled();
+    };
+    steps.push(await publishingBeside(system, node, CHANNELS, freeze));
+  }
+  return {
+    slowest: Math.max(...steps.map(({ slowest }) => slowest)),
+    failed: steps.reduce((sum, { failed }) => sum + failed, 0),
+  };
+}
+
+const FILLED = 'The stores are [filled offline](../bench/README.md#large-stores).';
+const ROLLING =
+  'Each node in turn is stopped with SIGTERM and started 2 seconds later, while another node receives 100 publishes per second to random channels.';
+const FAILED = lower('Failed publishes', { aim: { limit: 0 } });
+const TIMES = {
+  slowest: lower('Slowest publish, ms'),
+  stop: lower('Longest stop of a node, seconds'),
+  ready: lower('Longest time until a restarted node is ready, seconds'),
+};
+const scenario = (fields) => ({ systems: [LUMESH], rounds: 1, ...fields });
+
+export const RESTARTS = {
+  'rolling-restart': scenario({
+    title: 'A rolling restart of five nodes',
+    description: `Five nodes store 1 GB of 128-byte messages in 10,000 channels. ${ROLLING} The traffic includes those publishes. ${FILLED}`,
+    metrics: {
+      share: lower('Traffic between the nodes, % of the stored messages', { aim: { limit: 5 } }),
+      failed: FAILED,
+      ...TIMES,
+    },
+    run: withCluster(rollingRestart(10_000, scaled(1e9 / MESSAGE_BYTES / 10_000)), { nodes: 5 }),
+  }),
+  'rolling-restart-channels': scenario({
+    title: 'A rolling restart with 3 million channels',
+    description: `Three nodes each store 3 million channels with one message of 128 bytes. ${ROLLING} ${FILLED}`,
+    metrics: { failed: FAILED, ...TIMES, received: lower('Traffic between the nodes, MB') },
+    run: withCluster(rollingRestart(scaled(3_000_000), 1)),
+  }),
+  'frozen-node': scenario({
+    title: 'One frozen node',
+    description:
+      'Each of three nodes in turn is stopped with SIGSTOP for 5 seconds, while another node receives 100 publishes per second to 1,000 durable channels.',
+    metrics: { slowest: lower('Slowest publish, ms', { aim: { limit: 3000 } }), failed: FAILED },
+    run: withCluster(frozenNode),
+  }),
+};
