@@ -340,6 +340,9 @@ function storage(root: Command): void {
     .action(async (target, options) =>
       (await import('./storage-backup.js')).backup(options, target, print, printError),
     );
+  client('remove', 'declare that a stopped node will not return, so that its replicas are replaced at once')
+    .argument('<node>', 'node name, as listed by lumesh storage status')
+    .action(async (node, options) => (await import('./storage-commands.js')).remove(options, node, print));
   client('forget', 'declare the data of a missing node permanently lost, so that durable channels resume')
     .argument('<node>', 'node name, as listed by lumesh storage status')
     .option('--yes', 'do not ask for confirmation')

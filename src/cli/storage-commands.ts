@@ -1,4 +1,4 @@
-/** `lumesh storage status` and `lumesh storage forget`, which inspect and repair durable history through the API. */
+/** `lumesh storage status`, `remove` and `forget`, which inspect and repair durable history through the API. */
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { NodeStorage, StorageReport } from '../node/admin/reports.js';
@@ -18,6 +18,14 @@ const fetchReports = (options: ApiCommandOptions) => call<readonly StorageReport
 export async function status(options: ApiCommandOptions, print: Print): Promise<void> {
   const reports = await fetchReports(options);
   print(options.json ? JSON.stringify(reports) : formatReports(reports));
+}
+
+export async function remove(options: ApiCommandOptions, node: string, print: Print): Promise<void> {
+  await call(options, '/v1/storage/remove', { node });
+  if (options.json) return status(options, print);
+  print(
+    `The replicas of ${escapeControlChars(node)} are being replaced; \`lumesh storage status\` shows the progress.`,
+  );
 }
 
 /** Declares a node's data permanently lost, then prints the resulting state. `warn` writes to standard error. */

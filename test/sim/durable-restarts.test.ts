@@ -137,3 +137,12 @@ t.test('First publish: only the replicas are asked, and a left-over copy is remo
   t.equal(stage.settle() && other.disk.logs.has('orders'), false);
   t.strictSame(stage.read(other), [0, 1]);
 });
+
+t.test('Restart: a cluster of three warns for as long as one node is down', async (t) => {
+  const stage = new DurableStage();
+  const [site, , down] = stage.cluster.sites;
+  t.match(stage.crash(down).run().settle() && statusOf(site.node).warnings, [
+    { reason: 'few_replicas', nodes: ['n3'] },
+  ]);
+  t.strictSame(stage.boot(down).settle() && statusOf(site.node).warnings, []);
+});

@@ -16,7 +16,10 @@ function describeNode(node): string {
     `${node.nodeId}: ${obstacle === null ? state : `${state} (${obstacle.reason})`}`,
     ...(term === 0 ? [] : [`roster ${term} of ${names(members)}`]),
     ...(missing.length === 0 ? [] : [`missing ${names(missing)}`]),
-    ...warnings.map(({ reason, nodes }) => `${reason} ${nodes.join(' ')}`),
+    // The members of the roster show this warning's condition already.
+    ...warnings
+      .filter(({ reason }) => reason !== 'few_replicas')
+      .map(({ reason, nodes }) => `${reason} ${nodes.join(' ')}`),
   ].join(', ');
 }
 

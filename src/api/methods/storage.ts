@@ -28,7 +28,7 @@ const status = {
   warnings: z
     .array(
       z.object({
-        reason: text('One of rules_differ, clock_differs, downtime, slow_disk and diverged.'),
+        reason: text('One of rules_differ, clock_differs, downtime, slow_disk, node_away, few_replicas and diverged.'),
         nodes: texts('The nodes that the warning refers to.'),
         text: text('The condition and its effect.'),
       }),
@@ -158,6 +158,20 @@ export const STORAGE_METHODS = {
       not_ready: 'The node did not respond.',
     },
     example: { params: { node: 'node-1', id: EXAMPLE_ID }, result: { base64: '', continues: false } },
+  }),
+  'storage.remove': method({
+    summary: 'Declares that a stopped node will not return, so that its replicas are replaced at once.',
+    details:
+      'Without this request, the cluster waits for `storage.restartGraceSeconds`. No message is lost, and the node can still join again. See [Scale down](../durability.md#scale-down).',
+    roles: ['write'],
+    kind: 'write',
+    effect: 'change',
+    params: z.strictObject({
+      node: shortText.min(1, expected('a node name')).describe('A node that the warning node_away lists.'),
+    }),
+    result: noResult,
+    errors: { invalid_argument: 'The node is not away, or the receiving node has no data directory.' },
+    example: { params: { node: 'node-5' }, result: {} },
   }),
   'storage.forget': method({
     summary: 'Declares the data of a node permanently lost, so that durable channels can resume without it.',

@@ -54,6 +54,7 @@ export const ADMIN_ROUTES: Readonly<Record<string, AdminRoute>> = {
   'storage.channels': { route: 'GET /v1/storage/channels' },
   'storage.backup': { route: 'POST /v1/storage/backup', isStrict },
   'storage.backup.read': { route: 'POST /v1/storage/backup/read' },
+  'storage.remove': { route: 'POST /v1/storage/remove', confirms },
   'storage.forget': { route: 'POST /v1/storage/forget', confirms },
   'consumers.pull': { route: 'POST /v1/consumers/pull', isStrict },
   'consumers.ack': { route: 'POST /v1/consumers/ack', isStrict, confirms },

@@ -22,7 +22,7 @@ import { listLinks, listNodes, type SelfReport } from './node-list.js';
 import { queryPage } from './query-rows.js';
 import { listRefusals } from './refusal-list.js';
 import { serveBackups } from './storage-backup.js';
-import { forgetStorageNode, listStorage, type StorageDeps } from './storage-report.js';
+import { forgetStorageNode, listStorage, removeStorageNode, type StorageDeps } from './storage-report.js';
 import { listStoredChannels } from './stored-channel-list.js';
 
 /** The results of version 1, which the command-line tool calls because it also works with older nodes. */
@@ -81,6 +81,7 @@ export function createAdmin(deps: ReportDeps, queue: Queue, self: () => SelfRepo
     'storage.status': listStorage(deps),
     'storage.channels': listStoredChannels(mesh),
     ...serveBackups(mesh, deps.store),
+    'storage.remove': removeStorageNode(mesh),
     'storage.forget': forgetStorageNode(mesh),
     'events.list': listEvents(mesh, events),
     ...consumerHandlers(mesh),

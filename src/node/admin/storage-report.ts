@@ -55,3 +55,11 @@ export function forgetStorageNode(mesh: Mesh): Admin['storage.forget'] {
     else fail(new MeshError('invalid_argument', problem));
   };
 }
+
+export function removeStorageNode(mesh: Mesh): Admin['storage.remove'] {
+  return ({ node }, done, fail) => {
+    const problem = mesh.removeStorageNode(node);
+    if (problem === null) done({});
+    else fail(new MeshError('invalid_argument', problem));
+  };
+}

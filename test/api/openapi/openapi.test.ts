@@ -101,6 +101,7 @@ t.test('OpenAPI: the document is version 3.1 and describes every path once, with
       'POST /v1/storage/backup',
       'POST /v1/storage/backup/read',
       'POST /v1/storage/forget',
+      'POST /v1/storage/remove',
       'POST /v1/consumers/pull',
       'POST /v1/consumers/ack',
       'POST /v1/consumers/release',

@@ -6,7 +6,7 @@ import type { GroupOwner } from '../leader/group.js';
 import { LocalDisk } from './disk/local-disk.js';
 import { formatDuration } from './disk/retention-clock.js';
 import type { TermDefinition } from './model/placement.js';
-import { nodeIdsOf, openRosters, ruleSetsOf, storingMembers } from './model/roster.js';
+import { diskIdsOf, nodeIdsOf, openRosters, ruleSetsOf, storingMembers } from './model/roster.js';
 import type { StorageStatus, StorageWarning } from './model/status.js';
 import type { Store } from './model/store.js';
 import type { TermDeps } from './replication/term-scope.js';
@@ -138,6 +138,13 @@ export class StorageNode {
     };
   }
 
+  /** A roster has voters that store nothing only if fewer than three nodes store replicas. */
+  private idleVoters(): string[] {
+    const roster = this.cluster.placement?.roster;
+    const members = diskIdsOf(roster?.members ?? []);
+    return nodeIdsOf(roster?.voters.filter(({ diskId }) => !members.has(diskId)) ?? []);
+  }
+
   private warnings(): StorageWarning[] {
     const { retention } = this.disk;
     const self = [this.context.selfId];
@@ -168,6 +175,11 @@ export class StorageNode {
         'node_away',
         nodeIdsOf(this.agent.absences.members),
         'the channels of NODES have one replica less until that node returns or storage.restartGraceSeconds have passed; if it will not return, run `lumesh storage remove NODE`',
+      ),
+      ...warning(
+        'few_replicas',
+        this.idleVoters(),
+        'durable channels have fewer replicas than before, because NODES stores none; start that node, or add another',
       ),
       ...warning(
         'diverged',

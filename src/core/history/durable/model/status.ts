@@ -38,9 +38,17 @@ export interface StorageWarning {
    * - `downtime`: an outage does not count toward the age of messages yet.
    * - `slow_disk`: the disks of `nodes` sync too slowly.
    * - `node_away`: `nodes` are absent, and their replicas are not replaced yet.
+   * - `few_replicas`: fewer than three nodes store replicas, because `nodes` no longer do.
    * - `diverged`: this node has saved messages in set-aside/ since it started, because the cluster continued without them.
    */
-  readonly reason: 'rules_differ' | 'clock_differs' | 'downtime' | 'slow_disk' | 'node_away' | 'diverged';
+  readonly reason:
+    | 'rules_differ'
+    | 'clock_differs'
+    | 'downtime'
+    | 'slow_disk'
+    | 'node_away'
+    | 'few_replicas'
+    | 'diverged';
   readonly nodes: readonly string[];
   readonly text: string;
 }
