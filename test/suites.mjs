@@ -18,7 +18,7 @@ const SLOW = [
   /^test\/adapters\/(pusher\/failover|redis\/socketio)\./,
   /^test\/conformance\/adapters\/budgets\./,
   /^test\/clients\/node\./,
-  /^test\/sim\/(history|history-rules|late-reads)\./,
+  /^test\/sim\/(durable-restarts|history|history-rules|late-reads)\./,
 ];
 
 /** Returns `external`, `slow` or `main`. */

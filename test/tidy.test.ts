@@ -260,6 +260,7 @@ const HISTORY_PARTS: Readonly<Record<string, readonly string[]>> = {
   durable: ['log', 'ports.ts', 'leader'],
   client: ['log', 'ports.ts', 'leader'],
   consumers: ['log', 'ports.ts', 'leader', 'durable', 'client'],
+  streams: ['log', 'ports.ts', 'leader', 'durable', 'client'],
 };
 
 t.test(
@@ -283,21 +284,28 @@ t.test(
 /** The layers of core/history/durable, lowest first. The empty name stands for the files at its top level. */
 const DURABLE_LAYERS = ['model', 'disk', 'roster', 'replication', 'takeover', '', 'service'];
 
-t.test('Durable history: each layer imports only from lower layers', async (t) => {
-  const folderOf = (path: string): string => relative('src/core/history/durable', dirname(path));
-  const isInside = (path: string): boolean => !folderOf(path).startsWith('..');
-  const layerOf = (path: string): number => DURABLE_LAYERS.indexOf(folderOf(path));
-  const violations: string[] = [];
-  for (const source of src.filter(({ path }) => isInside(path))) {
-    if (layerOf(source.path) < 0) violations.push(`${source.path} is in an unknown layer; add it to DURABLE_LAYERS`);
-    for (const target of targetsOf(source).filter(isInside))
-      if (layerOf(target) > layerOf(source.path))
-        violations.push(
-          `${source.path} imports ${target} from a higher layer; pass a callback or an interface instead`,
-        );
-  }
-  t.strictSame(violations, []);
-});
+t.test(
+  'Durable history: each layer imports only from lower layers, and applications only from the service',
+  async (t) => {
+    const folderOf = (path: string): string => relative('src/core/history/durable', dirname(path));
+    const isInside = (path: string): boolean => !folderOf(path).startsWith('..');
+    const layerOf = (path: string): number => DURABLE_LAYERS.indexOf(folderOf(path));
+    const violations: string[] = [];
+    for (const source of src.filter(({ path }) => isInside(path))) {
+      if (layerOf(source.path) < 0) violations.push(`${source.path} is in an unknown layer; add it to DURABLE_LAYERS`);
+      for (const target of targetsOf(source).filter(isInside))
+        if (layerOf(target) > layerOf(source.path))
+          violations.push(
+            `${source.path} imports ${target} from a higher layer; pass a callback or an interface instead`,
+          );
+    }
+    for (const source of src.filter(({ path }) => /^src\/core\/history\/(consumers|streams)\//.test(path)))
+      for (const target of targetsOf(source).filter(isInside))
+        if (folderOf(target) !== 'service')
+          violations.push(`${source.path} imports ${target}; use durable/service instead`);
+    t.strictSame(violations, []);
+  },
+);
 
 /** Globals and methods that would make the core nondeterministic or asynchronous, each with its replacement. */
 const CORE_BANS: readonly (readonly [RegExp, string])[] = [

@@ -21,10 +21,10 @@ const optionsOf = (settings: Settings) => meshSettings(loadConfig({ settings }).
 t.test('Storage settings: reach the core, whose defaults are the same', async (t) => {
   t.strictSame(optionsOf({}).storage, STORAGE_DEFAULTS);
   const { storage, history } = optionsOf({
-    storage: { directory: 'data', bootstrap: 1, coldStartSeconds: 0.5 },
+    storage: { directory: 'data', bootstrap: 1, coldStartSeconds: 0.5, restartGraceSeconds: 2 },
     history: [{ channels: ['orders.*'], durable: true }, { channels: ['chat.*'] }],
   });
-  t.strictSame(storage, { bootstrap: 1, coldStartMs: 500 });
+  t.strictSame(storage, { bootstrap: 1, coldStartMs: 500, restartGraceMs: 2000 });
   t.strictSame(
     history?.map(({ durable }) => durable),
     [true, false],
