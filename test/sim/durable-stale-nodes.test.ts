@@ -54,7 +54,7 @@ t.test('Replaced leader: it reports no conflict for a position of the next leade
 });
 
 t.test('Cut off: subscribers receive what they missed, although the leaders do not own their channels', async (t) => {
-  const stage = new DurableStage({ tuning: { ...tuning, replicateAllUpTo: 0 } });
+  const stage = new DurableStage({ gateways: 4, tuning: { ...tuning, replicateAllUpTo: 0 } });
   const { cluster } = stage;
   const history = [{ channels: ['*'], size: 10, ttlMs: 3_600_000, durable: true }];
   for (const site of [...cluster.sites, ...cluster.gateways]) site.history = history;
@@ -63,7 +63,7 @@ t.test('Cut off: subscribers receive what they missed, although the leaders do n
   stage.run().settle();
   const [first, , last] = cluster.sites;
   const [gateway] = cluster.gateways;
-  const channels = Array.from({ length: 120 }, (_, i) => `inbox.${i}`);
+  const channels = Array.from({ length: 60 }, (_, i) => `inbox.${i}`);
   const missed = new Set(channels);
   const subscriber = { id: 'client', onMessage: ({ channel }) => missed.delete(channel) };
   for (const name of channels)
@@ -71,6 +71,8 @@ t.test('Cut off: subscribers receive what they missed, although the leaders do n
   cluster.split([last], [gateway]);
   stage.run();
   for (const name of channels) call(stage, first, (mesh, done) => mesh.publish(name, DATA, true, done));
+  // The returning leader announces its channels only after the subscriber's node has left its directory.
+  for (const { disk } of cluster.sites) disk.extraSyncMs = 100;
   cluster.heal();
   stage.run().settle();
   t.strictSame([...missed], []);

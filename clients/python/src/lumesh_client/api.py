@@ -1435,7 +1435,7 @@ class NodeStorageStorageMissingItem:
 @dataclass(frozen=True, kw_only=True)
 class NodeStorageStorageWarningsItem:
     reason: str
-    """One of rules_differ, clock_differs, downtime, slow_disk and diverged."""
+    """One of rules_differ, clock_differs, downtime, slow_disk, node_away, few_replicas and diverged."""
     nodes: list[str]
     """The nodes that the warning refers to."""
     text: str
@@ -1594,6 +1594,21 @@ class StorageBackupReadParams(Params[StorageBackupReadResult]):
     """The `node` of the snapshot."""
     id: str
     """Its `id`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageRemoveResult:
+    pass
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageRemoveParams(Params[StorageRemoveResult]):
+    """Declares that a stopped node will not return, so that its replicas are replaced at once."""
+
+    _method = "storage.remove"
+    _is_repeatable = False
+    node: str
+    """A node that the warning node_away lists."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1134,7 +1134,7 @@ export interface NodeStorageStorageMissingItem {
 }
 
 export interface NodeStorageStorageWarningsItem {
-  /** One of rules_differ, clock_differs, downtime, slow_disk and diverged. */
+  /** One of rules_differ, clock_differs, downtime, slow_disk, node_away, few_replicas and diverged. */
   reason: string;
   /** The nodes that the warning refers to. */
   nodes: Array<string>;
@@ -1269,6 +1269,13 @@ export interface StorageBackupReadParams {
   id: string;
 }
 
+export type StorageRemoveResult = Record<string, never>;
+
+export interface StorageRemoveParams {
+  /** A node that the warning node_away lists. */
+  node: string;
+}
+
 export type StorageForgetResult = Record<string, never>;
 
 export interface StorageForgetParams {
@@ -1365,6 +1372,8 @@ export interface Methods {
   "storage.backup": { params: StorageBackupParams; result: StorageBackupResult };
   /** Returns the next part of a snapshot. */
   "storage.backup.read": { params: StorageBackupReadParams; result: StorageBackupReadResult };
+  /** Declares that a stopped node will not return, so that its replicas are replaced at once. */
+  "storage.remove": { params: StorageRemoveParams; result: StorageRemoveResult };
   /** Declares the data of a node permanently lost, so that durable channels can resume without it. */
   "storage.forget": { params: StorageForgetParams; result: StorageForgetResult };
 }
