@@ -45,13 +45,14 @@ export default {
     search: { provider: 'local' },
     outline: [2, 3],
     sidebar: [
-      section('Getting started', ['installation', 'tutorial', 'concepts', 'guarantees']),
-      section('Building applications', ['clients', 'authentication', 'history', 'durability', 'consumers', 'presence', 'scripting', 'library']),
+      section('Getting started', ['installation', 'concepts', 'guarantees']),
+      section('Guides', inDirectory('guides', ['backend', 'notifications', 'offline-inbox', 'chat', 'background-jobs'])),
+      section('Features', ['clients', 'authentication', 'history', 'durability', 'consumers', 'presence', 'scripting', 'library']),
       section('Running in production', ['deployment', 'clustering', 'proxies', 'security', 'monitoring', 'sizing', 'upgrading', 'troubleshooting', 'storage-recovery']),
       {
         text: 'Reference',
         items: [
-          ...inDirectory('reference', ['api', 'lua', 'configuration', 'cli', 'metrics', 'limits', 'errors']).map(page),
+          ...inDirectory('reference', ['api', 'lumesh-client', 'lua', 'configuration', 'cli', 'metrics', 'limits', 'errors']).map(page),
           { text: 'Library types', link: '/types/index.html', target: '_self' },
         ],
       },

@@ -1,5 +1,6 @@
 /** The comments backend. It issues tokens, stores comments and rejects spam. */
-import { serve, signToken } from '../backend.mjs';
+import { signToken } from 'lumesh-client';
+import { serve, TOKEN_SECRET } from '../backend.mjs';
 
 const MAX_COMMENTS = 50;
 const SPAM = /\bspam\b/i;
@@ -9,7 +10,7 @@ let lastId = 0;
 
 serve(8080, {
   // For the example only. A real backend takes the user from its login session.
-  'POST /token': ({ name }) => [200, { token: signToken({ sub: name }) }],
+  'POST /token': async ({ name }) => [200, { token: await signToken({ secret: TOKEN_SECRET, user: name }) }],
 
   'GET /comments': (_, url) => [200, comments.get(Number(url.searchParams.get('video'))) ?? []],
 

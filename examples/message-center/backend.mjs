@@ -1,5 +1,5 @@
 /** The message center backend. It maps tokens to users and sends messages to users. */
-import { publish, serve } from '../backend.mjs';
+import { lumesh, serve } from '../backend.mjs';
 
 const users = {
   'token-ann': { uid: 1001, name: 'Ann' },
@@ -11,7 +11,11 @@ serve(8080, {
 
   /** Sends { uid, text } and returns the number of devices that received it. */
   'POST /messages': async ({ uid, text }) => {
-    const { delivered } = await publish(`user:${uid}`, { op: 'message', text, sentAt: new Date().toISOString() });
+    const { delivered } = await lumesh.publish(`user:${uid}`, {
+      op: 'message',
+      text,
+      sentAt: new Date().toISOString(),
+    });
     return [200, { devices: delivered }];
   },
 });

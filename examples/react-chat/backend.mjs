@@ -5,11 +5,11 @@ import { createServer } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { buildSync } from 'esbuild';
-import { SignJWT } from 'jose';
+import { Lumesh, signToken } from 'lumesh-client';
 import { forwardUpgrades } from './load-balancer.mjs';
 
 const { PORT = 3000, TOKEN_SECONDS = 300, LUMESH_API_PORT = 6789, LUMESH_SERVERS_0_PORT = 6790 } = process.env;
-const SECRET = new TextEncoder().encode('only-for-this-example-0123456789abcdef');
+const SECRET = 'only-for-this-example-0123456789abcdef';
 const MAX_BODY_BYTES = 4096;
 
 /** Returns a port of each of the three nodes of `lumesh demo`. */
@@ -22,16 +22,8 @@ const [script] = buildSync({ entryPoints: [pathOf('src/app.tsx')], bundle: true,
 /** The user ID of each session cookie. */
 const sessions = new Map();
 
-/** Calls the API of the first node that can serve the request. */
-async function callLumesh(path, params) {
-  const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(params) };
-  for (const port of portsFrom(LUMESH_API_PORT)) {
-    const response = await fetch(`http://127.0.0.1:${port}${path}`, request).catch(() => null);
-    if (response?.ok) return response.json();
-    if (response?.status < 429) throw new Error(`${path} failed: ${await response.text()}`);
-  }
-  throw new Error(`no node accepted ${path}`);
-}
+/** If a node fails, the client repeats the call on the next one. */
+const lumesh = new Lumesh({ url: portsFrom(LUMESH_API_PORT).map((port) => `http://127.0.0.1:${port}`) });
 
 const publicRoutes = {
   'GET /': () => ({ headers: { 'content-type': 'text/html' }, body: page }),
@@ -46,19 +38,17 @@ const publicRoutes = {
 
 const userRoutes = {
   async 'GET /token'({ user }) {
-    const token = new SignJWT({ sub: user }).setProtectedHeader({ alg: 'HS256' });
-    return { body: await token.setIssuedAt().setExpirationTime(`${TOKEN_SECONDS}s`).sign(SECRET) };
+    return { body: await signToken({ secret: SECRET, user, ttlSeconds: Number(TOKEN_SECONDS) }) };
   },
   async 'POST /messages'({ user, form }) {
-    // The sender comes from the session. The key prevents a duplicate if the publish is repeated on another node.
-    const data = { user, text: form.get('text') };
-    await callLumesh('/v1/publish', { channel: 'chat:lobby', data, idempotencyKey: randomUUID() });
+    // The sender comes from the session.
+    await lumesh.publish('chat:lobby', { user, text: form.get('text') });
     return { status: 204 };
   },
   async 'POST /sign-out'({ user, session }) {
     // The session ends first, or the browser could get a new token after the revocation.
     sessions.delete(session);
-    await callLumesh('/v1/tokens/revoke', { user });
+    await lumesh.call('tokens.revoke', { user });
     return { status: 204 };
   },
 };

@@ -2,6 +2,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
+import { PYTHON_ENV } from '../clients/driver.js';
 import { missing } from '../missing.js';
 
 const folder = new URL('../../examples/', import.meta.url);
@@ -108,11 +109,14 @@ t.test('Examples: each one has the required files and an expected output', async
   }
 });
 
+// The Python worker inherits this variable.
+process.env.PYTHONPATH = PYTHON_ENV.PYTHONPATH;
+
 // The examples run in parallel because they mostly wait for processes to start.
 t.jobs = 4;
 const { startExample } = await import(fileURLToPath(new URL('run.mjs', folder)));
 for (const [name, lines] of Object.entries(EXPECTED)) {
-  const skip = name === 'python-worker' && missing('python3', '--version');
+  const skip = name === 'python-worker' && missing('python3', '-c', 'import httpx');
   t.test(`Examples: the ${name} demo prints the expected output`, { skip }, async (t) => {
     const example = await startExample(name, { free: true });
     t.teardown(() => example.stop());

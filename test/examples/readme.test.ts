@@ -20,9 +20,9 @@ const [FIRST, LAST] = [6786, 6811];
 const free = await claimPorts(LAST - FIRST + 1);
 const portOf = (named: number): string => String((free[0] as number) + named - FIRST);
 const readme = readFileSync(join(ROOT, 'README.md'), 'utf8').replace(/\b6[78]\d\d\b/g, (port) => portOf(Number(port)));
-const [startBlock, subscribeBlock, publishBlock, pageBlock] = [...readme.matchAll(/^```\w*\n(.*?)\n```$/gms)].map(
-  ([, text]) => text,
-);
+const [startBlock, subscribeBlock, publishBlock, backendBlock, pageBlock] = [
+  ...readme.matchAll(/^```\w*\n(.*?)\n```$/gms),
+].map(([, text]) => text);
 
 /** Splits a block that starts with `$ ` into its command and the documented output. */
 function parseSession(block: string): { command: string; output: string } {
@@ -99,7 +99,7 @@ async function openPages(
     await until(async () => {
       const body = JSON.stringify({ channel: 'news', data });
       const headers = { 'content-type': 'application/json' };
-      await (await fetch(`http://127.0.0.1:${portOf(6809)}/v1/publish`, { method: 'POST', headers, body })).text();
+      await (await fetch(`http://127.0.0.1:${portOf(6809)}/v2/publish`, { method: 'POST', headers, body })).text();
       return (await Promise.all(only.map((index) => tabs[index].content()))).every((content) => content.includes(data));
     });
   };
@@ -121,6 +121,11 @@ t.test('README: the quick start works in a fresh clone', { skip: missing('curl',
   t.equal(runPublish(), publish.output);
   await until(() => subscriber.output.length > subscribe.output.length || subscriber.isOver);
   t.equal(withoutRetry(subscriber.output.trim()), withoutRetry(subscribe.output));
+
+  writeFileSync(join(folder, 'publish.mjs'), backendBlock);
+  const backend = runCommand(t, folder, 'node publish.mjs');
+  await backend.ended;
+  t.equal(backend.output, 'Delivered to 1 subscriber(s)\n');
 
   const clients = await Promise.all([6800, 6810].map((port) => Client.open(`127.0.0.1:${portOf(port)}`)));
   for (const client of clients) t.match(await client.request({ op: 'subscribe', channel: 'news' }), { success: true });

@@ -88,7 +88,9 @@ export class Guide {
     }
     t.teardown(async () => {
       await this.browser?.close();
-      for (const { child } of this.processes) trySignal(-child.pid!, 'SIGKILL');
+      // Each node of a demo has a process group of its own.
+      const groups = this.processes.flatMap(({ child }) => [child.pid!, ...childrenOf(child)]);
+      for (const group of groups) trySignal(-group, 'SIGKILL');
       await Promise.all(this.processes.map(({ ended }) => ended));
       rmSync(outer, { recursive: true, force: true });
     });

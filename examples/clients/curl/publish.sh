@@ -14,7 +14,7 @@ auth=()
 [ -n "${LUMESH_USER:-}" ] && auth=(--user "$LUMESH_USER")
 
 response=$(curl --silent --show-error --max-time 10 "${auth[@]}" -H 'content-type: application/json' \
-  --data-binary "{\"channel\":$(quote "$channel"),\"data\":$(quote "$text")}" "$api/v1/publish")
+  --data-binary "{\"channel\":$(quote "$channel"),\"data\":$(quote "$text")}" "$api/v2/publish")
 
 # The response looks like {"delivered":3,"failed":0}.
 if [[ $response =~ \"delivered\":([0-9]+),\"failed\":([0-9]+) ]]; then

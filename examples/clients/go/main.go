@@ -17,25 +17,21 @@ import (
 	"github.com/coder/websocket/wsjson"
 )
 
-// Params are the parameters of the WebSocket method mesh.publish.
+// Params are the parameters of the method publish.
 type Params struct {
-	Channel string `json:"c"`
-	Data    string `json:"d"`
+	Channel string `json:"channel"`
+	Data    string `json:"data"`
 }
 
-// Envelope wraps every response of the WebSocket API.
-type Envelope struct {
+// Response is a JSON-RPC response of the WebSocket API.
+type Response struct {
 	Error *struct {
-		Code    int    `json:"c"`
-		Message string `json:"m"`
-	} `json:"E"`
-	Result struct {
-		Success int `json:"s"`
-		Fail    int `json:"f"`
-	} `json:"r"`
+		Message string `json:"message"`
+	} `json:"error"`
+	Result Counts `json:"result"`
 }
 
-// Counts is the response of POST /v1/publish.
+// Counts is the result of the method publish.
 type Counts struct {
 	Delivered int `json:"delivered"`
 	Failed    int `json:"failed"`
@@ -55,8 +51,8 @@ func authHeader() http.Header {
 }
 
 func overHTTP(ctx context.Context, api string, params Params) (counts Counts, err error) {
-	body, _ := json.Marshal(map[string]string{"channel": params.Channel, "data": params.Data})
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, api+"/v1/publish", bytes.NewReader(body))
+	body, _ := json.Marshal(params)
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, api+"/v2/publish", bytes.NewReader(body))
 	if err != nil {
 		return counts, err
 	}
@@ -76,24 +72,24 @@ func overHTTP(ctx context.Context, api string, params Params) (counts Counts, er
 }
 
 func overWebSocket(ctx context.Context, api string, params Params) (counts Counts, err error) {
-	url := strings.Replace(api, "http", "ws", 1) + "/ws/v1"
+	url := strings.Replace(api, "http", "ws", 1) + "/ws/v2"
 	socket, _, err := websocket.Dial(ctx, url, &websocket.DialOptions{HTTPHeader: authHeader()})
 	if err != nil {
 		return counts, err
 	}
 	defer socket.CloseNow()
-	// A connection can carry concurrent requests. Each response has the ID ("i") of its request.
-	call := map[string]any{"m": "mesh.publish", "p": params, "i": 1}
+	// The WebSocket API is JSON-RPC 2.0. Requests can be concurrent, and each response has the ID of its request.
+	call := map[string]any{"jsonrpc": "2.0", "id": 1, "method": "publish", "params": params}
 	if err := wsjson.Write(ctx, socket, call); err != nil {
 		return counts, err
 	}
-	var envelope Envelope
-	err = wsjson.Read(ctx, socket, &envelope)
+	var response Response
+	err = wsjson.Read(ctx, socket, &response)
 	socket.Close(websocket.StatusNormalClosure, "")
-	if envelope.Error != nil {
-		return counts, fmt.Errorf("error %d: %s", envelope.Error.Code, envelope.Error.Message)
+	if response.Error != nil {
+		return counts, fmt.Errorf("publish failed: %s", response.Error.Message)
 	}
-	return Counts{Delivered: envelope.Result.Success, Failed: envelope.Result.Fail}, err
+	return response.Result, err
 }
 
 func fail(err error) {

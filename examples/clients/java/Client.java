@@ -14,8 +14,7 @@ import java.util.regex.Pattern;
 
 /** Publishes over HTTP and the WebSocket API using only the JDK. Usage: java Client.java API_URL CHANNEL TEXT */
 public class Client {
-  // HTTP responses use the long field names, and WebSocket responses the short ones.
-  private static final Pattern COUNTS = Pattern.compile("\"(?:delivered|s)\":(\\d+),\"(?:failed|f)\":(\\d+)");
+  private static final Pattern COUNTS = Pattern.compile("\"delivered\":(\\d+),\"failed\":(\\d+)");
 
   private final HttpClient http = HttpClient.newBuilder().connectTimeout(Duration.ofSeconds(10)).build();
   private final String api;
@@ -26,15 +25,14 @@ public class Client {
 
   public static void main(String[] args) throws Exception {
     Client client = new Client(args[0]);
-    String channel = quote(args[1]);
-    String data = quote(args[2]);
-    print("http", client.overHttp("{\"channel\":" + channel + ",\"data\":" + data + "}"));
-    print("websocket", client.overWebSocket("{\"c\":" + channel + ",\"d\":" + data + "}"));
+    String params = "{\"channel\":" + quote(args[1]) + ",\"data\":" + quote(args[2]) + "}";
+    print("http", client.overHttp(params));
+    print("websocket", client.overWebSocket(params));
   }
 
   private String overHttp(String params) throws Exception {
     HttpRequest.Builder request =
-        HttpRequest.newBuilder(URI.create(api + "/v1/publish"))
+        HttpRequest.newBuilder(URI.create(api + "/v2/publish"))
             .timeout(Duration.ofSeconds(10))
             .header("Content-Type", "application/json")
             .POST(HttpRequest.BodyPublishers.ofString(params));
@@ -48,10 +46,10 @@ public class Client {
     if (authorization() != null) builder.header("Authorization", authorization());
     WebSocket socket =
         builder
-            .buildAsync(URI.create(api.replaceFirst("http", "ws") + "/ws/v1"), new FirstMessage(response))
+            .buildAsync(URI.create(api.replaceFirst("http", "ws") + "/ws/v2"), new FirstMessage(response))
             .get(10, TimeUnit.SECONDS);
-    // A connection can carry concurrent requests. Each response has the ID ("i") of its request.
-    socket.sendText("{\"m\":\"mesh.publish\",\"p\":" + params + ",\"i\":1}", true);
+    // The WebSocket API is JSON-RPC 2.0. Requests can be concurrent, and each response has the ID of its request.
+    socket.sendText("{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"publish\",\"params\":" + params + "}", true);
     String text = response.get(10, TimeUnit.SECONDS);
     socket.sendClose(WebSocket.NORMAL_CLOSURE, "").get(10, TimeUnit.SECONDS);
     return text;
@@ -99,7 +97,7 @@ public class Client {
 
   private static void print(String transport, String response) {
     Matcher counts = COUNTS.matcher(response);
-    if (response.startsWith("{\"E\":{") || !counts.find()) {
+    if (!counts.find()) {
       System.err.println("publish failed: " + response);
       System.exit(1);
     }

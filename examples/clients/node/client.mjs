@@ -9,27 +9,24 @@ const [api, grpcAddress, channel, text] = process.argv.slice(2);
 const user = process.env.LUMESH_USER;
 const authHeader = user ? { authorization: `Basic ${Buffer.from(user).toString('base64')}` } : {};
 
-function result(envelope) {
-  if (envelope.E) throw new Error(`error ${envelope.E.c}: ${envelope.E.m}`);
-  return { delivered: envelope.r.s, failed: envelope.r.f };
-}
-
 async function overHttp() {
   const body = JSON.stringify({ channel, data: text });
   const headers = { 'content-type': 'application/json', ...authHeader };
-  const response = await fetch(`${api}/v1/publish`, { method: 'POST', headers, body });
+  const response = await fetch(`${api}/v2/publish`, { method: 'POST', headers, body });
   if (!response.ok) throw new Error(`publish failed: ${await response.text()}`);
   return response.json();
 }
 
 async function overWebSocket() {
-  const socket = new WebSocket(`${api.replace('http', 'ws')}/ws/v1`, { headers: authHeader });
+  const socket = new WebSocket(`${api.replace('http', 'ws')}/ws/v2`, { headers: authHeader });
   await once(socket, 'open');
-  // A connection can carry concurrent requests. Each response has the ID ("i") of its request.
-  socket.send(JSON.stringify({ m: 'mesh.publish', p: { c: channel, d: text }, i: 1 }));
+  // The WebSocket API is JSON-RPC 2.0. Requests can be concurrent, and each response has the ID of its request.
+  socket.send(JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'publish', params: { channel, data: text } }));
   const [message] = await once(socket, 'message');
   socket.close();
-  return result(JSON.parse(message));
+  const { result, error } = JSON.parse(message);
+  if (error) throw new Error(`publish failed: ${error.message}`);
+  return result;
 }
 
 async function overGrpc() {

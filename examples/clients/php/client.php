@@ -22,12 +22,12 @@ function call(string $api, string $path, array $params): array
         throw new RuntimeException("cannot connect to $api");
     }
     $response = json_decode($body, true, 64, JSON_THROW_ON_ERROR);
-    if (isset($response['E'])) {
-        throw new RuntimeException("error {$response['E']['c']}: {$response['E']['m']}");
+    if (isset($response['error'])) {
+        throw new RuntimeException("{$response['error']['code']}: {$response['error']['message']}");
     }
     return $response;
 }
 
 [, $api, $channel, $text] = $argv;
-$counts = call($api, '/v1/publish', ['channel' => $channel, 'data' => $text]);
+$counts = call($api, '/v2/publish', ['channel' => $channel, 'data' => $text]);
 echo "http: success {$counts['delivered']}, fail {$counts['failed']}\n";

@@ -19,32 +19,28 @@ def auth_header():
     return {"Authorization": "Basic " + base64.b64encode(user.encode()).decode()} if user else {}
 
 
-def result(envelope):
-    """Returns the result in a response envelope, or exits with its error."""
-    if envelope["E"]:
-        raise SystemExit(f"error {envelope['E']['c']}: {envelope['E']['m']}")
-    return envelope["r"]
-
-
 def over_http(api, channel, text):
     body = json.dumps({"channel": channel, "data": text}).encode()
     headers = {"Content-Type": "application/json", **auth_header()}
-    request = urllib.request.Request(f"{api}/v1/publish", body, headers)
+    request = urllib.request.Request(f"{api}/v2/publish", body, headers)
     try:
         with urllib.request.urlopen(request, timeout=10) as response:
             return json.load(response)
     except urllib.error.HTTPError as error:
-        return result(json.load(error))
+        raise SystemExit(f"publish failed: {json.load(error)['error']['message']}") from None
 
 
 def over_websocket(api, channel, text):
     from websockets.sync.client import connect
 
-    with connect(api.replace("http", "ws", 1) + "/ws/v1", additional_headers=auth_header()) as socket:
-        # A connection can carry concurrent requests. Each response has the ID ("i") of its request.
-        socket.send(json.dumps({"m": "mesh.publish", "p": {"c": channel, "d": text}, "i": 1}))
-        counts = result(json.loads(socket.recv(timeout=10)))
-        return {"delivered": counts["s"], "failed": counts["f"]}
+    with connect(api.replace("http", "ws", 1) + "/ws/v2", additional_headers=auth_header()) as socket:
+        # The WebSocket API is JSON-RPC 2.0. Requests can be concurrent, and each response has the ID of its request.
+        params = {"channel": channel, "data": text}
+        socket.send(json.dumps({"jsonrpc": "2.0", "id": 1, "method": "publish", "params": params}))
+        response = json.loads(socket.recv(timeout=10))
+    if "error" in response:
+        raise SystemExit(f"publish failed: {response['error']['message']}")
+    return response["result"]
 
 
 def over_grpc(address, channel, text):
