@@ -34,6 +34,7 @@ const CONVERGENCE_MS = 60_000;
 const OPERATOR_MS = 1000;
 /** The final check of a channel takes several polls, so it omits the additional channels of the `gateways` profile. */
 const CHECKED_CHANNELS = 4;
+const RETIREMENT_MS = 600_000;
 const LANE_BATCHES = 10_000;
 
 export interface DurableResult {
@@ -59,6 +60,7 @@ export class DurableSimulation {
   private readonly random: SeededRandom;
   /** The number of failed purges at the previous poll, or 0 if the cluster was not calm then. */
   private calmPurges = 0;
+  private readonly outwaited = new Set<SimNode>();
 
   constructor(
     readonly scenario: DurableScenario,
@@ -243,6 +245,7 @@ export class DurableSimulation {
       if (this.time.now >= operatorAt) {
         operatorAt += OPERATOR_MS;
         nemesis.forgetLostNodes();
+        this.outwaitRetirement();
       }
       return rosterBlocker(cluster) ?? this.activityBlocker();
     };
@@ -274,6 +277,15 @@ export class DurableSimulation {
     // After a disaster, the only disk that knows the cluster may belong to a node that has left.
     const holders = cluster.sites.filter(({ disk }) => disk.nodeRecord?.rosters?.settled);
     if (!holders.some((site) => cluster.isUp(site))) for (const site of holders) cluster.boot(site);
+  }
+
+  /** A node whose disk was too full stores channels again after 10 minutes with free space. */
+  private outwaitRetirement(): void {
+    const retired = this.cluster.storingNodes.find(({ site }) => site.disk!.nodeRecord?.isRetired);
+    if (retired === undefined || this.outwaited.has(retired)) return;
+    this.outwaited.add(retired);
+    this.cluster.count('retirements of full disks');
+    this.time.skip(RETIREMENT_MS / this.scenario.slowestClock);
   }
 
   /** Returns null if no node is paused or has a pending request, otherwise the reason. */
