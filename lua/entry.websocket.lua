@@ -23,6 +23,7 @@
 -- On a durable channel, the cluster can store the position of each of a user's devices (docs/consumers.md):
 --
 --   subscribe "consumer":"phone"     replays the messages that this consumer has not acknowledged, with positions
+--   subscribe "shared":true          lets several tabs use the consumer at once
 --   {"op":"ack","channel":"c","position":"1k2f9x-3:57"} → {"op":"ack","channel":"c","success":true}
 --
 -- If missed messages cannot be recovered, the client receives {"op":"gap","channel":"c"} and should reload its state.
@@ -56,7 +57,7 @@ function operations.subscribe(conn, request)
   -- conn:subscribe returns after the subscription is active across the cluster and missed messages have been replayed.
   -- With read_ahead, the subscribe requests that are queued behind this one share its round trip to the other nodes.
   local options = { since = request.since, positions = request.positions == true or nil, read_ahead = true }
-  options.consumer, options.start = request.consumer, request.start
+  options.consumer, options.start, options.shared = request.consumer, request.start, request.shared
   local err, recovery, code = conn:subscribe(request.channel, options)
   if err then return error_response("subscribe: " .. err, code) end
   local recovery_fields = recovery and json_fields(recovery, "position", "recovered", "reason") or ""
@@ -71,7 +72,8 @@ end
 
 function operations.ack(conn, request)
   if not request.position then return error_response('ack: "position" is required') end
-  local err, code = conn:ack(request.channel, request.position)
+  -- With read_ahead, the acknowledgements that are queued behind this one share a disk sync.
+  local err, code = conn:ack(request.channel, request.position, { read_ahead = true })
   if err then return error_response("ack: " .. err, code) end
   return '{"op":"ack","channel":' .. to_json(request.channel) .. ',"success":true}'
 end
@@ -125,7 +127,7 @@ local ONE, MANY = "a string", "a string or a list"
 local CHANNEL_TYPE = { subscribe = MANY, unsubscribe = MANY, publish = ONE, history = ONE, presence = ONE, ack = ONE }
 -- The types of the optional fields that only some operations have.
 local OWN_FIELDS = {
-  subscribe = { consumer = "string", start = "string" },
+  subscribe = { consumer = "string", start = "string", shared = "boolean" },
   ack = { position = "string" },
   history = { limit = "number", reverse = "boolean" },
   presence = { limit = "number" },

@@ -11,7 +11,8 @@ export async function demo({ clients, backend }, print) {
 
   const connect = async (name) => {
     const client = await Client.open(clients, `/?token=${token}`);
-    await client.ask({ op: 'subscribe', channel, consumer: name });
+    // With `shared`, a second tab on the same device does not replace the first.
+    await client.ask({ op: 'subscribe', channel, consumer: name, shared: true });
     print(`${name}: online`);
     return {
       /** Shows messages, and acknowledges the last one, which covers the others. */

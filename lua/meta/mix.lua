@@ -42,6 +42,7 @@ local redis = {}
 ---@field read_ahead? boolean While waiting, prepare the channels of the connection's queued subscribe requests.
 ---@field consumer? string Replay the messages that this consumer of the client's user has not acknowledged.
 ---@field start? "oldest"|"new" Where a new consumer starts.
+---@field shared? boolean Join the consumer's other shared subscriptions instead of replacing them.
 
 ---@class lumesh.SubscribeResult
 ---@field position? string Live messages start after this position.
@@ -188,9 +189,10 @@ function conn:subscribe(channel, ...) end
 ---Acknowledges all messages up to a position for the consumer with which the client has subscribed. Yields.
 ---@param channel string
 ---@param position string
+---@param options? { read_ahead?: boolean }
 ---@return string? err
 ---@return string? code
-function conn:ack(channel, position) end
+function conn:ack(channel, position, options) end
 
 ---Unsubscribes the client from the channels, passed as arguments or as one list. Without arguments, it removes all channel
 ---subscriptions. Pattern subscriptions remain.

@@ -14,10 +14,17 @@ export const consumers = z.strictObject({
     's',
   ),
   maxPending: integer(
-    'Maximum number of messages that the workers of one consumer have pulled and not acknowledged. At the limit, pulls wait.',
+    'Maximum number of messages that the workers of one consumer have pulled and not acknowledged, apart from delayed ones. At the limit, pulls receive no new messages.',
     1000,
     1,
     10_000,
+    'messages',
+  ),
+  maxDelayed: integer(
+    'Maximum number of messages of one consumer that were released with a delay and wait for their next attempt. At the limit, pulls receive no new messages.',
+    10_000,
+    1,
+    100_000,
     'messages',
   ),
   maxAttempts: integer(

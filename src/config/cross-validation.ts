@@ -51,7 +51,9 @@ function histories({ history = [], servers }: Config, report: Reporter): void {
 }
 
 function durability({ history = [], storage, cluster }: Config, report: Reporter): void {
-  history.forEach(({ durable, size }, i) => {
+  history.forEach(({ durable, size, whenFull }, i) => {
+    if (!durable && whenFull === 'refuse')
+      report(`history.${i}.whenFull`, 'can be "refuse" only in a rule with durable: true, because consumers need one');
     if (durable && size === 0) report(`history.${i}.size`, 'must be at least 1 in a durable rule');
     if (!durable && size > MAX_MEMORY_SIZE)
       report(`history.${i}.size`, `must be at most ${MAX_MEMORY_SIZE} unless the rule is durable`);

@@ -224,6 +224,14 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     what: 'A webhook event was dropped because the undelivered events of all webhooks reached `webhookBytes`.',
     cure: 'Check the endpoint’s availability and latency.',
   },
+  consumer_missed: {
+    what: 'Retention removed a message before a backend consumer acknowledged it.',
+    cure: 'Add workers, raise `size` or `ttlSeconds`, or set `whenFull: refuse` in the history rule.',
+  },
+  channel_full: {
+    what: 'A publish was refused because a channel with `whenFull: refuse` is full of unacknowledged messages.',
+    cure: 'Add workers, raise `size`, or delete the backend consumers that are no longer used.',
+  },
   peer_queue_full: {
     what: 'Messages to a peer were dropped because its queue reached `cluster.queueBytes` or `cluster.queueFrames`.',
     cure: 'Find the overloaded link or node with `lumesh members`.',

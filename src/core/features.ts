@@ -20,12 +20,14 @@ export const PAGE_BYTES = 'page-bytes';
 export const PAGED_REPORTS = 'paged-reports';
 export const PRESENCE_SYNC = 'presence-sync';
 export const PUSHER = 'pusher';
+export const SHARED_CONSUMERS = 'shared-consumers';
 export const SHARED_RULES = 'shared-rules';
 export const PUSHER_CONNECTIONS = 'pusher-connections';
 export const REVOCATIONS = 'revocations';
 export const STORAGE_ADMIN = 'storage-admin';
 export const STORAGE_REPORT = 'storage-report';
 export const STREAMS = 'streams';
+export const WHEN_FULL = 'when-full';
 export const ZONES = 'zones';
 
 export const FEATURES: readonly string[] = [
@@ -46,11 +48,13 @@ export const FEATURES: readonly string[] = [
   PAGED_REPORTS, // Replica reports can follow the sync barrier (ReportProgress and ReportRequest).
   PRESENCE_SYNC, // The requests that confirm presence members and correct reported events, and correction entries in presence streams.
   PUSHER, // The request that counts the subscribers of Pusher channels.
+  SHARED_CONSUMERS, // The request that opens a consumer's subscription can carry `shared`.
   SHARED_RULES, // `HistoryRules` carries the rules themselves, and every member applies the rules of all members.
   PUSHER_CONNECTIONS, // The request that counts the connections of a Pusher app.
   REVOCATIONS, // The requests that distribute and compare token revocations.
   STORAGE_ADMIN, // The requests that list stored channels and read a backup.
   STORAGE_REPORT, // The request that returns a node's storage status for the admin API.
   STREAMS, // The request for resumable streams, and channel names that begin with `stream `.
+  WHEN_FULL, // The outcome of an `Append` can be `full`.
   ZONES, // Member records carry a zone, and replicas are placed by zone. Older nodes ignore the field.
 ];

@@ -306,6 +306,8 @@ export interface HistoryRule {
   readonly presence?: boolean;
   /** Stores the messages on disk before they are acknowledged. */
   readonly durable?: boolean;
+  /** Refuses a publish that would push out a message which a backend consumer has not acknowledged. */
+  readonly whenFull?: 'refuse';
 }
 
 export interface StorageOptions {

@@ -65,6 +65,8 @@ export interface PublishResult {
   readonly known?: boolean;
   /** True if the channel did not end at `ifPosition`. `problem` is then set, and the message is never delivered. */
   readonly isConflict?: boolean;
+  /** True if `whenFull: refuse` kept the message out. `problem` is then set, and the publisher can retry later. */
+  readonly isFull?: boolean;
   /** Why the node refused a publish that had waited for its idempotency key. `problem` is then set. */
   readonly refusal?: PublishRefusal['reason'];
 }
@@ -100,6 +102,8 @@ export interface ConsumerOptions {
   readonly user: string;
   /** Where the consumer starts if it does not exist yet. */
   readonly start?: 'oldest' | 'new';
+  /** Joins the consumer's other shared subscriptions instead of replacing them. */
+  readonly shared?: boolean;
   /** Reports that retention has removed unacknowledged messages, or that the cluster has ended the subscription. */
   notify(event: 'gap' | ConsumerEnd): void;
 }

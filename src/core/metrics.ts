@@ -94,11 +94,21 @@ export const METRICS = {
     help: 'Messages that the workers of such a consumer have pulled and not acknowledged.',
     label: 'consumer',
   },
+  consumer_delayed: {
+    type: 'gauge',
+    help: 'Pending messages of such a consumer that wait for the delay of a release.',
+    label: 'consumer',
+  },
+  consumer_oldest_age_seconds: {
+    type: 'gauge',
+    help: 'Age of the oldest retained message that such a consumer has not acknowledged, or 0.',
+    label: 'consumer',
+  },
   consumer_redeliveries_total: { type: 'counter', help: 'Messages that were leased to a worker again.' },
   consumer_dead_letters_total: { type: 'counter', help: 'Messages that were moved to a dead-letter channel.' },
   consumer_missed_total: {
     type: 'counter',
-    help: 'Messages that retention removed before a worker acknowledged them.',
+    help: 'Messages that retention removed before a backend consumer acknowledged them.',
   },
   consumers_expired_total: { type: 'counter', help: 'Consumers that were deleted because they were idle.' },
   history_streams: { type: 'gauge', help: 'Channels for which this node stores a history replica.' },

@@ -5,20 +5,23 @@ import type { Message } from './types.js';
 export interface Consumers {
   /** Leases the next messages of a consumer to this caller. The first pull creates the consumer. */
   pull(channel: string, consumer: string, options?: PullOptions): Promise<PullResult>;
-  /** Acknowledges a list of pulled messages, or all messages of a subscription up to one position. */
+  /** Acknowledges pulled messages by their leases or positions, or all messages of a subscription up to one position. */
   ack(channel: string, consumer: string, positions: readonly string[] | string, options?: UserOption): Promise<void>;
-  /** Ends leases, so that the messages are delivered again. Resolves with the number that were still leased. */
+  /**
+   * Ends leases, so that the messages are delivered again. Resolves with the number that were still leased. A lease that
+   * has ended is refused, whereas a position matches the lease of any worker.
+   */
   release(
     channel: string,
     consumer: string,
-    positions: readonly string[],
-    options?: { readonly delaySeconds?: number },
+    leases: readonly string[],
+    options?: { readonly delaySeconds?: number; readonly countAttempt?: boolean },
   ): Promise<number>;
-  /** Renews leases. Resolves with the number of messages that were still leased. */
+  /** Renews leases, which are named as for `release`. Resolves with the number of messages that were still leased. */
   extend(
     channel: string,
     consumer: string,
-    positions: readonly string[],
+    leases: readonly string[],
     options?: Pick<PullOptions, 'leaseSeconds'>,
   ): Promise<number>;
   /** Checks whether a consumer has acknowledged the message at a position. */
@@ -26,6 +29,8 @@ export interface Consumers {
   /** Lists one page of the consumers of one channel or of all channels. */
   list(options?: {
     readonly channel?: string;
+    readonly user?: string;
+    readonly type?: 'subscription' | 'pull';
     readonly after?: string;
     readonly limit?: number;
   }): Promise<ConsumerList>;
@@ -65,6 +70,20 @@ export interface PulledMessage extends Message {
   readonly position: string;
   /** Number of times that the message has been pulled, including this one. */
   readonly attempts: number;
+  /** The token for `ack`, `release` and `extend`. */
+  readonly lease: string;
+}
+
+/** The origin of a dead letter. */
+export interface DeadLetter {
+  /** The channel in which the message failed. */
+  readonly channel: string;
+  /** The consumer that gave up on it. */
+  readonly consumer: string;
+  /** Its position in that channel. */
+  readonly position: string;
+  /** Number of times that it was pulled. */
+  readonly attempts: number;
 }
 
 /** The result of {@link Consumers.pull}. */
@@ -73,6 +92,8 @@ export interface PullResult {
   readonly messages: readonly PulledMessage[];
   /** True if retention removed unacknowledged messages. It stays true until a later message is acknowledged. */
   readonly gap: boolean;
+  /** Set on a result without messages if this `consumers` setting holds back the next ones. */
+  readonly blockedBy?: 'maxPending' | 'maxDelayed';
 }
 
 /** The state of one consumer. */
@@ -91,6 +112,16 @@ export interface ConsumerInfo {
   readonly lag: number;
   /** Number of messages that workers have pulled and not acknowledged. */
   readonly pending: number;
+  /** Number of the pending messages that wait for the delay of a release. */
+  readonly delayed: number;
+  /** Number of messages that retention removed before they were acknowledged, since the creation or the last reset. */
+  readonly missed: number;
+  /** Age of the oldest retained message that is not acknowledged, or 0. */
+  readonly oldestAgeSeconds: number;
+  /** The `consumers` setting that holds back new messages, or null. */
+  readonly blockedBy: 'maxPending' | 'maxDelayed' | null;
+  /** True if the latest subscription was a shared one. */
+  readonly shared: boolean;
   /** Approximate time since the last use. */
   readonly idleSeconds: number;
 }

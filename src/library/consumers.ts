@@ -8,8 +8,12 @@ import type { PullResult, Results } from '../core/history/consumers/protocol.js'
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { Message as MeshMessage } from '../core/message.js';
 import { MeshError } from '../errors.js';
-import type { ConsumerList, Consumers } from './consumer-types.js';
+import type { ConsumerList, Consumers, PulledMessage } from './consumer-types.js';
 import type { Message } from './types.js';
+
+/** A lease token has a dot, and a position has none. */
+const fieldsOf = (texts: readonly string[]): object =>
+  Array.isArray(texts) && String(texts[0]).includes('.') ? { leases: texts } : { positions: texts };
 
 export function createConsumers(mesh: Mesh, toMessage: (message: MeshMessage) => Message): Consumers {
   const handlers = { ...consumerHandlers(mesh), 'consumers.pull': pullHandler(mesh) };
@@ -22,17 +26,25 @@ export function createConsumers(mesh: Mesh, toMessage: (message: MeshMessage) =>
     });
   return {
     async pull(channel, consumer, { signal, ...options } = {}) {
-      const { messages, gap } = await call<PullResult>('consumers.pull', { ...options, channel, consumer }, signal);
-      return { messages: messages.map((one) => ({ ...toMessage(one), attempts: one.attempts }) as never), gap };
+      const { messages, gap, blockedBy } = await call<PullResult>(
+        'consumers.pull',
+        { ...options, channel, consumer },
+        signal,
+      );
+      const pulled = messages.map(
+        (one) => ({ ...toMessage(one), attempts: one.attempts, lease: one.lease }) as PulledMessage,
+      );
+      return { messages: pulled, gap, ...(blockedBy && { blockedBy }) };
     },
-    async ack(channel, consumer, positions, options) {
-      const which = Array.isArray(positions) ? { positions } : { position: positions };
-      await call('consumers.ack', { ...options, channel, consumer, ...which });
+    async ack(channel, consumer, which, options) {
+      const fields = Array.isArray(which) ? fieldsOf(which) : { position: which };
+      await call('consumers.ack', { ...options, channel, consumer, ...fields });
     },
-    release: async (channel, consumer, positions, options) =>
-      (await call<Results['release']>('consumers.release', { ...options, channel, consumer, positions })).leased,
-    extend: async (channel, consumer, positions, options) =>
-      (await call<Results['extend']>('consumers.extend', { ...options, channel, consumer, positions })).leased,
+    release: async (channel, consumer, which, options) =>
+      (await call<Results['release']>('consumers.release', { ...options, channel, consumer, ...fieldsOf(which) }))
+        .leased,
+    extend: async (channel, consumer, which, options) =>
+      (await call<Results['extend']>('consumers.extend', { ...options, channel, consumer, ...fieldsOf(which) })).leased,
     async acknowledged(channel, consumer, position, options) {
       const fields = { ...options, channel, consumer, position };
       return (await call<Results['isAcknowledged']>('consumers.acknowledged', fields)).acknowledged;

@@ -5,6 +5,7 @@ import { type Published, type PublisherOptions, publish } from '../api/publisher
 import { notSubscribed } from '../api/subscriber-session.js';
 import { validateChannelName } from '../core/channel-name.js';
 import { parseHistoryQuery } from '../core/history/client/query.js';
+import { deadLetterOf } from '../core/history/consumers/dead-letter.js';
 import { validateConsumerOptions } from '../core/history/consumers/protocol.js';
 import { formatPosition, parsePosition, validatePosition } from '../core/history/log/position.js';
 import type {
@@ -101,7 +102,7 @@ function subscribe(
   kind: SubscriptionKind,
   text: string,
   onMessage: (message: Message) => void,
-  { since, as, presence: listed = as, onGap, consumer, start, onEnd }: SubscribeOptions = {},
+  { since, as, presence: listed = as, onGap, consumer, start, shared, onEnd }: SubscribeOptions = {},
 ): Promise<Subscription> {
   return new Promise((resolve, reject) => {
     if (as !== undefined && listed !== as)
@@ -112,7 +113,7 @@ function subscribe(
       validateCallback('onMessage', onMessage) ??
       (onGap === undefined ? null : validateCallback('onGap', onGap)) ??
       (onEnd === undefined ? null : validateCallback('onEnd', onEnd)) ??
-      validateConsumerOptions(consumer, start, since !== undefined) ??
+      validateConsumerOptions(consumer, start, since !== undefined, shared) ??
       kind.problem(text) ??
       (since === undefined ? null : validatePosition(since)) ??
       (identity ? mesh.validatePresence(identity) : null);
@@ -148,14 +149,16 @@ function subscribe(
     const notify = (event: 'gap' | ConsumerEnd): void =>
       event === 'gap' ? subscriber.gap(name) : invokeUserCallback(() => onEnd?.(event));
     if (consumer !== undefined)
-      return mesh.subscribe(subscriber, name, done, { consumer: { name: consumer, user: '', start, notify } });
+      return mesh.subscribe(subscriber, name, done, { consumer: { name: consumer, user: '', start, shared, notify } });
     mesh.subscribe(subscriber, name, done, since === undefined ? {} : { since: parsePosition(since)! });
   });
 }
 
-function toMessage({ channel, data, binary, position }: MeshMessage): Message {
+function toMessage({ channel, data, binary, position, headers }: MeshMessage): Message {
   const message = { channel, data, binary, text: () => decoder.decode(data) };
-  return position === undefined ? message : { ...message, position: formatPosition(position) };
+  if (position === undefined) return message;
+  const deadLetter = deadLetterOf({ headers });
+  return { ...message, position: formatPosition(position), ...(deadLetter && { deadLetter }) };
 }
 
 function recoveryFields(history: RecoveryResult | undefined): Pick<Subscription, 'position' | 'recovered' | 'reason'> {

@@ -1,7 +1,7 @@
 /** The public types of the library. */
 import type { ConfigError } from '../config/errors.js';
 import type { Addresses, NodeEvent } from '../node/running-node.js';
-import type { Consumers } from './consumer-types.js';
+import type { Consumers, DeadLetter } from './consumer-types.js';
 
 /** A running node. Its methods reject with a `MeshError` if an argument is invalid or the operation fails. */
 export interface LumeshNode {
@@ -99,6 +99,8 @@ export interface Message {
   readonly binary: boolean;
   /** The message's position, for use as `since`. Set only on channels with history. */
   readonly position?: string;
+  /** Where the message failed. Set only on a message that was moved to a dead-letter channel. */
+  readonly deadLetter?: DeadLetter;
   /** Decodes the payload as UTF-8. */
   text(): string;
 }
@@ -156,6 +158,8 @@ export interface SubscribeOptions extends SinceOption, GapOption {
   readonly consumer?: string;
   /** Where a new consumer starts. Defaults to `oldest`. */
   readonly start?: 'oldest' | 'new';
+  /** Joins the consumer's other shared subscriptions instead of replacing them. Each receives every message. */
+  readonly shared?: boolean;
   /** Called if the cluster ends the subscription of a consumer. After `reset` or `interrupted`, subscribe again. */
   readonly onEnd?: (reason: 'replaced' | 'reset' | 'deleted' | 'interrupted') => void;
   /** @deprecated Use {@link SubscribeOptions.presence}. */

@@ -60,10 +60,12 @@ export function registerGauges(components: NodeComponents): void {
 /** Registers the gauges of durable history, which only a node with a data directory exports. */
 function registerStorageGauges({ metrics, mesh }: NodeComponents, store: NonNullable<NodeComponents['store']>): void {
   const status = () => mesh.storageStatus()!;
-  const byConsumer = (figure: 'lag' | 'pending') =>
-    new Map(mesh.consumers.metered().map((one) => [`${one.channel}/${one.name}`, one[figure]]));
+  const byConsumer = (figure: 'lag' | 'pending' | 'delayed' | 'oldestAgeMs', divisor = 1) =>
+    new Map(mesh.consumers.metered().map((one) => [`${one.channel}/${one.name}`, one[figure] / divisor]));
   metrics.gauge('consumer_lag', () => byConsumer('lag'));
   metrics.gauge('consumer_pending', () => byConsumer('pending'));
+  metrics.gauge('consumer_delayed', () => byConsumer('delayed'));
+  metrics.gauge('consumer_oldest_age_seconds', () => byConsumer('oldestAgeMs', 1000));
   metrics.gauge('storage_disk_bytes', () => store.bytesOnDisk);
   metrics.gauge('storage_free_bytes', () => store.freeBytes);
   metrics.gauge('storage_waiting', () => Number(['waiting', 'degraded'].includes(status().state)));

@@ -35,6 +35,7 @@ export function meshSettings(
       historyMetaTtlMs: config.historyMetaTtlSeconds * 1000,
       consumerIdleMs: config.consumers.idleSeconds * 1000,
       consumerMaxPending: config.consumers.maxPending,
+      consumerMaxDelayed: config.consumers.maxDelayed,
       consumerMaxAttempts: config.consumers.maxAttempts,
       consumersPerChannel: config.consumers.maxPerChannel,
       clientConsumersPerChannel: config.consumers.maxClientsPerChannel,
@@ -61,8 +62,14 @@ export function historySettings({ history, servers }: Config): HistorySettings {
   return { history: history?.map(toRule), appRules: pusherHistory(servers).map(toRule) };
 }
 
-function toRule({ ttlSeconds, ...rule }: Omit<HistoryRule, 'ttlMs'> & { readonly ttlSeconds: number }): HistoryRule {
-  return { ...rule, ttlMs: ttlSeconds * 1000 };
+type ConfiguredRule = Omit<HistoryRule, 'ttlMs' | 'whenFull'> & {
+  readonly ttlSeconds: number;
+  readonly whenFull?: string;
+};
+
+/** Nodes compare their rules as JSON, so the default of `whenFull` is left out, as in earlier releases. */
+function toRule({ ttlSeconds, whenFull, ...rule }: ConfiguredRule): HistoryRule {
+  return { ...rule, ttlMs: ttlSeconds * 1000, ...(whenFull === 'refuse' && { whenFull }) };
 }
 
 const MAX_DEFAULT_HISTORY_BYTES = 268_435_456;

@@ -3,10 +3,14 @@
  * subscribe request would wait for its own round trip to the channel's owners. Registering the node's interest in those
  * channels early lets them share one round trip. The client is not subscribed until its request is handled, so the order
  * of replies and messages does not change.
+ *
+ * `conn:ack` has the same option, with which the queued acknowledgements of a channel share one disk sync.
  */
 
 import type { ClientAccess } from '../access/client-access.js';
 import { validateChannelName } from '../core/channel-name.js';
+import { parsePosition } from '../core/history/log/position.js';
+import type { Position } from '../core/message.js';
 import { parseJsonOrNull } from '../core/util/json.js';
 import type { ConnectionState } from './connection-state.js';
 
@@ -30,10 +34,30 @@ export function queuedChannels({ queue, connection }: ConnectionState, access: P
   return channels;
 }
 
+/**
+ * Returns the highest position that the queued `{"op":"ack"}` requests name for a channel. It stops at any other request,
+ * because that could change the channel's consumer.
+ */
+export function queuedAck({ queue }: ConnectionState, channel: string): Position | null {
+  let highest: Position | null = null;
+  for (const event of queue ?? []) {
+    const request = event.kind === 'message' ? requestOf(event.payload) : null;
+    if (request?.op !== 'ack') break;
+    const position =
+      request.channel === channel && typeof request.position === 'string' ? parsePosition(request.position) : null;
+    if (position?.epoch && position.offset > (highest?.offset ?? 0)) highest = position;
+  }
+  return highest;
+}
+
+function requestOf(payload: Buffer): Readonly<Record<string, unknown>> | null {
+  if (payload.length > MAX_MESSAGE_BYTES) return null;
+  return parseJsonOrNull(payload.toString()) as Record<string, unknown> | null;
+}
+
 /** Returns the channel of `{"op":"subscribe","channel":"…"}`, or null for any other message. */
 function requestedChannel(payload: Buffer): string | null {
-  if (payload.length > MAX_MESSAGE_BYTES) return null;
-  const request = parseJsonOrNull(payload.toString()) as { readonly op?: unknown; readonly channel?: unknown } | null;
+  const request = requestOf(payload);
   if (request?.op !== 'subscribe' || typeof request.channel !== 'string') return null;
   return validateChannelName(request.channel) === null ? request.channel : null;
 }

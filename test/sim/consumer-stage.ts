@@ -1,4 +1,6 @@
 /** A durable cluster with helpers for the consumers of its first channel. */
+import type { ConsumerInfo } from '../../src/core/history/consumers/figures.js';
+import type { ConsumerList, ListQuery } from '../../src/core/history/consumers/listing.js';
 import {
   type LeasedMessage,
   type Operation,
@@ -84,6 +86,12 @@ export class ConsumerStage extends DurableStage {
         if (ok) confirmed.push(offset);
       }),
     );
+  }
+
+  list(site: DurableSite, filter: Partial<ListQuery> = {}): readonly ConsumerInfo[] {
+    return this.result<ConsumerList>(site, (done) =>
+      site.node!.mesh.consumers.list({ channel: '', after: '', limit: 10, ...filter }, done),
+    ).consumers;
   }
 
   names(site: DurableSite, channel = ''): string[] {

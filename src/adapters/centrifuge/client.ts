@@ -26,6 +26,10 @@ import type { Payload } from './wire/payload.js';
 /** Maximum number of bytes from emulation requests that may be queued behind a slow command. */
 const MAX_QUEUED_BYTES = 1_048_576;
 
+/** The RPC with which a client acknowledges messages (consumers.ts), and how many of them may run at once. */
+export const ACK_METHOD = 'lumesh.ack';
+const MAX_ACKS = 1024;
+
 /** Commands with effects outside the connection. They still run if the client disconnects after sending them. */
 const RUN_AFTER_CLOSE: ReadonlySet<Method | null> = new Set<Method>(['publish', 'rpc', 'send']);
 
@@ -92,6 +96,8 @@ export class Client implements Expirable, TimerEntry {
   private held = false;
   /** The channel of each concurrent command in progress. An RPC has the empty string. */
   private inFlight = NO_CHANNELS;
+  /** The number of acknowledgements that wait for their confirmation. */
+  private acks = 0;
   /** Resumes the backlog after it has stopped for a concurrent command. */
   private unblock: (() => void) | null = null;
   private running = false;
@@ -192,7 +198,7 @@ export class Client implements Expirable, TimerEntry {
     if (this.held || this.running) return;
     this.running = true;
     while (this.next < this.backlog.length && !this.held && this.ended === null) {
-      if (this.inFlight.length > 0 && this.mustWait(this.backlog[this.next])) this.unblock = this.hold();
+      if (this.inFlight.length + this.acks > 0 && this.mustWait(this.backlog[this.next])) this.unblock = this.hold();
       else if (this.deps.script.canContinue(this.socket)) this.execute(this.backlog[this.next++]);
       else this.deps.clock.defer(this.hold());
     }
@@ -211,6 +217,8 @@ export class Client implements Expirable, TimerEntry {
   /** Commands for the same channel never overlap, so an unsubscribe or a publish cannot overtake an earlier command. */
   private mustWait({ method, request }: Command): boolean {
     if (method === null) return false;
+    const isAck = method === 'rpc' && (request as { readonly method?: string }).method === ACK_METHOD;
+    if (this.acks > 0 && (!isAck || this.acks >= MAX_ACKS)) return true;
     if (this.inFlight.length >= this.deps.concurrency) return true;
     const { channel = '' } = request as { readonly channel?: string };
     return channel !== '' && this.inFlight.includes(channel);
@@ -246,11 +254,24 @@ export class Client implements Expirable, TimerEntry {
     return () => {
       reservation?.release();
       this.inFlight = this.inFlight.toSpliced(this.inFlight.indexOf(channel), 1);
-      const unblock = this.unblock;
-      this.unblock = null;
-      if (unblock === null) this.run();
-      else unblock();
+      this.continue();
     };
+  }
+
+  /** Like `hold`, but lets further acknowledgements start, so that the core can merge them. */
+  overlapAck(): () => void {
+    this.acks++;
+    return () => {
+      this.acks--;
+      this.continue();
+    };
+  }
+
+  private continue(): void {
+    const unblock = this.unblock;
+    this.unblock = null;
+    if (unblock === null) this.run();
+    else unblock();
   }
 
   /** Runs a script callback. Calls `done` once, possibly synchronously, with null if the script does not define it. */

@@ -6,14 +6,14 @@
 import { validateConsumerOptions } from '../../core/history/consumers/protocol.js';
 import type { ConsumerEnd, ConsumerOptions } from '../../core/message.js';
 import { parseJsonObject } from '../../wire/json-input.js';
-import type { Client } from './client.js';
+import { ACK_METHOD, type Client } from './client.js';
 import { badRequest, type DisconnectCode, ERRORS, type ErrorCode, UNSUBSCRIBES } from './codes.js';
 import type { Mesh } from './deps.js';
 import type { Payload } from './wire/payload.js';
 
-export const ACK_METHOD = 'lumesh.ack';
 const NAME_FIELD = 'lumesh.consumer';
 const START_FIELD = 'lumesh.start';
+const SHARED_FIELD = 'lumesh.shared';
 
 /** Clients subscribe again after a code of 2500 or more. */
 const END_CODES: Readonly<Record<ConsumerEnd, DisconnectCode>> = {
@@ -35,8 +35,8 @@ export function consumerOf(
   data: Payload | null | undefined,
   end: (code: DisconnectCode) => void,
 ): ConsumerOptions | ErrorCode | undefined {
-  const { [NAME_FIELD]: name, [START_FIELD]: start } = fieldsOf(data);
-  const problem = validateConsumerOptions(name, start, false);
+  const { [NAME_FIELD]: name, [START_FIELD]: start, [SHARED_FIELD]: shared } = fieldsOf(data);
+  const problem = validateConsumerOptions(name, start, false, shared);
   if (problem !== null) return badRequest(problem);
   if (name === undefined) return undefined;
   if (user === '') return { ...ERRORS.permissionDenied, message: 'a consumer requires a user ID' };
@@ -44,6 +44,7 @@ export function consumerOf(
     name: name as string,
     user,
     start: start as ConsumerOptions['start'],
+    shared: shared === true,
     // The subscribe reply reports a gap as `recovered: false`.
     notify: (event) => event === 'gap' || end(END_CODES[event]),
   };
@@ -54,7 +55,7 @@ export function acknowledge(mesh: Mesh, client: Client, id: number, data: Payloa
   const { channel, offset } = fieldsOf(data);
   if (typeof channel !== 'string' || typeof offset !== 'number' || !Number.isSafeInteger(offset) || offset < 0)
     return client.fail(id, badRequest(`${ACK_METHOD} takes the channel and the offset of a publication`));
-  const release = client.occupy();
+  const release = client.overlapAck();
   mesh.consumers.subscriptions.acknowledge(client.socket, channel, { epoch: '', offset }, (outcome) => {
     if (outcome.ok) client.reply(id, 'rpc', {});
     else client.fail(id, outcome.reason === 'unavailable' ? ERRORS.internal : badRequest(outcome.text));

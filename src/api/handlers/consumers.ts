@@ -107,8 +107,8 @@ function listHandler(source: Source): Admin['consumers.list'] {
     source.consumers.list(
       { ...query, after: cursor },
       answer(({ consumers, next, unconfirmed }) => {
-        const rows = consumers.map(({ channel, name, user, kind, position, lag, pending, idleMs }) => {
-          const idleSeconds = Math.floor(idleMs / 1000);
+        const rows = consumers.map(({ channel, name, user, kind, position, oldestAgeMs, idleMs, ...figures }) => {
+          const { lag, pending, delayed, missed, blockedBy, shared } = figures;
           return {
             channel,
             consumer: name,
@@ -117,7 +117,12 @@ function listHandler(source: Source): Admin['consumers.list'] {
             position: formatPosition(position),
             lag,
             pending,
-            idleSeconds,
+            delayed,
+            missed,
+            oldestAgeSeconds: Math.floor(oldestAgeMs / 1000),
+            blockedBy,
+            shared,
+            idleSeconds: Math.floor(idleMs / 1000),
           };
         });
         done({ consumers: rows, nextCursor: next, unconfirmed });

@@ -112,6 +112,16 @@ const list = z.object({
           position: text('No message up to this position is left to acknowledge.'),
           lag: count('Number of retained messages that are not acknowledged.'),
           pending: count('Number of messages that workers have pulled and not acknowledged.'),
+          delayed: count('Number of the pending messages that wait for the delay of a release.'),
+          missed: count(
+            'Number of messages that retention removed before they were acknowledged, since the creation or the last reset.',
+          ),
+          oldestAgeSeconds: count('Age of the oldest retained message that is not acknowledged, or 0.'),
+          blockedBy: z
+            .enum(['maxPending', 'maxDelayed'])
+            .nullable()
+            .describe('The `consumers` setting that holds back new messages, or null.'),
+          shared: flag('True if the latest subscription was a shared one.'),
           idleSeconds: count('Approximate time since the last use.'),
         })
         .meta({ title: 'Consumer' }),
@@ -249,6 +259,14 @@ export const CONSUMER_METHODS = {
     kind: 'read',
     params: z.strictObject({
       channel: channelFilter('Matches the consumers of this channel.'),
+      user: shortText
+        .check(validatedBy(validateConsumerUser))
+        .optional()
+        .describe('Matches the consumers of this user. An empty string matches those of backends.'),
+      type: z
+        .enum(['subscription', 'pull'], expected('"subscription" or "pull"'))
+        .optional()
+        .describe('Matches the consumers of this type.'),
       cursor: z
         .string(expected('the nextCursor of the previous page'))
         .max(MAX_CURSOR_LENGTH)
@@ -261,7 +279,20 @@ export const CONSUMER_METHODS = {
       params: { channel: 'jobs' },
       result: {
         consumers: [
-          { ...example, user: '', type: 'pull', position: '1k2f9x-3:56', lag: 120, pending: 10, idleSeconds: 0 },
+          {
+            ...example,
+            user: '',
+            type: 'pull',
+            position: '1k2f9x-3:56',
+            lag: 120,
+            pending: 10,
+            delayed: 0,
+            missed: 0,
+            oldestAgeSeconds: 12,
+            blockedBy: null,
+            shared: false,
+            idleSeconds: 0,
+          },
         ],
         nextCursor: null,
         unconfirmed: [],

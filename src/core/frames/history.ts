@@ -94,8 +94,9 @@ export interface Appended {
    * - `known`: the publish is a duplicate.
    * - `refused`: the sender should retry.
    * - `conflict`: the channel ends at `epoch` and `offset`, which is not where the publish's condition requires.
+   * - `full`: the entry would push out a message that a consumer has not acknowledged.
    */
-  readonly outcome: 'accepted' | 'known' | 'refused' | 'conflict';
+  readonly outcome: 'accepted' | 'known' | 'refused' | 'conflict' | 'full';
   readonly epoch: string;
   readonly offset: number;
   readonly success: number;

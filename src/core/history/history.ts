@@ -8,6 +8,7 @@
  */
 
 import type { CoreContext } from '../context.js';
+import { WHEN_FULL } from '../features.js';
 import type { Append, HistoryDataFrame, Read, StreamPosition } from '../frames/history.js';
 import type { HistoryRule } from '../mesh-options.js';
 import type { HistoryOutcome, Message, PublishResult, SubscribeOptions, SubscribeOutcome } from '../message.js';
@@ -164,6 +165,10 @@ export class History implements GroupOwner, ClientParts, ConsumerHost {
     this.receivers.onStreamPosition(frame);
   }
 
+  admits(channel: string): boolean {
+    return this.service.admits(channel);
+  }
+
   retryRequests(): void {
     this.producer.retry();
     this.reader.retry(null);
@@ -248,8 +253,10 @@ export class History implements GroupOwner, ClientParts, ConsumerHost {
   private onAppend(peer: Peer, frame: Append): void {
     const { session } = peer;
     const { id } = frame;
-    const respond: AppendCallback = ({ outcome, epoch, offset, success, fail, unconfirmed }) => {
+    const respond: AppendCallback = ({ outcome: result, epoch, offset, success, fail, unconfirmed }) => {
       if (peer.session !== session) return;
+      // An older node repeats a refused publish until it times out.
+      const outcome = result === 'full' && !peer.supports(WHEN_FULL) ? 'refused' : result;
       peer.outbox.sendUnsequenced({ kind: 'appended', id, outcome, epoch, offset, success, fail, unconfirmed });
     };
     (frame.durable ? this.durable : this.memory).append(peer, frame, respond);

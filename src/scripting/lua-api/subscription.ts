@@ -14,7 +14,7 @@ import type {
 import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../../core/subscription-kind.js';
 import type { ConnectionState, Connections } from '../connection-state.js';
 import type { ScriptHost } from '../host.js';
-import { queuedChannels } from '../subscribe-read-ahead.js';
+import { queuedAck, queuedChannels } from '../subscribe-read-ahead.js';
 import { LUA_TYPE, type Stack } from '../vm/stack.js';
 import { pushFailureCode } from './failure-codes.js';
 import type { HostFunction, ModuleHost } from './module.js';
@@ -57,10 +57,10 @@ function addName(stack: Stack, L: number, at: number, { kind, problem, name }: S
 interface SubscribeOptions {
   readonly delivery: ClientSubscribeOptions;
   readonly readAhead: boolean;
-  readonly consumer?: Pick<ConsumerOptions, 'name' | 'start'>;
+  readonly consumer?: Pick<ConsumerOptions, 'name' | 'start' | 'shared'>;
 }
 
-/** Reads the `{ since, positions, read_ahead, consumer, start }` options. Returns an error message if they are invalid. */
+/** Reads the `{ since, positions, read_ahead, consumer, start, shared }` options. Returns an error message if they are invalid. */
 function optionsAt(stack: Stack, L: number, at: number, channels: number): SubscribeOptions | string {
   const options = new Options(stack, L, at, 'conn:subscribe').only(
     'since',
@@ -68,16 +68,18 @@ function optionsAt(stack: Stack, L: number, at: number, channels: number): Subsc
     'read_ahead',
     'consumer',
     'start',
+    'shared',
   );
   const since = options.text('since');
   const positions = options.flag('positions') ?? false;
   const readAhead = options.flag('read_ahead') ?? false;
   const name = options.text('consumer');
   const start = options.text('start') as ConsumerOptions['start'];
-  const problem = validateConsumerOptions(name, start, since !== undefined);
+  const shared = options.flag('shared');
+  const problem = validateConsumerOptions(name, start, since !== undefined, shared);
   if (problem !== null) return problem;
   if (name !== undefined && channels !== 1) return 'consumer requires exactly one channel';
-  if (name !== undefined) return { delivery: { positions: true }, readAhead, consumer: { name, start } };
+  if (name !== undefined) return { delivery: { positions: true }, readAhead, consumer: { name, start, shared } };
   if (since === undefined) return { delivery: { positions }, readAhead };
   const invalid = validatePosition(since);
   if (invalid !== null) return `since: ${invalid}`;
@@ -100,27 +102,33 @@ function deliveryOf(
   return { ...options.delivery, consumer: { ...options.consumer, user: connection.user, notify } };
 }
 
-/** Implements `conn:ack(channel, position)`, which returns an error message and its code if it fails. */
+/** Implements `conn:ack(channel, position, options)`, which returns an error message and its code if it fails. */
 function ackMethod({ stack, wait }: ModuleHost, connections: Connections, host: ScriptHost): HostFunction {
   return (L) => {
-    const connection = connections.openAt(L)?.connection;
+    const state = connections.openAt(L);
+    const connection = state?.connection;
     const channel = stack.checkText(L, 2);
     const position = parsePosition(stack.checkText(L, 3));
+    const readAhead = new Options(stack, L, 4, 'conn:ack').only('read_ahead').flag('read_ahead');
     const { acknowledge } = host;
     if (!position?.epoch)
       return stack.pushTextOrNil(L, 'the position must be that of a message, such as "1k2f9x-3:57"');
     if (!connection?.isOpen || acknowledge === undefined)
       return stack.pushTextOrNil(L, SUBSCRIBE_ERRORS.closed) + pushFailureCode(stack, L, 'closed');
-    return wait(L, (resume) =>
-      acknowledge(connection, channel, position, (outcome) =>
+    return wait(L, (resume) => {
+      let isAnswered = false;
+      acknowledge(connection, channel, position, (outcome) => {
+        isAnswered = true;
         resume((L) => {
           const results = stack.pushTextOrNil(L, outcome.ok ? null : outcome.text);
           return !outcome.ok && outcome.reason === 'unavailable'
             ? results + pushFailureCode(stack, L, outcome.reason)
             : results;
-        }),
-      ),
-    );
+        });
+      });
+      const later = readAhead && !isAnswered ? queuedAck(state!, channel) : null;
+      if (later !== null) acknowledge(connection, channel, later, () => {});
+    });
   };
 }
 

@@ -732,6 +732,16 @@ class Consumer:
     """Number of retained messages that are not acknowledged."""
     pending: int
     """Number of messages that workers have pulled and not acknowledged."""
+    delayed: int
+    """Number of the pending messages that wait for the delay of a release."""
+    missed: int
+    """Number of messages that retention removed before they were acknowledged, since the creation or the last reset."""
+    oldest_age_seconds: int
+    """Age of the oldest retained message that is not acknowledged, or 0."""
+    blocked_by: Literal["maxPending", "maxDelayed"] | None
+    """The `consumers` setting that holds back new messages, or null."""
+    shared: bool
+    """True if the latest subscription was a shared one."""
     idle_seconds: int
     """Approximate time since the last use."""
 
@@ -754,6 +764,10 @@ class ConsumersListParams(Params[ConsumersListResult]):
     _is_repeatable = True
     channel: str | None = None
     """Matches the consumers of this channel."""
+    user: str | None = None
+    """Matches the consumers of this user. An empty string matches those of backends."""
+    type: Literal["subscription", "pull"] | None = None
+    """Matches the consumers of this type."""
     cursor: str | None = None
     """The `nextCursor` of the previous page."""
     limit: int | None = None

@@ -553,6 +553,16 @@ export interface Consumer {
   lag: number;
   /** Number of messages that workers have pulled and not acknowledged. */
   pending: number;
+  /** Number of the pending messages that wait for the delay of a release. */
+  delayed: number;
+  /** Number of messages that retention removed before they were acknowledged, since the creation or the last reset. */
+  missed: number;
+  /** Age of the oldest retained message that is not acknowledged, or 0. */
+  oldestAgeSeconds: number;
+  /** The `consumers` setting that holds back new messages, or null. */
+  blockedBy: "maxPending" | "maxDelayed" | null;
+  /** True if the latest subscription was a shared one. */
+  shared: boolean;
   /** Approximate time since the last use. */
   idleSeconds: number;
 }
@@ -569,6 +579,10 @@ export interface ConsumersListResult {
 export interface ConsumersListParams {
   /** Matches the consumers of this channel. */
   channel?: string | undefined;
+  /** Matches the consumers of this user. An empty string matches those of backends. */
+  user?: string | undefined;
+  /** Matches the consumers of this type. */
+  type?: "subscription" | "pull" | undefined;
   /** The `nextCursor` of the previous page. */
   cursor?: string | undefined;
   /** Maximum number of items. */

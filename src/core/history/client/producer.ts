@@ -5,6 +5,7 @@
  */
 
 import type { CoreContext } from '../../context.js';
+import { recordDrop } from '../../drop-reasons.js';
 import type { Append, Appended } from '../../frames/history.js';
 import type { HistoryRule } from '../../mesh-options.js';
 import { bytesOf, type Message, type PublishResult } from '../../message.js';
@@ -185,6 +186,11 @@ export class Producer {
       queue.refused = true;
       this.blocked.add(queue);
       return;
+    }
+    if (outcome === 'full') {
+      recordDrop(this.context, 'channel_full', { channel: queue.channel });
+      const problem = `the message was not published because ${queue.channel} is full of messages that a consumer has not acknowledged (whenFull: refuse); retry later`;
+      return this.finish(item, { success, fail: 1, unconfirmed, problem, isFull: true });
     }
     if (epoch === '') {
       const problem = `the position of a message on ${queue.channel} is unknown: it was retried after newer messages had replaced it in the history; it may have been delivered`;

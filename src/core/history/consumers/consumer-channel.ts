@@ -45,6 +45,13 @@ export class ConsumerChannel {
     return bytes > LARGE_BYTES;
   }
 
+  /** The offset before the oldest message. With `whenFull: refuse`, it allows for the publishes that were already admitted. */
+  get beforeKept(): number {
+    const { name, beforeOldest, lastOffset, committed, size } = this.log;
+    if (this.channels.ruleOf(name)?.whenFull !== 'refuse') return beforeOldest;
+    return Math.min(committed, Math.max(beforeOldest, lastOffset - size));
+  }
+
   positionAt(offset: number): Position {
     return this.log.positionAt(offset);
   }

@@ -6,6 +6,7 @@ import type { LedChannel } from '../durable/service/led-channel.js';
 import type { LedChannels } from '../durable/service/led-channels.js';
 import type { Handler } from '../durable/service/log-service.js';
 import { advance, isAcknowledged, settle, unknownPosition, wrongKind } from './acknowledgements.js';
+import { Admission } from './admission.js';
 import { ConsumerChannel } from './consumer-channel.js';
 import { deadLetterChannelOf, maxAttemptsOf } from './dead-letter.js';
 import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
@@ -49,6 +50,7 @@ const MAX_OPEN_RESULTS = 8;
 export class ConsumerLeader implements Handler<Request, Outcome> {
   private readonly inventory: Inventory;
   private readonly losses: Losses;
+  private readonly admission = new Admission();
   private readonly readAhead = new ReadAhead();
   private readonly served = new WeakMap<LedChannel, Served>();
 
@@ -68,6 +70,10 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
         dispatchers.get(id.name)?.run();
       }),
     );
+  }
+
+  admits(log: LedChannel): boolean {
+    return this.admission.admits(log);
   }
 
   handle(request: Request, respond: Respond): void {
@@ -133,6 +139,8 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     if (!outcome.ok) return outcome;
     keepResult(record, stamp, channel.now, outcome);
     this.saveUsed(channel, id, record);
+    // The next publish must not push out the messages that a reset has made unacknowledged.
+    if (request.op === 'reset') channel.sendHeld();
     return outcome;
   }
 
@@ -157,7 +165,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     if (known !== undefined) return known.kind === kind ? known : wrongKind(id, known);
     const refusal = this.diskFailure(id) ?? this.exceededLimit(channel, id);
     if (refusal !== null) return refusal;
-    const offset = start === 'new' ? channel.log.committed : channel.log.beforeOldest;
+    const offset = start === 'new' ? channel.log.committed : channel.beforeKept;
     const now = channel.now;
     const record = {
       kind,
@@ -226,7 +234,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
   private reset(channel: ConsumerChannel, record: ConsumerRecord, { id, to }: Request<'reset'>): Outcome<'reset'> {
     if (typeof to !== 'string' && !channel.contains([to.epoch, to.offset, to.offset]))
       return unknownPosition(id, [to.epoch, to.offset, to.offset]);
-    record.offset = to === 'oldest' ? channel.log.beforeOldest : to === 'new' ? channel.log.committed : to.offset;
+    record.offset = to === 'oldest' ? channel.beforeKept : to === 'new' ? channel.log.committed : to.offset;
     record.start = Math.min(record.start, record.offset);
     record.pending = new Pending();
     Object.assign(record, { gapAt: undefined, isGapNew: undefined, missed: undefined, countedUpTo: undefined });

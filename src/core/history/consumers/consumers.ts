@@ -72,7 +72,7 @@ export class Consumers {
     this.listed = new PeerRequest(host.rpc, ofFeature(CONSUMERS, 'list'), (query, respond) => {
       const leader = this.registration.handler();
       if (leader === null) respond(service.isAvailable ? { consumers: [], upTo: null } : null);
-      else listLed(leader.channels, query, respond);
+      else listLed(leader.channels, query, () => this.monitor.channelsWithBackends(), respond);
     });
   }
 

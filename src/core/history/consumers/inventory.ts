@@ -24,7 +24,9 @@ export class Inventory {
     private readonly monitor: Monitor,
     /** Deletes the consumer if it is still idle once its channel is ready. */
     private readonly expire: (id: ConsumerId) => void,
-  ) {}
+  ) {
+    monitor.isComplete = false;
+  }
 
   countOf(user: string): number {
     return this.counts.of(user);
@@ -65,6 +67,7 @@ export class Inventory {
         this.counts = scan.counts;
         this.scan = null;
         monitor.hasScanned = true;
+        monitor.isComplete = !isTransferring;
       },
     });
   }

@@ -10,6 +10,7 @@ export interface ListQuery {
   readonly channel: string;
   /** Selects the consumers of one user, or those of backends if it is empty. */
   readonly user?: string;
+  readonly type?: ConsumerInfo['kind'];
   readonly after: string;
   readonly limit: number;
 }
@@ -45,16 +46,26 @@ export function compareCursors(a: string, b: string): number {
 
 const byCursor = (a: ConsumerId, b: ConsumerId): number => compareCursors(cursorOf(a), cursorOf(b));
 
-/** Lists up to `limit` consumers of the channels that this node leads. */
-export function listLed(channels: LedChannels, query: ListQuery, done: (page: NodePage) => void): void {
-  const { channel: only, user, after, limit } = query;
+/** Lists up to `limit` consumers of the channels that this node leads. `withBackends` saves a scan if it is known. */
+export function listLed(
+  channels: LedChannels,
+  query: ListQuery,
+  withBackends: () => readonly string[] | null,
+  done: (page: NodePage) => void,
+): void {
+  const { channel: only, type, after, limit } = query;
+  const user = query.user ?? (type === 'pull' ? '' : undefined);
   const isWanted = (id: ConsumerId): boolean =>
     id.user === (user ?? id.user) && compareCursors(cursorOf(id), after) > 0;
   const rows: Figures[] = [];
   const add = (channel: string): void => {
     const view = channels.leads(channel) ? channels.peek(channel) : null;
     const ids = view === null ? [] : consumersIn(channel, view.attachments).filter(isWanted).sort(byCursor);
-    for (const id of ids.slice(0, limit + 1 - rows.length)) rows.push(figuresOf(channels, view, id)!);
+    for (const id of ids) {
+      if (rows.length > limit) return;
+      const row = figuresOf(channels, view, id)!;
+      if (row.info.kind === (type ?? row.info.kind)) rows.push(row);
+    }
   };
   const finish = (upTo: string | null): void =>
     addAges(channels, rows.slice(0, limit), (consumers) =>
@@ -67,6 +78,9 @@ export function listLed(channels: LedChannels, query: ListQuery, done: (page: No
       else if (pages === 1 || rows.length > limit) finish(`${page.at(-1)!.channel} ~`);
       else continueAfter(page.at(-1)!.channel, pages - 1);
     });
+  const known = only === '' && user === '' ? withBackends() : null;
+  for (const channel of known ?? []) if (rows.length <= limit) add(channel);
+  if (known !== null) return finish(null);
   const first = only || after.split(' ')[0];
   if (first !== '') add(first);
   if (only !== '') finish(null);
@@ -89,12 +103,16 @@ function addAges(channels: LedChannels, rows: readonly Figures[], done: (consume
 }
 
 /** The merged page ends where the first node stopped, because that node may have more consumers after it. */
-export function mergePages(byNode: ReadonlyMap<string, NodePage | null>, { user, limit }: ListQuery): ConsumerList {
+export function mergePages(
+  byNode: ReadonlyMap<string, NodePage | null>,
+  { user, type, limit }: ListQuery,
+): ConsumerList {
   const pages = [...byNode.values()].filter((page) => page !== null);
   const [upTo = null] = pages.flatMap((page) => page.upTo ?? []).sort(compareCursors);
   const complete = pages
     .flatMap((page) => page.consumers)
-    .filter((one) => one.user === (user ?? one.user) && (upTo === null || compareCursors(cursorOf(one), upTo) <= 0))
+    .filter((one) => one.user === (user ?? one.user) && one.kind === (type ?? one.kind))
+    .filter((one) => upTo === null || compareCursors(cursorOf(one), upTo) <= 0)
     .sort(byCursor);
   return {
     ok: true,

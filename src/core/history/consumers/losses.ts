@@ -50,6 +50,7 @@ export class Losses {
     // Devices stay offline as a matter of course, and users control their number.
     if (id.user !== '') return;
     this.context.meter.count('consumer_missed_total', missed);
+    this.context.meter.count('drops_total', missed, 'consumer_missed');
     if (this.mayWarn(id, 'missed'))
       this.context.log.warn(
         `retention removed messages of ${id.channel} before the consumer ${id.name} acknowledged them; add workers, raise size or ttlSeconds, or set whenFull: refuse in the channel's history rule`,

@@ -6,7 +6,7 @@
 import type { Clock } from '../../ports.js';
 import type { LedChannels } from '../durable/service/led-channels.js';
 import { type ConsumerInfo, type Figures, figuresOf } from './figures.js';
-import { cursorOf } from './listing.js';
+import { compareCursors, cursorOf } from './listing.js';
 import type { ConsumerId } from './protocol.js';
 
 /** The number of consumers that the metrics show, and the number that a node remembers for each role. */
@@ -25,6 +25,9 @@ interface Watched {
 export class Monitor {
   /** True once a scan has looked for the consumers. */
   hasScanned = false;
+  /** True once a scan has covered all channels that this node leads in the current term. */
+  isComplete = false;
+  private hasOverflowed = false;
   private readonly watched = new Map<string, Watched>();
   private checkedAt = Number.NEGATIVE_INFINITY;
   private last: ConsumerInfo[] = [];
@@ -32,9 +35,16 @@ export class Monitor {
   constructor(private readonly clock: Clock) {}
 
   watch(id: ConsumerId, isLed: boolean): void {
-    if (id.user !== '' || this.watched.size >= MAX_FOLLOWED + (isLed ? MAX_METERED : 0)) return;
-    const key = cursorOf(id);
-    if (!this.watched.has(key)) this.watched.set(key, { id, age: null });
+    const key = id.user === '' ? cursorOf(id) : null;
+    if (key === null || this.watched.has(key)) return;
+    if (this.watched.size < MAX_FOLLOWED + (isLed ? MAX_METERED : 0)) this.watched.set(key, { id, age: null });
+    else this.hasOverflowed = true;
+  }
+
+  /** Returns the sorted names of the channels with backend consumers, or null if there may be others. */
+  channelsWithBackends(): string[] | null {
+    if (!this.isComplete || this.hasOverflowed) return null;
+    return [...new Set([...this.watched.values()].map(({ id }) => id.channel))].sort(compareCursors);
   }
 
   forget(id: ConsumerId): void {

@@ -149,8 +149,15 @@ export function validateConsumerUser(user: string): string | null {
   return `the user ID of a consumer must be valid Unicode text of at most ${MAX_USER_LENGTH} bytes`;
 }
 
-/** Validates the `consumer` and `start` options of a subscribe, both of which may be absent. */
-export function validateConsumerOptions(name: unknown, start: unknown, hasSince: boolean): string | null {
+/** Validates the `consumer`, `start` and `shared` options of a subscribe, all of which may be absent. */
+export function validateConsumerOptions(
+  name: unknown,
+  start: unknown,
+  hasSince: boolean,
+  shared?: unknown,
+): string | null {
+  if (shared !== undefined && typeof shared !== 'boolean') return 'shared must be true or false';
+  if (name === undefined && shared) return 'shared requires consumer';
   if (name === undefined) return start === undefined ? null : 'start requires consumer';
   if (hasSince) return 'since cannot be combined with consumer, which has its own position';
   if (start !== undefined && start !== 'oldest' && start !== 'new') return 'start must be "oldest" or "new"';

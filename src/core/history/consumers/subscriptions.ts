@@ -1,9 +1,10 @@
 /**
- * The subscriptions on this node that use a consumer. Each one takes its consumer over at the leader, and is then an
+ * The subscriptions on this node that use a consumer. Each one takes its consumer over at the leader, or joins the shared ones, and is then an
  * ordinary subscription that recovers from the stored position.
  */
 
 import type { CoreContext } from '../../context.js';
+import { SHARED_CONSUMERS } from '../../features.js';
 import type {
   ConsumerEnd,
   ConsumerOptions,
@@ -14,6 +15,7 @@ import type {
 } from '../../message.js';
 import type { Cancel, Subscriber } from '../../ports.js';
 import type { ClientParts } from '../client/parts.js';
+import { Acknowledger } from './acknowledger.js';
 import type { ConsumerClient } from './consumer-client.js';
 import { type ConsumerId, type Failure, failure, type Outcome, validateConsumerUser } from './protocol.js';
 
@@ -35,7 +37,9 @@ const CLOSED: SubscribeOutcome = { ok: false, reason: 'closed' };
 interface Subscription {
   readonly subscriber: Subscriber;
   readonly id: ConsumerId;
-  readonly holder: string;
+  /** The subscription's own ID until the leader has named the holder of the shared ones. */
+  holder: string;
+  readonly acknowledger: Acknowledger;
   readonly options: SubscribeOptions;
   readonly consumer: ConsumerOptions;
   /** True once the subscribe has succeeded. */
@@ -44,7 +48,7 @@ interface Subscription {
 }
 
 export class ConsumerSubscriptions {
-  private readonly byHolder = new Map<string, Subscription>();
+  private readonly byHolder = new Map<string, Set<Subscription>>();
   private readonly bySubscriber = new Map<Subscriber, Map<string, Subscription>>();
   private lastId = 0;
 
@@ -61,10 +65,13 @@ export class ConsumerSubscriptions {
     done: (outcome: SubscribeOutcome) => void,
   ) {
     const { consumer, ...rest } = options;
-    const { name, user, start } = consumer!;
+    const { name, user, start, shared } = consumer!;
     const { subscribers } = this.history.host;
     const problem = subscriber.dropsMessages ? DROPS_MESSAGES : validateConsumerUser(user);
     if (problem !== null) return done(refused(failure('invalid', problem)));
+    const outdated =
+      shared && this.leader.versionProblem(SHARED_CONSUMERS, 'shared subscriptions require lumesh 0.6.0');
+    if (outdated) return done(refused(outdated));
     this.remove(subscriber, channel);
     this.leave(subscriber, channel);
     if (!subscribers.mayHaveMore(subscriber, done)) return;
@@ -74,24 +81,41 @@ export class ConsumerSubscriptions {
       subscriber,
       id,
       holder,
+      acknowledger: new Acknowledger((position, done) => this.advance(subscription, position, done)),
       options: rest,
       consumer: consumer!,
       isConfirmed: false,
       cancelKeepAlive: () => {},
     };
-    this.byHolder.set(holder, subscription);
+    this.hold(subscription, holder);
     this.bySubscriber.set(subscriber, (this.bySubscriber.get(subscriber) ?? new Map()).set(channel, subscription));
     const finish = (outcome: SubscribeOutcome): void => {
       subscription.isConfirmed = outcome.ok;
-      if (!outcome.ok && this.byHolder.has(holder)) this.remove(subscriber, channel);
+      if (!outcome.ok && this.isCurrent(subscription)) this.remove(subscriber, channel);
       done(outcome);
     };
-    this.leader.send<'open'>({ op: 'open', id, holder, start }, (outcome) => {
-      if (!this.byHolder.has(holder)) return done(CLOSED);
+    this.leader.send<'open'>({ op: 'open', id, holder, start, shared: shared || undefined }, (outcome) => {
+      if (!this.isCurrent(subscription)) return done(CLOSED);
       if (!outcome.ok) return finish(refused(outcome));
+      this.hold(subscription, outcome.holder ?? holder);
       this.keepAlive(subscription);
       this.replay(subscription, outcome.since, outcome.gap, 0, finish);
     });
+  }
+
+  private hold(subscription: Subscription, holder: string): void {
+    this.releaseHolder(subscription);
+    subscription.holder = holder;
+    this.byHolder.set(holder, (this.byHolder.get(holder) ?? new Set()).add(subscription));
+  }
+
+  private releaseHolder(subscription: Subscription): void {
+    const subscriptions = this.byHolder.get(subscription.holder);
+    if (subscriptions?.delete(subscription) && subscriptions.size === 0) this.byHolder.delete(subscription.holder);
+  }
+
+  private isCurrent(subscription: Subscription): boolean {
+    return this.byHolder.get(subscription.holder)?.has(subscription) ?? false;
   }
 
   /** A gap is reported before the messages that follow it, because their acknowledgement also covers the gap. */
@@ -102,9 +126,9 @@ export class ConsumerSubscriptions {
     restarts: number,
     done: (outcome: SubscribeOutcome) => void,
   ): void {
-    const { subscriber, id, holder, options, consumer } = subscription;
+    const { subscriber, id, options, consumer } = subscription;
     if (gap) consumer.notify('gap');
-    if (!this.byHolder.has(holder)) return done(CLOSED);
+    if (!this.isCurrent(subscription)) return done(CLOSED);
     const from = since.offset === 0 ? { epoch: '', offset: 0 } : since;
     this.history.recoveries.subscribe(subscriber, id.channel, { ...options, since: from }, (outcome) => {
       if (!outcome.ok) return done(outcome);
@@ -147,7 +171,10 @@ export class ConsumerSubscriptions {
   ) {
     const subscription = this.bySubscriber.get(subscriber)?.get(channel);
     if (subscription === undefined) return done(failure('invalid', `not subscribed to ${channel} with a consumer`));
-    const { id, holder } = subscription;
+    subscription.acknowledger.acknowledge(position, done);
+  }
+
+  private advance({ id, holder }: Subscription, position: Position, done: (outcome: Outcome<'advance'>) => void): void {
     this.leader.send<'advance'>({ op: 'advance', id, holder, position }, (outcome) => {
       this.endIfOutdated(holder, outcome);
       done(outcome);
@@ -158,10 +185,14 @@ export class ConsumerSubscriptions {
     if (!outcome.ok && outcome.ended !== undefined) this.end(holder, outcome.ended);
   }
 
-  /** Unsubscribes, and tells the subscriber why. A subscribe that is still in progress fails instead. */
+  /** Ends the subscriptions on this node that have this holder. */
   end(holder: string, why: ConsumerEnd): void {
-    const subscription = this.byHolder.get(holder);
-    if (subscription === undefined) return;
+    for (const subscription of [...(this.byHolder.get(holder) ?? [])]) this.endOne(subscription, why);
+  }
+
+  /** Unsubscribes, and tells the subscriber why. A subscribe that is still in progress fails instead. */
+  private endOne(subscription: Subscription, why: ConsumerEnd): void {
+    if (!this.isCurrent(subscription)) return;
     const { subscriber, id, consumer, isConfirmed } = subscription;
     this.remove(subscriber, id.channel);
     // The notice comes first, so that an adapter does not mistake the end of its replay for a failure.
@@ -174,7 +205,7 @@ export class ConsumerSubscriptions {
     if (this.byHolder.size === 0) return;
     for (const subscriber of [...this.history.host.subscribers.matching(channel)]) {
       const subscription = this.bySubscriber.get(subscriber)?.get(channel);
-      if (subscription !== undefined) this.end(subscription.holder, 'interrupted');
+      if (subscription !== undefined) this.endOne(subscription, 'interrupted');
     }
   }
 
@@ -189,7 +220,7 @@ export class ConsumerSubscriptions {
     const subscription = subscriptions?.get(channel);
     if (subscription === undefined) return;
     subscription.cancelKeepAlive();
-    this.byHolder.delete(subscription.holder);
+    this.releaseHolder(subscription);
     subscriptions!.delete(channel);
     if (subscriptions!.size === 0) this.bySubscriber.delete(subscriber);
   }

@@ -60,6 +60,8 @@ export interface GroupOwner {
   ruleFor(channel: string): HistoryRule | null;
   /** Called once all replicas have the log that this node inherited as the stream's leader. */
   leadershipBegan(stream: AnyStream, isDurable: boolean): void;
+  /** Returns false if a durable channel that this node leads must keep its oldest message (`whenFull: refuse`). */
+  admits(channel: string): boolean;
   /** Resends the pending publishes and reads whose leader has changed. */
   retryRequests(): void;
   /** Makes the local subscribers of the selected durable channels check for messages that they have missed. */

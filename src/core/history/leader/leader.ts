@@ -120,6 +120,7 @@ export class Leader {
         return respond({ ...APPEND_REFUSED, outcome: 'known' });
       if (condition !== null && !endsAt(stream, condition.position))
         return this.reportConflict(stream, leaderState, respond);
+      if (this.protocol.admits?.(stream) === false) return respond({ ...APPEND_REFUSED, outcome: 'full' });
       this.streams.applyRule(stream, request);
       return this.add(stream, leaderState, entry, respond);
     }

@@ -54,6 +54,8 @@ export interface ReplicationProtocol {
    * unparks the stream when it can.
    */
   mustLookUp?(stream: AnyStream, publish: DedupKey): boolean;
+  /** Returns false if the channel is full and must not lose its oldest message. */
+  admits?(stream: AnyStream): boolean;
   /** Returns true if publishes to the stream may bypass its leader, because the members' history settings differ. */
   rulesDiffer(stream: AnyStream): boolean;
 }

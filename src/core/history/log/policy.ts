@@ -81,5 +81,6 @@ function mostGenerous(a: HistoryRule, b: HistoryRule): HistoryRule {
     ttlMs: Math.max(a.ttlMs, b.ttlMs),
     presence: a.presence || b.presence,
     durable: a.durable || b.durable,
+    ...((a.whenFull ?? b.whenFull) && { whenFull: 'refuse' }),
   };
 }

@@ -107,6 +107,7 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
   lastTime = 0;
   revision = 0;
   attachments = NO_ATTACHMENTS;
+  private ownAttachments: Map<string, Uint8Array> | null = null;
   /** The number of trailing entries that this node appended as leader but did not deliver. */
   undelivered = 0;
   /** The value of `touchedAt` that is on disk. */
@@ -325,7 +326,8 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
   /** Applies changes of the attachments. If `isComplete` is true, all other attachments are removed. */
   attach(changes: readonly Attachment[], revision: number, isComplete: boolean): void {
     const { operations } = this.save();
-    const attachments = new Map(isComplete ? [] : this.attachments);
+    // The store's map is copied once, so that a change does not cost more on a channel with many attachments.
+    const attachments = isComplete ? new Map() : (this.ownAttachments ?? new Map(this.attachments));
     for (const { name, value, isRemoved } of changes) {
       if (isRemoved) attachments.delete(name);
       else attachments.set(name, value);
@@ -334,6 +336,7 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
     for (const name of isComplete ? this.attachments.keys() : [])
       if (!attachments.has(name)) operations.push({ kind: 'attach', name, value: null });
     this.attachments = attachments;
+    this.ownAttachments = attachments;
     this.revision = revision;
   }
 

@@ -10,6 +10,7 @@ import type { GroupOwner } from '../../leader/group.js';
 import type { DurableGroup } from '../durable-group.js';
 import type { Term } from '../term.js';
 import { LeaderClient } from './leader-client.js';
+import type { LedChannel } from './led-channel.js';
 import { LedChannels } from './led-channels.js';
 
 const TICK_MS = 1000;
@@ -20,6 +21,8 @@ export interface Handler<Request, Response> {
   handle(request: Request, respond: (response: Response | null) => void): void;
   /** Runs about once per second. */
   tick(): void;
+  /** Returns false if a channel with `whenFull: refuse` must refuse its next publish. */
+  admits?(channel: LedChannel): boolean;
 }
 
 export interface Registration<Request, Response, Served> {
@@ -68,6 +71,12 @@ export class LogService {
     if (!term?.isActive || !term.isIncremental) this.led = null;
     else if (this.led?.term !== term) this.led = { term, channels: new LedChannels(term) };
     return this.led?.channels ?? null;
+  }
+
+  /** Returns false if a publish to a channel that this node leads would push out a message that an application needs. */
+  admits(name: string): boolean {
+    const channel = this.owner.policies.of(name)?.whenFull === 'refuse' && this.channels?.find(name);
+    return !channel || this.registrations.every(({ handler }) => handler()?.admits?.(channel) ?? true);
   }
 
   leaderOf(channel: string): string | undefined {

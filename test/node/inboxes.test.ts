@@ -1,0 +1,116 @@
+/** Tests what applications do with consumers, on real nodes: several tabs, large backlogs, and workers in the library. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import t from 'tap';
+import { createHandle } from '../../src/library/node-handle.js';
+import { connect, next, shipped, urlOf } from '../adapters/centrifuge/servers.js';
+import { failure } from '../library/embedded.js';
+import { until } from '../until.js';
+import { luaFolder, startNode } from './cluster.js';
+import { openWith, TOKEN_SECRET, tokenOf } from './tokens.js';
+
+const BACKLOG = 20_000;
+const directory = mkdtempSync(join(tmpdir(), 'lumesh-inboxes-'));
+const settings = {
+  history: [
+    { channels: ['jobs*'], size: 2, ttlSeconds: 3600, durable: true, whenFull: 'refuse' },
+    { channels: ['*'], size: BACKLOG, ttlSeconds: 3600, durable: true },
+  ],
+  clients: { token: { hmacSecret: TOKEN_SECRET }, subscribe: ['*'] },
+  servers: [{ port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua` }, shipped()],
+};
+const leader = await startNode('node-1', { ...settings, storage: { directory, bootstrap: 1 } });
+const other = await startNode('node-2', { ...settings, cluster: { seeds: [leader.addresses.peers] } });
+const library = createHandle(other, 1_000_000);
+t.teardown(async () => {
+  await other.close();
+  await leader.close();
+  rmSync(directory, { recursive: true, force: true });
+});
+await until(async () => (await failure(library.publish('ready', 'x'))) === null);
+for (let i = 0; i < BACKLOG; i += 1000)
+  await Promise.all(Array.from({ length: 1000 }, (_, n) => library.publish('backlog', String(i + n))));
+
+const lagOf = async (channel, user) => (await library.consumers.list({ channel, user })).consumers[0].lag;
+
+async function tab(t, node, channel, fields = { shared: true }) {
+  const client = await openWith(node, await tokenOf('ann'));
+  t.teardown(() => client.close());
+  t.match(await client.request({ op: 'subscribe', channel, consumer: 'laptop', ...fields }), { success: true });
+  return { client, next: async () => JSON.parse(await client.text()) };
+}
+
+t.test('Shared subscriptions: all tabs receive every message, and an acknowledgement from any counts', async (t) => {
+  const channel = 'tabs';
+  const tabs = [await tab(t, leader, channel), await tab(t, other, channel), await tab(t, other, channel)];
+  const centrifuge = connect(t, urlOf(leader, 1), { token: await tokenOf('ann') });
+  const inbox = centrifuge.newSubscription(channel, { data: { 'lumesh.consumer': 'laptop', 'lumesh.shared': true } });
+  const subscribed = next(inbox, 'subscribed');
+  inbox.subscribe();
+  await subscribed;
+  for (const { client } of tabs) {
+    const publication = next(inbox, 'publication');
+    const { position } = await library.publish(channel, '1');
+    for (const one of tabs) t.match(await one.next(), { op: 'message', position });
+    await publication;
+    t.match(await client.request({ op: 'ack', channel, position }), { success: true });
+    t.equal(await lagOf(channel, 'ann'), 0);
+  }
+  const unsubscribed = next(inbox, 'unsubscribed');
+  const exclusive = await tab(t, other, channel, {});
+  for (const one of tabs) t.match(await one.next(), { op: 'unsubscribed', reason: 'replaced' });
+  t.match(await unsubscribed, { code: 2100 });
+  const later = [await tab(t, leader, channel), await tab(t, other, channel)];
+  t.match(await exclusive.next(), { reason: 'replaced' });
+  await library.consumers.delete(channel, 'laptop', { user: 'ann' });
+  for (const one of later) t.match(await one.next(), { reason: 'deleted' });
+  t.match(await exclusive.client.request({ op: 'subscribe', channel, shared: true }), { error: /requires consumer/ });
+});
+
+t.test('A backlog appears once if a WebSocket client acknowledges each message', async (t) => {
+  const channel = 'backlog';
+  const client = await openWith(other, await tokenOf('bob'));
+  t.teardown(() => client.close());
+  client.send({ op: 'subscribe', channel, consumer: 'phone' });
+  const counts = { message: 0, ack: 0, subscribe: 0 };
+  while (counts.ack < BACKLOG) {
+    const { op, position, error } = JSON.parse(await client.text());
+    if (error) throw new Error(error);
+    counts[op]++;
+    if (op === 'message') client.send({ op: 'ack', channel, position });
+  }
+  t.strictSame(counts, { message: BACKLOG, ack: BACKLOG, subscribe: 1 });
+  t.equal(await lagOf(channel, 'bob'), 0);
+});
+
+t.test('A backlog appears once if centrifuge-js acknowledges each message', async (t) => {
+  const client = connect(t, urlOf(other, 1), { token: await tokenOf('cy'), timeout: 120_000 });
+  const inbox = client.newSubscription('backlog', { data: { 'lumesh.consumer': 'phone', 'lumesh.shared': true } });
+  const acks = [];
+  inbox.on('publication', ({ channel, offset }) => acks.push(failure(client.rpc('lumesh.ack', { channel, offset }))));
+  inbox.subscribe();
+  await until(() => acks.length >= BACKLOG);
+  t.strictSame((await Promise.all(acks)).find(Boolean), undefined);
+  t.equal(acks.length, BACKLOG);
+  t.equal(await lagOf('backlog', 'cy'), 0);
+});
+
+t.test('Library: a worker uses leases, a full queue refuses jobs, and a dead letter names its origin', async (t) => {
+  const { consumers } = library;
+  await consumers.pull('jobs', 'w', { maxAttempts: 1 });
+  const { position } = await library.publish('jobs', 'a');
+  await library.publish('jobs', 'b');
+  t.match(await failure(library.publish('jobs', 'c')), { message: /jobs is full/ });
+  const pull = async () => (await consumers.pull('jobs', 'w')).messages[0];
+  const untried = await pull();
+  t.equal(await consumers.release('jobs', 'w', [untried.lease], { countAttempt: false }), 1);
+  const failed = await pull();
+  t.match(failed, { position, attempts: 1 });
+  t.equal(await consumers.extend('jobs', 'w', [untried.lease]), 0);
+  t.equal(await consumers.release('jobs', 'w', [failed.lease]), 1);
+  const [dead] = (await consumers.pull('jobs:dead', 'r', { waitSeconds: 20 })).messages;
+  t.strictSame([dead.text(), dead.deadLetter], ['a', { channel: 'jobs', consumer: 'w', position, attempts: 1 }]);
+  t.strictSame((await library.history('jobs:dead')).messages[0].deadLetter, dead.deadLetter);
+  await until(async () => (await failure(library.publish('jobs', 'c'))) === null);
+});

@@ -1,0 +1,147 @@
+/** Tests worker pools in the simulator: lease tokens, last attempts, delays, `whenFull` and the operator's figures. */
+import t from 'tap';
+import { deadLetterOf } from '../../src/core/history/consumers/dead-letter.js';
+import { formatRanges, parseLeases } from '../../src/core/history/consumers/leases.js';
+import { Pending } from '../../src/core/history/consumers/pending.js';
+import { WaitingPulls } from '../../src/core/history/consumers/waiting-pulls.js';
+import { formatPosition } from '../../src/core/history/log/position.js';
+import { quietScenario } from '../../src/sim/durable/scenario.js';
+import { ConsumerStage, withDeadLetters } from './consumer-stage.js';
+
+const rangesOf = (messages) => parseLeases(messages.map(({ lease }) => lease));
+const tuned = (tuning) => ({ tuning: { ...quietScenario().tuning, ...tuning } });
+
+function publishMany(stage, count) {
+  for (let i = 0; i < count; i++) stage.send(stage.replicas[0]);
+  stage.run(200);
+}
+
+/** Restarts all nodes with a rule for channels that the oracle does not watch, and returns a publisher for `jobs`. */
+function useRule(stage, rule) {
+  const { sites } = stage.cluster;
+  for (const site of sites) site.history = [{ channels: ['*'], ttlMs: 3_600_000, durable: true, ...rule }];
+  stage
+    .crash(...sites)
+    .boot(...sites)
+    .settle();
+  return (site) => stage.result(site, (done) => site.node.mesh.publish('jobs', new Uint8Array(1), true, done));
+}
+
+t.test('Worker pools: an old holder cannot release or extend a message, even after a takeover', async (t) => {
+  const stage = new ConsumerStage();
+  const { id } = stage;
+  const [leader, second] = stage.replicas;
+  publishMany(stage, 1);
+  const old = stage.take(second, { leaseMs: 100 });
+  const current = stage.take(second);
+  stage.crash(leader).run();
+  for (const op of ['release', 'extend']) {
+    const { leased, refused } = stage.request(second, { op, id, ranges: rangesOf(old), ms: 0 });
+    t.strictSame([leased, formatRanges(refused)], [0, [old[0].lease]], op);
+  }
+  t.strictSame(stage.pull(second), []);
+  t.match(stage.request(second, { op: 'release', id, ranges: rangesOf(current), ms: 0, isUnseen: true }), {
+    leased: 1,
+  });
+  t.match(stage.request(second, { op: 'extend', id, ranges: rangesOf(current), ms: 9000 }), { leased: 0 });
+  t.strictSame(stage.pull(second), ['1:2'], 'the released attempt did not count');
+});
+
+t.test('Worker pools: a job that stops its worker becomes a dead letter alone, with its origin', async (t) => {
+  const stage = withDeadLetters();
+  const [, second] = stage.replicas;
+  publishMany(stage, 10);
+  const batches = [];
+  let poison = null;
+  for (let i = 0; i < 12; i++) {
+    const messages = stage.take(second, { max: 10, leaseMs: 500, maxAttempts: 3 });
+    batches.push(messages.length);
+    if (messages[0].position.offset === 1) poison = messages[0];
+    else stage.request(second, { op: 'ack', id: stage.id, ranges: rangesOf(messages) });
+    stage.run(500);
+  }
+  t.strictSame(batches, [10, 10, ...Array(10).fill(1)]);
+  t.strictSame(stage.take(second, {}, stage.deadId).map(deadLetterOf), [
+    { channel: stage.id.channel, consumer: 'workers', position: formatPosition(poison.position), attempts: 3 },
+  ]);
+});
+
+t.test('Worker pools: delayed messages have their own limit, and an empty pull names the limit', async (t) => {
+  const stage = new ConsumerStage(tuned({ consumerMaxPending: 2, consumerMaxDelayed: 4 }));
+  const [, second] = stage.replicas;
+  const { id } = stage;
+  const blockedBy = () =>
+    stage.result(second, (done) => second.node.mesh.consumers.pull(id, { max: 1, waitMs: 0, leaseMs: 100 }, done))
+      .blockedBy;
+  publishMany(stage, 5);
+  for (let i = 0; i < 2; i++) {
+    const messages = stage.take(second);
+    t.equal(messages.length, 2);
+    t.equal(blockedBy(), 'maxPending');
+    stage.request(second, { op: 'release', id, ranges: rangesOf(messages), ms: 5000 });
+  }
+  t.equal(blockedBy(), 'maxDelayed');
+  t.match(stage.list(second), [{ lag: 5, pending: 4, delayed: 4, blockedBy: 'maxDelayed' }]);
+  t.strictSame(stage.run(5000).pull(second), ['1:2', '2:2', '3:2', '4:2']);
+});
+
+t.test('Worker pools: a waiting pull visits neither the other pulls nor the pending messages', async (t) => {
+  const stage = new ConsumerStage({ nodes: 1 });
+  const [site] = stage.replicas;
+  publishMany(stage, 1);
+  stage.take(site);
+  const scans = t.capture(WaitingPulls.prototype, 'all', WaitingPulls.prototype.all);
+  const changes = t.capture(Pending.prototype, 'update', Pending.prototype.update);
+  const pulls = Array.from({ length: 5000 }, () => stage.startPull(site, { max: 1, waitMs: 900 }));
+  t.strictSame([scans().length, changes().length], [0, 0]);
+  publishMany(stage, 3);
+  t.strictSame(
+    pulls.slice(0, 4).map((messages) => messages[0]?.position.offset),
+    [2, 3, 4, undefined],
+  );
+});
+
+t.test('whenFull: refuses a publish until the backends have acknowledged the oldest message', async (t) => {
+  const stage = new ConsumerStage();
+  const publish = useRule(stage, { size: 3, whenFull: 'refuse' });
+  const { sites } = stage.cluster;
+  const id = { ...stage.id, channel: 'jobs' };
+  const subscriber = { id: 'phone', onMessage: () => true };
+  const consumer = { name: 'phone', user: 'ann', notify() {} };
+  stage.result(sites[0], (done) => sites[0].node.mesh.subscribe(subscriber, 'jobs', done, { consumer }));
+  stage.pull(sites[0], {}, id);
+  const outcomes = () => sites.map((site) => publish(site).position?.offset ?? 'refused');
+  t.strictSame(outcomes(), [1, 2, 3]);
+  for (const site of sites) t.match(publish(site), { isFull: true, problem: /jobs is full/ });
+  const messages = stage.take(sites[0], {}, id);
+  stage.request(sites[0], { op: 'ack', id, ranges: rangesOf([messages[0], messages[2]]) });
+  stage
+    .crash(...sites)
+    .boot(...sites)
+    .settle();
+  t.strictSame(outcomes(), [4, 'refused', 'refused'], 'the second message is still pending');
+  stage.request(sites[0], { op: 'delete', id });
+  t.strictSame(outcomes(), [5, 6, 7], "a client's consumer does not block the channel");
+});
+
+t.test('Consumers: lag, losses and the oldest age are right without workers, also after restarts', async (t) => {
+  const stage = new ConsumerStage();
+  const publish = useRule(stage, { size: 3 });
+  const { sites } = stage.cluster;
+  const id = { ...stage.id, channel: 'jobs' };
+  const metered = () => sites.flatMap(({ node }) => (node?.alive ? node.mesh.consumers.metered() : []));
+  stage.pull(sites[0], {}, id);
+  for (let i = 0; i < 5; i++) publish(sites[0]);
+  stage.run(20_000);
+  const counted = sites.map(({ node }) => node.counters.get('consumer_missed_total') ?? 0);
+  t.strictSame(counted.sort(), [0, 0, 2]);
+  t.match(metered(), [{ lag: 3, missed: 2 }]);
+  for (const [{ oldestAgeMs }] of [metered(), stage.list(sites[1], { type: 'pull' })])
+    t.equal(Math.round(oldestAgeMs / 5000), 4);
+  t.strictSame(stage.list(sites[1], { type: 'subscription' }), []);
+  for (const site of sites) {
+    stage.crash(site).boot(site).settle().run(2000);
+    t.match(metered(), { length: 1, 0: { lag: 3, missed: 2 } }, `after a restart of ${site.nodeId}`);
+  }
+  t.match(stage.take(sites[0], {}, id), { length: 3 });
+});
