@@ -85,12 +85,9 @@ test('docker-compose.yml', async (t) => {
       async () => (await api(`${API}/publish`, { channel: 'orders.1', data, idempotencyKey: data })).status === 200,
     );
   const stored = async (): Promise<string[]> => {
-    let messages: { data: string }[] | undefined;
-    await until(async () => {
-      messages = (await api(`${API}/channels/orders.1/history`)).messages as typeof messages;
-      return messages !== undefined;
-    });
-    return messages!.map(({ data }) => data);
+    const history = () => api('http://127.0.0.1:6789/v2/history', { channel: 'orders.1' });
+    await until(async () => (await history()).status === 200);
+    return ((await history()).messages as { data: string }[]).map(({ data }) => data);
   };
 
   await step('keeps durable messages when a node is killed, and after down and up', async (t) => {
