@@ -35,7 +35,7 @@ export async function publish(options: ApiCommandOptions, channel: string, text:
   if (options.json) return print(JSON.stringify(result));
   const unconfirmed = result.u ? `, not confirmed by ${result.u.join(', ')}` : '';
   const stored = result.ep === undefined ? '' : `, stored at position ${result.ep}:${result.o}`;
-  print(`success ${result.s}, fail ${result.f}${unconfirmed}${stored}`);
+  print(`delivered ${result.s}, failed ${result.f}${unconfirmed}${stored}`);
 }
 
 interface TraceResult {
@@ -58,7 +58,13 @@ export async function trace(options: ApiCommandOptions, channel: string, print: 
     };
     print(`${ms.toFixed(2).padStart(9)} ms  ${labels[what] ?? what}`);
   }
-  print(`success ${traced.s}, fail ${traced.f}`);
+  print(`delivered ${traced.s}, failed ${traced.f}`);
+  const { history } = await call<ChannelReport>(options, `/v1/channels/${encodeURIComponent(channel)}`);
+  const replicas = history?.keepers.map(({ nodeId }) => nodeId) ?? [];
+  if (replicas.length > 0)
+    print(
+      `The test message was not stored. A real publish is first stored on ${replicas.join(', ')}, and then routed by ${replicas[0]}.`,
+    );
 }
 
 export async function send(options: ApiCommandOptions, clientId: string, text: string, print: Print): Promise<void> {

@@ -30,8 +30,8 @@ async function printed(command: (print: (text: string) => void) => Promise<void>
 }
 
 t.test('publish: prints the position of a message only if the channel has history', async (t) => {
-  t.match(await published('stored', 'a'), /^success 0, fail 0, stored at position \S+:1$/);
-  t.equal(await published('not-stored', 'a'), 'success 0, fail 0');
+  t.match(await published('stored', 'a'), /^delivered 0, failed 0, stored at position \S+:1$/);
+  t.equal(await published('not-stored', 'a'), 'delivered 0, failed 0');
 });
 
 t.test('members: lists live and departed nodes as seen by the queried node', async (t) => {
@@ -55,7 +55,7 @@ for (const [kind, names, options] of [
     const ended = subscribe({ api: `http://${node.addresses.api}`, ...options }, names, (line) => printed.write(line));
     const [channel] = names[0];
     // The command prints no confirmation, so publish until it has subscribed.
-    await until(async () => !(await published(`${channel}.1`, 'Hello')).startsWith('success 0,'));
+    await until(async () => !(await published(`${channel}.1`, 'Hello')).startsWith('delivered 0,'));
     t.equal((await lines.next()).value, `${channel}.1\tHello`);
     await post(nodes[1], '/v1/mesh/publish', { c: `${channel}.2`, d: 'AP8=', t: 'binary' });
     t.equal((await lines.next()).value, `${channel}.2\tbase64:AP8=`);
@@ -110,7 +110,7 @@ t.test('subscribe: reports gaps separately from messages', async (t) => {
     ),
     subscribe({ api, json: true }, ['gap'], (line) => json.push(line)),
   ];
-  await until(async () => (await published('gap', 'Hello')).startsWith('success 2,'));
+  await until(async () => (await published('gap', 'Hello')).startsWith('delivered 2,'));
   node.mesh.notifyGap('gap');
   node.mesh.notifyGap(null);
   await Promise.all([...ended.map((one) => t.rejects(one, { code: 3 })), node.close()]);
@@ -138,7 +138,7 @@ t.test('subscribe: escapes control characters unless --raw or --json is set', as
     const ended = subscribe({ api: `http://${node.addresses.api}`, ...way }, ['evil'], (line) => lines.write(line));
     return { ended, next: async () => (await lines[Symbol.asyncIterator]().next()).value as string };
   });
-  await until(async () => (await published('evil', evil)).startsWith('success 3,'));
+  await until(async () => (await published('evil', evil)).startsWith('delivered 3,'));
   t.equal(await ways[0].next(), 'evil\t\\x1b]0;owned\\x07 two\\r\\nlines\t{"a":"\\\\n"} \\u202e');
   t.equal(await ways[1].next(), `evil\t${evil}`);
   t.strictSame(JSON.parse(await ways[2].next()), { c: 'evil', t: 'text', d: evil });
@@ -153,8 +153,20 @@ t.test('trace: delivers the message and prints each routing step with its time',
   t.match(lines[0], /^ +\d+\.\d\d ms {2}sent to node-1$/);
   t.match(lines[1], /^ +\d+\.\d\d ms {2}delivered by node-2: 1$/);
   t.match(lines[2], /^ +\d+\.\d\d ms {2}delivered by node-1: 1$/);
-  t.strictSame(lines.slice(3), ['success 2, fail 0']);
+  t.strictSame(lines.slice(3), ['delivered 2, failed 0']);
   for (const client of clients) client.close();
+});
+
+t.test('trace: shows the route on a channel with history, and stores nothing', async (t) => {
+  const client = await Client.open(nodes[0].addresses.clients[0]);
+  t.teardown(() => client.close());
+  await client.request({ op: 'subscribe', channel: 'stored' });
+  const stored = async () => (await fetch(`${second.api}/v1/channels/stored/history`)).text();
+  const before = await stored();
+  const lines = await printed((print) => trace(second, 'stored', print));
+  t.match(lines.join('\n'), /sent to node-1\n.*delivered by node-1: 1\n/s);
+  t.match(lines.at(-1), /^The test message was not stored\. A real publish is first stored on node-\d, node-\d, /);
+  t.equal(await stored(), before);
 });
 
 t.test('top: shows node rates, channel rates and links', async (t) => {
