@@ -148,3 +148,24 @@ tests:
       - alertname: LumeshRestartNeeded
         eval_time: 10m
         exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: b keeps running after an uncaught exception; restart it } }]
+
+  - name: the consumer alerts fire for a backlog, a loss and dead letters
+    interval: 15s
+    input_series:
+      - { series: 'lumesh_consumer_oldest_age_seconds{instance="a",consumer="jobs/fast"}', values: "3x120" }
+      - { series: 'lumesh_consumer_oldest_age_seconds{instance="a",consumer="jobs/stopped"}', values: "0+15x120" }
+      - { series: 'lumesh_consumer_missed_total{instance="a"}', values: "0x60 590x60" }
+      - { series: 'lumesh_consumer_dead_letters_total{instance="b"}', values: "2x60 3x60" }
+    alert_rule_test:
+      - { alertname: LumeshConsumerBehind, eval_time: 12m }
+      - { alertname: LumeshConsumerMissed, eval_time: 12m }
+      - { alertname: LumeshDeadLetters, eval_time: 12m }
+      - alertname: LumeshConsumerBehind
+        eval_time: 20m
+        exp_alerts: [{ exp_labels: { consumer: jobs/stopped }, exp_annotations: { summary: Consumer jobs/stopped has a message that is over 10 minutes old } }]
+      - alertname: LumeshConsumerMissed
+        eval_time: 20m
+        exp_alerts: [{ exp_annotations: { summary: Retention removed messages that a backend consumer had not acknowledged } }]
+      - alertname: LumeshDeadLetters
+        eval_time: 20m
+        exp_alerts: [{ exp_annotations: { summary: Jobs ran out of attempts and were moved to a dead-letter channel } }]

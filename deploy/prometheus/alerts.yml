@@ -94,3 +94,17 @@ groups:
         expr: lumesh_restart_needed > 0
         annotations:
           summary: "{{ $labels.instance }} keeps running after an uncaught exception; restart it"
+      - alert: LumeshConsumerBehind
+        # The age does not depend on the rate of a queue. Raise it if jobs may wait longer, for example for a retry.
+        expr: max by (consumer) (lumesh_consumer_oldest_age_seconds) > 600
+        for: 5m
+        annotations:
+          summary: "Consumer {{ $labels.consumer }} has a message that is over 10 minutes old"
+      - alert: LumeshConsumerMissed
+        expr: sum(increase(lumesh_consumer_missed_total[10m])) > 0
+        annotations:
+          summary: "Retention removed messages that a backend consumer had not acknowledged"
+      - alert: LumeshDeadLetters
+        expr: sum(increase(lumesh_consumer_dead_letters_total[10m])) > 0
+        annotations:
+          summary: "Jobs ran out of attempts and were moved to a dead-letter channel"
