@@ -11,13 +11,21 @@ interface ConsumerOptions extends ApiCommandOptions {
   readonly userId?: string;
 }
 
-export async function list(options: ListOptions, channel: string | undefined, print: Print): Promise<void> {
+export async function list(
+  options: ListOptions & ConsumerOptions,
+  channel: string | undefined,
+  print: Print,
+): Promise<void> {
   const unconfirmed = new Set<string>();
-  await printPages<ConsumerPage>(options, '/v1/consumers', { channel }, print, (page) => {
+  const notes: string[] = [];
+  await printPages<ConsumerPage>(options, '/v1/consumers', { channel, user: options.userId }, print, (page) => {
     for (const node of page.unconfirmed) unconfirmed.add(node);
+    for (const { channel, consumer, blockedBy } of page.consumers)
+      if (blockedBy)
+        notes.push(`${consumer} on ${channel} gets no new jobs, because it has reached consumers.${blockedBy}.`);
     return listOf(
       'consumers',
-      ['CHANNEL', 'CONSUMER', 'USER', 'TYPE', 'POSITION', 'LAG', 'PENDING', 'IDLE'],
+      ['CHANNEL', 'CONSUMER', 'USER', 'TYPE', 'POSITION', 'LAG', 'PENDING', 'IDLE', 'OLDEST', 'MISSED'],
       page.consumers.map((one) => [
         one.channel,
         one.consumer,
@@ -27,9 +35,12 @@ export async function list(options: ListOptions, channel: string | undefined, pr
         `${one.lag}`,
         `${one.pending}`,
         `${one.idleSeconds} s`,
+        one.lag === 0 ? '-' : `${one.oldestAgeSeconds ?? '?'} s`,
+        `${one.missed ?? '?'}`,
       ]),
     );
   });
+  for (const note of notes) print(note);
   if (unconfirmed.size > 0) print(`The list is incomplete: no response from ${[...unconfirmed].join(', ')}.`);
 }
 

@@ -316,6 +316,7 @@ function consumers(root: Command): void {
       .option('--user-id <id>', "the user of a client's consumer");
   withPaging(client('list', 'list consumers with their position, lag and pending messages'))
     .argument('[channel]', 'show only this channel')
+    .option('--user-id <id>', 'show only the consumers of this user')
     .action(async (channel, options) => (await load()).list(options, channel, print));
   one('reset', 'move a consumer to a position')
     .argument('<position>', 'the consumer continues after this position, or at "oldest" or "new"')

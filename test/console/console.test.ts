@@ -152,7 +152,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
       events: 'member joined',
       live: 'Not listening.',
       storage: 'No node has a data directory.',
-      consumers: 'There are no consumers.',
+      consumers: 'Worker pools',
     };
     for (const [width, scheme] of [
       [1030, 'light'],
@@ -341,8 +341,8 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await its.locator('#messages').getByText('Hello again').waitFor();
     await mine.keyboard.press('1');
     await mine.getByText(/^node-2 died/).waitFor({ state: 'hidden' });
-    await mine.getByText('Problems in the last 10 minutes:').waitFor();
-    await mine.getByText(/^node-2 was declared dead at [\d:]+ \(.+\) and has rejoined\.$/).waitFor();
+    await mine.getByText('Problems in the last 10 minutes').waitFor();
+    await mine.getByText(/^node-2 was declared dead \(.+\) and has rejoined\.$/).waitFor();
   });
 
   t.test('Console: prompts for credentials when users are configured and reuses them for the WebSocket', async (t) => {

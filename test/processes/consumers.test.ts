@@ -70,6 +70,7 @@ t.test('Consumers: every message is delivered until acknowledged, and never afte
     (await promisify(execFile)(NODE, [MAIN, 'consumers', ...args, '--api', `http://${api}`])).stdout;
   t.match(await lumesh('reset', id.channel, id.consumer, 'oldest'), /^workers continues after \S+:0\n/);
   t.match(await lumesh('list'), /orders\.jobs +workers +- +pull +\S+:0 +240 +0 /);
+  t.notMatch(await lumesh('list', '--user-id', 'ann'), /workers/);
   t.equal(await lumesh('delete', id.channel, id.consumer), 'deleted workers\n');
   await t.rejects(lumesh('delete', id.channel, id.consumer), { stderr: /has no consumer workers/ });
 });

@@ -1,53 +1,164 @@
-/** The Consumers page: the position, lag and pending messages of each named consumer. */
+/** The Consumers page: the worker pools and the devices that use named consumers, with their lag. */
 import { call } from './api.js';
-import { card, draw, element, table } from './dom.js';
-import { age, count } from './format.js';
+import { card, draw, element, filterForm, prose, table } from './dom.js';
+import { age, count, plural } from './format.js';
 import { Pager } from './pager.js';
 
-const PAGE = 50;
-const COLUMNS = [
-  'Channel',
-  'Consumer',
-  'User',
-  'Type',
-  'Position',
-  ['Lag', 'number'],
-  ['Pending', 'number'],
-  ['Idle', 'number'],
+/** The rows of one page are sorted in the browser, so a page is as large as the API allows. */
+const PAGE = 1000;
+/** A page of the API can be empty although more follow, because one request scans a limited number of channels. */
+const MAX_REQUESTS = 10;
+const FIELDS = { channel: 'Channel', user: 'User' };
+
+const mono = (text) => element('span', { class: 'mono' }, text);
+const flagged = (isBad, text) => element('span', { class: isBad ? 'bad-text' : null }, text);
+const column = (title, key, render, kind = 'number') => ({ title, key, render, kind });
+
+const NAME_COLUMNS = [
+  column(
+    'Channel',
+    'channel',
+    ({ channel }) => element('a', { href: `#channels/${encodeURIComponent(channel)}`, class: 'mono' }, channel),
+    null,
+  ),
+  column('Consumer', 'consumer', ({ consumer }) => mono(consumer), null),
 ];
-const pager = new Pager();
+const LAG_COLUMNS = [
+  column('Lag', 'lag', ({ lag }) => count(lag)),
+  column('Oldest', 'oldestAgeSeconds', ({ lag, oldestAgeSeconds }) => (lag === 0 ? '–' : age(oldestAgeSeconds))),
+  column('Missed', 'missed', ({ missed }) => flagged(missed > 0, count(missed))),
+];
+const LAST_COLUMNS = [
+  column('Idle', 'idleSeconds', ({ idleSeconds }) => age(idleSeconds)),
+  column('Position', 'position', ({ position }) => mono(position), null),
+];
+
+const section = (fields) => ({ ...fields, pager: new Pager(), sortKey: 'lag', isDescending: true });
+const SECTIONS = {
+  pull: section({
+    title: 'Worker pools',
+    about: 'Backends that pull jobs',
+    columns: [
+      ...NAME_COLUMNS,
+      ...LAG_COLUMNS,
+      column('Pending', 'pending', ({ pending }) => count(pending)),
+      column('Delayed', 'delayed', ({ delayed }) => count(delayed)),
+      ...LAST_COLUMNS,
+    ],
+  }),
+  subscription: section({
+    title: 'Devices',
+    about: 'Clients and backends that subscribe',
+    columns: [
+      ...NAME_COLUMNS,
+      column('User', 'user', ({ user }) => user || '–', null),
+      ...LAG_COLUMNS,
+      ...LAST_COLUMNS,
+    ],
+  }),
+};
+const filters = { channel: '', user: '' };
+/** Increases with each change by the user, so that a response to an older query is discarded. */
+let revision = 0;
 
 export async function consumers(root) {
-  const { after } = pager;
-  const page = await call('consumers.list', { cursor: after, limit: PAGE });
-  if (after !== pager.after) return;
-  root.onclick ??= ({ target }) => {
-    if (pager.turn(target)) consumers(root).catch(() => {});
-  };
-  const isOnlyPage = after === '' && page.nextCursor === null;
+  listen(root);
+  const started = revision;
+  const pages = await Promise.all(Object.entries(SECTIONS).map(([type, { pager }]) => load(type, pager.after)));
+  if (started !== revision) return;
+  const problems = poolProblems(pages[0].consumers);
   draw(
     root,
     element('h1', {}, 'Consumers'),
-    card(
-      'Named consumers',
-      page.unconfirmed.length === 0
-        ? 'The lag is the number of retained messages that are not acknowledged'
-        : `Not included: ${page.unconfirmed.join(', ')}`,
-      table(COLUMNS, page.consumers.map(cells), isOnlyPage ? 'There are no consumers.' : 'No consumers on this page.'),
-      pager.draw(page.nextCursor),
-    ),
+    filterForm(FIELDS, filters),
+    problems.length === 0
+      ? null
+      : element(
+          'p',
+          { class: 'health warn', role: 'status' },
+          problems.map((line) => element('span', {}, prose(line))),
+        ),
+    Object.keys(SECTIONS).map((type, i) => sectionCard(type, pages[i])),
   );
 }
 
-function cells({ channel, consumer, user, type, position, lag, pending, idleSeconds }) {
-  return [
-    element('a', { href: `#channels/${encodeURIComponent(channel)}`, class: 'mono' }, channel),
-    element('span', { class: 'mono' }, consumer),
-    user === '' ? '–' : user,
-    type,
-    element('span', { class: 'mono' }, position),
-    count(lag),
-    type === 'pull' ? count(pending) : '–',
-    age(idleSeconds),
-  ];
+async function load(type, cursor) {
+  const params = { type, channel: filters.channel, ...(filters.user === '' ? {} : { user: filters.user }) };
+  const page = { consumers: [], nextCursor: cursor, unconfirmed: [] };
+  for (let i = 0; i < MAX_REQUESTS && page.nextCursor !== null && page.consumers.length < PAGE; i++) {
+    const next = await call('consumers.list', {
+      ...params,
+      cursor: page.nextCursor,
+      limit: PAGE - page.consumers.length,
+    });
+    Object.assign(page, next, { consumers: [...page.consumers, ...next.consumers] });
+  }
+  return page;
+}
+
+/** Returns the first page of worker pools, for the summaries on other pages. */
+export const listPools = () => call('consumers.list', { type: 'pull', limit: PAGE }).then((page) => page.consumers);
+
+/** Returns one sentence for each pool that a limit is holding back. */
+export function poolProblems(pools) {
+  return pools.flatMap(({ channel, consumer, blockedBy, pending, delayed }) => {
+    if (!blockedBy) return [];
+    const cause =
+      blockedBy === 'maxDelayed'
+        ? `${plural(delayed, 'job is', 'jobs are')} waiting for a retry`
+        : `its workers hold ${plural(pending, 'unacknowledged job')}`;
+    return `The pool ${consumer} on ${channel} gets no new jobs, because ${cause} (\`consumers.${blockedBy}\`).`;
+  });
+}
+
+function sectionCard(type, { consumers, nextCursor, unconfirmed }) {
+  const { title, about, columns, pager, sortKey, isDescending } = SECTIONS[type];
+  const isOnlyPage = pager.after === '' && nextCursor === null;
+  const compare = (a, b) => (a[sortKey] < b[sortKey] ? -1 : a[sortKey] > b[sortKey] ? 1 : 0);
+  const rows = consumers.toSorted((a, b) => (isDescending ? compare(b, a) : compare(a, b)));
+  const heads = columns.map(({ title, key, kind }) => [
+    title,
+    kind,
+    { key, order: key !== sortKey ? 'none' : isDescending ? 'descending' : 'ascending' },
+  ]);
+  const isFiltered = filters.channel + filters.user !== '';
+  const empty = !isOnlyPage ? 'No consumers on this page.' : isFiltered ? 'No matching consumers.' : 'There are none.';
+  const aside =
+    unconfirmed.length > 0 ? `Not included: ${unconfirmed.join(', ')}` : isOnlyPage ? about : 'Sorted within this page';
+  const created = card(
+    title,
+    aside,
+    table(
+      heads,
+      rows.map((row) => columns.map(({ render }) => render(row))),
+      empty,
+    ),
+    pager.draw(nextCursor),
+  );
+  created.dataset.type = type;
+  return created;
+}
+
+function listen(root) {
+  const refresh = () => {
+    revision++;
+    consumers(root).catch(() => {});
+  };
+  root.onsubmit ??= (event) => event.preventDefault();
+  root.oninput ??= ({ target }) => {
+    filters[target.name] = target.value.trim();
+    for (const { pager } of Object.values(SECTIONS)) pager.reset();
+    refresh();
+  };
+  root.onclick ??= ({ target }) => {
+    const clicked = SECTIONS[target.closest('[data-type]')?.dataset.type];
+    const { sort } = target.dataset;
+    if (clicked === undefined || (sort === undefined && !clicked.pager.turn(target))) return;
+    if (sort !== undefined) {
+      const isNumber = clicked.columns.some(({ key, kind }) => key === sort && kind === 'number');
+      clicked.isDescending = sort === clicked.sortKey ? !clicked.isDescending : isNumber;
+      clicked.sortKey = sort;
+    }
+    refresh();
+  };
 }

@@ -58,7 +58,10 @@ function morph(old, fresh) {
   patchChildren(old, [...fresh.childNodes]);
 }
 
-/** Creates a table. Each column is a title or [title, class]. Each row is an array of cells or { class, cells }. */
+/**
+ * Creates a table. Each column is a title, [title, class] or, if a click sorts by it, [title, class, { key, order }].
+ * Each row is an array of cells or { class, cells }.
+ */
 export function table(columns, rows, empty = 'No data.') {
   const heads = columns.map((column) => (Array.isArray(column) ? column : [column, null]));
   if (rows.length === 0) return element('p', { class: 'empty' }, empty);
@@ -76,9 +79,11 @@ export function table(columns, rows, empty = 'No data.') {
     );
     return element('tr', attributes, created);
   });
-  const head = heads.map(([title, kind]) =>
-    title === '' ? element('td') : element('th', { scope: 'col', class: kind }, title),
-  );
+  const head = heads.map(([title, kind, sorting]) => {
+    if (title === '') return element('td');
+    const label = sorting ? element('button', { type: 'button', 'data-sort': sorting.key }, title) : title;
+    return element('th', { scope: 'col', class: kind, 'aria-sort': sorting?.order }, label);
+  });
   return element(
     'div',
     { class: 'frame' },

@@ -1,12 +1,13 @@
-/** The Queues page: messages that scripts pushed with mix.queue, and their readers. */
+/** The Queues page: a summary of the job queues, and the messages that scripts pushed with mix.queue. */
 import { listAll } from './api.js';
+import { listPools } from './consumers.js';
 import { card, draw, element, table } from './dom.js';
-import { age, count } from './format.js';
+import { age, count, plural } from './format.js';
 
 const OLD_SECONDS = 30;
 
 export async function queues(root) {
-  const list = await listAll('queues.list', 'queues');
+  const [list, pools] = await Promise.all([listAll('queues.list', 'queues'), listPools()]);
   const rows = list
     .sort((a, b) => b.waiting - a.waiting)
     .map(({ node, topic, waiting, oldestAgeSeconds: seconds, unacknowledged, readers }) => [
@@ -28,10 +29,21 @@ export async function queues(root) {
   draw(
     root,
     element('h1', {}, 'Queues'),
+    poolSummary(pools),
     card(
-      'Topics',
+      'Script queues',
       'Messages from mix.queue.push that no backend has consumed yet',
-      table(columns, rows, 'No queued messages or queue readers.'),
+      table(columns, rows, 'No script has queued a message, and no queue reader is connected.'),
     ),
   );
+}
+
+/** Job queues are durable channels with a named consumer, but users look for them on this page too. */
+function poolSummary(pools) {
+  const jobs = pools.reduce((sum, { lag }) => sum + lag, 0);
+  const text =
+    pools.length === 0
+      ? 'No worker has pulled jobs from a durable channel.'
+      : `${plural(jobs, 'unacknowledged job')} in ${plural(pools.length, 'worker pool')}.`;
+  return card('Job queues', element('a', { href: '#consumers' }, 'Details'), element('p', { class: 'empty' }, text));
 }

@@ -1,0 +1,89 @@
+/** The top of the Overview page: the cluster's current problems, and those of the last minutes with their time. */
+import { poolProblems } from './consumers.js';
+import { card, element, prose } from './dom.js';
+import { age, plural, time } from './format.js';
+import { storageProblems } from './storage.js';
+import { mesh, stateOf, toneOf } from './store.js';
+import { pairsOf } from './topology.js';
+
+export const RECENT_MS = 600_000;
+const MAX_PAST_PROBLEMS = 5;
+const CRASH_EVENTS = ['dead', 'replaced'];
+/** These warnings are shown as crashes, or through the states of nodes and links, which are more current. */
+const MEMBERSHIP_EVENTS = ['dead', 'detour', 'gap'];
+/** Every cluster waits for its nodes when it starts. A wait that lasts is shown as a current problem. */
+const STARTUP_SECONDS = 60;
+
+/** Returns the banner that lists the current problems, or reports that all nodes are healthy. */
+export function currentProblems(links, storage, pools) {
+  const unhealthy = mesh.living.filter((node) => toneOf(node) !== 'good');
+  const died = mesh.gone.filter(({ state, gone }) => state === 'dead' && gone.seconds * 1000 < RECENT_MS);
+  const copying = storage.filter(({ state }) => state === 'transferring');
+  const lines = [
+    ...unhealthy.map(
+      (node) => `${node.nodeId} is ${stateOf(node)}${node.reasons?.length ? `: ${node.reasons.join(', ')}` : ''}.`,
+    ),
+    ...died.map(({ nodeId, gone }) => `${nodeId} died ${age(gone.seconds)} ago: ${gone.why}.`),
+    ...storageProblems(storage),
+    ...(copying.length > 0 ? ['Durable channels are being copied, so some may have fewer copies than usual.'] : []),
+    ...poolProblems(pools),
+    ...pairsOf(links)
+      .filter(({ through }) => through !== null)
+      .map(({ a, b, through }) => `${a} and ${b} have no direct link; traffic is relayed by ${through}.`),
+  ];
+  const good = mesh.living.length === 1 ? '1 node, healthy.' : `${plural(mesh.living.length, 'node')}, all healthy.`;
+  return element(
+    'p',
+    { class: `health ${lines.length === 0 ? 'good' : died.length > 0 ? 'bad' : 'warn'}`, role: 'status' },
+    ...(lines.length === 0 ? [good] : lines.map((line) => element('span', {}, prose(line)))),
+  );
+}
+
+/** Returns a card with the crashes and warnings of the last minutes, or null if there were none. */
+export function pastProblems(events) {
+  const recent = events.filter(({ at }) => Date.parse(at) >= Date.now() - RECENT_MS);
+  const problems = [...crashes(recent), ...warnings(recent)];
+  if (problems.length === 0) return null;
+  const more = problems.length - MAX_PAST_PROBLEMS;
+  return card(
+    'Problems in the last 10 minutes',
+    element('a', { href: '#events' }, more > 0 ? `${more} more` : 'All events'),
+    element(
+      'ol',
+      { class: 'past' },
+      problems
+        .slice(0, MAX_PAST_PROBLEMS)
+        .map(({ at, text }) =>
+          element('li', {}, element('time', { datetime: at }, time(at)), element('span', {}, prose(text))),
+        ),
+    ),
+  );
+}
+
+/** Describes each member that failed and is back. Its current state no longer shows the failure. */
+function crashes(events) {
+  return mesh.living.flatMap(({ nodeId }) => {
+    const failures = events.filter(({ event, fields }) => CRASH_EVENTS.includes(event) && fields.member === nodeId);
+    if (failures.length === 0) return [];
+    const [{ at, event, fields }] = failures;
+    const what = event === 'dead' ? `was declared dead (${fields.why})` : 'restarted without a shutdown';
+    const times = failures.length > 1 ? ` It failed ${failures.length} times.` : '';
+    return { at, text: `${nodeId} ${what} and has rejoined.${times}` };
+  });
+}
+
+/** Describes each distinct warning at its latest time: errors first, then newest first. */
+function warnings(events) {
+  const byText = new Map();
+  for (const one of events.toSorted((a, b) => (b.level === 'error') - (a.level === 'error'))) {
+    if (one.level === 'info' || MEMBERSHIP_EVENTS.includes(one.event) || isStartupWait(one)) continue;
+    const { at = one.at, nodes = [] } = byText.get(one.text) ?? {};
+    byText.set(one.text, { at, nodes: [...new Set([...nodes, ...one.nodes])] });
+  }
+  return [...byText].map(([text, { at, nodes }]) => ({ at, text: `${nodes.join(', ')}: ${text.replace(/\.$/, '')}.` }));
+}
+
+function isStartupWait({ at, event, nodes }) {
+  const uptime = mesh.living.find(({ nodeId }) => nodeId === nodes[0])?.figures?.seconds;
+  return event === 'storage_waiting' && uptime - (Date.now() - Date.parse(at)) / 1000 < STARTUP_SECONDS;
+}

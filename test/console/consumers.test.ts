@@ -1,0 +1,72 @@
+/** Tests what the console shows about job queues and inboxes. Set SCREENSHOTS to a directory to save the pages. */
+import t from 'tap';
+import { luaFolder, startNode } from '../node/cluster.js';
+import { openWith, TOKEN_SECRET, tokenOf } from '../node/tokens.js';
+import { until } from '../until.js';
+import { browserPath, startBrowser } from './browser.js';
+
+t.test(
+  'Console: shows backlogs, losses and blocked pools',
+  { skip: browserPath === null && 'no Chromium' },
+  async (t) => {
+    const node = await startNode('node-1', {
+      storage: { directory: t.testdir(), bootstrap: 1 },
+      history: [
+        { channels: ['lossy'], size: 3, ttlSeconds: 3600, durable: true },
+        { channels: ['jobs', 'user:*'], size: 100, ttlSeconds: 3600, durable: true },
+      ],
+      clients: { token: { hmacSecret: TOKEN_SECRET }, subscribe: ['*'] },
+      consumers: { maxPending: 2 },
+      servers: [{ port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua` }],
+    });
+    const browser = await startBrowser();
+    t.teardown(() => Promise.all([browser.close(), node.close()]));
+    const url = `http://${node.addresses.api}`;
+    const call = (method, params) =>
+      fetch(`${url}/v2/${method}`, {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: JSON.stringify(params),
+      });
+    const publish = (channel, count) => call('batch', { publishes: Array(count).fill({ channel, data: 'job' }) });
+    await until(async () => (await call('consumers.pull', { channel: 'lossy', consumer: 'slow' })).ok);
+    await publish('lossy', 8);
+    await publish('jobs', 20);
+    for (const _ of [1, 2])
+      await call('consumers.pull', { channel: 'jobs', consumer: 'resize', max: 10, leaseSeconds: 600 });
+    for (const [user, backlog] of Object.entries({ ann: 1, bob: 4 })) {
+      await publish(`user:${user}`, backlog);
+      const client = await openWith(node, await tokenOf(user));
+      await client.request({ op: 'subscribe', channel: `user:${user}`, consumer: 'phone' });
+      client.close();
+    }
+
+    const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
+    const errors = [];
+    page.on('pageerror', (error) => errors.push(String(error)));
+    const open = async (name, text) => {
+      await page.goto(`${url}/#${name}`);
+      await page.locator(`#${name}`).getByText(text).first().waitFor();
+      if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/jobs-${name}.png` });
+    };
+    const column = (type, title) => page.locator(`[data-type=${type}] td[data-label=${title}]`).allInnerTexts();
+
+    await open('drops', 'consumer missed');
+    await open('overview', /^The pool resize on jobs gets no new jobs, because its workers hold 2 unacknowledged jobs/);
+    t.notMatch(await page.locator('#overview .health').innerText(), /retention|unavailable/i, 'the banner is current');
+    t.match(await page.locator('#overview .past').innerText(), /\d\d:\d\d:\d\d\s+node-1: .*retention/i);
+    await open('queues', '23 unacknowledged jobs in 2 worker pools.');
+    await open('consumers', 'bob');
+    t.strictSame(await column('pull', 'Consumer'), ['resize', 'slow'], 'the largest lag is first');
+    t.strictSame(await column('pull', 'Missed'), ['0', '5']);
+    t.strictSame(await column('subscription', 'User'), ['bob', 'ann']);
+    await page.locator('[data-type=subscription]').getByRole('button', { name: 'User' }).click();
+    await until(
+      async () => String(await column('subscription', 'User')) === 'ann,bob',
+      'the devices are sorted by user',
+    );
+    await page.fill('#consumers input[name=user]', 'bob');
+    await until(async () => String(await column('subscription', 'User')) === 'bob', 'only one user is listed');
+    t.strictSame(errors, []);
+  },
+);
