@@ -112,7 +112,7 @@ export class Lumesh {
         if (pending[0]) throw new LumeshError(errorOf(results[pending[0].index]!)!);
       });
     } catch (error) {
-      // After the first response, every item has a result or an error of its own, which the caller needs.
+      // After the first response, every item has its own result or error, which the caller needs.
       if (!(error instanceof LumeshError) || results.length === 0) throw error;
     }
     return { results };

@@ -40,6 +40,8 @@ export interface RetryOptions extends CallOptions {
 /** Sends one request to the current node. */
 export type Send = (method: string, params: object) => Promise<unknown>;
 
+/** An attempt with less time than this would only replace the last error with a timeout. */
+const MIN_ATTEMPT_SECONDS = 0.25;
 /** Statuses with which a proxy reports that it has no working node. */
 const PROXY_FAILURES = [408, 429, 502, 503, 504];
 /** How Node.js, Bun and Deno report that no connection was established. */
@@ -87,7 +89,7 @@ export class Transport {
         // Concurrent calls that fail on the same node move on by one node, not by one each.
         if (this.current === node) this.current = (node + 1) % this.urls.length;
         const delaySeconds = Math.max(backoffSeconds(failures), error.retryAfterSeconds ?? 0);
-        const isOver = failures === options.maxAttempts || delaySeconds >= secondsLeft();
+        const isOver = failures === options.maxAttempts || delaySeconds + MIN_ATTEMPT_SECONDS > secondsLeft();
         if (isOver || !(isRepeatable || wasNeverSent(error))) throw error;
         await sleep(delaySeconds, signal);
       }

@@ -69,7 +69,7 @@ class ListCall(Call[ListResultT]):
         raise to_exception(results[self._pending[0]].error)
 
     def give_up(self, error: LumeshError) -> ListResultT:
-        # After the first response, every item has a result or an error of its own, which the caller needs.
+        # After the first response, every item has its own result or error, which the caller needs.
         if self._merged is None:
             raise error
         return self._merged

@@ -17,6 +17,8 @@ from ._error import LumeshError
 
 FIRST_BACKOFF_SECONDS = 0.05
 MAX_BACKOFF_SECONDS = 2.0
+MIN_ATTEMPT_SECONDS = 0.25
+"""An attempt with less time than this would only replace the last error with a timeout."""
 PROXY_FAILURES = (408, 429, 502, 503, 504)
 """Statuses with which a proxy reports that it has no working node."""
 NOT_CONNECTED = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)
@@ -170,7 +172,8 @@ class Attempts(Generic[ResultT]):
             self._cluster.current = (self._node + 1) % len(self._cluster.urls)
         self._failures += 1
         delay = max(backoff_seconds(self._failures), error.retry_after_seconds or 0)
-        is_over = self._failures == self._max_attempts or time.monotonic() + delay >= self._deadline
+        seconds_left = self._deadline - time.monotonic()
+        is_over = self._failures == self._max_attempts or delay + MIN_ATTEMPT_SECONDS > seconds_left
         is_safe = self._call.is_repeatable or isinstance(error.__cause__, NOT_CONNECTED)
         return delay if is_safe and not is_over else None
 
