@@ -69,7 +69,7 @@ persistence:
   labels: {}
   annotations: {}
 
-# Stateless gateways in addition to the nodes above, as a Deployment. A gateway has the same settings but no volume, and
+# Diskless nodes in addition to the nodes above, as a Deployment. Each has the same settings but no volume, and
 # forwards durable publishes and reads to the nodes, so you can add and remove gateways at any time.
 gateways:
   enabled: false

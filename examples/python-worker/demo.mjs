@@ -1,7 +1,9 @@
 /** One worker crashes during a job, and another one finishes that job. A job that always fails becomes a dead letter. */
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { Lumesh } from 'lumesh-client';
 
 const WORKER = fileURLToPath(new URL('worker.py', import.meta.url));
 
@@ -14,9 +16,13 @@ export async function demo({ backend, lumesh }, print) {
     const child = spawn('python3', [WORKER, '--api', lumesh, ...flags], { stdio: ['ignore', 'pipe', 'inherit'] });
     const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
     return {
-      stop: () => child.kill(),
+      stop: () => child.kill() && once(child, 'exit'),
       async printLines(count) {
-        for (let i = 0; i < count; i++) print(`${name}: ${(await lines.next()).value}`);
+        for (let i = 0; i < count; i++) {
+          const { done, value } = await lines.next();
+          if (done) throw new Error(`${name} has exited; if it lacks lumesh_client, run: pip install ./clients/python`);
+          print(`${name}: ${value}`);
+        }
       },
     };
   };
@@ -29,13 +35,10 @@ export async function demo({ backend, lumesh }, print) {
     await post(`${backend}/jobs`, { image: 'bird.png' });
     await post(`${backend}/jobs`, { image: 'notes.txt' });
     await worker.printLines(4);
-    const { r } = await post(`${lumesh}/v1/consumers/pull`, {
-      channel: 'jobs:dead',
-      consumer: 'demo',
-      waitSeconds: 60,
-    });
-    print(`jobs:dead has ${r.messages[0].d}`);
+    const pull = { channel: 'jobs:dead', consumer: 'demo', waitSeconds: 60 };
+    const { messages } = await new Lumesh({ url: lumesh }).call('consumers.pull', pull);
+    print(`jobs:dead has ${messages[0].data}`);
   } finally {
-    worker.stop();
+    await worker.stop();
   }
 }
