@@ -1,5 +1,5 @@
 /**
- * The users whose tokens are revoked. Every node has a copy of the list, and any node can change its copy. Merging two
+ * A list of revoked users or sessions (revocation-target.ts). Every node has a copy of the list, and any node can change its copy. Merging two
  * records only moves their times forward, so all copies become equal in whatever order the nodes exchange them.
  */
 import { createHash } from 'node:crypto';
@@ -7,8 +7,9 @@ import * as z from 'zod';
 
 const unixMs = z.int().nonnegative().max(8.64e15);
 
-/** One user's record, as it is stored and sent between nodes. */
+/** One record, as it is stored and sent between nodes. */
 export const revocationRecord = z.object({
+  /** The user ID or, in the list of sessions, the key of a session or token. */
   user: z.string().min(1),
   /** Tokens that were issued until this time are refused. */
   revokedAt: unixMs,
@@ -34,7 +35,7 @@ const recordHash = ({ user, revokedAt, expiresAt, undoneUpTo, keepUntil }: Revoc
 const bucketOf = (user: string): number => Number(hashOf(user) % BigInt(BUCKETS));
 
 /** Returns a record with the changes of both. */
-function combine(a: Revocation, b: Revocation): Revocation {
+export function combine(a: Revocation, b: Revocation): Revocation {
   const undoneUpTo = Math.max(a.undoneUpTo, b.undoneUpTo);
   const revokedAt = Math.max(a.revokedAt, b.revokedAt);
   // An undone revocation must not prolong a later one.

@@ -270,11 +270,13 @@ function monitoring(root: Command): void {
       (await loadListCommands()).connections({ ...options, userId: options.userId ?? options.of }, print),
     );
   client('revoke', "close a user's connections and refuse the tokens that the user has now")
-    .argument('<user-id>', 'user ID')
+    .argument('[user-id]', 'user ID; optional with --sid or --jti')
+    .option('--sid <id>', 'revoke only the session with this sid claim')
+    .addOption(new Option('--jti <id>', 'revoke only the token with this jti claim').conflicts('sid'))
     .option('--ttl <seconds>', 'how long the revocation lasts (default: clients.revocations.ttlSeconds)', atLeastOne)
     .addOption(new Option('--undo', "accept the user's tokens again").conflicts('ttl'))
     .action(async (user, options) => (await import('./revocation-commands.js')).revoke(options, user, print));
-  list('revocations', 'list the users whose tokens are revoked')
+  list('revocations', 'list the revoked users, sessions and tokens')
     .argument('[user-id]', 'show only this user')
     .action(async (user, options) => (await import('./revocation-commands.js')).revocations(options, user, print));
   client('refusals', 'list the tokens, connections, subscribes and publishes of clients that were recently refused')

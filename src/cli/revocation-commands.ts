@@ -8,18 +8,32 @@ import { type ListOptions, listOf, printPages } from './list-commands.js';
 type Print = (text: string) => void;
 
 export interface RevokeOptions extends ApiCommandOptions {
+  readonly sid?: string;
+  readonly jti?: string;
   readonly ttl?: number;
   readonly undo?: boolean;
 }
 
 /** Fails after it has printed the result if some nodes have not applied the change. */
-export async function revoke(options: RevokeOptions, user: string, print: Print): Promise<void> {
+export async function revoke(options: RevokeOptions, user: string | undefined, print: Print): Promise<void> {
+  const target = { user, sid: options.sid, jti: options.jti };
+  if (Object.values(target).every((value) => value === undefined))
+    throw new CommandError(EXIT.usage, 'give a user ID, --sid or --jti');
   const result = options.undo
-    ? await call<TokensRestored>(options, '/v1/tokens/restore', { user })
-    : await call<TokensRevoked>(options, '/v1/tokens/revoke', { user, ttlSeconds: options.ttl });
+    ? await call<TokensRestored>(options, '/v1/tokens/restore', target)
+    : await call<TokensRevoked>(options, '/v1/tokens/revoke', { ...target, ttlSeconds: options.ttl });
   if (options.json) print(JSON.stringify(result));
-  else if ('restored' in result) print(result.restored ? 'the revocation is undone' : 'the user has no revocation');
-  else print(`revoked until ${result.expiresAt}, closed ${result.closed}`);
+  else if ('restored' in result)
+    print(
+      result.restored
+        ? 'the revocation is undone'
+        : `the ${options.sid ? 'session' : options.jti ? 'token' : 'user'} has no revocation`,
+    );
+  else {
+    // Release 0.5 sends no warnings.
+    const warnings = (result.warnings ?? []).map((text) => `\nwarning: ${text.replace('ttlSeconds', '--ttl')}`);
+    print(`revoked until ${result.expiresAt}, closed ${result.closed}${warnings.join('')}`);
+  }
   const { unconfirmed, unsupported } = result;
   const problems: string[] = [];
   if (unconfirmed.length > 0) problems.push(`not confirmed by ${unconfirmed.join(', ')}`);
@@ -32,8 +46,13 @@ export function revocations(options: ListOptions, user: string | undefined, prin
   return printPages<RevocationPage>(options, '/v1/tokens/revocations', { user }, print, (page) =>
     listOf(
       'revocations',
-      ['USER', 'REVOKED', 'EXPIRES'],
-      page.revocations.map((one) => [one.user, one.revokedAt, one.expiresAt]),
+      ['USER', 'REVOKED', 'EXPIRES', 'TOKENS'],
+      page.revocations.map((one) => [
+        one.user || '-',
+        one.revokedAt,
+        one.expiresAt,
+        one.sid ? `sid ${one.sid}` : one.jti ? `jti ${one.jti}` : 'all',
+      ]),
     ),
   );
 }

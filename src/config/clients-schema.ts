@@ -32,14 +32,14 @@ export const MAX_REVOCATION_SECONDS = 315_360_000;
 
 const revocations = z.strictObject({
   ttlSeconds: integer(
-    'How long a token revocation lasts, unless its request sets another time. It must exceed the lifetime of your tokens, which are accepted again afterwards.',
+    'How long a token revocation lasts, unless its request sets another time. It is extended until the tokens that the nodes have seen expire, but it should exceed the lifetime of all your tokens. Must be the same on all nodes.',
     86400,
     1,
     MAX_REVOCATION_SECONDS,
     's',
   ),
   maxUsers: integer(
-    'Maximum number of users with a revocation, including undone ones that have not expired. Every node stores all of them. At the limit, revoking another user fails.',
+    'Maximum number of revoked users, sessions and tokens, including undone revocations that have not expired. Every node stores all of them. At the limit, a further revocation fails.',
     100000,
     1,
     1000000,

@@ -24,6 +24,7 @@ export const SHARED_CONSUMERS = 'shared-consumers';
 export const SHARED_RULES = 'shared-rules';
 export const PUSHER_CONNECTIONS = 'pusher-connections';
 export const REVOCATIONS = 'revocations';
+export const SESSION_REVOCATIONS = 'session-revocations';
 export const STORAGE_ADMIN = 'storage-admin';
 export const STORAGE_REPORT = 'storage-report';
 export const STREAMS = 'streams';
@@ -52,6 +53,7 @@ export const FEATURES: readonly string[] = [
   SHARED_RULES, // `HistoryRules` carries the rules themselves, and every member applies the rules of all members.
   PUSHER_CONNECTIONS, // The request that counts the connections of a Pusher app.
   REVOCATIONS, // The requests that distribute and compare token revocations.
+  SESSION_REVOCATIONS, // The same requests for revoked sessions and tokens, and the question whether a node has the lists.
   STORAGE_ADMIN, // The requests that list stored channels and read a backup.
   STORAGE_REPORT, // The request that returns a node's storage status for the admin API.
   STREAMS, // The request for resumable streams, and channel names that begin with `stream `.

@@ -5,7 +5,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
-import { RevocationList } from '../access/revocation-list.js';
+import { Revocations } from '../access/revocations.js';
 import { UserConnections } from '../access/user-connections.js';
 import type { NodeContext } from '../adapters/adapter.js';
 import { createDiscovery } from '../adapters/connmix/discovery.js';
@@ -115,7 +115,7 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
   const router = new ClientRouter(mesh, createLocalConnections({ mesh: subscribing, connection }));
   const queue = new Queue(mesh.nodeId, config.lua.queue, clock, { log, meter: metrics });
   const publish = mesh.publish.bind(mesh);
-  const list = new RevocationList();
+  const revoked = new Revocations(() => config.clients.revocations.ttlSeconds * 1000);
   const host = createScriptHost(mesh, subscribing, router, {
     log,
     meter: metrics,
@@ -123,11 +123,11 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
     publish: config.api.tracing ? tracedScripts(publish) : publish,
     connection,
     queuePush: queue.push.bind(queue),
-    revocations: list,
+    revocations: revoked,
     userConnections: new UserConnections(() => config.clients.maxConnectionsPerUser),
   });
   const scripts = await loadScripts(config, loaded.folder, host, cleanup);
-  const revocations = await startRevocations(loaded, { config, mesh, list, scripts, log, meter: metrics }, cleanup);
+  const revocations = await startRevocations(loaded, { config, mesh, revoked, scripts, log, meter: metrics }, cleanup);
   const figures = collectStats(metrics, limits, (worst) => {
     mesh.loopDelay(worst.lateMs);
     logStall(worst, log);

@@ -10,11 +10,14 @@ import { clientProtocol } from '../adapters/index.js';
 import { isLoopback } from '../config/cross-validation.js';
 import type { ServerConfig } from '../config/schema.js';
 import type { Script } from '../scripting/script.js';
+import { isCustomScript } from './implicit-listener.js';
 
 export interface ListenerAccess {
   readonly server: ServerConfig;
   readonly address: string;
   readonly access: AccessMode;
+  /** True if the script is not one of the bundled ones, so that it may have checks of its own. */
+  readonly isCustom: boolean;
   /** The patterns of the `subscribe` rule, or null without a rule. */
   readonly rule: readonly string[] | null;
   /** The patterns that clients can subscribe to, as far as the settings decide that. */
@@ -37,7 +40,8 @@ export function describeAccess(server: ServerConfig, script: Script, port = serv
   const rule = subscribe === undefined ? null : patternsOf(String(subscribe.value));
   const isDecidedElsewhere = ['script', 'app signature'].includes(access) || options.get('subscribe_proxy')?.value;
   const address = `${isIPv6(server.bind) ? `[${server.bind}]` : server.bind}:${port}`;
-  return { server, address, access, rule, readable: isDecidedElsewhere ? [] : (rule ?? ['*']) };
+  const isCustom = isCustomScript(script.access.usage);
+  return { server, address, access, isCustom, rule, readable: isDecidedElsewhere ? [] : (rule ?? ['*']) };
 }
 
 function scriptAccessMode({ access: { listener, usage } }: Script): AccessMode {
@@ -58,6 +62,8 @@ export function findExposures(all: readonly ListenerAccess[]): Exposure[] {
 function exposure(open: ListenerAccess, other: ListenerAccess): string | null {
   if (open.access === 'app signature') return other.access === 'app signature' ? null : throughApp(open, other);
   const isAnonymous = ({ access }: ListenerAccess): boolean => access.endsWith('anonymous');
+  if (bypassesScript(open, other) && isAnonymous(open))
+    return `anyone can connect to ${open.address} as a Centrifugo client, without the checks of your script; set clients.token, define on_connect in a centrifugeEntry script, or remove centrifuge: true`;
   const isProtected = (!isAnonymous(other) && other.access !== 'script') || other.rule?.includes('*') === false;
   if (isAnonymous(open) && open.readable.includes('*') && !isLoopback(open.server.bind) && isProtected)
     return `anyone can subscribe to any channel on ${open.address}, including channels that ${other.address} protects; set clients.token or clients.subscribe to protect every listener`;
@@ -66,6 +72,18 @@ function exposure(open: ListenerAccess, other: ListenerAccess): string | null {
   const exposed = prefix === undefined ? perUserPatterns(other).find((one) => sharesWithAll(open, one)) : `${prefix}*`;
   if (exposed === undefined) return null;
   return `clients of ${open.address} can subscribe to ${exposed} channels, which ${other.address} protects; exclude them with the subscribe rule of ${open.address}`;
+}
+
+/** With `centrifuge: true`, the Centrifugo clients of a port never reach the script that serves its other clients. */
+function bypassesScript(open: ListenerAccess, other: ListenerAccess): boolean {
+  const isSecond = open.server.centrifuge && open.server.protocol === 'centrifuge';
+  return (
+    isSecond &&
+    other.server.centrifuge &&
+    other.server.protocol !== 'centrifuge' &&
+    open.address === other.address &&
+    other.isCustom
+  );
 }
 
 /** Anyone who has an app's public key can subscribe to the channels under its prefix, except those that need a signature. */

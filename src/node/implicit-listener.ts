@@ -34,6 +34,10 @@ export function fingerprint(lua: string): string {
   return createHash('sha256').update(withoutComments(lua).replace(/\s+/g, '')).digest('hex').slice(0, 16);
 }
 
+/** Returns true if the script or one of its modules differs from the bundled ones. */
+export const isCustomScript = ({ sources }: ScriptUsage): boolean =>
+  [...sources.values()].some((text) => !RELEASED_SCRIPTS.has(fingerprint(text)));
+
 const IMPLICIT_INDEX = 1;
 const RESTRICTING_OPTIONS = [...KEY_OPTIONS, 'subscribe'];
 
@@ -58,8 +62,7 @@ export function guardImplicitListener(
   let isCustom = false;
   const bypassed = (): string | null => {
     const { usage } = main.access;
-    if (usage !== checked)
-      isCustom = [...usage.sources.values()].some((text) => !RELEASED_SCRIPTS.has(fingerprint(text)));
+    if (usage !== checked) isCustom = isCustomScript(usage);
     checked = usage;
     if (isCustom) return `your script ${main.about().entry}`;
     const { options, origins } = config.servers[0];

@@ -1,6 +1,6 @@
 /** The interface between a script and the rest of the node. node/scripts.ts implements it. */
 
-import type { RevocationList } from '../access/revocation-list.js';
+import type { Revocations } from '../access/revocations.js';
 import type { UserConnections } from '../access/user-connections.js';
 import type { Connection } from '../core/connection.js';
 import type { ConsumerSubscriptions } from '../core/history/consumers/subscriptions.js';
@@ -32,8 +32,8 @@ export interface ScriptHost
   readonly acknowledge?: ConsumerSubscriptions['acknowledge'];
   /** The node-wide limit on unprocessed client input. If absent, only per-connection limits apply. */
   readonly unfinished?: InboundBudget;
-  /** The users whose tokens are revoked. A host without a node omits it. */
-  readonly revocations?: RevocationList;
+  /** The revoked users, sessions and tokens. A host without a node omits it. */
+  readonly revocations?: Revocations;
   /** The node-wide count of each user's connections. A host without a node omits it. */
   readonly userConnections?: UserConnections;
   /**

@@ -2,7 +2,8 @@
  * Tracks who the connections of one script are logged in as. It applies token revocations and the limit on each user's
  * connections, both to the script's own protocol and to an adapter's.
  */
-import { RevocationList } from '../access/revocation-list.js';
+import type { ListName, RecordKey, Target } from '../access/revocation-target.js';
+import { Revocations, type TokenFacts } from '../access/revocations.js';
 import type { VerifiedToken } from '../access/token-verifier.js';
 import { UserConnections } from '../access/user-connections.js';
 import { recordDrop } from '../core/drop-reasons.js';
@@ -13,6 +14,9 @@ import type { ScriptConnection, ScriptHost } from './host.js';
 interface Login {
   /** The user that the connection's token names. The script may have given the connection another user ID. */
   tokenUser: string;
+  /** The claims of the connection's latest token. */
+  sid: string | undefined;
+  jti: string | undefined;
   /** The user whose limit the connection counts toward, or empty. */
   countedUser: string;
   /** The Unix time in milliseconds at which the token was issued or, without a token, the user was set. */
@@ -31,36 +35,41 @@ const TOO_MANY_CONNECTIONS = 4429;
 /** An `iat` further in the future counts as missing. Otherwise a token with `iat` in milliseconds could not be revoked. */
 const MAX_CLOCK_SKEW_MS = 60_000;
 
-/** Returns the Unix time in milliseconds at which a token was issued, or 0 if it is unknown. */
-function issuedAt({ claims: { iat } }: VerifiedToken): number {
-  return typeof iat === 'number' && iat * 1000 <= Date.now() + MAX_CLOCK_SKEW_MS ? iat * 1000 : 0;
+const idOf = (claim: unknown): string | undefined =>
+  ['string', 'number', 'bigint'].includes(typeof claim) ? String(claim) : undefined;
+
+function factsOf({ user, claims: { iat, exp, sid, jti } }: VerifiedToken): TokenFacts {
+  const issuedAt = typeof iat === 'number' && iat * 1000 <= Date.now() + MAX_CLOCK_SKEW_MS ? iat * 1000 : 0;
+  const expiresAt = typeof exp === 'number' ? exp * 1000 : Number.POSITIVE_INFINITY;
+  return { user, sid: idOf(sid), jti: idOf(jti), issuedAt, expiresAt };
 }
 
 export class ScriptLogins {
   private readonly logins = new Map<ConnectionState, Login>();
-  private readonly revocations: RevocationList;
+  private readonly revocations: Revocations;
   private readonly users: UserConnections;
 
   constructor(
     private readonly host: Pick<ScriptHost, 'log' | 'meter' | 'revocations' | 'userConnections'>,
     private readonly settings: LoginSettings,
   ) {
-    this.revocations = host.revocations ?? new RevocationList();
+    this.revocations = host.revocations ?? new Revocations();
     this.users = (settings.isLimited ? host.userConnections : undefined) ?? new UserConnections();
   }
 
   /** Returns the rejection if the token is revoked. Otherwise records it as the token of `connection`, if one is given. */
   checkToken(token: VerifiedToken, connection: ScriptConnection | null): Rejected | null {
-    const time = issuedAt(token);
-    if (this.revocations.covers(token.user, time))
-      return new Rejected(
-        time === 0 ? `${REVOKED}; a new token needs a valid iat claim` : REVOKED,
-        'revoked',
-        token.user,
-      );
-    const login = token.user === '' || connection === null ? undefined : this.loginOf(connection);
+    const facts = factsOf(token);
+    const { user, sid, jti, issuedAt } = facts;
+    const list = this.revocations.check(facts);
+    const needsIat = list === 'users' && issuedAt === 0;
+    if (list !== null)
+      return new Rejected(needsIat ? `${REVOKED}; a new token needs a valid iat claim` : REVOKED, 'revoked', user);
+    const isRevocable = user !== '' || sid !== undefined || jti !== undefined;
+    const login = isRevocable && connection !== null ? this.loginOf(connection) : undefined;
     // The issuer's clock may be ahead, but the token cannot be newer than its first use.
-    if (login !== undefined) Object.assign(login, { tokenUser: token.user, since: Math.min(time, Date.now()) });
+    if (login !== undefined && (user !== '' || login.tokenUser === ''))
+      Object.assign(login, { tokenUser: user, sid, jti, since: Math.min(issuedAt, Date.now()) });
     return null;
   }
 
@@ -96,15 +105,22 @@ export class ScriptLogins {
     this.users.remove(login.countedUser);
   }
 
-  /** Closes the connections that the revocations of `users` cover. Returns the revoked user of each closed connection. */
-  closeRevoked(users: ReadonlySet<string>): string[] {
-    const closed: string[] = [];
-    const isRevoked = (user: string, since: number): boolean => users.has(user) && this.revocations.covers(user, since);
-    for (const [state, { tokenUser, countedUser, since }] of this.logins) {
-      const user = isRevoked(tokenUser, since) ? tokenUser : isRevoked(countedUser, since) ? countedUser : null;
-      if (user === null || state.connection.isClosing) continue;
+  /** Closes the connections that the records with the `changed` keys cover. Returns the record of each closed connection. */
+  closeRevoked(changed: Readonly<Record<ListName, ReadonlySet<string>>>): RecordKey[] {
+    const { revocations } = this;
+    const byUser = (key: string, since: number): RecordKey | null =>
+      changed.users.has(key) && revocations.lists.users.covers(key, since) ? { list: 'users', key } : null;
+    const bySession = (token: Target): RecordKey | null => {
+      const key = revocations.revokedSessions(token).find((one) => changed.sessions.has(one));
+      return key === undefined ? null : { list: 'sessions', key };
+    };
+    const closed: RecordKey[] = [];
+    for (const [state, { tokenUser, countedUser, sid, jti, since }] of this.logins) {
+      const session = changed.sessions.size === 0 ? null : bySession({ user: tokenUser, sid, jti });
+      const record = session ?? byUser(tokenUser, since) ?? byUser(countedUser, since);
+      if (record === null || state.connection.isClosing) continue;
       close(state, this.settings.expiredCode, REVOKED);
-      closed.push(user);
+      closed.push(record);
     }
     return closed;
   }
@@ -113,7 +129,13 @@ export class ScriptLogins {
   private loginOf(connection: ScriptConnection): Login | undefined {
     const state = connection.scriptState as ConnectionState;
     if (state.closed) return undefined;
-    const login = this.logins.get(state) ?? { tokenUser: '', countedUser: '', since: 0 };
+    const login = this.logins.get(state) ?? {
+      tokenUser: '',
+      sid: undefined,
+      jti: undefined,
+      countedUser: '',
+      since: 0,
+    };
     this.logins.set(state, login);
     return login;
   }

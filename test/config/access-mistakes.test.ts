@@ -135,3 +135,16 @@ t.test('config check: warns about a malformed password hash without printing it'
     'warning: access.users.1.passwordHash is malformed, so "bob" cannot log in; generate it with lumesh config hash',
   ]);
 });
+
+t.test('Exposure: warns that centrifuge: true admits anonymous clients past a custom script', async (t) => {
+  const warningsOf = async (yaml: string): Promise<string> => (await check(yaml)).warnings;
+  const listener = 'servers: [{ port: 1, bind: 127.0.0.1, centrifuge: true, entry: own.lua }]';
+  t.match(await warningsOf(listener), /^anyone can connect to 127.0.0.1:1 as a Centrifugo client, without the checks/);
+  t.equal(
+    await warningsOf('servers: [{ port: 1, centrifuge: true }]'),
+    '',
+    'the bundled script has no checks of its own',
+  );
+  writeFileSync(join(folder, 'connect.lua'), 'function on_connect() return false end');
+  t.equal(await warningsOf(listener.replace('entry:', 'centrifugeEntry: connect.lua, entry:')), '');
+});

@@ -65,7 +65,8 @@ t.test('Revocation: closes the connections of one user and refuses their tokens 
   const result = await callTokens(nodes[0], 'revoke', { user: 'ann' });
   t.hasStrict(result, { user: 'ann', closed: 7 });
   t.strictSame([result.unconfirmed, result.unsupported], [[], []]);
-  t.equal(Math.round((Date.parse(String(result.expiresAt)) - Date.parse(String(result.revokedAt))) / 1000), 86400);
+  const days = (Date.parse(String(result.expiresAt)) - Date.parse(String(result.revokedAt))) / 86_400_000;
+  t.equal(Math.round(days), 3650, 'the tokens have no expiry');
   for (const client of plain) t.strictSame(await client.closed, { code: 4401, reason: 'the token was revoked' });
   t.strictSame(await adapted.closed, { code: 3005, reason: 'the token was revoked' });
   for (const stream of streams) t.match(await stream.text(), /event: close\n.*the token was revoked/);

@@ -20,9 +20,9 @@ export const openWith = ({ addresses }: Addressed, token: string): Promise<Clien
   Client.open(addresses.clients[0], `/?token=${token}`);
 
 /** Returns whether the node's first listener accepts an old token of the user. */
-export async function accepts(node: Addressed, user: string): Promise<boolean> {
+export async function accepts(node: Addressed, user: string, claims = {}): Promise<boolean> {
   try {
-    (await openWith(node, await tokenOf(user))).close();
+    (await openWith(node, await tokenOf(user, claims))).close();
     return true;
   } catch (error) {
     if (/401/.test((error as Error).message)) return false;

@@ -85,3 +85,31 @@ t.test(
     t.notOk(await accepts(two, 'ann'));
   },
 );
+
+t.test(
+  'Revocation: a diskless node that starts while its seeds are down admits no client without the list',
+  async (t) => {
+    const stored = [`storage.directory=${join(root, 'seed')}`, 'storage.bootstrap=1'];
+    const secret = `clients.token.hmacSecret=${TOKEN_SECRET}`;
+    const cluster = await Cluster.start(1, (id) => [secret, ...(id === 'node-1' ? stored : [])], { direct: true });
+    t.teardown(() => cluster.stop());
+    const [seed] = cluster.nodes;
+    const { peers } = seed.addresses;
+    await callTokens(seed, 'revoke', { user: 'ann' });
+    await seed.end('SIGKILL');
+
+    const diskless = await cluster.add('node-2');
+    const starting = diskless.start([peers]);
+    await until(() => diskless.isUp || diskless.logged('client listeners stay closed').length > 0);
+    t.notOk(diskless.isUp);
+    await Promise.all([seed.start([]), starting]);
+    t.notOk(await accepts(diskless, 'ann'));
+
+    t.ok(await accepts(diskless, 'bob', { exp: unixSeconds() + 30 * 86_400 }));
+    await until(() => diskless.logged('client tokens outlive revocations').length > 0, 'the node warns of long tokens');
+
+    await Promise.all([seed, diskless].map((node) => node.end('SIGKILL')));
+    await diskless.start([peers, diskless.proxy.address]);
+    t.ok(await accepts(diskless, 'bob'), 'a node that is its own seed starts a cluster');
+  },
+);

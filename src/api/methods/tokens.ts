@@ -1,17 +1,32 @@
-/** The methods that revoke a user's tokens. */
+/** The methods that revoke tokens. */
 import * as z from 'zod';
 import { MAX_REVOCATION_SECONDS } from '../../config/clients-schema.js';
 import { count, EXAMPLE_TIME, flag, method, nextCursor, text, texts, time } from './declaration.js';
 import { expected, integer, pageByName, shortText, textFilter } from './params.js';
 
-const user = shortText
-  .min(1, expected('a user ID'))
-  .refine((id) => id.isWellFormed(), expected('valid Unicode text'))
-  .describe('The user ID, as in the `sub` claim of the tokens.');
+const id = (what: string, description: string) =>
+  shortText
+    .min(1, expected(what))
+    .refine((value) => value.isWellFormed(), expected('valid Unicode text'))
+    .optional()
+    .describe(description);
+
+const target = {
+  user: id(
+    'a user ID',
+    'The user ID, as in the `sub` claim of the tokens. It is required unless `sid` or `jti` is given.',
+  ),
+  sid: id('a session ID', 'Applies the call only to the tokens with this `sid` claim.'),
+  jti: id('a token ID', 'Applies the call only to the token with this `jti` claim. It cannot be combined with `sid`.'),
+};
 
 const revocation = z.object({
-  user: text('The user ID.'),
-  revokedAt: time('Tokens that were issued until this time, or that have no `iat` claim, are refused.'),
+  user: text('The user ID. It is empty if a session or token was revoked without one.'),
+  sid: text('The revoked session, if any.').optional(),
+  jti: text('The revoked token, if any.').optional(),
+  revokedAt: time(
+    'The time of the revocation. Without `sid` or `jti`, it covers the tokens that were issued until then or have no `iat` claim.',
+  ),
   expiresAt: time('The end of the revocation.'),
 });
 
@@ -22,9 +37,13 @@ const incomplete = {
   ),
 };
 
-const revoked = revocation.extend({ closed: count('Number of closed connections.'), ...incomplete });
+const revoked = revocation.extend({
+  closed: count('Number of closed connections.'),
+  ...incomplete,
+  warnings: texts('The ways in which the revocation covers more, or lasts less long, than you may expect.'),
+});
 
-const restored = z.object({ restored: flag('False if the user had no revocation.'), ...incomplete });
+const restored = z.object({ restored: flag('False if there was no such revocation.'), ...incomplete });
 
 const list = z.object({ revocations: z.array(revocation).describe('Sorted by user ID.'), nextCursor });
 
@@ -36,27 +55,30 @@ export const TOKEN_METHODS = {
   'tokens.revoke': method({
     ...changing,
     summary:
-      "Closes a user's connections, and refuses the user's tokens that were issued until now or have no `iat` claim.",
+      "Closes a user's connections, and refuses the user's tokens that were issued until now or have no `iat` claim. With `sid` or `jti`, it does so for one session or token.",
     details:
       'Repeating the call also revokes the tokens that were issued in between. It never shortens a revocation that is in effect. The revocation is in effect on every member, and saved on those with a data directory, only if `unconfirmed` and `unsupported` are empty. [Logging a user out](../authentication.md#logging-a-user-out) explains what a revocation covers.',
     params: z.strictObject({
-      user,
+      ...target,
       ttlSeconds: integer(1, MAX_REVOCATION_SECONDS)
         .optional()
-        .describe('How long the revocation lasts. The default is `clients.revocations.ttlSeconds`.'),
+        .describe(
+          'How long the revocation lasts. The default is `clients.revocations.ttlSeconds`. Unless you give a shorter time than that, the revocation also lasts until the tokens that the nodes have seen expire.',
+        ),
     }),
     result: revoked,
     errors: { not_ready: JOINING, overloaded: '`clients.revocations.maxUsers` is reached.' },
     example: {
       params: { user: '1001', ttlSeconds: 3600 },
-      result: { ...example, closed: 3, unconfirmed: [], unsupported: [] },
+      result: { ...example, closed: 3, unconfirmed: [], unsupported: [], warnings: [] },
     },
   }),
   'tokens.restore': method({
     ...changing,
-    summary: "Undoes a user's revocation, so that the user's earlier tokens are accepted again.",
+    summary:
+      'Undoes the revocation that was made with the same `user`, `sid` and `jti`, so that its tokens are accepted again.',
     details: 'If only a node in `unconfirmed` has a newer revocation, that revocation stays in effect.',
-    params: z.strictObject({ user }),
+    params: z.strictObject(target),
     result: restored,
     errors: { not_ready: JOINING },
     example: { params: { user: '1001' }, result: { restored: true, unconfirmed: [], unsupported: [] } },
@@ -65,7 +87,7 @@ export const TOKEN_METHODS = {
     summary: 'Lists the revocations that are in effect on the responding node.',
     roles: ['read', 'sessions'],
     kind: 'read',
-    params: z.strictObject({ user: textFilter('Matches the revocation of this user.'), ...pageByName }),
+    params: z.strictObject({ user: textFilter('Matches the revocations of this user.'), ...pageByName }),
     result: list,
     example: { params: { user: '1001' }, result: { revocations: [example], nextCursor: null } },
   }),

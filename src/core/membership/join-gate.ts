@@ -147,6 +147,13 @@ export class JoinGate {
     return this.results.get(address)?.end !== 'self';
   }
 
+  /** Returns true if a seed address has turned out to be this node's own. */
+  isOwnSeed(): boolean {
+    const isOwn = (address: string): boolean =>
+      address === this.deps.selfAddress || this.results.get(address)?.end === 'self';
+    return this.deps.seeds.addresses().some(isOwn);
+  }
+
   /** Returns the seed addresses that refused the connection, if no other node has been found. */
   refusedSeeds(): string[] {
     const { peers, seeds } = this.deps;

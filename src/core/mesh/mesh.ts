@@ -567,6 +567,10 @@ export class Mesh implements LinkEvents {
     return this.parts.peers.lacking(feature).map((peer) => peer.nodeId);
   }
 
+  /** Returns true if this node is one of its own seeds. */
+  isOwnSeed(): boolean {
+    return this.parts.gate.isOwnSeed();
+  }
   self(): MemberRecord {
     return this.parts.membership.self();
   }

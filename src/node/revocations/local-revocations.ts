@@ -1,6 +1,8 @@
-/** This node's copy of the revocation list. It closes the connections that a change covers, and saves the list. */
+/** This node's copy of the revocation lists. It closes the connections that a change covers, and saves the lists. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Revocation, RevocationList } from '../../access/revocation-list.js';
+import type { Revocation } from '../../access/revocation-list.js';
+import type { ListName, RecordKey } from '../../access/revocation-target.js';
+import type { Revocations } from '../../access/revocations.js';
 import type { Log } from '../../core/ports.js';
 import type { ScriptLogins } from '../../scripting/script-logins.js';
 import type { RevocationFile } from '../../storage/files/revocation-file.js';
@@ -12,15 +14,17 @@ const PAUSE_FACTOR = 10;
 const MAX_PAUSE_MS = 1000;
 
 export interface AppliedBatch {
-  /** The revoked user of each connection that was closed. */
-  readonly closed: readonly string[];
+  /** The record that covers each connection that was closed. */
+  readonly closed: readonly RecordKey[];
   /** False if the node has a data directory but could not write the file. */
   readonly isSaved: boolean;
 }
 
+const noKeys = (): Record<ListName, Set<string>> => ({ users: new Set(), sessions: new Set() });
+
 export class LocalRevocations {
-  /** The users whose records changed since the last batch began. */
-  private changed = new Set<string>();
+  /** The keys of the records that changed since the last batch began. */
+  private changed = noKeys();
   private isUnsaved = false;
   private hasFailed = false;
   /** The batch that has not begun yet. */
@@ -31,7 +35,7 @@ export class LocalRevocations {
   private isClosed = false;
 
   constructor(
-    readonly list: RevocationList,
+    readonly revocations: Revocations,
     private readonly logins: readonly Pick<ScriptLogins, 'closeRevoked'>[],
     /** Undefined if the node has no data directory. */
     private readonly file: Pick<RevocationFile, 'path' | 'write'> | undefined,
@@ -39,10 +43,10 @@ export class LocalRevocations {
   ) {}
 
   /** Tokens are refused from this call on. The promise resolves when the connections are closed and the list is saved. */
-  apply(records: readonly Revocation[]): Promise<AppliedBatch> {
+  apply(list: ListName, records: readonly Revocation[]): Promise<AppliedBatch> {
     for (const record of records) {
-      if (!this.list.merge(record)) continue;
-      this.changed.add(record.user);
+      if (!this.revocations.merge(list, record)) continue;
+      this.changed[list].add(record.user);
       this.isUnsaved = true;
     }
     this.next ??= this.latest
@@ -54,8 +58,8 @@ export class LocalRevocations {
 
   /** Removes expired records, and retries a write that failed. */
   maintain(): void {
-    if (this.list.removeExpired()) this.isUnsaved = true;
-    if (this.isUnsaved) void this.apply([]);
+    for (const list of Object.values(this.revocations.lists)) if (list.removeExpired()) this.isUnsaved = true;
+    if (this.isUnsaved) void this.apply('users', []);
   }
 
   /** Waits for the pending batches. Later ones do not write, because the directory's lock is about to be released. */
@@ -66,10 +70,13 @@ export class LocalRevocations {
 
   private async runBatch(): Promise<AppliedBatch> {
     const { changed } = this;
-    this.changed = new Set();
+    this.changed = noKeys();
     this.next = null;
     const start = performance.now();
-    const closed = changed.size === 0 ? [] : this.logins.flatMap((logins) => logins.closeRevoked(changed));
+    const closed =
+      changed.users.size + changed.sessions.size === 0
+        ? []
+        : this.logins.flatMap((logins) => logins.closeRevoked(changed));
     const saving = this.save();
     const now = performance.now();
     this.pausedUntil = now + Math.min(MAX_PAUSE_MS, Math.max(MIN_PAUSE_MS, (now - start) * PAUSE_FACTOR));
@@ -82,7 +89,8 @@ export class LocalRevocations {
     if (this.file === undefined || !isUnsaved) return true;
     if (this.isClosed) return false;
     try {
-      await this.file.write(this.list.all());
+      const { users, sessions } = this.revocations.lists;
+      await this.file.write(users.all(), sessions.all());
       this.hasFailed = false;
     } catch (error) {
       if (!this.hasFailed)

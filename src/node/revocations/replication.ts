@@ -1,10 +1,11 @@
 /**
- * Keeps the revocation lists of all nodes equal. A change is sent to every member at once. Each node also compares its
+ * Keeps one revocation list equal on all nodes. A change is sent to every member at once. Each node also compares its
  * list with those of its peers and fetches the differences, which repairs whatever it missed while it was down or cut off.
  */
 import * as z from 'zod';
-import { BUCKETS, type Revocation, revocationRecord } from '../../access/revocation-list.js';
-import { REVOCATIONS } from '../../core/features.js';
+import { BUCKETS, type Revocation, type RevocationList, revocationRecord } from '../../access/revocation-list.js';
+import { isSessionKey, type ListName } from '../../access/revocation-target.js';
+import { REVOCATIONS, SESSION_REVOCATIONS } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import {
   type Codec,
@@ -14,16 +15,24 @@ import {
   type Responses,
   silentNodes,
 } from '../../core/peers/request.js';
-import type { LocalRevocations } from './local-revocations.js';
+import type { AppliedBatch, LocalRevocations } from './local-revocations.js';
 
 /** Half of the smallest `cluster.maxFrameBytes`. */
 const PAGE_BYTES = 32_768;
 const CATCH_UP_ATTEMPTS = 3;
+const FEATURES: Readonly<Record<ListName, string>> = { users: REVOCATIONS, sessions: SESSION_REVOCATIONS };
 
 /** The requests between nodes, by name. */
 const REQUESTS = {
-  /** Merges a record, and responds once it is applied. */
-  store: { request: revocationRecord, response: z.object({ closed: z.int(), isSaved: z.boolean() }) },
+  /** Merges a record, and responds once it is applied. Release 0.5 does not send `tokensExpireAt`. */
+  store: {
+    request: revocationRecord,
+    response: z.object({
+      closed: z.int(),
+      isSaved: z.boolean(),
+      tokensExpireAt: revocationRecord.shape.expiresAt.optional(),
+    }),
+  },
   get: { request: z.string(), response: z.array(revocationRecord) },
   /** Takes the digest of a whole list. Returns the digest of each bucket, or none if the lists are equal. */
   compare: { request: z.string(), response: z.array(z.string()).max(BUCKETS) },
@@ -38,9 +47,11 @@ type Response<N extends Name> = z.output<(typeof REQUESTS)[N]['response']>;
 
 export interface Distribution {
   readonly closed: number;
+  /** The latest expiry of the tokens that the members have seen for the record's user, or 0. */
+  readonly tokensExpireAt: number;
   /** Members that did not respond, or could not save the record. */
   readonly unconfirmed: string[];
-  /** Members whose release has no revocations. */
+  /** Members whose release does not have this list. */
   readonly unsupported: string[];
 }
 
@@ -49,24 +60,45 @@ export class RevocationReplication {
   private fetched = new Set<number>();
   private readonly fetching = new Map<number, Promise<void>>();
   private round = 0;
+  private readonly list: RevocationList;
+  private readonly feature: string;
   private readonly requests: { readonly [N in Name]: PeerRequest<Request<N>, Response<N>> };
 
   constructor(
     private readonly mesh: Pick<Mesh, 'nodeId' | 'members' | 'membersLacking' | 'defineRequest'>,
     private readonly local: LocalRevocations,
+    private readonly name: ListName,
+    /** Runs before a peer compares its list with this one. */
+    beforeCompare = (): void => {},
   ) {
-    const { list } = local;
+    const list = local.revocations.lists[name];
+    this.list = list;
+    this.feature = FEATURES[name];
     this.requests = {
       store: this.define('store', async (record) => {
-        const { closed, isSaved } = await local.apply([record]);
-        return { closed: closed.filter((user) => user === record.user).length, isSaved };
+        const key = record.user;
+        const tokensExpireAt = this.isValid(record) ? local.revocations.tokensExpireAt({ list: name, key }) : 0;
+        const { closed, isSaved } = await this.apply([record]);
+        return { closed: closed.filter((one) => one.list === name && one.key === key).length, isSaved, tokensExpireAt };
       }),
       get: this.define('get', (user) => [list.get(user)].filter((record) => record !== undefined)),
-      compare: this.define('compare', (digest) =>
-        digest === list.digest() ? [] : Array.from({ length: BUCKETS }, (_, bucket) => list.digest(bucket)),
-      ),
+      compare: this.define('compare', (digest) => {
+        beforeCompare();
+        return digest === list.digest() ? [] : Array.from({ length: BUCKETS }, (_, bucket) => list.digest(bucket));
+      }),
       read: this.define('read', ({ bucket, after }) => firstPage(list.inBucket(bucket, after))),
     };
+  }
+
+  private isValid({ user }: Revocation): boolean {
+    return this.name === 'users' || isSessionKey(user);
+  }
+
+  private apply(records: readonly Revocation[]): Promise<AppliedBatch> {
+    return this.local.apply(
+      this.name,
+      records.filter((record) => this.isValid(record)),
+    );
   }
 
   /** Applies a record on every member, including this node. */
@@ -74,13 +106,14 @@ export class RevocationReplication {
     const { responses, ...missing } = await this.sendToAll('store', record);
     const unsaved = responses.filter(([, { isSaved }]) => !isSaved).map(([nodeId]) => nodeId);
     const closed = responses.reduce((sum, [, response]) => sum + response.closed, 0);
-    return { ...missing, closed, unconfirmed: [...missing.unconfirmed, ...unsaved].sort() };
+    const tokensExpireAt = Math.max(0, ...responses.map(([, response]) => response.tokensExpireAt ?? 0));
+    return { ...missing, closed, tokensExpireAt, unconfirmed: [...missing.unconfirmed, ...unsaved].sort() };
   }
 
   /** Merges the user's record of every member into this node's list. */
-  async collect(user: string): Promise<Omit<Distribution, 'closed'>> {
+  async collect(user: string): Promise<Pick<Distribution, 'unconfirmed' | 'unsupported'>> {
     const { responses, ...missing } = await this.sendToAll('get', user);
-    void this.local.apply(responses.flatMap(([, records]) => records));
+    void this.apply(responses.flatMap(([, records]) => records));
     return missing;
   }
 
@@ -101,7 +134,7 @@ export class RevocationReplication {
   }
 
   private peers(): { readonly nodeId: string; readonly boot: number }[] {
-    const unsupported = this.mesh.membersLacking(REVOCATIONS);
+    const unsupported = this.mesh.membersLacking(this.feature);
     return this.mesh.members().filter(({ nodeId, connected }) => connected && !unsupported.includes(nodeId));
   }
 
@@ -117,9 +150,10 @@ export class RevocationReplication {
     return pending;
   }
 
-  /** Returns false if a request failed. */
-  private async fetch(nodeId: string): Promise<boolean> {
-    const { list } = this.local;
+  /** Fetches a peer's list, if its release has one. Returns false if a request failed. */
+  async fetch(nodeId: string): Promise<boolean> {
+    const { list } = this;
+    if (this.mesh.membersLacking(this.feature).includes(nodeId)) return true;
     const digests = await this.send(nodeId, 'compare', list.digest());
     if (digests === null) return false;
     // Concurrent fetches begin at different buckets, so each skips those that the others have completed.
@@ -130,7 +164,7 @@ export class RevocationReplication {
       for (let after = ''; hasMore; ) {
         const page = await this.send(nodeId, 'read', { bucket, after });
         if (page === null) return false;
-        void this.local.apply(page.records);
+        void this.apply(page.records);
         hasMore = page.hasMore;
         after = page.records.at(-1)?.user ?? '';
       }
@@ -139,7 +173,7 @@ export class RevocationReplication {
   }
 
   private async sendToAll<N extends Name>(name: N, request: Request<N>) {
-    const unsupported = this.mesh.membersLacking(REVOCATIONS).sort();
+    const unsupported = this.mesh.membersLacking(this.feature).sort();
     const byNode = await new Promise<Responses<Response<N>>>((resolve) =>
       this.requests[name].sendToAll(request, resolve),
     );
@@ -159,7 +193,7 @@ export class RevocationReplication {
   ): PeerRequest<Request<N>, Response<N>> {
     const { request, response } = REQUESTS[name];
     return this.mesh.defineRequest<Request<N>, Response<N>>(
-      { ...ofFeature(REVOCATIONS, name), request: codecOf(request), response: codecOf(response) },
+      { ...ofFeature(this.feature, name), request: codecOf(request), response: codecOf(response) },
       (body, respond) => void Promise.resolve(handler(body)).then(respond),
     );
   }

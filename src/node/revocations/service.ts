@@ -1,28 +1,32 @@
-/** Starts token revocation on a node, and implements its admin methods. */
+/** Starts token revocation on a node, and delays its client listeners until it knows the revocations. */
 import { resolve } from 'node:path';
-import type { Revocation, RevocationList } from '../../access/revocation-list.js';
-import type { Admin } from '../../api/methods/table.js';
+import { setTimeout as delay } from 'node:timers/promises';
+import { withoutComments } from '../../access/enforcement.js';
+import { KEY_OPTIONS, SUBSCRIPTION_SECRET } from '../../access/listener-options.js';
+import type { Revocations } from '../../access/revocations.js';
 import type { Loaded } from '../../config/load.js';
 import type { Config } from '../../config/schema.js';
-import { recordDrop } from '../../core/drop-reasons.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { Log, Meter } from '../../core/ports.js';
-import { MeshError } from '../../errors.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import type { Script } from '../../scripting/script.js';
 import { RevocationFile } from '../../storage/files/revocation-file.js';
 import type { CleanupStack } from '../cleanup-stack.js';
 import { StartError } from '../running-node.js';
+import { ClusterRevocations } from './cluster-revocations.js';
+import { FirstList } from './first-list.js';
 import { LocalRevocations } from './local-revocations.js';
-import { RevocationReplication } from './replication.js';
+import { RevocationMethods } from './methods.js';
 
 const REPAIR_INTERVAL_MS = 1000;
 const MAINTENANCE_INTERVAL_MS = 10_000;
+const RETRY_MS = 250;
+const WAIT_LOG_INTERVAL_MS = 30_000;
 
 interface RevocationDeps {
   readonly config: Config;
   readonly mesh: Mesh;
-  readonly list: RevocationList;
+  readonly revoked: Revocations;
   readonly scripts: readonly Script[];
   readonly log: Log;
   readonly meter: Meter;
@@ -34,92 +38,82 @@ export async function startRevocations(
   deps: RevocationDeps,
   cleanup: CleanupStack,
 ): Promise<RevocationService> {
-  const { config, mesh, list, scripts, log } = deps;
+  const { config, mesh, revoked, scripts, log } = deps;
   const { directory } = config.storage;
   const file = directory === '' ? undefined : new RevocationFile(resolve(folder, directory));
   const saved = await file?.read().catch((error: Error) => {
     throw new StartError(`cannot read the token revocations in ${file.path}: ${error.message}`, { cause: error });
   });
-  for (const record of saved ?? []) list.merge(record);
+  for (const list of ['users', 'sessions'] as const)
+    for (const record of saved?.[list] ?? []) revoked.merge(list, record);
   const logins = scripts.map(({ access }) => access.logins);
-  const local = new LocalRevocations(list, logins, file, log);
-  const replication = new RevocationReplication(mesh, local);
+  const local = new LocalRevocations(revoked, logins, file, log);
+  const cluster = new ClusterRevocations(mesh, local, log);
+  const service = new RevocationService(deps, cluster);
   cleanup.add(() => local.close());
-  cleanup.add(setSharedInterval(REPAIR_INTERVAL_MS, () => replication.repair()));
+  cleanup.add(setSharedInterval(REPAIR_INTERVAL_MS, () => service.tick()));
   cleanup.add(setSharedInterval(MAINTENANCE_INTERVAL_MS, () => local.maintain()));
-  return new RevocationService(deps, replication);
+  return service;
 }
 
-const describe = ({ user, revokedAt, expiresAt }: Revocation) => ({
-  user,
-  revokedAt: new Date(revokedAt).toISOString(),
-  expiresAt: new Date(expiresAt).toISOString(),
-});
-
-const notReady = (): MeshError =>
-  new MeshError('not_ready', 'this node is joining or leaving the cluster; use another node');
+const verifiesTokens = ({ access: { listener, usage } }: Script): boolean =>
+  [...KEY_OPTIONS, SUBSCRIPTION_SECRET].some((name) => listener.options.get(name)?.value) ||
+  [...usage.sources.values()].some((source) => withoutComments(source).includes('jwt_verify'));
 
 export class RevocationService {
+  readonly methods: RevocationMethods;
+  private readonly firstList: FirstList;
   private isCaughtUp = false;
+  private hasWarned = false;
 
   constructor(
     private readonly deps: RevocationDeps,
-    private readonly replication: RevocationReplication,
-  ) {}
+    private readonly cluster: ClusterRevocations,
+  ) {
+    this.firstList = new FirstList(deps.config, deps.mesh, (nodeId) => cluster.fetch(nodeId));
+    this.methods = new RevocationMethods(deps, cluster, () => this.isCaughtUp);
+  }
 
   /** Fetches the revocations of the other nodes. A node calls this before it accepts clients. */
   async catchUp(): Promise<void> {
-    const nodes = await this.replication.catchUp();
+    const { log, scripts } = this.deps;
+    const nodes = await this.cluster.catchUp();
+    const waiting = this.waitForFirstList();
+    if (scripts.some(verifiesTokens)) await waiting;
     if (nodes.length > 0)
-      this.deps.log.warn(
-        'some nodes did not send their token revocations; until they do, this node may accept revoked tokens',
-        { nodes },
-      );
+      log.warn('some nodes did not send their token revocations; until they do, this node may accept revoked tokens', {
+        nodes,
+      });
     this.isCaughtUp = true;
   }
 
-  private get isReady(): boolean {
-    return this.isCaughtUp && this.deps.mesh.phase === 'ready';
+  private async waitForFirstList(): Promise<void> {
+    const { log, mesh, config } = this.deps;
+    for (let loggedAt = Number.NEGATIVE_INFINITY; mesh.phase === 'ready' && !(await this.firstList.tryToGet()); ) {
+      if (
+        !this.isCaughtUp &&
+        performance.now() - loggedAt >= WAIT_LOG_INTERVAL_MS &&
+        this.deps.scripts.some(verifiesTokens)
+      ) {
+        loggedAt = performance.now();
+        log.warn(
+          'the client listeners stay closed until another node has sent the token revocations; start a seed node, or set cluster.bootstrap to always to start without the revocations',
+          { seeds: config.cluster.seeds },
+        );
+      }
+      await delay(RETRY_MS, undefined, { ref: false });
+    }
   }
 
-  readonly revoke: Admin['tokens.revoke'] = async ({ user, ttlSeconds }, done, fail) => {
-    if (!this.isReady) return fail(notReady());
-    const { list, config, log } = this.deps;
-    const settings = config.clients.revocations;
-    if (list.size >= settings.maxUsers && list.get(user) === undefined) {
-      recordDrop(this.deps, 'revocation_limit', { user });
-      const text = `cannot revoke the tokens: ${list.size} users have a revocation; raise clients.revocations.maxUsers`;
-      return fail(new MeshError('overloaded', text));
-    }
-    const record = list.revocationOf(user, (ttlSeconds ?? settings.ttlSeconds) * 1000);
-    const result = { ...describe(record), ...(await this.replication.distribute(record)) };
-    log.info('tokens revoked', result);
-    done(result);
-  };
-
-  readonly restore: Admin['tokens.restore'] = async ({ user }, done, fail) => {
-    if (!this.isReady) return fail(notReady());
-    const { list, log } = this.deps;
-    // An undo applies only to the revocations that this node knows.
-    const collected = await this.replication.collect(user);
-    const restored = list.active(user) !== undefined;
-    const record = list.undoOf(user);
-    const { unconfirmed, unsupported } = record === undefined ? collected : await this.replication.distribute(record);
-    const result = {
-      restored,
-      unconfirmed: [...new Set([...collected.unconfirmed, ...unconfirmed])].sort(),
-      unsupported,
-    };
-    if (restored) log.info('token revocation undone', { user, ...result });
-    done(result);
-  };
-
-  readonly list: Admin['tokens.revocations'] = ({ user, cursor, limit }, done, fail) => {
-    if (!this.isCaughtUp) return fail(notReady());
-    const { list } = this.deps;
-    const users = user === '' ? list.all().map((record) => record.user) : [user];
-    const active = users.filter((one) => one > cursor && list.active(one) !== undefined).sort();
-    const revocations = active.slice(0, limit).map((one) => describe(list.get(one)!));
-    done({ revocations, nextCursor: active.length > limit ? active[limit - 1] : null });
-  };
+  /** Runs once per second. */
+  tick(): void {
+    const { revoked, log } = this.deps;
+    this.cluster.repair();
+    if (this.hasWarned || revoked.longestLifetimeMs <= revoked.ttlMs()) return;
+    this.hasWarned = true;
+    log.warn(
+      'client tokens outlive revocations, so a revoked token that no running node has seen would be accepted again; raise clients.revocations.ttlSeconds to the lifetime of your tokens',
+      { tokenSeconds: Math.ceil(revoked.longestLifetimeMs / 1000), ttlSeconds: revoked.ttlMs() / 1000 },
+    );
+  }
 }

@@ -488,9 +488,13 @@ class ConnectionsCloseParams(Params[ConnectionsCloseResult]):
 @dataclass(frozen=True, kw_only=True)
 class TokensRevokeResult:
     user: str
-    """The user ID."""
+    """The user ID. It is empty if a session or token was revoked without one."""
+    sid: str | None = None
+    """The revoked session, if any."""
+    jti: str | None = None
+    """The revoked token, if any."""
     revoked_at: str
-    """Tokens that were issued until this time, or that have no `iat` claim, are refused."""
+    """The time of the revocation. Without `sid` or `jti`, it covers the tokens that were issued until then or have no `iat` claim."""
     expires_at: str
     """The end of the revocation."""
     closed: int
@@ -499,24 +503,30 @@ class TokensRevokeResult:
     """Nodes that did not respond in time or could not save the change. They apply it when they can."""
     unsupported: list[str]
     """Nodes that run a release without revocations. They accept revoked tokens until they are upgraded."""
+    warnings: list[str]
+    """The ways in which the revocation covers more, or lasts less long, than you may expect."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class TokensRevokeParams(Params[TokensRevokeResult]):
-    """Closes a user's connections, and refuses the user's tokens that were issued until now or have no `iat` claim."""
+    """Closes a user's connections, and refuses the user's tokens that were issued until now or have no `iat` claim. With `sid` or `jti`, it does so for one session or token."""
 
     _method = "tokens.revoke"
     _is_repeatable = True
-    user: str
-    """The user ID, as in the `sub` claim of the tokens."""
+    user: str | None = None
+    """The user ID, as in the `sub` claim of the tokens. It is required unless `sid` or `jti` is given."""
+    sid: str | None = None
+    """Applies the call only to the tokens with this `sid` claim."""
+    jti: str | None = None
+    """Applies the call only to the token with this `jti` claim. It cannot be combined with `sid`."""
     ttl_seconds: int | None = None
-    """How long the revocation lasts. The default is `clients.revocations.ttlSeconds`."""
+    """How long the revocation lasts. The default is `clients.revocations.ttlSeconds`. Unless you give a shorter time than that, the revocation also lasts until the tokens that the nodes have seen expire."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class TokensRestoreResult:
     restored: bool
-    """False if the user had no revocation."""
+    """False if there was no such revocation."""
     unconfirmed: list[str]
     """Nodes that did not respond in time or could not save the change. They apply it when they can."""
     unsupported: list[str]
@@ -525,20 +535,28 @@ class TokensRestoreResult:
 
 @dataclass(frozen=True, kw_only=True)
 class TokensRestoreParams(Params[TokensRestoreResult]):
-    """Undoes a user's revocation, so that the user's earlier tokens are accepted again."""
+    """Undoes the revocation that was made with the same `user`, `sid` and `jti`, so that its tokens are accepted again."""
 
     _method = "tokens.restore"
     _is_repeatable = True
-    user: str
-    """The user ID, as in the `sub` claim of the tokens."""
+    user: str | None = None
+    """The user ID, as in the `sub` claim of the tokens. It is required unless `sid` or `jti` is given."""
+    sid: str | None = None
+    """Applies the call only to the tokens with this `sid` claim."""
+    jti: str | None = None
+    """Applies the call only to the token with this `jti` claim. It cannot be combined with `sid`."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class TokensRevocationsRevocationsItem:
     user: str
-    """The user ID."""
+    """The user ID. It is empty if a session or token was revoked without one."""
+    sid: str | None = None
+    """The revoked session, if any."""
+    jti: str | None = None
+    """The revoked token, if any."""
     revoked_at: str
-    """Tokens that were issued until this time, or that have no `iat` claim, are refused."""
+    """The time of the revocation. Without `sid` or `jti`, it covers the tokens that were issued until then or have no `iat` claim."""
     expires_at: str
     """The end of the revocation."""
 
@@ -558,7 +576,7 @@ class TokensRevocationsParams(Params[TokensRevocationsResult]):
     _method = "tokens.revocations"
     _is_repeatable = True
     user: str | None = None
-    """Matches the revocation of this user."""
+    """Matches the revocations of this user."""
     limit: int | None = None
     """Maximum number of items."""
     cursor: str | None = None

@@ -360,9 +360,13 @@ export interface ConnectionsCloseParams {
 }
 
 export interface TokensRevokeResult {
-  /** The user ID. */
+  /** The user ID. It is empty if a session or token was revoked without one. */
   user: string;
-  /** Tokens that were issued until this time, or that have no `iat` claim, are refused. */
+  /** The revoked session, if any. */
+  sid?: string | undefined;
+  /** The revoked token, if any. */
+  jti?: string | undefined;
+  /** The time of the revocation. Without `sid` or `jti`, it covers the tokens that were issued until then or have no `iat` claim. */
   revokedAt: string;
   /** The end of the revocation. */
   expiresAt: string;
@@ -372,17 +376,23 @@ export interface TokensRevokeResult {
   unconfirmed: Array<string>;
   /** Nodes that run a release without revocations. They accept revoked tokens until they are upgraded. */
   unsupported: Array<string>;
+  /** The ways in which the revocation covers more, or lasts less long, than you may expect. */
+  warnings: Array<string>;
 }
 
 export interface TokensRevokeParams {
-  /** The user ID, as in the `sub` claim of the tokens. */
-  user: string;
-  /** How long the revocation lasts. The default is `clients.revocations.ttlSeconds`. */
+  /** The user ID, as in the `sub` claim of the tokens. It is required unless `sid` or `jti` is given. */
+  user?: string | undefined;
+  /** Applies the call only to the tokens with this `sid` claim. */
+  sid?: string | undefined;
+  /** Applies the call only to the token with this `jti` claim. It cannot be combined with `sid`. */
+  jti?: string | undefined;
+  /** How long the revocation lasts. The default is `clients.revocations.ttlSeconds`. Unless you give a shorter time than that, the revocation also lasts until the tokens that the nodes have seen expire. */
   ttlSeconds?: number | undefined;
 }
 
 export interface TokensRestoreResult {
-  /** False if the user had no revocation. */
+  /** False if there was no such revocation. */
   restored: boolean;
   /** Nodes that did not respond in time or could not save the change. They apply it when they can. */
   unconfirmed: Array<string>;
@@ -391,14 +401,22 @@ export interface TokensRestoreResult {
 }
 
 export interface TokensRestoreParams {
-  /** The user ID, as in the `sub` claim of the tokens. */
-  user: string;
+  /** The user ID, as in the `sub` claim of the tokens. It is required unless `sid` or `jti` is given. */
+  user?: string | undefined;
+  /** Applies the call only to the tokens with this `sid` claim. */
+  sid?: string | undefined;
+  /** Applies the call only to the token with this `jti` claim. It cannot be combined with `sid`. */
+  jti?: string | undefined;
 }
 
 export interface TokensRevocationsRevocationsItem {
-  /** The user ID. */
+  /** The user ID. It is empty if a session or token was revoked without one. */
   user: string;
-  /** Tokens that were issued until this time, or that have no `iat` claim, are refused. */
+  /** The revoked session, if any. */
+  sid?: string | undefined;
+  /** The revoked token, if any. */
+  jti?: string | undefined;
+  /** The time of the revocation. Without `sid` or `jti`, it covers the tokens that were issued until then or have no `iat` claim. */
   revokedAt: string;
   /** The end of the revocation. */
   expiresAt: string;
@@ -412,7 +430,7 @@ export interface TokensRevocationsResult {
 }
 
 export interface TokensRevocationsParams {
-  /** Matches the revocation of this user. */
+  /** Matches the revocations of this user. */
   user?: string | undefined;
   /** Maximum number of items. */
   limit?: number | undefined;
@@ -1330,9 +1348,9 @@ export interface Methods {
   "connections.list": { params: ConnectionsListParams; result: ConnectionsListResult };
   /** Closes every connection in the cluster that matches all of the given filters. */
   "connections.close": { params: ConnectionsCloseParams; result: ConnectionsCloseResult };
-  /** Closes a user's connections, and refuses the user's tokens that were issued until now or have no `iat` claim. */
+  /** Closes a user's connections, and refuses the user's tokens that were issued until now or have no `iat` claim. With `sid` or `jti`, it does so for one session or token. */
   "tokens.revoke": { params: TokensRevokeParams; result: TokensRevokeResult };
-  /** Undoes a user's revocation, so that the user's earlier tokens are accepted again. */
+  /** Undoes the revocation that was made with the same `user`, `sid` and `jti`, so that its tokens are accepted again. */
   "tokens.restore": { params: TokensRestoreParams; result: TokensRestoreResult };
   /** Lists the revocations that are in effect on the responding node. */
   "tokens.revocations": { params: TokensRevocationsParams; result: TokensRevocationsResult };

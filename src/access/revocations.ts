@@ -1,0 +1,98 @@
+/** Decides whether a token is revoked, and keeps a revocation in effect for as long as the tokens that it covers are valid. */
+import { MAX_REVOCATION_SECONDS } from '../config/clients-schema.js';
+import { type Revocation, RevocationList } from './revocation-list.js';
+import { type ListName, type RecordKey, sessionKeysOf, type Target, targetOf } from './revocation-target.js';
+import { TokenLifetimes } from './token-lifetimes.js';
+
+/** The claims of a token that revocations refer to. Times are in Unix milliseconds. */
+export interface TokenFacts extends Target {
+  /** 0 if it is unknown. */
+  readonly issuedAt: number;
+  /** Infinity if the token does not expire. */
+  readonly expiresAt: number;
+}
+
+/** A record's `revokedAt` can be ahead of the clock that set its `expiresAt`, which shortens it by up to this fraction. */
+const TTL_TOLERANCE = 0.01;
+
+export class Revocations {
+  readonly lists: Readonly<Record<ListName, RevocationList>>;
+  /** The longest remaining lifetime that a token with an expiry had when it was seen. */
+  longestLifetimeMs = 0;
+  private readonly lifetimes = new TokenLifetimes();
+  /** Revocations that must be extended, because a refused token outlives them. */
+  private outlived = { users: new Map<string, Revocation>(), sessions: new Map<string, Revocation>() };
+
+  /** `ttlMs` returns the current value of `clients.revocations.ttlSeconds`, in milliseconds. */
+  constructor(
+    readonly ttlMs: () => number = () => Number.POSITIVE_INFINITY,
+    private readonly now: () => number = Date.now,
+  ) {
+    this.lists = { users: new RevocationList(now), sessions: new RevocationList(now) };
+  }
+
+  get size(): number {
+    return this.lists.users.size + this.lists.sessions.size;
+  }
+
+  /** Records a valid token's expiry, and returns the list that revokes the token, or null. */
+  check(token: TokenFacts): ListName | null {
+    const { user, issuedAt, expiresAt } = token;
+    const sessions = this.revokedSessions(token);
+    const isUserRevoked = this.lists.users.covers(user, issuedAt);
+    this.lifetimes.record(user, expiresAt);
+    if (Number.isFinite(expiresAt)) this.longestLifetimeMs = Math.max(this.longestLifetimeMs, expiresAt - this.now());
+    // A token without `iat` may be new, and a series of new tokens must not extend the revocation forever.
+    if (isUserRevoked && issuedAt > 0) this.noteOutliving({ list: 'users', key: user }, expiresAt);
+    for (const key of sessions) this.noteOutliving({ list: 'sessions', key }, expiresAt);
+    return sessions.length > 0 ? 'sessions' : isUserRevoked ? 'users' : null;
+  }
+
+  /** Returns the keys of the revocations of a token's session or ID. They apply whenever the token was issued. */
+  revokedSessions(token: Target): string[] {
+    const { sessions } = this.lists;
+    return sessions.size === 0 ? [] : sessionKeysOf(token).filter((key) => sessions.active(key) !== undefined);
+  }
+
+  /** Returns true if the list changed. A new revocation is extended to the expiry of the tokens that this node has seen. */
+  merge(name: ListName, record: Revocation): boolean {
+    const list = this.lists[name];
+    const isNew = record.revokedAt > (list.get(record.user)?.revokedAt ?? 0);
+    if (!list.merge(record)) return false;
+    const longer = isNew && this.extended(record, this.tokensExpireAt({ list: name, key: record.user }));
+    if (longer) list.merge(longer);
+    return true;
+  }
+
+  /** Returns the latest expiry of the tokens that this node has seen for a record's user, or 0. */
+  tokensExpireAt(key: RecordKey): number {
+    return this.limited(this.lifetimes.latestOf(targetOf(key).user));
+  }
+
+  /** Returns the record with a later end, or null. A revocation that was made shorter than the default keeps its end. */
+  extended(record: Revocation, until: number): Revocation | null {
+    const { revokedAt, expiresAt, undoneUpTo, keepUntil } = record;
+    const isShortened = expiresAt - revokedAt < this.ttlMs() * (1 - TTL_TOLERANCE);
+    if (until <= expiresAt || revokedAt <= undoneUpTo || isShortened) return null;
+    return { ...record, expiresAt: until, keepUntil: Math.max(keepUntil, until) };
+  }
+
+  /** Returns the extensions that refused tokens have made necessary since the last call. The caller must apply them. */
+  takeExtensions(name: ListName): Revocation[] {
+    const records = [...this.outlived[name].values()];
+    this.outlived[name].clear();
+    return records;
+  }
+
+  private noteOutliving({ list, key }: RecordKey, expiresAt: number): void {
+    const record = this.outlived[list].get(key) ?? this.lists[list].get(key)!;
+    // Otherwise each use of a token that never expires would move the end by a little.
+    if (record.expiresAt >= record.revokedAt + (MAX_REVOCATION_SECONDS * 1000) / 2) return;
+    const longer = this.extended(record, this.limited(expiresAt));
+    if (longer !== null) this.outlived[list].set(key, longer);
+  }
+
+  private limited(time: number): number {
+    return Math.ceil(Math.min(time, this.now() + MAX_REVOCATION_SECONDS * 1000));
+  }
+}

@@ -1,0 +1,77 @@
+/** Keeps both revocation lists equal on all nodes, and covers for the nodes of release 0.5, which know only the list of users. */
+import type { Revocation } from '../../access/revocation-list.js';
+import { type ListName, widened } from '../../access/revocation-target.js';
+import { REVOCATIONS, SESSION_REVOCATIONS } from '../../core/features.js';
+import type { Mesh } from '../../core/mesh/mesh.js';
+import type { Log } from '../../core/ports.js';
+import type { LocalRevocations } from './local-revocations.js';
+import { RevocationReplication } from './replication.js';
+
+export class ClusterRevocations {
+  readonly replication: Readonly<Record<ListName, RevocationReplication>>;
+  /** The digest of the session list when its records were last widened. */
+  private widenedDigest = '0';
+
+  constructor(
+    private readonly mesh: Mesh,
+    private readonly local: LocalRevocations,
+    private readonly log: Log,
+  ) {
+    this.replication = {
+      // An older node that starts compares its list before it admits clients.
+      users: new RevocationReplication(mesh, local, 'users', () => this.widenForOlderNodes()),
+      sessions: new RevocationReplication(mesh, local, 'sessions'),
+    };
+  }
+
+  /** Returns the members that apply the revocations of users but not those of sessions. */
+  nodesWithoutSessions(): string[] {
+    const withoutAny = this.mesh.membersLacking(REVOCATIONS);
+    return this.mesh
+      .membersLacking(SESSION_REVOCATIONS)
+      .filter((nodeId) => !withoutAny.includes(nodeId))
+      .sort();
+  }
+
+  /** Fetches the lists of all peers. Returns the peers that did not respond. */
+  async catchUp(): Promise<string[]> {
+    const silent = await Promise.all(Object.values(this.replication).map((one) => one.catchUp()));
+    return [...new Set(silent.flat())];
+  }
+
+  /** Fetches one peer's lists. Returns false if a request failed. */
+  async fetch(nodeId: string): Promise<boolean> {
+    return (await Promise.all(Object.values(this.replication).map((one) => one.fetch(nodeId)))).every(Boolean);
+  }
+
+  /** Runs once per second. */
+  repair(): void {
+    this.widenForOlderNodes();
+    for (const name of ['users', 'sessions'] as const) {
+      for (const record of this.local.revocations.takeExtensions(name)) void this.replication[name].distribute(record);
+      this.replication[name].repair();
+    }
+  }
+
+  /** While an older node is a member, revokes every user who has a revoked session, so that the node refuses the session too. */
+  private widenForOlderNodes(): void {
+    const { users, sessions } = this.local.revocations.lists;
+    const nodes = sessions.size === 0 ? [] : this.nodesWithoutSessions();
+    if (nodes.length === 0 || sessions.digest() === this.widenedDigest) return;
+    this.widenedDigest = sessions.digest();
+    const isMissing = ({ user, revokedAt, expiresAt }: Revocation): boolean => {
+      const known = users.get(user);
+      return known === undefined || known.revokedAt < revokedAt || known.expiresAt < expiresAt;
+    };
+    const records = sessions
+      .all()
+      .flatMap((record) => widened(record) ?? [])
+      .filter(isMissing);
+    if (records.length === 0) return;
+    void this.local.apply('users', records);
+    this.log.warn(
+      'some nodes cannot revoke single sessions, so all earlier tokens of the affected users are revoked; upgrade these nodes',
+      { nodes, revocations: records.length },
+    );
+  }
+}

@@ -1,0 +1,154 @@
+/** The API methods that revoke tokens, undo a revocation and list the revocations. */
+import { crc32 } from 'node:zlib';
+import type { Revocation } from '../../access/revocation-list.js';
+import {
+  keyOf,
+  type ListName,
+  type RecordKey,
+  type Target,
+  targetOf,
+  widened,
+} from '../../access/revocation-target.js';
+import type { Revocations } from '../../access/revocations.js';
+import type { Admin } from '../../api/methods/table.js';
+import type { Config } from '../../config/schema.js';
+import { recordDrop } from '../../core/drop-reasons.js';
+import type { Mesh } from '../../core/mesh/mesh.js';
+import type { Log, Meter } from '../../core/ports.js';
+import { MeshError } from '../../errors.js';
+import type { ClusterRevocations } from './cluster-revocations.js';
+import type { Distribution } from './replication.js';
+
+interface MethodDeps {
+  readonly config: Config;
+  readonly mesh: Pick<Mesh, 'phase'>;
+  readonly revoked: Revocations;
+  readonly log: Log;
+  readonly meter: Meter;
+}
+
+/** A cursor has at most this many characters of the user ID of a session, to leave room for the hash. */
+const CURSOR_USER_LENGTH = 100;
+
+const describe = (list: ListName, { user: key, revokedAt, expiresAt }: Revocation) => ({
+  ...targetOf({ list, key }),
+  revokedAt: new Date(revokedAt).toISOString(),
+  expiresAt: new Date(expiresAt).toISOString(),
+});
+
+/** Returns the text by which a revocation is sorted, which is also the cursor after it. */
+function positionOf({ list, key }: RecordKey): string {
+  if (list === 'users') return key;
+  const user = targetOf({ list, key }).user.slice(0, CURSOR_USER_LENGTH).toWellFormed();
+  return `${user} ${crc32(key)}`;
+}
+
+const union = (a: readonly string[], b: readonly string[]): string[] => [...new Set([...a, ...b])].sort();
+
+const notReady = (): MeshError =>
+  new MeshError('not_ready', 'this node is joining or leaving the cluster; use another node');
+
+function recordKeyOf({ user = '', sid, jti }: Partial<Target>): RecordKey | MeshError {
+  if (sid !== undefined && jti !== undefined)
+    return new MeshError('invalid_argument', 'give either "sid" or "jti", and revoke the other in a second call');
+  if (user === '' && sid === undefined && jti === undefined)
+    return new MeshError('invalid_argument', 'give the "user", a session as "sid", or one token as "jti"');
+  return keyOf({ user, sid, jti });
+}
+
+export class RevocationMethods {
+  constructor(
+    private readonly deps: MethodDeps,
+    private readonly cluster: ClusterRevocations,
+    private readonly isCaughtUp: () => boolean,
+  ) {}
+
+  private get isReady(): boolean {
+    return this.isCaughtUp() && this.deps.mesh.phase === 'ready';
+  }
+
+  readonly revoke: Admin['tokens.revoke'] = async ({ ttlSeconds, ...target }, done, fail) => {
+    const recordKey = recordKeyOf(target);
+    if (recordKey instanceof MeshError) return fail(recordKey);
+    const { list, key } = recordKey;
+    const older = list === 'sessions' ? this.cluster.nodesWithoutSessions() : [];
+    const refusal = this.revokeRefusal(recordKey, older);
+    if (refusal !== null) return fail(refusal);
+    const { revoked, log } = this.deps;
+    const ttlMs = ttlSeconds === undefined ? revoked.ttlMs() : ttlSeconds * 1000;
+    let [record, outcome] = await this.distribute(list, revoked.lists[list].revocationOf(key, ttlMs));
+    const warnings: string[] = [];
+    if (older.length > 0) {
+      const [, wide] = await this.distribute('users', widened(record)!);
+      const unconfirmed = union(outcome.unconfirmed, wide.unconfirmed);
+      outcome = { ...outcome, closed: outcome.closed + wide.closed, unconfirmed, unsupported: wide.unsupported };
+      warnings.push(
+        `all earlier tokens of the user were revoked too, because the release of ${older.join(', ')} cannot revoke a single session or token`,
+      );
+    }
+    const { tokensExpireAt, ...nodes } = outcome;
+    if (tokensExpireAt > record.expiresAt)
+      warnings.push(
+        `tokens that are valid until ${new Date(tokensExpireAt).toISOString()} will be accepted again after the revocation; omit ttlSeconds to prevent that`,
+      );
+    const result = { ...describe(list, record), ...nodes, warnings };
+    log[warnings.length === 0 ? 'info' : 'warn']('tokens revoked', result);
+    done(result);
+  };
+
+  /** `older` are the nodes that cannot apply the revocation as it is. */
+  private revokeRefusal({ list, key }: RecordKey, older: readonly string[]): MeshError | null {
+    const { revoked, config } = this.deps;
+    const { user } = targetOf({ list, key });
+    if (!this.isReady) return notReady();
+    if (older.length > 0 && user === '')
+      return new MeshError(
+        'invalid_argument',
+        `the release of ${older.join(', ')} can revoke only all tokens of a user; also give the "user", or upgrade these nodes`,
+      );
+    if (revoked.size < config.clients.revocations.maxUsers || revoked.lists[list].get(key) !== undefined) return null;
+    recordDrop(this.deps, 'revocation_limit', { user });
+    const text = `cannot revoke the tokens: ${revoked.size} users and sessions have a revocation; raise clients.revocations.maxUsers`;
+    return new MeshError('overloaded', text);
+  }
+
+  /** Applies a record on every member, and then extends it if a member has seen a token that would outlive it. */
+  private async distribute(list: ListName, record: Revocation): Promise<[Revocation, Distribution]> {
+    const replication = this.cluster.replication[list];
+    const first = await replication.distribute(record);
+    const longer = this.deps.revoked.extended(record, first.tokensExpireAt);
+    if (longer === null) return [record, first];
+    const { closed, unconfirmed } = await replication.distribute(longer);
+    return [longer, { ...first, closed: first.closed + closed, unconfirmed: union(first.unconfirmed, unconfirmed) }];
+  }
+
+  readonly restore: Admin['tokens.restore'] = async (target, done, fail) => {
+    const recordKey = recordKeyOf(target);
+    if (recordKey instanceof MeshError) return fail(recordKey);
+    if (!this.isReady) return fail(notReady());
+    const { key } = recordKey;
+    const list = this.deps.revoked.lists[recordKey.list];
+    const replication = this.cluster.replication[recordKey.list];
+    // An undo applies only to the revocations that this node knows.
+    const collected = await replication.collect(key);
+    const restored = list.active(key) !== undefined;
+    const record = list.undoOf(key);
+    const { unconfirmed, unsupported } = record === undefined ? collected : await replication.distribute(record);
+    const result = { restored, unconfirmed: union(collected.unconfirmed, unconfirmed), unsupported };
+    if (restored) this.deps.log.info('token revocation undone', { ...target, ...result });
+    done(result);
+  };
+
+  readonly list: Admin['tokens.revocations'] = ({ user, cursor, limit }, done, fail) => {
+    if (!this.isCaughtUp()) return fail(notReady());
+    const { lists } = this.deps.revoked;
+    const active = (['users', 'sessions'] as const)
+      .flatMap((list) => lists[list].all().map((record) => ({ list, key: record.user, record })))
+      .filter((one) => lists[one.list].active(one.key) !== undefined && (user === '' || targetOf(one).user === user))
+      .map((one) => ({ ...one, position: positionOf(one) }))
+      .filter(({ position }) => position > cursor)
+      .sort((a, b) => (a.position < b.position ? -1 : 1));
+    const revocations = active.slice(0, limit).map(({ list, record }) => describe(list, record));
+    done({ revocations, nextCursor: active.length > limit ? active[limit - 1].position : null });
+  };
+}
