@@ -6,9 +6,11 @@ export const TOKEN_SECRET = 'a secret for the tests of client tokens';
 
 export const unixSeconds = (): number => Math.floor(Date.now() / 1000);
 
-/** Signs a token that was issued a minute ago, unless `claims` says otherwise. */
+const ISSUED_AT = unixSeconds() - 60;
+
+/** Signs a token that was issued a minute before the tests began, unless `claims` says otherwise. */
 export const tokenOf = (sub: string, claims: Record<string, unknown> = {}): Promise<string> =>
-  new SignJWT({ sub, iat: unixSeconds() - 60, ...claims })
+  new SignJWT({ sub, iat: ISSUED_AT, ...claims })
     .setProtectedHeader({ alg: 'HS256' })
     .sign(Buffer.from(TOKEN_SECRET));
 
