@@ -10,9 +10,7 @@ const ISSUED_AT = unixSeconds() - 60;
 
 /** Signs a token that was issued a minute before the tests began, unless `claims` says otherwise. */
 export const tokenOf = (sub: string, claims: Record<string, unknown> = {}): Promise<string> =>
-  new SignJWT({ sub, iat: ISSUED_AT, ...claims })
-    .setProtectedHeader({ alg: 'HS256' })
-    .sign(Buffer.from(TOKEN_SECRET));
+  new SignJWT({ sub, iat: ISSUED_AT, ...claims }).setProtectedHeader({ alg: 'HS256' }).sign(Buffer.from(TOKEN_SECRET));
 
 interface Addressed {
   readonly addresses: { readonly api: string; readonly clients: readonly string[] };
