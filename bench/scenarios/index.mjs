@@ -8,6 +8,7 @@
  * - `rounds`, if the default is not 3;
  * - `manual`, if it runs only when it is named and is never recorded.
  */
+import { API_COST } from './api-cost.mjs';
 import { clientTraffic } from './client-traffic.mjs';
 import { COMPATIBILITY } from './compatibility.mjs';
 import { compression } from './compression.mjs';
@@ -34,6 +35,7 @@ export const SCENARIOS = {
   compression,
   'subscribe-guarantee': subscribeGuarantee,
   'http-publish': httpPublish,
+  ...API_COST,
   'client-traffic': clientTraffic,
   ...COMPATIBILITY,
   history,
