@@ -30,6 +30,12 @@ export const ERRORS = {
     grpc: 'RESOURCE_EXHAUSTED',
     cure: 'Retry after the time given in Retry-After.',
   },
+  channel_full: {
+    code: 104,
+    status: 429,
+    grpc: 'RESOURCE_EXHAUSTED',
+    cure: 'Retry when the consumers of the channel have acknowledged more messages.',
+  },
   not_ready: {
     code: 104,
     status: 503,

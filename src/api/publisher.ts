@@ -58,9 +58,10 @@ function coreOptions({ idempotencyKey: key, exclude, ifPosition }: PublisherOpti
 }
 
 /** Returns an error if the message was not confirmed as stored, because the publisher must not assume that it was. */
-export function publishError({ problem, isConflict, refusal }: PublishResult): MeshError | null {
+export function publishError({ problem, isConflict, isFull, refusal }: PublishResult): MeshError | null {
   if (problem === undefined) return null;
   if (isConflict) return new MeshError('conflict', problem);
+  if (isFull) return new MeshError('channel_full', problem, 1);
   return refusalError({ reason: refusal ?? 'overloaded', text: problem });
 }
 

@@ -40,6 +40,7 @@ export interface StartingPoint {
   readonly since?: unknown;
   readonly consumer?: unknown;
   readonly start?: unknown;
+  readonly shared?: boolean;
 }
 
 /** The starting position and recovery result of a subscription to a channel with history. */
@@ -94,12 +95,13 @@ export class SubscriberSession {
     type: SubscriptionKind,
     texts: unknown,
     done: (error: MeshError | null, began: SubscribePositions) => void,
-    { since, consumer, start }: StartingPoint = {},
+    from: StartingPoint = {},
   ): void {
+    const { since, consumer, start, shared } = from;
     const problem =
       validateList(type, texts) ??
       validatePositions(since, texts as string[]) ??
-      validateConsumerOptions(consumer ?? undefined, start ?? undefined, Object.keys(since ?? {}).length > 0);
+      validateConsumerOptions(consumer ?? undefined, start ?? undefined, Object.keys(since ?? {}).length > 0, shared);
     if (problem !== null) return done(invalid(problem), NONE);
     const named = [...new Set(texts as string[])];
     const added = named.filter((text) => !this.subscriptions.has(type.name(text)));
@@ -112,7 +114,7 @@ export class SubscriberSession {
     const positions = (since ?? {}) as Record<string, string>;
     const optionsFor = (subscription: SharedSubscription): SubscribeOptions | undefined => {
       const { text } = subscription;
-      if (consumer) return { consumer: this.consumerOf(subscription, consumer as string, start) };
+      if (consumer) return { consumer: this.consumerOf(subscription, consumer as string, from) };
       return Object.hasOwn(positions, text) ? { since: parsePosition(positions[text])! } : undefined;
     };
     this.subscribeAll(wanted, optionsFor, (failed, began) => {
@@ -121,13 +123,17 @@ export class SubscriberSession {
     });
   }
 
-  private consumerOf(subscription: SharedSubscription, name: string, start: unknown): ConsumerOptions {
+  private consumerOf(
+    subscription: SharedSubscription,
+    name: string,
+    { start, shared }: StartingPoint,
+  ): ConsumerOptions {
     const notify: ConsumerOptions['notify'] = (event) => {
       if (event === 'gap') return this.sink.gap(subscription.text, null);
       this.end(subscription);
       this.sink.consumerEnded(subscription.text, event);
     };
-    return { name, user: '', start: (start ?? undefined) as ConsumerOptions['start'], notify };
+    return { name, user: '', start: (start ?? undefined) as ConsumerOptions['start'], shared, notify };
   }
 
   /** Returns an error message if `added` additional subscriptions would exceed a limit, or null. */

@@ -411,7 +411,7 @@ export const schema = z.strictObject({
         .default('auto')
         .meta({ doc: 'Log format. `auto` selects `pretty` on a terminal and `json` otherwise.', live: true }),
       events: integer(
-        'Number of recent events kept in memory for `/v1/events` and the console.',
+        'Number of recent events kept in memory for `events.list` and the console.',
         1000,
         0,
         100000,

@@ -7,6 +7,7 @@ import { METHODS } from '../../src/api/methods/table.js';
 import { scripted } from '../adapters/centrifuge/servers.js';
 import { startStreamNodes } from '../adapters/durable-streams/nodes.js';
 import { lumeshClient, publishStream, subscribe } from '../api/grpc/lumesh-client.js';
+import { Client as ApiClient } from '../api/live.js';
 import { embeddedNode, failure } from '../library/embedded.js';
 import { until } from '../until.js';
 import { Client } from './cluster.js';
@@ -27,7 +28,11 @@ const users = [
   ...['publish', 'consume', 'sessions'].map((role) => ({ username: role, roles: [role] })),
   { username: 'shop', channels: ['shop.*'] },
 ].map((user) => ({ ...user, password: `${user.username}-secret` }));
-const history = [{ channels: ['shop.*', 'other', 'jobs*'], durable: true, presence: true }, { channels: ['memory.*'] }];
+const history = [
+  { channels: ['full'], durable: true, size: 1, whenFull: 'refuse' },
+  { channels: ['shop.*', 'other', 'jobs*'], durable: true, presence: true },
+  { channels: ['memory.*'] },
+];
 const settings = { access: { users }, history, servers: [scripted(t, SCRIPT, { protocol: 'websocket' })] };
 const [{ addresses }] = await startStreamNodes(t, { storing: 1, settings });
 
@@ -186,7 +191,7 @@ t.test('Publish options: work over gRPC, in Lua and in the library', async (t) =
   t.match(await lua.request(options), [/:1$/, /:1$/, 'conflict', 'accepted', /differs from ifPosition/]);
   lua.close();
 
-  const node = await embeddedNode(t, { history: history.slice(1) });
+  const node = await embeddedNode(t, { history: history.slice(-1) });
   await node.publish('memory.a', 'x', { idempotencyKey: 'k' });
   t.match(await node.publish('memory.a', 'x', { key: 'k' }), { duplicate: true });
   t.strictSame(await node.publish('memory.a', 'x', { wait: false }), { success: 0, fail: 0, unconfirmed: [] });
@@ -264,4 +269,35 @@ t.test('Waiting pulls: one whose caller has gone leases nothing', async (t) => {
       name,
     );
   }
+});
+
+t.test('Shared subscriptions: both versions of the WebSocket API and gRPC receive every message', async (t) => {
+  const id = { consumer: 'tabs', shared: true };
+  const open = (path: string) =>
+    ApiClient.open(`ws://${addresses.api}${path}`, { authorization: authorization('consume') });
+  const [first, second] = [await open('/ws/v1'), await open('/ws/v2')];
+  t.match(await first.request({ m: 'mesh.subscribe', p: { c: ['jobs.tabs'], ...id } }), '"E":null');
+  t.match(
+    await second.request({ jsonrpc: '2.0', method: 'subscribe', params: { channels: ['jobs.tabs'], ...id }, id: 1 }),
+    '"result"',
+  );
+  const third = client.subscribe({ channels: ['jobs.tabs'], ...id }, metadataOf('consume')).on('error', () => {});
+  await new Promise((resolve) => third.once('metadata', resolve));
+  t.equal((await call('publish', { channel: 'jobs.tabs', data: 'note' })).delivered, 3);
+  for (const socket of [first, second]) t.match(await socket.next(), '"note"');
+
+  const listed = async (filter: object) =>
+    (await unary('ListConsumers', { channel: 'jobs.tabs', ...filter })).consumers;
+  t.match(await listed({ user: '', type: 'subscription' }), [{ consumer: 'tabs', shared: true, lag: '1' }]);
+  t.strictSame([await listed({ user: 'ann' }), await listed({ type: 'pull' })], [[], []]);
+  for (const { ws } of [first, second]) ws.close();
+  third.cancel();
+});
+
+t.test('whenFull: a refused publish has its own code in version 2, and the code of overload elsewhere', async (t) => {
+  await call('consumers.pull', { channel: 'full', consumer: 'w' });
+  await call('publish', { channel: 'full', data: 1 });
+  t.match(await call('publish', { channel: 'full', data: 2 }), { error: { code: 'channel_full', retry: true } });
+  const response = await post('app', '/v1/publish', { channel: 'full', data: 2, idempotencyKey: 'k' });
+  t.match([response.status, await response.json()], [429, { E: { c: 104, retryAfter: 1 } }]);
 });

@@ -1,4 +1,5 @@
 /** A long poll or an SSE connection. It ends when the stream is closed or deleted, or when the reader's access ends. */
+import { READERS } from '../../api/auth/authenticator.js';
 import type { AdapterSession } from '../../core/connection.js';
 import type { Failure, Page } from '../../core/history/streams/requests.js';
 import type { Cancel } from '../../core/ports.js';
@@ -80,7 +81,7 @@ export class LiveRead implements PageSink, HeldExchangeEvents {
     const expiresAt = typeof token?.claims.exp === 'number' ? token.claims.exp * 1000 : Number.POSITIVE_INFINITY;
     const ms = Math.max(0, Math.min(CHECK_MS, deadline - clock.now(), expiresAt - Date.now()));
     this.cancelTimer = clock.after(ms, () => {
-      const isValid = backend === null || (!access.backends.open && access.backends.isValid(backend, 'read'));
+      const isValid = backend === null || (!access.backends.open && access.backends.isValid(backend, READERS));
       if (!isValid || Date.now() >= expiresAt) return this.connection.close();
       const isDue = clock.now() >= deadline;
       // The checks continue while a slow client reads the rest.

@@ -20,6 +20,7 @@ export interface SubscribeRequest {
   /** The named consumer of each channel, and where a new one starts. Both are empty if they are not used. */
   readonly consumer: string;
   readonly start: string;
+  readonly shared: boolean;
 }
 
 export class GrpcSubscription extends StreamSession implements MessageSink {
@@ -39,10 +40,10 @@ export class GrpcSubscription extends StreamSession implements MessageSink {
     this.ended(null);
   }
 
-  begin({ channels, patterns, since, consumer, start }: SubscribeRequest): void {
-    if (consumer && patterns.length > 0)
+  begin({ channels, patterns, since, consumer, start, shared }: SubscribeRequest): void {
+    if ((consumer || shared) && patterns.length > 0)
       return this.close(new MeshError('invalid_argument', 'consumer cannot be combined with patterns'));
-    const from = { since, consumer: consumer || undefined, start: start || undefined };
+    const from = { since, consumer: consumer || undefined, start: start || undefined, shared };
     const lists: [SubscriptionKind, readonly string[], StartingPoint][] =
       patterns.length > 0 ? [[PATTERNS, patterns, {}]] : [];
     // A request with no channels and no patterns is rejected as an empty channel list.

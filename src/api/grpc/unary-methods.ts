@@ -80,7 +80,7 @@ export const UNARY_METHODS: Readonly<Record<string, UnaryMethod>> = {
   IsAcknowledged: { method: 'consumers.acknowledged' },
   ListConsumers: {
     method: 'consumers.list',
-    params: ({ after, ...request }) => paramsOf({ ...request, cursor: after }),
+    params: ({ after, ...request }) => ({ ...paramsOf({ ...request, cursor: after }), user: request.user }),
     reply: ({ nextCursor, ...page }: ResultOf<'consumers.list'>) => replyOf({ ...page, next: nextCursor }),
   },
   ResetConsumer: { method: 'consumers.reset' },

@@ -20,7 +20,7 @@ import {
 } from './declaration.js';
 import { channelFilter, channelName, expected, integer, limit, option, shortText, validatedBy } from './params.js';
 import { deadLetter, payloadFields, position as positionField } from './payload.js';
-import { consumerName, consumerStart } from './subscriptions.js';
+import { CONSUMER_ROLES, consumerName, consumerStart } from './subscriptions.js';
 
 const MAX_BATCH = 1000;
 const MAX_LEASE_SECONDS = 43_200;
@@ -136,7 +136,7 @@ const NO_CONSUMER = 'The consumer does not exist.';
 const NO_POSITION = 'The position is not in the channel.';
 /** The methods of a worker are not ordered on a WebSocket connection, because a pull can wait for minutes. */
 const working = {
-  roles: ['write', 'consume'],
+  roles: CONSUMER_ROLES,
   channels: ofChannel,
   errors: {
     invalid_argument: 'A position is not in the channel or has not been pulled. Nothing changes in that case.',

@@ -5,7 +5,7 @@ import { validatePosition } from '../../core/history/log/position.js';
 import { READERS } from '../auth/authenticator.js';
 import { excerpt, isObject } from '../json.js';
 import { type EventDeclaration, EXAMPLE_POSITION, flag, method, noResult, text } from './declaration.js';
-import { channelName, channelNames, checked, expected, patterns } from './params.js';
+import { channelName, channelNames, checked, expected, option, patterns } from './params.js';
 import { deadLetter, payloadFields } from './payload.js';
 import { member, memberCounts, memberList, recoveryReason, SINCE } from './reading.js';
 
@@ -30,6 +30,9 @@ export const consumerStart = z
   .optional()
   .describe('Where a new consumer starts. The default is the oldest retained message.');
 
+/** Using a consumer changes stored state, so `read` is not enough. */
+export const CONSUMER_ROLES = ['write', 'consume'] as const;
+
 const channel = text('The channel name.');
 const pattern = text('The matching pattern. Absent for a channel subscription.').optional();
 const common = { roles: READERS, kind: 'idempotent', effect: 'change', needsConnection: true } as const;
@@ -46,8 +49,7 @@ export const SUBSCRIPTION_METHODS = {
     summary: 'Subscribes the connection to channels.',
     details:
       'After the response, the subscription is in effect for publishes on every node, and the connection counts as a subscriber. Replayed messages arrive before the response. If one channel fails, the call adds no subscriptions, but those of other calls remain.',
-    // A consumer changes stored state.
-    extraRoles: ({ consumer }) => (consumer === undefined ? null : ['write', 'consume']),
+    extraRoles: ({ consumer }) => (consumer === undefined ? null : CONSUMER_ROLES),
     channels: ({ channels }) => channels,
     params: z.strictObject({
       channels: channelNames.describe('The channel names.'),
@@ -60,6 +62,11 @@ export const SUBSCRIPTION_METHODS = {
           'A [named consumer](../consumers.md) that stores the position of each channel. It requires the role `write` or `consume`, and replaces an existing subscription.',
         ),
       start: consumerStart,
+      shared: option
+        .optional()
+        .describe(
+          "Joins the consumer's other shared subscriptions instead of replacing them. Each of them receives every message.",
+        ),
     }),
     result: z.object({
       channels: z

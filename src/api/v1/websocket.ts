@@ -29,11 +29,12 @@ const result = (): string => SUCCESS;
 const SESSION_METHODS: readonly Version1Method[] = [
   translate('subscribe', {
     name: 'mesh.subscribe',
-    params: ({ params: { c, since, consumer, start } }) => ({
+    params: ({ params: { c, since, consumer, start, shared } }) => ({
       channels: c,
       since: isEmpty(since) ? null : since,
       consumer,
       start,
+      shared,
     }),
     result: subscribedJson,
   }),

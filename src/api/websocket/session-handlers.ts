@@ -3,6 +3,7 @@ import { formatPosition } from '../../core/history/log/position.js';
 import { CHANNELS, PATTERNS } from '../../core/subscription-kind.js';
 import { MeshError } from '../../errors.js';
 import type { Role } from '../auth/authenticator.js';
+import { CONSUMER_ROLES } from '../methods/subscriptions.js';
 import { METHODS, type ResultOf, type SessionHandlers } from '../methods/table.js';
 import type { Consumer } from '../queue/consumer.js';
 import type { Queue } from '../queue/queue.js';
@@ -26,6 +27,7 @@ export function sessionHandlers({ subscriptions, watches, queue, reader, receive
   return {
     subscribe(params, done, fail) {
       receivesAs(METHODS.subscribe.roles);
+      if (params.consumer !== undefined) receivesAs(CONSUMER_ROLES);
       subscriptions.subscribe(
         CHANNELS,
         params.channels,

@@ -9,7 +9,7 @@ from ._codec import OMITTED, Params
 @dataclass(frozen=True, kw_only=True)
 class ApiError:
     code: str
-    """A stable name: invalid_argument, not_authorised, forbidden, too_large, overloaded, not_ready, no_such_method, conflict, consume_failed, already_consuming, cancel_failed, call_failed, send_failed, no_such_consumer, consumer_ended, internal. A later release may add names."""
+    """A stable name: invalid_argument, not_authorised, forbidden, too_large, overloaded, channel_full, not_ready, no_such_method, conflict, consume_failed, already_consuming, cancel_failed, call_failed, send_failed, no_such_consumer, consumer_ended, internal. A later release may add names."""
     message: str
     """What failed and why. The wording may change."""
     field: str | None = None

@@ -1,7 +1,7 @@
 /** Generated from the OpenAPI description by `npm run docs`. Do not edit. */
 
 export interface ApiError {
-  /** A stable name: invalid_argument, not_authorised, forbidden, too_large, overloaded, not_ready, no_such_method, conflict, consume_failed, already_consuming, cancel_failed, call_failed, send_failed, no_such_consumer, consumer_ended, internal. A later release may add names. */
+  /** A stable name: invalid_argument, not_authorised, forbidden, too_large, overloaded, channel_full, not_ready, no_such_method, conflict, consume_failed, already_consuming, cancel_failed, call_failed, send_failed, no_such_consumer, consumer_ended, internal. A later release may add names. */
   code: string;
   /** What failed and why. The wording may change. */
   message: string;
