@@ -59,6 +59,7 @@ const DURABLE_CHOICE_OF: Readonly<Record<DurableRule, DurableChoice>> = {
   'durable-own-running-time': { profile: 'foreign', nodes: 3 },
   'durable-check-after-cut': { profile: 'gateways', nodes: 3 },
   'durable-dead-letter-epoch': { profile: 'restores', nodes: 4, consumers: true },
+  'durable-when-full': { profile: 'power', nodes: 3, consumers: true },
   'durable-request-once': { profile: 'repeats', nodes: 3 },
 };
 
@@ -112,6 +113,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'durable-own-running-time': 5,
   'durable-check-after-cut': 3,
   'durable-dead-letter-epoch': 16,
+  'durable-when-full': 1,
   'durable-request-once': 21,
 };
 
@@ -167,6 +169,7 @@ export const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
   'durable-own-running-time': 'a leased message has one worker',
   'durable-check-after-cut': 'convergence',
   'durable-dead-letter-epoch': 'convergence',
+  'durable-when-full': 'convergence',
   'durable-request-once': 'a leased message has one worker',
 };
 

@@ -94,6 +94,7 @@ export const RULES = {
   },
   'durable-dead-letter-epoch': { rule: 'consumers 5', without: 'the idempotency key of a dead letter has no epoch' },
   'durable-request-once': { rule: 'consumers 6', without: 'a release takes effect again when its node repeats it' },
+  'durable-when-full': { rule: 'whenFull', without: 'a full channel admits publishes despite `whenFull: refuse`' },
 } as const;
 
 export type SafetyRule = keyof typeof RULES;

@@ -13,7 +13,7 @@ const message = (offset, epoch = 'x-1') => ({
 });
 
 /** Returns the model of a consumer whose channel has two messages, and the violations that it reports. */
-function setUp({ mayRestartEmpty = false, isDeadLetter = undefined } = {}) {
+function setUp({ mayRestartEmpty = false, isDeadLetter = undefined, blocksChannel = false } = {}) {
   const state = { now: 0 };
   const violations = [];
   const deps = { now: () => state.now, report: (invariant) => violations.push(invariant) };
@@ -35,7 +35,13 @@ function setUp({ mayRestartEmpty = false, isDeadLetter = undefined } = {}) {
   };
   publish(1);
   publish(2);
-  return { state, violations, write, publish, model: new ConsumerModel('workers', log, { ...deps, isDeadLetter }) };
+  return {
+    state,
+    violations,
+    write,
+    publish,
+    model: new ConsumerModel('workers', log, { ...deps, isDeadLetter, blocksChannel }),
+  };
 }
 
 const UNDONE = ['confirmed acknowledgements are final'];
@@ -91,6 +97,20 @@ t.test('Consumer oracle: a gap covers only the messages that retention had remov
   publish(4);
   t.equal(model.firstUnfinished(), 2);
 });
+
+t.test(
+  'Consumer oracle: with whenFull: refuse, a gap covers expired messages but not those beyond the size',
+  async (t) => {
+    const { state, model, publish } = setUp({ blocksChannel: true });
+    model.delivered(message(1), 0);
+    publish(3);
+    model.sawGap();
+    t.equal(model.firstUnfinished(), 1);
+    state.now = CHANNEL.ttlMs;
+    model.sawGap();
+    t.equal(model.firstUnfinished(), null);
+  },
+);
 
 t.test('Consumer oracle: a subscription may skip only acknowledged messages', async (t) => {
   const { model, violations } = setUp();

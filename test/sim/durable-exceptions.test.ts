@@ -104,11 +104,11 @@ t.test('Durable oracle: a conditional publish directly follows its position, or 
   for (const [offset, hasConflict, expected] of [
     [3, false, []],
     [4, false, ['ifPosition is honored']],
-    [3, true, ['a conflict stores nothing']],
+    [3, true, ['a refused message is not stored']],
   ]) {
     const { model, violations } = setUp();
     const publication = { id: 3, channel: CHANNEL, requestedAt: 0, ifPosition: model.lastPosition() };
-    if (hasConflict) model.seeConflict(publication);
+    if (hasConflict) model.seeRefusal(publication);
     model.seeMessage(publication, at(offset));
     t.strictSame(violations, expected);
   }

@@ -9,6 +9,8 @@ import { idOf } from './workload.js';
 
 export interface ConsumerModelDeps {
   now(): number;
+  /** True if no publish may push out a message that the consumer has not acknowledged. */
+  readonly blocksChannel?: boolean;
   /** Set if the consumer has a dead-letter channel. */
   isDeadLetter?(id: number): boolean;
   report(invariant: string, text: string): void;
@@ -113,7 +115,9 @@ export class ConsumerModel {
     const { current, highestWritten } = this.log;
     if (current === null) return;
     const progress = this.progressIn(current);
-    const oldest = this.log.firstRequired(current, 1, current.head, Math.max(current.head, highestWritten));
+    const oldest = this.deps.blocksChannel
+      ? this.log.firstRequired(current, progress.lowestDelivered, current.head, 0)
+      : this.log.firstRequired(current, 1, current.head, Math.max(current.head, highestWritten));
     progress.gapUpTo = Math.max(progress.gapUpTo, oldest === null ? highestWritten : oldest - 1);
   }
 

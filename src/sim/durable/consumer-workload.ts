@@ -10,10 +10,13 @@ import { Device } from './devices.js';
 import type { LogModel } from './log-model.js';
 import { Workers } from './workers.js';
 
+const DEVICE = 'phone';
+
 export class ConsumerWorkload {
   readonly clients: ConsumerClients;
   readonly deadLetters: DeadLetters;
   private readonly models: ConsumerModel[] = [];
+  private readonly devices: Device[] = [];
   private deadLetterPool: Workers | null = null;
 
   constructor(private readonly stage: ConsumerStage) {
@@ -27,7 +30,8 @@ export class ConsumerWorkload {
     if (logs.length === 0) return;
     for (const log of logs) {
       const workers = new Workers(clients, this.addModel('workers', log));
-      const device = new Device(clients, this.addModel('phone', log));
+      const device = new Device(clients, this.addModel(DEVICE, log));
+      this.devices.push(device);
       clients.repeat(300, (node) => workers.pull(node));
       clients.repeat(2500, (node) => device.subscribe(node));
     }
@@ -42,6 +46,7 @@ export class ConsumerWorkload {
   private addModel(name: string, log: LogModel, isDeadLetter?: (id: number) => boolean): ConsumerModel {
     const model = new ConsumerModel(name, log, {
       now: () => this.clients.now,
+      blocksChannel: name !== DEVICE && log.channel.whenFull === 'refuse',
       isDeadLetter,
       report: (invariant, text) => this.stage.report(invariant, text, log.channel.name),
     });
@@ -67,6 +72,10 @@ export class ConsumerWorkload {
     for (const model of this.models) {
       const offset = model.firstUnfinished();
       if (offset !== null) return `${model.name} has not finished offset ${offset} of ${model.log.channel.name}`;
+    }
+    for (const device of this.devices) {
+      const reason = device.convergenceBlocker();
+      if (reason !== null) return reason;
     }
     const pool = this.deadLetterPool;
     // A last attempt is handed out alone, so a pull whose node has crashed explains one such dead letter.

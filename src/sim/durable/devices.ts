@@ -1,4 +1,4 @@
-/** A device that subscribes with a consumer, each time on another node. */
+/** A device that subscribes with a consumer, each time on another node. Some devices share it among their tabs. */
 
 import type { Message, Position, SubscribeOutcome } from '../../core/message.js';
 import type { ReplaySubscriber } from '../../core/ports.js';
@@ -6,23 +6,37 @@ import type { SimNode } from '../world/sim-node.js';
 import type { ConsumerClients } from './consumer-clients.js';
 import type { ConsumerModel } from './consumer-model.js';
 
+const MAX_TABS = 3;
+
+/** A confirmed subscription that has not ended. */
+interface Tab {
+  readonly node: SimNode;
+  readonly subscriber: ReplaySubscriber;
+  /** The last message that it has received, or the end of the channel when it was confirmed. */
+  position: Position;
+}
+
 export class Device {
+  private readonly isShared: boolean;
+  private tabs: Tab[] = [];
   private subscriptions = 0;
 
   constructor(
     private readonly clients: ConsumerClients,
     private readonly model: ConsumerModel,
-  ) {}
+  ) {
+    this.isShared = clients.random.chance(0.5);
+  }
 
-  /** The device does not close its earlier subscription, so the cluster must replace it. */
+  /** Without `shared`, the device does not close its earlier subscription, so the cluster must replace it. */
   subscribe(node: SimNode): void {
-    const clients = this.clients;
-    const model = this.model;
+    const { clients, model } = this;
     const { mesh } = node;
     const channel = model.log.channel.name;
     const requestedAt = clients.now;
     let previous: number | null = null;
     let isAfterGap = false;
+    let tab: Tab | null = null;
     const acknowledge = (position: Position): void => {
       const offsets = Array.from({ length: position.offset }, (_, i) => i + 1);
       const confirm = model.acknowledge(position, offsets);
@@ -40,6 +54,7 @@ export class Device {
       model.delivered(message, requestedAt);
       if (isAfterGap) model.sawGap();
       previous = position.offset;
+      if (tab !== null) tab.position = position;
       isAfterGap = false;
       if (clients.isDraining || clients.random.chance(0.4)) acknowledge(position);
       return true;
@@ -52,8 +67,41 @@ export class Device {
       clients.count(`consumer subscriptions notified: ${event}`);
       isAfterGap ||= event === 'gap';
       if (event === 'gap') model.sawGap();
+      else if (tab !== null) this.ended(tab, event);
     };
-    const done = (outcome: SubscribeOutcome): void => replay(outcome.ok ? outcome.history!.replay : []);
-    mesh.subscribe(subscriber, channel, done, { consumer: { name: model.name, user: 'u1', notify } });
+    const done = (outcome: SubscribeOutcome): void => {
+      if (!outcome.ok) return;
+      replay(outcome.history!.replay);
+      if (this.isShared) tab = this.opened({ node, subscriber, position: outcome.history!.position! });
+    };
+    mesh.subscribe(subscriber, channel, done, {
+      consumer: { name: model.name, user: 'u1', shared: this.isShared, notify },
+    });
+  }
+
+  private opened(tab: Tab): Tab {
+    const { time } = this.clients.stage.cluster.world;
+    this.clients.count('shared subscriptions');
+    this.tabs = [...this.tabs.filter(({ node }) => node.alive), tab];
+    for (const { node, subscriber } of this.tabs.splice(0, this.tabs.length - MAX_TABS))
+      time.at(time.now, node, () => node.mesh.unsubscribeAll(subscriber));
+    return tab;
+  }
+
+  private ended(tab: Tab, why: string): void {
+    const { cluster, report } = this.clients.stage;
+    const channel = this.model.log.channel.name;
+    this.tabs = this.tabs.filter((other) => other !== tab);
+    if (why !== 'interrupted' && !cluster.rosters.mayReset(channel))
+      report('shared subscriptions receive every message', `a tab on ${tab.node.name} was ended: ${why}`, channel);
+  }
+
+  /** Returns null if every shared subscription has received the last message of the channel, otherwise the reason. */
+  convergenceBlocker(): string | null {
+    const { log } = this.model;
+    const late = this.tabs.find(
+      ({ node, position }) => node.alive && (log.logOf(position) !== log.current || position.offset < log.current.head),
+    );
+    return late ? `a tab on ${late.node.name} is at offset ${late.position.offset} of ${log.channel.name}` : null;
   }
 }

@@ -95,8 +95,8 @@ export class LogModel {
   private readonly seen = new Set<ReferenceLog>();
   /** The positions that a restore may have removed, with their messages if clients have seen them. */
   private readonly discarded = new Map<string, Publication | undefined>();
-  /** The conditional publications that were refused. */
-  private readonly conflicts = new Set<Publication>();
+  /** The publications that were refused because of `ifPosition` or `whenFull`. */
+  private readonly refused = new Set<Publication>();
   /** The number of purges that may still take effect, and how many of them failed without a known result. */
   private openPurges = 0;
   failedPurges = 0;
@@ -172,6 +172,8 @@ export class LogModel {
     if (twin !== undefined && this.isRetained(publication))
       this.report('a message is stored once', `#${publication.id} is at offsets ${twin} and ${offset}`);
     log.record(offset, publication);
+    if (this.refused.has(publication))
+      this.report('a refused message is not stored', `#${publication.id} was refused but is at ${show(position)}`);
     this.checkCondition(publication, position);
   }
 
@@ -180,8 +182,6 @@ export class LogModel {
   private checkCondition(publication: Publication, position: Position): void {
     const { id, ifPosition } = publication;
     if (ifPosition === undefined) return;
-    if (this.conflicts.has(publication))
-      this.report('a conflict stores nothing', `#${id} had a conflict but is at ${show(position)}`);
     const log = this.logOf(position);
     const epochBefore = log.epochs.get(ifPosition.offset) ?? ifPosition.epoch;
     const isSameHistory =
@@ -196,11 +196,11 @@ export class LogModel {
     return epoch === undefined ? { epoch: '', offset: 0 } : { epoch, offset: this.current!.head };
   }
 
-  /** Records that the only attempt of a conditional publish had a conflict. */
-  seeConflict(publication: Publication): void {
-    this.conflicts.add(publication);
+  /** Records that the only attempt of a publish was refused. */
+  seeRefusal(publication: Publication): void {
+    this.refused.add(publication);
     if ([...this.seen].some(({ offsets }) => offsets.has(publication)))
-      this.report('a conflict stores nothing', `#${publication.id} had a conflict but was stored`);
+      this.report('a refused message is not stored', `#${publication.id} was refused but was stored`);
   }
 
   // ── Backups ──

@@ -41,6 +41,7 @@ const NODE_OVERRIDES = {
       stamp: () => begin(id).stamp(),
       end: () => {},
     })),
+  'durable-when-full': (history) => override(history, 'admits', () => () => true),
 } satisfies Partial<Record<DurableRule, (history: History) => void>>;
 
 type NodeRule = keyof typeof NODE_OVERRIDES;

@@ -2,7 +2,13 @@
 
 import { flagsOf, type Print, printRules, printTrace, type SimEnd, type SimOptions } from '../run-seeds.js';
 import { isRule, type SafetyRule } from '../safety-rules.js';
-import { DURABLE_PROFILES, type DurableChoice, type DurableScenario, drawDurableScenario } from './scenario.js';
+import {
+  DURABLE_PROFILES,
+  type DurableChannel,
+  type DurableChoice,
+  type DurableScenario,
+  drawDurableScenario,
+} from './scenario.js';
 import { type DurableResult, DurableSimulation } from './simulation.js';
 
 export function runDurableSeed(seed: number, choice: DurableChoice = {}, without?: SafetyRule): DurableResult {
@@ -51,6 +57,10 @@ function replay(seed: number, choice: DurableChoice, without: SafetyRule | undef
   return 'failed';
 }
 
+function describeChannel({ name, size, ttlMs, whenFull }: DurableChannel): string {
+  return `${name} (size ${size}, TTL ${ttlMs} ms${whenFull ? `, whenFull: ${whenFull}` : ''})`;
+}
+
 function describeScenario({
   profile,
   nodes,
@@ -64,7 +74,7 @@ function describeScenario({
 }: DurableScenario): string[] {
   return [
     `profile ${profile}: ${nodes} nodes, up to ${spare} more, in the zones ${zones.slice(0, nodes + spare).join(' ')}`,
-    `  channels: ${channels.map(({ name, size, ttlMs }) => `${name} (size ${size}, TTL ${ttlMs} ms)`).join(', ')}`,
+    `  channels: ${channels.map(describeChannel).join(', ')}`,
     `  faults: ${faults.map(({ kind, window }) => `${kind} (${window})`).join(', ')}`,
     `  settings: ${JSON.stringify({ coldStartMs: Math.round(coldStartMs), restartGraceMs, ...tuning })}`,
   ];

@@ -120,6 +120,7 @@ export interface DurableChannel {
   readonly isPurged: boolean;
   /** If true, a few messages fill a frame, so a transfer of the channel takes several frames. */
   readonly isLarge: boolean;
+  readonly whenFull?: 'refuse';
 }
 
 export interface DurableLoad {
@@ -205,11 +206,18 @@ export function drawDurableScenario(seed: number, choice: DurableChoice = {}): D
   );
   const load = { ...base.load, conditionShare: hasConditions ? 0.4 : 0 };
   const drawn = adaptToProfile(random, { ...base, load, hasConsumers, hasStreams });
-  return {
+  const scenario = {
     ...drawn,
     hasConsumers: choice.consumers ?? drawn.hasConsumers,
     hasStreams: choice.streams ?? drawn.hasStreams,
   };
+  return scenario.hasConsumers && !scenario.startsOlder ? withJobQueues(random, scenario) : scenario;
+}
+
+/** Gives some channels `whenFull: refuse`. */
+function withJobQueues(random: SeededRandom, scenario: DurableScenario): DurableScenario {
+  const refusing = (channel: DurableChannel): DurableChannel => ({ ...channel, whenFull: 'refuse' });
+  return { ...scenario, channels: scenario.channels.map((one) => (random.chance(0.35) ? refusing(one) : one)) };
 }
 
 /** Adjusts the cluster and the workload so that the operations of the profile have an effect. */

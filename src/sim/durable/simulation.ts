@@ -108,7 +108,13 @@ export class DurableSimulation {
       network: new Network(time, new SeededRandom(seed, 'network'), latency, LANE_BATCHES),
       names: new NameService(time, new SeededRandom(seed, 'names'), false),
       history: [
-        ...channels.map(({ name, size, ttlMs }) => ({ channels: [name], size, ttlMs, durable: true })),
+        ...channels.map(({ name, size, ttlMs, whenFull }) => ({
+          channels: [name],
+          size,
+          ttlMs,
+          durable: true,
+          ...(whenFull && { whenFull }),
+        })),
         ...(this.scenario.hasConsumers ? [DEAD_LETTER_RULE] : []),
       ],
       hooks: false,

@@ -183,8 +183,9 @@ export class DurableWorkload {
       finished();
       this.note(node, model, () => `result of #${id}: ${JSON.stringify(result)}`);
       if (result.isConflict) this.cluster.count('conditional publishes refused');
+      if (result.isFull) this.cluster.count('publishes refused by a full channel');
       // A publication with a key may have other attempts.
-      if (result.isConflict && key === undefined) model.seeConflict(publication);
+      if ((result.isConflict || result.isFull) && key === undefined) model.seeRefusal(publication);
       if (result.problem !== undefined) return failed();
       if (minority !== null && minority === this.cluster.partition)
         this.report('a minority acknowledges nothing', `${node.name} acknowledged #${id}`, channel.name);
