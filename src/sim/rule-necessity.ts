@@ -113,7 +113,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'durable-own-running-time': 5,
   'durable-check-after-cut': 3,
   'durable-dead-letter-epoch': 16,
-  'durable-when-full': 1,
+  'durable-when-full': 7,
   'durable-request-once': 21,
 };
 
