@@ -112,9 +112,9 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'durable-ready-after-copy': 6,
   'durable-own-running-time': 5,
   'durable-check-after-cut': 3,
-  'durable-dead-letter-epoch': 16,
+  'durable-dead-letter-epoch': 22,
   'durable-when-full': 7,
-  'durable-request-once': 21,
+  'durable-request-once': 24,
 };
 
 /** The invariant that each rule protects. A seed proves the rule only if this invariant is the first to be violated. */
