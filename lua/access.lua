@@ -26,7 +26,7 @@ end
 -- Authenticates a connection with its first token or a renewed one. Returns the reason and an error code
 -- (docs/clients.md) if the token is rejected.
 function access.login(conn, token)
-  if not needs_token then return "this server does not use tokens", "invalid_request" end
+  if not needs_token then return "this listener does not use tokens, so there is no need to log in", "invalid_request" end
   local user, expires_or_error, code = mix.access.verify(token, conn:user())
   if not user then return expires_or_error, code end
   conn:set_user(user)

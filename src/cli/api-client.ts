@@ -56,9 +56,15 @@ export async function call<Result>(options: ClientOptions, path: string, body?: 
 /** Parses an API envelope. Throws a CommandError for an API error, and a plain Error if the text is not an envelope. */
 export function parseEnvelope(text: string): ApiEnvelope {
   const envelope = text.startsWith('{') ? (JSON.parse(text) as ApiEnvelope) : null;
-  if (envelope?.E) throw new CommandError(EXIT.refused, `error ${envelope.E.c}: ${escapeControlChars(envelope.E.m)}`);
+  if (envelope?.E) throw new CommandError(EXIT.refused, `error ${envelope.E.c}: ${inCommandTerms(envelope.E.m)}`);
   if (envelope !== null && (envelope.E === null || envelope.e !== undefined)) return envelope;
   throw new Error(`the response is not ${envelope === null ? 'JSON' : 'from a lumesh API'}: ${firstLine(text)}`);
+}
+
+/** The API asks for an HTTP header, which a user of the command line sets with an option. */
+function inCommandTerms(message: string): string {
+  if (!message.startsWith('authentication required')) return escapeControlChars(message);
+  return 'this node requires a user of its API; pass --user name:password, or set LUMESH_USER';
 }
 
 /** Returns the TLS options for `--cacert` and `--insecure`. */

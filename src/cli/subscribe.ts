@@ -27,7 +27,10 @@ export async function subscribe(
 ): Promise<void> {
   const { since, patterns } = options;
   if (since !== undefined && (patterns || names.length !== 1))
-    throw new CommandError(EXIT.usage, '--since requires exactly one channel and cannot be used with --patterns');
+    throw new CommandError(
+      EXIT.usage,
+      '--since is a position in one channel; name exactly one channel, without --patterns',
+    );
   const request = patterns
     ? { m: 'mesh.psubscribe', p: { p: names } }
     : { m: 'mesh.subscribe', p: { c: names, ...(since === undefined ? {} : { since: { [names[0]]: since } }) } };

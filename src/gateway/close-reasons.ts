@@ -18,15 +18,19 @@ export const IDLE: CloseReason = { code: 1001, reason: 'idle timeout', error: 'i
 export const TOO_LARGE: CloseReason = { code: 1009, reason: 'message too large', error: '1009 message too large' };
 export const INBOUND_OVERFLOW: CloseReason = {
   code: 1008,
-  reason: 'too many unanswered messages',
-  error: 'too many unanswered messages',
+  reason: 'the client sent messages faster than they could be processed; wait for responses before sending more',
+  error: 'the client sent messages faster than they could be processed; wait for responses before sending more',
 };
 export const INFLATED_BURST: CloseReason = {
   code: 1008,
-  reason: 'too much compressed data at once',
-  error: 'too much compressed data at once',
+  reason: 'the compressed messages of one burst expand to over 16 MiB; send them more slowly',
+  error: 'the compressed messages of one burst expand to over 16 MiB; send them more slowly',
 };
-export const TOO_MANY_PINGS: CloseReason = { code: 1008, reason: 'too many pings', error: 'too many pings' };
+export const TOO_MANY_PINGS: CloseReason = {
+  code: 1008,
+  reason: 'the client sent too many ping or pong frames at once',
+  error: 'the client sent too many ping or pong frames at once',
+};
 export const RESTART: CloseReason = { code: 1012, reason: 'service restart', error: '1012 service restart' };
 
 /**

@@ -269,7 +269,7 @@ function reloadCertificates(servers: readonly Server[], log: Log): boolean {
       server.reloadTls();
     } catch (error) {
       reloaded = false;
-      log.error('certificate not replaced', {
+      log.error('cannot load the changed TLS certificate; the previous one stays in use', {
         event: 'certificate_refused',
         port: server.port,
         reason: (error as Error).message,

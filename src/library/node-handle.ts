@@ -18,7 +18,7 @@ import type {
 import { READ_ERRORS } from '../core/message.js';
 import { infoOf } from '../core/presence/entry-codec.js';
 import { validateLimit } from '../core/presence/local-presence.js';
-import { CHANNELS, PATTERNS, type SubscriptionKind } from '../core/subscription-kind.js';
+import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../core/subscription-kind.js';
 import { MeshError } from '../errors.js';
 import type { RunningNode } from '../node/running-node.js';
 import { createConsumers } from './consumers.js';
@@ -139,12 +139,7 @@ function subscribe(
       }
       mesh.unsubscribe(subscriber, name);
       if (outcome.reason.startsWith('consumer_')) return reject(notSubscribed(text, outcome));
-      reject(
-        new MeshError(
-          'not_ready',
-          outcome.problem ?? `subscribe was not acknowledged by the cluster: ${outcome.reason}`,
-        ),
-      );
+      reject(new MeshError('not_ready', outcome.problem ?? `cannot subscribe: ${SUBSCRIBE_ERRORS[outcome.reason]}`));
     };
     const notify = (event: 'gap' | ConsumerEnd): void =>
       event === 'gap' ? subscriber.gap(name) : invokeUserCallback(() => onEnd?.(event));

@@ -197,7 +197,10 @@ export class GrpcTransport implements Links {
     readonly why: string;
   }): void {
     this.meter.count('drops_total', 1, 'peer_denied');
-    const text = peer.remote === undefined ? 'peer link denied' : 'peer refused';
+    const text =
+      peer.remote === undefined
+        ? 'cannot authenticate with another node; compare cluster.name, cluster.secret and cluster.tls'
+        : 'peer refused';
     this.log.warn(text, { event: 'limit', reason: 'peer_denied', ...peer });
   }
 

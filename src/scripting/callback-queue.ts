@@ -129,7 +129,7 @@ export class CallbackQueue {
     } else if (messages >= 2 * pendingMessages + 16 || bytes >= 2 * this.pendingBytes) {
       if (state.connection.isOpen) {
         recordDrop(this.host, 'pending_messages', clientFields(state.connection));
-        state.refuse(1013, 'too many messages while a callback waits');
+        state.refuse(1013, 'too many messages arrived while the script was still handling an earlier one');
       }
     }
   }

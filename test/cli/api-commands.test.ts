@@ -218,3 +218,14 @@ t.test('channels and connections: list one page or all pages, and close connecti
     { code: 2, message: /is empty/ },
   );
 });
+
+t.test('members: suggests --user if the API requires a login', async (t) => {
+  const node = await startNode('locked', {
+    access: { users: [{ username: 'ann', password: 'a long password', roles: ['read'] }] },
+  });
+  t.teardown(() => node.close());
+  await t.rejects(
+    printed((print) => members({ api: `http://${node.addresses.api}` }, print)),
+    /pass --user name:password/,
+  );
+});

@@ -26,7 +26,9 @@ async function start(t: Test, directory: string, state: string, workers = 1) {
     'history=[{channels: ["orders.*"], durable: true}]',
   ];
   const running = run(t, settings, { args: ['--workers', `${workers}`], group: true });
-  const line = await running.line(({ msg }) => (workers === 1 ? msg === 'ready' : msg.includes('workers share')));
+  const line = await running.line(({ msg }) =>
+    workers === 1 ? msg === 'ready' : msg.includes('worker processes share'),
+  );
   const api = `127.0.0.1:${port}`;
   const clients = line.clients as string[];
   const isInState = (reports: StorageReport[]) =>

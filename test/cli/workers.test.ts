@@ -26,14 +26,17 @@ end`;
 
 async function machine(t: Test, settings: readonly string[]): Promise<Machine> {
   const running = run(t, ['node.id=w', ...ALONE, ...settings], TWO);
-  const entry = (await running.line(({ msg }) => / workers share /.test(msg))) as unknown as Omit<Machine, 'running'>;
+  const entry = (await running.line(({ msg }) => / worker processes share /.test(msg))) as unknown as Omit<
+    Machine,
+    'running'
+  >;
   await until(async () => (await status(entry.api, '/readyz')) === 200);
   return { running, api: entry.api, clients: entry.clients };
 }
 
 /** Returns the PID that the supervisor last logged for a worker. */
 function pidOf(running: Running, node: string): number {
-  const entry = running.lines().filter((line) => line.msg === 'worker is ready' && line.node === node);
+  const entry = running.lines().filter((line) => line.msg === 'worker process is ready' && line.node === node);
   return entry.at(-1)?.pid as number;
 }
 
@@ -246,7 +249,7 @@ async function leave(t: Test, { running, api, clients }: Machine): Promise<void>
 
 t.test('Supervisor: shuts down gracefully while workers are still starting', async (t) => {
   const running = run(t, ['node.id=w', ...ALONE], TWO);
-  await running.line(({ msg }) => msg === 'worker is ready');
+  await running.line(({ msg }) => msg === 'worker process is ready');
   await until(() => childrenOf(running.child).length === 2);
   running.signal('SIGTERM');
   t.equal(await running.ended, 0);
@@ -255,7 +258,7 @@ t.test('Supervisor: shuts down gracefully while workers are still starting', asy
 
 t.test('Supervisor: restarts a worker that is killed during startup, and stops after five crashes', async (t) => {
   const running = run(t, ['node.id=w', ...ALONE], TWO);
-  await running.line(({ msg }) => msg === 'worker is ready');
+  await running.line(({ msg }) => msg === 'worker process is ready');
   const first = pidOf(running, 'w');
   const killed = new Set<number>();
   await until(() => {
@@ -289,7 +292,7 @@ t.test(
       args: [...TWO.args, '--config', `${folder}/lumesh.yaml`],
       group: true,
     });
-    await running.line(({ msg }) => / workers share /.test(msg));
+    await running.line(({ msg }) => / worker processes share /.test(msg));
     writeFileSync(`${folder}/entry.lua`, 'function on_message(');
     const before = pidOf(running, 'w.2');
     process.kill(before, 'SIGKILL');

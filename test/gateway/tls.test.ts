@@ -67,7 +67,11 @@ for (const protocol of ['websocket', 'socket'] as const) {
     t.equal(await servedName(port), 'two.test');
     copyFileSync(join(certificates, 'one.key'), join(folder, 'cert.key'));
     gateway.reloadTls();
-    t.strictSame(log.all, ['certificate not replaced'], 'a mismatched key is rejected');
+    t.strictSame(
+      log.all,
+      ['cannot load the changed TLS certificate; the previous one stays in use'],
+      'a mismatched key is rejected',
+    );
     t.equal(await servedName(port), 'two.test');
     await sendBrokenRecord(port);
   });

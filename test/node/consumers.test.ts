@@ -134,7 +134,7 @@ t.test('Consumers: invalid requests are refused with the reason', async (t) => {
     ['d.invalid', { consumer: 7 }, /"consumer" must be a string/],
     ['d.invalid', { since: '0' }, /since cannot be combined/],
     ['d.invalid', { start: 'last' }, /start must be/],
-    ['d.invalid', { consumer: undefined, start: 'new' }, /start requires consumer/],
+    ['d.invalid', { consumer: undefined, start: 'new' }, /"start" applies only to a named consumer/],
   ] as const)
     t.match((await device(t, 'gil', channel, fields)).reply, { error, code: 'invalid_request' });
   for (const [server, error] of [

@@ -263,7 +263,7 @@ t.test('History: the command-line tool shows messages and replicas and subscribe
   t.match(received[0], /cannot recover all messages since b-1:3 \(unknown_epoch\); continuing with live messages/);
   await t.rejects(subscribe({ ...options, since: first }, ['a', 'b'], print), {
     code: 2,
-    message: /requires exactly one channel/,
+    message: /is a position in one channel/,
   });
 });
 

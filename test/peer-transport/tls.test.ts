@@ -38,7 +38,13 @@ t.test('Peer TLS: a dialer with a certificate from another CA is rejected, and b
     { level: 'warn', message: 'peer refused', fields: { remote: /127/, why: /untrusted certificate: \w/ } },
   ]);
   t.equal(b.log.lines.length, 1, 'a plain port check is not logged');
-  t.match(a.log.lines, [{ level: 'warn', message: 'peer link denied', fields: { address: b.links.address() } }]);
+  t.match(a.log.lines, [
+    {
+      level: 'warn',
+      message: 'cannot authenticate with another node; compare cluster.name, cluster.secret and cluster.tls',
+      fields: { address: b.links.address() },
+    },
+  ]);
 });
 
 t.test('Peer TLS: a listener with a certificate from another CA is rejected', async (t) => {
@@ -47,7 +53,13 @@ t.test('Peer TLS: a listener with a certificate from another CA is rejected', as
   a.links.dial(b.links.address());
   await until('the dial has ended', () => a.events.ends.length === 1);
   t.match(a.events.ends, [{ end: 'denied', text: /^TLS: / }]);
-  t.match(a.log.lines, [{ level: 'warn', message: 'peer link denied', fields: { address: b.links.address() } }]);
+  t.match(a.log.lines, [
+    {
+      level: 'warn',
+      message: 'cannot authenticate with another node; compare cluster.name, cluster.secret and cluster.tls',
+      fields: { address: b.links.address() },
+    },
+  ]);
 });
 
 t.test('Peer TLS: nodes with and without TLS cannot connect in either direction', async (t) => {

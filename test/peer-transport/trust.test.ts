@@ -35,7 +35,12 @@ async function refusal(
   a.links.dial(b.links.address());
   await until('the dial has ended', () => eventsA.ends.length === 1 && warnings(b).length === 1);
   t.match(eventsA.ends, [{ end: 'denied', text: why }]);
-  t.match(warnings(a), [{ message: 'peer link denied', fields: { address: b.links.address(), why } }]);
+  t.match(warnings(a), [
+    {
+      message: 'cannot authenticate with another node; compare cluster.name, cluster.secret and cluster.tls',
+      fields: { address: b.links.address(), why },
+    },
+  ]);
   t.match(warnings(b), [
     { message: 'peer refused', fields: { remote: /^127\.0\.0\.1:\d+$/, peer: 'node-a', why: logged } },
   ]);

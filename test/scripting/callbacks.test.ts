@@ -442,7 +442,7 @@ t.test('CallbackQueue: pauses a client at the queue limit and disconnects it at 
   t.equal(host.counts.get('drops_total:pending_messages'), 1);
   t.equal(host.counts.get('lua_pauses_total'), 2);
   while (host.held.length > 0) host.release();
-  t.equal(host.lines.at(-1)?.message, 'too many messages while a callback waits');
+  t.equal(host.lines.at(-1)?.message, 'too many messages arrived while the script was still handling an earlier one');
 });
 
 t.test(

@@ -129,7 +129,8 @@ export class Authenticator {
   refusal(caller: Principal, roles: Roles, scope: ChannelScope = null): MeshError | null {
     if (this.open) return null;
     const user = this.userOf(caller);
-    if (user === undefined) return new MeshError('not_authorised', 'this login is no longer valid');
+    if (user === undefined)
+      return new MeshError('not_authorised', 'the user or its password has changed in access.users; log in again');
     const problem = hasRole(user, roles) ? channelProblem(user, scope) : `has no role ${quoteRoles(roles)}`;
     return problem === null ? null : new MeshError('forbidden', `user ${user.name} ${problem}`);
   }

@@ -26,7 +26,8 @@ const FAILED_LOGIN_LOG_INTERVAL_MS = 1000;
 export type Transport = string;
 
 /** Returns the error for requests and connections that are rejected while the node drains. */
-export const drainingError = (): MeshError => new MeshError('not_ready', 'this node is draining', 1);
+export const drainingError = (): MeshError =>
+  new MeshError('not_ready', 'this node is shutting down; retry on another node', 1);
 
 export class RequestGuard {
   readonly access: Authenticator;

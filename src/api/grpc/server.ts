@@ -178,7 +178,10 @@ export class GrpcApi {
     } catch (error) {
       const failure = settingError('api.grpcPort', error as Error);
       if (!shared) throw failure;
-      this.deps.backplane.log.info('another process serves gRPC', { reason: failure.message });
+      this.deps.backplane.log.info(
+        'another worker process already listens on the gRPC port and serves it for this machine',
+        { reason: failure.message },
+      );
     }
   }
 

@@ -52,6 +52,11 @@ export abstract class StreamSession<Context extends StreamContext = StreamContex
 
   protected disconnectSlow(): void {
     this.writer.discard();
-    this.close(new MeshError('overloaded', 'this stream was not read fast enough (api.maxBackpressureBytes)'));
+    this.close(
+      new MeshError(
+        'overloaded',
+        'the messages of this call were not read fast enough; read faster, or raise api.maxBackpressureBytes',
+      ),
+    );
   }
 }

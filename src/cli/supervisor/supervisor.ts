@@ -89,7 +89,7 @@ class Supervisor {
   leave(): void {
     if (this.leaving) return;
     this.leaving = true;
-    this.log.info('shutting down all workers', {});
+    this.log.info('shutting down all worker processes', {});
     for (const slot of this.slots) {
       clearTimeout(slot.timer);
       if (slot.child === null) slot.state = 'ended';
@@ -115,7 +115,7 @@ class Supervisor {
     for (const slot of this.slots) {
       slot.countCheck(this.leaving);
       if (slot.child === null || !(this.leaving ? slot.isSilent : slot.isStuck)) continue;
-      this.log.error('killing a worker that stopped sending heartbeats', { node: slot.nodeId });
+      this.log.error('killing a worker process that stopped sending heartbeats', { node: slot.nodeId });
       slot.child.kill('SIGKILL');
     }
     this.broadcastState();
@@ -190,11 +190,11 @@ class Supervisor {
     slot.state = 'ready';
     slot.addresses = addresses;
     slot.backoff.ready(performance.now());
-    this.log.info('worker is ready', { node: addresses.id, pid: slot.child?.pid });
+    this.log.info('worker process is ready', { node: addresses.id, pid: slot.child?.pid });
     this.startWaiting();
     if (!this.slots.every(({ state }) => state === 'ready')) return;
     const { clients, api } = this.slots[0].addresses as Report['addresses'];
-    this.log.info(`${this.slots.length} workers share ${clients.join(', ')} and ${api}`, { clients, api });
+    this.log.info(`${this.slots.length} worker processes share ${clients.join(', ')} and ${api}`, { clients, api });
     if (!this.allReady && process.connected) process.send?.({ kind: 'ready', addresses: this.slots[0].addresses });
     this.allReady = true;
   }
@@ -208,7 +208,7 @@ class Supervisor {
     if (this.leaving) {
       slot.state = 'ended';
       if (!isClean) {
-        this.log.error('worker exited abnormally', { node: nodeId, with: status });
+        this.log.error('a worker process exited with an error', { node: nodeId, with: status });
         this.failure ??= new CommandError(EXIT.refused, `${nodeId} exited with ${status} during shutdown`);
       }
       this.finishIfDone();
@@ -251,7 +251,7 @@ class Supervisor {
 
   /** Shuts down the remaining workers after an unrecoverable failure, and leaves any restart to the service manager. */
   private fail(slot: WorkerSlot, failure: CommandError): void {
-    this.log.error('supervisor is stopping after a worker failure', { why: failure.message });
+    this.log.error('stopping all worker processes because one of them failed', { why: failure.message });
     this.failure = failure;
     slot.state = 'ended';
     this.leave();

@@ -28,7 +28,7 @@ export class SupervisedNode implements WorkerGroup {
   machine = '';
   private ownKey = '';
   private siblings: readonly Sibling[] = [];
-  private othersReasons: readonly string[] = ['waiting for the list of workers from the supervisor'];
+  private othersReasons: readonly string[] = ['waiting for the list of worker processes from the supervisor'];
   private lastId = 0;
   private readonly changed: (() => void)[] = [];
   private readonly messageHandlers = new Map<string, (from: string, body: unknown) => void>();

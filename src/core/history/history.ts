@@ -113,7 +113,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost {
   /** Publishes a dead letter of a consumer. */
   readonly publishDurable: ConsumerHost['publishDurable'] = (channel, { data, binary, headers }, key, done) => {
     const rule = this.policies.of(channel);
-    if (!rule?.durable) return done({ problem: `${channel} is not durable` });
+    if (!rule?.durable) return done({ problem: `${channel} is not durable; set durable: true in its history rule` });
     const refusal = this.publish({ channel, data, binary, headers }, rule, key, done);
     if (refusal !== null) done({ problem: refusal.text });
   };

@@ -416,9 +416,13 @@ export class Membership {
       this.suspects.open(nodeId, record.accuser, this.table.size);
       if (record.accuser !== this.me.nodeId) this.prober.suspectedElsewhere(nodeId);
       this.deps.meter.count('suspicions_total');
-      this.deps.log.info('member suspected', { event: 'suspected', member: nodeId, accuser: record.accuser });
+      this.deps.log.info(`${nodeId} is not responding, and will be declared dead unless it responds soon`, {
+        event: 'suspected',
+        member: nodeId,
+        accuser: record.accuser,
+      });
     } else if (known?.state === 'suspect' && isLive(record)) {
-      this.deps.log.info('member suspicion cleared', { event: 'cleared', member: nodeId });
+      this.deps.log.info(`${nodeId} is responding again`, { event: 'cleared', member: nodeId });
     }
     // Do not gossip the departure of a node that was never a known member.
     if (isLive(record) || known !== undefined) this.gossiper.add(record);

@@ -638,7 +638,7 @@ export class Mesh implements LinkEvents {
         'no seed accepted a connection, so this node started a new cluster; if a cluster is already running, check cluster.seeds',
         { event: 'bootstrapped', seeds },
       );
-    this.ports.log.info('the mesh is ready', { members: peers.inView.length + 1 });
+    this.ports.log.info('this node has joined the cluster', { members: peers.inView.length + 1 });
     this.onReady();
   }
 

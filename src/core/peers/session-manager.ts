@@ -135,7 +135,7 @@ export class SessionManager {
   closed(link: LinkId, end: LinkEnd, text: string): void {
     const peer = this.peers.ofLink(link);
     if (peer !== undefined) {
-      this.ports.log.info('peer session lost', { peer: peer.nodeId, end, text });
+      this.ports.log.info('lost the connection to another node', { peer: peer.nodeId, end, text });
       return this.clearSession(peer, end);
     }
     const handshake = this.handshakes.get(link);
@@ -359,7 +359,7 @@ export class SessionManager {
     if ([...(peer.features ?? [])].some((feature) => !features.includes(feature))) peer.outbox.discardUnnumbered();
     this.peers.sessionBegins(peer, session, remote.session, features, remote.features);
     peer.outbox.sessionBegins(remote.lastEpoch, remote.lastReceived);
-    this.ports.log.info('peer session opened', {
+    this.ports.log.info('connected to another node', {
       peer: peer.nodeId,
       address: handshake.dialed ?? peer.record.address,
     });

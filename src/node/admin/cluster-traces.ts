@@ -63,7 +63,10 @@ export function traceMethods(
         const pages = new Map(
           [...responses].flatMap(([node, response]) => (response?.page ? [[node, response.page] as const] : [])),
         );
-        if (pages.size === 0) return fail(new MeshError('invalid_argument', 'no node has a trace with this id'));
+        if (pages.size === 0)
+          return fail(
+            new MeshError('invalid_argument', 'no node has a trace with this id; it has ended, so start a new one'),
+          );
         const absent = [...responses].flatMap(([node, response]) => (response?.page === null ? node : []));
         const ms = Math.min(...[...pages.values()].map(({ remainingMs }) => remainingMs));
         // A node that has joined or restarted since the start runs the trace for the remaining time.

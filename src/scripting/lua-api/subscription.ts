@@ -78,12 +78,14 @@ function optionsAt(stack: Stack, L: number, at: number, channels: number): Subsc
   const shared = options.flag('shared');
   const problem = validateConsumerOptions(name, start, since !== undefined, shared);
   if (problem !== null) return problem;
-  if (name !== undefined && channels !== 1) return 'consumer requires exactly one channel';
+  if (name !== undefined && channels !== 1)
+    return `a consumer belongs to one channel, but the request names ${channels}; subscribe to each separately`;
   if (name !== undefined) return { delivery: { positions: true }, readAhead, consumer: { name, start, shared } };
   if (since === undefined) return { delivery: { positions }, readAhead };
   const invalid = validatePosition(since);
   if (invalid !== null) return `since: ${invalid}`;
-  if (channels !== 1) return 'since requires exactly one channel';
+  if (channels !== 1)
+    return `"since" is a position in one channel, but the request names ${channels}; subscribe to each separately`;
   return { delivery: { positions, since: parsePosition(since)! }, readAhead };
 }
 

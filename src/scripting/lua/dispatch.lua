@@ -81,7 +81,7 @@ end
 -- Handles packets until the buffer holds no complete one.
 local function frame(buf)
   local input = rawget(env, "protocol_input")
-  if input == nil then error("protocol_input is not defined", 0) end
+  if input == nil then error("a TCP script must define the function protocol_input", 0) end
   while host.begin(buf) do
     local packet = host.take(buf, input(buf, legacy_input(input) and connection() or nil))
     if packet == nil then return end

@@ -144,7 +144,7 @@ t.test('gRPC: a draining node finishes and ends streams, rejects new ones, and s
   call.write({ channel: 'c', id: '2' });
   const other = lumeshClient(address);
   t.teardown(() => other.close());
-  const leaving = [{ code: grpc.status.UNAVAILABLE, details: 'this node is draining' }];
+  const leaving = [{ code: grpc.status.UNAVAILABLE, details: 'this node is shutting down; retry on another node' }];
   t.match(await once(stream(other).resume(), 'error'), leaving);
   t.match(await once(subscribe(other, ['c']).resume(), 'error'), leaving);
   const [answer] = mesh.held;
@@ -337,7 +337,9 @@ t.test('gRPC Subscribe: sends the queued messages and then the status during shu
   const [first, second] = [300_000, 400_000];
   for (const size of [first, second]) mesh.publish('a', Buffer.alloc(size), true, null);
   const closed = api.close();
-  t.match(await ended, [{ code: grpc.status.UNAVAILABLE, details: 'this node is draining' }]);
+  t.match(await ended, [
+    { code: grpc.status.UNAVAILABLE, details: 'this node is shutting down; retry on another node' },
+  ]);
   t.strictSame(got, [first, second]);
   await closed;
 });

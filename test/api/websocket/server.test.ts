@@ -320,7 +320,10 @@ t.test('WebSocket API: draining finishes in-flight calls and rejects new ones', 
   await until(() => held.length > 0);
   api.drain();
   t.equal(await idle.closed, 1012);
-  t.match(JSON.parse(await busy.request({ m: 'version', i: 2 })), { E: { c: 104, m: 'this node is draining' }, i: 2 });
+  t.match(JSON.parse(await busy.request({ m: 'version', i: 2 })), {
+    E: { c: 104, m: 'this node is shutting down; retry on another node' },
+    i: 2,
+  });
   held[0]();
   t.equal(await busy.next(), '{"E":null,"r":{"s":true},"i":1}');
   t.equal(await busy.closed, 1012);

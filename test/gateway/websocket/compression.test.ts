@@ -91,7 +91,10 @@ t.test('Compression: closes a client whose small frames inflate to more than 16 
   const deflated = deflateRawSync('a'.repeat(65_536), { finishFlush: constants.Z_SYNC_FLUSH }).subarray(0, -4);
   const client = await Client.open(port);
   socketOf(client).write(Buffer.concat(Array(300).fill(frame(COMPRESSED_TEXT, [...deflated]))));
-  t.strictSame(await client.closed, { code: 1008, reason: 'too much compressed data at once' });
+  t.strictSame(await client.closed, {
+    code: 1008,
+    reason: 'the compressed messages of one burst expand to over 16 MiB; send them more slowly',
+  });
   t.equal(handled, 256);
   t.equal(counts.get('drops_total:inflated_burst'), 1);
 });

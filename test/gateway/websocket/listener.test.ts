@@ -335,7 +335,10 @@ t.test('WebSocketListener: closes a client that floods a paused connection and n
   }, 1);
   t.teardown(() => clearInterval(flood));
   const [{ error }] = await script.closes.first(1);
-  t.match(error, /too many unanswered messages|slow consumer/);
+  t.match(
+    error,
+    /the client sent messages faster than they could be processed; wait for responses before sending more|slow consumer/,
+  );
   t.equal(counts.get('drops_total:unanswered') + counts.get('drops_total:slow_consumer'), 1);
 });
 
@@ -347,7 +350,7 @@ t.test('WebSocketListener: closes a client that floods it with pings or pongs', 
     const frame = Buffer.from([opcode, 0x80, 0, 0, 0, 0]);
     const { _socket: socket } = client.socket as unknown as { _socket: Socket };
     socket.write(Buffer.concat(Array<Buffer>(20_000).fill(frame)));
-    t.match((await closed).at(-1), { error: 'too many pings' });
+    t.match((await closed).at(-1), { error: 'the client sent too many ping or pong frames at once' });
   }
   t.equal(counts.get('drops_total:control_frames'), 2);
 });

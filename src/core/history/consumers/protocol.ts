@@ -157,8 +157,9 @@ export function validateConsumerOptions(
   shared?: unknown,
 ): string | null {
   if (shared !== undefined && typeof shared !== 'boolean') return 'shared must be true or false';
-  if (name === undefined && shared) return 'shared requires consumer';
-  if (name === undefined) return start === undefined ? null : 'start requires consumer';
+  if (name === undefined && shared) return '"shared" applies only to a named consumer; set "consumer" too';
+  if (name === undefined)
+    return start === undefined ? null : '"start" applies only to a named consumer; set "consumer" too';
   if (hasSince) return 'since cannot be combined with consumer, which has its own position';
   if (start !== undefined && start !== 'oldest' && start !== 'new') return 'start must be "oldest" or "new"';
   return validateConsumerName(name);
