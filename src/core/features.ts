@@ -49,7 +49,7 @@ export const FEATURES: readonly string[] = [
   PAGED_REPORTS, // Replica reports can follow the sync barrier (ReportProgress and ReportRequest).
   PRESENCE_SYNC, // The requests that confirm presence members and correct reported events, and correction entries in presence streams.
   PUSHER, // The request that counts the subscribers of Pusher channels.
-  SHARED_CONSUMERS, // The request that opens a consumer's subscription can carry `shared`.
+  SHARED_CONSUMERS, // The request that opens a consumer's subscription can carry `shared`, and a leader announces new consumers.
   SHARED_RULES, // `HistoryRules` carries the rules themselves, and every member applies the rules of all members.
   PUSHER_CONNECTIONS, // The request that counts the connections of a Pusher app.
   REVOCATIONS, // The requests that distribute and compare token revocations.

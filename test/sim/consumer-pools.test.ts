@@ -124,6 +124,21 @@ t.test('whenFull: refuses a publish until the backends have acknowledged the old
   t.strictSame(outcomes(), [5, 6, 7], "a client's consumer does not block the channel");
 });
 
+t.test('Consumers: a new leader reports a consumer as soon as its term begins', async (t) => {
+  const stage = new ConsumerStage();
+  const [leader, ...others] = stage.replicas;
+  stage.run(3000).pull(leader);
+  publishMany(stage, 1);
+  stage.crash(leader);
+  const next = () =>
+    others.find(({ node }) => node.mesh.storageStatus().members.length === 2 && stage.state({ node }) !== 'waiting');
+  for (let i = 0; i < 2000 && next() === undefined; i++) stage.run(10);
+  t.match(
+    stage.run(20).cluster.nodes.flatMap(({ mesh }) => mesh.consumers.metered()),
+    { length: 1, 0: { lag: 1 } },
+  );
+});
+
 t.test('Consumers: lag, losses and the oldest age are right without workers, also after restarts', async (t) => {
   const stage = new ConsumerStage();
   const publish = useRule(stage, { size: 3 });

@@ -34,6 +34,8 @@ export interface LeaderDeps extends Pick<DispatcherDeps, 'publish'> {
   /** Tells the node of a subscription that the subscription no longer holds its consumer. */
   endSubscription(holder: string, why: ConsumerEnd): void;
   readonly monitor: Monitor;
+  /** Tells the channel's other replicas about a new backend consumer, so that their monitors know it if they take over. */
+  announce(id: ConsumerId): void;
 }
 
 /** A channel and the dispatchers of its pull consumers, by name. */
@@ -179,6 +181,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     } as const;
     channel.save(id, record);
     this.inventory.changed(id, 1);
+    if (id.user === '') this.deps.announce(id);
     return record;
   }
 

@@ -4,7 +4,7 @@
  */
 
 import type { CoreContext } from '../../context.js';
-import { CONSUMERS } from '../../features.js';
+import { CONSUMERS, SHARED_CONSUMERS } from '../../features.js';
 import { type ConsumerEnd, READ_ERRORS } from '../../message.js';
 import { ofFeature, PeerRequest } from '../../peers/request.js';
 import type { ClientParts } from '../client/parts.js';
@@ -52,7 +52,18 @@ export class Consumers {
   ) {
     const { host } = history;
     this.monitor = new Monitor(context.clock);
+    const created = new PeerRequest<ConsumerId, null>(
+      host.rpc,
+      ofFeature(SHARED_CONSUMERS, 'created'),
+      (id, respond) => {
+        this.monitor.watch(id, false);
+        respond(null);
+      },
+    );
     const deps: LeaderDeps = {
+      announce: (id) => {
+        for (const nodeId of service.replicasOf(id.channel).slice(1)) created.send(nodeId, id, () => {});
+      },
       monitor: this.monitor,
       publish: history.publishDurable,
       endSubscription: (holder, why) => this.endSubscription(holder, why),

@@ -1,5 +1,7 @@
 /** The messages that a consumer's workers have pulled and not acknowledged, as runs of consecutive offsets. */
 
+import { invariant } from '../../../errors.js';
+
 export interface Run {
   readonly from: number;
   readonly to: number;
@@ -37,6 +39,7 @@ export class Pending {
 
   /** Adds offsets that follow all the others. */
   append(run: Run): void {
+    invariant(run.from > (this.runs.at(-1)?.to ?? 0), 'a message is pending at most once');
     this.version++;
     push(this.runs, run);
   }

@@ -79,8 +79,13 @@ export class LogService {
     return !channel || this.registrations.every(({ handler }) => handler()?.admits?.(channel) ?? true);
   }
 
+  /** Returns the channel's replicas with the leader first, or an empty array while it has no leader. */
+  replicasOf(channel: string): readonly string[] {
+    return this.durable.replicasOf(channel);
+  }
+
   leaderOf(channel: string): string | undefined {
-    return this.durable.replicasOf(channel)[0];
+    return this.replicasOf(channel)[0];
   }
 
   /** The nodes with a data directory. */
