@@ -40,6 +40,9 @@ const START_BYTES = MIB;
 /** Up to this many logs are swept every few seconds, however little they seem to hold, because that size is an estimate. */
 const FEW_LOGS = 256;
 const FEW_LOGS_INTERVAL_MS = 10_000;
+/** A sweep rewrites the head of each log, so it waits until it can delete this much per log, up to a total size. */
+const SWEPT_BYTES_PER_LOG = 1024;
+const MAX_BYTES_FOR_LOGS = 64 * MIB;
 const SCRUB_INTERVAL_MS = 86_400_000;
 
 export class Maintenance {
@@ -196,7 +199,8 @@ export class Maintenance {
 
   private isSweepWorthwhile(): boolean {
     const { chunkBytes, bytes, unsweptLogs } = this.deps.committer.totals;
-    if (this.space.isLow || chunkBytes - bytes > Math.max(bytes / 8, 8 * MIB)) return true;
+    const forLogs = Math.min(unsweptLogs * SWEPT_BYTES_PER_LOG, MAX_BYTES_FOR_LOGS);
+    if (this.space.isLow || chunkBytes - bytes > Math.max(bytes / 8, 8 * MIB, forLogs)) return true;
     return unsweptLogs <= FEW_LOGS && performance.now() - this.sweptAt > FEW_LOGS_INTERVAL_MS;
   }
 
