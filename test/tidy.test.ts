@@ -281,6 +281,21 @@ t.test(
   },
 );
 
+const STORAGE_LAYERS = ['files', 'records', 'log', 'maintenance', 'offline'];
+
+t.test('Storage: each folder imports only from lower folders', async (t) => {
+  const layerOf = (path: string): number => STORAGE_LAYERS.indexOf(relative('src/storage', path).split('/')[0]);
+  const violations = src
+    .filter(({ path }) => layerOf(path) >= 0)
+    .flatMap((source) =>
+      targetsOf(source)
+        .filter((target) => partOf(target) === 'storage')
+        .filter((target) => layerOf(target) < 0 || layerOf(target) > layerOf(source.path))
+        .map((target) => `${source.path} imports ${target}; pass a callback or an interface instead`),
+    );
+  t.strictSame(violations, []);
+});
+
 /** The layers of core/history/durable, lowest first. The empty name stands for the files at its top level. */
 const DURABLE_LAYERS = ['model', 'disk', 'roster', 'replication', 'takeover', '', 'service'];
 

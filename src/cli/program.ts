@@ -359,9 +359,16 @@ function storage(root: Command): void {
     .action(async (given, options) => (await import('./storage-verify.js')).verifyStorage(given, options, print));
   group
     .command('downgrade')
-    .description("convert a stopped node's data directory to the format of release 0.4.0, before a rollback")
+    .description("convert a stopped node's data directory to the format of an earlier release, before a rollback")
     .argument('<directory>', 'data directory')
-    .action(async (given) => (await import('./storage-downgrade.js')).downgradeStorage(given, print, printError));
+    .addOption(
+      new Option('--format <n>', '2 for releases 0.5.0 and 0.5.1, or 1 for 0.3.0 and 0.4.0')
+        .choices(['1', '2'])
+        .default('1'),
+    )
+    .action(async (given, { format }) =>
+      (await import('./storage-downgrade.js')).downgradeStorage(given, print, printError, format),
+    );
 }
 
 function withPaging(command: Command): Command {

@@ -43,7 +43,7 @@ export const history = z.array(rule).optional().meta({
 });
 
 export const historyBytes = integer(
-  'Memory limit for all history on this node, including replicas. Above it, the in-memory channels that have been idle longest lose their messages. Durable channels use up to 25% of it as a cache. 0 means 25% of the memory available to the process, up to 256 MiB.',
+  'Memory limit for all history on this node, including replicas. Above it, the in-memory channels that have been idle longest lose their messages. Durable channels use up to 20% of it as a cache. 0 means 25% of the memory available to the process, up to 256 MiB.',
   0,
   0,
   1_099_511_627_776,
