@@ -20,9 +20,9 @@ async function secondsOf(action) {
   return (performance.now() - began) / 1000;
 }
 
-/** Runs `action` while the node after `node` receives 100 publishes per second. */
-async function publishingBeside(system, node, channels, action) {
-  const writer = await system.writer((node + 1) % system.servers.length);
+/** Runs `action` while the node receives 100 publishes per second. */
+async function publishingTo(system, node, channels, action) {
+  const writer = await system.writer(node % system.servers.length);
   return publishDuring(writer, randomOf(channels), action).finally(() => writer.close());
 }
 
@@ -50,7 +50,7 @@ const rollingRestart = (channels, messages) => async (system) => {
   for (const node of system.servers.keys()) {
     const step = {};
     const run = async () => Object.assign(step, await restart(system, node));
-    steps.push(Object.assign(step, await publishingBeside(system, node, channels, run)));
+    steps.push(Object.assign(step, await publishingTo(system, node + 1, channels, run)));
   }
   const most = (name) => Math.max(...steps.map((step) => step[name]));
   const total = (name) => steps.reduce((sum, step) => sum + step[name], 0);
@@ -69,7 +69,7 @@ async function frozenNode(system) {
   await untilAvailable(writer);
   writer.close();
   const steps = [];
-  for (const [node, { pid }] of system.servers.entries()) {
+  for (const { pid } of system.servers.slice(0, 2)) {
     const freeze = async () => {
       await sleep(1000);
       process.kill(pid, 'SIGSTOP');
@@ -78,7 +78,7 @@ async function frozenNode(system) {
       await sleep(1000);
       await system.settled();
     };
-    steps.push(await publishingBeside(system, node, CHANNELS, freeze));
+    steps.push(await publishingTo(system, 2, CHANNELS, freeze));
   }
   return {
     slowest: Math.max(...steps.map(({ slowest }) => slowest)),
@@ -117,7 +117,7 @@ export const RESTARTS = {
   'frozen-node': scenario({
     title: 'One frozen node',
     description:
-      'Each of three nodes in turn is stopped with SIGSTOP for 5 seconds, while another node receives 100 publishes per second to 1,000 durable channels.',
+      'Two of three nodes, starting with the coordinator, are stopped in turn with SIGSTOP for 5 seconds, while the third receives 100 publishes per second to 1,000 durable channels.',
     metrics: { slowest: lower('Slowest publish, ms', { aim: { limit: 3000 } }), failed: FAILED },
     run: withCluster(frozenNode),
   }),

@@ -37,6 +37,14 @@ for (const index of [0, 1, 2])
     }
   });
 
+t.test('Frozen node: a publish does not time out on a node that is slow to suspect others', async (t) => {
+  const stage = running();
+  const [other, , frozen] = stage.cluster.sites;
+  stage.turn(other, () => other.node.mesh.loopDelay(5000));
+  stage.cluster.stall(frozen, 60_000);
+  t.equal(timedPublish(stage, other).position?.offset, 2);
+});
+
 t.test('Frozen node: its death causes no further term', async (t) => {
   const stage = running();
   const [other, , frozen] = stage.cluster.sites;

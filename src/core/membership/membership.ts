@@ -245,9 +245,10 @@ export class Membership {
     if (record?.state === 'suspect') this.deps.send(nodeId, { kind: 'gossip', updates: [record] });
   }
 
-  /** Probes the member out of turn, because a request has been waiting for it. */
-  probeNow(nodeId: string): void {
+  /** Probes the member out of turn, because a request is waiting for it. Returns true if it seems to have stopped. */
+  probeNow(nodeId: string): boolean {
     this.prober.probeNow(nodeId);
+    return this.prober.isOverdue(nodeId) || this.stateOf(nodeId) === 'suspect';
   }
 
   /** Returns the state of a live member, or undefined. */

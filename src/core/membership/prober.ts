@@ -69,8 +69,8 @@ export class Prober {
   private readonly lastContact = new Map<string, number>();
   private readonly probes = new Map<number, Probe>();
   private readonly indirectProbes = new Map<number, IndirectProbe>();
-  /** Cancels the probe that `probeNow` has started, by member. */
-  private readonly extraProbes = new Map<string, Cancel>();
+  /** The probes that `probeNow` has started, by member. */
+  private readonly extraProbes = new Map<string, { readonly startedAt: number; readonly cancel: Cancel }>();
   private current: Probe | null = null;
   private seq = 0;
   private cancelTick: Cancel = () => {};
@@ -155,15 +155,22 @@ export class Prober {
       const wasStalled = clock.now() - due >= probeTimeoutMs;
       if (!wasStalled && this.deps.isOther(nodeId)) this.deps.unreached(nodeId);
     });
-    this.extraProbes.set(nodeId, () => {
+    const cancel = (): void => {
       cancelIndirect();
       cancelEnd();
       this.probes.delete(probe.seq);
-    });
+    };
+    this.extraProbes.set(nodeId, { startedAt: clock.now(), cancel });
+  }
+
+  /** Returns true if the member has not responded to `probeNow` within the probe timeout. */
+  isOverdue(nodeId: string): boolean {
+    const probe = this.extraProbes.get(nodeId);
+    return probe !== undefined && this.deps.clock.now() - probe.startedAt >= this.timings.probeTimeoutMs;
   }
 
   private endExtraProbe(nodeId: string): void {
-    this.extraProbes.get(nodeId)?.();
+    this.extraProbes.get(nodeId)?.cancel();
     this.extraProbes.delete(nodeId);
   }
 

@@ -164,11 +164,10 @@ export class DurableGroup implements ReplicationGroup {
   }
 
   probeReplicas(channel: string): boolean {
-    const { membership } = this.owner.host;
-    const others = (this.cluster.lastPlacement?.replicasOf(channel) ?? []).filter((id) => id !== this.context.selfId);
-    if (!this.cluster.view.allowsAway) return false;
-    for (const nodeId of others) membership.probeNow(nodeId);
-    return others.some((nodeId) => membership.stateOf(nodeId) === 'suspect');
+    const { view, lastPlacement } = this.cluster;
+    if (!view.allowsAway || lastPlacement === null) return false;
+    const others = lastPlacement.replicasOf(channel).filter((nodeId) => nodeId !== this.context.selfId);
+    return others.filter((nodeId) => this.owner.host.membership.probeNow(nodeId)).length > 0;
   }
 
   isLeftOut(nodeId: string): boolean {

@@ -31,7 +31,7 @@ export interface ReplicationGroup {
   refusal(channel: string): PublishRefusal | null;
   /**
    * Checks whether the channel's replicas are running, because a request has waited for `STALLED_REQUEST_MS`. Returns true
-   * if the group is about to continue without one of them. Only durable channels do that before a node is declared dead.
+   * if the group may soon continue without one of them. Only durable channels do that before a node is declared dead.
    */
   probeReplicas?(channel: string): boolean;
   /** Returns true if the group continues without a member that has stopped responding. */
