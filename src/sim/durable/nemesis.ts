@@ -179,7 +179,7 @@ export class DurableNemesis {
 
   private readonly procedures: Readonly<Record<Procedure, (then: () => void, site: DurableSite) => void>> = {
     staleDisk: (then) => this.staleDisk(then),
-    stragglers: (then) => this.stragglers(then),
+    stragglers: (then) => (this.mayMissWrites() ? this.returnWithoutReplicas(then) : this.stragglers(then)),
     lateResponses: (then) => this.lateResponses(then),
     longPartition: (then, site) => this.longPartition(site, then),
     foreignNode: (then) => this.foreignNode.visit(then),
@@ -275,6 +275,33 @@ export class DurableNemesis {
         (node) => this.workload.drain(node),
         () => {},
       );
+  }
+
+  /** The cluster must keep a majority while one node is away and two more are late. */
+  private mayMissWrites(): boolean {
+    const { nodes, restartGraceMs } = this.scenario;
+    return nodes >= 6 && restartGraceMs > 0 && this.random.chance(0.5);
+  }
+
+  /** Lets one replica of a channel miss messages while it is away, and return while the other replicas are down. */
+  private returnWithoutReplicas(then: () => void): void {
+    const { cluster, timers } = this;
+    const roster = cluster.rosters.newestSettled();
+    if (roster === null) return then();
+    const { name } = this.random.pick(this.scenario.channels);
+    const [away, ...others] = replicasIn(roster, name).map(
+      (one) => cluster.sites.find(({ nodeId }) => nodeId === one.nodeId)!,
+    );
+    cluster.crash(away, false);
+    timers.later(1500, () => this.workload.burst(name, 2));
+    timers.later(2000, () => {
+      for (const site of others) {
+        cluster.crash(site, false);
+        timers.startAfter(site, 4000);
+      }
+      timers.startAfter(away, 1);
+      timers.later(4000, then);
+    });
   }
 
   /**
