@@ -113,7 +113,7 @@ export const DURABLE_PUBLISHES = {
   'durable-channels': {
     title: 'Durable publishes to 100,000 channels',
     description:
-      'One connection publishes one 128-byte message to each of 100,000 channels in turn, with 256 in flight. The first pass creates the channels. A node keeps 32,768 channels in memory, so most publishes of the second pass read their channel from the store.',
+      'One connection publishes one 128-byte message to each of 100,000 channels in turn, with 256 in flight. The first pass creates the channels. That is more than a node keeps as objects in memory, so most publishes of the second pass load their channel from the store.',
     caveat:
       'The systems are set up as in [Durable publishes](#durable-publishes), but run one after another. Here the bare cluster stores messages by channel, as lumesh does: it reads the last offset of the channel from LevelDB, and writes that offset and the message as two records. JetStream appends all subjects of a stream to one log, and keeps its index of subjects in memory.',
     systems: [CURRENT, ONE_STREAM, MANY_STREAMS, BARE_BY_CHANNEL],

@@ -20,6 +20,7 @@ import { DURABLE_PUBLISHES } from './durable-publishes.mjs';
 import { handover } from './handover.mjs';
 import { history } from './history.mjs';
 import { httpPublish } from './http-publish.mjs';
+import { INBOXES } from './inboxes.mjs';
 import { replay, stalledReplays } from './replay.mjs';
 import { RESTARTS } from './restarts.mjs';
 import { scaleConnections } from './scale-connections.mjs';
@@ -41,6 +42,7 @@ export const SCENARIOS = {
   history,
   handover,
   ...DURABLE_PUBLISHES,
+  ...INBOXES,
   ...DURABLE,
   consumers,
   ...STORED,
