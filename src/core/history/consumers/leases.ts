@@ -3,7 +3,6 @@
  * leader has its own, so that the node can name the leases whose responses it never received.
  */
 
-import type { Position } from '../../message.js';
 import { hash128 } from '../../peers/hash128.js';
 import { formatPosition, parsePosition } from '../log/position.js';
 import type { PositionRange } from './protocol.js';
@@ -33,8 +32,8 @@ export const leaseOfAttempt = (first: number, attempt: number): number => first 
 /** Returns the ID of the first attempt of the same pull. */
 export const firstLeaseOf = (lease: number): number => lease - (lease % BLOCK);
 
-export const formatLease = (position: Position, lease: number): string =>
-  `${formatPosition(position)}.${lease.toString(36)}`;
+/** A token is the position of its message followed by this suffix. */
+export const leaseSuffixOf = (lease: number): string => `.${lease.toString(36)}`;
 
 /** Returns the messages and leases that the tokens name, or the index of the first malformed token. */
 export function parseLeases(tokens: readonly string[]): PositionRange[] | number {
@@ -54,10 +53,8 @@ export function parseLeases(tokens: readonly string[]): PositionRange[] | number
 
 /** Returns a token for each message, or its position if the range has no lease. */
 export function formatRanges(ranges: readonly PositionRange[]): string[] {
-  return ranges.flatMap(([epoch, from, to, lease]) =>
-    Array.from({ length: to - from + 1 }, (_, i) => {
-      const position = { epoch, offset: from + i };
-      return lease === undefined ? formatPosition(position) : formatLease(position, lease);
-    }),
-  );
+  return ranges.flatMap(([epoch, from, to, lease]) => {
+    const suffix = lease === undefined ? '' : leaseSuffixOf(lease);
+    return Array.from({ length: to - from + 1 }, (_, i) => formatPosition({ epoch, offset: from + i }) + suffix);
+  });
 }

@@ -1,8 +1,9 @@
 /** Performs the pulls that workers send to this node. */
 
 import type { CoreContext } from '../../context.js';
+import { formatPosition } from '../log/position.js';
 import type { ConsumerClient } from './consumer-client.js';
-import { formatLease, LeaseIds, leaseOfAttempt } from './leases.js';
+import { LeaseIds, leaseOfAttempt, leaseSuffixOf } from './leases.js';
 import type { ConsumerId, Outcome, PositionRange, PullOptions, PullOutcome } from './protocol.js';
 
 type Pulled = Extract<Outcome<'pull'>, { ok: true }>;
@@ -60,8 +61,9 @@ export class Puller {
       const finish = (isHeld: boolean): void => {
         const isWanted = isHeld && !isCancelled();
         if (!isWanted && outcome.messages.length > 0) this.giveBack(id, rangesOf(outcome, lease), lease);
+        const suffix = leaseSuffixOf(lease);
         const messages = (isWanted ? outcome.messages : []).map((message) =>
-          Object.assign(message, { channel: id.channel, lease: formatLease(message.position, lease) }),
+          Object.assign(message, { channel: id.channel, lease: formatPosition(message.position) + suffix }),
         );
         done({ ok: true, messages, gap: outcome.gap, ...(outcome.blockedBy && { blockedBy: outcome.blockedBy }) });
       };
@@ -76,8 +78,11 @@ export class Puller {
 
   /** Ends the leases of all attempts of a pull without counting them. A leader before 0.6.0 needs the ranges. */
   private giveBack(id: ConsumerId, ranges: readonly PositionRange[], lease: number): void {
-    this.client.send<'release'>(
-      { op: 'release', id, ranges, ms: 0, isUnseen: true, unseenBefore: lease + 1 },
+    const request = { op: 'release', id, ranges, ms: 0, isUnseen: true, unseenBefore: lease + 1 } as const;
+    // The request names its leases, so it needs no stamp, and many failed pulls do not fill the record with results.
+    this.client.sendAttempts<'release'>(
+      request,
+      () => request,
       () => {},
     );
   }
