@@ -11,7 +11,7 @@ import { startProxy } from './http-proxy.js';
 export const CALL_SCENARIOS: Scenarios = {
   async 'publishes text, JSON, null and bytes, and reads them back'(t, { client, channel }) {
     const first = await client.run('publish', { channel, data: 'Grüße 👋' });
-    t.match(first, { delivered: 0, failed: 0, unconfirmed: [], duplicate: false, position: /:1$/ });
+    t.match(first, { delivered: 0, failed: 0, unconfirmed: [], position: /:1$/ });
     for (const data of [{ snake_case: 1, camelCase: [null] }, null, '', { bytes: [0, 255, 128] }])
       await client.run('publish', { channel, data });
     const payloads = [

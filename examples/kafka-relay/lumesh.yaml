@@ -1,0 +1,11 @@
+storage:
+  directory: ./data
+  bootstrap: 1 # Use 3 for a cluster.
+
+# A message's idempotency key is remembered for as long as the message is in the history. Retain more than a relay
+# could ever read again.
+history:
+  - channels: ["order:*"]
+    size: 10000
+    ttlSeconds: 604800
+    durable: true
