@@ -5,6 +5,7 @@
 
 import type { Frame } from '../../core/frames/index.js';
 import type { StoreBatch } from '../../core/history/durable/model/store.js';
+import type { HistoryRule } from '../../core/mesh-options.js';
 import { InvariantError } from '../../errors.js';
 import type { Violation } from '../oracle/delivery-model.js';
 import type { SafetyRule } from '../safety-rules.js';
@@ -23,7 +24,7 @@ import { DurableCluster, type DurableSite } from './durable-cluster.js';
 import { LogModel, type Publication } from './log-model.js';
 import { DurableNemesis } from './nemesis.js';
 import { RevertedDisk } from './reverted-disk.js';
-import type { DurableScenario } from './scenario.js';
+import type { DurableChannel, DurableScenario } from './scenario.js';
 import { StreamWorkload } from './stream-workload.js';
 import { DurableWorkload } from './workload.js';
 
@@ -107,16 +108,7 @@ export class DurableSimulation {
       zones: { names: zones, olderShare: 0 },
       network: new Network(time, new SeededRandom(seed, 'network'), latency, LANE_BATCHES),
       names: new NameService(time, new SeededRandom(seed, 'names'), false),
-      history: [
-        ...channels.map(({ name, size, ttlMs, whenFull }) => ({
-          channels: [name],
-          size,
-          ttlMs,
-          durable: true,
-          ...(whenFull && { whenFull }),
-        })),
-        ...(this.scenario.hasConsumers ? [DEAD_LETTER_RULE] : []),
-      ],
+      history: [...rulesOf(channels), ...(this.scenario.hasConsumers ? [DEAD_LETTER_RULE] : [])],
       hooks: false,
       events: {
         delivered: (_node, message, subscribers) => this.workload.deliver(message, subscribers),
@@ -338,6 +330,17 @@ export class DurableSimulation {
     if (isResumed) checkDisks(cluster, workload, model);
     return this.violations.length === 0;
   }
+}
+
+/** Channels with equal settings share a rule, because nodes compare all rules whenever a session changes. */
+function rulesOf(channels: readonly DurableChannel[]): HistoryRule[] {
+  const rules = new Map<string, HistoryRule>();
+  for (const { name, size, ttlMs, whenFull } of channels) {
+    const key = `${size} ${ttlMs} ${whenFull}`;
+    const names = [...(rules.get(key)?.channels ?? []), name];
+    rules.set(key, { channels: names, size, ttlMs, durable: true, ...(whenFull && { whenFull }) });
+  }
+  return [...rules.values()];
 }
 
 /** Replaces the entries of a frame with their number, for the trace. */
