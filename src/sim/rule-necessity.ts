@@ -110,11 +110,11 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'durable-downtime-once': 3,
   'durable-confirm-reads': 35,
   'durable-ready-after-copy': 6,
-  'durable-own-running-time': 17,
+  'durable-own-running-time': 19,
   'durable-check-after-cut': 3,
   'durable-dead-letter-epoch': 22,
   'durable-when-full': 7,
-  'durable-request-once': 24,
+  'durable-request-once': 46,
 };
 
 /** The invariant that each rule protects. A seed proves the rule only if this invariant is the first to be violated. */
