@@ -7,6 +7,7 @@ import { CommandError, EXIT, startFailure } from './exit.js';
 import { exitSoon } from './force-exit.js';
 import { allowYoungGenerationGrowth, limitHeapGrowth } from './gc-tuning.js';
 import { restartWithFittingHeap } from './heap-limit.js';
+import { optimizeEarlier } from './jit-tuning.js';
 import { maintainReadyFile } from './ready-file.js';
 import { onHangup, onSignals, requestShutdown } from './signals.js';
 import { checkDataDirectory, storageFlags } from './supervisor/data-directories.js';
@@ -45,6 +46,7 @@ export async function start(options: StartOptions): Promise<void> {
     });
     siblings?.reportLoading(false);
     allowYoungGenerationGrowth();
+    optimizeEarlier();
     if (loaded.config.storage.directory !== '') limitHeapGrowth();
     if (loaded.file === undefined)
       node.log.info(
