@@ -14,7 +14,10 @@ const PER_CLIENT = { maxBackpressureBytes: 30_000_000 };
 
 /** A node that admits everyone. */
 export const OPEN = {
-  servers: [...SERVERS, { ...streamListener, anonymous: true, read: ['*'], write: ['*'] }].map((server) => ({
+  servers: [
+    ...SERVERS,
+    { ...streamListener, longPollSeconds: 300, sseSeconds: 0, anonymous: true, read: ['*'], write: ['*'] },
+  ].map((server) => ({
     ...server,
     ...PER_CLIENT,
   })),
