@@ -26,7 +26,8 @@ export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   '483ef0e8f9391523', // access.lua, 0.4.0
   '59ded0ead81acd7c', // entry.websocket.lua, 0.5.0
   '5c683fb4d40150ea', // entry.websocket.lua
-  '32109434f8eac75e', // access.lua
+  '32109434f8eac75e', // access.lua, 0.5.0
+  '803094d1c8228380', // access.lua
   'fbcb70cfab2083b5', // rate.lua
 ]);
 
