@@ -341,7 +341,9 @@ export class Leadership {
    * leader accepted after its replacement would look like a diverged log.
    */
   private stepDown(stream: Stream, leaderState: LeaderState): void {
-    invariant(stream.lastOffset >= leaderState.committed, 'a leader never drops a committed entry');
+    // Expiry and eviction delete the whole log before its leader steps down.
+    const isDeleted = stream.epochHistory.length === 0;
+    invariant(isDeleted || stream.lastOffset >= leaderState.committed, 'a leader never drops a committed entry');
     stream.leaderState = null;
     this.leading--;
     this.group.leader.refuse(leaderState);
