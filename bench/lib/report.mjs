@@ -123,7 +123,7 @@ function renderReadme({ environment }, rows) {
     });
   const source = `These are medians from one machine with ${environment.cores} cores. A system is ahead only if it is better in every round.`;
   return [
-    `${source} ${summary(rows)}${largestLoss ? ' The table includes the largest loss.' : ''}`,
+    `${source} ${summary(rows)}${largestLoss ? " The table includes lumesh's worst result." : ''}`,
     table(['Scenario', ...README_SYSTEMS, 'Against the best other'], cells),
   ].join('\n\n');
 }

@@ -56,7 +56,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     /^(engine|broker|presence_manager|controller)\./,
     'lumesh nodes connect to each other; set cluster.seeds and cluster.secret',
   ],
-  [/^admin\./, 'the console is on the API port and uses access.users'],
+  [/^admin\./, 'lumesh has no admin settings; open its console on the API port, and define logins in access.users'],
   [/^consumers\./, 'there are no asynchronous consumers; publish through the API'],
   [/^websocket\.compression_level$/, 'the compression level is fixed'],
   [/decompressed_message_size_limit$/, 'servers.0.maxPayloadBytes limits the decompressed size'],

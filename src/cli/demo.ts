@@ -58,7 +58,7 @@ export async function demo(nodes: number, print: Print, file?: string): Promise<
   const failed = await processes.ended;
   keys.close();
   process.stdin.pause();
-  if (failed !== null) throw new CommandError(EXIT.refused, `a node exited with ${failed}`);
+  if (failed !== null) throw new CommandError(EXIT.refused, `a node exited with ${failed}; its log is above`);
 }
 
 /** The demo's node processes. The user can restart a node that has exited. */

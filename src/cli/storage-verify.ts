@@ -54,7 +54,11 @@ function describe({ directory, damage, summary, wasLocked, damagedStores, setAsi
     );
   for (const path of damagedStores) rows.push(['Earlier damage', path]);
   for (const path of setAsideFiles) rows.push(['Set aside', path]);
-  if (!wasLocked) rows.push(['Warning', 'the directory is read-only, so a running node could not be ruled out']);
+  if (!wasLocked)
+    rows.push([
+      'Warning',
+      'the directory is read-only and cannot be locked; if a node is using it, stop the node and verify again',
+    ]);
   const title = damage === null ? `${directory} is intact` : `${directory} is damaged: ${damage}`;
   return [title, ...rows.map(([name, value]) => `  ${name.padEnd(16)}${value}`)].join('\n');
 }

@@ -198,7 +198,10 @@ export class TestCase {
 
   private async createClient({ node, listener, ...options }: z.output<typeof CONNECT>): Promise<TestClient> {
     const address = this.node(node).addresses.clients[listener - 1];
-    if (address === undefined) throw new Error(`listener ${listener} is not open; 1 is the first entry of servers`);
+    if (address === undefined)
+      throw new Error(
+        `listener ${listener} is not open; set "listener" to the number of an entry in servers, counting from 1`,
+      );
     const port = Number(address.split(':').at(-1));
     const server = this.cluster.config.servers[listener - 1];
     const onChange = () => this.wake();

@@ -28,7 +28,7 @@ export class Commands {
   ) {}
 
   subscribe(client: Client, id: number, request: SubscribeRequest): void {
-    if (request.channel === '') return client.refuse('subscribe without a channel');
+    if (request.channel === '') return client.refuse('the subscribe command has no "channel"');
     const problem = subscribeProblem(client, request);
     if (problem !== null) return client.fail(id, problem);
     const release = client.occupy(request.channel);
@@ -61,13 +61,13 @@ export class Commands {
   }
 
   unsubscribe(client: Client, id: number, { channel }: Requests['unsubscribe']): void {
-    if (channel === '') return client.refuse('unsubscribe without a channel');
+    if (channel === '') return client.refuse('the unsubscribe command has no "channel"');
     this.subscriptions.leave(client, channel);
     client.reply(id, 'unsubscribe', {});
   }
 
   publish(client: Client, id: number, { channel, data, type }: Requests['publish']): void {
-    if (channel === '') return client.refuse('publish without a channel');
+    if (channel === '') return client.refuse('the publish command has no "channel"');
     const problem =
       type !== 0 ? ERRORS.notAvailable : data === null ? badRequest('data is required') : channelError(channel);
     if (problem !== null || data === null) return client.fail(id, problem ?? ERRORS.badRequest);
@@ -136,7 +136,7 @@ export class Commands {
     request: Request,
     read: (mesh: Mesh, request: Request, done: (error: ErrorCode | null, result: Fields) => void) => void,
   ): void {
-    if (request.channel === '') return client.refuse(`${method} without a channel`);
+    if (request.channel === '') return client.refuse(`the ${method} command has no "channel"`);
     const release = client.hold();
     const done = (error: ErrorCode | null, result: Fields): void => {
       if (error !== null) client.fail(id, error);

@@ -29,7 +29,7 @@ export class RefreshHandler {
   }
 
   subscription(client: Client, id: number, { channel, token }: Requests['sub_refresh']): void {
-    if (channel === '' || token === '') return client.refuse('sub_refresh without a channel or token');
+    if (channel === '' || token === '') return client.refuse('the sub_refresh command needs "channel" and "token"');
     if (!this.context.tokens.verifiesSubscriptions) return client.fail(id, ERRORS.notAvailable);
     const subscription = client.subscriptions.get(channel);
     if (subscription === undefined) return client.fail(id, ERRORS.permissionDenied);

@@ -94,7 +94,11 @@ export class GrpcFrameDecoder {
     } catch (error) {
       const { code = '' } = error as NodeJS.ErrnoException;
       if (code === 'ERR_BUFFER_TOO_LARGE') throw this.tooLarge();
-      throw code.startsWith('Z_') ? invalid(`cannot decompress the message as ${this.encoding}`) : error;
+      throw code.startsWith('Z_')
+        ? invalid(
+            `cannot decompress the message: it is not valid ${this.encoding} data; check the client's grpc-encoding`,
+          )
+        : error;
     }
   }
 

@@ -217,7 +217,7 @@ async function instantiateLua(
   budget: { readonly bytes: number },
 ): Promise<WebAssembly.Instance> {
   const absent = (name: string) => () => {
-    throw new Error(`the Lua build called the unavailable import ${name}`);
+    throw new Error(`the Lua runtime called ${name}, which lumesh does not provide; please report this bug`);
   };
   const imports: Record<string, Record<string, unknown>> = {};
   for (const { module: from, name } of WebAssembly.Module.imports(module)) {

@@ -28,7 +28,7 @@ const MALFORMED_COMMANDS: readonly (readonly [what: string, line: string, reason
   ['an id that is not a number', '{"id":"2","subscribe":{"channel":"a"}}', /id must be a number/],
   ['an id over 32 bits', '{"id":4294967296,"subscribe":{"channel":"a"}}', /id must be a number/],
   ['no id', '{"subscribe":{"channel":"a"}}', /subscribe without an id/],
-  ['no channel', '{"id":2,"subscribe":{}}', /without a channel/],
+  ['no channel', '{"id":2,"subscribe":{}}', /subscribe command has no/],
   ['a channel that is a number', '{"id":2,"subscribe":{"channel":7}}', /subscribe.channel must be a string/],
   ['a second connect', '{"id":2,"connect":{}}', /already connected/],
   [

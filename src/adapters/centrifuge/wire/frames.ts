@@ -132,7 +132,7 @@ export function checkRequest(method: Method, raw: Readonly<Record<string, unknow
   for (const name of KEYED_FIELDS[method] ?? []) {
     const value = raw[name];
     if (Array.isArray(value) ? value.length > 0 : value)
-      throw new Malformed(`${method}.${name} is valid only for map and shared-poll subscriptions`);
+      throw new Malformed(`${method}.${name} is for map and shared-poll subscriptions, which lumesh does not support`);
   }
 }
 

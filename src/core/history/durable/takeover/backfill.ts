@@ -110,7 +110,7 @@ export class Backfill {
       if (!entries?.length && range.from >= job.replica.firstOffset)
         return this.term.deps.failed(
           this.term.context.selfId,
-          `a replica of ${job.replica.name} lacks messages that it reported to have`,
+          `cannot copy the channel ${job.replica.name}: another node did not return the messages that it reported; check the nodes' logs for storage errors`,
         );
       this.fill(job, range.from, entries ?? [], () => {
         copied();

@@ -104,7 +104,7 @@ export class Takeover {
       if (!page?.length)
         return term.deps.failed(
           term.context.selfId,
-          `a replica of ${replica.name} lacks messages that it reported to have`,
+          `cannot copy the channel ${replica.name}: another node did not return the messages that it reported; check the nodes' logs for storage errors`,
         );
       for (const entry of page) loaded.push(entry);
       this.loadRest(replica, sources, from + page.length, to, loaded, done);
