@@ -17,7 +17,7 @@ const SLOW = [
   /^test\/cli\/(command-line|demo|init|secrets|signals|storage-commands|workers)\./,
   /^test\/adapters\/(pusher\/failover|redis\/socketio)\./,
   /^test\/conformance\/adapters\/budgets\./,
-  /^test\/clients\/node\./,
+  /^test\/(clients\/node|node\/inboxes)\./,
   /^test\/sim\/(durable-restarts|history|history-rules|late-reads)\./,
 ];
 

@@ -32,6 +32,8 @@ const FAILURE_METRICS = [
   'presence_recalls_total',
   'presence_untold_total',
   'budget_bytes',
+  'internal_errors_total',
+  'restart_needed',
 ];
 
 /** Metrics of features that this workload does not use. The tests of those features read them. */
@@ -100,6 +102,8 @@ t.test('Metrics: every metric is exported and increases with the activity that i
   clients[1].close();
   let missing: string[] = [];
   const isWhole = async () => {
+    // Leases expire when their channels are idle.
+    for (const node of nodes) for (const c of CHANNELS) await post(node, '/v1/mesh/publish', { c, d: 'x' });
     const found = await sums(nodes);
     const expected = Object.keys(METRICS).filter(
       (name) => !FAILURE_METRICS.includes(name) && !FEATURE_METRICS.test(name),

@@ -67,7 +67,7 @@ t.test('Shared subscriptions: all tabs receive every message, and an acknowledge
   t.match(await exclusive.next(), { reason: 'replaced' });
   await library.consumers.delete(channel, 'laptop', { user: 'ann' });
   for (const one of later) t.match(await one.next(), { reason: 'deleted' });
-  t.match(await exclusive.client.request({ op: 'subscribe', channel, shared: true }), { error: /requires consumer/ });
+  t.match(await exclusive.client.request({ op: 'subscribe', channel, shared: true }), { error: /applies only to a named consumer/ });
 });
 
 t.test('A backlog appears once if a WebSocket client acknowledges each message', async (t) => {

@@ -33,7 +33,7 @@ t.test('conn:subscribe: accepts a position and returns the recovery result', asy
     'the position includes messages that arrived before the script resumed',
   );
   t.match(subscribe('{ since = "nonsense" }'), /since: a position must be a string/);
-  t.match(subscribe('"room.2", { since = "a-1:8" }'), /"since" is a position in one channel/);
+  t.match(subscribe('"room.2", { since = "a-1:8" }'), /is a position in one channel, but the request names 2/);
   t.match(subscribe('{ since = {} }'), /error: .*since must be a string, not table/);
   t.match(subscribe('{ positions = 1 }'), /error: .*positions must be true or false, not number/);
 });
