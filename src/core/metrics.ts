@@ -34,7 +34,7 @@ export const METRICS = {
   deliveries_total: { type: 'counter', help: 'Messages delivered to local subscribers.' },
   drops_total: { type: 'counter', help: 'Dropped messages, requests and connections, by reason.', label: 'reason' },
   internal_errors_total: { type: 'counter', help: 'Unexpected exceptions, each of which is a bug in lumesh.' },
-  restart_needed: { type: 'gauge', help: '1 if the node keeps running after an uncaught exception, and 0 otherwise.' },
+  restart_needed: { type: 'gauge', help: 'Whether the node keeps running after an uncaught exception (1) or not (0).' },
   tokens_rejected_total: { type: 'counter', help: 'Client tokens that were rejected, by reason.', label: 'reason' },
   refusals_total: {
     type: 'counter',

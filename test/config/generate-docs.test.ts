@@ -11,9 +11,11 @@ t.test('Configuration reference: matches the schema (regenerate it with npm run 
 /** These durations are compared with the clock and never passed to a timer. A delay that is derived from one is capped. */
 const FOR_NO_TIMER = [
   'clients.revocations.ttlSeconds',
+  'servers.0.idleCloseSeconds',
   'history.0.ttlSeconds',
   'historyMetaTtlSeconds',
   'streams.defaultTtlSeconds',
+  'streams.maxClientTtlSeconds',
   'consumers.idleSeconds',
 ];
 

@@ -56,7 +56,7 @@ t.test('Helm: a rollback replaces every pod and keeps the volumes', OPTIONS, asy
 });
 
 t.test('Helm: a rollback to an earlier storage format replaces one pod per step', OPTIONS, async (t) => {
-  const [, values] = /^```yaml\n(# downgrade\.yaml.*?)^```/ms.exec(project.read('docs/deployment.md'))!;
+  const [, values] = /^```yaml helm\n(# downgrade\.yaml.*?)^```/ms.exec(project.read('docs/deployment.md'))!;
   await sh(`cat > downgrade.yaml <<'END'\n${values}END`);
   const [prepare, step] = documented('Roll back to an earlier storage format');
   await sh(prepare);

@@ -360,7 +360,7 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
   'User ID': 'core/presence/local-presence',
   'Presence `info`': 'adapters/centrifuge/presence-info core/presence/local-presence',
   'WebSocket close reason': 'node/unusual-strings',
-  'JSON nesting in `conn.call` arguments': 'api/http/http',
+  'JSON nesting in context values that the API sets': 'api/http/http',
   'Presence list': 'core/presence/reconciler',
   'Client ID': 'core/client-id',
   Connections: 'limits/documented',

@@ -33,7 +33,7 @@ t.test('Backup: holds the store as of one batch, while writes and sweeps continu
   );
   t.match(summary, { channels: totals.channels, messages: totals.entries });
   t.ok(percents.length > 2 && percents[0] < 50 && percents.at(-1)! > 90, percents.join());
-  t.match(await verifyStore(target), { damage: null, summary: { format: 2, diskId: NODE_RECORD.diskId } });
+  t.match(await verifyStore(target), { damage: null, summary: { format: 3, diskId: NODE_RECORD.diskId } });
   t.strictSame(await reopen(target), { wasDamaged: false, channels: contents });
 });
 

@@ -116,7 +116,8 @@ async function fillWithoutHardLinks(): Promise<object> {
   const store = await open(disk, lines);
   const empty = new Model();
   while (!store.isNearlyFull) await empty.append(store, [large]);
-  const isNearlyFullInTime = store.failure === null && empty.totals.entries <= 18;
+  // The store takes about 17 messages, depending on when it measures the disk. Without room for the copy it would take 26.
+  const isNearlyFullInTime = store.failure === null && empty.totals.entries <= 22;
   while (store.failure === null) {
     expectedEntries = empty.totals.entries;
     await Promise.race([empty.append(store, [large]), store.failed]);
