@@ -174,8 +174,9 @@ t.test('Dockerfile: copies every run-time file of the package', async (t) => {
 t.test('Dependencies: every production dependency has a permissive license', async (t) => {
   const { packages } = JSON.parse(readFileSync(new URL('../../package-lock.json', import.meta.url), 'utf8'));
   // The optional packages are the platform binaries of uWebSockets.js, which share its license.
-  const all = Object.entries<{ dev?: true; optional?: true; license?: string }>(packages);
-  const shipped = all.filter(([, { dev, optional }]) => !dev && !optional);
+  const all = Object.entries<{ dev?: true; optional?: true; link?: true; license?: string }>(packages);
+  // A link has no flags of its own, and its target is listed too.
+  const shipped = all.filter(([, { dev, optional, link }]) => !dev && !optional && !link);
   t.ok(shipped.length > 50);
   for (const [path, { license }] of shipped) {
     // These packages have no SPDX identifier in package.json, so the identifier comes from their license text.

@@ -17,13 +17,13 @@ const STARTUP_SECONDS = 60;
 /** Returns the banner that lists the current problems, or reports that all nodes are healthy. */
 export function currentProblems(links, storage, pools) {
   const unhealthy = mesh.living.filter((node) => toneOf(node) !== 'good');
-  const died = mesh.gone.filter(({ state, gone }) => state === 'dead' && gone.seconds * 1000 < RECENT_MS);
+  const died = mesh.gone.filter(({ state, gone }) => state === 'dead' && gone.ageSeconds * 1000 < RECENT_MS);
   const copying = storage.filter(({ state }) => state === 'transferring');
   const lines = [
     ...unhealthy.map(
-      (node) => `${node.nodeId} is ${stateOf(node)}${node.reasons?.length ? `: ${node.reasons.join(', ')}` : ''}.`,
+      (node) => `${node.node} is ${stateOf(node)}${node.reasons?.length ? `: ${node.reasons.join(', ')}` : ''}.`,
     ),
-    ...died.map(({ nodeId, gone }) => `${nodeId} died ${age(gone.seconds)} ago: ${gone.why}.`),
+    ...died.map(({ node, gone }) => `${node} died ${age(gone.ageSeconds)} ago: ${gone.reason}.`),
     ...storageProblems(storage),
     ...(copying.length > 0 ? ['Durable channels are being copied, so some may have fewer copies than usual.'] : []),
     ...poolProblems(pools),
@@ -62,7 +62,7 @@ export function pastProblems(events) {
 
 /** Describes each member that failed and is back. Its current state no longer shows the failure. */
 function crashes(events) {
-  return mesh.living.flatMap(({ nodeId }) => {
+  return mesh.living.flatMap(({ node: nodeId }) => {
     const failures = events.filter(({ event, fields }) => CRASH_EVENTS.includes(event) && fields.member === nodeId);
     if (failures.length === 0) return [];
     const [{ at, event, fields }] = failures;
@@ -84,6 +84,6 @@ function warnings(events) {
 }
 
 function isStartupWait({ at, event, nodes }) {
-  const uptime = mesh.living.find(({ nodeId }) => nodeId === nodes[0])?.figures?.seconds;
+  const uptime = mesh.living.find(({ node }) => node === nodes[0])?.stats?.uptimeSeconds;
   return event === 'storage_waiting' && uptime - (Date.now() - Date.parse(at)) / 1000 < STARTUP_SECONDS;
 }
