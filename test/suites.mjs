@@ -10,15 +10,18 @@ const EXTERNAL = [
   /^test\/(bench|gateway\/sse\/readers|library\/packed|net\/documented-proxies|processes\/streamed-response)\./,
 ];
 
-/** These tests take long, because they start many processes, wait for failure detection or run many seeds. */
+/** These tests take long, because they start many processes, wait for timeouts, or try many seeds or inputs. */
 const SLOW = [
   // `npm test` keeps one test that kills a node of a real cluster.
   /^test\/processes\/(?!recovery\.)/,
-  /^test\/cli\/(command-line|demo|init|secrets|signals|storage-commands|workers)\./,
-  /^test\/adapters\/(pusher\/failover|redis\/socketio)\./,
+  /^test\/cli\/(command-line|config-commands|demo|init|secrets|signals|storage-commands|workers)\./,
+  /^test\/adapters\/(centrifuge\/closing|durable-streams\/quotas|pusher\/(failover|sdks)|redis\/socketio)\./,
+  /^test\/api\/(fuzz|grpc\/server|openapi\/(lint|openapi|version-2))\./,
+  /^test\/(conformance\/adapters\/replay|gateway\/websocket\/listener|runtime\/file-descriptors|testing\/runner)\./,
+  /^test\/storage\/(commands|conversion|damage)\./,
   /^test\/conformance\/adapters\/budgets\./,
   /^test\/(clients\/node|node\/inboxes)\./,
-  /^test\/sim\/(durable-restarts|history|history-rules|late-reads)\./,
+  /^test\/sim\/(durable-restarts|history|history-rules|late-reads|patterns|seeds)\./,
 ];
 
 /** Returns `external`, `slow` or `main`. */

@@ -14,7 +14,10 @@ import { openWith, TOKEN_SECRET, tokenOf } from './tokens.js';
 
 const BACKLOG = 20_000;
 const directory = mkdtempSync(join(tmpdir(), 'lumesh-inboxes-'));
+// The clients share the nodes' event loop and block it during a backlog, so the nodes need the longest timeouts.
+const cluster = { profile: 'wan' };
 const settings = {
+  cluster,
   history: [
     { channels: ['jobs*'], size: 2, ttlSeconds: 3600, durable: true, whenFull: 'refuse' },
     { channels: ['*'], size: BACKLOG, ttlSeconds: 3600, durable: true },
@@ -23,7 +26,7 @@ const settings = {
   servers: [{ port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua` }, shipped()],
 };
 const leader = await startNode('node-1', { ...settings, storage: { directory, bootstrap: 1 } });
-const other = await startNode('node-2', { ...settings, cluster: { seeds: [leader.addresses.peers] } });
+const other = await startNode('node-2', { ...settings, cluster: { ...cluster, seeds: [leader.addresses.peers] } });
 const library = createHandle(other, 1_000_000);
 t.teardown(async () => {
   await other.close();
@@ -67,7 +70,9 @@ t.test('Shared subscriptions: all tabs receive every message, and an acknowledge
   t.match(await exclusive.next(), { reason: 'replaced' });
   await library.consumers.delete(channel, 'laptop', { user: 'ann' });
   for (const one of later) t.match(await one.next(), { reason: 'deleted' });
-  t.match(await exclusive.client.request({ op: 'subscribe', channel, shared: true }), { error: /applies only to a named consumer/ });
+  t.match(await exclusive.client.request({ op: 'subscribe', channel, shared: true }), {
+    error: /applies only to a named consumer/,
+  });
 });
 
 t.test('A backlog appears once if a WebSocket client acknowledges each message', async (t) => {
