@@ -191,13 +191,20 @@ export const LOADS: Readonly<Record<string, (target: Target) => Promise<unknown>
   async 'large streams whose readers never read'(target) {
     const address = target.addresses.clients[5];
     const [name] = target.names(1, 0, 'large.');
-    const write = { headers: { 'content-type': 'text/plain' }, body: 'x'.repeat(2_000_000) };
-    for (const method of ['PUT', ...times(7, () => 'POST')])
-      ok((await fetch(`http://${address}/v1/stream/${name}`, { method, ...write })).ok);
-    const read = (live: string) =>
-      target.tcp(address, `GET /v1/stream/${name}?offset=-1${live} HTTP/1.1\r\nHost: x\r\n\r\n`);
+    const write = async (method: string): Promise<string> => {
+      const request = { method, headers: { 'content-type': 'text/plain' }, body: 'x'.repeat(16_000) };
+      const response = await fetch(`http://${address}/v1/stream/${name}`, request);
+      ok(response.ok);
+      return response.headers.get('stream-next-offset')!;
+    };
+    await write('PUT');
+    const offsets: string[] = [];
+    for (let i = 0; i < 12; i++) offsets.push(...(await Promise.all(times(60, () => write('POST')))));
+    // Readers of the same page share its memory, so each one starts at another offset.
+    const read = (offset: string, live: string) =>
+      target.tcp(address, `GET /v1/stream/${name}?offset=${offset}${live} HTTP/1.1\r\nHost: x\r\n\r\n`);
     await target.expectDrop('waiting_bytes', () =>
-      Promise.all(times(60, (i) => read(i % 10 > 1 ? '&live=sse' : ['', '&live=long-poll'][i % 10]))),
+      Promise.all(times(60, (i) => read(offsets[i], i % 10 > 1 ? '&live=sse' : ['', '&live=long-poll'][i % 10]))),
     );
   },
   async 'subscribes and unsubscribes with unused names'(target) {
