@@ -16,7 +16,7 @@ export interface ListenerAccess {
   readonly server: ServerConfig;
   readonly address: string;
   readonly access: AccessMode;
-  /** True if the script is not one of the bundled ones, so that it may have checks of its own. */
+  /** True if the script is not one of the bundled ones, so that it may have its own checks. */
   readonly isCustom: boolean;
   /** The patterns of the `subscribe` rule, or null without a rule. */
   readonly rule: readonly string[] | null;

@@ -175,7 +175,7 @@ t.test('Dependencies: every production dependency has a permissive license', asy
   const { packages } = JSON.parse(readFileSync(new URL('../../package-lock.json', import.meta.url), 'utf8'));
   // The optional packages are the platform binaries of uWebSockets.js, which share its license.
   const all = Object.entries<{ dev?: true; optional?: true; link?: true; license?: string }>(packages);
-  // A link has no flags of its own, and its target is listed too.
+  // A link has no `dev` flag, and its target is listed separately.
   const shipped = all.filter(([, { dev, optional, link }]) => !dev && !optional && !link);
   t.ok(shipped.length > 50);
   for (const [path, { license }] of shipped) {

@@ -88,7 +88,7 @@ export class Guide {
     }
     t.teardown(async () => {
       await this.browser?.close();
-      // Each node of a demo has a process group of its own.
+      // Each node of a demo has its own process group.
       const groups = this.processes.flatMap(({ child }) => [child.pid!, ...childrenOf(child)]);
       for (const group of groups) trySignal(-group, 'SIGKILL');
       await Promise.all(this.processes.map(({ ended }) => ended));

@@ -6,7 +6,7 @@ import { METHODS, type Method } from '../methods/table.js';
 import { jsonContent, preamble, SECURITY_SCHEMES } from './common.js';
 import { fromZod, mapSchemas, type Schema, withoutLinks } from './json-schema.js';
 
-/** The statuses that have no error of their own. */
+/** The statuses that no named error uses. */
 const PROTOCOL_ERRORS = { 421: 'The Host header is not allowed (`api.hosts`).' };
 
 /** Collects the schemas that have a title as components, so that generated clients have one type for each. */

@@ -45,7 +45,7 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
 
   constructor(
     private readonly channels: LedChannels,
-    /** Returns true if all members know streams. */
+    /** Returns true if every member supports streams. */
     private readonly isSupported: () => boolean,
   ) {
     this.lifetime = new Lifetime(channels);
@@ -166,7 +166,7 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
     const isOneTooMany = action.producer !== null && latest === undefined && producers.isFull;
     if (outcome !== null) {
       if (outcome === 'unchanged') this.lifetime.touch(channel, state);
-      // A producer that can never be admitted must not be told to send its earlier writes again.
+      // A producer that can never be admitted must get a final error, not a request to repeat its earlier writes.
       if (outcome !== 'producer_gap' || !isOneTooMany)
         return { outcome, tail: channel.positionAt(state.tail), closed: state.closed, producer: latest };
     }

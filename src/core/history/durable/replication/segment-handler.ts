@@ -75,7 +75,7 @@ export class SegmentHandler {
     // A leader that has lost its own replica must not erase the others on the assumption that they are equal.
     if (isIncremental && replica.lastOffset !== segment.expectedLast) return false;
     if (kept >= firstOffset && (replica.firstOffset > firstOffset || replica.lastOffset < kept)) return false;
-    // A replica that keeps nothing is copied anew, and a leader of an older release saves no entries.
+    // A replica that keeps nothing gets a new copy, and a leader of an older release saves no entries.
     const mayDrop = this.setAside.delete(replica.name) || kept === 0 || !isIncremental;
     invariant(mayDrop || kept >= replica.committed, 'a replica never drops a committed entry');
     replica.replace(number, segment, kept);

@@ -19,7 +19,7 @@ export class Absences {
     return [...this.deadlines].flatMap(([diskId, deadline]) => (deadline <= this.clock.now() ? diskId : []));
   }
 
-  /** A node that has restarted starts the periods anew, but the others keep counting. */
+  /** A node that has restarted starts the periods again, but the others keep counting. */
   rosterAccepted({ members }: Roster): void {
     const deadline = this.clock.now() + this.graceMs;
     this.members = members.filter(isAway);
