@@ -34,7 +34,7 @@ const rule = z.strictObject({
     doc: 'Write each message to disk on all its replicas before it is delivered and acknowledged, so that it survives a restart of the whole cluster. Requires nodes with `storage.directory`.',
   }),
   whenFull: z.enum(['drop', 'refuse']).default('drop').meta({
-    doc: 'What a publish does when a channel has `size` messages. `drop` removes the oldest message. `refuse` fails with a retryable error instead while a backend consumer has not acknowledged that message, and requires a durable rule.',
+    doc: 'Action when a publish finds `size` messages in the channel. `drop` removes the oldest message. `refuse` fails with a retryable error instead while a backend consumer has not acknowledged that message, and requires a durable rule.',
   }),
 });
 
