@@ -57,9 +57,12 @@ t.test('Install: the TypeScript client works from the tarball of npm pack', asyn
   ]);
 });
 
-t.test('Install: the TypeScript client works from a git URL with pnpm', { skip: missing(PNPM, '--version') }, (t) =>
-  worksInTypeScript(t, [PNPM, 'add', '--allow-build=lumesh-client', `${gitUrl}#path:/clients/typescript`]),
-);
+const skipPnpm = missing(PNPM, '--version');
+
+t.test('Install: the TypeScript client works from a git URL with pnpm', { skip: skipPnpm }, async (t) => {
+  const source = `${gitUrl}#${await run(clone, 'git', 'rev-parse', 'HEAD')}&path:/clients/typescript`;
+  await worksInTypeScript(t, [PNPM, 'add', `--allow-build=lumesh-client@${source}`, source]);
+});
 
 const skip = missing('python3', '-c', 'import ensurepip');
 
