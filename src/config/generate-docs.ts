@@ -1,5 +1,6 @@
 /** Generates docs/reference/configuration.md from the schema. A test checks that the committed file is current. */
 
+import { SECRET_FILE } from './fields.js';
 import { type Setting, settings } from './introspection.js';
 import { documentedPath } from './renamed.js';
 
@@ -24,41 +25,63 @@ servers:
 - Durations may have a unit (\`10s\`, \`5m\`, \`1h\`), and so may sizes (\`64MB\`, \`2MiB\`; both are powers of 1024).
 - A variable's name is the setting's path in upper case, such as \`LUMESH_CLUSTER_SEEDS=a:6788,b:6788\` or \`LUMESH_DRAIN_SECONDS=5\`. An empty
   variable counts as unset, unless that would leave \`clients.token\` without a key. An index selects a list item, or an item of the default list: \`LUMESH_SERVERS_0_PORT=7000\`.
-- If \`servers\` is not set, the node opens two listeners: WebSocket on port 6790 and Centrifugo on port 6791 ([Centrifugo compatibility](../compatibility/centrifugo.md)).
+- If \`servers\` is not set, the node opens two listeners: WebSocket on port 6790 and Centrifugo on port 6791.
 - A flag sets one setting by its path: \`--set cluster.seeds=a:6788,b:6788 --set servers.0.port=7000\`.
-- \`lumesh config print\` shows every setting with its value and source, as YAML that you can use as a starting point. \`lumesh config check FILE\` checks the settings and loads the scripts.
+- [\`lumesh config print\`](cli.md#config-print) shows the effective settings, and [\`lumesh config check\`](cli.md#config-check) validates them.
 - If any settings are unknown, invalid or in conflict, the node lists all errors and exits with code 2 without starting.
-- Every secret can be read from a file with the matching \`…File\` setting, or with \`valueFile\` for a listener option. If different sources set both forms, the source with the higher precedence wins. Secrets are never printed or logged.
-- Settings marked *live* are reloaded on SIGHUP or when the file changes. If the new file is invalid, the node logs the errors and keeps its current settings.
+- A setting that is listed with a second name ending in \`File\` can be read from a file, whose surrounding blank lines are ignored. If different sources set both forms, the source with the higher precedence wins. Secrets are never printed or logged.
+- Settings marked *live* can be [changed without a restart](../deployment.md#reloading-the-configuration).
 - Boolean settings and listener options accept \`true\`, \`yes\`, \`on\` or \`1\`, and \`false\`, \`no\`, \`off\` or \`0\`.
 - Relative paths are resolved from the configuration file's directory, or from the working directory if there is no file. TLS files are always resolved from the working directory.
 
-\`npm run docs\` generates this page from \`src/config/schema.ts\`. In the tables, \`0\` in a path stands for any list index.
+\`npm run docs\` generates this page from \`src/config/schema.ts\`. In the tables, \`0\` in a path stands for any list index, and a range means integers unless it is marked as decimal.
 `;
+
+const TOP_LEVEL = 'Top-level settings';
+const SAME_WEBHOOKS = '`occupancy.webhooks` has the same settings as [`presence.webhooks`](#presence).';
 
 /** Returns the configuration reference as Markdown. */
 export function configurationDoc(): string {
-  const groups = new Map<string, Setting[]>();
-  for (const setting of settings()) {
-    const group = documentedPath(setting.path).split('.')[0];
-    groups.set(group, [...(groups.get(group) ?? []), setting]);
+  const all = settings();
+  const files = new Set(all.filter(({ doc }) => doc === SECRET_FILE).map(({ path }) => path));
+  const groups = new Map<string, string[]>([[TOP_LEVEL, []]]);
+  for (const setting of all) {
+    if (files.has(setting.path) || setting.path.startsWith('occupancy.webhooks.')) continue;
+    const group = setting.path.includes('.') ? setting.path.split('.')[0] : TOP_LEVEL;
+    groups.set(group, [...(groups.get(group) ?? []), row(setting, files.has(`${setting.path}File`))]);
   }
+  groups.get('occupancy')!.push('', SAME_WEBHOOKS);
   const parts = [...groups].map(
     ([group, rows]) =>
-      `## ${group}\n\n| Setting | Default | Type | Description |\n|---|---|---|---|\n${rows.map(row).join('\n')}\n`,
+      `## ${group}\n\n| Setting | Default | Values | Description |\n|---|---|---|---|\n${rows.join('\n')}\n`,
   );
   return `${HEAD}\n${parts.join('\n')}`;
 }
 
-function row(setting: Setting): string {
-  const fallback = setting.fallback === undefined ? '' : `\`${JSON.stringify(setting.fallback)}\``;
-  const expected = [setting.expected, setting.unit].filter(Boolean).join(', ');
-  const isRenamed = documentedPath(setting.path) !== setting.path;
-  const former = isRenamed ? ` The former name \`${setting.path.split('.').at(-1)}\` is also accepted.` : '';
-  const live = setting.live ? ' *live*' : '';
-  return `| \`${documentedPath(setting.path)}\` | ${cell(fallback)} | ${cell(expected)} | ${cell(setting.doc)}${former}${live} |`;
+function row(setting: Setting, hasFile: boolean): string {
+  const path = documentedPath(setting.path);
+  const key = setting.path.split('.').at(-1);
+  const names = `\`${path}\`${hasFile ? `, \`${key}File\`` : ''}`;
+  const isSize = setting.unit === 'bytes' && typeof setting.fallback === 'number';
+  const fallback = isSize ? size(setting.fallback as number) : JSON.stringify(setting.fallback);
+  const former = path === setting.path ? '' : ` Former name: \`${key}\`.`;
+  const description = `${setting.doc}${former}${setting.live ? ' *live*' : ''}`;
+  const cells = [names, fallback === undefined ? '' : `\`${fallback}\``, values(setting), description];
+  return `| ${cells.map((text) => text.replaceAll('|', '\\|').replaceAll('\n', ' ')).join(' | ')} |`;
 }
 
-function cell(text: string): string {
-  return text.replaceAll('|', '\\|').replaceAll('\n', ' ');
+/** Shortens the description of the accepted values. The unit of a count is left to the setting's description. */
+function values({ expected, unit = '' }: Setting): string {
+  const [, type, min, max] = /^(integer|number) (\S+) to (\S+)$/.exec(expected) ?? [];
+  if (type === undefined) return expected.replace('true or false', 'boolean').replace('one of ', '');
+  if (unit === 'bytes') return `${size(Number(min))}–${size(Number(max))}`;
+  const range = `${min}–${max}${/^(s|ms|MB|%)$|\//.test(unit) ? ` ${unit}` : ''}`;
+  return type === 'number' ? `${range}, decimal` : range;
+}
+
+/** Writes a size as the configuration accepts it, in the largest unit that is exact. */
+function size(bytes: number): string {
+  const units = ['', 'KiB', 'MiB', 'GiB'];
+  const power = units.findLastIndex((_, i) => i === 0 || (bytes > 0 && bytes % 1024 ** i === 0));
+  return `${bytes / 1024 ** power}${units[power]}`;
 }

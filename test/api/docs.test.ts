@@ -33,30 +33,21 @@ t.test('API reference: is up to date with the method table (npm run docs)', asyn
   const page = doc('reference/api.md');
   t.ok(page === withGeneratedReference(page));
   for (const name of Object.keys(METHODS)) t.match(page, `\n### ${name}\n`);
-  t.strictSame(page.match(/^\| `.+ \| {2}\|$/gm), null, 'every field has a description');
+  t.strictSame(page.match(/^ *- `.+: *$/gm), null, 'every field has a description');
 });
 
-t.test(
-  'Reference of version 1: describes every method with its request, response, errors and an example',
-  async (t) => {
-    const sections = new Map(
-      [...doc('compatibility/api-v1.md').matchAll(/^### ([a-z.]+)\n([\s\S]*?)(?=^##)/gm)].map(([, name, text]) => [
-        name,
-        text,
-      ]),
-    );
-    // POST /v1/publish has no WebSocket method.
-    t.strictSame([...sections.keys()].sort(), [...WEBSOCKET_METHODS.keys(), 'publish'].sort());
-    for (const [name, text] of sections) {
-      const parts = [...text.matchAll(/^\*\*(\w+):\*\*/gm)].map(([, part]) => part);
-      t.strictSame(parts, ['Request', 'Response', 'Errors', 'Example'], name);
-    }
-    for (const { name, roles, route } of ROUTED_METHODS) {
-      t.match(sections.get(name), `Role: \`${roles[0]}\``, `${name}: role`);
-      t.match(sections.get(name), `\`${route.replace('*', '{channel}')}\``, `${name}: route`);
-    }
-  },
-);
+t.test('Reference of version 1: lists every call with its route and its method in version 2', async (t) => {
+  const page = doc('compatibility/api-v1.md');
+  const renamed = [...page.matchAll(/^\| `([\w.]+)` \|(?: `(.+?)`)? \| \[([\w.]+)\]/gm)].map((row) => row.slice(1));
+  const unchanged = [...page.matchAll(/^- `(GET|POST)`: (.+)/gm)].flatMap(([, verb, names]) =>
+    names.match(/[\w.]+/g)!.map((name) => [name, `${verb} /v1/${name.replaceAll('.', '/')}`, name]),
+  );
+  const calls = [...new Set([...ROUTED_METHODS, ...WEBSOCKET_METHODS.values()])];
+  t.strictSame(
+    [...renamed, ...unchanged].sort(),
+    calls.map(({ name, route, method }) => [name, route?.replace('*', '{channel}'), method.name]).sort(),
+  );
+});
 
 t.test('Metrics reference: lists every metric with its type and label', async (t) => {
   t.strictSame(
@@ -108,8 +99,7 @@ t.test('Docs: name only settings, metrics, commands and options that exist', asy
   for (const file of files.filter((name) => name.endsWith('.md'))) {
     const missing = (name: string) => t.fail(`docs/${file} names ${name}, which does not exist`);
     for (const [, name] of doc(file).matchAll(METRIC)) if (!(name in METRICS)) missing(`lumesh_${name}`);
-    // The first column of the generated API reference has the paths of result fields.
-    const text = file === 'reference/api.md' ? doc(file).replace(/^\| `[^`]+` \|/gm, '') : doc(file);
+    const text = doc(file);
     for (const [, block = '', inline = ''] of text.matchAll(/^```\w*\n([\s\S]*?)^```|`([^`\n]+)`/gm)) {
       for (const [name] of inline.matchAll(/(?<![\w./:-])\w+(\[\])?(\.\w+(\[\])?)+(?![\w(/-])/g)) {
         const path = name.replaceAll('[]', '.0').replace(/\.0$/, '');

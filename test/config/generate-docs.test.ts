@@ -8,6 +8,14 @@ t.test('Configuration reference: matches the schema (regenerate it with npm run 
   t.equal(file, configurationDoc());
 });
 
+t.test('Configuration reference: is correct in saying that both kinds of webhook have the same settings', async (t) => {
+  const webhookSettings = (section: string) =>
+    settings()
+      .filter(({ path }) => path.startsWith(`${section}.webhooks.`))
+      .map((setting) => ({ ...setting, path: setting.path.slice(section.length) }));
+  t.strictSame(webhookSettings('occupancy'), webhookSettings('presence'));
+});
+
 /** These durations are compared with the clock and never passed to a timer. A delay that is derived from one is capped. */
 const FOR_NO_TIMER = [
   'clients.revocations.ttlSeconds',

@@ -1,7 +1,7 @@
 /** Generates the part of docs/reference/api.md that describes the methods and events. `npm run docs` writes it. */
-import type { EventDeclaration } from '../methods/declaration.js';
 import { EVENTS, METHODS, type Method } from '../methods/table.js';
-import { fromZod, type Schema } from './json-schema.js';
+import { FieldLists } from './field-lists.js';
+import { fromZod } from './json-schema.js';
 
 /** Everything after this line of the page is generated. */
 const MARKER = '<!-- The rest of this page is generated from src/api/methods by `npm run docs`. -->';
@@ -40,56 +40,49 @@ export function withGeneratedReference(page: string): string {
     introduction: section[2],
     methods: Object.values(METHODS).filter(({ name }) => SECTIONS.find(([, names]) => names.test(name)) === section),
   })).filter(({ methods }) => methods.length > 0);
-  const index = sections.map(({ title, methods }) => [title, methods.map(({ name }) => link(name)).join(', ')]);
+  const index = sections.map(({ title, methods }) => `- ${title}: ${methods.map(({ name }) => link(name)).join(', ')}`);
+  const fields = new FieldLists();
   const blocks = [
     page.slice(0, page.indexOf(MARKER)) + MARKER,
     '## Methods',
-    table(['Topic', 'Methods'], index),
+    index.join('\n'),
     ...sections.flatMap(({ title, introduction, methods }) => [
       `## ${title}`,
       introduction,
-      ...methods.flatMap(describeMethod),
+      ...methods.flatMap((method) => describeMethod(method, fields)),
     ]),
     '## WebSocket events',
     'An event is a JSON-RPC notification, whose `method` is the name of the event and whose `params` has the fields below.',
-    ...Object.entries(EVENTS).flatMap(([name, event]) => describeEvent(name, event)),
+    ...Object.entries(EVENTS).flatMap(([name, { summary, params }]) => [
+      `### ${name} event`,
+      summary,
+      fields.list(fromZod(params), link(`${name} event`), false),
+    ]),
   ];
   return `${blocks.filter((block) => block).join('\n\n')}\n`;
 }
 
-const link = (name: string): string => `[${name}](#${name.replaceAll('.', '').toLowerCase()})`;
+const link = (name: string): string => `[${name}](#${name.replaceAll('.', '').replaceAll(' ', '-').toLowerCase()})`;
 const code = (value: unknown): string => `\`${value}\``;
 
-function table(heading: readonly string[], rows: readonly (readonly string[])[]): string | undefined {
-  if (rows.length === 0) return undefined;
-  const line = (cells: readonly string[]): string => `| ${cells.join(' | ')} |`;
-  return [line(heading), `|${'---|'.repeat(heading.length)}`, ...rows.map(line)].join('\n');
-}
-
-function describeMethod(method: Method): (string | undefined)[] {
+function describeMethod(method: Method, fields: FieldLists): (string | undefined)[] {
   const { name, summary, details, roles, kind, channels, needsConnection, errors = {} } = method;
   const facts = [
-    `Role: ${roles.map(code).join(' or ')}.`,
-    channels === undefined && 'Refused for users with `channels` patterns.',
-    needsConnection ? 'WebSocket only.' : kind === 'read' && 'Also accepts `GET`.',
+    `Role: ${roles.map(code).join(' or ')}${channels === undefined ? ', for all channels' : ''}.`,
+    needsConnection ? 'WebSocket only.' : kind === 'read' && 'Accepts `GET`.',
   ];
+  const conditions = Object.entries(errors).map(([error, condition]) => `- ${code(error)}: ${condition}`);
+  const titled = (title: string, list: string): string => list && `**${title}**\n\n${list}`;
   return [
     `### ${name}`,
     summary,
     details,
     facts.filter((fact) => fact).join(' '),
-    table(['Parameter', 'Type', 'Description'], rows(fromZod(method.params), '', true)),
-    table(['Result field', 'Type', 'Description'], rows(fromZod(method.result))),
-    table(
-      ['Error', 'Condition'],
-      Object.entries(errors).map(([error, condition]) => [code(error), condition]),
-    ),
+    titled('Parameters', fields.list(fromZod(method.params), link(name), true)),
+    titled('Result', fields.list(fromZod(method.result), link(name), false)),
+    titled('Errors', conditions.join('\n')),
     exampleOf(method),
   ];
-}
-
-function describeEvent(name: string, { summary, params }: EventDeclaration): (string | undefined)[] {
-  return [`### ${name} event`, summary, table(['Field', 'Type', 'Description'], rows(fromZod(params)))];
 }
 
 function exampleOf({ name, needsConnection, example: { params, result } }: Method): string {
@@ -97,27 +90,4 @@ function exampleOf({ name, needsConnection, example: { params, result } }: Metho
   if (needsConnection)
     return `\`\`\`text\n> {"jsonrpc":"2.0","method":"${name}","params":${request},"id":1}\n< {"jsonrpc":"2.0","result":${response},"id":1}\n\`\`\``;
   return `\`\`\`console\n$ curl http://127.0.0.1:6789/v2/${name} --json '${request}'\n${response}\n\`\`\``;
-}
-
-/** Returns a row for each field. The fields of nested objects follow their parent, except in parameters. */
-function rows({ properties = {}, required = [] }: Schema, prefix = '', isParameter = false): string[][] {
-  return Object.entries(properties).flatMap(([name, field]) => {
-    const type = typeOf(field, isParameter) + (required.includes(name) ? '' : ', optional');
-    const hasDefault = field.default !== undefined && field.default !== '';
-    const description = `${field.description ?? ''}${hasDefault ? ` The default is ${code(JSON.stringify(field.default))}.` : ''}`;
-    const inner = field.anyOf?.[0] ?? field;
-    const nested = isParameter ? [] : rows(inner.items ?? inner, `${prefix}${name}${inner.items ? '[]' : ''}.`);
-    return [[code(prefix + name), type, description], ...nested];
-  });
-}
-
-function typeOf(schema: Schema, withRange: boolean): string {
-  const { anyOf, items, minimum, maximum, type = 'any JSON value' } = schema;
-  if (anyOf) return [...new Set(anyOf.map((one) => typeOf(one, withRange)))].join(' or ');
-  if (Array.isArray(schema.enum)) return schema.enum.map((value) => code(JSON.stringify(value))).join(', ');
-  const number = (value: unknown): string => Number(value).toLocaleString('en-US');
-  if (items)
-    return `${typeOf(items, false)}[]${withRange && schema.maxItems ? ` of up to ${number(schema.maxItems)}` : ''}`;
-  const range = withRange && maximum !== undefined ? ` from ${number(minimum)} to ${number(maximum)}` : '';
-  return [type].flat().join(' or ') + range;
 }
