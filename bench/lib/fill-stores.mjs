@@ -8,8 +8,8 @@ import { join } from 'node:path';
 
 const REPLICAS = 3;
 const MESSAGE_BYTES = 128;
-/** The number of a channel's messages that share a record. Under real traffic, these are the ones that share a sync. */
-const MESSAGES_PER_CHANGE = 100;
+/** By default, this many messages of a channel share a record. Under real traffic, these are the ones that share a sync. */
+const MESSAGES_PER_RECORD = 100;
 const MESSAGES_PER_BATCH = 10_000;
 const EPOCH = 'filled-10000001';
 
@@ -30,7 +30,10 @@ async function withStore(directory, use) {
 
 const write = (store, node, changes) => new Promise((resolve) => store.write({ node, changes }, resolve));
 
-/** `channels` yields `[name, number of messages]`, and `rule` has the `size` and `ttlSeconds` of their history rule. */
+/**
+ * `channels` yields `[name, number of messages]`. `rule` has the `size` and `ttlSeconds` of their history rule, and can
+ * set `messagesPerRecord`.
+ */
 export async function fillStores(directories, channels, rule) {
   if (directories.length > REPLICAS) return fillShares(directories, [...channels], rule);
   const [first, ...others] = directories;
@@ -52,7 +55,7 @@ async function fillShares(directories, channels, rule) {
     });
 }
 
-async function fill(store, channels, { size, ttlSeconds }) {
+async function fill(store, channels, { size, ttlSeconds, messagesPerRecord = MESSAGES_PER_RECORD }) {
   const { rosters, clock } = store.node;
   if (rosters.unsettled.length > 0) throw new Error('cannot fill the stores, because their roster has not settled');
   const { time } = clock;
@@ -81,8 +84,8 @@ async function fill(store, channels, { size, ttlSeconds }) {
     for (let last = 0; last < messages; ) {
       const count = Math.min(room, messages - last);
       const operations = [];
-      for (let done = 0; done < count; done += MESSAGES_PER_CHANGE) {
-        const length = Math.min(MESSAGES_PER_CHANGE, count - done);
+      for (let done = 0; done < count; done += messagesPerRecord) {
+        const length = Math.min(messagesPerRecord, count - done);
         const entries = [];
         for (let i = 0; i < length; i++) entries.push(entryAt(last + done + i + 1));
         operations.push({ kind: 'add', from: last + done + 1, entries });

@@ -5,7 +5,7 @@ import { cpuOf } from '../lib/process.mjs';
 import { startDurableLumesh, startJetStream } from '../systems/durable.mjs';
 import { LUMESH, NATS } from '../systems/index.mjs';
 import { buildRelease } from '../systems/release.mjs';
-import { scaled } from '../systems/stored.mjs';
+import { equalChannels, scaled, startStored } from '../systems/stored.mjs';
 
 const WINDOW = 256;
 const TURN_PUBLISHES = 5000;
@@ -13,29 +13,34 @@ const UNLIMITED = 100_000;
 /** Selects the default of the setting. */
 const DEFAULT_HISTORY_BYTES = 0;
 
-const current = (size) => ({ ...LUMESH, start: () => startDurableLumesh(size, undefined, DEFAULT_HISTORY_BYTES) });
-const previous = (size) => ({
+const CURRENT = { ...LUMESH, start: () => startDurableLumesh(UNLIMITED, undefined, DEFAULT_HISTORY_BYTES) };
+const PREVIOUS = {
   name: 'lumesh 0.5.1',
-  start: async () => startDurableLumesh(size, await buildRelease('0.5.1'), DEFAULT_HISTORY_BYTES),
-});
+  start: async () => startDurableLumesh(UNLIMITED, await buildRelease('0.5.1'), DEFAULT_HISTORY_BYTES),
+};
+const stored = (size) => ({ ...LUMESH, start: () => startStored({ size }) });
 const jetStream = (size) => ({ ...NATS, start: () => startJetStream(size, 1) });
+
+async function connect(system) {
+  const writer = await system.writer();
+  await untilAvailable(writer, 12);
+  system.publisher = retrying(writer);
+}
 
 /** Runs `use` while all systems are running. */
 const together = (use) => async (starts) => {
   const systems = [];
   try {
-    for (const start of starts) {
-      const system = await start();
-      systems.push(system);
-      const writer = await system.writer();
-      await untilAvailable(writer, 12);
-      Object.assign(system, { publisher: retrying(writer), peakBytes: 0 });
-    }
+    for (const start of starts) systems.push(Object.assign(await start(), { peakBytes: 0 }));
     return await use(systems);
   } finally {
     for (const { publisher } of systems) publisher?.close();
     await Promise.all(systems.map((system) => system.stop()));
   }
+};
+
+const sampleMemory = (system) => {
+  system.peakBytes = Math.max(system.peakBytes, ...system.servers.map((server) => server.anonymousMemory()));
 };
 
 const writtenBy = (servers) => servers.reduce((sum, server) => sum + server.writtenBytes(), 0);
@@ -49,11 +54,11 @@ async function publishInTurns(systems, count, channelAt) {
   for (let first = 0; first < count; first += TURN_PUBLISHES) {
     const channels = Array.from({ length: Math.min(TURN_PUBLISHES, count - first) }, (_, i) => channelAt(first + i));
     for (const system of systems) {
-      const { publisher, servers } = system;
+      const { publisher } = system;
       const writer = { ...publisher, send: (i, payload, id) => publisher.send(channels[i], payload, id) };
       publisher.onResult = (...result) => writer.onResult(...result);
       await publishWhile(writer, WINDOW, (sent) => sent < channels.length, smallPayload, channels.length);
-      system.peakBytes = Math.max(system.peakBytes, ...servers.map((server) => server.anonymousMemory()));
+      sampleMemory(system);
     }
   }
   return systems.map(({ servers, peakBytes }, i) => ({
@@ -63,28 +68,47 @@ async function publishInTurns(systems, count, channelAt) {
   }));
 }
 
-const fill = (systems, channels, messages) => publishInTurns(systems, channels * messages, (i) => i % channels);
+const inOrder = (channels) => (i) => i % channels;
 const randomOf = (channels) => () => Math.floor(Math.random() * channels);
+
+/** Gives each channel its messages, and connects the publishers. lumesh is filled offline, with a record for each message. */
+async function fill(systems, channels, messages) {
+  const offline = systems.filter((system) => system.fill);
+  const online = systems.filter((system) => !system.fill);
+  for (const system of offline) {
+    await system.fill(equalChannels(channels, messages), 1);
+    await system.startAll();
+  }
+  for (const system of online) await connect(system);
+  await publishInTurns(online, channels * messages, inOrder(channels));
+  for (const system of offline) await system.settled().then(() => connect(system));
+}
 
 async function newAndExisting(systems) {
   const channels = scaled(100_000);
-  const created = await fill(systems, channels, 1);
-  const existing = await publishInTurns(systems, 3 * channels, randomOf(channels));
+  for (const system of systems) await connect(system);
+  const created = await publishInTurns(systems, channels, inOrder(channels));
+  const existing = await publishInTurns(systems, scaled(150_000), randomOf(channels));
   return existing.map((costs, i) => ({ ...costs, newCpu: created[i].cpu }));
 }
 
-const NOT_FULL = { ...current(UNLIMITED), name: 'lumesh, not full' };
+const NOT_FULL = { ...stored(UNLIMITED), name: 'lumesh, not full' };
 const IN_TURNS =
   'All systems run at the same time with their default settings, and publish the same 128-byte messages in turns of 5,000, with 256 in flight.';
 const COSTS = 'CPU time and bytes are the totals of three nodes, and memory is the highest of any node.';
 const SETUP = 'The systems are set up as in [Durable publishes](#durable-publishes), and JetStream has one stream.';
 const MEMORY = lower('Most anonymous memory of a node, MB');
 
-const full = (size, channels) => ({
+const FILLED =
+  'The stores of lumesh are [filled offline](../bench/README.md#large-stores), with a record for each message.';
+const withCommas = (number) => number.toLocaleString('en-US');
+
+/** A store deletes trimmed messages in bulk. `measured` is the number of publishes after which it does so. */
+const full = (size, { channels, warmUp, measured }) => ({
   title: `Full inboxes of ${size} ${size === 1 ? 'message' : 'messages'}`,
-  description: `${channels.toLocaleString('en-US')} channels are filled to their limit, and 100,000 more messages warm up the systems. Each of the next 500,000 goes to a random channel and displaces its oldest message. "lumesh, not full" has no limit that matters. ${IN_TURNS} ${COSTS}`,
-  caveat: `${SETUP} Its limit is \`max_msgs_per_subject\`.`,
-  systems: [current(size), NOT_FULL, previous(size), jetStream(size)],
+  description: `${withCommas(channels)} channels are filled to their limit, and ${withCommas(warmUp)} more messages warm up the systems. Each of the next ${withCommas(measured)} goes to a random channel and displaces its oldest message, which is enough for lumesh to delete the displaced messages from its database once. "lumesh, not full" starts with the same messages and removes none. The method is that of [Publishes to 100,000 inboxes](#publishes-to-100000-inboxes).`,
+  caveat: `${FILLED} JetStream's limit is \`max_msgs_per_subject\`.`,
+  systems: [stored(size), NOT_FULL, jetStream(size)],
   rounds: 1,
   metrics: {
     cpu: lower('CPU µs per publish', { aim: { limit: 1.4, of: NOT_FULL.name } }),
@@ -93,8 +117,8 @@ const full = (size, channels) => ({
   },
   runTogether: together(async (systems) => {
     await fill(systems, scaled(channels), size);
-    await publishInTurns(systems, scaled(100_000), randomOf(scaled(channels)));
-    return publishInTurns(systems, scaled(500_000), randomOf(scaled(channels)));
+    await publishInTurns(systems, scaled(warmUp), inOrder(scaled(channels)));
+    return publishInTurns(systems, scaled(measured), randomOf(scaled(channels)));
   }),
 });
 
@@ -118,6 +142,7 @@ async function reads(systems) {
           if (count < READ_MESSAGES) throw new Error(`expected at least ${READ_MESSAGES} messages, found ${count}`);
         }
         tallies[i].cpu += cpuOf(servers) - cpu;
+        sampleMemory(systems[i]);
       }
     }
     return tallies;
@@ -133,14 +158,12 @@ async function reads(systems) {
   }));
 }
 
-const PREVIOUS = previous(UNLIMITED);
-
 export const INBOXES = {
   inboxes: {
     title: 'Publishes to 100,000 inboxes',
-    description: `One message creates each of 100,000 durable channels. Another 300,000 then go to random channels. ${IN_TURNS} ${COSTS}`,
+    description: `One message creates each of 100,000 durable channels. Another 150,000 then go to random channels. ${IN_TURNS} ${COSTS}`,
     caveat: SETUP,
-    systems: [current(UNLIMITED), PREVIOUS, jetStream(UNLIMITED)],
+    systems: [CURRENT, PREVIOUS, jetStream(UNLIMITED)],
     metrics: {
       cpu: lower('CPU µs per publish, existing channels', { aim: { limit: 0.8, of: PREVIOUS.name } }),
       bytes: lower('Bytes written per publish, existing channels', { aim: { limit: 0.5, of: PREVIOUS.name } }),
@@ -149,15 +172,15 @@ export const INBOXES = {
     },
     runTogether: together(newAndExisting),
   },
-  'inboxes-full-1': full(1, 100_000),
-  'inboxes-full-20': full(20, 100_000),
-  'inboxes-full-100': full(100, 20_000),
+  'inboxes-full-1': full(1, { channels: 100_000, warmUp: 100_000, measured: 450_000 }),
+  'inboxes-full-20': full(20, { channels: 100_000, warmUp: 100_000, measured: 450_000 }),
+  'inboxes-full-100': full(100, { channels: 20_000, warmUp: 60_000, measured: 250_000 }),
   'inbox-reads': {
     title: 'Reading one inbox among a million',
     description:
-      'Each of 1 million durable channels receives two messages of 128 bytes. One connection then reads random channels, one at a time. All systems run at the same time and read in turns of 100 channels, first 2,000 to warm up and then 2,000 that are measured.',
-    caveat: `${SETUP} It is read with a batched direct get, which needs no consumer. Any replica can answer that request, so it can miss the newest messages, whereas the leader in lumesh first confirms its leadership with the other replicas.`,
-    systems: [current(UNLIMITED), PREVIOUS, jetStream(UNLIMITED)],
+      'Each of 1 million durable channels has two messages of 128 bytes. One connection then reads random channels, one at a time. All systems run at the same time and read in turns of 100 channels, first 2,000 to warm up and then 2,000 that are measured.',
+    caveat: `${FILLED} JetStream is read with a batched direct get, which needs no consumer. Any replica can answer that request, so it can miss the newest messages, whereas the leader in lumesh first confirms its leadership with the other replicas.`,
+    systems: [stored(UNLIMITED), jetStream(UNLIMITED)],
     rounds: 1,
     metrics: { p50: lower('p50 ms'), p99: lower('p99 ms'), cpu: lower('CPU µs per read'), memory: MEMORY },
     runTogether: together(reads),

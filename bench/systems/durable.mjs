@@ -49,7 +49,7 @@ export async function openLumeshWriter(port) {
   return writer;
 }
 
-async function openLumeshReader(port) {
+export async function openLumeshReader(port) {
   const client = await RawClient.open({ port, path: '/ws/v1' });
   let pending;
   client.listen((_client, buffer, start, end) => {

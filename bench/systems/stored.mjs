@@ -3,7 +3,7 @@ import { fillStores } from '../lib/fill-stores.mjs';
 import { quick } from '../lib/measure.mjs';
 import { temporaryFolder } from '../lib/process.mjs';
 import { waitFor } from '../lib/wait.mjs';
-import { openLumeshWriter } from './durable.mjs';
+import { openLumeshReader, openLumeshWriter } from './durable.mjs';
 import { startLumesh } from './lumesh.mjs';
 
 const TRANSFER_TIMEOUT_MS = 25 * 60_000;
@@ -35,6 +35,7 @@ export async function startStored({ nodes = 3, settings = {}, size = 100_000_000
     ...lumesh,
     directories,
     writer: (node = 0) => openLumeshWriter(lumesh.apis[node]),
+    reader: () => openLumeshReader(lumesh.apis[0]),
     /** The most anonymous memory that any node has used so far, in MB. */
     peakMemory: () => Math.max(...peaks) / 1e6,
     /** Returns the sum of a metric over its labels. */
@@ -57,10 +58,10 @@ export async function startStored({ nodes = 3, settings = {}, size = 100_000_000
     // A graceful stop would first try to transfer the history to the remaining nodes.
     kill: () => Promise.all(lumesh.servers.map((server) => server.stop('SIGKILL'))),
     /** Kills the nodes and fills their stores. `channels` yields `[channel number, number of messages]`. */
-    async fill(channels) {
+    async fill(channels, messagesPerRecord) {
       await system.settled();
       await system.kill();
-      await fillStores(directories.slice(0, nodes), named(channels), { size, ttlSeconds });
+      await fillStores(directories.slice(0, nodes), named(channels), { size, ttlSeconds, messagesPerRecord });
     },
     /** Starts the killed nodes, without waiting until they are ready. */
     startAll: () => Promise.all(Array.from({ length: nodes }, (_, node) => lumesh.startNode(node))),
