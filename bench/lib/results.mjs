@@ -7,8 +7,8 @@ const quotient = (a, b) => (a === b ? 1 : a / b);
 const isBare = ([system]) => system.startsWith('Bare ');
 /** Earlier releases are measured only to check aims. */
 export const isEarlierRelease = (system) => system.startsWith('lumesh ');
-/** Bare programs lack most features and earlier releases are not competitors, so neither is ranked. */
-export const isRanked = (entry) => !isBare(entry) && !isEarlierRelease(entry[0]);
+/** Bare programs lack most features, and other releases or setups of lumesh are not competitors, so they are not ranked. */
+export const isRanked = (entry) => !isBare(entry) && !/^lumesh[ ,]/.test(entry[0]);
 
 /** Returns true if `own` is better than `other` in every round. Values of one round were measured under the same conditions. */
 export const winsEveryRound = ({ lowerIsBetter }, own, other) =>
