@@ -88,7 +88,7 @@ export class ClientAccess {
     };
     const rate = options.get('publishes_per_second');
     if (rate !== undefined && !(Number.parseFloat(String(rate.value)) >= 0 && Number(rate.value) >= 0))
-      throw invalidOption(rate, `expected a number that is not negative, got "${rate.value}"`);
+      throw invalidOption(rate, `expected a number of 0 or more, got "${rate.value}"`);
     if (typeof rate?.value === 'string' && isAmbiguousNumber(rate.value)) throw invalidOption(rate, AMBIGUOUS_NUMBER);
     return {
       tokens: new TokenVerifier(options, (url) => this.keySetAt(url)),

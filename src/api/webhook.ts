@@ -201,11 +201,12 @@ export class Webhook implements WebhookBacklog {
 
   /** Returns what happens to a request that is not retried, or null if it is. */
   private finalAction({ status }: DeliveryFailure, isOverdue: boolean): string | null {
-    if (status === GONE) return 'the endpoint is gone and receives no more events until this node restarts';
+    if (status === GONE)
+      return 'the endpoint responded with 410 Gone, so it receives no more events until this node restarts';
     // Retry-After marks a 413 as temporary (RFC 9110, section 15.5.14).
     if (status === TOO_LARGE && this.notBefore <= performance.now())
       return 'dropping an event that is too large for the endpoint';
-    return isOverdue ? 'dropping its events (maxRetrySeconds)' : null;
+    return isOverdue ? 'dropping its events, because they have been retried for maxRetrySeconds' : null;
   }
 
   private report({ problem }: DeliveryFailure, outcome: 'failed' | 'given_up', action: string): void {

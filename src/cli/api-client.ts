@@ -64,7 +64,7 @@ export function parseEnvelope(text: string): ApiEnvelope {
 /** The API asks for an HTTP header, which a user of the command line sets with an option. */
 function inCommandTerms(message: string): string {
   if (!message.startsWith('authentication required')) return escapeControlChars(message);
-  return 'this node requires a user of its API; pass --user name:password, or set LUMESH_USER';
+  return 'the API of this node requires a login; pass --user name:password, or set LUMESH_USER';
 }
 
 /** Returns the TLS options for `--cacert` and `--insecure`. */

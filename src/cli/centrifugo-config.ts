@@ -57,7 +57,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     'lumesh nodes connect to each other; set cluster.seeds and cluster.secret',
   ],
   [/^admin\./, 'lumesh has no admin settings; open its console on the API port, and define logins in access.users'],
-  [/^consumers\./, 'there are no asynchronous consumers; publish through the API'],
+  [/^consumers\./, 'lumesh does not read messages from Kafka or other brokers; publish them through the API'],
   [/^websocket\.compression_level$/, 'the compression level is fixed'],
   [/decompressed_message_size_limit$/, 'servers.0.maxPayloadBytes limits the decompressed size'],
   [/^uni_websocket\.compression/, 'servers.0.compression applies to both WebSocket transports'],

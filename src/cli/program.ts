@@ -147,7 +147,7 @@ function nodes(root: Command): void {
   withConfigFile(root.command('start'))
     .description('start a node')
     .option('--set <path=value>', 'override a setting, such as cluster.port=6788 (repeatable)', collect, [])
-    .option('--workers <n>', 'number of node processes that share the client and API ports', atLeastOne, 1)
+    .option('--workers <n>', 'number of worker processes that share the client and API ports', atLeastOne, 1)
     .action(async (file, options) =>
       (await import('./start.js')).start({ ...options, config: configFile(file, options.config) }),
     );
@@ -211,7 +211,7 @@ function clients(root: Command): void {
     .argument('<channel>', 'channel name')
     .argument('<data>', 'the message, or - to read it from standard input')
     .action(async (name, data, options) => (await loadApiCommands()).publish(options, name, data, print));
-  client('trace', 'publish a trace message and print each routing step with its time')
+  client('trace', 'test the route to a channel: publish a test message and print each step with its time')
     .argument('<channel>', 'channel name')
     .action(async (name, options) => (await loadApiCommands()).trace(options, name, print));
   client('send', 'send a message to one client')
@@ -240,7 +240,7 @@ function clients(root: Command): void {
   client('events', 'list recent events, such as node failures, script errors and exceeded limits')
     .option('--limit <n>', 'maximum number of events', atLeastOne, 50)
     .action(async (options) => (await loadListCommands()).events(options, print));
-  client('channel', "show a channel's subscribers, owners and publish route")
+  client('channel', 'show which nodes have subscribers to a channel, and where a publish would be sent')
     .argument('<name>', 'channel name')
     .action(async (name, options) => (await loadApiCommands()).channel(options, name, print));
   client('presence', 'list the clients present on a channel')

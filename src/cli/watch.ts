@@ -35,7 +35,8 @@ export async function watch(options: WatchOptions, print: Print, note: Print): P
     if (interrupted.signal.aborted) await call(options, '/v1/trace/stop', { id });
     const result: TraceResult = await call(options, '/v1/trace/read', { id, after });
     for (const event of result.events) print(options.json ? JSON.stringify(event) : formatEvent(event));
-    if (result.omitted > 0) note(`Omitted ${result.omitted} events because of the high rate.`);
+    if (result.omitted > 0)
+      note(`Omitted ${result.omitted} events, because they occurred faster than a trace can record them.`);
     const unconfirmed = result.unconfirmed.join(', ');
     if (unconfirmed !== absent && unconfirmed !== '') note(`No data from ${escapeControlChars(unconfirmed)}.`);
     absent = unconfirmed;

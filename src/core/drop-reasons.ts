@@ -43,7 +43,7 @@ export const DROPS: Readonly<Record<string, Drop>> = {
   },
   subscribe_backlog: {
     what: 'Messages were dropped because more than 1 MB (Centrifugo, Pusher) or 1,000 messages (Redis) arrived before a subscription was confirmed.',
-    cure: 'Check the round-trip times with `lumesh members`.',
+    cure: 'Subscribes are slow, so look for a slow node or link with `lumesh members`.',
   },
   history_bytes: {
     what: 'History exceeded `historyBytes`, so the least recently written channels lost their messages. Clients cannot recover those messages.',
@@ -71,7 +71,7 @@ export const DROPS: Readonly<Record<string, Drop>> = {
   },
   slow_back_end: {
     what: 'A backend was disconnected because it read its responses or messages too slowly.',
-    cure: 'Read faster, or use several connections.',
+    cure: 'Make the backend read faster, or raise `api.maxBackpressureBytes`.',
   },
   silent_back_end: {
     what: 'A backend was disconnected because it did not answer pings or did not finish a request.',
@@ -134,7 +134,7 @@ export const DROPS: Readonly<Record<string, Drop>> = {
   },
   pusher_refused: {
     what: 'A Pusher connection, subscription, sign-in or HTTP request was refused.',
-    cure: 'Compare the app’s key and secret with those of the backend, or raise the limit that `problem` names.',
+    cure: 'The field `problem` has the cause. For a wrong signature, compare the app’s key and secret with those of the backend.',
   },
   binary_event: {
     what: 'A binary message was not delivered to a server-sent events subscriber, which can receive only text.',
@@ -194,7 +194,7 @@ export const DROPS: Readonly<Record<string, Drop>> = {
   },
   queue_full: {
     what: '`mix.queue.push` failed because the topic reached `lua.queue.topicSize`.',
-    cure: 'Check that a consumer is running; `lumesh_queue_age_seconds` shows the age of the oldest value.',
+    cure: 'Check that a backend is reading the queue; `lumesh_queue_age_seconds` shows the age of the oldest value.',
   },
   queue_topics: {
     what: '`mix.queue.push` failed because the node reached `lua.queue.maxTopics`.',
@@ -202,7 +202,7 @@ export const DROPS: Readonly<Record<string, Drop>> = {
   },
   queue_bytes: {
     what: '`mix.queue.push` failed because the queue reached `lua.queue.maxBytes`.',
-    cure: 'Check that consumers are running and acknowledge their values.',
+    cure: 'Check that a backend is reading the queue and acknowledges its values.',
   },
   context_full: {
     what: 'A context update was rejected because the context would exceed `lua.contextBytes`.',
@@ -241,19 +241,19 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     cure: 'Compare the `cluster` settings and `node.id` of both nodes.',
   },
   peer_openings: {
-    what: 'A connection to the peer port was rejected because too many handshakes were incomplete.',
+    what: 'A connection to `cluster.port` was rejected because too many others have not authenticated yet.',
     cure: 'Block other programs from connecting to `cluster.port`.',
   },
   peer_silent: {
-    what: 'A connection to the peer port never completed the handshake.',
+    what: 'A connection to `cluster.port` was closed because it did not authenticate as a lumesh node in time.',
     cure: 'Block other programs from connecting to `cluster.port`.',
   },
   frame_too_large: {
-    what: 'A frame between nodes exceeded `cluster.maxFrameBytes`.',
+    what: 'A message between nodes was dropped because it exceeded `cluster.maxFrameBytes`.',
     cure: 'Use the same `cluster.maxFrameBytes` on all nodes.',
   },
   unknown_frame: {
-    what: 'A frame or member record from a newer peer was skipped because this version cannot interpret it.',
+    what: 'Data from a node with a newer release was skipped because this release cannot interpret it.',
     cure: 'Finish the upgrade so that all nodes run the same version.',
   },
   malformed_batch: {

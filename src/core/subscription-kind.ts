@@ -21,9 +21,11 @@ export const SUBSCRIBE_ERRORS: Readonly<Record<Extract<SubscribeOutcome, { ok: f
   leaving: 'this node is leaving the cluster',
   limit: 'too many subscriptions on this connection (maxSubscriptions)',
   pattern_limit: 'too many patterns on this connection (maxPatterns)',
-  presence_too_large: 'the user or info of the client cannot be listed in presence (presence.maxInfoBytes)',
+  presence_too_large:
+    'the client cannot be listed in presence, because its user ID or info is invalid or too large (presence.maxInfoBytes)',
   node_limit: 'too many subscriptions on this node, or too many patterns (cluster.maxPatterns)',
-  consumer_refused: 'the consumer cannot be used',
-  consumer_limit: 'too many consumers',
+  consumer_refused: 'the named consumer cannot be used for this subscription',
+  consumer_limit:
+    'too many consumers on this channel or for this user; delete unused ones, or raise the limits in the consumers settings',
   closed: 'connection closed',
 };

@@ -49,7 +49,7 @@ export interface Exchange {
   readonly isProxied: boolean;
   /** True once the request has been answered or the client has disconnected. */
   readonly isOver: boolean;
-  /** Sends nothing if the request is over. See `Responder.reply` for `substitute`. */
+  /** Sends nothing if the request was already answered or aborted. See `Responder.reply` for `substitute`. */
   respond(reply: Reply, substitute?: Reply): void;
   /** Reports a refusal to operators. */
   refused(refusal: Refusal): void;

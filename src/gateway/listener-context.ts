@@ -211,7 +211,7 @@ export class ListenerContext<Script extends ServerScript> {
     this.observer.refused(client ?? { id: '', user: '', remoteAddress: address }, { action: 'connect', reason, text });
     if (drop !== null) recordDrop(this, drop, { address, port: this.config.port, status, why });
     else if (this.refusals.take(this.clock.now()) === 0)
-      this.log.info('a client was refused', { address, status, why });
+      this.log.info('a client connection was refused', { address, status, why });
   }
 
   /** Counts a disconnect or skipped message, and logs it with the client's identity. */

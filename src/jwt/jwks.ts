@@ -53,7 +53,9 @@ export class RemoteKeySet implements FoundKeys {
       const isSettled = fetched || isNamed || (keys.length > 0 && this.failing);
       if (!isSettled && (await this.refresh())) continue;
       if (keys.length > 0) throw new errors.JWSSignatureVerificationFailed();
-      throw fetched ? new errors.JWKSNoMatchingKey() : new KeysUnavailable('the signing key is not available; retry');
+      throw fetched
+        ? new errors.JWKSNoMatchingKey()
+        : new KeysUnavailable('the key that verifies the token could not be fetched from jwksUrl; retry later');
     }
   };
 

@@ -193,7 +193,8 @@ function createAdapterContext(
 /** Logs the unacknowledged queue values that are lost when the process exits. */
 function logDiscardedValues(queue: Queue, log: NodeLog): void {
   const topics = Object.fromEntries([...queue.depths()].filter(([, values]) => values > 0));
-  if (Object.keys(topics).length > 0) log.warn('shutdown discarded queued values that no backend consumed', { topics });
+  if (Object.keys(topics).length > 0)
+    log.warn('the shutdown discarded values from mix.queue.push that no backend had read', { topics });
 }
 
 async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupStack): Promise<MeshComponents> {

@@ -54,8 +54,10 @@ export class CertificateMonitor {
         cert,
         at: new Date(expiresAt).toISOString(),
       };
-      if (expiresAt <= Date.now()) log.error('TLS certificate has expired', fields);
-      else if (expiresAt - Date.now() < EXPIRY_WARNING_MS) log.warn('TLS certificate expires soon', fields);
+      if (expiresAt <= Date.now())
+        log.error('TLS certificate has expired; replace its file, and the node reloads it', fields);
+      else if (expiresAt - Date.now() < EXPIRY_WARNING_MS)
+        log.warn('TLS certificate expires soon; replace its file, and the node reloads it', fields);
     }
   }
 

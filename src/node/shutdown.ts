@@ -42,9 +42,12 @@ async function waitForCloseCallbacks({ config, log, scripts }: NodeComponents): 
   );
   const clients = remaining();
   if (clients > 0)
-    log.warn('shutdown abandoned pending Lua callbacks of disconnected clients after lua.shutdownGraceSeconds', {
-      clients,
-    });
+    log.warn(
+      'the shutdown abandoned Lua callbacks that did not finish in time; raise lua.shutdownGraceSeconds to wait longer',
+      {
+        clients,
+      },
+    );
 }
 
 /**

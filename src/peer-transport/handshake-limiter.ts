@@ -66,7 +66,12 @@ export class HandshakeLimiter {
     const victim = others.find(({ socket }) => socket.bytesRead === 0) ?? others[0] ?? largest[0];
     this.meter.count('drops_total', 1, 'peer_openings');
     const why = `too many pending handshakes (limit ${this.limits.maxOpening}); ${largest.length - 1} others are from the same address`;
-    this.log.warn('peer refused', { event: 'limit', reason: 'peer_openings', remote: victim.remote, why });
+    this.log.warn('refused a connection to cluster.port', {
+      event: 'limit',
+      reason: 'peer_openings',
+      remote: victim.remote,
+      why,
+    });
     this.remove(victim.remote);
     victim.socket.destroy();
   }

@@ -141,7 +141,7 @@ export class PeerListener {
       // The TLS socket has lost its remote address by now, but the underlying socket still has it.
       const remote = remoteOf(socket._parent ?? socket);
       const why = `TLS: ${messageOf(error)}`;
-      this.log.warn('peer refused', { event: 'limit', reason: 'peer_denied', remote, why });
+      this.log.warn('refused a connection to cluster.port', { event: 'limit', reason: 'peer_denied', remote, why });
     });
     this.certificates.onChange((pem) => server.setSecureContext({ ...pem, minVersion: 'TLSv1.2' }));
     return server;

@@ -70,12 +70,15 @@ export class GrpcTransport implements Links {
       },
       refused: (link, frame) => {
         meter.count('drops_total', 1, 'frame_too_large');
-        log.error('cannot send a frame to a peer: it exceeds cluster.maxFrameBytes', {
-          event: 'limit',
-          reason: 'frame_too_large',
-          peer: link.peer,
-          kind: frame.kind,
-        });
+        log.error(
+          'cannot send a message to another node, because it exceeds cluster.maxFrameBytes; raise that setting on all nodes',
+          {
+            event: 'limit',
+            reason: 'frame_too_large',
+            peer: link.peer,
+            kind: frame.kind,
+          },
+        );
       },
       // The node's event log rate-limits `limit` events, so a newer peer cannot flood the log.
       skipped: (link, why) => recordDrop({ log, meter }, 'unknown_frame', { peer: link.peer, why }),
@@ -200,7 +203,7 @@ export class GrpcTransport implements Links {
     const text =
       peer.remote === undefined
         ? 'cannot authenticate with another node; compare cluster.name, cluster.secret and cluster.tls'
-        : 'peer refused';
+        : 'refused a connection to cluster.port';
     this.log.warn(text, { event: 'limit', reason: 'peer_denied', ...peer });
   }
 

@@ -41,7 +41,10 @@ t.test('members: lists live and departed nodes as seen by the queried node', asy
   t.match(table, /^NODE .*\n(.*\n)*node-1 +(alive|suspect).*\n(.*\n)*node-2 \(self\) +alive/);
   t.match(gone, /^node-3 is no longer a member \(left, \d+ s ago\): left gracefully$/);
   const [happened] = await printed((print) => events({ ...second, limit: 50 }, print));
-  t.match(happened, /^TIME .*\n(.*\n)*.* joined +node-3 .*\n(.*\n)*.* left +node-3 +member left, address: /);
+  t.match(
+    happened,
+    /^TIME .*\n(.*\n)*.* joined +node-3 .*\n(.*\n)*.* left +node-3 +node-3 has left the cluster, address: /,
+  );
 });
 
 for (const [kind, names, options] of [

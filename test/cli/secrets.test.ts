@@ -53,7 +53,9 @@ access: { users: [{ username: ann, passwordFile: ../secret/api }] }`,
   secrets.put({ cluster: 'second-secret-of-the-cluster\n', before: '', api: 'two\n' });
   await until(() => first.lines().filter(({ msg }) => msg === 'configuration reloaded').length === 2);
   join2('late', ['cluster.secret=first-secret-of-the-cluster']);
-  t.match(await first.line(({ msg }) => msg === 'peer refused'), { why: /does not know the cluster secret/ });
+  t.match(await first.line(({ msg }) => msg === 'refused a connection to cluster.port'), {
+    why: /does not know the cluster secret/,
+  });
   t.notOk((await nodes()).some(({ nodeId }) => nodeId === 'late'));
 
   // An invalid secret file leaves the running configuration unchanged.

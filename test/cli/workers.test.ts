@@ -200,7 +200,9 @@ async function checkReplacement(
 ): Promise<void> {
   const before = pidOf(running, node);
   process.kill(before, 'SIGKILL');
-  const died = await running.line((line) => line.msg === 'worker exited; restarting it' && line.node === node);
+  const died = await running.line(
+    (line) => line.msg === 'a worker process exited; restarting it' && line.node === node,
+  );
   t.match(died, { with: 'SIGKILL', level: 50 });
   // The surviving worker serves requests, and reports not ready until the replacement is up.
   const meanwhile = new Set<number>();
@@ -269,7 +271,7 @@ t.test('Supervisor: restarts a worker that is killed during startup, and stops a
   });
   t.equal(await running.ended, 1);
   t.match(running.output, /lumesh: w\.2 exited 5 times in a row, most recently with SIGKILL/);
-  const again = running.lines().filter(({ msg }) => msg === 'worker exited; restarting it');
+  const again = running.lines().filter(({ msg }) => msg === 'a worker process exited; restarting it');
   t.strictSame(
     again.map(({ node, inMs }) => [node, inMs]),
     [250, 500, 1000, 2000].map((ms) => ['w.2', ms]),

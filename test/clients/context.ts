@@ -1,4 +1,4 @@
-/** What a scenario of the backend clients can use. */
+/** The resources that a scenario of the backend clients can use. */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Test } from 'tap';
 import type { DurableCluster } from '../processes/durable-cluster.js';

@@ -149,7 +149,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
       drops: 'No unexpected drops.',
       refusals: 'No client has been refused.',
       trace: 'Not tracing.',
-      events: 'member joined',
+      events: 'has joined the cluster',
       live: 'Not listening.',
       storage: 'No node has a data directory.',
       consumers: 'Worker pools',
@@ -327,7 +327,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await its.getByText('Listening to after.').waitFor();
     other.signal('SIGKILL');
     await mine.getByText(/^node-2 died \d+ s ago: /).waitFor();
-    await mine.locator('#overview .events').getByText('member dead').waitFor();
+    await mine.locator('#overview .events').getByText('was declared dead and removed').waitFor();
     await its.getByText(/^node-2 has not responded since/).waitFor();
     t.equal(
       await its.getByRole('link', { name: 'Switch to node-1' }).getAttribute('href'),

@@ -240,7 +240,7 @@ t.test('Leases: an old holder is refused, and a dead letter has its origin on ev
   deadLetters.cancel();
 });
 
-t.test('Waiting pulls: one whose caller has gone leases nothing', async (t) => {
+t.test('Waiting pulls: a pull whose caller has disconnected leases nothing', async (t) => {
   const transports = {
     http(params) {
       const abort = new AbortController();

@@ -46,13 +46,15 @@ t.test('Discovery: a node with an unresolvable seed is not ready, reports why an
   names.always = { ok: false, why: 'ENOTFOUND' };
   const node = await joiningNode('lonely', { cluster: { seeds: ['nosuch.test:6788'] } }, quietLog(lines), names);
   t.teardown(() => node.close());
-  await until(() => lines.some(({ message }) => message === 'not ready'));
+  await until(() => lines.some(({ message }) => message === 'this node is not ready for clients yet'));
   const expected = /^seed nosuch\.test cannot be resolved \(ENOTFOUND\), tried \d+ times$/;
   const { status, reasons } = await readiness(node);
   t.equal(status, 503);
   t.match(reasons, expected);
   t.match(await ownReasons(node), expected, '/v1/nodes reports the same reason');
-  const logged = lines.find(({ message }) => message === 'not ready') as { fields: { reasons: string[] } };
+  const logged = lines.find(({ message }) => message === 'this node is not ready for clients yet') as {
+    fields: { reasons: string[] };
+  };
   t.match(logged.fields.reasons.join(), expected, 'the log reports the same reason');
   t.match(
     await post(node, '/v1/mesh/publish', { c: 'news', d: 'x' }),

@@ -98,7 +98,11 @@ t.test('Reload: logs a replaced, invalid or expiring API certificate', async (t)
     clock.restore();
     return logged;
   });
-  t.strictSame(output, [[], ['TLS certificate expires soon'], ['TLS certificate has expired']]);
+  t.strictSame(output, [
+    [],
+    ['TLS certificate expires soon; replace its file, and the node reloads it'],
+    ['TLS certificate has expired; replace its file, and the node reloads it'],
+  ]);
   const events = () =>
     lines
       .map(({ fields }) => (fields as { event?: string } | undefined)?.event)

@@ -54,7 +54,7 @@ t.test('Shutdown: abandons an on_close after the grace period and logs a warning
   await closed;
   response.end();
   t.match(
-    lines.filter(({ message }) => message.startsWith('shutdown abandoned pending Lua callbacks')),
+    lines.filter(({ message }) => message.startsWith('the shutdown abandoned Lua callbacks')),
     [{ level: 'warn', fields: { clients: 1 } }],
   );
 });

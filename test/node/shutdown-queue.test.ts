@@ -11,7 +11,7 @@ async function node(t: Test) {
   const one = await startNode('node-1', { servers: [{ port: 0, bind: '127.0.0.1', entry }] }, quietLog(lines));
   t.teardown(() => one.close());
   await Client.open(one.addresses.clients[0]);
-  const lost = () => lines.filter(({ message }) => message.startsWith('shutdown discarded queued values'));
+  const lost = () => lines.filter(({ message }) => message.startsWith('the shutdown discarded values'));
   return { one, lost };
 }
 

@@ -168,7 +168,7 @@ t.test('HandshakeLimiter: idle connections are capped and do not lock out a peer
   t.equal(b.meter.counts.get('drops_total peer_openings'), 17);
   const reported = b.log.lines.filter(({ level }) => level === 'warn');
   const why = /^too many pending handshakes \(limit 3\); 3 others are from the same address/;
-  t.match(reported[0], { message: 'peer refused', fields: { why } });
+  t.match(reported[0], { message: 'refused a connection to cluster.port', fields: { why } });
   const a = await node(t, 'node-a');
   a.links.dial(b.links.address());
   await until('the peer has replaced the oldest connections', () => a.events.opens.length === 1);

@@ -35,7 +35,11 @@ t.test('Peer TLS: a dialer with a certificate from another CA is rejected, and b
   await until('the dial has ended', () => a.events.ends.length === 1);
   t.match(a.events.ends, [{ end: 'denied', text: /^this node has an untrusted certificate/ }]);
   t.match(b.log.lines, [
-    { level: 'warn', message: 'peer refused', fields: { remote: /127/, why: /untrusted certificate: \w/ } },
+    {
+      level: 'warn',
+      message: 'refused a connection to cluster.port',
+      fields: { remote: /127/, why: /untrusted certificate: \w/ },
+    },
   ]);
   t.equal(b.log.lines.length, 1, 'a plain port check is not logged');
   t.match(a.log.lines, [
@@ -70,7 +74,11 @@ t.test('Peer TLS: nodes with and without TLS cannot connect in either direction'
   await until('the plain dial has ended', () => plain.events.ends.length === 1);
   t.equal(plain.events.ends[0].end, 'unreachable');
   t.match(secure.log.lines, [
-    { level: 'warn', message: 'peer refused', fields: { remote: /127/, why: 'TLS: SSL wrong version number' } },
+    {
+      level: 'warn',
+      message: 'refused a connection to cluster.port',
+      fields: { remote: /127/, why: 'TLS: SSL wrong version number' },
+    },
   ]);
   secure.links.dial(plain.links.address());
   await until('the secure dial has ended', () => secure.events.ends.length === 1);

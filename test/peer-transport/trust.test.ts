@@ -42,7 +42,10 @@ async function refusal(
     },
   ]);
   t.match(warnings(b), [
-    { message: 'peer refused', fields: { remote: /^127\.0\.0\.1:\d+$/, peer: 'node-a', why: logged } },
+    {
+      message: 'refused a connection to cluster.port',
+      fields: { remote: /^127\.0\.0\.1:\d+$/, peer: 'node-a', why: logged },
+    },
   ]);
   t.notMatch(
     JSON.stringify([eventsA.ends, a.log.lines]),

@@ -106,7 +106,10 @@ t.test(
     t.notOk(await accepts(diskless, 'ann'));
 
     t.ok(await accepts(diskless, 'bob', { exp: unixSeconds() + 30 * 86_400 }));
-    await until(() => diskless.logged('client tokens outlive revocations').length > 0, 'the node warns of long tokens');
+    await until(
+      () => diskless.logged('client tokens are valid for longer than a revocation lasts').length > 0,
+      'the node warns of long tokens',
+    );
 
     await Promise.all([seed, diskless].map((node) => node.end('SIGKILL')));
     await diskless.start([peers, diskless.proxy.address]);

@@ -184,7 +184,7 @@ t.test('access.lua: an invalid option prevents the listener from starting', asyn
     token_hmac_secret: /option token_hmac_secret: the key is empty/,
     token_hmac_secret_file: /option token_hmac_secret_file: write \{ name: token_hmac_secret, valueFile: … \}/,
     token_jwks_url: /option token_jwks_url: expected an http/,
-    publishes_per_second: /option publishes_per_second: expected a number that is not negative, got "ten"/,
+    publishes_per_second: /option publishes_per_second: expected a number of 0 or more, got "ten"/,
   };
   for (const [name, problem] of Object.entries(wrong)) {
     const value = name === 'token_hmac_secret' ? '' : 'ten';

@@ -90,7 +90,7 @@ function emptyDisk(): void {
   for (const name of readdirSync(disk)) rmSync(join(disk, name), { recursive: true });
 }
 
-/** The saved copy of the messages does not fit beside them. */
+/** The saved copy of the messages does not fit on the disk in addition to the store. */
 async function setAsideTooMuch(): Promise<object> {
   emptyDisk();
   const store = await openStore();

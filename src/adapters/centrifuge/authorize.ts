@@ -16,7 +16,8 @@ export type Requester = Pick<Client, 'tokenSubject' | 'isClosing' | 'identity' |
   readonly socket: Socket;
 };
 type ChannelRequest = Pick<SubscribeRequest, 'channel' | 'token' | 'data'>;
-const NO_RULE = 'neither clients.subscribe, a subscription token nor on_subscribe allows the channel';
+const NO_RULE =
+  'nothing allows this channel; add it to clients.subscribe, send a subscription token, or define on_subscribe';
 type Done = (grant: Grant | Deny) => void;
 
 /**

@@ -226,12 +226,13 @@ export class Client implements Expirable, TimerEntry {
 
   private execute(command: Command): void {
     const { id, method } = command;
-    if (method === null && this.phase === 'new') return this.refuse('empty command before connect');
+    if (method === null && this.phase === 'new')
+      return this.refuse('the client sent an empty command before its connect command');
     // A pong needs no processing. Commands that were sent together with a failed connect are ignored.
     if (method === null || this.phase === 'refused') return;
     if (method !== 'connect' && this.phase !== 'in' && this.phase !== 'gone')
       return this.refuse(`${method} before connect`);
-    if (id === 0 && method !== 'send') return this.refuse(`${method} without an id`);
+    if (id === 0 && method !== 'send') return this.refuse(`the ${method} command has no "id"`);
     this.deps.execute(this, { ...command, method });
   }
 

@@ -79,7 +79,15 @@ export class Commands {
     const hint = this.context.tokens.access.policy.publish === null ? 'clients.publish is not set' : undefined;
     client.callHook('on_publish', { args: [event], decides: { action: 'publish', channel, hint } }, (decision) => {
       if (decision === null)
-        client.fail(id, refuse(client.socket, 'publish', channel, 'the script does not define on_publish'));
+        client.fail(
+          id,
+          refuse(
+            client.socket,
+            'publish',
+            channel,
+            'clients cannot publish, because the script does not define on_publish',
+          ),
+        );
       else if (!decision.yes) client.deny(id, decision);
       else {
         const options = publishOptions(client, channel, decision);

@@ -34,7 +34,12 @@ export class Emulation {
     const request =
       contentType === 'application/octet-stream' ? readEmulationRequest(body) : readJsonEmulationRequest(body);
     if (request === null || typeof request === 'string')
-      return done(BAD_REQUEST, JSON.stringify({ error: request ?? 'the body must have the strings session and data' }));
+      return done(
+        BAD_REQUEST,
+        JSON.stringify({
+          error: request ?? 'the body must be a JSON object with the string fields "session" and "data"',
+        }),
+      );
     const boot = bootOfClientId(idOf(request.session));
     if (boot === null) return done(NOT_FOUND);
     this.mesh.request(

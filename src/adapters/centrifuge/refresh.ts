@@ -20,7 +20,7 @@ export class RefreshHandler {
   ) {}
 
   connection(client: Client, id: number, { token }: Requests['refresh']): void {
-    if (token === '') return client.refuse('refresh without a token');
+    if (token === '') return client.refuse('the refresh command has no "token"');
     if (this.context.tokens.none) return client.fail(id, ERRORS.notAvailable);
     if (this.context.hasRefreshProxy()) return client.refuse('a client cannot send refresh while refresh_proxy is set');
     this.renew(client, id, 'refresh', client, this.context.tokens.connect(token, client.socket, client.tokenSubject), {

@@ -27,7 +27,8 @@ export function compileTagsFilter(expression: unknown): TagsFilter | string {
 }
 
 function compileNode(node: unknown, count: { nodes: number }): Predicate {
-  if (++count.nodes > MAX_FILTER_NODES) throw new InvalidFilter(`more than ${MAX_FILTER_NODES} nodes`);
+  if (++count.nodes > MAX_FILTER_NODES)
+    throw new InvalidFilter(`the filter has more than ${MAX_FILTER_NODES} nodes (comparisons and logical operators)`);
   if (typeof node !== 'object' || node === null || Array.isArray(node))
     throw new InvalidFilter('a node must be an object');
   const fields = node as Readonly<Record<string, unknown>>;

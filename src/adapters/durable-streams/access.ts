@@ -97,7 +97,8 @@ export class StreamAccess {
     const user = token?.user ?? '';
     const deny = (reason: Refusal['reason'], text: string) => this.deny(exchange, name, wanted, reason, user, text);
     if (wanted === 'delete') return deny('rule', 'Only a backend can delete a stream.');
-    if (user === '' && !this.server.anonymous) return deny('unauthenticated', 'The token names no user.');
+    if (user === '' && !this.server.anonymous)
+      return deny('unauthenticated', 'The token has no user ID; add a sub claim.');
     // The user `a/b` must not reach the streams of the user `a` through a pattern such as `chat/{user}/*`.
     if (!this.rules[wanted].allows(name, user.includes('/') ? '' : user))
       return deny('rule', `The listener's ${wanted} setting does not allow this stream.`);

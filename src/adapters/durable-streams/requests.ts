@@ -102,7 +102,7 @@ export function parseAppend({ headers }: Exchange, body: Buffer): ParsedWrite<Ap
   if (format instanceof Refused) return format;
   const data = format === JSON_FORMAT ? jsonItems(body) : body;
   if (data instanceof Refused) return data;
-  if (data.length === 0) return invalid('An empty JSON array appends nothing.');
+  if (data.length === 0) return invalid('An empty JSON array cannot be appended; send at least one value.');
   return { action: { op: 'append', format, close, producer, seq }, data };
 }
 

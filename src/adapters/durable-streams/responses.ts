@@ -88,10 +88,14 @@ export function failureReply({ outcome, tail, producer, problem = '' }: Failure,
     case 'epoch_start':
       return new Refused(400, 'A new Producer-Epoch must start with Producer-Seq 0.');
     case 'producer_gap':
-      return new Refused(409, 'An earlier write of this producer has not arrived.', [
-        ['producer-expected-seq', `${producer === undefined ? 0 : producer.seq + 1}`],
-        ['producer-received-seq', `${sent!.seq}`],
-      ]);
+      return new Refused(
+        409,
+        'An earlier write of this producer has not arrived; send its writes in the order of Producer-Seq.',
+        [
+          ['producer-expected-seq', `${producer === undefined ? 0 : producer.seq + 1}`],
+          ['producer-received-seq', `${sent!.seq}`],
+        ],
+      );
     case 'stale_seq':
       return new Refused(409, 'Stream-Seq must sort after that of the previous append.');
     case 'stream_full':

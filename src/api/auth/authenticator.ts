@@ -280,7 +280,8 @@ export const quoteRoles = (roles: Roles): string => `"${[roles].flat().join('" o
 function channelProblem({ channels }: User, scope: ChannelScope): string | null {
   if (channels === null) return null;
   const names = typeof scope === 'function' ? scope() : scope;
-  if (names === null) return 'is limited to certain channels (access.users[].channels), and this call is not';
+  if (names === null)
+    return 'is limited to certain channels (access.users[].channels), but this call needs access to all channels';
   const denied = names.find((name) => !channels.some((pattern) => pattern.matches(name)));
   return denied === undefined ? null : `may not use ${JSON.stringify(denied.slice(0, 200))} (access.users[].channels)`;
 }

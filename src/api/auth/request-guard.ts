@@ -168,7 +168,11 @@ export class RequestGuard {
     this.failedLogins++;
     if (this.now() - this.lastFailureLogAt < FAILED_LOGIN_LOG_INTERVAL_MS) return;
     const fields = { event: 'wrong_login', user, address, logins: this.failedLogins } as const;
-    if (why === undefined) this.backplane.log.warn('wrong login', fields);
+    if (why === undefined)
+      this.backplane.log.warn(
+        'an API login failed because the name, password or address is not in access.users',
+        fields,
+      );
     else this.backplane.log.warn('request denied: the user lacks the required role or channel', { ...fields, why });
     this.lastFailureLogAt = this.now();
     this.failedLogins = 0;

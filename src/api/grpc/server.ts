@@ -179,7 +179,7 @@ export class GrpcApi {
       const failure = settingError('api.grpcPort', error as Error);
       if (!shared) throw failure;
       this.deps.backplane.log.info(
-        'another worker process already listens on the gRPC port and serves it for this machine',
+        'this worker process does not open the gRPC port, because the first worker process serves it; no action is needed',
         { reason: failure.message },
       );
     }

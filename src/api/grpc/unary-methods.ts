@@ -14,7 +14,7 @@ export interface UnaryMethod {
   reply?(result: never, params: never): object;
 }
 
-/** Fields that are declared `optional`, so that their zero value is a value of its own. */
+/** Fields that are declared `optional`, so that their zero value differs from an absent field. */
 const EXPLICIT_FIELDS: readonly string[] = ['max_attempts', 'count_attempt'];
 
 /** Converts the names to camel case. A field with the default value of proto3 counts as omitted. */

@@ -79,7 +79,7 @@ function publishAll(
     if (refused === null) continue;
     if (stop === undefined) published(refused, NO_COUNTS);
     else {
-      const text = `${refused.message}; ${index} of ${all.length} channels were published to`;
+      const text = `${refused.message}; the message was published to ${index} of ${all.length} channels`;
       return stop(new MeshError(refused.kind, text, refused.retryAfter));
     }
   }

@@ -31,7 +31,7 @@ export const EVENT_METHODS = {
             at: EXAMPLE_TIME,
             event: 'dead',
             level: 'warn',
-            text: 'member dead',
+            text: 'node-3 was declared dead and removed from the cluster',
             occurrences: 1,
             nodes: ['node-1'],
             fields: { member: 'node-3' },

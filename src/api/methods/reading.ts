@@ -98,7 +98,7 @@ export const READ_METHODS = {
     params: z.strictObject({
       channel: channelName,
       limit: z
-        .int(expected('a whole number, or 0 for the counts alone'))
+        .int(expected('a whole number, or 0 to get only the counts'))
         .min(0)
         .optional()
         .describe('Maximum number of members. 0 returns only the counts.'),

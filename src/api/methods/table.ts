@@ -63,7 +63,7 @@ export const EVENTS = { ...SUBSCRIPTION_EVENTS, ...QUEUE_EVENTS };
 export type EventName = keyof typeof EVENTS;
 export type EventOf<Name extends EventName> = Infer<(typeof EVENTS)[Name]['params']>;
 
-/** What a handler can learn about a call, apart from its parameters. */
+/** The details of a call that a handler receives in addition to its parameters. */
 export interface CallContext {
   /** Returns true once the caller has disconnected. */
   isCancelled(): boolean;

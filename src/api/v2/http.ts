@@ -42,7 +42,8 @@ function notOffered(name: string): MeshError {
 function parseQuery(method: Method, query: string): Fields | MeshError {
   const params = new Map<string, unknown>();
   for (const [name, text] of new URLSearchParams(query)) {
-    if (params.has(name)) return new ParameterError(name.slice(0, 100), 'the query has this parameter twice');
+    if (params.has(name))
+      return new ParameterError(name.slice(0, 100), 'the parameter appears twice in the query; give it once');
     params.set(name, queryValue(method, name, text));
   }
   return Object.fromEntries(params);

@@ -55,17 +55,15 @@ function idOf({ id }: Fields, text: string): RequestId | undefined {
 function parse(text: string): ParsedRequest | InvalidRequest {
   const envelope = parseObject(text);
   if (envelope === null && text.trimStart().startsWith('['))
-    return malformed(
-      'JSON-RPC batches are not supported; send each request as a message without waiting for responses',
-      null,
-    );
+    return malformed('JSON-RPC batches are not supported; send each request as its own message', null);
   if (envelope === null)
     return malformed(depthProblem(text) ?? 'a message must be a JSON object, or the text ping', null, PARSE_ERROR);
   const id = idOf(envelope, text);
   if (id === undefined) return malformed('id must be a string, a number or null', null);
   const { jsonrpc, method, params } = envelope;
   if (jsonrpc !== '2.0') return malformed('jsonrpc must be "2.0"', id);
-  if (typeof method !== 'string') return malformed('method must be the name of a method', id);
+  if (typeof method !== 'string')
+    return malformed('method must be a string that names an API method, such as "publish"', id);
   for (const name in envelope)
     if (!FIELDS.includes(name)) return malformed(`a request may have only the fields ${FIELDS.join(', ')}`, id);
   const endpoint = ENDPOINTS.get(method);

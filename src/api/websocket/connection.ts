@@ -248,7 +248,11 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     if (refused !== null) return refused;
     if (this.leaving) return drainingError();
     if (this.inFlight >= MAX_IN_FLIGHT)
-      return new MeshError('overloaded', `too many calls in flight on this connection (limit ${MAX_IN_FLIGHT})`, 1);
+      return new MeshError(
+        'overloaded',
+        `too many calls in flight on this connection (limit ${MAX_IN_FLIGHT}); wait for responses before you send more`,
+        1,
+      );
     return null;
   }
 

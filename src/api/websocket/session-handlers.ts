@@ -57,7 +57,8 @@ export function sessionHandlers({ subscriptions, watches, queue, reader, receive
     'queues.ack': ({ sequences }, done, fail) => finish(queue.acknowledge(reader, sequences), done, fail),
     'queues.unsubscribe'(_, done, fail) {
       if (queue.cancel(reader)) done({});
-      else fail(new MeshError('cancel_failed', 'this connection is not reading the queue'));
+      else
+        fail(new MeshError('cancel_failed', 'this connection is not reading the queue, so there is nothing to stop'));
     },
   };
 }

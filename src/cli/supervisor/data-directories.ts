@@ -40,11 +40,11 @@ function layoutProblem(directory: string, workers: number): string | null {
   const former = Math.max(0, ...indexes);
   if (workers === 1 ? former > 0 : former > workers) {
     const started = workers === 1 ? 'a node without --workers' : `${workers} workers`;
-    return `it contains worker-${former}, whose data ${started} would not use; start with --workers ${Math.max(2, former)}, or ${HELP} to remove workers`;
+    return `it contains worker-${former}, whose data ${started} would not use; start with --workers ${Math.max(2, former)}, or ${HELP} to remove worker processes`;
   }
   const others = names.filter((name) => !WORKER_DIRECTORY.test(name));
   if (workers === 1 || others.length === 0) return null;
-  return `it contains ${others.slice(0, 3).join(', ')}, which no worker would use; if a node without --workers wrote them, move all its files into ${join(directory, 'worker-1')}; ${HELP}`;
+  return `it contains ${others.slice(0, 3).join(', ')}, which no worker process would use; if a node without --workers wrote them, move all its files into ${join(directory, 'worker-1')}; ${HELP}`;
 }
 
 function entriesOf(directory: string): string[] {

@@ -223,7 +223,10 @@ class Supervisor {
     if (code === EXIT.replaced) {
       this.fail(
         slot,
-        new CommandError(code, `node ID ${nodeId} is in use by another process; see the worker's log for its address`),
+        new CommandError(
+          code,
+          `node ID ${nodeId} is in use by another process; see the log of the worker process for that address`,
+        ),
       );
       return;
     }
@@ -235,7 +238,7 @@ class Supervisor {
       this.fail(slot, new CommandError(EXIT.refused, text));
       return;
     }
-    this.log[code === 0 ? 'info' : 'error']('worker exited; restarting it', {
+    this.log[code === 0 ? 'info' : 'error']('a worker process exited; restarting it', {
       node: nodeId,
       with: status,
       inMs: delayMs,

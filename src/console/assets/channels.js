@@ -11,11 +11,11 @@ const pager = new Pager();
 
 const ROUTE_REASONS = {
   'subscribers here': 'Has local subscribers',
-  interest: 'Has announced subscribers to the channel',
+  interest: 'Has reported subscribers to the channel',
   lease: 'Has subscribers, according to a cached list',
   pattern: 'Has subscribers to a matching pattern',
   'other view': 'Disagrees about the cluster’s members, so its subscribers are unknown',
-  'no sync mark': 'Has not finished syncing its subscriptions',
+  'no sync mark': 'Has not finished reporting its subscriptions, so it may have subscribers',
   'no owner answered': 'The subscribed nodes could not be determined, so all nodes receive the message',
 };
 

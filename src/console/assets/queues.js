@@ -32,8 +32,8 @@ export async function queues(root) {
     poolSummary(pools),
     card(
       'Script queues',
-      'Messages from mix.queue.push that no backend has consumed yet',
-      table(columns, rows, 'No script has queued a message, and no queue reader is connected.'),
+      'Values from mix.queue.push that no backend has read yet',
+      table(columns, rows, 'No script has queued a value, and no queue reader is connected.'),
     ),
   );
 }

@@ -112,7 +112,9 @@ function accept({ events, omitted, nextCursor: next, remainingSeconds: seconds, 
   );
   const notes = [
     next === null ? `The trace of ${current.name} has ended.` : `Tracing ${current.name} for another ${age(seconds)}.`,
-    current.omitted > 0 ? `${plural(current.omitted, 'event')} omitted because of the high rate.` : '',
+    current.omitted > 0
+      ? `${plural(current.omitted, 'event')} omitted, because they occurred faster than a trace can record them.`
+      : '',
     unconfirmed.length > 0 ? `No data from ${unconfirmed.join(', ')}.` : '',
   ];
   setStatus(notes.join(' ').trim(), unconfirmed.length > 0 ? 'warn-text' : 'quiet');

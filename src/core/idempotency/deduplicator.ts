@@ -54,7 +54,9 @@ export class Deduplicator {
   publish(message: Message, request: PublishRequest): PublishRefusal | null {
     const bytes = bytesOf(message);
     if (this.queued >= this.limits.lookupQueueTotal || this.bytes >= this.limits.queueBytes)
-      return overloaded(`${this.queued} publishes are waiting for idempotency keys to be checked`);
+      return overloaded(
+        `${this.queued} publishes are waiting for idempotency keys to be checked, which fills this node's queue; retry later`,
+      );
     this.queued++;
     this.bytes += bytes;
     const item = { ...request, bytes, deadline: this.ports.clock.now() + this.limits.publishTimeoutMs };

@@ -212,7 +212,8 @@ export class JoinGate {
     const signs = this.hiddenMeshSigns();
     if (signs.length > 0) return yield* signs;
     // Another node may have found the mesh after it acknowledged this view, and may since have become unreachable.
-    if (!this.reannounced && !this.isAckedByOwner()) yield 'all known nodes are also joining';
+    if (!this.reannounced && !this.isAckedByOwner())
+      yield 'all known nodes are also starting; they will form a cluster together shortly';
   }
 
   /** An owner has finished seed discovery, and its acknowledgement of this view carried every member that it found. */

@@ -5,7 +5,10 @@ import { notReady, type PublishRefusal } from '../publish-refusal.js';
 
 export function conditionRefusal(channel: string, isStored: boolean, peers: PeerTable): PublishRefusal | null {
   if (!isStored)
-    return { reason: 'invalid_argument', text: `ifPosition needs a channel with history, and ${channel} has none` };
+    return {
+      reason: 'invalid_argument',
+      text: `ifPosition needs a channel with history, but ${channel} has none; add it to the history setting`,
+    };
   // An older leader would store the message regardless.
   const older = peers.inView.filter((peer) => !peer.supports(CONDITIONAL_PUBLISH)).map(({ nodeId }) => nodeId);
   return older.length === 0

@@ -211,7 +211,11 @@ export class FrameDispatcher {
     const start = peer.inbox.numbering(epoch, first);
     if (start === 'hole') this.deps.gap(null, peer, 'the peer dropped messages while it was disconnected');
     if (start === 'new' && peer.session?.bothReady) {
-      this.deps.gap(null, peer, 'a partition healed: both nodes were already ready when they connected');
+      this.deps.gap(
+        null,
+        peer,
+        'a network partition has ended, and messages published on its other side were not delivered here',
+      );
     }
   }
 

@@ -80,7 +80,7 @@ export class GracefulLeave {
     });
     this.parts.membership.turnInto('leaving');
     this.wait(
-      'all members to acknowledge the leave',
+      'all members to acknowledge that this node is leaving',
       () => this.parts.peers.isViewAcked(),
       () => this.revoke(),
     );
@@ -193,7 +193,7 @@ export class GracefulLeave {
     this.ports.clock.after(this.stepMs, () => {
       if (this.step !== step) return;
       if (mayExtend()) return this.wait(what, isDone, next, mayExtend);
-      this.ports.log.warn(`graceful leave timed out waiting for ${what}; continuing`);
+      this.ports.log.warn(`the shutdown timed out waiting for ${what}, and continues with its next step`);
       this.step = null;
       next();
     });

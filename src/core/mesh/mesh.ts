@@ -567,7 +567,7 @@ export class Mesh implements LinkEvents {
     return this.parts.peers.lacking(feature).map((peer) => peer.nodeId);
   }
 
-  /** Returns true if this node is one of its own seeds. */
+  /** Returns true if the seeds include this node. */
   isOwnSeed(): boolean {
     return this.parts.gate.isOwnSeed();
   }

@@ -25,6 +25,6 @@ export class NotReadyLogger {
     if (reasons.length === 0) return;
     this.at = now + this.pauseMs;
     this.pauseMs = Math.min(2 * this.pauseMs, SELDOM_MS);
-    this.log.warn('not ready', { reasons });
+    this.log.warn('this node is not ready for clients yet', { reasons });
   }
 }

@@ -179,13 +179,16 @@ export class PeerLifecycle {
    */
   private logRelayed({ nodeId: member, record: { address } }: Peer, through: string): void {
     const why = this.parts.dialer.failureAt(address) ?? 'the connection was lost';
-    this.ports.log.warn('member is reachable only through a relay', { event: 'detour', member, address, through, why });
+    this.ports.log.warn(
+      `cannot connect to ${member} directly, so its traffic is relayed through ${through}; check the route and firewalls`,
+      { event: 'detour', member, address, through, why },
+    );
   }
 
   /** Reports a gap if the peer replaces a lost process, whose last messages can no longer be requested. */
   private raiseGapIfReplaced(peer: Peer): void {
     if (!this.parts.lostInstances.follows(peer.record) || !this.parts.gate.open) return;
-    const why = 'the peer restarted without a graceful leave, and its previous process may have published messages';
+    const why = 'another node restarted without a graceful shutdown, so its last messages may not have arrived';
     this.gap(null, peer, why);
   }
 

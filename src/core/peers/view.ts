@@ -156,7 +156,8 @@ export class ViewTracker {
     for (const { member, how } of change.gone) this.logRemoval(member, how);
     const replaced = new Set(change.gone.map(({ member }) => member.nodeId));
     for (const { nodeId: member, address } of change.joined)
-      if (!replaced.has(member)) this.log.info('member joined', { event: 'joined', member, address });
+      if (!replaced.has(member))
+        this.log.info(`${member} has joined the cluster`, { event: 'joined', member, address });
     this.changed(change);
   }
 
@@ -166,11 +167,11 @@ export class ViewTracker {
   private logRemoval({ nodeId: member, address, boot }: MemberRecord, how: ViewChange['gone'][number]['how']): void {
     if (how === 'replaced') {
       if (this.membership.member(member)?.boot !== boot)
-        this.log.info('member replaced', { event: how, member, address });
+        this.log.info(`${member} has restarted without a graceful shutdown`, { event: how, member, address });
       return;
     }
     const fields = { event: how, member, address, why: this.membership.whyGone(member) };
-    if (how === 'dead') this.log.warn('member dead', fields);
-    else this.log.info('member left', fields);
+    if (how === 'dead') this.log.warn(`${member} was declared dead and removed from the cluster`, fields);
+    else this.log.info(`${member} has left the cluster`, fields);
   }
 }

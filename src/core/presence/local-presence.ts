@@ -59,9 +59,9 @@ const memberBytes = ({ user, info }: PresenceMember): number => MEMBER_BYTES + u
 export function validateIdentity({ user, info }: PresenceIdentity, maxInfoBytes: number): string | null {
   // A lone surrogate does not survive UTF-8 encoding, so the checksums of two nodes would never match.
   if (!user.isWellFormed() || !info.isWellFormed()) return 'user and info must not contain half of a surrogate pair';
-  if (utf8Length(user) > MAX_USER) return `user may have at most ${MAX_USER} bytes, this one has ${utf8Length(user)}`;
+  if (utf8Length(user) > MAX_USER) return `user may have at most ${MAX_USER} bytes, but has ${utf8Length(user)}`;
   if (utf8Length(info) > maxInfoBytes)
-    return `info may have at most ${maxInfoBytes} bytes (presence.maxInfoBytes), this one has ${utf8Length(info)}`;
+    return `info may have at most ${maxInfoBytes} bytes (presence.maxInfoBytes), but has ${utf8Length(info)}`;
   // Every node that lists the member converts its info recursively.
   const tooDeep = depthProblem(info);
   return tooDeep === null ? null : `info: ${tooDeep}`;
@@ -70,7 +70,7 @@ export function validateIdentity({ user, info }: PresenceIdentity, maxInfoBytes:
 /** Returns an error message if the limit of a presence query is invalid. Null is treated as omitted. */
 export function validateLimit(limit: unknown): string | null {
   if (limit === undefined || limit === null || (Number.isSafeInteger(limit) && (limit as number) >= 0)) return null;
-  return 'limit must be a whole number, 0 for the counts alone';
+  return 'limit must be a whole number; use 0 to get only the counts';
 }
 
 export class LocalPresence {

@@ -94,7 +94,9 @@ export class Lookups {
       if (rows !== null && this.forwarding.forwardTo(rows, queued)) return null;
     }
     if (state.queue.length >= this.limits.lookupQueue || this.queued >= this.limits.lookupQueueTotal) {
-      return overloaded(`${state.queue.length} publishes are waiting for the route to ${channel.name}`);
+      return overloaded(
+        `too many publishes are waiting for this node to find the subscribers of ${channel.name}; retry later`,
+      );
     }
     queued.pending?.expect(null);
     state.queue.push({ ...queued, at: now });

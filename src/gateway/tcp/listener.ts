@@ -71,7 +71,7 @@ export class TcpListener {
     if (share && !canShare()) {
       throw new MeshError(
         'invalid_argument',
-        `cannot share port ${this.port} on ${bind} between processes: socket servers need Node.js ${REUSE_PORT_VERSION.join('.')} or later, found ${process.versions.node}`,
+        `cannot share port ${this.port} on ${bind} between processes: TCP listeners with --workers need Node.js ${REUSE_PORT_VERSION.join('.')} or later, found ${process.versions.node}`,
       );
     }
     this.port = await openServer(this.server, bind, this.port, share ? SHARED : {});

@@ -65,7 +65,10 @@ export function traceMethods(
         );
         if (pages.size === 0)
           return fail(
-            new MeshError('invalid_argument', 'no node has a trace with this id; it has ended, so start a new one'),
+            new MeshError(
+              'invalid_argument',
+              'no node has a trace with this id; it may have been replaced by newer traces, so start a new one',
+            ),
           );
         const absent = [...responses].flatMap(([node, response]) => (response?.page === null ? node : []));
         const ms = Math.min(...[...pages.values()].map(({ remainingMs }) => remainingMs));

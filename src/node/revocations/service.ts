@@ -112,7 +112,7 @@ export class RevocationService {
     if (this.hasWarned || revoked.longestLifetimeMs <= revoked.ttlMs()) return;
     this.hasWarned = true;
     log.warn(
-      'client tokens outlive revocations, so a revoked token that no running node has seen would be accepted again; raise clients.revocations.ttlSeconds to the lifetime of your tokens',
+      'client tokens are valid for longer than a revocation lasts, so a revoked token could be accepted again; raise clients.revocations.ttlSeconds to the lifetime of your tokens',
       { tokenSeconds: Math.ceil(revoked.longestLifetimeMs / 1000), ttlSeconds: revoked.ttlMs() / 1000 },
     );
   }

@@ -98,7 +98,8 @@ function deliveryOf(
 ): ClientSubscribeOptions | string | undefined {
   if (options?.delivery.since && connection.adapter) return SINCE_UNSUPPORTED;
   if (options?.consumer === undefined) return options?.delivery;
-  if (connection.adapter) return 'consumer is not supported here for Centrifugo and Pusher clients (docs/consumers.md)';
+  if (connection.adapter)
+    return 'a script cannot subscribe a Centrifugo or Pusher client with a consumer (docs/consumers.md)';
   if (connection.user === '') return 'a consumer belongs to a user, but this client has no user ID (docs/consumers.md)';
   const notify: ConsumerOptions['notify'] = (event) => connections.onConsumerEvent(connection.id, channel, event);
   return { ...options.delivery, consumer: { ...options.consumer, user: connection.user, notify } };

@@ -65,7 +65,11 @@ export class Timers {
     if (generation < this.current()) {
       return stack.pushFailure(L, 'cannot create a timer: this version of the script has been replaced');
     }
-    if (this.timers.size >= MAX_TIMERS) return stack.pushFailure(L, `more than ${MAX_TIMERS} timers`);
+    if (this.timers.size >= MAX_TIMERS)
+      return stack.pushFailure(
+        L,
+        `cannot create more than ${MAX_TIMERS} timers; cancel those that are no longer needed`,
+      );
     const ms = Math.max(MIN_DELAY_MS, seconds * 1000);
     const id = ++this.last;
     stack.pushValue(L, 2);

@@ -35,7 +35,7 @@ export class SetAsideFile {
   /** Logs the messages that were saved since the last call, if there are any. */
   report(): void {
     if (this.unreported > 0)
-      this.log.warn('saved messages that are no longer in the history to a file', {
+      this.log.warn('some messages are no longer part of their channel’s history, so they were saved to a file', {
         file: this.file,
         messages: this.unreported,
       });

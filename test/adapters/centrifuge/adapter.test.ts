@@ -27,7 +27,7 @@ const MALFORMED_COMMANDS: readonly (readonly [what: string, line: string, reason
   ['a request that is not an object', '{"id":2,"subscribe":"news"}', /subscribe must be an object/],
   ['an id that is not a number', '{"id":"2","subscribe":{"channel":"a"}}', /id must be a number/],
   ['an id over 32 bits', '{"id":4294967296,"subscribe":{"channel":"a"}}', /id must be a number/],
-  ['no id', '{"subscribe":{"channel":"a"}}', /subscribe without an id/],
+  ['no id', '{"subscribe":{"channel":"a"}}', /subscribe command has no "id"/],
   ['no channel', '{"id":2,"subscribe":{}}', /subscribe command has no/],
   ['a channel that is a number', '{"id":2,"subscribe":{"channel":7}}', /subscribe.channel must be a string/],
   ['a second connect', '{"id":2,"connect":{}}', /already connected/],

@@ -56,7 +56,7 @@ t.test('Authenticator: rejects missing, wrong, unknown and malformed credentials
   }
   t.equal(mesh.published.length, 0);
   t.strictSame(mesh.warnings[0], {
-    message: 'wrong login',
+    message: 'an API login failed because the name, password or address is not in access.users',
     fields: { event: 'wrong_login', user: 'a', address: '127.0.0.1', logins: 1 },
   });
 });

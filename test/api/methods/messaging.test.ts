@@ -110,7 +110,11 @@ t.test('broadcast and batch: a channel that fails does not affect the others', a
 
   mesh.published.length = 0;
   const { error } = await run(WEBSOCKET_METHODS.get('mesh.broadcast'), { c: [...'abc'], d: 'x' });
-  t.match(error, { code: 'not_ready', message: 'waiting; 1 of 3 channels were published to' }, 'version 1 stops');
+  t.match(
+    error,
+    { code: 'not_ready', message: 'waiting; the message was published to 1 of 3 channels' },
+    'version 1 stops',
+  );
   t.equal(mesh.published.length, 1);
 });
 

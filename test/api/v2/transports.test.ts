@@ -118,7 +118,7 @@ t.test('JSON-RPC: events are notifications with the declared fields', async (t) 
   t.match(await event(), ['presence.change', { channel: 'a', event: 'join', user: 'ann' }, '551616}']);
 });
 
-t.test('Cancellation: a handler sees that its caller has gone, however the connection ends', async (t) => {
+t.test('Cancellation: a handler detects that its caller has disconnected, however the connection closes', async (t) => {
   const { api, socket, mesh } = await live(t);
   const contexts = [];
   mesh.admin['consumers.pull'] = (_params, done, _fail, context) =>

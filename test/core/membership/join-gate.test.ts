@@ -156,7 +156,7 @@ t.test(
       meet('a');
       ended(end, 'b:1');
       t.notOk(gate.knowsMesh());
-      t.strictSame(gate.reasons(), ['all known nodes are also joining']);
+      t.strictSame(gate.reasons(), ['all known nodes are also starting; they will form a cluster together shortly']);
       pass(ms - 250);
       t.strictSame(events, []);
       peers.isViewAcked = () => false;
@@ -201,7 +201,10 @@ t.test('JoinGate: joining nodes stop waiting when an owner acknowledges the curr
   const { gate, meet } = createGate(['a:1']);
   gate.start();
   const a = meet('a');
-  t.strictSame([gate.mayOwn(), gate.reasons()], [false, ['all known nodes are also joining']]);
+  t.strictSame(
+    [gate.mayOwn(), gate.reasons()],
+    [false, ['all known nodes are also starting; they will form a cluster together shortly']],
+  );
   Object.assign(a, { record: { address: 'a:1', role: 'full' }, acked: 'earlier' });
   t.notOk(gate.mayOwn(), 'an earlier acknowledgement may predate members that the owner found');
   a.acked = 'd';

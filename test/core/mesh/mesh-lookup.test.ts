@@ -70,9 +70,20 @@ function withoutSubscribers(tuning: object): (channel: string) => string | null 
 
 t.test('Mesh lookups: enforce the per-channel and total queue limits', async (t) => {
   const publish = withoutSubscribers({ lookupQueue: 2, lookupQueueTotal: 5 });
-  t.strictSame(['a', 'a', 'a'].map(publish), [null, null, 'overloaded: 2 publishes are waiting for the route to a']);
-  t.strictSame(['b', 'b', 'b'].map(publish), [null, null, 'overloaded: 2 publishes are waiting for the route to b']);
-  t.strictSame(['c', 'c'].map(publish), [null, 'overloaded: 1 publishes are waiting for the route to c']);
+  t.strictSame(['a', 'a', 'a'].map(publish), [
+    null,
+    null,
+    'overloaded: too many publishes are waiting for this node to find the subscribers of a; retry later',
+  ]);
+  t.strictSame(['b', 'b', 'b'].map(publish), [
+    null,
+    null,
+    'overloaded: too many publishes are waiting for this node to find the subscribers of b; retry later',
+  ]);
+  t.strictSame(['c', 'c'].map(publish), [
+    null,
+    'overloaded: too many publishes are waiting for this node to find the subscribers of c; retry later',
+  ]);
 });
 
 t.test('Mesh leases: start at the third publish per second, up to maxLeases', async (t) => {

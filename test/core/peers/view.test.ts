@@ -70,9 +70,9 @@ t.test('ViewTracker: logs joins and replaced processes, but not new generations'
     views.follow(new Set());
     return lines.splice(0);
   };
-  t.strictSame(logged(me, a, b), ['member joined: b']);
+  t.strictSame(logged(me, a, b), ['b has joined the cluster: b']);
   t.strictSame(logged(me, a, { ...b, gen: 1 }), []);
-  t.strictSame(logged(me, a, { ...b, boot: 2 }), ['member replaced: b']);
+  t.strictSame(logged(me, a, { ...b, boot: 2 }), ['b has restarted without a graceful shutdown: b']);
 });
 
 t.test(

@@ -227,7 +227,7 @@ t.test('TcpListener: shares a port if Node.js supports it, and otherwise names t
   const [major, minor] = process.versions.node.split('.').map(Number);
   const opened = one.gateway.listenSocket(SOCKET, new EchoScript());
   if (major > 22 || (major === 22 && minor >= 12)) await t.resolves(opened);
-  else await t.rejects(opened, { message: /socket servers need Node\.js 22\.12/ });
+  else await t.rejects(opened, { message: /TCP listeners with --workers need Node\.js 22\.12/ });
 });
 
 t.test('TcpListener: closes clients and rejects new ones during a drain', async (t) => {

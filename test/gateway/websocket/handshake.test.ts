@@ -69,7 +69,7 @@ t.test('Handshake: logs the reason for a rejection', async (t) => {
   await exchange(port, upgrade());
   await exchange(port, upgrade().replace('GET / ', 'GET /other '));
   for (let i = 0; i < 20; i++) await exchange(port, upgrade({ Upgrade: null }));
-  const refused = host.lines.filter(({ message }) => message === 'a client was refused');
+  const refused = host.lines.filter(({ message }) => message === 'a client connection was refused');
   t.match(refused.slice(0, 3), [
     { fields: { address: /^127.0.0.1:/, status: 401, why: 'a token is needed' } },
     { fields: { status: 404, why: /^No endpoint at \/other/ } },

@@ -56,7 +56,13 @@ export class ConsumerClient {
     done: (outcome: Outcome<Op>) => void,
   ): void {
     const limit = id.user === '' ? MAX_REQUESTS : MAX_REQUESTS / 2;
-    if (this.client.size >= limit) return done(failure('unavailable', `this node has ${limit} open consumer requests`));
+    if (this.client.size >= limit)
+      return done(
+        failure(
+          'unavailable',
+          `this node has ${limit} open consumer requests, which is the limit; retry later or on another node`,
+        ),
+      );
     this.client.send({
       channel: id.channel,
       timeoutMs: this.context.tuning.subscribeTimeoutMs,

@@ -170,7 +170,13 @@ export class ConsumerSubscriptions {
     done: (outcome: Outcome<'advance'>) => void,
   ) {
     const subscription = this.bySubscriber.get(subscriber)?.get(channel);
-    if (subscription === undefined) return done(failure('invalid', `not subscribed to ${channel} with a consumer`));
+    if (subscription === undefined)
+      return done(
+        failure(
+          'invalid',
+          `not subscribed to ${channel} with a consumer; subscribe with a consumer name before you acknowledge messages`,
+        ),
+      );
     subscription.acknowledger.acknowledge(position, done);
   }
 

@@ -174,12 +174,12 @@ export class StorageNode {
       ...warning(
         'node_away',
         nodeIdsOf(this.agent.absences.members),
-        'the channels of NODES have one replica less until that node returns or storage.restartGraceSeconds have passed; if it will not return, run `lumesh storage remove NODE`',
+        'the channels of NODES have one replica fewer until that node returns or storage.restartGraceSeconds have passed; if it will not return, run `lumesh storage remove NODE`',
       ),
       ...warning(
         'few_replicas',
         this.idleVoters(),
-        'durable channels have fewer replicas than before, because NODES stores none; start that node, or add another',
+        'durable channels have fewer replicas than before, because NODES no longer stores any; start that node, or add another',
       ),
       ...warning(
         'diverged',

@@ -70,7 +70,8 @@ export function checkAppend(
 /** Returns why the stream has no room for `bytes` more, or null. */
 export function sizeProblem({ start, tail, bytes: used }: StreamState, bytes: number, maxBytes: number): string | null {
   if (bytes === 0) return null;
-  if (tail - start >= MAX_APPENDS) return `the stream has reached the limit of ${MAX_APPENDS} appends`;
+  if (tail - start >= MAX_APPENDS)
+    return `the stream has reached the limit of ${MAX_APPENDS} appends; continue in a new stream`;
   if (used + bytes + ENTRY_BYTES <= maxBytes) return null;
   return `the stream would exceed ${maxBytes} bytes (streams.maxStreamBytes)`;
 }

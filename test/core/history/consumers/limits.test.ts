@@ -24,7 +24,11 @@ function openClient() {
 t.test('ConsumerClient: a node has at most 65,536 open requests, and clients may use half of them', async (t) => {
   const { open, send } = openClient();
   const refusal = (limit: number) => [
-    { ok: false, reason: 'unavailable', text: `this node has ${limit} open consumer requests` },
+    {
+      ok: false,
+      reason: 'unavailable',
+      text: `this node has ${limit} open consumer requests, which is the limit; retry later or on another node`,
+    },
   ];
   t.strictSame(send('ann', 32_769), refusal(32_768));
   t.strictSame(send('', 32_769), refusal(65_536));
