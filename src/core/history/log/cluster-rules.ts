@@ -22,6 +22,11 @@ interface Announcement extends HistorySettings {
   readonly rosterSets: readonly RuleSet[] | null;
 }
 
+/** An announcement with its `history` setting as JSON, which is compared whenever a session changes. */
+interface Received extends Announcement {
+  readonly historyText: string | undefined;
+}
+
 /** Limits the rule sets that members without a `history` setting pass on to each other. */
 const MAX_INHERITED = 8;
 
@@ -42,9 +47,13 @@ export class ClusterRules {
   private rosterSets: readonly RuleSet[] | null = null;
   /** The other members' roster rules, which apply until this node has a roster. They stay if those members stop. */
   private borrowedSets: readonly RuleSet[] | null = null;
-  private readonly announcements = new WeakMap<Peer, Announcement>();
+  private readonly announcements = new WeakMap<Peer, Received>();
   private readonly hashes = new WeakMap<Peer, string>();
   private frame: HistoryRulesFrame = { kind: 'historyRules', hash: '', settings: '' };
+  /** The announcements that the policies reflect, or null if this node's own settings or roster have changed since. */
+  private combined: readonly Received[] | null = null;
+  /** The `history` setting, as JSON, from which the `differing` members differ. */
+  private reference: string | undefined;
   private key = '';
 
   constructor(
@@ -83,6 +92,7 @@ export class ClusterRules {
 
   setSettings(settings: HistorySettings): void {
     this.settings = settings;
+    this.combined = null;
     this.update();
   }
 
@@ -93,6 +103,7 @@ export class ClusterRules {
   setRosterSets(sets: readonly RuleSet[]): void {
     if (this.rosterSets === null && this.inherited.length === 0) this.inherited = sets;
     this.rosterSets = sets;
+    this.combined = null;
     this.update();
   }
 
@@ -113,20 +124,27 @@ export class ClusterRules {
 
   /** Called when the view or a session has changed. */
   update(): void {
-    const { policies, key, frame, differing } = this;
+    const { policies, key, frame, differing, mayBeBypassed } = this;
     this.compute();
     if (this.frame.settings !== frame.settings)
       for (const peer of this.peers.all()) if (peer.session !== null) peer.outbox.sendControl(this.frame);
     if (this.differing.join() !== differing.join()) this.logDifference();
-    if (this.key !== key) this.changed(policies);
+    if (this.key !== key || this.mayBeBypassed !== mayBeBypassed) this.changed(policies);
   }
 
   private compute(): void {
-    const { settings } = this;
     // A member's rules apply from its first frame, which can precede the view that includes it.
     const others = [...this.peers.all()].flatMap((peer) =>
       peer.inView || peer.session !== null ? (this.announcements.get(peer) ?? []) : [],
     );
+    const { combined } = this;
+    if (combined?.length !== others.length || others.some((other, i) => other !== combined[i])) this.combine(others);
+    this.compare();
+  }
+
+  private combine(others: readonly Received[]): void {
+    const { settings } = this;
+    this.combined = others;
     const members = [settings, ...others];
     const configured = sorted(members.flatMap(({ history }) => (history === undefined ? [] : [history])));
     const passedOn = sorted([...this.inherited, ...others.flatMap(({ inherited }) => inherited)]);
@@ -144,15 +162,15 @@ export class ClusterRules {
     const deciding = settings.history === undefined ? histories : [settings.history];
     const announcement: Announcement = { ...settings, inherited: this.inherited, rosterSets: this.rosterSets };
     this.frame = { kind: 'historyRules', hash: hashOf(this.own), settings: JSON.stringify(announcement) };
-    this.compare(settings.history ?? configured[0]);
-    const key = JSON.stringify([this.sets, rosterSets, hasRoster || deciding, this.mayBeBypassed]);
+    this.reference = JSON.stringify(settings.history ?? configured[0]);
+    const key = JSON.stringify([this.sets, rosterSets, hasRoster || deciding]);
     if (key === this.key) return;
     this.key = key;
     this.policies = new HistoryPolicies(...this.sets, ...(rosterSets ?? []));
     this.beforeRoster = hasRoster ? null : new HistoryPolicies(...deciding);
   }
 
-  private compare(reference: RuleSet | undefined): void {
+  private compare(): void {
     // An older member that announces a view without having sent a hash has no rules.
     const isBypassing = (peer: Peer): boolean =>
       peer.session !== null &&
@@ -160,8 +178,8 @@ export class ClusterRules {
       !peer.supports(SHARED_RULES) &&
       (this.hashes.get(peer) ?? '') !== this.frame.hash;
     const differs = (peer: Peer): boolean => {
-      const history = this.announcements.get(peer)?.history;
-      return history !== undefined && JSON.stringify(history) !== JSON.stringify(reference);
+      const text = this.announcements.get(peer)?.historyText;
+      return text !== undefined && text !== this.reference;
     };
     const { inView } = this.peers;
     this.mayBeBypassed = inView.some(isBypassing);
@@ -185,11 +203,12 @@ export class ClusterRules {
   }
 }
 
-function parseAnnouncement(text: string): Announcement | null {
+function parseAnnouncement(text: string): Received | null {
   const value = parseJsonOrNull(text) as Announcement | null;
   if (value === null) return null;
   const { history = [], appRules = [], inherited, rosterSets } = value;
-  return [[history, appRules], inherited, rosterSets ?? []].every(areRuleSets) ? value : null;
+  if (![[history, appRules], inherited, rosterSets ?? []].every(areRuleSets)) return null;
+  return { ...value, historyText: JSON.stringify(value.history) };
 }
 
 /** Returns the distinct sets in an order that is the same on all nodes. */
