@@ -137,7 +137,7 @@ export class ClusterRules {
     const others = [...this.peers.all()].flatMap((peer) =>
       peer.inView || peer.session !== null ? (this.announcements.get(peer) ?? []) : [],
     );
-    const { combined } = this;
+    const combined = this.combined;
     if (combined?.length !== others.length || others.some((other, i) => other !== combined[i])) this.combine(others);
     this.compare();
   }
