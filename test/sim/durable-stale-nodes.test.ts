@@ -1,6 +1,7 @@
 /** Nodes that were paused or cut off while the cluster continued without them. */
 import t from 'tap';
 import { quietScenario } from '../../src/sim/durable/scenario.js';
+import type { SafetyRule } from '../../src/sim/safety-rules.js';
 import { DurableStage } from './durable-stage.js';
 
 const { tuning } = quietScenario();
@@ -53,8 +54,9 @@ t.test('Replaced leader: it reports no conflict for a position of the next leade
   t.equal(resultOf(stage, published).isConflict, undefined);
 });
 
-t.test('Cut off: subscribers receive what they missed, although the leaders do not own their channels', async (t) => {
-  const stage = new DurableStage({ gateways: 4, tuning: { ...tuning, replicateAllUpTo: 0 } });
+/** Publishes while a storage node and a subscriber's diskless node are cut off. Returns the channels that stay behind. */
+function missedAfterCut(without?: SafetyRule): string[] {
+  const stage = new DurableStage({ gateways: 4, tuning: { ...tuning, replicateAllUpTo: 0 } }, without);
   const { cluster } = stage;
   const history = [{ channels: ['*'], size: 10, ttlMs: 3_600_000, durable: true }];
   for (const site of [...cluster.sites, ...cluster.gateways]) site.history = history;
@@ -71,9 +73,12 @@ t.test('Cut off: subscribers receive what they missed, although the leaders do n
   cluster.split([last], [gateway]);
   stage.run();
   for (const name of channels) call(stage, first, (mesh, done) => mesh.publish(name, DATA, true, done));
-  // The returning leader announces its channels only after the subscriber's node has left its directory.
-  for (const { disk } of cluster.sites) disk.extraSyncMs = 100;
   cluster.heal();
   stage.run().settle();
-  t.strictSame([...missed], []);
+  return [...missed];
+}
+
+t.test('Cut off: subscribers receive what they missed, although the leaders do not own their channels', async (t) => {
+  t.strictSame(missedAfterCut(), []);
+  t.ok(missedAfterCut('durable-check-after-cut').length > 0, 'the scenario needs rule D14');
 });
