@@ -10,5 +10,12 @@ export function testClock() {
     clock.endTurn();
     for (const end = time.now + ms; time.step(end); );
   };
-  return { time, host, clock, pass };
+  /** Blocks the event loop for `ms`. `input` arrives just before the end, after the timers that were due meanwhile. */
+  const stall = (ms: number, input: () => void): void => {
+    clock.endTurn();
+    host.stalledUntil = time.now + ms;
+    time.at(host.stalledUntil - 1, host, input);
+    pass(ms + 10);
+  };
+  return { time, host, clock, pass, stall };
 }

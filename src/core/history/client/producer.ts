@@ -12,6 +12,7 @@ import { bytesOf, type Message, type PublishResult } from '../../message.js';
 import type { Peer, Session } from '../../peers/peer.js';
 import { overloaded, type PublishRefusal } from '../../publish-refusal.js';
 import { Fifo } from '../../util/fifo.js';
+import { timeoutAfterIo } from '../../util/timeout.js';
 import { STALLED_REQUEST_MS } from '../leader/group.js';
 import type { AppendResult } from '../log/leader-state.js';
 import { formatPosition } from '../log/position.js';
@@ -315,7 +316,7 @@ export class Producer {
 
   private tick(): void {
     this.ticking = true;
-    this.context.clock.after(TICK_MS, () => {
+    timeoutAfterIo(this.context.clock, TICK_MS, () => {
       const now = this.context.clock.now();
       const { publishTimeoutMs } = this.context.tuning;
       this.probeStalled(now);

@@ -8,6 +8,7 @@ import { PAGE_BYTES } from '../../features.js';
 import type { ReadAnswer } from '../../frames/history.js';
 import type { Position } from '../../message.js';
 import type { Peer, Session } from '../../peers/peer.js';
+import { timeoutAfterIo } from '../../util/timeout.js';
 import { STALLED_REQUEST_MS } from '../leader/group.js';
 import type { ReadReply, ReadRequest } from '../leader/read-handler.js';
 import { positionAt } from '../log/position.js';
@@ -178,7 +179,7 @@ export class Reader {
 
   private tick(): void {
     this.ticking = true;
-    this.context.clock.after(RETRY_MS, () => {
+    timeoutAfterIo(this.context.clock, RETRY_MS, () => {
       const now = this.context.clock.now();
       this.probeStalled(now);
       for (const pending of [...this.pendingReads]) {

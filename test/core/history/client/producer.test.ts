@@ -10,7 +10,7 @@ const RULE = { channels: ['*'], size: 10, ttlMs: 1000 };
 
 /** Creates a producer whose leader is the node `there`. */
 function setup(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueueBytes: 100 }) {
-  const { clock, pass: run } = testClock();
+  const { clock, pass: run, stall } = testClock();
   const sent: Append[] = [];
   const peer = { nodeId: 'there', session: {}, outbox: { sendUnsequenced: (frame: Append) => sent.push(frame) } };
   const leader = { peer };
@@ -43,7 +43,7 @@ function setup(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueueB
       ...(outcome === 'accepted' ? { success: 2, fail: 1 } : { success: 0, fail: 0 }),
       unconfirmed: [],
     });
-  return { producer, peer, leader, sent, counted, timed, results, publish, respond, run };
+  return { producer, peer, leader, sent, counted, timed, results, publish, respond, run, stall };
 }
 
 t.test('Producer: limits pending publishes by count and by bytes', async (t) => {
@@ -178,4 +178,11 @@ t.test('Producer: extends the timeout around a view change', async (t) => {
   publish();
   run(1000);
   t.match(results, [{ problem: /timed out/ }], 'the usual timeout applies once the view is stable');
+});
+
+t.test('Producer: uses a response that arrived while the event loop was blocked beyond the timeout', async (t) => {
+  const { sent, results, publish, respond, stall } = setup();
+  publish();
+  stall(60_000, () => respond(sent[0], 'accepted'));
+  t.match(results, [{ success: 2, position: { offset: 1 } }]);
 });

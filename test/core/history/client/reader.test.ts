@@ -21,7 +21,7 @@ const request = (channel: string): ReadRequest => ({
 
 /** Creates a reader whose leader is `at.leader`: this node or one of two peers. */
 function setup() {
-  const { clock, pass } = testClock();
+  const { clock, pass, stall } = testClock();
   const sent: (Read & { to: string })[] = [];
   const peerOf = (nodeId: string) => ({
     nodeId,
@@ -56,7 +56,7 @@ function setup() {
   const respond = ({ to, id }: Read & { to: string }, outcome: 'ok' | 'refused' = 'ok'): void =>
     reader.onReadAnswer(peers.get(to) as unknown as Peer, { ...REPLY, kind: 'readAnswer', id, outcome });
   const requested = (): string[] => sent.map(({ to, channel }) => `${to} ${channel}`);
-  return { reader, peers, at, own, sent, read, run, respond, requested, responses };
+  return { reader, peers, at, own, sent, read, run, stall, respond, requested, responses };
 }
 
 t.test('Reader: sends identical requests of one tick once and responds to each caller', async (t) => {
@@ -131,5 +131,12 @@ t.test('Reader: keeps a request to the local leader pending until another node b
   own[0](REPLY);
   t.strictSame(responses, [], 'a late local response is ignored');
   respond(sent[0]);
+  t.strictSame(responses, ['a 5']);
+});
+
+t.test('Reader: uses a response that arrived while the event loop was blocked beyond the timeout', async (t) => {
+  const { sent, read, stall, respond, responses } = setup();
+  read('a');
+  stall(5000, () => respond(sent[0]));
   t.strictSame(responses, ['a 5']);
 });

@@ -6,6 +6,7 @@
 import type { PeerRequest } from '../../../peers/request.js';
 import type { Clock } from '../../../ports.js';
 import { Fifo } from '../../../util/fifo.js';
+import { timeoutAfterIo } from '../../../util/timeout.js';
 
 const RETRY_MS = 25;
 const TIMEOUT_CHECK_MS = 250;
@@ -114,7 +115,7 @@ export class LeaderClient<Request, Response> {
 
   private checkTimeouts(): void {
     this.isCheckingTimeouts = true;
-    this.clock.after(TIMEOUT_CHECK_MS, () => {
+    timeoutAfterIo(this.clock, TIMEOUT_CHECK_MS, () => {
       const now = this.clock.now();
       for (const group of this.byTimeout.values())
         for (const open of group) {
