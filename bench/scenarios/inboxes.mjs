@@ -8,6 +8,8 @@ import { buildRelease } from '../systems/release.mjs';
 import { equalChannels, scaled, startStored } from '../systems/stored.mjs';
 
 const WINDOW = 256;
+/** The number of messages in flight while a system is filled, which is not measured. */
+const FILL_WINDOW = 2500;
 const TURN_PUBLISHES = 5000;
 const UNLIMITED = 100_000;
 /** Selects the default of the setting. */
@@ -49,7 +51,7 @@ const writtenBy = (servers) => servers.reduce((sum, server) => sum + server.writ
  * Lets the systems publish the same `count` messages in turns, where `channelAt(i)` is the channel of a message. Returns
  * each system's costs per publish, which include the work that it defers to the turns of the others.
  */
-async function publishInTurns(systems, count, channelAt) {
+async function publishInTurns(systems, count, channelAt, window = WINDOW) {
   const before = systems.map(({ servers }) => ({ cpu: cpuOf(servers), bytes: writtenBy(servers) }));
   for (let first = 0; first < count; first += TURN_PUBLISHES) {
     const channels = Array.from({ length: Math.min(TURN_PUBLISHES, count - first) }, (_, i) => channelAt(first + i));
@@ -57,7 +59,7 @@ async function publishInTurns(systems, count, channelAt) {
       const { publisher } = system;
       const writer = { ...publisher, send: (i, payload, id) => publisher.send(channels[i], payload, id) };
       publisher.onResult = (...result) => writer.onResult(...result);
-      await publishWhile(writer, WINDOW, (sent) => sent < channels.length, smallPayload, channels.length);
+      await publishWhile(writer, window, (sent) => sent < channels.length, smallPayload, channels.length);
       sampleMemory(system);
     }
   }
@@ -80,7 +82,7 @@ async function fill(systems, channels, messages) {
     await system.startAll();
   }
   for (const system of online) await connect(system);
-  await publishInTurns(online, channels * messages, inOrder(channels));
+  await publishInTurns(online, channels * messages, inOrder(channels), FILL_WINDOW);
   for (const system of offline) await system.settled().then(() => connect(system));
 }
 
