@@ -261,6 +261,7 @@ const HISTORY_PARTS: Readonly<Record<string, readonly string[]>> = {
   client: ['log', 'ports.ts', 'leader'],
   consumers: ['log', 'ports.ts', 'leader', 'durable', 'client'],
   streams: ['log', 'ports.ts', 'leader', 'durable', 'client'],
+  maps: ['log', 'ports.ts', 'leader', 'durable', 'client'],
 };
 
 t.test(

@@ -47,7 +47,7 @@ export default {
     sidebar: [
       section('Getting started', ['installation', 'concepts', 'guarantees']),
       section('Guides', inDirectory('guides', ['backend', 'notifications', 'offline-inbox', 'chat', 'background-jobs', 'resumable-answers', 'kafka'])),
-      section('Features', ['clients', 'authentication', 'history', 'durability', 'consumers', 'presence', 'scripting', 'library']),
+      section('Features', ['clients', 'authentication', 'history', 'durability', 'consumers', 'presence', 'maps', 'scripting', 'library']),
       section('Running in production', ['deployment', 'clustering', 'proxies', 'security', 'monitoring', 'sizing', 'upgrading', 'troubleshooting', 'storage-recovery']),
       {
         text: 'Reference',
@@ -58,7 +58,7 @@ export default {
       },
       section('Compatibility', inDirectory('compatibility', ['centrifugo', 'pusher', 'redis', 'durable-streams', 'connmix'])),
       section('Evaluating lumesh', ['comparison', 'performance']),
-      section('Internals', inDirectory('internals', ['architecture', 'routing', 'history', 'durability', 'storage-format', 'revocations', 'log-service', 'consumers', 'resumable-streams', 'peer-protocol', 'dependencies'])),
+      section('Internals', inDirectory('internals', ['architecture', 'routing', 'history', 'durability', 'storage-format', 'revocations', 'log-service', 'consumers', 'resumable-streams', 'maps', 'peer-protocol', 'dependencies'])),
       { text: 'Project', items: [{ text: 'Contributing', link: '/CONTRIBUTING' }, { text: 'Changelog', link: '/CHANGELOG' }] },
     ],
   },

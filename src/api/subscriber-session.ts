@@ -241,6 +241,7 @@ function validatePositions(since: unknown, channels: readonly string[]): string 
 
 export function notSubscribed(text: string, { reason, problem }: Extract<SubscribeOutcome, { ok: false }>): MeshError {
   if (reason === 'consumer_refused') return invalid(problem!);
+  if (reason === 'is_map') return invalid(`cannot subscribe to ${JSON.stringify(text)}: ${SUBSCRIBE_ERRORS[reason]}`);
   if (reason === 'consumer_limit') return new MeshError('overloaded', problem!);
   const kind = reason === 'limit' || reason === 'node_limit' ? 'overloaded' : 'not_ready';
   return new MeshError(kind, `cannot subscribe to ${JSON.stringify(text)}: ${problem ?? SUBSCRIBE_ERRORS[reason]}`, 1);

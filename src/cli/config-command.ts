@@ -38,6 +38,7 @@ export function printConfig(origins: Origins, json: boolean, print: Print): void
     else if (typeof value === 'string') document.setIn(parts, value);
     if (documentedPath(path) !== path) renameKey(document, parts, documentedPath(path).replace(/^.*\./, ''));
   }
+  loaded.config.history?.forEach(({ map }, i) => map && document.deleteIn(['history', i, 'ttlSeconds']));
   const secrets = documented.filter(({ value }) => value === SECRET).map(({ path }) => path);
   comment(document.contents, '', new Map(documented.map((row) => [row.path, notesOf(row)])));
   print(document.toString({ lineWidth: 0 }).trimEnd());
@@ -78,6 +79,7 @@ function* shown({ config, sources, secretPaths }: Loaded): Generator<SettingRow>
     for (const full of expand(path.split('.'), config, [])) {
       const value = valueAt(full, config);
       const dotted = full.join('.');
+      if (!appliesToRule(full, config)) continue;
       const hasLogin = [value].flat().some((item) => typeof item === 'string' && redactUrls(item) !== item);
       const isExpanded =
         (typeof value === 'string' || path.endsWith('.value')) &&
@@ -96,6 +98,12 @@ function* shown({ config, sources, secretPaths }: Loaded): Generator<SettingRow>
       };
     }
   }
+}
+
+/** A history rule has either `ttlSeconds` or the settings of `map`. */
+function appliesToRule([group, index, name]: readonly string[], { history }: Loaded['config']): boolean {
+  if (group !== 'history') return true;
+  return history?.[Number(index)]?.map === undefined ? name !== 'map' : name !== 'ttlSeconds';
 }
 
 /** A script option is secret if it is read from a file, or if its name suggests a secret. */

@@ -4,6 +4,7 @@ import { validateProxy } from '../net/trusted-proxies.js';
 import { nearest } from './errors.js';
 import { COMPRESSION_MIN_BYTES, HOST_PORT } from './fields.js';
 import { MAX_MEMORY_SIZE } from './history-schema.js';
+import { validateMaps } from './map-validation.js';
 import { pusherHistory, validatePusherApps } from './pusher-schema.js';
 import type { Config } from './schema.js';
 import { storage as storageSchema } from './storage-schema.js';
@@ -15,7 +16,7 @@ export interface ConfigViolation {
 }
 
 /** Returns all rule violations in a configuration that has passed schema validation. */
-export function crossValidate(config: Config): ConfigViolation[] {
+export function crossValidate(config: Config, isSet: (path: string) => boolean = () => false): ConfigViolation[] {
   const violations: ConfigViolation[] = [];
   const report = (path: string, text: string) => violations.push({ path, text });
   peers(config, report);
@@ -25,6 +26,7 @@ export function crossValidate(config: Config): ConfigViolation[] {
   ports(config, report);
   histories(config, report);
   durability(config, report);
+  validateMaps(config, isSet, report);
   if (config.occupancy.webhooks.length > 0 && config.occupancy.channels.length === 0)
     report('occupancy.channels', 'must list at least one pattern, or occupancy.webhooks receive no events');
   proxies(config, report);

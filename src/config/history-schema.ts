@@ -1,12 +1,40 @@
 /** The history settings (docs/history.md). */
 import * as z from 'zod';
-import { integer } from './fields.js';
+import { flag, integer } from './fields.js';
 
 export const channelPattern = z
   .string()
   .regex(/^[^\s\p{Cc}]{1,255}$/u, 'a channel pattern such as room.*, without white space or control characters');
 
 export const MAX_MEMORY_SIZE = 100_000;
+
+const MAX_MAP_BYTES = 4_194_304;
+
+const map = z.strictObject({
+  keyTtlSeconds: z.number().min(0).max(31_536_000).default(0).meta({
+    doc: 'Time after its last write at which a key is removed. 0 means that keys do not expire. Durable maps require 0.',
+    unit: 's',
+  }),
+  clients: z
+    .array(z.enum(['set', 'remove']))
+    .default([])
+    .meta({ doc: 'The writes that subscribed clients may make. Backends and scripts can always write.' }),
+  clientKey: z.enum(['any', 'client', 'user']).default('any').meta({
+    doc: 'The key that a client writes. `any` lets it choose any key. `client` and `user` replace the key with its client ID or user ID.',
+  }),
+  removeOnLeave: flag(
+    "Remove the key that equals a client's ID when its subscription ends. Requires `keyTtlSeconds`, which removes the keys of a crashed node's clients.",
+    false,
+  ),
+  maxKeys: integer('Maximum number of keys in each map.', 10_000, 1, 100_000, 'keys'),
+  maxBytes: integer(
+    'Maximum size of each map, including its keys. A subscriber receives the whole map in one reply.',
+    1_048_576,
+    1024,
+    MAX_MAP_BYTES,
+    'bytes',
+  ),
+});
 
 const rule = z.strictObject({
   channels: z
@@ -35,6 +63,9 @@ const rule = z.strictObject({
   }),
   whenFull: z.enum(['drop', 'refuse']).default('drop').meta({
     doc: 'Action when a publish finds `size` messages in the channel. `drop` removes the oldest message. `refuse` fails with a retryable error instead while a backend consumer has not acknowledged that message, and requires a durable rule.',
+  }),
+  map: map.optional().meta({
+    doc: 'Makes the channels maps, which keep the latest value of each key. `size` is then the number of changes that are kept for reconnecting clients. Use `{}` for the defaults.',
   }),
 });
 

@@ -97,7 +97,7 @@ export function loadConfig(origins: Origins): Loaded {
   // A value that could not be expanded is missing from the tree, which must not be reported as a second problem.
   const reported = new Set(problems.map(({ path }) => path));
   const found = parsed.success
-    ? crossValidate(parsed.data).map((rule) => ({ ...rule, source: sourceOf(rule.path) }))
+    ? crossValidate(parsed.data, (path) => sources.has(path)).map((rule) => ({ ...rule, source: sourceOf(rule.path) }))
     : fromZod(parsed.error.issues, tree, sourceOf, secretPaths);
   problems.push(...found.filter(({ path }) => !reported.has(path)));
   if (!parsed.success || problems.length > 0) throw new ConfigError(problems, files);

@@ -68,7 +68,7 @@ export function reportingFailure(
 ): (outcome: SubscribeOutcome) => void {
   if (subscriber.refused === undefined) return done;
   return (outcome) => {
-    if (!outcome.ok && outcome.reason !== 'closed') {
+    if (!outcome.ok && outcome.reason !== 'closed' && outcome.reason !== 'unrecoverable') {
       const reason = ['timeout', 'not_ready', 'leaving'].includes(outcome.reason) ? 'unavailable' : 'limit';
       subscriber.refused?.({ action: 'subscribe', reason, channel, text: SUBSCRIBE_ERRORS[outcome.reason] });
     }

@@ -15,6 +15,7 @@ export const DURABLE_INCREMENTAL = 'durable-incremental';
 export const EXCLUDE = 'exclude';
 export const IDEMPOTENCY = 'idempotency';
 export const JOINT_LEAVE = 'joint-leave';
+export const MAPS = 'maps';
 export const OCCUPANCY = 'occupancy';
 export const PAGE_BYTES = 'page-bytes';
 export const PAGED_REPORTS = 'paged-reports';
@@ -44,6 +45,7 @@ export const FEATURES: readonly string[] = [
   EXCLUDE, // The headers of a message can name a connection that must not receive it.
   IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.
   JOINT_LEAVE, // The request with which a leaving node waits for the history transfer of another.
+  MAPS, // The request that reads a map, an `Append` that writes to one, and the outcomes of such a write.
   OCCUPANCY, // Presence reports and streams under occupancy keys (presence-stream-name.ts).
   PAGE_BYTES, // A `Read` can limit the size of its response.
   PAGED_REPORTS, // Replica reports can follow the sync barrier (ReportProgress and ReportRequest).

@@ -1,3 +1,6 @@
+/** The options of a node's core, and their defaults. */
+import type { MapRule } from './map.js';
+
 /** The node's identity. */
 export interface NodeIdentity {
   /** Unique in the cluster and stable across restarts. */
@@ -308,6 +311,8 @@ export interface HistoryRule {
   readonly durable?: boolean;
   /** Refuses a publish that would push out a message which a backend consumer has not acknowledged. */
   readonly whenFull?: 'refuse';
+  /** Makes the channels maps. `size` and `ttlMs` are then unlimited, so that no replica trims the log, in any release. */
+  readonly map?: MapRule;
 }
 
 export interface StorageOptions {

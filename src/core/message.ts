@@ -1,4 +1,5 @@
 /** The types of messages, and the options and results of publishing and subscribing. */
+import type { MapChange, MapState, MapSubscribeOptions, MapVerdict } from './map.js';
 import type { PublishRefusal } from './publish-refusal.js';
 
 /** A published message. It owns `data`, so the creator must copy borrowed bytes. */
@@ -15,6 +16,8 @@ export interface Message {
   readonly exclude?: string;
   /** The time since the message was stored. Set only by a history query with `withAges`. */
   readonly ageMs?: number;
+  /** The key that the message changes. Set only on maps. */
+  readonly change?: MapChange;
 }
 
 /** Returns the message's size for the purpose of byte limits. */
@@ -67,6 +70,8 @@ export interface PublishResult {
   readonly isConflict?: boolean;
   /** True if `whenFull: refuse` kept the message out. `problem` is then set, and the publisher can retry later. */
   readonly isFull?: boolean;
+  /** Why a write to a map was not stored. `problem` is then set. */
+  readonly unstored?: MapVerdict;
   /** Why the node refused a publish that had waited for its idempotency key. `problem` is then set. */
   readonly refusal?: PublishRefusal['reason'];
 }
@@ -91,6 +96,8 @@ export interface SubscribeOptions {
   readonly presence?: PresenceIdentity;
   /** Replays the messages that a named consumer has not acknowledged. It replaces `since` and any earlier subscription. */
   readonly consumer?: ConsumerOptions;
+  /** Required for a map, and refused for any other channel. It replaces any earlier subscription. */
+  readonly map?: MapSubscribeOptions;
 }
 
 /** Why the subscription of a consumer has ended. After `interrupted`, the subscriber should subscribe again. */
@@ -183,7 +190,13 @@ export interface PublishOptions {
  * `node_limit` that the node did.
  */
 export type SubscribeOutcome =
-  | { readonly ok: true; readonly degraded: boolean; readonly history?: RecoveryResult }
+  | {
+      readonly ok: true;
+      readonly degraded: boolean;
+      readonly history?: RecoveryResult;
+      /** The map to which `history.replay` and the live messages apply. Absent if the subscriber has recovered. */
+      readonly map?: MapState;
+    }
   | {
       readonly ok: false;
       readonly reason:
@@ -196,6 +209,9 @@ export type SubscribeOutcome =
         | 'presence_too_large'
         | 'consumer_refused'
         | 'consumer_limit'
+        | 'is_map'
+        | 'not_a_map'
+        | 'unrecoverable'
         | 'closed';
       /** Why a durable channel is waiting, if that is the cause. */
       readonly problem?: string;

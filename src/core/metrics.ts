@@ -138,6 +138,11 @@ export const METRICS = {
     type: 'counter',
     help: 'Channels whose messages were evicted to stay within historyBytes.',
   },
+  map_writes_total: {
+    type: 'counter',
+    help: 'Writes to maps, by result: applied, suppressed (a condition was not met), limit, failed, or expired (a leader removed a key).',
+    label: 'result',
+  },
   history_recoveries_total: {
     type: 'counter',
     help: 'Subscriptions that requested recovery from a position, by outcome.',

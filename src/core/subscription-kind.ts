@@ -27,5 +27,8 @@ export const SUBSCRIBE_ERRORS: Readonly<Record<Extract<SubscribeOutcome, { ok: f
   consumer_refused: 'the named consumer cannot be used for this subscription',
   consumer_limit:
     'too many consumers on this channel or for this user; delete unused ones, or raise the limits in the consumers settings',
+  is_map: 'the channel is a map, so it needs a map subscription',
+  not_a_map: 'the channel is not a map; add it to a history rule that has the map setting',
+  unrecoverable: 'the changes after that position are no longer available; subscribe without a position',
   closed: 'connection closed',
 };

@@ -4,6 +4,7 @@
  */
 import { pusherHistory, pusherOccupancy } from '../config/pusher-schema.js';
 import type { Config } from '../config/schema.js';
+import { UNLIMITED_RULE } from '../core/history/log/policy.js';
 import type { HistoryRule, HistorySettings, MeshOptions } from '../core/mesh-options.js';
 import { heapLimit } from '../runtime/memory.js';
 
@@ -62,14 +63,22 @@ export function historySettings({ history, servers }: Config): HistorySettings {
   return { history: history?.map(toRule), appRules: pusherHistory(servers).map(toRule) };
 }
 
-type ConfiguredRule = Omit<HistoryRule, 'ttlMs' | 'whenFull'> & {
+type ConfiguredRule = Omit<HistoryRule, 'ttlMs' | 'whenFull' | 'map'> & {
   readonly ttlSeconds: number;
   readonly whenFull?: string;
+  readonly map?: NonNullable<Config['history']>[number]['map'];
 };
 
 /** Nodes compare their rules as JSON, so the default of `whenFull` is left out, as in earlier releases. */
-function toRule({ ttlSeconds, whenFull, ...rule }: ConfiguredRule): HistoryRule {
-  return { ...rule, ttlMs: ttlSeconds * 1000, ...(whenFull === 'refuse' && { whenFull }) };
+function toRule({ ttlSeconds, whenFull, map, ...rule }: ConfiguredRule): HistoryRule {
+  if (map === undefined) return { ...rule, ttlMs: ttlSeconds * 1000, ...(whenFull === 'refuse' && { whenFull }) };
+  const { keyTtlSeconds, clientKey, ...others } = map;
+  return {
+    ...rule,
+    size: UNLIMITED_RULE.size,
+    ttlMs: UNLIMITED_RULE.ttlMs,
+    map: { ...others, changes: rule.size, keyTtlMs: keyTtlSeconds * 1000, ...(clientKey !== 'any' && { clientKey }) },
+  };
 }
 
 const MAX_DEFAULT_HISTORY_BYTES = 268_435_456;

@@ -12,7 +12,19 @@ import type { ChannelInterner } from './string-interner.js';
 export const HISTORY = { append: 9, appended: 10, replicate: 11, replicateAck: 12 } as const;
 export type HistoryFrame = Append | Appended | Replicate | ReplicateAck;
 
-const OUTCOMES = ['accepted', 'known', 'refused', 'conflict', 'full'] as const;
+const OUTCOMES = [
+  'accepted',
+  'known',
+  'refused',
+  'conflict',
+  'full',
+  'key_exists',
+  'key_not_found',
+  'version',
+  'too_many_keys',
+  'map_too_large',
+  'maps_full',
+] as const;
 const EMPTY: Uint8Array = new Uint8Array(0);
 
 export const ENTRY: to.MessageCodec<StoredEntry> = { size: entrySize, write: writeEntry, read: readEntry };

@@ -39,6 +39,9 @@ const SUBSCRIBE_ERRORS: Readonly<Record<Refused, ErrorCode>> = {
   presence_too_large: ERRORS.limitExceeded,
   consumer_refused: ERRORS.badRequest,
   consumer_limit: ERRORS.limitExceeded,
+  is_map: ERRORS.permissionDenied,
+  not_a_map: ERRORS.permissionDenied,
+  unrecoverable: ERRORS.unrecoverablePosition,
   closed: ERRORS.internal,
 };
 

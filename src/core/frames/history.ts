@@ -3,6 +3,7 @@
  * lane. See docs/internals/history.md.
  */
 
+import type { MapVerdict } from '../map.js';
 import type { DurableBatch } from './durable.js';
 
 // ── control lane ──
@@ -95,8 +96,9 @@ export interface Appended {
    * - `refused`: the sender should retry.
    * - `conflict`: the channel ends at `epoch` and `offset`, which is not where the publish's condition requires.
    * - `full`: the entry would push out a message that a consumer has not acknowledged.
+   * - A `MapVerdict`: the write did not change the map, which ends at `epoch` and `offset`.
    */
-  readonly outcome: 'accepted' | 'known' | 'refused' | 'conflict' | 'full';
+  readonly outcome: 'accepted' | 'known' | 'refused' | 'conflict' | 'full' | MapVerdict;
   readonly epoch: string;
   readonly offset: number;
   readonly success: number;

@@ -10,6 +10,7 @@
 import type { CoreContext } from '../context.js';
 import { WHEN_FULL } from '../features.js';
 import type { Append, HistoryDataFrame, Read, StreamPosition } from '../frames/history.js';
+import { isAMap } from '../map.js';
 import type { HistoryRule } from '../mesh-options.js';
 import type { HistoryOutcome, Message, PublishResult, SubscribeOptions, SubscribeOutcome } from '../message.js';
 import type { Peer } from '../peers/peer.js';
@@ -25,17 +26,20 @@ import { type ConsumerHost, Consumers } from './consumers/consumers.js';
 import { DurableGroup } from './durable/durable-group.js';
 import { LogService } from './durable/service/log-service.js';
 import type { GroupOwner, ReplicationGroup } from './leader/group.js';
+import type { MapWriter } from './leader/led-log.js';
 import type { ReadReply, ReadRequest } from './leader/read-handler.js';
 import { ClusterRules } from './log/cluster-rules.js';
 import type { AppendCallback } from './log/leader-state.js';
 import type { HistoryPolicies } from './log/policy.js';
 import type { AnyStream } from './log/stream.js';
+import { Maps } from './maps/maps.js';
+import type { MapHost } from './maps/ports.js';
 import { MemoryGroup } from './memory/memory-group.js';
 import type { HistoryHost } from './ports.js';
 import { type HistoryCounts, reportStream, type StreamReport, sumCounts } from './status.js';
 import { Streams } from './streams/streams.js';
 
-export class History implements GroupOwner, ClientParts, ConsumerHost {
+export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
   readonly policies: ClusterRules;
   readonly memory: MemoryGroup;
   readonly durable: DurableGroup;
@@ -47,6 +51,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost {
   private readonly service: LogService;
   readonly consumers: Consumers;
   readonly streams: Streams;
+  readonly maps: Maps;
 
   constructor(
     private readonly context: CoreContext,
@@ -64,6 +69,14 @@ export class History implements GroupOwner, ClientParts, ConsumerHost {
     this.service = new LogService(context, this, this.durable);
     this.consumers = new Consumers(context, this, this.service);
     this.streams = new Streams(context, this.service);
+    this.maps = new Maps(context, this, this.service);
+  }
+
+  get mapWriter(): MapWriter {
+    return this.maps.leader;
+  }
+  get mapMemoryShare(): number {
+    return this.memory.streams.maps.share;
   }
 
   // ── rules and groups ──
@@ -82,7 +95,16 @@ export class History implements GroupOwner, ClientParts, ConsumerHost {
   }
 
   private rulesChanged(before: HistoryPolicies): void {
-    for (const name of this.host.channels.subscribed()) if (this.has(name)) this.receivers.add(name);
+    for (const name of [...this.host.channels.subscribed()]) {
+      const isNewMap = this.receivers.find(name) === undefined && this.ruleFor(name)?.map !== undefined;
+      if (this.has(name) && this.host.channels.find(name)?.localSubscribers) this.receivers.add(name);
+      if (isNewMap) this.host.raiseGap(name, 'the channel is now a map');
+      else this.receivers.find(name)?.ruleChanged();
+    }
+    const { maps } = this.memory.streams;
+    for (const name of maps.names())
+      if (this.ruleFor(name)?.map) this.maps.leader.upkeep.visitSoon(name);
+      else maps.forget(name);
     this.memory.leadership.rulesChanged();
     this.durable.storage?.agent.rulesChanged();
     this.host.rulesChanged(before);
@@ -114,6 +136,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost {
   readonly publishDurable: ConsumerHost['publishDurable'] = (channel, { data, binary, headers }, key, done) => {
     const rule = this.policies.of(channel);
     if (!rule?.durable) return done({ problem: `${channel} is not durable; set durable: true in its history rule` });
+    if (rule.map) return done({ problem: isAMap(channel, 'dead letters need an ordinary durable channel') });
     const refusal = this.publish({ channel, data, binary, headers }, rule, key, done);
     if (refusal !== null) done({ problem: refusal.text });
   };
@@ -125,6 +148,9 @@ export class History implements GroupOwner, ClientParts, ConsumerHost {
     done: (outcome: SubscribeOutcome) => void,
   ): void {
     if (!this.hasReplicas) return done({ ok: false, reason: 'leaving' });
+    const { map } = this.policies.of(channel) ?? {};
+    if (map && (!options.map || options.consumer)) return done({ ok: false, reason: 'is_map' });
+    if (map) return this.maps.subscribe(subscriber, channel, map, options, done);
     if (options.consumer) return this.consumers.subscriptions.subscribe(subscriber, channel, options, done);
     const { logConsumer } = this.host;
     if (!logConsumer.owns(channel)) return this.recoveries.subscribe(subscriber, channel, options, done);
@@ -159,6 +185,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost {
     // A channel that has become durable, or has stopped being so, has a second log until that one expires.
     if (this.groupFor(channel).isDurable !== isDurable) return;
     if (isInternal) this.host.logConsumer.leadershipBegan(channel);
+    if (!isDurable && this.memory.streams.maps.has(channel)) this.maps.leader.upkeep.visitSoon(channel);
     const frame: StreamPosition = { kind: 'streamPosition', channel, epochHistory, lastOffset: leaderState!.committed };
     for (const { peer } of this.host.channels.find(channel)?.rows ?? [])
       if (peer.session !== null) peer.outbox.sendUnsequenced(frame);
@@ -288,6 +315,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost {
   stop(): void {
     this.consumers.stop();
     this.service.stop();
+    this.maps.stop();
     for (const part of [this.producer, this.reader, this.recoveries, this.receivers, ...this.groups]) part.stop();
   }
 

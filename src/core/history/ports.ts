@@ -41,6 +41,8 @@ export interface HistoryHost {
   rulesChanged(before: HistoryPolicies): void;
   /** Tells the channel's local subscribers that they have permanently missed messages. */
   raiseGap(channel: string, why: string): void;
+  /** Tells a map's local subscribers to subscribe again. They see a gap, but the node does not report one. */
+  mapCleared(channel: string): void;
 }
 
 /** Selects at most `limit` entries, starting at offset `from`. The page ends once its payloads exceed `maxBytes`. */

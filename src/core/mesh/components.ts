@@ -261,6 +261,7 @@ export class MeshComponents implements HistoryHost {
         left: ({ name }, subscriber) => {
           if (this.presenceEnabled) this.presence!.left(name, subscriber);
           if (this.occupancyEnabled) this.presence!.occupancy.left(name);
+          if (this.history?.receivers.find(name)?.isMap) this.mesh.maps.left(name, subscriber);
         },
         otherBytes: () => this.presence?.localPresence.bytes ?? 0,
         isListed: ({ name }, subscriber) => !this.presenceEnabled || this.presence!.isListed(name, subscriber),
@@ -295,6 +296,10 @@ export class MeshComponents implements HistoryHost {
 
   raiseGap(channel: string, why: string): void {
     this.mesh.raiseGap(channel, null, why);
+  }
+
+  mapCleared(channel: string): void {
+    this.mesh.mapCleared(channel);
   }
 
   /** Returns false only for a simulated node that behaves like an older release. */

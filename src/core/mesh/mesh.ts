@@ -15,6 +15,7 @@ import { encodeCondition } from '../history/log/condition.js';
 import type { HistoryCounts, StreamReport } from '../history/status.js';
 import type { Streams } from '../history/streams/streams.js';
 import type { StreamTotals } from '../history/streams/sweeper.js';
+import { isAMap } from '../map.js';
 import type { HistoryRule, HistorySettings, MeshOptions } from '../mesh-options.js';
 import type { ChannelExplanation, DepartedMember, MeshCounts, PeerReport, Phase } from '../mesh-status.js';
 import type {
@@ -46,6 +47,7 @@ import { MeshComponents } from './components.js';
 import { conditionRefusal } from './condition-refusal.js';
 import { exclusionRefusal } from './exclusion-refusal.js';
 import { GracefulLeave } from './graceful-leave.js';
+import { MeshMaps } from './mesh-maps.js';
 import { NotReadyLogger } from './not-ready-logger.js';
 import { countsOf, departedMembers, membersOf } from './status.js';
 
@@ -62,6 +64,7 @@ export class Mesh implements LinkEvents {
   readonly boot: number;
   phase: Phase = 'joining';
 
+  readonly maps: MeshMaps;
   protected readonly parts: MeshComponents;
   /** The graceful leave, once it has begun. */
   leaving: GracefulLeave | null = null;
@@ -91,6 +94,7 @@ export class Mesh implements LinkEvents {
       ...this.parts.subscribers.ids(),
     ]);
     this.parts = new MeshComponents(options, ports, this);
+    this.maps = new MeshMaps(this.parts, () => this.isServing());
   }
 
   // ── Lifecycle ──
@@ -217,6 +221,7 @@ export class Mesh implements LinkEvents {
       return done({ ok: false, reason: this.phase === 'joining' ? 'not_ready' : 'leaving' });
     }
     const { history, subscribers } = this.parts;
+    if (options.map && this.maps.ruleOf(channel) === null) return done({ ok: false, reason: 'not_a_map' });
     if (options.consumer) return this.parts.needHistory().subscribe(subscriber, channel, options, done);
     if (history?.has(channel)) return history.subscribe(subscriber, channel, options, done);
     if (options.since === undefined) return subscribers.subscribe(subscriber, channel, options, done);
@@ -325,7 +330,8 @@ export class Mesh implements LinkEvents {
     options: PublishOptions,
     done: ((result: PublishResult) => void) | null,
   ): PublishRefusal | null {
-    if (!this.parts.supports(IDEMPOTENCY)) return this.send(message, options, done);
+    if (!this.parts.supports(IDEMPOTENCY) || this.maps.ruleOf(message.channel) !== null)
+      return this.send(message, options, done);
     return this.parts.deduplicator.publish(message, {
       key: options.key,
       stored: !options.skipHistory && this.hasHistory(message.channel),
@@ -340,7 +346,10 @@ export class Mesh implements LinkEvents {
     done: ((result: PublishResult) => void) | null,
   ): PublishRefusal | null {
     const { history, router } = this.parts;
-    const rule = skipHistory ? null : history?.ruleFor(message.channel);
+    const policy = history?.ruleFor(message.channel);
+    if (policy?.map)
+      return { reason: 'invalid_argument', text: isAMap(message.channel, 'set a key instead of publishing') };
+    const rule = skipHistory ? null : policy;
     // A durable channel that refuses publishes also refuses those that bypass its history.
     const refusal = skipHistory && history?.groupFor(message.channel).refusal(message.channel);
     if (refusal) return refusal;
@@ -365,6 +374,12 @@ export class Mesh implements LinkEvents {
   history(channel: string, query: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
     if (!this.isServing()) return done({ ok: false, reason: 'not_ready' });
     if (!this.parts.history?.has(channel)) return done({ ok: false, reason: 'no_history' });
+    if (this.maps.ruleOf(channel) !== null)
+      return done({
+        ok: false,
+        reason: 'no_history',
+        problem: isAMap(channel, 'read its keys instead of its history'),
+      });
     this.parts.history.read(channel, query, done);
   }
   /**
@@ -373,7 +388,7 @@ export class Mesh implements LinkEvents {
    */
   removeHistory(channel: string, done: (problem: NotAnswered | null) => void): void {
     if (!this.isServing()) return done('not_ready');
-    if (!this.parts.history?.has(channel)) return done('no_history');
+    if (!this.parts.history?.has(channel) || this.maps.ruleOf(channel) !== null) return done('no_history');
     this.parts.history.remove(channel, (isGone) => done(isGone ? null : 'unavailable'));
   }
   /**
@@ -560,6 +575,12 @@ export class Mesh implements LinkEvents {
     this.reportGap(channel, nodeId, why);
     this.notifyGap(channel, channel !== null && peer !== null && this.hasHistory(channel));
     if (channel !== null) this.parts.presence?.missed(channel, peer === null);
+  }
+
+  /** Makes the subscribers of a map subscribe again, as after a gap. Called by the components. */
+  mapCleared(channel: string): void {
+    this.reportGap(channel, '', 'the map was cleared');
+    this.notifyGap(channel);
   }
 
   /** Returns the IDs of the members that are known not to support a protocol feature (features.ts). */

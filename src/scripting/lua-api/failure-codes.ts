@@ -24,6 +24,9 @@ const CODES: Readonly<Record<FailureReason, string | null>> = {
   presence_too_large: 'limit_exceeded',
   consumer_refused: null,
   consumer_limit: 'limit_exceeded',
+  is_map: null,
+  not_a_map: null,
+  unrecoverable: null,
   no_history: 'no_history',
   no_presence: 'no_presence',
 };

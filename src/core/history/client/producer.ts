@@ -6,6 +6,7 @@
 
 import type { CoreContext } from '../../context.js';
 import { recordDrop } from '../../drop-reasons.js';
+import { MAPS } from '../../features.js';
 import type { Append, Appended } from '../../frames/history.js';
 import type { HistoryRule } from '../../mesh-options.js';
 import { bytesOf, type Message, type PublishResult } from '../../message.js';
@@ -115,6 +116,8 @@ export class Producer {
     const leaderId = this.leaderIdOf(queue);
     const peer = leaderId === this.context.selfId ? null : this.history.host.peers.find(leaderId ?? '');
     if (peer === undefined || peer?.session === null) return void this.blocked.add(queue);
+    // An older leader would store a write to a map as an ordinary message.
+    if (queue.rule.map && peer?.supports(MAPS) === false) return void this.blocked.add(queue);
     if (!queue.isOpen || queue.to !== peer) {
       for (const item of queue.items()) if (item.id !== 0) this.supersede(item);
       this.trimSent();
@@ -202,6 +205,10 @@ export class Producer {
     if (outcome === 'conflict') {
       const problem = `the message was not published because ${queue.channel} is at position ${formatPosition(position)}, which differs from ifPosition`;
       return this.finish(item, { success, fail, unconfirmed, problem, isConflict: true });
+    }
+    if (outcome !== 'known') {
+      const problem = `the write did not change ${queue.channel} (${outcome})`;
+      return this.finish(item, { success, fail, unconfirmed, position, problem, unstored: outcome });
     }
     if (attempts === 1) return this.finish(item, { success, fail, unconfirmed, position, known: true });
     // An earlier attempt succeeded. If its delivery counts are lost, report a failure so that callers who see only

@@ -11,6 +11,7 @@ import type { Delivered } from '../../ports.js';
 import type { ChannelState } from '../../routing/channel-state.js';
 import type { ReadReply } from '../leader/read-handler.js';
 import { messagesOf } from '../leader/read-handler.js';
+import { changeOf, isClear, isMapEntry } from '../log/map-headers.js';
 import { containsPosition, type EpochHistory, epochIndex, epochIndexAt, positionAt } from '../log/position.js';
 import { BackfillCounts } from './backfill-counts.js';
 import type { ClientParts } from './parts.js';
@@ -33,6 +34,7 @@ export class StreamReceiver {
   recent: Message[] | null = null;
   closed = false;
   readonly isInternal: boolean;
+  isMap: boolean;
   /** The leader's instance ID at the last view change. */
   leaderInstanceId = 0;
   private epochHistory: EpochHistory = [];
@@ -51,6 +53,7 @@ export class StreamReceiver {
     private readonly counts: BackfillCounts,
   ) {
     this.isInternal = history.host.logConsumer.owns(name);
+    this.isMap = history.ruleFor(name)?.map !== undefined;
   }
 
   /**
@@ -102,7 +105,9 @@ export class StreamReceiver {
     this.remember(message);
     const { logConsumer, subscribers, channels } = this.history.host;
     if (this.isInternal) logConsumer.delivering(message);
-    const delivered = subscribers.deliverToChannel(channels.find(this.name), message);
+    const visible = this.isMap ? changeOf(message) : message;
+    const delivered = visible ? subscribers.deliverToChannel(channels.find(this.name), visible) : NOT_DELIVERED;
+    if (this.isMap && isClear(message)) this.history.host.mapCleared(this.name);
     this.history.recoveries.positionChanged(this.name);
     return delivered;
   }
@@ -126,6 +131,14 @@ export class StreamReceiver {
     this.history.host.raiseGap(this.name, reason);
     this.position = position;
     this.clearRecent();
+  }
+
+  /** Reports a gap if the channel has become a map or has stopped being one, so that its subscribers subscribe again. */
+  ruleChanged(): void {
+    const isMap = this.history.ruleFor(this.name)?.map !== undefined;
+    if (isMap === this.isMap) return;
+    this.isMap = isMap;
+    this.history.host.raiseGap(this.name, `the channel is ${isMap ? 'now' : 'no longer'} a map`);
   }
 
   /** Returns true if this receiver's position is known to be on the same branch of the stream as `position`. */
@@ -310,11 +323,12 @@ export class StreamReceivers {
 
   /**
    * Delivers a message from the leader. Pattern subscribers receive it immediately, and channel subscribers receive it
-   * in order without gaps.
+   * in order without gaps. Patterns do not match maps.
    */
   deliver(channel: ChannelState | undefined, message: Message): Delivered {
     const { subscribers } = this.history.host;
     const receiver = this.byName.get(message.channel);
+    if (isMapEntry(message)) return this.counts.addTo(receiver?.receive(message) ?? NOT_DELIVERED, message);
     if (receiver === undefined) return this.counts.addTo(subscribers.deliver(channel, message), message);
     return this.counts.addTo(subscribers.deliverToPatterns(message, receiver.receive(message)), message);
   }
@@ -343,12 +357,12 @@ export class StreamReceivers {
   }
 
   /**
-   * Backfills each internal stream whose leader has changed or restarted. On other streams, the next message reveals
-   * that all replicas were lost. An internal stream may never get another entry if its consumer's state was lost too.
+   * Backfills each internal stream and map whose leader has changed or restarted. On other streams, the next message reveals
+   * that all replicas were lost. These may never get another entry, and their subscribers would keep the lost state.
    */
   viewChanged(): void {
     this.backfill((receiver) => {
-      if (!receiver.isInternal) return false;
+      if (!receiver.isInternal && !receiver.isMap) return false;
       const before = receiver.leaderInstanceId;
       receiver.leaderInstanceId = this.instanceIdOf(this.leaderIdOf(receiver.name) ?? '');
       return receiver.leaderInstanceId !== before;

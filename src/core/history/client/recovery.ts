@@ -18,17 +18,28 @@ import {
 import type { Cancel, ReplaySubscriber, Subscriber } from '../../ports.js';
 import type { SubscriptionRegistry } from '../../routing/subscription-registry.js';
 import { exceedsSize, messagesOf, type ReadReply } from '../leader/read-handler.js';
-import { type EpochHistory, positionAt, positionIn } from '../log/position.js';
+import { isClear } from '../log/map-headers.js';
+import { type EpochHistory, type LogRange, positionAt, positionIn } from '../log/position.js';
 import type { ClientParts } from './parts.js';
 import { RecoveryLimiter } from './recovery-limiter.js';
 import { MIN_PAGE_BYTES, ReplayBudget } from './replay-budget.js';
 
 type Done = (outcome: SubscribeOutcome) => void;
 
+/** Provides the map from which a subscription to a map starts. Its later changes are then recovered like messages. */
+export interface SnapshotSource {
+  /** Calls `start` when the node has room for the reply, unless the subscribe ends first. */
+  whenAdmitted(start: () => void): void;
+  /** Reads the map and reports where its log ends, or null. `failure` says why a position could not be recovered. */
+  read(failure: RecoveryFailure | null, done: (end: LogRange | null) => void): void;
+}
+
 interface Recovery {
   readonly subscriber: ReplaySubscriber;
   readonly name: string;
-  readonly since: Since;
+  since: Since;
+  /** Null unless the channel is a map. */
+  readonly source: SnapshotSource | null;
   readonly options: SubscribeOptions;
   readonly done: Done;
   degraded: boolean;
@@ -60,7 +71,7 @@ export class RecoveryCoordinator {
   private readonly names = new Map<Subscriber, Set<string>>();
   private readonly subscribers: SubscriptionRegistry;
   private readonly queue: RecoveryLimiter;
-  private readonly budget: ReplayBudget;
+  readonly budget: ReplayBudget;
 
   constructor(
     private readonly context: CoreContext,
@@ -86,18 +97,41 @@ export class RecoveryCoordinator {
     this.cancel(subscriber, name);
     if (since === undefined) return this.subscribeLive(subscriber, name, options, done);
     if (this.subscribers.isSubscribed(subscriber, name)) return this.resubscribe(subscriber, name, options, done);
+    this.start(subscriber, name, null, options, done);
+  }
+
+  /** Subscribes to a map, and replaces an existing subscription. The replay includes the entries of snapshots. */
+  subscribeToMap(
+    subscriber: Subscriber,
+    name: string,
+    options: SubscribeOptions,
+    source: SnapshotSource,
+    done: Done,
+  ): void {
+    this.cancel(subscriber, name);
+    this.subscribers.unsubscribe(subscriber, name);
+    this.start(subscriber, name, source, options, done);
+  }
+
+  private start(
+    subscriber: Subscriber,
+    name: string,
+    source: Recovery['source'],
+    options: SubscribeOptions,
+    done: Done,
+  ): void {
     if (!this.subscribers.mayHaveMore(subscriber, done)) return;
     const names = this.names.get(subscriber);
     if (names) names.add(name);
     else this.names.set(subscriber, new Set([name]));
-    if (subscriber.hasRoom === undefined) return this.begin(subscriber, name, since, options, done);
+    if (subscriber.hasRoom === undefined) return this.begin(subscriber, name, source, options, done);
     const ended: Done = (outcome) => {
       done(outcome);
       this.queue.release(subscriber);
     };
     this.queue.enqueue(subscriber, {
       name,
-      begin: () => this.begin(subscriber, name, since, options, ended),
+      begin: () => this.begin(subscriber, name, source, options, ended),
       cancel: () => {
         this.untrack(subscriber, name);
         done({ ok: false, reason: 'closed' });
@@ -105,11 +139,18 @@ export class RecoveryCoordinator {
     });
   }
 
-  private begin(subscriber: Subscriber, name: string, since: Since, options: SubscribeOptions, done: Done): void {
+  private begin(
+    subscriber: Subscriber,
+    name: string,
+    source: Recovery['source'],
+    options: SubscribeOptions,
+    done: Done,
+  ): void {
     const recovery: Recovery = {
       subscriber,
       name,
-      since,
+      since: options.since ?? { epoch: '', offset: 0 },
+      source,
       options,
       done,
       degraded: false,
@@ -203,7 +244,20 @@ export class RecoveryCoordinator {
 
   /** Reads the missed messages. The subscriber receives no live messages until `complete`. */
   startReading(recovery: Recovery): void {
-    this.readMore(recovery, recovery.since);
+    const { source, options } = recovery;
+    const readMissed = (): void => this.readMore(recovery, recovery.since);
+    if (source === null) readMissed();
+    else source.whenAdmitted(options.since === undefined ? () => this.readMap(recovery, null) : readMissed);
+  }
+
+  private readMap(recovery: Recovery, failure: RecoveryFailure | null): void {
+    Object.assign(recovery, { replay: [], bytes: 0, lastOffset: null });
+    recovery.source!.read(failure, (end) => {
+      if (recovery.finished) return;
+      if (end === null) return this.end(recovery, this.timeout(recovery.name));
+      recovery.since = positionAt(end.epochHistory, end.lastOffset);
+      this.reachedEnd(recovery, end);
+    });
   }
 
   /** Reads the page after `after` from the leader. If `after` is null, reads only the channel's position. */
@@ -227,7 +281,8 @@ export class RecoveryCoordinator {
     const isInternal = this.history.host.logConsumer.owns(name);
     // A caller that asked for the newest messages may select among them, so it cannot use a partial replay.
     const isHeld = recovery.options.hold !== undefined;
-    const isPaged = !isInternal && (isHeld ? since.offset >= 0 : subscriber.replay !== undefined);
+    const isPaged =
+      !isInternal && recovery.source === null && (isHeld ? since.offset >= 0 : subscriber.replay !== undefined);
     this.budget.release(recovery.reservedBytes);
     recovery.reservedBytes = isPaged ? this.budget.reserve() : 0;
     this.read(name, after, recovery.reservedBytes, (response) => {
@@ -256,11 +311,15 @@ export class RecoveryCoordinator {
       // last returned position, which the leader does verify.
       if (reached < response.lastOffset || after.offset < 0)
         return this.readMore(recovery, positionAt(response.epochHistory, reached));
-      recovery.lastOffset = response.lastOffset;
-      recovery.epochHistory = response.epochHistory;
-      this.history.receivers.find(name)?.begin(response.epochHistory, response.lastOffset);
-      this.join(recovery);
+      this.reachedEnd(recovery, response);
     });
+  }
+
+  private reachedEnd(recovery: Recovery, { epochHistory, lastOffset }: LogRange): void {
+    recovery.lastOffset = lastOffset;
+    recovery.epochHistory = epochHistory;
+    this.history.receivers.find(recovery.name)?.begin(epochHistory, lastOffset);
+    this.join(recovery);
   }
 
   /** Gives the buffered messages to the subscriber, and reads the next page when its send buffer has drained. */
@@ -324,9 +383,10 @@ export class RecoveryCoordinator {
 
   /** Subscribes to live messages and reports a successful recovery with the messages up to `position`. */
   complete(recovery: Recovery, position: Position, replay: Message[]): void {
-    const { name, subscriber, done, degraded } = recovery;
+    const { name, subscriber, done, degraded, source, options, since } = recovery;
+    if (source !== null && replay.some(isClear)) return this.fail(recovery, 'too_old');
     this.goLive(recovery, subscriber, name);
-    this.context.meter.count('history_recoveries_total', 1, 'recovered');
+    if (since === options.since) this.context.meter.count('history_recoveries_total', 1, 'recovered');
     done({
       ok: true,
       degraded,
@@ -337,6 +397,7 @@ export class RecoveryCoordinator {
   /** Reports a failed recovery and subscribes from the channel's current position. */
   private fail(recovery: Recovery, reason: RecoveryFailure, response?: ReadReply): void {
     const { name, subscriber, done, degraded } = recovery;
+    if (recovery.source !== null) return this.failOnMap(recovery, reason);
     const mayContinue = reason === 'unavailable' && recovery.options.isPositionOptional;
     // A durable channel that cannot be read still has its messages, so the subscriber must keep its position and retry.
     if (!mayContinue && reason === 'unavailable' && this.history.groupFor(name).isDurable)
@@ -352,6 +413,15 @@ export class RecoveryCoordinator {
     this.goLive(recovery, subscriber, name);
     this.context.meter.count('history_recoveries_total', 1, reason);
     done({ ok: true, degraded, history: { position, recovered: false, reason, replay: [], ...streamedOf(recovery) } });
+  }
+
+  /** The changes of a map are useless without the earlier ones, so the subscriber starts again from the whole map. */
+  private failOnMap(recovery: Recovery, reason: RecoveryFailure): void {
+    const { options, since, name } = recovery;
+    if (reason === 'unavailable') return this.end(recovery, this.timeout(name));
+    if (since === options.since) this.context.meter.count('history_recoveries_total', 1, reason);
+    if (since === options.since && options.map?.recoverOnly) this.end(recovery, { ok: false, reason: 'unrecoverable' });
+    else this.readMap(recovery, reason);
   }
 
   /**

@@ -29,6 +29,15 @@ export class ReplayBudget {
     return bytes;
   }
 
+  get isSpent(): boolean {
+    return this.usedBytes >= BUDGET_BYTES;
+  }
+
+  /** Counts a reply whose size cannot be chosen. */
+  charge(bytes: number): void {
+    this.usedBytes += bytes;
+  }
+
   release(bytes: number): void {
     this.usedBytes -= bytes;
   }

@@ -95,5 +95,5 @@ export class ConsumerClient {
 export const notDurable = (channel: string): Failure =>
   failure(
     'invalid',
-    `consumers require a durable channel, but ${channel} is not durable; add it to a history rule with durable: true`,
+    `consumers require a durable channel, but ${channel} is not durable or is a map; add it to a history rule with durable: true`,
   );

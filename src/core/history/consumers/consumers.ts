@@ -94,7 +94,8 @@ export class Consumers {
   }
 
   private isDurable(channel: string): boolean {
-    return this.history.policies.of(channel)?.durable === true;
+    const rule = this.history.policies.of(channel);
+    return rule?.durable === true && rule.map === undefined;
   }
 
   private get isServing(): boolean {

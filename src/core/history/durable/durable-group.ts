@@ -10,7 +10,7 @@ import type { Peer } from '../../peers/peer.js';
 import { ofFeature, PeerRequest } from '../../peers/request.js';
 import { notReady, overloaded, type PublishRefusal } from '../../publish-refusal.js';
 import type { GroupCounts, GroupOwner, ReplicationGroup } from '../leader/group.js';
-import { APPEND_REFUSED, type AppendRequest } from '../leader/leader.js';
+import { APPEND_REFUSED, type AppendRequest, type Leader } from '../leader/leader.js';
 import { READ_REFUSED, type ReadReply, type ReadRequest } from '../leader/read-handler.js';
 import type { AppendCallback } from '../log/leader-state.js';
 import { Handover } from './handover.js';
@@ -66,6 +66,10 @@ export class DurableGroup implements ReplicationGroup {
 
   private get term(): Term | null {
     return this.storage?.agent.term ?? null;
+  }
+
+  get leader(): Leader | null {
+    return this.term?.leader ?? null;
   }
 
   /** Only a channel's owners know its subscribers, and the leader of a durable channel need not be one. */

@@ -25,6 +25,9 @@ import type { TermLink } from './replication/term-link.js';
 import { type TermDeps, TermScope } from './replication/term-scope.js';
 import { DurableLeadership } from './takeover/durable-leadership.js';
 
+/** The other outcomes of a publish describe the current state of its channel. */
+const UNCONDITIONAL: readonly string[] = ['accepted', 'known', 'refused', 'full'];
+
 export class Term extends TermScope {
   readonly leadership: DurableLeadership;
   readonly replicator: DurableReplicator;
@@ -95,7 +98,7 @@ export class Term extends TermScope {
     // A condition travels in the headers.
     if (request.headers === '') return this.leader.append(peer, request, respond);
     this.leader.append(peer, request, (result) => {
-      if (result.outcome !== 'conflict') return respond(result);
+      if (UNCONDITIONAL.includes(result.outcome)) return respond(result);
       // Rule D11: the position may be the latest one of a later term.
       this.leaderCheck.confirm(this.cache.get(request.channel), (isLeader) =>
         respond(isLeader ? result : APPEND_REFUSED),

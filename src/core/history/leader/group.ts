@@ -10,7 +10,8 @@ import type { ClusterRules } from '../log/cluster-rules.js';
 import type { AppendCallback } from '../log/leader-state.js';
 import type { AnyStream } from '../log/stream.js';
 import type { HistoryHost } from '../ports.js';
-import type { AppendRequest } from './leader.js';
+import type { AppendRequest, Leader } from './leader.js';
+import type { MapWriter } from './led-log.js';
 import type { ReadReply, ReadRequest } from './read-handler.js';
 
 /** A request that has waited this long may be waiting for a frozen node. */
@@ -25,6 +26,8 @@ export interface GroupCounts {
 
 export interface ReplicationGroup {
   readonly isDurable: boolean;
+  /** Null while this node cannot lead any channel of the group. */
+  readonly leader: Leader | null;
   /** Returns the node IDs of the channel's replicas with the leader first, or an empty array if there is no leader. */
   replicasOf(channel: string): readonly string[];
   /** Returns why a publish to the channel cannot succeed soon, or null. */
@@ -56,6 +59,7 @@ export interface ReplicationGroup {
 export interface GroupOwner {
   readonly host: HistoryHost;
   readonly policies: ClusterRules;
+  readonly mapWriter: MapWriter;
   /** Returns the history rule of a channel or internal stream, or null if it has none. */
   ruleFor(channel: string): HistoryRule | null;
   /** Called once all replicas have the log that this node inherited as the stream's leader. */

@@ -18,9 +18,12 @@ import {
   type PendingPurge,
   UncommittedEntry,
 } from '../log/leader-state.js';
+import { isMapWrite, withoutSnapshotData } from '../log/map-headers.js';
 import { positionAt } from '../log/position.js';
 import type { AnyStream, RetentionRule } from '../log/stream.js';
 import type { GroupOwner } from './group.js';
+import type { LedLog, Unstored } from './led-log.js';
+import type { PageLoader } from './page-loader.js';
 import type { ChannelLogs, ReplicationProtocol } from './protocol.js';
 
 export type AppendRequest = Pick<Append, 'channel' | 'key' | 'binary' | 'data' | 'seq' | 'after' | 'headers'> &
@@ -57,6 +60,23 @@ export class Leader {
     private readonly protocol: Omit<ReplicationProtocol, 'leader'>,
   ) {
     this.streams = protocol.streams;
+  }
+
+  get pages(): PageLoader {
+    return this.protocol.pages;
+  }
+
+  /** Returns the channel's log if this node is its leader and is ready. */
+  find(channel: string): LedLog | null {
+    const stream = this.streams.get(channel);
+    const state = this.protocol.leadership.leaderStateOf(stream);
+    if (state?.ready) return this.ledLog(stream, state);
+    this.streams.release(stream);
+    return null;
+  }
+
+  private ledLog(stream: AnyStream, state: LeaderState): LedLog {
+    return { leader: this, stream, state, isDurable: this.protocol.isDurable };
   }
 
   // ── append ──
@@ -102,7 +122,9 @@ export class Leader {
     if (!isSame && after > last) return respond(APPEND_REFUSED);
     if (this.isFull(leaderState)) return respond(APPEND_REFUSED);
     const condition = decodeCondition(request.headers);
-    if (condition !== null && !leaderState.ready) return this.appendLater(stream, peer, request, respond);
+    const map = isMapWrite(request.headers) ? this.ledLog(stream, leaderState) : null;
+    if ((condition ?? map) !== null && !leaderState.ready) return this.appendLater(stream, peer, request, respond);
+    if (map !== null && !this.loadMap(map, peer, request, respond)) return;
     if (!isSame && known === undefined) this.pruneDeparted(stream, leaderState.lastSeqs);
     if (!isSame) leaderState.lastSeqs.set(by, seq);
     const { binary, data } = request;
@@ -114,12 +136,13 @@ export class Leader {
     // A publish without a key and with a new sequence number cannot be a duplicate, so skip the lookup.
     const offset = key === '' && !isSame ? undefined : stream.log.find(entry);
     if (offset === undefined) {
+      if (map !== null) return this.writeToMap(map, entry, isSame, respond);
       // This is a retry of a publish whose entry has already been trimmed from the log. A conditional publish can only have
       // been stored right after its position, so if that entry is retained, it was a conflict.
       if (isSame && stream.firstOffset > (condition?.position?.offset ?? -1) + 1)
         return respond({ ...APPEND_REFUSED, outcome: 'known' });
       if (condition !== null && !endsAt(stream, condition.position))
-        return this.reportConflict(stream, leaderState, respond);
+        return this.reportUnstored(stream, leaderState, 'conflict', respond);
       if (this.protocol.admits?.(stream) === false) return respond({ ...APPEND_REFUSED, outcome: 'full' });
       this.streams.applyRule(stream, request);
       return this.add(stream, leaderState, entry, respond);
@@ -132,13 +155,34 @@ export class Leader {
     else respond({ ...APPEND_REFUSED, outcome: 'known', ...positionAt(stream.epochHistory, offset) });
   }
 
+  private loadMap(map: LedLog, peer: Peer | null, request: AppendRequest, respond: AppendCallback): boolean {
+    this.streams.applyRule(map.stream, request);
+    return this.owner.mapWriter.load(
+      map,
+      () => this.append(peer, request, respond),
+      () => respond(APPEND_REFUSED),
+    );
+  }
+
+  private writeToMap(map: LedLog, entry: StoredEntry, isRetry: boolean, respond: AppendCallback): void {
+    const { mapWriter } = this.owner;
+    if (isRetry && mapWriter.mayHavePurgedRetry(map)) return respond({ ...APPEND_REFUSED, outcome: 'known' });
+    const outcome = mapWriter.write(map, entry, respond);
+    if (outcome === 'refused') respond(APPEND_REFUSED);
+    else if (outcome !== null) this.reportUnstored(map.stream, map.state, outcome, respond);
+  }
+
   /** Responds with the channel's last position, once that is committed. */
-  private reportConflict(stream: AnyStream, { uncommitted }: LeaderState, respond: AppendCallback): void {
-    const end = positionAt(stream.epochHistory, stream.lastOffset);
-    const conflict: AppendResult = { ...APPEND_REFUSED, outcome: 'conflict', ...end };
+  reportUnstored(stream: AnyStream, leaderState: LeaderState, outcome: Unstored, respond: AppendCallback): void {
+    const result: AppendResult = { ...APPEND_REFUSED, outcome, ...positionAt(stream.epochHistory, stream.lastOffset) };
+    this.whenCommitted(leaderState, (isCommitted) => respond(isCommitted ? result : APPEND_REFUSED));
+  }
+
+  /** Calls `done` once all entries so far are committed, or with false if the leader steps down first. */
+  whenCommitted({ uncommitted }: LeaderState, done: (isCommitted: boolean) => void): void {
     const last = uncommitted.last();
-    if (last === undefined) respond(conflict);
-    else last.join(({ outcome }) => respond(outcome === 'refused' ? APPEND_REFUSED : conflict), false);
+    if (last === undefined) done(true);
+    else last.join(({ outcome }) => done(outcome !== 'refused'), false);
   }
 
   /**
@@ -170,6 +214,12 @@ export class Leader {
 
   /** Appends an entry without any check. */
   add(stream: AnyStream, leaderState: LeaderState, entry: StoredEntry, respond = IGNORE_RESULT): void {
+    this.push(stream, leaderState, entry, respond);
+    if (leaderState.replicaIds.length === 0) this.commit(stream);
+  }
+
+  /** Like `add`, but runs no callback. The caller must call `commit` afterward if there are no other replicas. */
+  push(stream: AnyStream, leaderState: LeaderState, entry: StoredEntry, respond = IGNORE_RESULT): void {
     const { committed, uncommitted } = leaderState;
     invariant(stream.lastOffset === committed + uncommitted.length, "a leader's log ends with its uncommitted entries");
     const offset = this.streams.append(stream, entry);
@@ -177,7 +227,6 @@ export class Leader {
     this.uncommittedBytes += uncommittedBytesOf(entry);
     this.context.meter.count('history_appends_total');
     this.protocol.replicator.appended(stream, leaderState);
-    if (leaderState.replicaIds.length === 0) this.commit(stream);
   }
 
   /**
@@ -242,7 +291,7 @@ export class Leader {
     if (pending.isShared) pending.respondToDuplicates({ ...APPEND_REFUSED, outcome: 'known', epoch, offset });
     const message = { channel: stream.name, data: entry.data, binary: entry.binary, position, headers: entry.headers };
     if (stream.isInternal && !this.owner.host.logConsumer.committed(message)) return respond(NOT_ROUTED);
-    const problem = this.owner.host.router.publish(message, respond);
+    const problem = this.owner.host.router.publish(withoutSnapshotData(message), respond);
     // If the router refuses the message, the interested nodes detect the offset gap and backfill it.
     if (problem !== null) respond({ success: 0, fail: 1, unconfirmed: [this.context.selfId] });
   }

@@ -9,6 +9,7 @@ import type { Read, ReadAnswer } from '../../frames/history.js';
 import type { Message } from '../../message.js';
 import { NO_DEDUP_KEY } from '../log/entry-log.js';
 import type { LeaderState } from '../log/leader-state.js';
+import { withoutSnapshotData } from '../log/map-headers.js';
 import { endOf, epochIndex, positionAt, positionIn } from '../log/position.js';
 import type { AnyStream } from '../log/stream.js';
 import { CHUNK_BYTES, chunks, toWireEntries } from '../log/wire-entries.js';
@@ -160,7 +161,10 @@ export class ReadHandler {
       // Entries were removed while the page was being read. The reply must not skip them silently.
       if (page.first > from && what === 'after') return reply(withoutEntries('too_old', stream, leaderState.committed));
       if (page.first > from && page.entries.length === 0) return reply(READ_REFUSED);
-      const [entries] = chunks(toWireEntries(page.entries, this.context.clock.now()), maxBytes);
+      const [entries] = chunks(
+        toWireEntries(page.entries.map(withoutSnapshotData), this.context.clock.now()),
+        maxBytes,
+      );
       const { epochHistory } = stream;
       reply({ outcome: 'ok', epochHistory, lastOffset: leaderState.committed, firstOffset: page.first, entries });
     };

@@ -2,13 +2,14 @@
 
 import { validateChannelName } from '../../channel-name.js';
 import { isResumableChannel } from '../../internal-names.js';
+import type { MapRule } from '../../map.js';
 import type { HistoryRule } from '../../mesh-options.js';
 import { Pattern } from '../../pattern.js';
 
 /** The rules of one node, in the order in which they apply. */
 export type RuleSet = readonly HistoryRule[];
 
-/** The rule of every channel that stores a resumable stream. Its limits are never reached. */
+/** The rule of every channel that stores a resumable stream. Its limits are never reached, and maps have them too. */
 export const UNLIMITED_RULE: HistoryRule = { channels: [], size: 1e9, ttlMs: 3e12, presence: false, durable: true };
 
 type Patterns = readonly { readonly pattern: Pattern; readonly rule: HistoryRule }[];
@@ -23,7 +24,8 @@ export function areRuleSets(value: unknown): value is RuleSet[] {
     Array.isArray(rule?.channels) &&
     rule.channels.every((channel) => typeof channel === 'string') &&
     typeof rule.size === 'number' &&
-    typeof rule.ttlMs === 'number';
+    typeof rule.ttlMs === 'number' &&
+    (rule.map === undefined || Array.isArray(rule.map?.clients));
   return Array.isArray(value) && value.every((rules) => Array.isArray(rules) && rules.every(isRule));
 }
 
@@ -75,12 +77,28 @@ function firstMatch(patterns: Patterns, channel: string): HistoryRule | null {
 }
 
 function mostGenerous(a: HistoryRule, b: HistoryRule): HistoryRule {
+  const map = a.map && b.map ? mergeMaps(a.map, b.map) : (a.map ?? b.map);
+  const durable = a.durable || b.durable;
   return {
     channels: a.channels,
     size: Math.max(a.size, b.size),
     ttlMs: Math.max(a.ttlMs, b.ttlMs),
     presence: a.presence || b.presence,
-    durable: a.durable || b.durable,
+    durable,
     ...((a.whenFull ?? b.whenFull) && { whenFull: 'refuse' }),
+    ...(map && { map: durable ? { ...map, keyTtlMs: 0, removeOnLeave: false } : map }),
+  };
+}
+
+/** Keeps the data that either rule keeps, and allows clients only the writes that both rules allow. */
+function mergeMaps(a: MapRule, b: MapRule): MapRule {
+  return {
+    changes: Math.max(a.changes, b.changes),
+    keyTtlMs: a.keyTtlMs && b.keyTtlMs && Math.max(a.keyTtlMs, b.keyTtlMs),
+    maxKeys: Math.max(a.maxKeys, b.maxKeys),
+    maxBytes: Math.max(a.maxBytes, b.maxBytes),
+    clients: a.clientKey === b.clientKey ? a.clients.filter((op) => b.clients.includes(op)) : [],
+    clientKey: a.clientKey,
+    removeOnLeave: a.removeOnLeave && b.removeOnLeave,
   };
 }

@@ -231,7 +231,8 @@ export class Leadership {
     for (const entry of entries) pending.entries.push(entry);
     if (first - 1 + entries.length < lastOffset) return;
     this.fetches.delete(stream);
-    const purgeUpTo = Math.max(stream.purgedOffset, purgedOffset);
+    const isOtherBranch = pending.divergedOffset !== null && this.streams.maps.has(channel);
+    const purgeUpTo = Math.max(isOtherBranch ? 0 : stream.purgedOffset, purgedOffset);
     this.streams.resetLog(stream, epochHistory, 0, pending.first);
     this.streams.applyRule(stream, rule);
     this.streams.store(stream, pending.entries);
@@ -280,11 +281,9 @@ export class Leadership {
     // older position, even one in the common prefix, must fail, because it would miss the messages of the discarded
     // branch.
     if (reset === 'diverged' && !stream.isInternal) {
-      const purgedOffset = Math.max(
-        0,
-        ...[...(stream.replicaReports?.values() ?? [])].map((report) => report.purgedOffset),
-      );
-      this.streams.rebase(stream, own, purgedOffset);
+      // A map needs its own last snapshot, wherever the other branch had one.
+      const reports = this.streams.maps.has(stream.name) ? [] : [...(stream.replicaReports?.values() ?? [])];
+      this.streams.rebase(stream, own, Math.max(0, ...reports.map((report) => report.purgedOffset)));
     } else if (isNew || reason !== null) this.streams.resetLog(stream, [own], 0, lastOffset + 1);
     else this.appendEpoch(stream, lastOffset, own);
     if (reason !== null) {
@@ -371,7 +370,8 @@ export class Leadership {
   private reconcileReport(stream: Stream, leaderState: LeaderState, peer: Peer, report: ReplicaStateEntry): void {
     if (isPrefix(report, stream) || this.discarded.includes(stream, report)) {
       stream.notifyOffset = laterNotifyOffset(stream.notifyOffset, report.notifyOffset);
-      if (report.purgedOffset > stream.purgedOffset) this.group.leader.remove(stream, leaderState, report.purgedOffset);
+      if (report.purgedOffset > stream.purgedOffset && !this.streams.maps.has(stream.name))
+        this.group.leader.remove(stream, leaderState, report.purgedOffset);
       if (!leaderState.replicaIds.includes(peer.nodeId))
         this.group.replicator.dropReplica(stream, leaderState, peer.nodeId);
       return;

@@ -16,6 +16,7 @@ import { EntryLog } from '../log/entry-log.js';
 import { canTrimOldest } from '../log/retention.js';
 import { type RetentionRule, Stream } from '../log/stream.js';
 import { IdleStreamPacker, type PackerDeps } from './idle-streams.js';
+import { MapMemory } from './map-memory.js';
 
 /** The approximate memory overhead of a stream's name. */
 const STREAM_BYTES = 100;
@@ -77,6 +78,7 @@ export class StreamStore {
   /** The cursor and allocator that all logs share. */
   private readonly cursor = new BlockCursor(new BlockAllocator());
   readonly packer: IdleStreamPacker;
+  readonly maps: MapMemory;
   /** The memory of `byName`, which lives in the JavaScript heap. */
   private namesBytes = 0;
   /** The value of `namesBytes` at which `evictNames` runs again. */
@@ -97,6 +99,7 @@ export class StreamStore {
     private readonly deps: StreamDeps,
   ) {
     this.packer = new IdleStreamPacker(this.cursor, deps);
+    this.maps = new MapMemory(limits);
   }
 
   get size(): number {
@@ -225,6 +228,7 @@ export class StreamStore {
     this.entries++;
     this.touch(stream, now);
     this.trim(stream, now);
+    this.maps.update(stream);
     if (this.bytes + this.reservedBytes > this.limits.historyBytes && !this.evicting) {
       this.evicting = true;
       this.clock.defer(() => this.evict());
@@ -259,6 +263,7 @@ export class StreamStore {
     stream.touchedAt = this.clock.now();
     // Entries before the oldest epoch no longer have a position.
     while (log.length > 0 && log.first! < epochHistory[0].from) this.shift(stream);
+    this.maps.update(stream);
   }
 
   /**
@@ -270,6 +275,7 @@ export class StreamStore {
     this.resetLog(stream, [epoch], 0, epoch.from);
     for (const entry of entries) stream.log.push(++stream.lastOffset, entry, entry.at);
     this.entries += entries.length;
+    this.maps.update(stream);
   }
 
   /**
@@ -289,11 +295,13 @@ export class StreamStore {
     if (upTo <= stream.purgedOffset) return;
     stream.purgedOffset = upTo;
     while (stream.log.length > 0 && stream.log.first! <= upTo) this.shift(stream);
+    this.maps.update(stream);
   }
 
-  private empty({ log }: Stream): void {
+  private empty({ name, log }: Stream): void {
     this.entries -= log.length;
     log.clear();
+    this.maps.forget(name);
   }
 
   private shift(stream: Stream): void {
@@ -317,10 +325,16 @@ export class StreamStore {
     for (const shouldDrop of [false, true]) {
       for (const [name, slot] of this.byName) {
         if (this.bytes + this.reservedBytes <= this.limits.historyBytes) return;
+        if (this.isProtectedMap(name)) continue;
         if (!shouldDrop && typeof slot === 'number' && this.packer.peek(slot).entries === 0) continue;
         this.evictStream(this.find(name)!, shouldDrop);
       }
     }
+  }
+
+  /** Leaders keep the maps within their limit. Twice as much can only arrive from leaders that have more memory. */
+  private isProtectedMap(name: string): boolean {
+    return this.maps.has(name) && this.maps.share < 2;
   }
 
   /** The part of the heap that the names of streams may use. */
@@ -344,7 +358,7 @@ export class StreamStore {
       for (const [name, slot] of this.byName) {
         if (this.namesBytes <= 0.9 * limit) break;
         const entries = typeof slot === 'number' ? this.packer.peek(slot).entries : slot.log.length;
-        if (unusedOnly && (entries > 0 || this.deps.hasSubscribers(name))) continue;
+        if ((unusedOnly && (entries > 0 || this.deps.hasSubscribers(name))) || this.isProtectedMap(name)) continue;
         this.evictStream(this.find(name)!, true);
       }
     }

@@ -19,7 +19,7 @@ const HOST = {
   logConsumer: { owns: (name: string) => name.startsWith('presence ') },
   channels: { find: () => undefined, subscriberCount: () => 7 },
 };
-const SIBLINGS = { host: HOST, recoveries: { positionChanged: () => {} } };
+const SIBLINGS = { host: HOST, ruleFor: () => null, recoveries: { positionChanged: () => {} } };
 const offsets = (messages: readonly Message[]) => messages.map(({ position }) => position!.offset);
 
 /**

@@ -33,6 +33,7 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
     'c',
     testContext({ tuning: { historyHeld: 100, historyHeldBytes: 1e6 } }),
     stub({
+      ruleFor: () => null,
       host: {
         logConsumer: { owns: () => false },
         channels: { find: () => undefined, subscriberCount: () => 0 },

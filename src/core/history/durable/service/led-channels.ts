@@ -143,6 +143,11 @@ export class LedChannels {
     cache.get(name).read(offset, offset, 1, ([entry]) => done(entry ? retention.ageOf(entry.time) : null));
   }
 
+  /** Calls `done` later with the headers of an entry, unless this node does not hold it. */
+  headersOf(name: string, offset: number, done: (headers: string) => void): void {
+    this.term.cache.get(name).read(offset, offset, 1, ([entry]) => entry && done(entry.headers));
+  }
+
   /** Lists one page of the stored channels after a name. */
   list(after: string, done: (page: readonly ChannelSummary[], isLast: boolean) => void): void {
     this.term.deps.store.list(after, SCAN_PAGE, (page) => done(page, page.length < SCAN_PAGE));

@@ -33,6 +33,7 @@ export interface Registration<Request, Response, Served> {
 
 export class LogService {
   private readonly registrations: Registration<never, unknown, Handler<never, unknown>>[] = [];
+  private readonly tasks: (() => void)[] = [];
   private led: { readonly term: Term; readonly channels: LedChannels } | null = null;
   private cancelTimer: Cancel = () => {};
 
@@ -63,6 +64,16 @@ export class LogService {
     const registration = { client, handler };
     this.registrations.push(registration as never);
     return registration;
+  }
+
+  /** Runs a background task about once per second on the leader. `createTask` is called again for each term. */
+  eachTerm(createTask: (channels: LedChannels) => () => void): void {
+    let current: { readonly channels: LedChannels; readonly run: () => void } | null = null;
+    this.tasks.push(() => {
+      const { channels } = this;
+      if (channels !== current?.channels) current = channels && { channels, run: createTask(channels) };
+      current?.run();
+    });
   }
 
   /** A term with a release before 0.5.0 would not replicate the applications' state. */
@@ -120,6 +131,7 @@ export class LogService {
     this.cancelTimer = this.context.clock.after(TICK_MS, () => {
       this.tick();
       for (const { handler } of this.registrations) handler()?.tick();
+      for (const task of this.tasks) task();
     });
   }
 

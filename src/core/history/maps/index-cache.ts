@@ -1,0 +1,104 @@
+/** Builds the indexes of the maps that this node leads, and keeps the recently used ones within a memory limit. */
+import type { Position } from '../../message.js';
+import { Fifo } from '../../util/fifo.js';
+import type { LedLog } from '../leader/led-log.js';
+import { positionAt } from '../log/position.js';
+import type { AnyStream } from '../log/stream.js';
+import { MapIndex } from './map-index.js';
+
+interface Cached {
+  readonly index: MapIndex;
+  /** The position of the last entry that the index has applied. */
+  readonly position: Position;
+  readonly heapBytes: number;
+}
+
+/** The maximum number of indexes that are being built, and of those that wait for their turn. */
+const MAX_LOADING = 8;
+const MAX_QUEUED = 4096;
+
+export class IndexCache {
+  /** Least recently used first. */
+  private readonly cached = new Map<string, Cached>();
+  private bytes = 0;
+  private readonly requested = new Set<AnyStream>();
+  private readonly queue = new Fifo<() => void>();
+  private loading = 0;
+  private isStarting = false;
+
+  constructor(private readonly maxBytes: number) {}
+
+  /** Returns the index if the log still ends at its position and still has its snapshots. */
+  find({ name, epochHistory, firstOffset, lastOffset }: AnyStream): MapIndex | undefined {
+    const cached = this.cached.get(name);
+    if (cached === undefined) return undefined;
+    const { index, position } = cached;
+    const isCurrent = position.offset === lastOffset && position.epoch === positionAt(epochHistory, lastOffset).epoch;
+    if (isCurrent && firstOffset <= (index.snapshots[0]?.from ?? firstOffset)) return index;
+    this.delete(name);
+    return undefined;
+  }
+
+  /** Records that the index has applied the whole log. The newest index stays even if it exceeds the limit. */
+  update({ name, epochHistory, lastOffset }: AnyStream, index: MapIndex): void {
+    const { heapBytes } = index;
+    this.delete(name);
+    if (this.bytes + heapBytes > this.maxBytes)
+      for (const oldest of this.cached.keys()) {
+        this.delete(oldest);
+        if (this.bytes + heapBytes <= this.maxBytes) break;
+      }
+    this.cached.set(name, { index, position: positionAt(epochHistory, lastOffset), heapBytes });
+    this.bytes += heapBytes;
+  }
+
+  delete(name: string): void {
+    this.bytes -= this.cached.get(name)?.heapBytes ?? 0;
+    this.cached.delete(name);
+  }
+
+  /**
+   * Builds the index. Calls `done` once, possibly before it returns, with null if the log cannot be read now. It does
+   * nothing if the index is already being built.
+   */
+  load(log: LedLog, done: (index: MapIndex | null) => void): void {
+    const { stream } = log;
+    if (this.requested.has(stream)) return;
+    if (this.queue.length >= MAX_QUEUED) return done(null);
+    this.requested.add(stream);
+    this.queue.push(() =>
+      build(log, (index) => {
+        this.loading--;
+        this.requested.delete(stream);
+        if (index !== null) this.update(stream, index);
+        done(index);
+        this.startQueued();
+      }),
+    );
+    this.startQueued();
+  }
+
+  private startQueued(): void {
+    if (this.isStarting) return;
+    this.isStarting = true;
+    while (this.queue.length > 0 && this.loading < MAX_LOADING) {
+      this.loading++;
+      this.queue.shift()!();
+    }
+    this.isStarting = false;
+  }
+}
+
+function build({ stream, state, leader }: LedLog, done: (index: MapIndex | null) => void): void {
+  const index = new MapIndex();
+  const continueAt = (next: number): void => {
+    if (stream.leaderState !== state) return done(null);
+    if (next > stream.lastOffset) return done(index);
+    leader.pages.loadPage(stream, next, stream.lastOffset, (page) => {
+      if (typeof page === 'string' || page.first > next) return done(null);
+      for (const entry of page.entries) index.apply(entry);
+      continueAt(next + page.entries.length);
+    });
+  };
+  continueAt(stream.firstOffset);
+}

@@ -1,0 +1,39 @@
+/** Decides whether a write changes a map. */
+import type { StoredEntry } from '../../frames/history.js';
+import type { MapRule } from '../../map.js';
+import type { Unstored } from '../leader/led-log.js';
+import type { KeyCondition, MapHeaders } from '../log/map-headers.js';
+import type { MapIndex, Value } from './map-index.js';
+import { sizeOf } from './snapshot.js';
+
+/** Returns the headers of the entry to append, or why nothing is stored. `hasRoom` is false if maps must not grow. */
+export function judge(
+  index: MapIndex,
+  rule: MapRule,
+  { mark, headers, only }: MapHeaders & { readonly only: KeyCondition },
+  { data, binary }: Pick<StoredEntry, 'data' | 'binary'>,
+  hasRoom: boolean,
+): MapHeaders | Unstored {
+  if (mark[0] !== 'set' && mark[0] !== 'remove') return { mark: ['clear'], headers: '' };
+  const old = index.get(mark[1]);
+  if (mark[0] === 'remove') return old === undefined ? 'key_not_found' : removalOf(index, old);
+  // A write without a version keeps the key's version, so that an outdated write cannot follow it.
+  const [, key, version = old?.version ?? '', versionEpoch = old?.versionEpoch ?? ''] = mark;
+  if (mark[2] !== undefined && old !== undefined && !isNewer(version, versionEpoch, old)) return 'version';
+  if (only === 'new' && old !== undefined) return 'key_exists';
+  if (only === 'exists' && old === undefined) return 'key_not_found';
+  if (old === undefined && index.size >= rule.maxKeys) return 'too_many_keys';
+  const growth = sizeOf({ key, data, binary, headers, version, versionEpoch }) - (old === undefined ? 0 : sizeOf(old));
+  if (growth > 0 && index.bytes + growth > rule.maxBytes) return 'map_too_large';
+  if (growth > 0 && !hasRoom) return 'maps_full';
+  return { mark: version === '' ? ['set', key] : ['set', key, version, versionEpoch], headers };
+}
+
+function isNewer(version: string, epoch: string, old: Value): boolean {
+  return (epoch !== '' && epoch !== old.versionEpoch) || BigInt(version) > BigInt(old.version);
+}
+
+/** A removal has the headers of the removed value, so that it passes the same filters. */
+export function removalOf(index: MapIndex, { key, headers }: Value): MapHeaders {
+  return { mark: ['remove', key, index.size - 1], headers };
+}

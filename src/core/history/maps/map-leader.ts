@@ -1,0 +1,136 @@
+/** Serves the writes and reads of the maps that this node leads, in memory and on disk. */
+import type { CoreContext } from '../../context.js';
+import type { StoredEntry } from '../../frames/history.js';
+import type { MapQuery, MapRule } from '../../map.js';
+import type { LedLog, MapWriter, Unstored } from '../leader/led-log.js';
+import type { AppendCallback } from '../log/leader-state.js';
+import { decodeMapWrite } from '../log/map-headers.js';
+import { positionAt } from '../log/position.js';
+import { IndexCache } from './index-cache.js';
+import { judge } from './judge.js';
+import { CLEAR, type LedMap, MapLog, OWN_ENTRY } from './map-log.js';
+import type { MapHost } from './ports.js';
+import type { StateResponse } from './state-request.js';
+import { Upkeep } from './upkeep.js';
+
+/** The indexes may use this share of the heap memory that subscriptions may use. */
+const INDEX_SHARE = 1 / 2;
+/** The maps in memory are close to their limit above this share of it. */
+const LOW_MEMORY_SHARE = 0.75;
+/** A writer retries for at most this many times `publishTimeoutMs` (client/producer.ts). */
+const RETRY_FACTOR = 4;
+
+export class MapLeader implements MapWriter {
+  readonly log: MapLog;
+  readonly upkeep: Upkeep;
+  private readonly indexes: IndexCache;
+
+  constructor(
+    private readonly context: CoreContext,
+    private readonly history: MapHost,
+  ) {
+    const isMemoryLow = (): boolean => history.mapMemoryShare > LOW_MEMORY_SHARE;
+    this.indexes = new IndexCache(INDEX_SHARE * context.tuning.subscriptionBytes);
+    this.log = new MapLog(context, this.indexes, {
+      isMemoryLow,
+      rulesDiffer: () => history.policies.differing.length > 0,
+      committed: (channel) => this.upkeep.visit(channel),
+    });
+    this.upkeep = new Upkeep(context, this.log, {
+      isMemoryLow,
+      open: (channel, done) => {
+        const stream = history.groupFor(channel).leader?.find(channel)?.stream;
+        if (stream === undefined || stream.firstOffset > stream.lastOffset) done(null);
+        else this.open(channel, done);
+      },
+    });
+  }
+
+  private ruleOf(channel: string): MapRule | undefined {
+    return this.history.policies.of(channel)?.map;
+  }
+
+  load(log: LedLog, retry: () => void, refuse: () => void): boolean {
+    const { stream, leader } = log;
+    const index = this.indexes.find(stream);
+    if (index?.snapshots.length) return true;
+    const rule = this.ruleOf(stream.name);
+    if (rule === undefined) {
+      refuse();
+      return false;
+    }
+    if (index !== undefined) {
+      this.repair({ ...log, index, rule });
+      return true;
+    }
+    leader.park(stream, retry, refuse);
+    this.indexes.load(log, (loaded) => {
+      if (loaded === null) return leader.refuseParked(stream);
+      this.upkeep.schedule({ ...log, index: loaded, rule });
+      leader.unpark(stream);
+    });
+    return false;
+  }
+
+  /** Rule M4: the changes in a log without a snapshot are only a part of the map, so the map starts again empty. */
+  repair(map: LedMap): void {
+    const { stream, index } = map;
+    if (stream.lastOffset === 0) return;
+    if (index.size > 0)
+      this.context.log.warn('a map was cleared because its last snapshot was lost', { channel: stream.name });
+    this.log.append(map, CLEAR, OWN_ENTRY);
+    this.upkeep.schedule(map);
+  }
+
+  /** Rule M5: the purged entries are older than the first snapshot. */
+  mayHavePurgedRetry({ stream }: LedLog): boolean {
+    const { clock, tuning } = this.context;
+    const first = this.indexes.find(stream)?.snapshots[0];
+    const retriedSince = clock.now() - RETRY_FACTOR * tuning.publishTimeoutMs;
+    return first !== undefined && stream.firstOffset > 1 && first.at >= retriedSince;
+  }
+
+  /** Rule M2: the index includes the uncommitted entries, so a condition sees every earlier write. */
+  write(log: LedLog, entry: StoredEntry, respond: AppendCallback): Unstored | null {
+    const { stream, isDurable } = log;
+    const index = this.indexes.find(stream);
+    const rule = this.ruleOf(stream.name);
+    const write = decodeMapWrite(entry.headers);
+    if (index === undefined || rule === undefined || write === null) return 'refused';
+    const change = judge(index, rule, write, entry, isDurable || this.history.mapMemoryShare < 1);
+    if (typeof change === 'string') return change;
+    const map = { ...log, index, rule };
+    this.log.append(map, change, entry, respond);
+    this.upkeep.schedule(map);
+    return null;
+  }
+
+  /** Calls `done` once with the map, or with null unless this node is its ready leader and can read its log. */
+  private open(channel: string, done: (map: LedMap | null) => void): void {
+    const rule = this.ruleOf(channel);
+    const log = rule && this.history.groupFor(channel).leader?.find(channel);
+    if (!log) return done(null);
+    const retry = (): void => this.open(channel, done);
+    if (!this.load(log, retry, () => done(null))) return;
+    const index = this.indexes.find(log.stream);
+    done(index === undefined ? null : { ...log, index, rule });
+  }
+
+  /** Responds with null if the sender must try again. */
+  read(channel: string, { key, countOnly }: MapQuery, respond: (response: StateResponse | null) => void): void {
+    this.open(channel, (map) => {
+      if (map === null) return respond(null);
+      const { index, stream } = map;
+      const { epochHistory, lastOffset } = stream;
+      const entries = countOnly ? [] : index.entries(this.context.clock.now(), key);
+      const state = { position: positionAt(epochHistory, lastOffset), keys: index.size, bytes: index.bytes, entries };
+      this.indexes.update(stream, index);
+      this.whenCommitted(map, (isCommitted) => respond(isCommitted ? { state, epochHistory } : null));
+    });
+  }
+
+  /** Rule M2: a later leader may lack the uncommitted entries, so no reader must see them. */
+  whenCommitted({ leader, state }: LedLog, done: (isCommitted: boolean) => void): void {
+    leader.whenCommitted(state, done);
+  }
+}

@@ -1,0 +1,137 @@
+/** Appends changes and snapshots to the logs of maps, and purges the entries that a snapshot has replaced. */
+import type { CoreContext } from '../../context.js';
+import type { StoredEntry } from '../../frames/history.js';
+import type { MapRule } from '../../map.js';
+import type { LedLog } from '../leader/led-log.js';
+import { NO_DEDUP_KEY } from '../log/entry-log.js';
+import type { AppendCallback } from '../log/leader-state.js';
+import { encodeMapHeaders, type MapHeaders } from '../log/map-headers.js';
+import { epochIndexAt } from '../log/position.js';
+import type { IndexCache } from './index-cache.js';
+import type { MapIndex, Snapshot } from './map-index.js';
+import { encodeSnapshot } from './snapshot.js';
+
+/** A map that this node leads, with its current index. */
+export interface LedMap extends LedLog {
+  readonly index: MapIndex;
+  readonly rule: MapRule;
+}
+
+export interface MapLogDeps {
+  /** Returns true if the maps in memory are close to their limit. */
+  isMemoryLow(): boolean;
+  /** Returns true if the members' history settings differ. */
+  rulesDiffer(): boolean;
+  /** Called when a snapshot has been committed, so that earlier entries may be purged. */
+  committed(channel: string): void;
+}
+
+/** No snapshot is written until the changes since the last one have this size. */
+const MIN_CHANGE_BYTES = 65_536;
+/** The log keeps fewer than `changes` changes beyond this size, because reading the whole map is then cheaper. */
+const MAX_KEPT_BYTES = 4_194_304;
+const SNAPSHOT_EPOCHS = 4;
+
+export const OWN_ENTRY: StoredEntry = {
+  ...NO_DEDUP_KEY,
+  binary: false,
+  data: new Uint8Array(0),
+  ageMs: 0,
+  headers: '',
+};
+export const CLEAR: MapHeaders = { mark: ['clear'], headers: '' };
+
+export class MapLog {
+  constructor(
+    private readonly context: CoreContext,
+    private readonly indexes: IndexCache,
+    private readonly deps: MapLogDeps,
+  ) {}
+
+  /** Appends a change or a clear. `entry` has the payload and the writer's deduplication key. */
+  append(map: LedMap, change: MapHeaders, entry: StoredEntry, respond?: AppendCallback): void {
+    const { index, stream } = map;
+    const isClear = change.mark[0] === 'clear';
+    const snapshot = !isClear && this.needsSnapshot(map) ? this.snapshotOf(map) : [];
+    const stored = { ...entry, headers: encodeMapHeaders(change.mark, change.headers) };
+    const { data, binary, headers } = stored;
+    const offset = stream.lastOffset + snapshot.length + 1;
+    index.apply({ offset, at: this.context.clock.now(), data, binary, headers }, change);
+    this.add(map, [...snapshot, stored], respond);
+    if (isClear || snapshot.length > 0) this.purgeLater(map);
+    else this.purge(map);
+  }
+
+  /** Appends a snapshot without a change. */
+  appendSnapshot(map: LedMap): void {
+    this.add(map, this.snapshotOf(map));
+    this.purgeLater(map);
+  }
+
+  /** The commit comes last, because a subscriber's callback may write to the map. */
+  private add({ leader, stream, state, index }: LedMap, entries: StoredEntry[], respond?: AppendCallback): void {
+    for (const entry of entries) leader.push(stream, state, entry, entry === entries.at(-1) ? respond : undefined);
+    this.indexes.update(stream, index);
+    if (state.replicaIds.length === 0) leader.commit(stream);
+  }
+
+  private needsSnapshot(map: LedMap): boolean {
+    const { index } = map;
+    const last = index.snapshots.at(-1);
+    if (last === undefined || this.isAboutToLoseEpoch(map, last)) return true;
+    return index.logBytes - last.logBytes > Math.max(MIN_CHANGE_BYTES, index.bytes);
+  }
+
+  /** Rule M3: a log in memory keeps only the entries of its last eight epochs. */
+  isAboutToLoseEpoch({ isDurable, stream: { epochHistory } }: LedMap, { from }: Snapshot): boolean {
+    return !isDurable && epochHistory.length - 1 - epochIndexAt(epochHistory, from) >= SNAPSHOT_EPOCHS;
+  }
+
+  /** Returns the entries of a snapshot and records it in the index. They must be appended next. */
+  private snapshotOf({ index, stream }: LedMap): StoredEntry[] {
+    const at = this.context.clock.now();
+    const entries = encodeSnapshot(index.entries(at)).map((data, part, { length }): StoredEntry => {
+      return { ...OWN_ENTRY, binary: true, data, headers: encodeMapHeaders(['snapshot', part, length, index.size]) };
+    });
+    index.snapshotWritten(entries.map((entry, i) => ({ ...entry, offset: stream.lastOffset + 1 + i, at })));
+    return entries;
+  }
+
+  private purgeLater(map: LedMap): void {
+    const { leader, state, stream } = map;
+    this.purge(map);
+    leader.whenCommitted(state, () => this.context.clock.defer(() => this.deps.committed(stream.name)));
+  }
+
+  /** Purges the entries before the newest snapshot that no subscriber needs to recover across. */
+  purge(map: LedMap): void {
+    const { index, rule, isDurable } = map;
+    const keepsNothing = !isDurable && this.deps.isMemoryLow();
+    const at = index.snapshots.findLastIndex(
+      (snapshot) =>
+        this.isCommitted(map, snapshot) &&
+        (snapshot.isClear ||
+          keepsNothing ||
+          index.changes - snapshot.changes >= rule.changes ||
+          index.logBytes - snapshot.logBytes >= MAX_KEPT_BYTES),
+    );
+    if (at >= 0) this.purgeUpTo(map, index.snapshots[at].from - 1);
+  }
+
+  /** Rule M1: an uncommitted snapshot can be lost with its leader. */
+  isCommitted({ state }: LedMap, { to }: Snapshot): boolean {
+    return to <= state.committed;
+  }
+
+  /** A map rule on one node must not delete the messages that the other nodes' rules keep. */
+  mayPurge({ index, stream }: LedMap): boolean {
+    return index.lastMessageOffset < stream.firstOffset || !this.deps.rulesDiffer();
+  }
+
+  purgeUpTo(map: LedMap, upTo: number): void {
+    const { index, leader, stream, state } = map;
+    if (upTo < stream.firstOffset || stream.leaderState !== state || !this.mayPurge(map)) return;
+    index.snapshots = index.snapshots.filter(({ from }) => from > upTo);
+    leader.remove(stream, state, upTo);
+  }
+}

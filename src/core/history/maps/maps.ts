@@ -1,0 +1,172 @@
+/** Maps on one node: reads and subscribes on behalf of its clients, and the leader's part. See docs/internals/maps.md. */
+import type { CoreContext } from '../../context.js';
+import { MAPS } from '../../features.js';
+import { type MapFailure, type MapQuery, type MapRule, type MapState, notAMap } from '../../map.js';
+import {
+  bytesOf,
+  READ_ERRORS,
+  type RecoveryFailure,
+  type SubscribeOptions,
+  type SubscribeOutcome,
+} from '../../message.js';
+import { PeerRequest } from '../../peers/request.js';
+import type { Cancel, Subscriber } from '../../ports.js';
+import { setBounded } from '../../util/bounded-map.js';
+import type { SnapshotSource } from '../client/recovery.js';
+import { MIN_PAGE_BYTES } from '../client/replay-budget.js';
+import { LeaderClient } from '../durable/service/leader-client.js';
+import type { LogService } from '../durable/service/log-service.js';
+import { changeOf } from '../log/map-headers.js';
+import { Admission } from './admission.js';
+import { EmptyMapFinder } from './empty-map-finder.js';
+import { MapLeader } from './map-leader.js';
+import type { MapHost } from './ports.js';
+import { STATE_REQUEST, type StateRequest, type StateResponse } from './state-request.js';
+
+type Result = StateResponse | MapFailure;
+
+const MAX_READS = 65_536;
+/** A subscribe reads the map again if it cannot get the changes that follow it. */
+const MAX_READS_PER_SUBSCRIBE = 5;
+/** The number of maps whose last size is remembered, to estimate their next reply. */
+const MAX_KNOWN_SIZES = 4096;
+
+const unavailable = (problem: string): MapFailure => ({ ok: false, reason: 'unavailable', problem });
+
+export class Maps {
+  readonly leader: MapLeader;
+  private readonly client: LeaderClient<StateRequest, Result>;
+  private readonly admission: Admission;
+  /** The reads that were started in this tick, by their query. */
+  private batch = new Map<string, { readonly request: StateRequest; readonly done: ((result: Result) => void)[] }>();
+  private reads = 0;
+  private readonly knownSizes = new Map<string, number>();
+
+  constructor(
+    private readonly context: CoreContext,
+    private readonly history: MapHost,
+    service: LogService,
+  ) {
+    this.leader = new MapLeader(context, history);
+    this.admission = new Admission(context.clock, history.recoveries.budget);
+    const request = new PeerRequest(history.host.rpc, STATE_REQUEST, (body, respond) => this.serve(body, respond));
+    const leaderOf = (channel: string): string | undefined => history.groupFor(channel).replicasOf(channel)[0];
+    this.client = new LeaderClient<StateRequest, Result>(context.clock, request, leaderOf);
+    service.eachTerm((channels) => {
+      const finder = new EmptyMapFinder(channels, (channel) => this.leader.upkeep.visitSoon(channel));
+      return () => history.policies.sets.flat().some(({ durable, map }) => durable && map) && finder.tick();
+    });
+  }
+
+  /** The read of the position waits for the takeover, and confirms that this node still leads a durable map (rule D11). */
+  private serve({ channel, ...query }: StateRequest, respond: (response: StateResponse | null) => void): void {
+    const { history } = this;
+    if (!history.ruleFor(channel)?.map) return respond(null);
+    history.serveRead(history.reader.requestFor(channel, null), ({ outcome }) =>
+      outcome === 'ok' ? this.leader.read(channel, query, respond) : respond(null),
+    );
+  }
+
+  /** Returns why the map cannot be used now, or null. */
+  refusal(channel: string): MapFailure | null {
+    const { host, reader } = this.history;
+    if (!this.history.ruleFor(channel)?.map) return notAMap(channel);
+    const outdated = host.peers.lacking(MAPS).map(({ nodeId }) => nodeId);
+    if (!host.supports(MAPS)) outdated.push(this.context.selfId);
+    if (outdated.length > 0)
+      return unavailable(`maps require lumesh 0.6.0 or later on all nodes; upgrade ${outdated.join(', ')}`);
+    const waiting = reader.whyWaiting(channel);
+    return waiting === undefined ? null : unavailable(waiting);
+  }
+
+  /** Calls `done` once. Identical reads in one tick share a request. */
+  read(channel: string, { key, countOnly }: MapQuery, done: (result: Result) => void): void {
+    if (this.reads >= MAX_READS) return done(unavailable(`this node has ${MAX_READS} open reads of maps; retry later`));
+    const request = { channel, key, countOnly };
+    const name = JSON.stringify(request);
+    if (this.batch.size === 0) this.context.clock.defer(() => this.sendBatch());
+    const shared = this.batch.get(name) ?? { request, done: [] };
+    this.batch.set(name, shared);
+    shared.done.push(done);
+    this.reads++;
+  }
+
+  private sendBatch(): void {
+    const { batch } = this;
+    this.batch = new Map();
+    for (const { request, done } of batch.values()) {
+      const { channel } = request;
+      this.client.send({
+        channel,
+        timeoutMs: this.context.tuning.subscribeTimeoutMs,
+        isLargeRead: request.key === undefined && !request.countOnly,
+        requestFor: () => request,
+        refusal: () => this.refusal(channel),
+        failure: (why) =>
+          unavailable(`cannot read ${channel}: ${READ_ERRORS[why === 'stopped' ? 'not_ready' : 'unavailable']}`),
+        done: (result) => {
+          this.reads -= done.length;
+          for (const one of done) one(result);
+        },
+      });
+    }
+  }
+
+  /** Subscribes to a map. An existing subscription is replaced, so that the subscriber gets the map again after a gap. */
+  subscribe(
+    subscriber: Subscriber,
+    channel: string,
+    rule: MapRule,
+    options: SubscribeOptions,
+    done: (outcome: SubscribeOutcome) => void,
+  ): void {
+    const refusal = this.refusal(channel);
+    if (refusal !== null) return done({ ok: false, reason: 'timeout', problem: refusal.problem });
+    // A position relative to the end does not identify a state of the map.
+    if (options.since !== undefined && options.since.offset < 0)
+      return this.subscribe(subscriber, channel, rule, { ...options, since: undefined }, done);
+    const { recoveries } = this.history;
+    const estimate = this.knownSizes.get(channel) ?? rule.maxBytes;
+    let state: MapState | undefined;
+    let reads = 0;
+    let reason: RecoveryFailure | null = null;
+    let charged = 0;
+    let leaveQueue: Cancel = () => {};
+    const source: SnapshotSource = {
+      whenAdmitted: (start) => {
+        leaveQueue = this.admission.request(estimate, () => {
+          charged = estimate;
+          start();
+        });
+      },
+      read: (failure, loaded) => {
+        if (reads++ === 0) reason = failure;
+        if (reads > MAX_READS_PER_SUBSCRIBE) return loaded(null);
+        this.read(channel, {}, (result) => {
+          if ('problem' in result) return loaded(null);
+          state = result.state;
+          setBounded(this.knownSizes, channel, state.bytes, MAX_KNOWN_SIZES);
+          loaded({ epochHistory: result.epochHistory, lastOffset: state.position.offset });
+        });
+      },
+    };
+    const finished = (outcome: SubscribeOutcome): void => {
+      leaveQueue();
+      const replay = outcome.ok ? outcome.history!.replay.flatMap((entry) => changeOf(entry) ?? []) : [];
+      const bytes = outcome.ok ? replay.reduce((sum, message) => sum + bytesOf(message), state?.bytes ?? 0) : 0;
+      this.admission.adjust(bytes - charged);
+      const recovered = options.since === undefined ? null : state === undefined;
+      done(
+        outcome.ok ? { ...outcome, history: { ...outcome.history!, recovered, reason, replay }, map: state } : outcome,
+      );
+      if (bytes > MIN_PAGE_BYTES) recoveries.budget.whenDrained(subscriber, () => this.admission.release(bytes));
+      else this.admission.release(bytes);
+    };
+    recoveries.subscribeToMap(subscriber, channel, options, source, finished);
+  }
+
+  stop(): void {
+    this.leader.upkeep.stop();
+    this.client.stop();
+  }
+}

@@ -1,0 +1,39 @@
+/** The request with which a node reads a map from its leader. */
+import { MAPS } from '../../features.js';
+import type { MapQuery, MapState } from '../../map.js';
+import { jsonCodec, ofFeature, type RequestType } from '../../peers/request.js';
+import type { EpochHistory } from '../log/position.js';
+import { decodeEntries, encodeEntries } from './snapshot.js';
+
+export interface StateRequest extends MapQuery {
+  readonly channel: string;
+}
+
+export interface StateResponse {
+  readonly state: MapState;
+  readonly epochHistory: EpochHistory;
+}
+
+type Head = Omit<MapState, 'entries'> & Pick<StateResponse, 'epochHistory'>;
+
+/** The response is null if the sender must try again. */
+export const STATE_REQUEST: RequestType<StateRequest, StateResponse | null> = {
+  ...ofFeature(MAPS, 'read'),
+  request: jsonCodec((value) => {
+    const request = value as StateRequest | null;
+    return typeof request?.channel === 'string' ? request : undefined;
+  }),
+  response: {
+    encode(response) {
+      if (response === null) return encodeEntries([]);
+      const { entries, ...head } = response.state;
+      return encodeEntries(entries, { ...head, epochHistory: response.epochHistory } satisfies Head);
+    },
+    decode(bytes) {
+      const decoded = decodeEntries<Head | null>(bytes);
+      if (!decoded?.fields) return decoded && null;
+      const { epochHistory, ...head } = decoded.fields;
+      return { state: { ...head, entries: decoded.entries }, epochHistory };
+    },
+  },
+};

@@ -1,0 +1,122 @@
+/**
+ * Removes the expired keys of the maps that this node leads, and purges the logs of maps that have no keys. Rule M6: only
+ * the leader expires keys, and it appends a removal for each one.
+ */
+import type { CoreContext } from '../../context.js';
+import type { Cancel } from '../../ports.js';
+import { removalOf } from './judge.js';
+import { type LedMap, type MapLog, OWN_ENTRY } from './map-log.js';
+
+export interface UpkeepDeps {
+  isMemoryLow(): boolean;
+  /** Calls `done` with null unless this node leads the map and its log has entries. */
+  open(channel: string, done: (map: LedMap | null) => void): void;
+}
+
+const TICK_MS = 500;
+/** After this many visits or removals, a step pauses and continues. */
+const VISITS_PER_STEP = 100;
+const REMOVALS_PER_VISIT = 1000;
+const PAUSE_MS = 10;
+
+export class Upkeep {
+  /** The time of each map's next visit. */
+  private readonly due = new Map<string, number>();
+  /** The maps in memory that have no keys. */
+  private readonly empty = new Set<string>();
+  private cancelTimer: Cancel | null = null;
+  private isStopped = false;
+
+  constructor(
+    private readonly context: CoreContext,
+    private readonly log: MapLog,
+    private readonly deps: UpkeepDeps,
+  ) {}
+
+  /** Plans the next visit of a map after it was loaded or changed. */
+  schedule({ index, rule, stream, isDurable }: LedMap): void {
+    const { name } = stream;
+    const isEmpty = index.size === 0 && stream.firstOffset <= stream.lastOffset;
+    if (isEmpty && !isDurable) this.empty.add(name);
+    else this.empty.delete(name);
+    if (isEmpty) this.visitAt(name, index.writtenAt + this.context.tuning.historyMetaTtlMs);
+    else if (index.size > 0 && rule.keyTtlMs > 0) this.visitAt(name, index.oldest!.at + rule.keyTtlMs);
+    else this.due.delete(name);
+  }
+
+  /** Loads a map soon, without waiting for a request. */
+  visitSoon(channel: string): void {
+    this.visitAt(channel, Number.NEGATIVE_INFINITY);
+  }
+
+  private visitAt(channel: string, time: number): void {
+    this.due.set(channel, time);
+    if (this.cancelTimer === null) this.stepAfter(TICK_MS);
+  }
+
+  private stepAfter(ms: number, remaining?: string[]): void {
+    if (!this.isStopped) this.cancelTimer = this.context.clock.after(ms, () => this.step(remaining ?? this.dueNow()));
+  }
+
+  private dueNow(): string[] {
+    const now = this.context.clock.now();
+    const channels = this.deps.isMemoryLow() ? [...this.empty] : [];
+    for (const [channel, time] of this.due) if (time <= now) channels.push(channel);
+    return channels;
+  }
+
+  private step(channels: string[]): void {
+    for (const channel of channels.splice(-VISITS_PER_STEP)) this.visit(channel);
+    this.cancelTimer = null;
+    if (channels.length > 0) this.stepAfter(PAUSE_MS, channels);
+    else if (this.due.size > 0) this.stepAfter(TICK_MS);
+  }
+
+  /** If another node leads the map now, that node visits it after the takeover. */
+  visit(channel: string): void {
+    if (this.isStopped) return;
+    this.deps.open(channel, (map) => {
+      if (map === null) {
+        this.due.delete(channel);
+        this.empty.delete(channel);
+        return;
+      }
+      this.log.purge(map);
+      if (map.index.size === 0) this.purgeIfUnused(map);
+      else if (map.rule.keyTtlMs > 0) this.expireKeys(map);
+      this.schedule(map);
+    });
+  }
+
+  private expireKeys(map: LedMap): void {
+    const { index, rule, leader, state, stream } = map;
+    const expiredUpTo = this.context.clock.now() - rule.keyTtlMs;
+    for (let left = REMOVALS_PER_VISIT; left > 0 && stream.leaderState === state && !leader.isFull(state); left--) {
+      const { oldest } = index;
+      if (oldest === undefined || oldest.at > expiredUpTo) return;
+      this.log.append(map, removalOf(index, oldest), OWN_ENTRY);
+      this.context.meter.count('map_writes_total', 1, 'expired');
+    }
+  }
+
+  /**
+   * Purges the whole log, after which the channel expires like any other. A snapshot is appended first. If another leader
+   * has written to the map during a partition, the logs then differ, and this purge does not apply to the other one.
+   */
+  private purgeIfUnused(map: LedMap): void {
+    const { index, stream, state, leader, isDurable } = map;
+    const isIdle = index.writtenAt <= this.context.clock.now() - this.context.tuning.historyMetaTtlMs;
+    if (state.uncommitted.length > 0 || !this.log.mayPurge(map)) return;
+    if (!isIdle && (isDurable || !this.deps.isMemoryLow())) return;
+    const last = stream.lastOffset + 1;
+    this.log.appendSnapshot(map);
+    leader.whenCommitted(state, (isCommitted) => {
+      if (isCommitted && stream.lastOffset === last) this.log.purgeUpTo(map, last);
+    });
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    this.cancelTimer?.();
+  }
+}

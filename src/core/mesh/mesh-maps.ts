@@ -1,0 +1,170 @@
+/** Reads and writes maps on behalf of backends, scripts and subscribers. To subscribe, use `SubscribeOptions.map`. */
+import { validateKey } from '../history/client/query.js';
+import { encodeMapWrite, type MapMark } from '../history/log/map-headers.js';
+import {
+  type MapFailure,
+  type MapQuery,
+  type MapReadOutcome,
+  type MapRule,
+  type MapWrite,
+  type MapWriteOutcome,
+  notAMap,
+  validateMapKey,
+} from '../map.js';
+import { type Message, type PublishResult, READ_ERRORS } from '../message.js';
+import type { Subscriber } from '../ports.js';
+import type { PublishRefusal } from '../publish-refusal.js';
+import type { MeshComponents } from './components.js';
+
+type Written = (outcome: MapWriteOutcome) => void;
+
+const NO_DATA = new Uint8Array(0);
+const MAX_VERSION = 2n ** 64n - 1n;
+
+const failure = (reason: MapFailure['reason'], problem: string): MapFailure => ({ ok: false, reason, problem });
+const NOT_READY = failure('unavailable', READ_ERRORS.not_ready);
+
+export class MeshMaps {
+  constructor(
+    private readonly parts: MeshComponents,
+    private readonly isServing: () => boolean,
+  ) {}
+
+  /** Returns null unless the channel is a map. */
+  ruleOf(channel: string): MapRule | null {
+    return this.parts.history?.policies.of(channel)?.map ?? null;
+  }
+
+  /** The memory of the in-memory maps on this node, including replicas. */
+  get bytes(): number {
+    return this.parts.history?.memory.streams.maps.bytes ?? 0;
+  }
+
+  /** Calls `done` once, possibly before it returns. */
+  read(channel: string, query: MapQuery, done: (outcome: MapReadOutcome) => void): void {
+    const problem = query.key === undefined ? null : validateMapKey(query.key);
+    const refusal = problem === null ? this.refusal(channel) : failure('invalid', problem);
+    if (refusal !== null) return done(refusal);
+    this.parts.history!.maps.read(channel, query, (result) =>
+      done('problem' in result ? result : { ok: true, state: result.state }),
+    );
+  }
+
+  /** Takes ownership of the payload. Calls `done` once, possibly before it returns. Writes of one node stay in order. */
+  write(channel: string, write: MapWrite, done: Written): void {
+    const problem = validateWrite(write);
+    const refusal = problem === null ? this.refusal(channel) : failure('invalid', problem);
+    if (refusal === null) this.send(channel, write, done);
+    else done(refusal);
+  }
+
+  /** Writes for a client if it is subscribed and the rule's `clients` allows it. `user` is empty for an anonymous client. */
+  writeAsClient(
+    subscriber: Subscriber,
+    user: string,
+    channel: string,
+    write: Exclude<MapWrite, { op: 'clear' }>,
+    done: Written,
+  ): void {
+    const rule = this.ruleOf(channel);
+    if (rule === null) return done(notAMap(channel));
+    if (!rule.clients.includes(write.op))
+      return done(
+        failure('forbidden', `clients may not ${write.op} keys of ${channel} (map.clients in its history rule)`),
+      );
+    if (!this.parts.subscribers.isSubscribed(subscriber, channel))
+      return done(failure('forbidden', `subscribe to ${channel} before you write to it`));
+    if (rule.clientKey === 'user' && user === '')
+      return done(failure('forbidden', `the keys of ${channel} are user IDs, and this client has not logged in`));
+    const key = rule.clientKey === undefined ? write.key : rule.clientKey === 'user' ? user : subscriber.id;
+    this.write(channel, { ...write, key }, done);
+  }
+
+  /** Applies `removeOnLeave` when a subscription has ended. If the removal fails, the key expires later. */
+  left(channel: string, subscriber: Subscriber): void {
+    if (!this.ruleOf(channel)?.removeOnLeave) return;
+    const { ports, subscribers, history } = this.parts;
+    ports.clock.defer(() => {
+      const isBack =
+        subscribers.isSubscribed(subscriber, channel) || history!.recoveries.channelsOf(subscriber).has(channel);
+      if (!isBack && this.parts.phase !== 'left' && history!.maps.refusal(channel) === null)
+        this.send(channel, { op: 'remove', key: subscriber.id }, () => {});
+    });
+  }
+
+  private refusal(channel: string): MapFailure | null {
+    if (!this.isServing()) return NOT_READY;
+    return this.parts.history === null ? notAMap(channel) : this.parts.history.maps.refusal(channel);
+  }
+
+  private send(channel: string, write: MapWrite, done: Written): void {
+    const { deduplicator, traffic, mesh, ports } = this.parts;
+    const message = messageOf(channel, write);
+    const { idempotencyKey: key } = write;
+    const finished = (result: PublishResult): void => {
+      const outcome = this.outcomeOf(channel, result);
+      const label = outcome.ok ? (outcome.suppressed === null ? 'applied' : 'suppressed') : outcome.reason;
+      ports.meter.count('map_writes_total', 1, label === 'limit' || outcome.ok ? label : 'failed');
+      done(outcome);
+    };
+    const send = (sent: ((result: PublishResult) => void) | null): PublishRefusal | null => {
+      const { history } = this.parts;
+      const rule = history!.ruleFor(channel);
+      // The rule can be removed while a write waits for its idempotency key.
+      if (!rule?.map) return { reason: 'invalid_argument', text: notAMap(channel).problem };
+      return history!.publish(message, rule, key, sent);
+    };
+    traffic.published(channel);
+    mesh.onPublish?.(channel, message.data.length);
+    const refusal =
+      key === undefined && !deduplicator.isBlocked(channel)
+        ? send(finished)
+        : deduplicator.publish(message, { key, stored: true, send, done: finished });
+    if (refusal !== null) finished({ success: 0, fail: 1, unconfirmed: [], problem: refusal.text });
+  }
+
+  private outcomeOf(channel: string, { position, problem, known, unstored }: PublishResult): MapWriteOutcome {
+    const rule = this.ruleOf(channel);
+    switch (unstored) {
+      case 'too_many_keys':
+        return failure(
+          'limit',
+          `${channel} has ${rule?.maxKeys} keys, which is its limit; remove keys or raise map.maxKeys`,
+        );
+      case 'map_too_large':
+        return failure(
+          'limit',
+          `${channel} would exceed ${rule?.maxBytes} bytes, which is its limit; remove keys or raise map.maxBytes`,
+        );
+      case 'maps_full':
+        return failure(
+          'limit',
+          `${channel} cannot grow because the maps in memory use half of historyBytes on its leader; remove keys, raise historyBytes or make maps durable`,
+        );
+    }
+    if (position === undefined) return failure('unavailable', problem ?? `the write to ${channel} was not confirmed`);
+    return { ok: true, position, suppressed: unstored ?? (known ? 'duplicate' : null) };
+  }
+}
+
+function validateWrite(write: MapWrite): string | null {
+  const problem = validateKey(write.idempotencyKey, 'the idempotency key');
+  if (problem !== null || write.op === 'clear') return problem;
+  if (write.op === 'remove') return validateMapKey(write.key);
+  const { key, version, versionEpoch } = write;
+  if (version !== undefined && (version < 1n || version > MAX_VERSION))
+    return `version must be from 1 to ${MAX_VERSION}, not ${version}`;
+  if (!versionEpoch) return validateMapKey(key);
+  if (version === undefined) return 'a version epoch requires a version';
+  return validateMapKey(key) ?? validateMapKey(versionEpoch, 'the version epoch');
+}
+
+function messageOf(channel: string, write: MapWrite): Message {
+  if (write.op !== 'set') {
+    const mark: MapMark = write.op === 'clear' ? ['clear'] : ['remove', write.key, 0];
+    return { channel, data: NO_DATA, binary: false, headers: encodeMapWrite('always', mark) };
+  }
+  const { key, data, binary, headers, only = 'always', version, versionEpoch = '' } = write;
+  const mark: MapMark = version === undefined ? ['set', key] : ['set', key, String(version), versionEpoch];
+  return { channel, data, binary, headers: encodeMapWrite(only, mark, headers) };
+}
