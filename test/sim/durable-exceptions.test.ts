@@ -142,3 +142,33 @@ t.test('Durable oracle: forgotten disks excuse only the messages that had not be
   ])
     t.strictSame(setUp({ lastUncopied: () => uncopied }).readNothing(), expected, JSON.stringify(uncopied));
 });
+
+t.test(
+  'Durable oracle: a deleted stream may return only if no other replica is running or has its record',
+  async (t) => {
+    const GONE = ['deleted and expired streams stay gone'];
+    for (const [isRunning, hasRecord, expected] of [
+      [false, false, []],
+      [true, false, GONE],
+      [false, true, GONE],
+    ]) {
+      const { sim, cluster } = new DurableStage();
+      sim.streams.begin();
+      sim.waitFor(() => (sim.streams.streams[0]?.isCreated ? null : 'no stream exists'));
+      const [stream] = sim.streams.streams;
+      const [site, ...others] = cluster.sites;
+      cluster.crash(site, false);
+      for (const other of others) {
+        if (!isRunning) cluster.crash(other, false);
+        if (!hasRecord) other.disk.logs.delete(`stream ${stream.name}`);
+      }
+      cluster.revertDisk(site, site.disk.snapshot());
+      Object.assign(stream, { mayBeGone: true, isGone: true });
+      sim.streams.sawEnd(stream, stream, at(stream.tail), false);
+      t.strictSame(
+        sim.violations.map(({ invariant }) => invariant),
+        expected,
+      );
+    }
+  },
+);

@@ -53,3 +53,7 @@ t.test('Durable simulation: does not count the drift of a clock before a crash a
 t.test('Durable simulation: a channel continues after the entries that only forgotten disks held', async (t) => {
   t.strictSame(runDurableSeed(32_001_270, { profile: 'disaster' }).violations, []);
 });
+
+t.test('Durable simulation: allows a deleted stream to return with a reverted disk after a power loss', async (t) => {
+  for (const seed of [1_001_091, 1_001_881]) t.strictSame(runDurableSeed(seed).violations, [], String(seed));
+});

@@ -7,7 +7,7 @@ import type { Lane } from '../../core/ports.js';
 import { Cluster } from '../world/cluster.js';
 import { SeededRandom } from '../world/random.js';
 import type { SimNode, Site, World } from '../world/sim-node.js';
-import { SimDisk } from '../world/sim-store.js';
+import { type DiskSnapshot, SimDisk } from '../world/sim-store.js';
 import { RosterModel } from './roster-model.js';
 import type { DurableScenario, FaultKind } from './scenario.js';
 
@@ -133,6 +133,14 @@ export class DurableCluster extends Cluster {
     if (how === 'retire') site.isRetired = true;
     else site.disk[how]();
     if (how === 'wipe') this.preventSecondCluster(site);
+  }
+
+  /** Rolls the disk of a stopped site back to a snapshot. */
+  revertDisk(site: DurableSite, snapshot: DiskSnapshot): void {
+    this.note(site.nodeId, 'has its disk rolled back');
+    this.count('stale disks');
+    site.disk.restore(snapshot);
+    this.rosters.noteReverted(site);
   }
 
   /** Sets the error of the site's wall clock. */

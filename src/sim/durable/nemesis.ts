@@ -425,9 +425,7 @@ export class DurableNemesis {
     cluster.crash(site, false);
     this.repair();
     this.snapshots.clear();
-    cluster.note(site.nodeId, 'has its disk rolled back');
-    cluster.count('stale disks');
-    site.disk.restore(backup);
+    cluster.revertDisk(site, backup);
     for (const other of cluster.sites) if (other.node !== null) this.timers.startAfter(other, random.between(1, 400));
     this.timers.later(500, () => this.timers.when(() => rosterBlocker(cluster) === null, STALE_WAIT_MS, then));
   }

@@ -41,6 +41,8 @@ export class RosterModel {
 
   /** The newest entry of each channel that a remaining replica lacked when its only copies were forgotten. */
   readonly uncopied = new Map<string, Position>();
+  /** The deleted channels that a reverted disk may bring back. */
+  readonly revivable = new Set<string>();
 
   constructor(private readonly sites: readonly DurableSite[]) {}
 
@@ -111,6 +113,16 @@ export class RosterModel {
           if (!isHeld && offset > (this.uncopied.get(channel)?.offset ?? 0))
             this.uncopied.set(channel, { epoch: head.epochHistory[0].epoch, offset });
         }
+  }
+
+  /** A deleted channel may return with the reverted disk if no other replica is running or still has its record. */
+  noteReverted(reverted: DurableSite): void {
+    const open = this.open();
+    for (const channel of reverted.disk.logs.keys()) {
+      const replicas = new Set(open.flatMap((roster) => replicasIn(roster, channel)).map(({ nodeId }) => nodeId));
+      const others = this.sites.filter((site) => site !== reverted && replicas.has(site.nodeId));
+      if (!others.some(({ node, disk }) => node?.alive || disk.logs.has(channel))) this.revivable.add(channel);
+    }
   }
 
   isForgotten({ diskId }: Disk): boolean {

@@ -115,9 +115,10 @@ export class StreamWorkload {
     poll();
   }
 
-  private fail({ name }: StreamModel, invariant: string, text: string): void {
+  private fail({ name, mayBeGone }: StreamModel, invariant: string, text: string): void {
     const { rosters } = this.sim.cluster;
     const channel = resumableChannelOf(name);
+    if (mayBeGone && rosters.revivable.has(channel)) return;
     if (!rosters.mayRestartEmpty(channel) && !rosters.uncopied.has(channel))
       this.sim.report(invariant, `${name}: ${text}`, channel);
   }

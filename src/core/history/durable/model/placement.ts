@@ -18,6 +18,8 @@ import { Witnesses } from './witnesses.js';
 export interface Participant extends Disk {
   /** True if the node is shutting down. It keeps its replicas, so that it fetches only what it missed if it returns. */
   readonly isLeaving?: boolean;
+  /** True if a roster has settled with the node's process, so its disk is not a reverted one. Older releases omit it. */
+  readonly hasSettled?: boolean;
 }
 
 /** The facts that all nodes of a term agree on. */
@@ -105,6 +107,18 @@ export class Placement {
    */
   mayHold(nodeId: string, channel: string): boolean {
     return this.isIrregular || this.openRings.some((ring) => ring.replicas(channel).includes(nodeId));
+  }
+
+  /**
+   * Returns true if the holder has restarted, so that its disk may be a reverted one, while another replica of the channel
+   * has kept running. That replica has received every acknowledged change, including a deletion.
+   */
+  hasRunningReplica(channel: string, holder: string): boolean {
+    if (this.isIrregular || this.participant(holder).hasSettled !== false) return false;
+    const wasAlwaysReplica = ({ nodeId, diskId }: Disk): boolean =>
+      this.earlier.every(({ roster }) => diskIdsOf(roster.members).has(diskId)) &&
+      this.openRings.slice(1).every((ring) => ring.replicas(channel).includes(nodeId));
+    return this.definition.participants.some((disk) => disk.hasSettled && wasAlwaysReplica(disk));
   }
 
   /** Returns true if the node leads the channel under any open roster. */

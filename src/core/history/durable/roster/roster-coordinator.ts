@@ -223,7 +223,12 @@ export class RosterCoordinator {
     const { isIncremental } = this.polling!.view;
     const definition: TermDefinition = {
       log,
-      participants: states.map(({ nodeId, diskId, role }) => ({ nodeId, diskId, isLeaving: role === 'leaving' })),
+      participants: states.map(({ nodeId, diskId, role, hasSettled }) => ({
+        nodeId,
+        diskId,
+        isLeaving: role === 'leaving',
+        hasSettled,
+      })),
       ruleSets: ruleSetsOf(log.unsettled.at(-1)!) ?? distinctSets(states.map(({ rules }) => rules)),
       isIncremental,
     };

@@ -59,9 +59,9 @@ export class DurableLeadership implements ChannelLeadership {
     replicator: DurableReplicator,
     listed: Listed,
   ) {
-    const { selfId, clock } = term.context;
+    const { selfId, clock, tuning } = term.context;
     this.window = new TransferWindow(clock);
-    this.planner = new TakeoverPlanner(term, selfId);
+    this.planner = new TakeoverPlanner(term, selfId, tuning.historyMetaTtlMs);
     this.review = new Review(term, this.planner, {
       compared: () => this.progressed(),
       reviewed: (name) => this.reporter.onReviewed(selfId, name),

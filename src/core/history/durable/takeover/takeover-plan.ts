@@ -38,6 +38,8 @@ export class TakeoverPlanner {
   constructor(
     private readonly placement: Placement,
     private readonly selfId: string,
+    /** The time for which the replicas keep the record of a deleted channel. */
+    private readonly metaTtlMs: number,
   ) {
     const { log, participants } = placement.definition;
     this.awaitsDisks = missingDisks(log, participants).length > 0;
@@ -82,6 +84,7 @@ export class TakeoverPlanner {
     const verdict = placement.witnesses.judge(channel, term, placement.participant(holder).diskId);
     const isLeftOver = verdict === 'deleted' || verdict === 'obsolete';
     if (verdict !== 'current' && !(isLeftOver && [...reports.keys()].some(isDiverged))) return verdict;
+    if (this.isRevived(channel, holder, reports)) return 'obsolete';
     // A rival has entries that the adopted log lacks, although they were, or may have been, acknowledged.
     const rivalsOf = (log: ReplicaSummary) =>
       [...reports].filter(([nodeId, report]) => {
@@ -117,6 +120,18 @@ export class TakeoverPlanner {
       if (order > 0 || (order === 0 && candidate[0] === this.selfId)) best = candidate;
     }
     return best?.[0];
+  }
+
+  /**
+   * Returns true if only a reverted disk has the channel, because it was deleted and its record has expired since the
+   * snapshot. A recent copy without committed entries is instead a creation that a crash interrupted.
+   */
+  private isRevived(channel: string, holder: string, reports: Reports): boolean {
+    const { placement } = this;
+    const { committed, idleMs } = reports.get(holder)!;
+    if (committed === 0 && idleMs < this.metaTtlMs / 2) return false;
+    const isOnlyCopy = [...reports.keys()].every((nodeId) => nodeId === holder || !placement.mayHold(nodeId, channel));
+    return isOnlyCopy && placement.hasRunningReplica(channel, holder);
   }
 
   /**
