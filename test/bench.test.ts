@@ -29,11 +29,11 @@ t.test('bench: a failed scenario keeps the other results and can be recorded lat
 
   const path = join(output, 'bench/results.json');
   const results = JSON.parse(read(path));
-  Object.assign(results.scenarios.redis, { commit: 'older', runtime: 'Node.js 18.0.0' });
+  Object.assign(results.scenarios.redis, { release: 'older', runtime: 'Node.js 18.0.0' });
   writeFileSync(path, JSON.stringify(results));
   await bench([...record, '--only-lumesh', 'fanout']);
-  t.match(read(output, 'docs/performance.md'), /commit `older`; .*\n\| Runtime \| Node\.js 18\.0\.0; /);
-  t.match(JSON.parse(read(path)).scenarios.fanout, { commit: /^(?!older)/, runtime: process.versions.node });
+  t.match(read(output, 'docs/performance.md'), /\| Runtime \| Node\.js 18\.0\.0; .*`redis`, release older, /s);
+  t.match(JSON.parse(read(path)).scenarios.fanout, { release: /^(?!older)/, runtime: process.versions.node });
   t.strictSame(recorded(), ['redis', 'fanout']);
   t.notMatch(read(output, 'docs/performance.md'), '--record fanout`');
 });
@@ -64,7 +64,7 @@ t.test(
     };
     const files = renderReport(
       { sample: { title: 'Sample', description: 'A sample.', metrics } },
-      { environment: { cores: 2 }, scenarios: { sample: { rounds: 3, versions: [], values } } },
+      { environment: { cores: 2 }, scenarios: { sample: { release: '0.2.0', rounds: 3, versions: [], values } } },
     );
     const page = files['docs/performance.md'];
     t.match(page, '| Cost | **2** (1–3) | 5 (4–6) | 9 |');
@@ -80,7 +80,12 @@ t.test(
     t.match(aims, '| Cost | at most 0.5× NATS | 0.40× NATS | Met |');
     t.match(aims, '| Rate | at least 2× NATS | 0.50× NATS | **Not met** |');
     t.match(aims, '| Failures | at most 0 | 0 | Met |');
-    t.match(page, '| `sample`, 3 rounds | lumesh | NATS | Centrifugo |\n', 'an earlier release has no column');
+    t.match(
+      page,
+      '| `sample`, release 0.2.0, 3 rounds | lumesh | NATS | Centrifugo |\n',
+      'an earlier release has no column',
+    );
+    t.match(files['README.md'], 'medians for lumesh 0.2.0 on one machine');
     t.match(files['README.md'], 'is ahead in 1, tied in 1 and behind in 2.');
     t.match(files['README.md'], '| Headline cost | **2** | 5 | 9 | 2.50× better |');
     t.match(files['README.md'], '| Sample: Rate | 20 | **40** |  | 2.00× worse |');

@@ -49,7 +49,7 @@ function section(name, { title, description, caveat }, result, rows) {
     const values = row.samples[system] ?? [];
     return new Set(values).size > 1 ? `${medianCell(row, system)} (${range(values)})` : medianCell(row, system);
   };
-  const source = `\`${name}\`, ${result.rounds === 1 ? '1 round' : `${result.rounds} rounds`}`;
+  const source = `\`${name}\`, release ${result.release}, ${result.rounds === 1 ? '1 round' : `${result.rounds} rounds`}`;
   const cells = rows.map((row) => [row.metric.label, ...systems.map((system) => cell(row, system))]);
   return [...heading, table([source, ...systems], cells)].join('\n\n');
 }
@@ -86,7 +86,6 @@ function renderPage(scenarios, results, rows) {
   const fields = {
     ...results.environment,
     summary: summary(rows),
-    builds: distinct(({ release, commit }) => `${release}, commit \`${commit}\``).join('; '),
     runtimes: distinct(({ runtime }) => runtime).join('; '),
     versions: distinct(({ versions }) => versions).join(', ') || 'None',
     losses: table(
@@ -110,18 +109,18 @@ function renderPage(scenarios, results, rows) {
 }
 
 /** Returns the README's table: the metrics that are marked for it, and the largest loss whichever metric has it. */
-function renderReadme({ environment }, rows) {
+function renderReadme({ environment, scenarios }, rows) {
   const [largestLoss] = worstFirst(rows.filter(isLoss));
-  const cells = rows
-    .filter((row) => row.metric.inReadme || row === largestLoss)
-    .map((row) => {
-      const { title, metric, comparison } = row;
-      const rival = comparison && !README_SYSTEMS.includes(comparison.system) ? ` (${comparison.system})` : '';
-      const verdict = comparison ? `${describeComparison(comparison)}${rival}` : '';
-      const medians = README_SYSTEMS.map((system) => medianCell(row, system));
-      return [metric.headline ?? `${title}: ${metric.label}`, ...medians, verdict];
-    });
-  const source = `These are medians from one machine with ${environment.cores} cores. A system is ahead only if it is better in every round.`;
+  const shown = rows.filter((row) => row.metric.inReadme || row === largestLoss);
+  const releases = [...new Set(shown.map(({ name }) => scenarios[name].release))].sort().join(' and ');
+  const cells = shown.map((row) => {
+    const { title, metric, comparison } = row;
+    const rival = comparison && !README_SYSTEMS.includes(comparison.system) ? ` (${comparison.system})` : '';
+    const verdict = comparison ? `${describeComparison(comparison)}${rival}` : '';
+    const medians = README_SYSTEMS.map((system) => medianCell(row, system));
+    return [metric.headline ?? `${title}: ${metric.label}`, ...medians, verdict];
+  });
+  const source = `These are medians for lumesh ${releases} on one machine with ${environment.cores} cores. A system is ahead only if it is better in every round.`;
   return [
     `${source} ${summary(rows)}${largestLoss ? " The table includes lumesh's worst result." : ''}`,
     table(['Scenario', ...README_SYSTEMS, 'Against the best other'], cells),

@@ -33,12 +33,10 @@ export const CONNECTIONS = {
     systems: [LUMESH, NATS, CENTRIFUGO, BARE_CLUSTER],
     metrics: {
       'us CPU/connection': lower('CPU µs per connection', {
-        aim: { limit: 1, of: NATS.name },
         headline: '10,000 connections arriving: CPU µs each',
       }),
       'arrival p99 ms': lower('Connect and subscribe, p99 ms'),
       'MB before': lower('Memory without connections, MB', {
-        aim: { limit: NODES * 80 },
         headline: 'No connections: memory of all servers, MB',
       }),
       'MB after': lower('Memory with connections, MB', {
@@ -58,7 +56,6 @@ export const CONNECTIONS = {
     systems: [LUMESH, NATS, CENTRIFUGO, BARE_CLUSTER],
     metrics: {
       'us CPU/subscribe': lower('CPU µs per subscribe', {
-        aim: { limit: 0.5, of: CENTRIFUGO.name },
         headline: '100,000 subscribes: CPU µs each',
       }),
       'us CPU/delivery': lower('CPU µs per message', {

@@ -11,6 +11,7 @@ const WINDOW = 256;
 /** The number of messages in flight while a system is filled, which is not measured. */
 const FILL_WINDOW = 2500;
 const TURN_PUBLISHES = 5000;
+const WARM_UP_PUBLISHES = 60_000;
 const UNLIMITED = 100_000;
 /** Selects the default of the setting. */
 const DEFAULT_HISTORY_BYTES = 0;
@@ -106,9 +107,9 @@ const FILLED =
 const withCommas = (number) => number.toLocaleString('en-US');
 
 /** A store deletes trimmed messages in bulk. `measured` is the number of publishes after which it does so. */
-const full = (size, { channels, warmUp, measured }) => ({
+const full = (size, { channels, measured }) => ({
   title: `Full inboxes of ${size} ${size === 1 ? 'message' : 'messages'}`,
-  description: `${withCommas(channels)} channels are filled to their limit, and ${withCommas(warmUp)} more messages warm up the systems. Each of the next ${withCommas(measured)} goes to a random channel and displaces its oldest message, which is enough for lumesh to delete the displaced messages from its database once. "lumesh, not full" starts with the same messages and removes none. The method is that of [Publishes to 100,000 inboxes](#publishes-to-100000-inboxes).`,
+  description: `${withCommas(channels)} channels are filled to their limit, and ${withCommas(WARM_UP_PUBLISHES)} more messages warm up the systems. Each of the next ${withCommas(measured)} goes to a random channel and displaces its oldest message, which is enough for lumesh to delete the displaced messages from its database once. "lumesh, not full" starts with the same messages and removes none. The method is that of [Publishes to 100,000 inboxes](#publishes-to-100000-inboxes).`,
   caveat: `${FILLED} JetStream's limit is \`max_msgs_per_subject\`.`,
   systems: [stored(size), NOT_FULL, jetStream(size)],
   rounds: 1,
@@ -119,7 +120,7 @@ const full = (size, { channels, warmUp, measured }) => ({
   },
   runTogether: together(async (systems) => {
     await fill(systems, scaled(channels), size);
-    await publishInTurns(systems, scaled(warmUp), inOrder(scaled(channels)));
+    await publishInTurns(systems, scaled(WARM_UP_PUBLISHES), inOrder(scaled(channels)));
     return publishInTurns(systems, scaled(measured), randomOf(scaled(channels)));
   }),
 });
@@ -174,9 +175,9 @@ export const INBOXES = {
     },
     runTogether: together(newAndExisting),
   },
-  'inboxes-full-1': full(1, { channels: 100_000, warmUp: 100_000, measured: 450_000 }),
-  'inboxes-full-20': full(20, { channels: 100_000, warmUp: 100_000, measured: 450_000 }),
-  'inboxes-full-100': full(100, { channels: 20_000, warmUp: 60_000, measured: 250_000 }),
+  'inboxes-full-1': full(1, { channels: 20_000, measured: 140_000 }),
+  'inboxes-full-20': full(20, { channels: 20_000, measured: 140_000 }),
+  'inboxes-full-100': full(100, { channels: 10_000, measured: 130_000 }),
   'inbox-reads': {
     title: 'Reading one inbox among a million',
     description:
