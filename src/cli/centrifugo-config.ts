@@ -180,7 +180,7 @@ class Converter {
     for (const [name, path, enabled] of proxies) {
       const endpoint = this.take(`${path}.endpoint`);
       if (endpoint === undefined) continue;
-      if (!enabled) this.reasons.set(`${path}.endpoint`, 'the proxy is not enabled');
+      if (!enabled) this.reasons.set(`${path}.endpoint`, 'this proxy is not enabled in the Centrifugo configuration');
       else if (!/^https?:/.test(String(endpoint)))
         this.reasons.set(`${path}.endpoint`, 'only HTTP proxies are supported');
       else {

@@ -50,7 +50,9 @@ export abstract class TestClient {
     this.unreadBytes += message.data.length;
     this.unread.push(message);
     if (this.unreadBytes > MAX_UNREAD_BYTES) {
-      this.onClose({ reason: 'the test left more than 64 MB unread' });
+      this.onClose({
+        reason: 'the test client has more than 64 MB of unread messages; read them with receive or expect',
+      });
       this.destroy();
     }
     this.onChange();

@@ -84,7 +84,7 @@ export function serveBackups(
     if (node !== mesh.nodeId && !mesh.members().some(({ nodeId }) => nodeId === node))
       return refuse('invalid_argument', 'it is not a member of the cluster');
     if (node !== mesh.nodeId && mesh.membersLacking(STORAGE_ADMIN).includes(node))
-      return refuse('invalid_argument', 'it runs a release before 0.5.0');
+      return refuse('invalid_argument', 'it runs a release before 0.5.0; stop it and copy its data directory instead');
     request.sendToAll(
       question,
       (replies) => {

@@ -74,7 +74,7 @@ export class JsonEncoder {
   private table(at: number, depth: number): void {
     const { lua, L } = this;
     if (depth > MAX_JSON_DEPTH) throw new Unencodable(this.depthError(at), at);
-    if (lua.checkStack(L, 4) === 0) throw new Unencodable('a table: Lua stack exhausted', at);
+    if (lua.checkStack(L, 4) === 0) throw new Unencodable('a table that is nested too deeply for the Lua stack', at);
     this.heap = lua.heap();
     lua.pushNil(L);
     if (lua.next(L, at) === 0) return this.word(lua.isEmptyArray(L, at) ? '[]' : '{}');

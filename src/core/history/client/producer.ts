@@ -78,7 +78,9 @@ export class Producer {
     const { channel } = message;
     const bytes = bytesOf(message);
     if (this.waiting >= historyQueue || this.bytes + bytes > historyQueueBytes)
-      return overloaded(`${this.waiting} publishes are waiting for history replication`);
+      return overloaded(
+        `${this.waiting} publishes are waiting for history replication, which fills this node's queue; retry later`,
+      );
     let queue = this.queues.get(channel);
     if (queue === undefined) {
       queue = new PublishQueue(channel, rule);

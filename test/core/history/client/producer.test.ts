@@ -48,9 +48,17 @@ function setup(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueueB
 
 t.test('Producer: limits pending publishes by count and by bytes', async (t) => {
   const { producer, sent, publish, respond } = setup();
-  t.strictSame([60, 41, 40].map(publish), [null, 'overloaded: 1 publishes are waiting for history replication', null]);
+  t.strictSame([60, 41, 40].map(publish), [
+    null,
+    "overloaded: 1 publishes are waiting for history replication, which fills this node's queue; retry later",
+    null,
+  ]);
   respond(sent[0], 'accepted');
-  t.strictSame([1, 1, 0].map(publish), [null, null, 'overloaded: 3 publishes are waiting for history replication']);
+  t.strictSame([1, 1, 0].map(publish), [
+    null,
+    null,
+    "overloaded: 3 publishes are waiting for history replication, which fills this node's queue; retry later",
+  ]);
   t.equal(producer.waiting, 3);
 });
 
