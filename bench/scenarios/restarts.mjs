@@ -10,6 +10,8 @@ import { equalChannels, scaled, startStored } from '../systems/stored.mjs';
 const LIMIT_MS = 28 * 60_000;
 const MESSAGE_BYTES = 128;
 const FREEZE_MS = 5000;
+/** A node that has just started was busy, and is therefore slower to suspect others. */
+const WARM_UP_MS = 10_000;
 
 const withCluster = (run, options) => () => using(() => startStored(options), run, LIMIT_MS);
 const randomOf = (channels) => () => Math.floor(Math.random() * channels);
@@ -68,6 +70,7 @@ async function frozenNode(system) {
   const writer = await system.writer();
   await untilAvailable(writer);
   writer.close();
+  await publishingTo(system, 2, CHANNELS, () => sleep(scaled(WARM_UP_MS)));
   const steps = [];
   for (const { pid } of system.servers.slice(0, 2)) {
     const freeze = async () => {
@@ -117,7 +120,7 @@ export const RESTARTS = {
   'frozen-node': scenario({
     title: 'One frozen node',
     description:
-      'Two of three nodes, starting with the coordinator, are stopped in turn with SIGSTOP for 5 seconds, while the third receives 100 publishes per second to 1,000 durable channels.',
+      'Two of three nodes, starting with the coordinator, are stopped in turn with SIGSTOP for 5 seconds, while the third receives 100 publishes per second to 1,000 durable channels. The nodes first warm up under that load for 10 seconds.',
     metrics: { slowest: lower('Slowest publish, ms', { aim: { limit: 3000 } }), failed: FAILED },
     run: withCluster(frozenNode),
   }),
