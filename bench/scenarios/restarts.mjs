@@ -1,4 +1,4 @@
-/** What a rolling restart and a frozen node cost a cluster with durable history. */
+/** The cost of a rolling restart and of a frozen node in a cluster with durable history. */
 import { CHANNELS, publishDuring, untilAvailable } from '../lib/durable-load.mjs';
 import { sleep } from '../lib/fanout.mjs';
 import { lower } from '../lib/measure.mjs';

@@ -82,7 +82,7 @@ export class ConsumerModel {
     const now = this.deps.now();
     const others = leases.get(position.offset) ?? [];
     const isHeld = now < until && others.some((other) => other.releasedAt === null && now < other.until);
-    // A release by position that arrives after the end of its own lease can end the lease of another worker.
+    // A release by position that arrives after its lease has expired can end the lease of another worker.
     const hadLateRelease = others.some(
       (other) => other.releasedAt !== null && other.until < Math.min(now, other.releasedAt),
     );

@@ -26,7 +26,7 @@ const offsetsOf = (jobs: readonly Job[]): number[] => jobs.map(({ message }) => 
 export class Workers {
   /** The IDs of the messages that a worker has received. */
   readonly received = new Set<number>();
-  /** The pulls that have no response, because they are in progress or their node has ended. */
+  /** The pulls that have no response, because they are in progress or their node has stopped. */
   openPulls = 0;
   private readonly id: ConsumerId;
   /** If false, the workers name messages by their positions, as programs for earlier releases do. */

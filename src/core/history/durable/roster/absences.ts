@@ -1,4 +1,4 @@
-/** Tracks how long the members that are away have been so, and which of them an operator has removed for good. */
+/** Tracks how long each member has been away, and which of those members an operator has removed permanently. */
 
 import type { Clock } from '../../../ports.js';
 import { isAway, type Roster, type RosterMember, realDiskId } from '../model/roster.js';

@@ -61,7 +61,7 @@ export class ClusterState {
     this.owner.host.flusher.checkSoon();
   }
 
-  /** The check waits until all members know this node's view, because a later publish could miss it too. */
+  /** The check waits until all members have acknowledged this node's view, because a later publish could miss it too. */
   checkMissed(): void {
     if (!this.mayHaveMissed || !this.owner.host.peers.isViewAcked()) return;
     this.mayHaveMissed = false;
