@@ -1,4 +1,4 @@
-/** Operates durable history on real processes: status, forget, workers, and backup and restore. */
+/** Operates durable history on real processes: status, remove, forget, workers, and backup and restore. */
 import { spawn } from 'node:child_process';
 import { cpSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,6 +8,7 @@ import WebSocket from 'ws';
 import type { StorageReport } from '../../src/api/former-names.js';
 import { call } from '../../src/cli/api-client.js';
 import { claimPorts } from '../ports.js';
+import { DurableCluster } from '../processes/durable-cluster.js';
 import { MAIN, NODE } from '../program.js';
 import { until } from '../until.js';
 import { ALONE, Running, run } from './running.js';
@@ -90,6 +91,24 @@ t.test('Storage: a damaged node refuses publishes until it is forgotten, and a b
   t.strictSame(await node.messages(), ['1']);
   // The node must stop writing before tap removes the directory.
   await node.stop('SIGKILL');
+});
+
+t.test('Storage: remove replaces the replicas of a stopped node at once, and refuses other nodes', async (t) => {
+  const cluster = new DurableCluster(t, ['storage.bootstrap=4']);
+  const [, asked, , stopped] = await cluster.add(4);
+  await cluster.start();
+  const storage = (...args: string[]) => lumesh('storage', ...args, '--api', asked.addresses.api);
+  await cluster.underLoad(30, async () => undefined);
+  t.match(await storage('remove', 'node-4'), { code: 1, output: /cannot remove node-4: it is still a member/ });
+
+  await stopped.end('SIGTERM');
+  t.ok((await cluster.missingReplicas(stopped)) > 0);
+  t.match(await storage('status'), { code: 0, output: /Warning: the channels of node-4 .*lumesh storage remove/ });
+  t.match(await storage('remove', 'node-9'), { code: 1, output: /cannot remove node-9: no replicas are reserved/ });
+  t.match(await storage('remove', 'node-4'), { code: 0, output: /The replicas of node-4 are being replaced/ });
+  t.equal(await cluster.missingReplicas(), 0);
+  t.notMatch((await storage('status')).output, /node-4/);
+  await cluster.check(asked);
 });
 
 t.test('Storage: centrifuge-js recovers after all workers are killed', async (t) => {

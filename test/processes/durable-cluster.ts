@@ -98,6 +98,23 @@ export class DurableCluster {
     }, 'the roster is settled');
   }
 
+  /** Waits until the running nodes have settled and report exactly these nodes as away. Returns the number of absent replicas. */
+  async missingReplicas(...away: NodeProcess[]): Promise<number> {
+    const up = this.nodes.filter(({ isUp }) => isUp);
+    let copies = 0;
+    await until(async () => {
+      const rows = (await call(up[0].addresses.api, 'storage')).body?.r ?? [];
+      const isExpected = ({ state, storage }) =>
+        state === 'settled' &&
+        storage.members.length === up.length &&
+        String(storage.warnings.find(({ reason }) => reason === 'node_away')?.nodes ?? []) ===
+          String(away.map(({ id }) => id));
+      copies = rows.reduce((sum, { storage }) => sum + storage?.channels, 0);
+      return rows.length === up.length && rows.every(isExpected);
+    }, `the roster is settled, with ${away.length} nodes away`);
+    return 3 * CHANNELS.length - copies;
+  }
+
   /** Publishes a new message once, and records it if it is acknowledged. */
   async publish(api: string) {
     const channel = CHANNELS[this.published % CHANNELS.length];
