@@ -116,7 +116,7 @@ export const api = z.strictObject({
     'bytes',
   ),
   requestsPerSecond: integer(
-    'Rate limit for API calls by each user, or by each address if there are no users. Excess calls get error 104 with `Retry-After`. 0 disables the limit.',
+    'Rate limit for API calls by each user, or by each address if there are no users. Excess calls fail as overloaded, with `Retry-After`. 0 disables the limit.',
     0,
     0,
     10000000,

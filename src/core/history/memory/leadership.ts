@@ -47,6 +47,11 @@ interface EpochStart {
 /** Why a history is reset: the logs diverged, or the members' policies differ. */
 type ResetReason = 'diverged' | 'rules';
 
+const RESET_CAUSES: Readonly<Record<ResetReason, string>> = {
+  diverged: "the channel's replicas had conflicting histories, for example after a network partition",
+  rules: 'the history settings changed or differ between nodes, so some publishes may not have been stored',
+};
+
 /** The maximum number of concurrent log fetches. */
 const MAX_FETCHES = 1000;
 /**
@@ -291,6 +296,7 @@ export class Leadership {
       log.warn('channel history was reset; clients cannot recover from earlier positions', {
         channel: stream.name,
         reason,
+        why: RESET_CAUSES[reason],
       });
     } else if (!isNew) meter.count('history_handovers_total');
   }
