@@ -77,13 +77,19 @@ function access.report(action, channel, text, reason)
   return text
 end
 
+local function rate_refusal(conn, channel)
+  local limit = mix.access.exceeded_rate(conn:user(), conn:client_id())
+  if limit then
+    return access.report("publish", channel, "more than " .. limit .. " publishes per second", "rate_limit"), "rate_limited"
+  end
+end
+
 -- Returns the reason and an error code if the client may not "subscribe" or "publish" to the channel, and nil if it may.
 function access.refusal(conn, action, channel)
   if needs_token and not conn:context_value("logged_in") then
     return access.report(action, channel, "log in first", "unauthenticated"), "token_missing"
   end
-  local user = conn:user()
-  local allowed = mix.access.allows(action, channel, user)
+  local allowed = mix.access.allows(action, channel, conn:user())
   if allowed == false or (allowed == nil and action == "publish" and not is_local) then
     local text = "clients may not " .. action .. " to " .. channel .. " (docs/authentication.md)"
     return access.report(action, channel, text, "rule"), "forbidden"
@@ -93,10 +99,15 @@ function access.refusal(conn, action, channel)
     local text = "pages of other sites may not publish: set clients.publish to allow it (docs/authentication.md)"
     return access.report(action, channel, text, "origin"), "forbidden"
   end
-  local limit = mix.access.exceeded_rate(user, conn:client_id())
-  if limit then
-    return access.report(action, channel, "more than " .. limit .. " publishes per second", "rate_limit"), "rate_limited"
-  end
+  return rate_refusal(conn, channel)
+end
+
+-- Returns the reason and an error code if the client may not write to a map now. The map's own `clients` setting takes the
+-- place of the publish rule, and the as_client option of mix.map.set and mix.map.remove applies it.
+function access.map_refusal(conn, channel)
+  local refusal, code = access.refusal(conn, "subscribe", channel)
+  if refusal then return refusal, code end
+  return rate_refusal(conn, channel)
 end
 
 -- Implements on_sse. The client must be allowed to subscribe to every requested channel.

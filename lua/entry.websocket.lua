@@ -26,6 +26,13 @@
 --   subscribe "shared":true          lets several tabs use the consumer at once
 --   {"op":"ack","channel":"c","position":"1k2f9x-3:57"} → {"op":"ack","channel":"c","success":true}
 --
+-- A map keeps the latest value of each key (docs/maps.md):
+--
+--   subscribe "map":true             sends {"op":"state","channel":"c","entries":[{"key":"k","data":"…"}],"position":"…"},
+--                                    then {"op":"change","channel":"c","key":"k","data":"…","position":"…"} or "removed":true
+--   {"op":"set","channel":"c","key":"k","data":…}  → {"op":"set","channel":"c","success":true,"position":"…"}
+--   {"op":"remove","channel":"c","key":"k"}        → {"op":"remove","channel":"c","success":true,"position":"…"}
+--
 -- If missed messages cannot be recovered, the client receives {"op":"gap","channel":"c"} and should reload its state.
 --
 -- Clients can also subscribe with server-sent events: GET /sse?channel=c. See access.lua for access control. A running
@@ -57,7 +64,7 @@ function operations.subscribe(conn, request)
   -- conn:subscribe returns after the subscription is active across the cluster and missed messages have been replayed.
   -- With read_ahead, the subscribe requests that are queued behind this one share its round trip to the other nodes.
   local options = { since = request.since, positions = request.positions == true or nil, read_ahead = true }
-  options.consumer, options.start, options.shared = request.consumer, request.start, request.shared
+  options.consumer, options.start, options.shared, options.map = request.consumer, request.start, request.shared, request.map
   local err, recovery, code = conn:subscribe(request.channel, options)
   if err then return error_response("subscribe: " .. err, code) end
   local recovery_fields = recovery and json_fields(recovery, "position", "recovered", "reason") or ""
@@ -78,14 +85,35 @@ function operations.ack(conn, request)
   return '{"op":"ack","channel":' .. to_json(request.channel) .. ',"success":true}'
 end
 
-function operations.publish(_, request, text)
+local function data_of(request, text)
   -- Other values are copied from the request's text, because decoding and encoding would change large numbers and nulls.
-  local data = type(request.data) == "string" and request.data or mix.json_member(text, "data")
+  return type(request.data) == "string" and request.data or mix.json_member(text, "data")
+end
+
+function operations.publish(_, request, text)
+  local data = data_of(request, text)
   if not data then return error_response('publish: "data" is required') end
   local success, fail, err, position, code = mix.mesh.publish(request.channel, data, "text", { key = request.key })
   if err then return error_response("publish: " .. err, code) end
   local position_field = position and ',"position":' .. to_json(position) or ""
   return '{"op":"publish","success":' .. success .. ',"fail":' .. fail .. position_field .. "}"
+end
+
+local function write_response(request, result, err, code)
+  if not result then return error_response(request.op .. ": " .. err, code) end
+  local fields = json_fields(result, "position")
+  return '{"op":"' .. request.op .. '","channel":' .. to_json(request.channel) .. ',"success":true' .. fields .. "}"
+end
+
+-- A client needs no key if the map's clientKey setting chooses it.
+function operations.set(_, request, text)
+  local data = data_of(request, text)
+  if not data then return error_response('set: "data" is required') end
+  return write_response(request, mix.map.set(request.channel, request.key or "", data, "text", { as_client = true }))
+end
+
+function operations.remove(_, request)
+  return write_response(request, mix.map.remove(request.channel, request.key or "", { as_client = true }))
 end
 
 -- Responds to a history or presence request with the fields of its result.
@@ -124,10 +152,12 @@ end
 
 -- The expected type of "channel" for each operation.
 local ONE, MANY = "a string", "a string or a list"
-local CHANNEL_TYPE = { subscribe = MANY, unsubscribe = MANY, publish = ONE, history = ONE, presence = ONE, ack = ONE }
+local CHANNEL_TYPE = {
+  subscribe = MANY, unsubscribe = MANY, publish = ONE, history = ONE, presence = ONE, ack = ONE, set = ONE, remove = ONE,
+}
 -- The types of the optional fields that only some operations have.
 local OWN_FIELDS = {
-  subscribe = { consumer = "string", start = "string", shared = "boolean" },
+  subscribe = { consumer = "string", start = "string", shared = "boolean", map = "boolean" },
   ack = { position = "string" },
   history = { limit = "number", reverse = "boolean" },
   presence = { limit = "number" },
@@ -160,7 +190,7 @@ end
 local function handle_request(conn, request, text)
   local operation = operations[request.op]
   if not operation then
-    return error_response('"op" must be one of subscribe, unsubscribe, ack, publish, history, presence, login, ping')
+    return error_response('"op" must be one of subscribe, unsubscribe, ack, publish, history, presence, login, ping, set, remove')
   end
   local channel_type, expected = type(request.channel), CHANNEL_TYPE[request.op]
   if expected and channel_type ~= "string" and (channel_type ~= "table" or expected == ONE) then
@@ -168,6 +198,9 @@ local function handle_request(conn, request, text)
   end
   local refusal, code = check_fields(request), nil
   if not refusal and RULE[request.op] then refusal, code = check_access(conn, RULE[request.op], request.channel) end
+  if not refusal and (request.op == "set" or request.op == "remove") then
+    refusal, code = access.map_refusal(conn, request.channel)
+  end
   if refusal then return error_response(request.op .. ": " .. refusal, code) end
   return operation(conn, request, text)
 end
@@ -193,9 +226,16 @@ end
 
 -- Formats a message for subscribers that requested positions. It runs once per message, not once per subscriber.
 function on_publish(channel, message)
+  if message.map == "state" then
+    return '{"op":"state","channel":' .. to_json(channel) .. ',"entries":' .. message.data .. json_fields(message, "position") .. "}"
+  end
   local is_binary = message.type == "binary"
   local data = is_binary and mix.base64_encode(message.data) or message.data
   local extra_fields = json_fields({ type = is_binary and "binary" or nil, position = message.position }, "type", "position")
+  if message.map then
+    local value = message.map == "remove" and ',"removed":true' or ',"data":' .. to_json(data)
+    return '{"op":"change","channel":' .. to_json(channel) .. json_fields(message, "key") .. value .. extra_fields .. "}"
+  end
   return '{"op":"message","channel":' .. to_json(channel) .. ',"data":' .. to_json(data) .. extra_fields .. "}"
 end
 

@@ -54,6 +54,12 @@ export const ERRORS = {
     grpc: 'ABORTED',
     cure: "Read the channel's newer messages, and publish again with its current position.",
   },
+  map_full: {
+    code: 107,
+    status: 409,
+    grpc: 'FAILED_PRECONDITION',
+    cure: 'Remove keys from the map, or raise the limit named in the message.',
+  },
   consume_failed: {
     code: 201,
     status: 400,

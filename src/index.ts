@@ -27,6 +27,17 @@ export type {
 } from './library/consumer-types.js';
 export { createNode } from './library/create-node.js';
 export type {
+  MapChange,
+  MapListener,
+  MapSetOptions,
+  MapState,
+  MapSubscription,
+  Maps,
+  MapValue,
+  MapWriteOptions,
+  MapWriteResult,
+} from './library/map-types.js';
+export type {
   ConfigIssue,
   CreateOptions,
   FollowedPresence,

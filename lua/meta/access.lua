@@ -34,6 +34,13 @@ function access.login(conn, token) end
 ---@return string? code
 function access.refusal(conn, action, channel) end
 
+---Returns the reason and an error code if the client may not write to the map now, and nil if it may.
+---@param conn lumesh.Connection
+---@param channel string
+---@return string? err
+---@return string? code
+function access.map_refusal(conn, channel) end
+
 ---Lists a subscribe or publish that your own code denied among the refusals in the console, and in traces.
 ---@param action "subscribe"|"publish"
 ---@param channel string

@@ -5,6 +5,8 @@
 mix = {}
 ---@class lumesh.mix.http
 mix.http = {}
+---@class lumesh.mix.map
+mix.map = {}
 ---@class lumesh.mix.mesh
 mix.mesh = {}
 ---@class lumesh.mix.queue
@@ -43,6 +45,7 @@ local redis = {}
 ---@field consumer? string Replay the messages that this consumer of the client's user has not acknowledged.
 ---@field start? "oldest"|"new" Where a new consumer starts.
 ---@field shared? boolean Join the consumer's other shared subscriptions instead of replacing them.
+---@field map? boolean Subscribe to a map: send its state, and then its changes, through `on_publish`.
 
 ---@class lumesh.SubscribeResult
 ---@field position? string Live messages start after this position.
@@ -62,12 +65,20 @@ local redis = {}
 ---@field data string
 ---@field type lumesh.MessageType
 ---@field position? string Set if the channel has history.
+---@field map? "state"|"set"|"remove" Set by `on_publish` on a map.
+---@field key? string The key that a change to a map sets or removes.
 
 ---@class lumesh.History
 ---@field messages lumesh.Message[]
 ---@field position string
 ---@field recovered boolean
 ---@field reason? string Why recovery failed.
+
+---@class lumesh.MapWriteResult
+---@field applied boolean False if the write changed nothing.
+---@field reason? string Why the write changed nothing.
+---@field duplicate boolean
+---@field position string
 
 ---@class lumesh.Presence
 ---@field members { client: string, user: string, info: any }[]
@@ -273,6 +284,42 @@ function mix.mesh.send(client_id, data, type) end
 ---@return string? err
 ---@return string? code
 function mix.mesh.history(channel, options) end
+
+---Sets the value of a key in a map. Yields.
+---@param channel string
+---@param key string
+---@param data string
+---@param type? lumesh.MessageType
+---@param options? { only?: "new"|"exists", version?: integer, version_epoch?: string, idempotency_key?: string, as_client?: boolean }
+---@return lumesh.MapWriteResult? result
+---@return string? err
+---@return string? code
+function mix.map.set(channel, key, data, type, options) end
+
+---Removes a key from a map. Yields.
+---@param channel string
+---@param key string
+---@param options? { idempotency_key?: string, as_client?: boolean }
+---@return lumesh.MapWriteResult? result
+---@return string? err
+---@return string? code
+function mix.map.remove(channel, key, options) end
+
+---Removes all keys from a map. Yields.
+---@param channel string
+---@param options? { idempotency_key?: string }
+---@return lumesh.MapWriteResult? result
+---@return string? err
+---@return string? code
+function mix.map.clear(channel, options) end
+
+---Reads a whole map, or one of its keys. Yields.
+---@param channel string
+---@param options? { key?: string }
+---@return { position: string, entries: { key: string, data: string, type: lumesh.MessageType }[] }? map
+---@return string? err
+---@return string? code
+function mix.map.get(channel, options) end
 
 ---Lists the members of a channel. The option `limit` and the result fields `members`, `clients`, `users` and `complete` work as in
 ---the presence API. Yields.

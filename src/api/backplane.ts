@@ -34,6 +34,7 @@ export type FollowOutcome = PresenceOutcome | { readonly ok: false; readonly rea
 
 export interface Backplane extends Pick<Mesh, MeshMethods> {
   readonly admin: Admin;
+  readonly maps: Pick<Mesh['maps'], 'read' | 'write'>;
   readonly version: string;
   readonly log: Log;
   readonly meter: Meter;

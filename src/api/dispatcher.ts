@@ -6,6 +6,7 @@ import { MeshError } from '../errors.js';
 import type { RequestGuard } from './auth/request-guard.js';
 import type { Backplane } from './backplane.js';
 import { clientHandlers } from './handlers/connections.js';
+import { mapHandlers } from './handlers/maps.js';
 import { publishHandlers } from './handlers/publishing.js';
 import { readHandlers } from './handlers/reading.js';
 import type { Fields } from './methods/declaration.js';
@@ -49,7 +50,12 @@ export class Dispatcher {
     private readonly backplane: Backplane,
     private readonly guard: RequestGuard,
   ) {
-    this.handlers = { ...publishHandlers(backplane), ...readHandlers(backplane), ...clientHandlers(backplane) };
+    this.handlers = {
+      ...publishHandlers(backplane),
+      ...readHandlers(backplane),
+      ...mapHandlers(backplane),
+      ...clientHandlers(backplane),
+    };
   }
 
   /** Calls `respond` exactly once, possibly synchronously. */

@@ -1,6 +1,7 @@
 /** The subscriptions of one backend connection or stream, independent of the transport. */
 import { validateConsumerOptions } from '../core/history/consumers/protocol.js';
 import { parsePosition } from '../core/history/log/position.js';
+import { isAMap, notAMap } from '../core/map.js';
 import type {
   ConsumerEnd,
   ConsumerOptions,
@@ -241,7 +242,11 @@ function validatePositions(since: unknown, channels: readonly string[]): string 
 
 export function notSubscribed(text: string, { reason, problem }: Extract<SubscribeOutcome, { ok: false }>): MeshError {
   if (reason === 'consumer_refused') return invalid(problem!);
-  if (reason === 'is_map') return invalid(`cannot subscribe to ${JSON.stringify(text)}: ${SUBSCRIBE_ERRORS[reason]}`);
+  if (reason === 'is_map')
+    return invalid(
+      isAMap(text, 'read it with map.get, or follow it with a map subscription from a client or the library'),
+    );
+  if (reason === 'not_a_map') return invalid(notAMap(text).problem);
   if (reason === 'consumer_limit') return new MeshError('overloaded', problem!);
   const kind = reason === 'limit' || reason === 'node_limit' ? 'overloaded' : 'not_ready';
   return new MeshError(kind, `cannot subscribe to ${JSON.stringify(text)}: ${problem ?? SUBSCRIBE_ERRORS[reason]}`, 1);

@@ -181,12 +181,18 @@ export async function channel(options: ApiCommandOptions, name: string, print: P
   if (report.patterns?.length)
     print(`Matching pattern subscriptions: ${escapeControlChars(report.patterns.join(' '))}`);
   if (report.rule) {
-    const { channels, size, ttlSeconds } = report.rule;
+    const { channels, size, ttlSeconds, map } = report.rule;
     const storage = report.durable ? 'on disk' : 'in memory';
-    print(`History rule: ${channels.join(' ')}; ${size} messages for ${formatDuration(ttlSeconds)}, ${storage}`);
+    const expiry = map?.keyTtlSeconds ? `; keys expire after ${formatDuration(map.keyTtlSeconds)}` : '';
+    print(
+      map
+        ? `Map rule: ${channels.join(' ')}; up to ${map.maxKeys} keys and ${map.maxBytes} bytes, ${storage}${expiry}; ${size} changes are kept for reconnects`
+        : `History rule: ${channels.join(' ')}; ${size} messages for ${formatDuration(ttlSeconds!)}, ${storage}`,
+    );
   }
   if (report.history) {
-    const keepers = report.history.keepers.map(({ nodeId, messages }) => `${nodeId} (${messages ?? '?'} messages)`);
+    const unit = report.rule?.map ? 'log entries' : 'messages';
+    const keepers = report.history.keepers.map(({ nodeId, messages }) => `${nodeId} (${messages ?? '?'} ${unit})`);
     print(`History position: ${report.history.position ?? 'none'}; replicas: ${keepers.join(', ')}`);
   }
   if (!report.lookup) return;

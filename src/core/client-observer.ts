@@ -60,6 +60,14 @@ export interface ClientObserver {
 
 export const NO_OBSERVER: ClientObserver = { refused() {}, tracer: null };
 
+const SUBSCRIBE_REFUSALS: Partial<Record<keyof typeof SUBSCRIBE_ERRORS, Refusal['reason']>> = {
+  timeout: 'unavailable',
+  not_ready: 'unavailable',
+  leaving: 'unavailable',
+  is_map: 'bad_request',
+  not_a_map: 'bad_request',
+};
+
 /** Wraps the callback of a subscribe, so that a failure is reported as a refusal. */
 export function reportingFailure(
   subscriber: Subscriber,
@@ -69,7 +77,7 @@ export function reportingFailure(
   if (subscriber.refused === undefined) return done;
   return (outcome) => {
     if (!outcome.ok && outcome.reason !== 'closed' && outcome.reason !== 'unrecoverable') {
-      const reason = ['timeout', 'not_ready', 'leaving'].includes(outcome.reason) ? 'unavailable' : 'limit';
+      const reason = SUBSCRIBE_REFUSALS[outcome.reason] ?? 'limit';
       subscriber.refused?.({ action: 'subscribe', reason, channel, text: SUBSCRIBE_ERRORS[outcome.reason] });
     }
     done(outcome);

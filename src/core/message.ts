@@ -138,6 +138,8 @@ export interface ClientSubscribeOptions {
   /** Passes messages and their positions through the script's `on_publish`. */
   readonly positions?: boolean;
   readonly consumer?: ConsumerOptions;
+  /** Subscribes to a map. The whole map is sent first, unless the connection recovers from `since`. */
+  readonly map?: MapSubscribeOptions;
 }
 
 /** One step of a traced publish. */

@@ -117,6 +117,10 @@ export const METRICS = {
     type: 'gauge',
     help: 'Approximate memory of the history replicas on this node, in bytes; limited by historyBytes.',
   },
+  map_bytes: {
+    type: 'gauge',
+    help: 'Approximate memory of the in-memory maps on this node, including replicas, in bytes; limited by half of historyBytes.',
+  },
   history_leading: { type: 'gauge', help: 'Channels with history for which this node is the leader.' },
   history_appends_total: { type: 'counter', help: 'Messages that this node appended to a history as leader.' },
   history_append_seconds: {

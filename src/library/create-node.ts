@@ -6,8 +6,9 @@ import { watchConfig } from '../config/watch.js';
 import { MeshError } from '../errors.js';
 import { createNodeFrom } from '../node/index.js';
 import type { NodeEvent, NodeOptions, RunningNode } from '../node/running-node.js';
-import { createHandle, invokeUserCallback } from './node-handle.js';
+import { createHandle } from './node-handle.js';
 import type { CreateOptions, Logger, LumeshNode } from './types.js';
+import { invokeUserCallback } from './values.js';
 
 const READY_WITHIN_MS = 60_000;
 

@@ -8,6 +8,7 @@ import { parseHistoryQuery } from '../core/history/client/query.js';
 import { deadLetterOf } from '../core/history/consumers/dead-letter.js';
 import { validateConsumerOptions } from '../core/history/consumers/protocol.js';
 import { formatPosition, parsePosition, validatePosition } from '../core/history/log/position.js';
+import { isAMap } from '../core/map.js';
 import type {
   ConsumerEnd,
   Message as MeshMessage,
@@ -22,6 +23,7 @@ import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../
 import { MeshError } from '../errors.js';
 import type { RunningNode } from '../node/running-node.js';
 import { createConsumers } from './consumers.js';
+import { createMaps } from './maps.js';
 import type {
   HistoryQuery,
   HistoryResult,
@@ -34,6 +36,7 @@ import type {
   SubscribeOptions,
   Subscription,
 } from './types.js';
+import { decodeText, encodePayload, invokeUserCallback, validateCallback } from './values.js';
 
 /** Wraps a running node. `maxBytes` is the largest payload that it accepts. */
 export function createHandle(running: RunningNode, maxBytes: number): LumeshNode {
@@ -74,6 +77,7 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
     subscribe: (channel, onMessage, options) => subscribe(running, CHANNELS, channel, onMessage, options),
     history: (channel, options) => history(running, channel, options),
     consumers: createConsumers(mesh, toMessage),
+    map: createMaps(mesh, maxBytes),
     presence: (channel, options) => presence(running, channel, options),
     watchPresence: (channel, onChange) => watchPresence(running, channel, onChange),
     followPresence: (channel, onChange) => watchPresence(running, channel, onChange),
@@ -138,6 +142,8 @@ function subscribe(
         return resolve({ channel: text, ...recoveryFields(outcome.history), close });
       }
       mesh.unsubscribe(subscriber, name);
+      if (outcome.reason === 'is_map')
+        return reject(new MeshError('invalid_argument', isAMap(text, 'use map.subscribe')));
       if (outcome.reason.startsWith('consumer_')) return reject(notSubscribed(text, outcome));
       reject(new MeshError('not_ready', outcome.problem ?? `cannot subscribe: ${SUBSCRIBE_ERRORS[outcome.reason]}`));
     };
@@ -150,7 +156,7 @@ function subscribe(
 }
 
 function toMessage({ channel, data, binary, position, headers }: MeshMessage): Message {
-  const message = { channel, data, binary, text: () => decoder.decode(data) };
+  const message = { channel, data, binary, text: () => decodeText(data) };
   if (position === undefined) return message;
   const deadLetter = deadLetterOf({ headers });
   return { ...message, position: formatPosition(position), ...(deadLetter && { deadLetter }) };
@@ -177,7 +183,12 @@ function history({ mesh }: RunningNode, channel: string, options: HistoryQuery =
         const { position, recovered, reason, messages } = outcome;
         resolve({ position: formatPosition(position), recovered, reason, messages: messages.map(toMessage) });
       } else if (outcome.reason === 'no_history')
-        reject(new MeshError('invalid_argument', `channel ${channel} has no history; add it to the history setting`));
+        reject(
+          new MeshError(
+            'invalid_argument',
+            outcome.problem ?? `channel ${channel} has no history; add it to the history setting`,
+          ),
+        );
       else
         reject(
           new MeshError(
@@ -187,25 +198,6 @@ function history({ mesh }: RunningNode, channel: string, options: HistoryQuery =
         );
     });
   });
-}
-
-const encoder = new TextEncoder();
-const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
-
-/** Encodes or copies a payload, so the caller can reuse its buffer. Throws a MeshError if the payload is invalid. */
-function encodePayload(payload: unknown, maxBytes: number): { bytes: Uint8Array; binary: boolean } {
-  if (typeof payload !== 'string' && !(payload instanceof Uint8Array)) {
-    throw new MeshError('invalid_argument', `a payload must be a string or a Uint8Array, not ${typeof payload}`);
-  }
-  if (typeof payload === 'string' && !payload.isWellFormed())
-    throw new MeshError('invalid_argument', 'a payload must not contain an unpaired surrogate');
-  // `Buffer.slice` would share the memory instead of copying it.
-  const bytes = typeof payload === 'string' ? encoder.encode(payload) : new Uint8Array(payload);
-  if (bytes.length > maxBytes) {
-    const text = `a payload may have at most ${maxBytes} bytes (cluster.maxFrameBytes), not ${bytes.length}`;
-    throw new MeshError('too_large', text);
-  }
-  return { bytes, binary: typeof payload !== 'string' };
 }
 
 function presence({ mesh }: RunningNode, channel: string, options: { limit?: number } = {}): Promise<PresenceResult> {
@@ -237,22 +229,6 @@ function watchPresence(
     );
   });
 }
-
-/** Calls an application callback without letting its exceptions reach the node. */
-export function invokeUserCallback(callback: () => void): void {
-  try {
-    callback();
-  } catch (error) {
-    // Rethrow as an uncaught exception later, so that delivery to other subscribers completes.
-    queueMicrotask(() => {
-      throw error;
-    });
-  }
-}
-
-/** Rejects a non-function early. Otherwise its first call would crash the application far from the mistake. */
-const validateCallback = (name: string, value: unknown): string | null =>
-  typeof value === 'function' ? null : `${name} must be a function, not ${typeof value}`;
 
 function toPresenceResult({
   clients,

@@ -2,6 +2,7 @@
 import type { ConfigError } from '../config/errors.js';
 import type { Addresses, NodeEvent } from '../node/running-node.js';
 import type { Consumers, DeadLetter } from './consumer-types.js';
+import type { Maps } from './map-types.js';
 
 /** A running node. Its methods reject with a `MeshError` if an argument is invalid or the operation fails. */
 export interface LumeshNode {
@@ -25,6 +26,8 @@ export interface LumeshNode {
   history(channel: string, options?: HistoryQuery): Promise<HistoryResult>;
   /** The named consumers of durable channels, which store what has been processed. */
   readonly consumers: Consumers;
+  /** Reads, writes and subscribes to maps, which keep the latest value of each key. */
+  readonly map: Maps;
   /** Lists the members of a channel with presence: up to 10,000, or `limit`. A limit of 0 returns only the counts. */
   presence(channel: string, options?: { readonly limit?: number }): Promise<PresenceResult>;
   /** Lists the members of a channel with presence, and then calls `onChange` exactly once for each later change. */

@@ -386,6 +386,7 @@ function createBackplane(mesh: Mesh, router: ClientRouter, passThrough: PassThro
   return {
     ...passThrough,
     nodeId: mesh.nodeId,
+    maps: mesh.maps,
     publish: (channel, payload, binary, done, options) => mesh.publish(channel, payload, binary, done, options),
     subscribe: mesh.subscribe.bind(mesh),
     unsubscribe: mesh.unsubscribe.bind(mesh),

@@ -38,6 +38,7 @@ export function registerGauges(components: NodeComponents): void {
   metrics.gauge('stream_bytes', () => mesh.streamTotals().bytes);
   metrics.gauge('history_entries', () => mesh.historyCounts()?.entries ?? 0);
   metrics.gauge('history_bytes', () => mesh.historyCounts()?.bytes ?? 0);
+  metrics.gauge('map_bytes', () => mesh.maps.bytes);
   metrics.gauge('history_leading', () => mesh.historyCounts()?.leading ?? 0);
   metrics.gauge('presence_clients', () => mesh.presenceCounts()?.clients ?? 0);
   metrics.gauge('presence_channels', () => mesh.presenceCounts()?.recorded ?? 0);

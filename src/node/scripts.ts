@@ -8,6 +8,7 @@ import type { Mesh } from '../core/mesh/mesh.js';
 import type { ClientSubscribeOptions, SubscribeOutcome } from '../core/message.js';
 import { packagePath } from '../runtime/package-path.js';
 import type { ScriptConnection, ScriptHost } from '../scripting/host.js';
+import { stateMessage } from '../scripting/map-state.js';
 import { createScript, type Script } from '../scripting/script.js';
 import type { CleanupStack } from './cleanup-stack.js';
 import type { ClientRouter } from './client-router.js';
@@ -58,6 +59,7 @@ export function createScriptHost(
     subscribe: (connection, channel, done, options) =>
       subscribeClient(subscriptions, connection, channel, done, options, !options?.positions && !options?.since),
     prepareSubscribe: mesh.prepareSubscribe.bind(mesh),
+    maps: mesh.maps,
     isDurable: mesh.isDurable.bind(mesh),
     positionOf: mesh.positionOf.bind(mesh),
     history: mesh.history.bind(mesh),
@@ -78,7 +80,7 @@ export function subscribeClient(
   connection: ScriptConnection,
   channel: string,
   done: (outcome: SubscribeOutcome) => void,
-  { since, positions = false, consumer }: ClientSubscribeOptions = {},
+  { since, positions = false, consumer, map }: ClientSubscribeOptions = {},
   isPositionOptional = false,
 ): void {
   if (!connection.isOpen) return done({ ok: false, reason: 'closed' });
@@ -87,13 +89,15 @@ export function subscribeClient(
   // Whether a subscription uses `on_publish` is fixed when it starts, because sockets are grouped by that choice.
   // Changing it requires unsubscribing first. Other nodes do not notice, because this node stays registered for the
   // channel for a while after its last unsubscribe.
-  const hookChanged = connection.usesPublishHook(channel) !== positions;
+  // The core replaces an existing subscription to a map, which would reset the choice.
+  const hookChanged = connection.usesPublishHook(channel) !== positions || map !== undefined;
   if (hookChanged) mesh.unsubscribe(connection, channel);
   connection.setPublishHook(channel, positions);
   const onSubscribed = (outcome: SubscribeOutcome): void => {
+    if (outcome.ok && outcome.map) connection.replay([stateMessage(channel, outcome.map)]);
     if (outcome.ok) connection.replay(outcome.history?.replay ?? []);
     else if (hookChanged) connection.setPublishHook(channel, false);
     done(outcome);
   };
-  mesh.subscribe(connection, channel, onSubscribed, { since, isPositionOptional, consumer });
+  mesh.subscribe(connection, channel, onSubscribed, { since, isPositionOptional, consumer, map });
 }

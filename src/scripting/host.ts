@@ -30,6 +30,8 @@ export interface ScriptHost
   isDurable?(channel: string): boolean;
   /** Acknowledges messages for a connection's named consumer. A host without a cluster omits it. */
   readonly acknowledge?: ConsumerSubscriptions['acknowledge'];
+  /** A host without a cluster omits it. */
+  readonly maps?: Pick<Mesh['maps'], 'read' | 'write' | 'writeAsClient'>;
   /** The node-wide limit on unprocessed client input. If absent, only per-connection limits apply. */
   readonly unfinished?: InboundBudget;
   /** The revoked users, sessions and tokens. A host without a node omits it. */

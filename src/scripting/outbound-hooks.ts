@@ -7,6 +7,7 @@ import { formatPosition } from '../core/history/log/position.js';
 import type { Message } from '../core/message.js';
 import type { ConnectionState } from './connection-state.js';
 import { isText, NOT_UTF8 } from './lua-api/connection.js';
+import { mapEventOf } from './map-state.js';
 import type { Outcome, Thread } from './scheduler.js';
 import type { EntryName } from './script-version.js';
 import { LUA_TYPE } from './vm/stack.js';
@@ -71,13 +72,16 @@ export class OutboundHooks {
     return null;
   }
 
-  private push(L: number, { channel, data, binary, position }: Message): number {
+  private push(L: number, message: Message): number {
+    const { channel, data, binary, position, change } = message;
     const { stack } = this.deps.vm;
     stack.pushText(L, channel);
     stack.pushBytes(L, data);
     stack.pushBoolean(L, binary ? 1 : 0);
     stack.pushTextOrNil(L, position === undefined ? null : formatPosition(position));
-    return 4;
+    stack.pushTextOrNil(L, mapEventOf(message));
+    stack.pushTextOrNil(L, change?.key ?? null);
+    return 6;
   }
 
   /** Returns one of a callback's results as bytes, or null if it is empty or not a string. */

@@ -68,6 +68,32 @@ export const CALL_SCENARIOS: Scenarios = {
     t.strictSame(await storedIn(context, channel), ['once']);
   },
 
+  async 'writes to a map once if responses are lost, and does not retry at its limit'(t, { client, id, urls }) {
+    const channel = `board.${id}`;
+    const proxy = await startProxy(t, urls[0]);
+    await client.run('connect', { url: proxy.url, ...LOGIN });
+    const withLostResponse = (operation: string, args: object) => {
+      proxy.faults.push('reset');
+      return client.run(operation, { channel, ...args });
+    };
+    const repeated = { applied: true, duplicate: true };
+    t.match(await withLostResponse('mapSet', { key: 'a', data: { n: 1 }, only: 'new', version: 7 }), repeated);
+    const outdated = await client.run('mapSet', { channel, key: 'a', data: 'old', version: 6 });
+    t.match(outdated, { applied: false, reason: 'version' });
+    await client.run('mapSet', { channel, key: 'b', data: { bytes: [0, 255, 128] } });
+    await t.rejects(client.run('mapSet', { channel, key: 'c', data: 1 }), { code: 'map_full', retry: false });
+    t.equal(proxy.count('map.set'), 5);
+    const entries = [
+      { key: 'a', data: '{"n":1}', version: '7' },
+      { key: 'b', base64: 'AP+A' },
+    ];
+    t.match(await client.run('mapGet', { channel }), { keys: 2, entries });
+    t.match(await withLostResponse('mapRemove', { key: 'a' }), repeated);
+    t.match(await client.run('mapGet', { channel, key: 'a' }), { keys: 1, entries: { length: 0 } });
+    t.match(await withLostResponse('mapClear', {}), repeated);
+    t.equal((await client.run('mapGet', { channel })).keys, 0);
+  },
+
   async 'repeats a publish without a key only if it was never sent'(t, context) {
     const { client, channel, urls } = context;
     const proxy = await startProxy(t, urls[0]);

@@ -65,9 +65,8 @@ def connect(**options):
     lumesh = (library.AsyncLumesh if IS_ASYNC else library.Lumesh)(**options)
 
 
-def publish(data, **options):
-    is_binary = isinstance(data, dict) and "bytes" in data
-    return lumesh.publish(data=bytes(data["bytes"]) if is_binary else data, **options)
+def payload_of(data):
+    return bytes(data["bytes"]) if isinstance(data, dict) and "bytes" in data else data
 
 
 def call(method, **params):
@@ -88,11 +87,15 @@ def work(channel, consumer, **options):
 
 OPERATIONS = {
     "connect": connect,
-    "publish": publish,
+    "publish": lambda data, **args: lumesh.publish(data=payload_of(data), **args),
     "broadcast": lambda **args: lumesh.broadcast(**args),
     "batch": lambda messages: lumesh.batch([library.Message(**to_arguments(one)) for one in messages]),
     "history": lambda **args: lumesh.history(**args),
     "presence": lambda **args: lumesh.presence(**args),
+    "mapSet": lambda data, **args: lumesh.map.set(data=payload_of(data), **args),
+    "mapRemove": lambda **args: lumesh.map.remove(**args),
+    "mapClear": lambda **args: lumesh.map.clear(**args),
+    "mapGet": lambda **args: lumesh.map.get(**args),
     "call": call,
     "signToken": library.sign_token,
     "signSubscriptionToken": library.sign_subscription_token,

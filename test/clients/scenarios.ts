@@ -34,6 +34,7 @@ export async function runScenarios(t: Test, runtimes: readonly Runtime[]): Promi
   const history = [
     { channels: ['orders.*'], size: 100_000, durable: true },
     { channels: ['short.*'], size: 2, durable: true },
+    { channels: ['board.*'], durable: true, map: { maxKeys: 2 } },
     { channels: ['room.*'], presence: true },
   ];
   const webhooks = WEBHOOK_SECRETS.map((secret, i) => ({ url: `${receiver.url}/${i}`, secret }));

@@ -1,17 +1,13 @@
 /** The client for lumesh's backend API. */
 
-import { toBase64 } from './encoding.js';
 import { LumeshError } from './error.js';
 import type * as api from './generated/api.js';
 import { REPEATABLE_METHODS } from './generated/repeatable.js';
+import { Maps } from './maps.js';
 import { checkNoOthers } from './options.js';
+import { type KeyOption, toParams } from './params.js';
 import { type CallOptions, type LumeshOptions, type Send, Transport } from './transport.js';
 import { type JobHandler, Worker, type WorkOptions } from './worker.js';
-
-interface KeyOption {
-  /** Identifies the message, so that a retry is not delivered twice. Default: a random key. `null` sends no key. */
-  readonly idempotencyKey?: string | null | undefined;
-}
 
 type Supplied = 'channel' | 'channels' | 'data' | 'base64' | 'idempotencyKey';
 export type PublishOptions = Omit<api.PublishParams, Supplied> & KeyOption & CallOptions;
@@ -19,6 +15,8 @@ export type BroadcastOptions = Omit<api.BroadcastParams, Supplied> & KeyOption &
 export type BatchItem = Omit<api.PublishParams, Supplied> & KeyOption & { channel: string; data: unknown };
 
 export class Lumesh {
+  /** Reads and writes maps. */
+  readonly map: Maps = new Maps(this);
   private readonly transport: Transport;
 
   constructor(options: LumeshOptions = {}) {
@@ -120,13 +118,3 @@ export class Lumesh {
 }
 
 const errorOf = (result: { error?: api.ApiError }): api.ApiError | undefined => result.error;
-
-/** Encodes binary data and adds an idempotency key. */
-function toParams<Message extends KeyOption & { data: unknown }>({ data, idempotencyKey, ...others }: Message) {
-  const bytes = data instanceof ArrayBuffer ? new Uint8Array(data) : data;
-  return {
-    ...others,
-    ...(bytes instanceof Uint8Array ? { base64: toBase64(bytes) } : { data }),
-    idempotencyKey: idempotencyKey === null ? undefined : (idempotencyKey ?? crypto.randomUUID()),
-  };
-}

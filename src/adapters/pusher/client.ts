@@ -207,7 +207,8 @@ export class Client implements AdapterSession, AppClient {
     });
     const options = { headers, skipHistory: true, exclude: this.connection.id };
     const failure = node.mesh.publish(app.toMesh(name), Buffer.from(data), false, null, options);
-    if (failure !== null) return refuse('unavailable', failure.text);
+    if (failure !== null)
+      return refuse(failure.reason === 'invalid_argument' ? 'bad_request' : 'unavailable', failure.text);
     this.service.count('pusher_client_events_total');
     webhooks.sendLocal({ name: 'client_event', channel: name, event, data, socket_id: this.socketId, user_id });
   }

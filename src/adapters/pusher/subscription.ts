@@ -90,6 +90,8 @@ export class Subscription implements Participant {
 }
 
 function errorOf(reason: Extract<SubscribeOutcome, { ok: false }>['reason']): SubscriptionError {
+  if (reason === 'is_map')
+    return { type: 'InvalidChannel', error: 'the channel is a map, which Pusher clients cannot use', status: 400 };
   if (reason === 'limit') return limitReached('the connection has too many subscriptions (maxSubscriptions)');
   return reason === 'node_limit'
     ? limitReached('this node has reached its memory limit for subscriptions')

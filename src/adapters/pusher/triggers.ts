@@ -121,11 +121,12 @@ function publish(service: AppService, { name: event, data, exclude }: Trigger, n
   const headers = eventHeaders({ pusher_event: event, pusher_time: isCache(name) ? String(Date.now()) : undefined });
   const options = { headers, exclude };
   return new Promise((resolve, reject) => {
-    const fail = (problem: string): void => reject(new HttpError(503, `cannot publish to ${name}: ${problem}`));
+    const fail = (problem: string, status = 503): void =>
+      reject(new HttpError(status, `cannot publish to ${name}: ${problem}`));
     const done = ({ problem }: { readonly problem?: string }): void => (problem ? fail(problem) : resolve());
     const refusal = node.mesh.publish(app.toMesh(name), data, false, done, options);
     if (refusal === null) service.count('pusher_events_total');
-    else fail(refusal.text);
+    else fail(refusal.text, refusal.reason === 'invalid_argument' ? 400 : 503);
   });
 }
 

@@ -24,7 +24,10 @@ export function readHandlers(backplane: Backplane): Handlers<keyof typeof READ_M
         if (outcome.ok) return done(historyOf(outcome));
         if (outcome.reason === 'no_history')
           return fail(
-            new MeshError('invalid_argument', 'the channel has no history; enable it with the history setting'),
+            new MeshError(
+              'invalid_argument',
+              outcome.problem ?? 'the channel has no history; enable it with the history setting',
+            ),
           );
         const text = outcome.problem ?? `cannot read the history of ${channel}: ${READ_ERRORS[outcome.reason]}`;
         fail(new MeshError('not_ready', text, 1));

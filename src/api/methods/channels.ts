@@ -36,8 +36,21 @@ const report = z.object({
   rule: z
     .object({
       channels: texts('The channel patterns of the rule.'),
-      size: count('Maximum number of retained messages.'),
-      ttlSeconds: number('Maximum age of retained messages.'),
+      size: count(
+        'Maximum number of retained messages. For a map, the number of changes that are kept for reconnects.',
+      ),
+      ttlSeconds: number('Maximum age of retained messages. Null for a map.').nullable(),
+      map: z
+        .object({
+          maxKeys: count('Maximum number of keys.'),
+          maxBytes: count('Maximum size of the map.'),
+          keyTtlSeconds: number('The time after its last write at which a key expires, or 0.'),
+          clients: texts('The writes that subscribers may make.'),
+          clientKey: text('`any`, `client` or `user`.'),
+          removeOnLeave: flag("True if a client's key is removed when its subscription ends."),
+        })
+        .optional()
+        .describe('The [map settings](configuration.md#history). Absent unless the channel is a map.'),
     })
     .nullable()
     .describe('The `history` rule that applies to the channel, or null if none matches.'),

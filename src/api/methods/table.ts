@@ -12,6 +12,7 @@ import { CLIENT_METHODS, CONNECTION_METHODS } from './connections.js';
 import { CONSUMER_METHODS } from './consumers.js';
 import type { Declaration, Infer } from './declaration.js';
 import { EVENT_METHODS } from './events.js';
+import { MAP_METHODS } from './maps.js';
 import { NODE_METHODS } from './nodes.js';
 import { PUBLISH_METHODS } from './publishing.js';
 import { QUEUE_EVENTS, QUEUE_METHODS, QUEUE_READER_METHODS } from './queues.js';
@@ -24,7 +25,7 @@ import { TOKEN_METHODS } from './tokens.js';
 import { TRACE_METHODS } from './traces.js';
 
 /** The methods that api/handlers implements with the backplane. */
-const MESSAGING = { ...PUBLISH_METHODS, ...READ_METHODS, ...CLIENT_METHODS };
+const MESSAGING = { ...PUBLISH_METHODS, ...READ_METHODS, ...MAP_METHODS, ...CLIENT_METHODS };
 
 /** The methods that act on the caller's WebSocket connection. websocket/session-handlers.ts implements them. */
 const SESSION = { ...SUBSCRIPTION_METHODS, ...QUEUE_READER_METHODS };

@@ -6,6 +6,7 @@ import { channelLink, traceLink } from './links.js';
 import { Pager } from './pager.js';
 
 const PAGE = 100;
+const MAP_KEYS = 100;
 const query = { text: '' };
 const pager = new Pager();
 
@@ -85,9 +86,12 @@ function matching(counts) {
 
 async function details(root, name) {
   const report = await call('channels.get', { channel: name });
-  const stored = report.history
-    ? await call('history', { channel: name, limit: 20, reverse: true, withTimes: true })
-    : null;
+  const isMap = report.rule?.map !== undefined;
+  const keys = isMap ? await call('map.get', { channel: name, limit: MAP_KEYS }) : null;
+  const stored =
+    report.history && !isMap
+      ? await call('history', { channel: name, limit: 20, reverse: true, withTimes: true })
+      : null;
   const present = report.presence ? await call('presence', { channel: name, limit: 50 }) : null;
   if (root.dataset.at !== name) return;
   const { subscribers, patterns, owners, route, lookup } = report;
@@ -101,7 +105,7 @@ async function details(root, name) {
     element(
       'p',
       { class: 'actions' },
-      element('a', { class: 'button', href: `#live/${encodeURIComponent(name)}` }, 'Listen and publish'),
+      isMap ? null : element('a', { class: 'button', href: `#live/${encodeURIComponent(name)}` }, 'Listen and publish'),
       element('a', { class: 'button', href: `#connections/channel=${encodeURIComponent(name)}` }, 'View connections'),
       traceLink('channel', name, 'Trace', { class: 'button' }),
     ),
@@ -138,7 +142,8 @@ async function details(root, name) {
         element('p', { class: 'quiet' }, `Nodes that track this channel’s subscribers: ${owners.join(', ')}.`),
       ),
     ),
-    settings(report),
+    isMap ? mapSettings(report) : settings(report),
+    keys === null ? null : mapKeys(keys, report.history),
     stored === null ? null : history(stored, report.history),
     present === null ? null : presence(present),
   );
@@ -149,17 +154,51 @@ function settings({ rule, history, durable, presence }) {
   if (rule === null)
     return element('p', { class: 'quiet' }, 'This channel has no history, because no history rule matches it.');
   const retention = history ? `${plural(rule.size, 'message')}, for up to ${age(rule.ttlSeconds)}` : 'No history';
-  const storage = durable
-    ? 'Durable: on disk, survives a restart of all nodes'
-    : 'Not durable: in memory, lost if all replicas stop';
   const row = [
     element('span', { class: 'mono wrap' }, rule.channels.join(' ')),
     retention,
-    history ? element('span', { class: 'wrap' }, storage) : '–',
+    history ? element('span', { class: 'wrap' }, storageOf(durable)) : '–',
     presence ? 'On' : 'Off',
   ];
   return card('Rule', 'From the history setting', table(['Channels', 'Retention', 'Storage', 'Presence'], [row]));
 }
+
+const storageOf = (durable) =>
+  durable ? 'Durable: on disk, survives a restart of all nodes' : 'Not durable: in memory, lost if all replicas stop';
+
+function mapSettings({ rule: { channels, size, map }, durable }) {
+  const expiry = map.keyTtlSeconds > 0 ? `; keys expire after ${age(map.keyTtlSeconds)}` : '';
+  const keys = { any: 'any key', client: 'the key of their client ID', user: 'the key of their user ID' }[
+    map.clientKey
+  ];
+  const texts = [
+    `${plural(map.maxKeys, 'key')} and ${plural(map.maxBytes, 'byte')}${expiry}`,
+    plural(size, 'change'),
+    storageOf(durable),
+    map.clients.length === 0 ? 'Can only read' : `Can ${map.clients.join(' and ')} ${keys}`,
+  ];
+  const row = [
+    element('span', { class: 'mono wrap' }, channels.join(' ')),
+    ...texts.map((text) => element('span', { class: 'wrap' }, text)),
+  ];
+  const columns = ['Channels', 'Limits', 'Kept for reconnects', 'Storage', 'Clients'];
+  return card('Map rule', 'From the history setting', table(columns, [row]));
+}
+
+function mapKeys({ position, keys, bytes, entries }, { replicas }) {
+  const rows = entries
+    .toSorted((a, b) => a.key.localeCompare(b.key, 'en', { numeric: true }))
+    .map((entry) => [element('span', { class: 'mono wrap' }, entry.key), payload(entry)]);
+  const shown = keys > entries.length ? `; showing the ${count(entries.length)} most recently written` : '';
+  return card(
+    `Map with ${plural(keys, 'key')}`,
+    `${plural(bytes, 'byte')} at position ${position}${shown}`,
+    table(['Key', 'Value'], rows, 'The map is empty.'),
+    element('p', { class: 'quiet' }, `Replicas, leader first: ${replicas.map(({ node }) => node).join(', ')}.`),
+  );
+}
+
+const payload = ({ data, base64 }) => element('pre', {}, (data ?? `base64: ${base64}`).slice(0, 2000));
 
 function presence({ clients, users, members, complete }) {
   const rows = members.map(({ client, user, info }) => [
@@ -178,7 +217,7 @@ function history({ position, messages }, { replicas, bytes }) {
   const rows = messages.map(({ data, base64, position, at }) => [
     [element('time', { datetime: at, title: at }, time(at)), element('small', {}, day(at))],
     element('span', { class: 'mono quiet' }, position),
-    element('pre', {}, data === undefined ? `base64: ${base64}` : data.slice(0, 2000)),
+    payload({ data, base64 }),
   ]);
   return card(
     'History',

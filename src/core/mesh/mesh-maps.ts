@@ -54,8 +54,12 @@ export class MeshMaps {
   write(channel: string, write: MapWrite, done: Written): void {
     const problem = validateWrite(write);
     const refusal = problem === null ? this.refusal(channel) : failure('invalid', problem);
-    if (refusal === null) this.send(channel, write, done);
-    else done(refusal);
+    if (refusal !== null) return done(refusal);
+    // A value that can never fit might not fit in a frame to the leader either.
+    if (write.op !== 'set' || write.data.length <= this.ruleOf(channel)!.maxBytes)
+      return this.send(channel, write, done);
+    this.parts.ports.meter.count('map_writes_total', 1, 'limit');
+    done(this.outcomeOf(channel, { success: 0, fail: 0, unconfirmed: [], unstored: 'map_too_large' }));
   }
 
   /** Writes for a client if it is subscribed and the rule's `clients` allows it. `user` is empty for an anonymous client. */

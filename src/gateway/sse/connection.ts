@@ -59,6 +59,11 @@ export class SseConnection extends StreamConnection {
     return 'sse';
   }
 
+  /** True once the status line has been sent. */
+  get hasStarted(): boolean {
+    return this.phase === 'open';
+  }
+
   private startResponse(): void {
     if (this.phase !== 'joining') return;
     this.phase = 'open';

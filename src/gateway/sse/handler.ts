@@ -4,6 +4,7 @@
  * error but not after an HTTP error status.
  */
 import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
+import { isAMap } from '../../core/map.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import { endpointText } from '../../net/address.js';
 import type { HandshakeOutcome, WebSocketHandler } from '../handlers.js';
@@ -89,6 +90,12 @@ export class SseHandler {
       const since = Array.isArray(places) ? (places[i] ?? undefined) : undefined;
       const ended = (outcome: SubscribeOutcome): void => {
         if (!stream.isOpen) return;
+        if (!outcome.ok && outcome.reason === 'is_map' && !stream.hasStarted) {
+          // Unlike a temporary failure, this needs an HTTP error, which stops a browser from retrying.
+          stream.cleanUp();
+          const text = isAMap(channel, 'server-sent events do not support maps, so subscribe over WebSocket');
+          return this.shared.responder.refuse(res, 400, `${text}\n`, cors);
+        }
         if (!outcome.ok) return stream.cut();
         this.joined(stream, channel, outcome);
         if (--waiting === 0) stream.begin(RETRY_MS + Math.floor(this.options.random.fraction() * RETRY_MS));

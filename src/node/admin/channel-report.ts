@@ -4,6 +4,7 @@ import type { Admin, ResultOf } from '../../api/methods/table.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { StreamReport } from '../../core/history/status.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
+import type { HistoryRule } from '../../core/mesh-options.js';
 import type { ChannelExplanation } from '../../core/mesh-status.js';
 import type { Responses } from '../../core/peers/request.js';
 import { explainLookup } from '../../core/routing/explain.js';
@@ -43,10 +44,18 @@ function channelReport(mesh: Mesh, channel: string, responses: Responses<NodeCha
     route: (lookup?.route ?? local.route).map(({ nodeId, why }) => ({ node: nodeId, reason: why })),
     lookup: lookup && { answeredBy: lookup.answeredBy },
     history: mesh.hasHistory(channel) ? historyReport(mesh, channel, responses) : null,
-    rule: rule && { channels: rule.channels, size: rule.size, ttlSeconds: rule.ttlMs / 1000 },
+    rule: rule && ruleReport(rule),
     durable: mesh.isDurable(channel),
     presence: mesh.hasPresence(channel),
   };
+}
+
+/** Reports a map with its own settings, because the size and TTL of its log are unlimited. */
+function ruleReport({ channels, size, ttlMs, map }: HistoryRule): ChannelReport['rule'] {
+  if (map === undefined) return { channels, size, ttlSeconds: ttlMs / 1000 };
+  const { changes, keyTtlMs, maxKeys, maxBytes, clients, clientKey = 'any', removeOnLeave } = map;
+  const settings = { maxKeys, maxBytes, keyTtlSeconds: keyTtlMs / 1000, clients, clientKey, removeOnLeave };
+  return { channels, size: changes, ttlSeconds: null, map: settings };
 }
 
 /** Lists the replicas and their message counts. The position and size come from the leader. */

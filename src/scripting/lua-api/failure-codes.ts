@@ -1,4 +1,5 @@
 /** The codes that Lua functions return after an error message, so that a script need not parse the message. */
+import type { MapFailure } from '../../core/map.js';
 import type { HistoryOutcome, PresenceOutcome, SubscribeOutcome } from '../../core/message.js';
 import type { PublishRefusal } from '../../core/publish-refusal.js';
 import type { Stack } from '../vm/stack.js';
@@ -6,11 +7,14 @@ import type { Stack } from '../vm/stack.js';
 export type FailureReason =
   | Extract<SubscribeOutcome | HistoryOutcome | PresenceOutcome, { ok: false }>['reason']
   | 'conflict'
+  | MapFailure['reason']
   | PublishRefusal['reason'];
 
 /** The default protocol passes these codes on to clients, so they must not change. */
 const CODES: Readonly<Record<FailureReason, string | null>> = {
   invalid_argument: null,
+  invalid: null,
+  forbidden: 'forbidden',
   conflict: 'conflict',
   not_ready: 'unavailable',
   leaving: 'unavailable',

@@ -9,6 +9,7 @@ import { http } from './http.js';
 import { json } from './json.js';
 import { jwt } from './jwt.js';
 import { log, print } from './log.js';
+import { map } from './map.js';
 import { mesh } from './mesh.js';
 import type { ModuleFactory } from './module.js';
 import { os } from './os.js';
@@ -39,6 +40,7 @@ export function library(options: ScriptOptions, host: ScriptHost, scriptAccess: 
     server(options, scriptAccess),
     access(scriptAccess),
     mesh(host),
+    map(host),
     presence(host),
     queue(host),
   ];

@@ -60,7 +60,7 @@ interface SubscribeOptions {
   readonly consumer?: Pick<ConsumerOptions, 'name' | 'start' | 'shared'>;
 }
 
-/** Reads the `{ since, positions, read_ahead, consumer, start, shared }` options. Returns an error message if they are invalid. */
+/** Reads the `{ since, positions, read_ahead, consumer, start, shared, map }` options. Returns an error message if they are invalid. */
 function optionsAt(stack: Stack, L: number, at: number, channels: number): SubscribeOptions | string {
   const options = new Options(stack, L, at, 'conn:subscribe').only(
     'since',
@@ -69,24 +69,27 @@ function optionsAt(stack: Stack, L: number, at: number, channels: number): Subsc
     'consumer',
     'start',
     'shared',
+    'map',
   );
   const since = options.text('since');
-  const positions = options.flag('positions') ?? false;
+  const positions = options.flag('positions') || options.flag('map') === true;
   const readAhead = options.flag('read_ahead') ?? false;
   const name = options.text('consumer');
   const start = options.text('start') as ConsumerOptions['start'];
   const shared = options.flag('shared');
   const problem = validateConsumerOptions(name, start, since !== undefined, shared);
   if (problem !== null) return problem;
+  const map = options.flag('map') ? {} : undefined;
+  if (map && name !== undefined) return 'a subscription to a map cannot have a consumer';
   if (name !== undefined && channels !== 1)
     return `a consumer belongs to one channel, but the request names ${channels}; subscribe to each separately`;
   if (name !== undefined) return { delivery: { positions: true }, readAhead, consumer: { name, start, shared } };
-  if (since === undefined) return { delivery: { positions }, readAhead };
+  if (since === undefined) return { delivery: { positions, map }, readAhead };
   const invalid = validatePosition(since);
   if (invalid !== null) return `since: ${invalid}`;
   if (channels !== 1)
     return `"since" is a position in one channel, but the request names ${channels}; subscribe to each separately`;
-  return { delivery: { positions, since: parsePosition(since)! }, readAhead };
+  return { delivery: { positions, map, since: parsePosition(since)! }, readAhead };
 }
 
 /** Returns the options with the connection's own consumer, or an error message. */
@@ -97,6 +100,10 @@ function deliveryOf(
   options: SubscribeOptions | undefined,
 ): ClientSubscribeOptions | string | undefined {
   if (options?.delivery.since && connection.adapter) return SINCE_UNSUPPORTED;
+  if (options?.delivery.map && connection.adapter)
+    return 'a script cannot subscribe a Centrifugo or Pusher client to a map';
+  if (options?.delivery.map && connection.dropsMessages)
+    return 'maps cannot be used with slowConsumerPolicy: drop, because the client would not notice a dropped change';
   if (options?.consumer === undefined) return options?.delivery;
   if (connection.adapter)
     return 'a script cannot subscribe a Centrifugo or Pusher client with a consumer (docs/consumers.md)';

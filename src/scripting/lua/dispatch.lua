@@ -100,8 +100,8 @@ local function encode(data)
   return encoder(data, legacy_encode(encoder) and connection() or nil)
 end
 
-local function publication(channel, data, binary, position)
-  return env.on_publish(channel, { type = binary and "binary" or "text", data = data, position = position })
+local function publication(channel, data, binary, position, map, key)
+  return env.on_publish(channel, { type = binary and "binary" or "text", data = data, position = position, map = map, key = key })
 end
 
 -- Calls a protocol adapter's hook by name (hook-call.ts).

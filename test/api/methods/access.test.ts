@@ -13,8 +13,9 @@ const login = (name: string) => ({ authorization: `Bearer ${name}:${PASSWORD}` }
 
 /** All that the narrow roles may allow, as docs/authentication.md describes it. */
 const NARROW = {
-  publish: /^(publish|broadcast|batch|routes\.test|connections\.send)$/,
-  consume: /^(history|presence.*|(un)?subscribe(Patterns)?|consumers\.(pull|ack|release|extend|acknowledged|list))$/,
+  publish: /^(publish|broadcast|batch|routes\.test|connections\.send|map\.(set|remove|clear))$/,
+  consume:
+    /^(history|map\.get|presence.*|(un)?subscribe(Patterns)?|consumers\.(pull|ack|release|extend|acknowledged|list))$/,
   sessions: /^(connections\.(list|close|disconnect)|tokens\..*)$/,
 };
 

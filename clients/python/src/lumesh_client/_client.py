@@ -12,6 +12,7 @@ import httpx
 
 from . import api
 from ._codec import OMITTED, Omitted, Params, ResultT
+from ._maps import AsyncMaps, Maps
 from ._publish import Message, batch_call, broadcast_call, publish_params
 from ._transport import Attempts, Call, Cluster, HttpOptions, check_duration, parse_urls
 from ._worker import Consumer, Job, Worker, WorkOptions
@@ -62,6 +63,11 @@ class Lumesh(_Client[httpx.Client]):
     """A synchronous client. Threads can share it."""
 
     _http_class = httpx.Client
+
+    @property
+    def map(self) -> Maps:
+        """Reads and writes maps."""
+        return Maps(self)
 
     def __enter__(self) -> "Lumesh":
         return self
@@ -170,6 +176,11 @@ class AsyncLumesh(_Client[httpx.AsyncClient]):
     """A client for asyncio, with the same methods as `Lumesh`."""
 
     _http_class = httpx.AsyncClient
+
+    @property
+    def map(self) -> AsyncMaps:
+        """Reads and writes maps."""
+        return AsyncMaps(self)
 
     async def __aenter__(self) -> "AsyncLumesh":
         return self

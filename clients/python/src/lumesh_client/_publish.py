@@ -28,11 +28,15 @@ class Message:
     wait: bool | None = None
 
 
-def _content(data: Any, key: str | Omitted | None) -> dict[str, Any]:
+def key_or_random(key: str | Omitted | None) -> str | None:
+    return str(uuid.uuid4()) if key is OMITTED else key
+
+
+def content(data: Any, key: str | Omitted | None) -> dict[str, Any]:
     """Encodes binary data and adds an idempotency key."""
     is_binary = isinstance(data, bytes | bytearray | memoryview)
     payload = {"base64": base64.b64encode(data).decode()} if is_binary else {"data": data}
-    return {**payload, "idempotency_key": str(uuid.uuid4()) if key is OMITTED else key}
+    return {**payload, "idempotency_key": key_or_random(key)}
 
 
 def publish_params(message: Message) -> api.PublishParams:
@@ -41,7 +45,7 @@ def publish_params(message: Message) -> api.PublishParams:
         if_position=message.if_position,
         exclude=message.exclude,
         wait=message.wait,
-        **_content(message.data, message.idempotency_key),
+        **content(message.data, message.idempotency_key),
     )
 
 
@@ -85,7 +89,7 @@ def broadcast_call(
     if isinstance(channels, str):
         raise TypeError("channels must be a list of names; use publish for one channel")
     distinct = list(dict.fromkeys(channels))
-    params = api.BroadcastParams(channels=distinct, exclude=exclude, wait=wait, **_content(data, key))
+    params = api.BroadcastParams(channels=distinct, exclude=exclude, wait=wait, **content(data, key))
     return ListCall[api.BroadcastResult](params, "channels", is_repeatable=key is not None)
 
 

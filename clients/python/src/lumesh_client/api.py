@@ -9,7 +9,7 @@ from ._codec import OMITTED, Params
 @dataclass(frozen=True, kw_only=True)
 class ApiError:
     code: str
-    """A stable name: invalid_argument, not_authorised, forbidden, too_large, overloaded, channel_full, not_ready, no_such_method, conflict, consume_failed, already_consuming, cancel_failed, call_failed, send_failed, no_such_consumer, consumer_ended, internal. A later release may add names."""
+    """A stable name: invalid_argument, not_authorised, forbidden, too_large, overloaded, channel_full, not_ready, no_such_method, conflict, map_full, consume_failed, already_consuming, cancel_failed, call_failed, send_failed, no_such_consumer, consumer_ended, internal. A later release may add names."""
     message: str
     """What failed and why. The wording may change."""
     field: str | None = None
@@ -253,6 +253,132 @@ class PresenceParams(Params[PresenceResult]):
     """The channel name."""
     limit: int | None = None
     """Maximum number of members. 0 returns only the counts."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MapSetResult:
+    applied: bool
+    """False if the write changed nothing, which is not an error."""
+    reason: str | None = None
+    """Why the write changed nothing: `key_exists`, `key_not_found` or `version`."""
+    duplicate: bool
+    """True if an earlier call with this idempotency key has applied the write."""
+    position: str
+    """The position of the change, or that of the map if nothing changed."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MapSetParams(Params[MapSetResult]):
+    """Sets the value of a key in a map."""
+
+    _method = "map.set"
+    _is_repeatable = False
+    channel: str
+    """The channel name."""
+    key: str
+    """The key."""
+    data: Any = OMITTED
+    """The message. Subscribers receive a string as its text, and any other JSON value exactly as written."""
+    base64: str | None = None
+    """A binary message, instead of `data`."""
+    only: Literal["new", "exists"] | None = None
+    """Writes only if the key is new, or only if it exists."""
+    version: int | str | None = None
+    """Writes only if this is higher than the key's version. Pass a string if it is 2^53 or more."""
+    version_epoch: str | None = None
+    """If this differs from the epoch of the key's version, any `version` is accepted."""
+    idempotency_key: str | None = None
+    """Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MapRemoveResult:
+    applied: bool
+    """False if the write changed nothing, which is not an error."""
+    reason: str | None = None
+    """Why the write changed nothing: `key_exists`, `key_not_found` or `version`."""
+    duplicate: bool
+    """True if an earlier call with this idempotency key has applied the write."""
+    position: str
+    """The position of the change, or that of the map if nothing changed."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MapRemoveParams(Params[MapRemoveResult]):
+    """Removes a key from a map."""
+
+    _method = "map.remove"
+    _is_repeatable = False
+    channel: str
+    """The channel name."""
+    key: str
+    """The key."""
+    idempotency_key: str | None = None
+    """Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MapClearResult:
+    applied: bool
+    """False if the write changed nothing, which is not an error."""
+    reason: str | None = None
+    """Why the write changed nothing: `key_exists`, `key_not_found` or `version`."""
+    duplicate: bool
+    """True if an earlier call with this idempotency key has applied the write."""
+    position: str
+    """The position of the change, or that of the map if nothing changed."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MapClearParams(Params[MapClearResult]):
+    """Removes all keys from a map."""
+
+    _method = "map.clear"
+    _is_repeatable = False
+    channel: str
+    """The channel name."""
+    idempotency_key: str | None = None
+    """Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MapEntry:
+    key: str
+    """The key."""
+    data: str | None = None
+    """The text of the message, as subscribers received it. Absent for a binary message."""
+    base64: str | None = None
+    """A binary message, in base64."""
+    version: str | None = None
+    """The version of the key, as a decimal string. Absent if it has none."""
+    version_epoch: str | None = None
+    """The epoch of that version."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MapGetResult:
+    position: str
+    """The position of the map."""
+    keys: int
+    """Number of keys in the whole map."""
+    bytes: int
+    """Size of the whole map, as `map.maxBytes` counts it."""
+    entries: list[MapEntry]
+    """The least recently written key is first."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MapGetParams(Params[MapGetResult]):
+    """Reads a whole map, or one of its keys, at one position."""
+
+    _method = "map.get"
+    _is_repeatable = True
+    channel: str
+    """The channel name."""
+    key: str | None = None
+    """Returns only this key. `entries` is empty if the map does not have it."""
+    limit: int | None = None
+    """Returns only this many of the most recently written keys. The default is all."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -939,13 +1065,31 @@ class ChannelsGetHistory:
 
 
 @dataclass(frozen=True, kw_only=True)
+class ChannelsGetRuleMap:
+    max_keys: int
+    """Maximum number of keys."""
+    max_bytes: int
+    """Maximum size of the map."""
+    key_ttl_seconds: float
+    """The time after its last write at which a key expires, or 0."""
+    clients: list[str]
+    """The writes that subscribers may make."""
+    client_key: str
+    """`any`, `client` or `user`."""
+    remove_on_leave: bool
+    """True if a client's key is removed when its subscription ends."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class ChannelsGetRule:
     channels: list[str]
     """The channel patterns of the rule."""
     size: int
-    """Maximum number of retained messages."""
-    ttl_seconds: float
-    """Maximum age of retained messages."""
+    """Maximum number of retained messages. For a map, the number of changes that are kept for reconnects."""
+    ttl_seconds: float | None
+    """Maximum age of retained messages. Null for a map."""
+    map: ChannelsGetRuleMap | None = None
+    """The map settings. Absent unless the channel is a map."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1,7 +1,7 @@
 /** Generated from the OpenAPI description by `npm run docs`. Do not edit. */
 
 export interface ApiError {
-  /** A stable name: invalid_argument, not_authorised, forbidden, too_large, overloaded, channel_full, not_ready, no_such_method, conflict, consume_failed, already_consuming, cancel_failed, call_failed, send_failed, no_such_consumer, consumer_ended, internal. A later release may add names. */
+  /** A stable name: invalid_argument, not_authorised, forbidden, too_large, overloaded, channel_full, not_ready, no_such_method, conflict, map_full, consume_failed, already_consuming, cancel_failed, call_failed, send_failed, no_such_consumer, consumer_ended, internal. A later release may add names. */
   code: string;
   /** What failed and why. The wording may change. */
   message: string;
@@ -203,6 +203,107 @@ export interface PresenceParams {
   /** The channel name. */
   channel: string;
   /** Maximum number of members. 0 returns only the counts. */
+  limit?: number | undefined;
+}
+
+export interface MapSetResult {
+  /** False if the write changed nothing, which is not an error. */
+  applied: boolean;
+  /** Why the write changed nothing: `key_exists`, `key_not_found` or `version`. */
+  reason?: string | undefined;
+  /** True if an earlier call with this idempotency key has applied the write. */
+  duplicate: boolean;
+  /** The position of the change, or that of the map if nothing changed. */
+  position: string;
+}
+
+export interface MapSetParams {
+  /** The channel name. */
+  channel: string;
+  /** The key. */
+  key: string;
+  /** The message. Subscribers receive a string as its text, and any other JSON value exactly as written. */
+  data?: unknown | undefined;
+  /** A binary message, instead of `data`. */
+  base64?: string | undefined;
+  /** Writes only if the key is new, or only if it exists. */
+  only?: "new" | "exists" | undefined;
+  /** Writes only if this is higher than the key's version. Pass a string if it is 2^53 or more. */
+  version?: number | string | undefined;
+  /** If this differs from the epoch of the key's version, any `version` is accepted. */
+  versionEpoch?: string | undefined;
+  /** Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`. */
+  idempotencyKey?: string | undefined;
+}
+
+export interface MapRemoveResult {
+  /** False if the write changed nothing, which is not an error. */
+  applied: boolean;
+  /** Why the write changed nothing: `key_exists`, `key_not_found` or `version`. */
+  reason?: string | undefined;
+  /** True if an earlier call with this idempotency key has applied the write. */
+  duplicate: boolean;
+  /** The position of the change, or that of the map if nothing changed. */
+  position: string;
+}
+
+export interface MapRemoveParams {
+  /** The channel name. */
+  channel: string;
+  /** The key. */
+  key: string;
+  /** Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`. */
+  idempotencyKey?: string | undefined;
+}
+
+export interface MapClearResult {
+  /** False if the write changed nothing, which is not an error. */
+  applied: boolean;
+  /** Why the write changed nothing: `key_exists`, `key_not_found` or `version`. */
+  reason?: string | undefined;
+  /** True if an earlier call with this idempotency key has applied the write. */
+  duplicate: boolean;
+  /** The position of the change, or that of the map if nothing changed. */
+  position: string;
+}
+
+export interface MapClearParams {
+  /** The channel name. */
+  channel: string;
+  /** Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`. */
+  idempotencyKey?: string | undefined;
+}
+
+export interface MapEntry {
+  /** The key. */
+  key: string;
+  /** The text of the message, as subscribers received it. Absent for a binary message. */
+  data?: string | undefined;
+  /** A binary message, in base64. */
+  base64?: string | undefined;
+  /** The version of the key, as a decimal string. Absent if it has none. */
+  version?: string | undefined;
+  /** The epoch of that version. */
+  versionEpoch?: string | undefined;
+}
+
+export interface MapGetResult {
+  /** The position of the map. */
+  position: string;
+  /** Number of keys in the whole map. */
+  keys: number;
+  /** Size of the whole map, as `map.maxBytes` counts it. */
+  bytes: number;
+  /** The least recently written key is first. */
+  entries: Array<MapEntry>;
+}
+
+export interface MapGetParams {
+  /** The channel name. */
+  channel: string;
+  /** Returns only this key. `entries` is empty if the map does not have it. */
+  key?: string | undefined;
+  /** Returns only this many of the most recently written keys. The default is all. */
   limit?: number | undefined;
 }
 
@@ -723,13 +824,30 @@ export interface ChannelsGetHistory {
   replicas: Array<ChannelsGetHistoryReplicasItem>;
 }
 
+export interface ChannelsGetRuleMap {
+  /** Maximum number of keys. */
+  maxKeys: number;
+  /** Maximum size of the map. */
+  maxBytes: number;
+  /** The time after its last write at which a key expires, or 0. */
+  keyTtlSeconds: number;
+  /** The writes that subscribers may make. */
+  clients: Array<string>;
+  /** `any`, `client` or `user`. */
+  clientKey: string;
+  /** True if a client's key is removed when its subscription ends. */
+  removeOnLeave: boolean;
+}
+
 export interface ChannelsGetRule {
   /** The channel patterns of the rule. */
   channels: Array<string>;
-  /** Maximum number of retained messages. */
+  /** Maximum number of retained messages. For a map, the number of changes that are kept for reconnects. */
   size: number;
-  /** Maximum age of retained messages. */
-  ttlSeconds: number;
+  /** Maximum age of retained messages. Null for a map. */
+  ttlSeconds: number | null;
+  /** The map settings. Absent unless the channel is a map. */
+  map?: ChannelsGetRuleMap | undefined;
 }
 
 export interface ChannelsGetResult {
@@ -1328,6 +1446,14 @@ export interface Methods {
   "history": { params: HistoryParams; result: HistoryResult };
   /** Lists the members of a channel with presence. */
   "presence": { params: PresenceParams; result: PresenceResult };
+  /** Sets the value of a key in a map. */
+  "map.set": { params: MapSetParams; result: MapSetResult };
+  /** Removes a key from a map. */
+  "map.remove": { params: MapRemoveParams; result: MapRemoveResult };
+  /** Removes all keys from a map. */
+  "map.clear": { params: MapClearParams; result: MapClearResult };
+  /** Reads a whole map, or one of its keys, at one position. */
+  "map.get": { params: MapGetParams; result: MapGetResult };
   /** Sends a message to one client on any node. */
   "connections.send": { params: ConnectionsSendParams; result: ConnectionsSendResult };
   /** Subscribes a client to channels. */

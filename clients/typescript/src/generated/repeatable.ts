@@ -4,6 +4,7 @@
 export const REPEATABLE_METHODS: ReadonlySet<string> = new Set([
   "history",
   "presence",
+  "map.get",
   "connections.subscribe",
   "connections.unsubscribe",
   "connections.subscribePatterns",

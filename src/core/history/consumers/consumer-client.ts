@@ -2,6 +2,8 @@
 
 import type { CoreContext } from '../../context.js';
 import { CONSUMERS } from '../../features.js';
+import { isAMap } from '../../map.js';
+import type { HistoryRule } from '../../mesh-options.js';
 import { READ_ERRORS } from '../../message.js';
 import type { LeaderClient } from '../durable/service/leader-client.js';
 import type { LogService } from '../durable/service/log-service.js';
@@ -28,7 +30,7 @@ export class ConsumerClient {
     private readonly context: CoreContext,
     private readonly service: LogService,
     private readonly client: LeaderClient<Request, Outcome>,
-    private readonly isDurable: (channel: string) => boolean,
+    private readonly ruleOf: (channel: string) => HistoryRule | null,
   ) {
     this.stamps = new Stamps(context.boot);
   }
@@ -86,14 +88,24 @@ export class ConsumerClient {
 
   /** Consumers outlive the durable rule of their channel, and can then still be listed and deleted. */
   refusal(channel: string, needsNoRule: boolean): Failure | null {
-    if (!this.isDurable(channel) && !(needsNoRule && this.service.isAvailable)) return notDurable(channel);
+    if (!this.isDurable(channel) && !(needsNoRule && this.service.isAvailable)) return this.unsuitable(channel);
     const waiting = this.service.whyWaiting(channel);
     return this.versionProblem() ?? (waiting === null ? null : failure('unavailable', waiting));
   }
-}
 
-export const notDurable = (channel: string): Failure =>
-  failure(
-    'invalid',
-    `consumers require a durable channel, but ${channel} is not durable or is a map; add it to a history rule with durable: true`,
-  );
+  /** Returns true if the channel is durable and is not a map. */
+  isDurable(channel: string): boolean {
+    const rule = this.ruleOf(channel);
+    return rule?.durable === true && rule.map === undefined;
+  }
+
+  /** Returns the failure for a channel that is not an ordinary durable channel. */
+  unsuitable(channel: string): Failure {
+    return failure(
+      'invalid',
+      this.ruleOf(channel)?.map
+        ? isAMap(channel, 'consumers require an ordinary durable channel')
+        : `consumers require a durable channel, but ${channel} is not durable; add it to a history rule with durable: true`,
+    );
+  }
+}

@@ -10,7 +10,7 @@ import { ofFeature, PeerRequest } from '../../peers/request.js';
 import type { ClientParts } from '../client/parts.js';
 import type { LogService, Registration } from '../durable/service/log-service.js';
 import type { GroupOwner } from '../leader/group.js';
-import { ConsumerClient, notDurable } from './consumer-client.js';
+import { ConsumerClient } from './consumer-client.js';
 import { ConsumerLeader, type LeaderDeps } from './consumer-leader.js';
 import type { ConsumerInfo } from './figures.js';
 import { type ConsumerList, type ListQuery, listLed, mergePages, type NodePage } from './listing.js';
@@ -73,7 +73,9 @@ export class Consumers {
       type,
       (channels) => new ConsumerLeader(channels, deps),
     );
-    this.client = new ConsumerClient(context, service, this.registration.client, (channel) => this.isDurable(channel));
+    this.client = new ConsumerClient(context, service, this.registration.client, (channel) =>
+      history.policies.of(channel),
+    );
     this.puller = new Puller(context, this.client, () => host.phase === 'ready');
     this.subscriptions = new ConsumerSubscriptions(context, history, this.client);
     this.ended = new PeerRequest(host.rpc, ofFeature(CONSUMERS, 'ended'), ({ holder, why }, respond) => {
@@ -91,11 +93,6 @@ export class Consumers {
   private endSubscription(holder: string, why: ConsumerEnd): void {
     for (const { nodeId, boot } of this.history.host.peers.view.members)
       if (isSharedHolder(holder) || holder.startsWith(`${boot}.`)) this.ended.send(nodeId, { holder, why }, () => {});
-  }
-
-  private isDurable(channel: string): boolean {
-    const rule = this.history.policies.of(channel);
-    return rule?.durable === true && rule.map === undefined;
   }
 
   private get isServing(): boolean {
@@ -116,7 +113,7 @@ export class Consumers {
       if (!found.ok || found.deleted) done(found);
       else if (found.createdAt !== undefined)
         this.client.send<'delete'>({ op: 'delete', id, createdAt: found.createdAt }, done);
-      else done(this.isDurable(id.channel) ? { ok: true, deleted: false } : notDurable(id.channel));
+      else done(this.client.isDurable(id.channel) ? { ok: true, deleted: false } : this.client.unsuitable(id.channel));
     });
   }
 
@@ -130,14 +127,14 @@ export class Consumers {
   list(query: ListQuery, done: (outcome: ConsumerList | Failure) => void): void {
     const { client } = this;
     const { channel } = query;
-    const isDurable = channel === '' || this.isDurable(channel);
+    const isDurable = channel === '' || this.client.isDurable(channel);
     const refusal = !this.isServing ? NOT_READY : isDurable ? client.versionProblem() : client.refusal(channel, true);
     if (refusal !== null) return done(refusal);
     const leaderId = channel === '' ? undefined : this.service.leaderOf(channel);
     const nodeIds = leaderId === undefined ? this.service.storageNodes : [leaderId];
     const merge = (pages: ReadonlyMap<string, NodePage | null>): void => {
       const list = mergePages(pages, query);
-      done(isDurable || query.after !== '' || list.consumers.length > 0 ? list : notDurable(channel));
+      done(isDurable || query.after !== '' || list.consumers.length > 0 ? list : this.client.unsuitable(channel));
     };
     if (nodeIds.length === 0) merge(new Map());
     else this.listed.sendToAll(query, merge, nodeIds);

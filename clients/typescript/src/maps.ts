@@ -1,0 +1,45 @@
+/** The calls that read and write maps. */
+import type * as api from './generated/api.js';
+import { type KeyOption, toParams, withKey } from './params.js';
+import type { CallOptions } from './transport.js';
+
+export type MapWriteOptions = KeyOption & CallOptions;
+export type MapSetOptions = Pick<api.MapSetParams, 'only' | 'version' | 'versionEpoch'> & MapWriteOptions;
+export type MapGetOptions = Omit<api.MapGetParams, 'channel'> & CallOptions;
+
+interface Caller {
+  call<Method extends keyof api.Methods>(
+    method: Method,
+    params: api.Methods[Method]['params'],
+    options: CallOptions,
+  ): Promise<api.Methods[Method]['result']>;
+}
+
+/** A map is a channel that keeps the latest value of each key. */
+export class Maps {
+  constructor(private readonly client: Caller) {}
+
+  /** Sets a key to a string as text, a `Uint8Array` as binary data, or any other value as JSON. */
+  async set(channel: string, key: string, data: unknown, options: MapSetOptions = {}): Promise<api.MapWriteResult> {
+    const { signal, timeoutSeconds, ...params } = options;
+    return this.client.call('map.set', toParams({ ...params, channel, key, data }), { signal, timeoutSeconds });
+  }
+
+  /** Removes a key. */
+  async remove(channel: string, key: string, options: MapWriteOptions = {}): Promise<api.MapWriteResult> {
+    const { signal, timeoutSeconds, ...params } = options;
+    return this.client.call('map.remove', withKey({ ...params, channel, key }), { signal, timeoutSeconds });
+  }
+
+  /** Removes all keys. */
+  async clear(channel: string, options: MapWriteOptions = {}): Promise<api.MapWriteResult> {
+    const { signal, timeoutSeconds, ...params } = options;
+    return this.client.call('map.clear', withKey({ ...params, channel }), { signal, timeoutSeconds });
+  }
+
+  /** Reads the whole map, or only `key`. */
+  async get(channel: string, options: MapGetOptions = {}): Promise<api.MapGetResult> {
+    const { signal, timeoutSeconds, ...params } = options;
+    return this.client.call('map.get', { ...params, channel }, { signal, timeoutSeconds });
+  }
+}

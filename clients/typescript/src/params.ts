@@ -1,0 +1,23 @@
+/** Builds the parameters of publishes and of writes to maps. */
+import { toBase64 } from './encoding.js';
+
+export interface KeyOption {
+  /** Identifies the call, so that a retry does not take effect twice. Default: a random key. `null` sends no key. */
+  readonly idempotencyKey?: string | null | undefined;
+}
+
+/** Adds an idempotency key. */
+export function withKey<Params extends KeyOption>({ idempotencyKey, ...others }: Params) {
+  return { ...others, idempotencyKey: idempotencyKey === null ? undefined : (idempotencyKey ?? crypto.randomUUID()) };
+}
+
+/** Encodes binary data and adds an idempotency key. */
+export function toParams<Message extends KeyOption & { data: unknown }>(message: Message) {
+  const { data, idempotencyKey, ...others } = message;
+  const bytes = data instanceof ArrayBuffer ? new Uint8Array(data) : data;
+  return {
+    ...others,
+    ...(bytes instanceof Uint8Array ? { base64: toBase64(bytes) } : { data }),
+    ...withKey({ idempotencyKey }),
+  };
+}

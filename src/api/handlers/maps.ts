@@ -1,0 +1,61 @@
+/** Implements the methods that methods/maps.ts declares. The library uses the same handlers. */
+import { formatPosition } from '../../core/history/log/position.js';
+import type { MapEntry, MapFailure, MapWrite } from '../../core/map.js';
+import { type ErrorName, MeshError } from '../../errors.js';
+import type { Backplane } from '../backplane.js';
+import type { MAP_METHODS } from '../methods/maps.js';
+import { decodePayload, encodePayload } from '../methods/payload.js';
+import type { Handler, Handlers, ResultOf } from '../methods/table.js';
+
+const ERROR_NAMES: Readonly<Record<MapFailure['reason'], ErrorName>> = {
+  not_a_map: 'invalid_argument',
+  invalid: 'invalid_argument',
+  forbidden: 'forbidden',
+  limit: 'map_full',
+  unavailable: 'not_ready',
+};
+
+export const mapError = ({ reason, problem }: MapFailure): MeshError =>
+  new MeshError(ERROR_NAMES[reason], problem, reason === 'unavailable' ? 1 : undefined);
+
+export function mapHandlers(backplane: Pick<Backplane, 'maps'>): Handlers<keyof typeof MAP_METHODS> {
+  const writing =
+    <Params extends { readonly channel: string }>(
+      writeOf: (params: Params) => MapWrite,
+    ): Handler<Params, ResultOf<'map.set'>> =>
+    (params, done, fail) =>
+      backplane.maps.write(params.channel, writeOf(params), (outcome) => {
+        if (!outcome.ok) return fail(mapError(outcome));
+        const duplicate = outcome.suppressed === 'duplicate';
+        const reason = duplicate ? null : outcome.suppressed;
+        const position = formatPosition(outcome.position);
+        done({ applied: reason === null, ...(reason && { reason }), duplicate, position });
+      });
+  return {
+    'map.set': writing(({ key, only, version, versionEpoch, idempotencyKey, ...payload }) => ({
+      op: 'set',
+      key,
+      ...decodePayload(payload),
+      only,
+      version: version === undefined ? undefined : BigInt(version),
+      versionEpoch,
+      idempotencyKey,
+    })),
+    'map.remove': writing(({ key, idempotencyKey }) => ({ op: 'remove', key, idempotencyKey })),
+    'map.clear': writing(({ idempotencyKey }) => ({ op: 'clear', idempotencyKey })),
+    'map.get': ({ channel, key, limit }, done, fail) =>
+      backplane.maps.read(channel, limit === 0 ? { countOnly: true } : { key }, (outcome) => {
+        if (!outcome.ok) return fail(mapError(outcome));
+        const { position, keys, bytes, entries } = outcome.state;
+        const newest = limit === undefined ? entries : entries.slice(-limit);
+        done({ position: formatPosition(position), keys, bytes, entries: newest.map(entryOf) });
+      }),
+  };
+}
+
+const entryOf = (entry: MapEntry): ResultOf<'map.get'>['entries'][number] => ({
+  key: entry.key,
+  ...encodePayload(entry),
+  version: entry.version || undefined,
+  versionEpoch: entry.versionEpoch || undefined,
+});

@@ -1,0 +1,136 @@
+/** The methods that read and write maps. */
+import * as z from 'zod';
+import { validateKey } from '../../core/history/client/query.js';
+import { validateMapKey } from '../../core/map.js';
+import { PUBLISHERS, READERS } from '../auth/authenticator.js';
+import { excerpt } from '../json.js';
+import { count, EXAMPLE_POSITION, flag, method, text } from './declaration.js';
+import { channelName, checked, expected, integer } from './params.js';
+import { onePayload, payloadFields, payloadParams, withDataAsText } from './payload.js';
+
+const MAX_LIMIT = 1_000_000;
+const SHORT_TEXT = { type: 'string', minLength: 1, maxLength: 255 };
+
+const key = checked<string>((value) => validateMapKey(value, 'a key'), { ...SHORT_TEXT, description: 'The key.' });
+
+const idempotencyKey = checked<string>((value) => validateKey(value, 'an idempotency key'), {
+  ...SHORT_TEXT,
+  description:
+    'Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`.',
+}).optional();
+
+function validateVersion(value: unknown): string | null {
+  const isValid =
+    typeof value === 'string'
+      ? /^[1-9][0-9]{0,19}$/.test(value) && BigInt(value) < 2n ** 64n
+      : Number.isSafeInteger(value) && (value as number) > 0;
+  return isValid
+    ? null
+    : `expected an integer from 1 to 2^53 - 1, or a decimal string below 2^64, not ${excerpt(value)}`;
+}
+
+const entry = z
+  .object({
+    key: text('The key.'),
+    ...payloadFields,
+    version: text('The version of the key, as a decimal string. Absent if it has none.').optional(),
+    versionEpoch: text('The epoch of that version.').optional(),
+  })
+  .meta({ title: 'MapEntry' });
+
+const channels = ({ channel }: { readonly channel: string }): string[] => [channel];
+const NOT_A_MAP = 'The channel is not a map.';
+
+const writing = {
+  roles: PUBLISHERS,
+  kind: 'write',
+  effect: 'publish',
+  channels,
+  result: z
+    .object({
+      applied: flag('False if the write changed nothing, which is not an error.'),
+      reason: text('Why the write changed nothing: `key_exists`, `key_not_found` or `version`.').optional(),
+      duplicate: flag('True if an earlier call with this idempotency key has applied the write.'),
+      position: text('The position of the change, or that of the map if nothing changed.'),
+    })
+    .meta({ title: 'MapWriteResult' }),
+  errors: {
+    invalid_argument: NOT_A_MAP,
+    not_ready: 'The write was not confirmed, and may still take effect. Retry with the same `idempotencyKey`.',
+  },
+} as const;
+const applied = { applied: true, duplicate: false, position: EXAMPLE_POSITION };
+
+export const MAP_METHODS = {
+  'map.set': method({
+    ...writing,
+    summary: 'Sets the value of a key in a [map](../maps.md).',
+    params: z
+      .strictObject({
+        channel: channelName,
+        key,
+        ...payloadParams,
+        only: z
+          .enum(['new', 'exists'], expected('"new" or "exists"'))
+          .optional()
+          .describe('Writes only if the key is new, or only if it exists.'),
+        version: checked<number | string>(validateVersion, {
+          anyOf: [
+            { type: 'integer', minimum: 1, maximum: Number.MAX_SAFE_INTEGER },
+            { type: 'string', pattern: '^[1-9][0-9]{0,19}$' },
+          ],
+          description: "Writes only if this is higher than the key's version. Pass a string if it is 2^53 or more.",
+        }).optional(),
+        versionEpoch: checked<string>((value) => validateMapKey(value, 'a version epoch'), {
+          ...SHORT_TEXT,
+          description: "If this differs from the epoch of the key's version, any `version` is accepted.",
+        }).optional(),
+        idempotencyKey,
+      })
+      .check(onePayload),
+    keepSource: withDataAsText,
+    errors: { ...writing.errors, map_full: 'The write would exceed a [limit of the map](limits.md#maps).' },
+    example: { params: { channel: 'orders:1001', key: '17', data: { status: 'shipped' } as never }, result: applied },
+  }),
+  'map.remove': method({
+    ...writing,
+    summary: 'Removes a key from a map.',
+    params: z.strictObject({ channel: channelName, key, idempotencyKey }),
+    example: { params: { channel: 'orders:1001', key: '17' }, result: applied },
+  }),
+  'map.clear': method({
+    ...writing,
+    summary: 'Removes all keys from a map.',
+    params: z.strictObject({ channel: channelName, idempotencyKey }),
+    example: { params: { channel: 'orders:1001' }, result: applied },
+  }),
+  'map.get': method({
+    summary: 'Reads a whole map, or one of its keys, at one position.',
+    roles: READERS,
+    channels,
+    kind: 'read',
+    params: z.strictObject({
+      channel: channelName,
+      key: key.optional().describe('Returns only this key. `entries` is empty if the map does not have it.'),
+      limit: integer(0, MAX_LIMIT)
+        .optional()
+        .describe('Returns only this many of the most recently written keys. The default is all.'),
+    }),
+    result: z.object({
+      position: text('The position of the map.'),
+      keys: count('Number of keys in the whole map.'),
+      bytes: count('Size of the whole map, as `map.maxBytes` counts it.'),
+      entries: z.array(entry).describe('The least recently written key is first.'),
+    }),
+    errors: { invalid_argument: NOT_A_MAP, not_ready: 'The map is temporarily unavailable.' },
+    example: {
+      params: { channel: 'orders:1001' },
+      result: {
+        position: EXAMPLE_POSITION,
+        keys: 1,
+        bytes: 54,
+        entries: [{ key: '17', data: '{"status":"shipped"}' }],
+      },
+    },
+  }),
+};

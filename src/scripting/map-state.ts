@@ -1,0 +1,30 @@
+/** The message that gives a script's client the whole map, before its changes. It passes through `on_publish` like them. */
+import type { MapEntry, MapState } from '../core/map.js';
+import type { Message } from '../core/message.js';
+
+/** Subscribers that share a read also share its message, so `on_publish` formats it once. */
+const messages = new WeakMap<MapState, Message>();
+const stateMessages = new WeakSet<Message>();
+
+/** Returns a message whose payload is the JSON list of the map's entries. */
+export function stateMessage(channel: string, state: MapState): Message {
+  let message = messages.get(state);
+  if (message === undefined) {
+    const data = Buffer.from(JSON.stringify(state.entries.map(entryOf)));
+    message = { channel, data, binary: false, position: state.position };
+    messages.set(state, message);
+    stateMessages.add(message);
+  }
+  return message;
+}
+
+function entryOf({ key, data, binary }: MapEntry): object {
+  const bytes = Buffer.from(data.buffer, data.byteOffset, data.length);
+  return binary ? { key, data: bytes.toString('base64'), type: 'binary' } : { key, data: bytes.toString() };
+}
+
+/** Returns the `map` field of the message that `on_publish` receives, or null for an ordinary message. */
+export function mapEventOf(message: Message): 'state' | 'set' | 'remove' | null {
+  if (message.change !== undefined) return message.change.isRemoval ? 'remove' : 'set';
+  return stateMessages.has(message) ? 'state' : null;
+}
