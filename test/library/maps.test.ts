@@ -37,7 +37,7 @@ t.test('Library: a subscription to a map gets a new state after a clear', async 
   });
   await node.map.set('board', 'b', 'two');
   await node.map.remove('board', 'a');
-  t.strictSame(events.rest(), [{ a: 'one' }, ['b', 'two'], ['a', undefined]]);
+  for (const event of [{ a: 'one' }, ['b', 'two'], ['a', undefined]]) t.strictSame(await events.next(), event);
   await node.map.clear('board');
   t.strictSame(await events.next(), {});
   await node.map.set('board', 'c', 'three');

@@ -9,6 +9,7 @@ import { lumeshClient, subscribe } from '../api/grpc/lumesh-client.js';
 import type { Addresses } from '../processes/process.js';
 import fc from '../property.js';
 import { until } from '../until.js';
+import { MAP_LOADS } from './map-loads.js';
 
 const ignore = (): void => {};
 const times = <T>(count: number, make: (i: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
@@ -169,6 +170,7 @@ async function stalledBackend(target: Target): Promise<string> {
 const EMPTY_OBJECTS = times(21_000, () => ({}));
 
 export const LOADS: Readonly<Record<string, (target: Target) => Promise<unknown>>> = {
+  ...MAP_LOADS,
   'long channel names on every listener': (target) =>
     fillSubscriptions(target, () =>
       Promise.all(Object.values(SUBSCRIBERS).map((subscribeTo) => subscribeTo(target, target.names(1000, 1000)))),

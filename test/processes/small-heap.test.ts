@@ -3,6 +3,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import t from 'tap';
 import { LOADS, Target } from '../limits/loads.js';
+import { MAP_RULES } from '../limits/map-loads.js';
 import { MAIN, NODE } from '../program.js';
 import fc from '../property.js';
 import { until } from '../until.js';
@@ -25,7 +26,7 @@ const servers = [
   { ...listener, protocol: 'centrifuge', entry: `${folder}/stalled.lua` },
   { ...listener, protocol: 'durable-streams', anonymous: true, read: ['*'], write: ['*'] },
 ];
-const history = [{ channels: ['history.*'] }, { channels: ['presence.*'], presence: true }];
+const history = [{ channels: ['history.*'] }, { channels: ['presence.*'], presence: true }, ...MAP_RULES];
 const settings = [
   ...['cluster.port', 'api.port', 'api.grpcPort', 'api.redisPort'].map((name) => `${name}=0`),
   `servers=${JSON.stringify(servers)}`,

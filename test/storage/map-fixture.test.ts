@@ -1,0 +1,26 @@
+/** The stored form of durable maps. If this test fails, fix the code and not the fixture. */
+import { cpSync } from 'node:fs';
+import t from 'tap';
+import { embeddedNode } from '../library/embedded.js';
+import { until } from '../until.js';
+import { temporaryDirectory } from './stores.js';
+
+t.test('Stored maps: a node reads the snapshots, changes and clear of the fixture', async (t) => {
+  const directory = temporaryDirectory(t);
+  cpSync(new URL('../fixtures/maps/data', import.meta.url), directory, { recursive: true });
+  const node = await embeddedNode(t, {
+    node: { id: 'node-1' },
+    storage: { directory },
+    history: [{ channels: ['board', 'cleared'], durable: true, map: {} }],
+  });
+  const read = async (channel: string) => {
+    await until(() => node.map.get(channel).then(Boolean, () => false), `${channel} is readable`);
+    const { entries } = await node.map.get(channel);
+    return Object.fromEntries([...entries].map(([key, value]) => [key, value.binary ? [...value.data] : value.text()]));
+  };
+  t.strictSame(await read('board'), { clé: 'in the snapshot', bytes: [0, 255], later: 'after the snapshot' });
+  t.strictSame(await read('cleared'), { after: 'the clear' });
+  for (const key of ['clé', 'later'])
+    t.match(await node.map.set('board', key, 'old', { version: 7, versionEpoch: 'e' }), { reason: 'version' }, key);
+  await node.close();
+});
