@@ -23,7 +23,7 @@ t.test('Console: shows the rule and the keys of a map', { skip: browserPath === 
   const [keys, values] = [await column('Key'), await column('Value')];
   t.strictSame([keys.length, keys[0], values[0].length], [100, '<b>key</b>', 2000]);
   t.match(values[0], /^<img src=x>/);
-  t.strictSame(await column('Kept for reconnects'), ['500 changes']);
+  t.match(await column('Limits'), [/^10,000 keys, .* 500 changes for reconnects; keys expire after 1 h$/]);
   t.strictSame(await column('Clients'), ['Can set and remove the key of their user ID']);
 
   const lines: string[] = [];

@@ -172,8 +172,7 @@ function mapSettings({ rule: { channels, size, map }, durable }) {
     map.clientKey
   ];
   const texts = [
-    `${plural(map.maxKeys, 'key')} and ${plural(map.maxBytes, 'byte')}${expiry}`,
-    plural(size, 'change'),
+    `${plural(map.maxKeys, 'key')}, ${plural(map.maxBytes, 'byte')} and ${plural(size, 'change')} for reconnects${expiry}`,
     storageOf(durable),
     map.clients.length === 0 ? 'Can only read' : `Can ${map.clients.join(' and ')} ${keys}`,
   ];
@@ -181,7 +180,7 @@ function mapSettings({ rule: { channels, size, map }, durable }) {
     element('span', { class: 'mono wrap' }, channels.join(' ')),
     ...texts.map((text) => element('span', { class: 'wrap' }, text)),
   ];
-  const columns = ['Channels', 'Limits', 'Kept for reconnects', 'Storage', 'Clients'];
+  const columns = ['Channels', 'Limits', 'Storage', 'Clients'];
   return card('Map rule', 'From the history setting', table(columns, [row]));
 }
 
@@ -198,7 +197,10 @@ function mapKeys({ position, keys, bytes, entries }, { replicas }) {
   );
 }
 
-const payload = ({ data, base64 }) => element('pre', {}, (data ?? `base64: ${base64}`).slice(0, 2000));
+function payload({ data, base64 }) {
+  const text = data ?? `base64: ${base64}`;
+  return element('pre', {}, text.length > 2000 ? `${text.slice(0, 1999)}…` : text);
+}
 
 function presence({ clients, users, members, complete }) {
   const rows = members.map(({ client, user, info }) => [

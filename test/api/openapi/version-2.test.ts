@@ -6,7 +6,10 @@ import { startStreamNodes } from '../../adapters/durable-streams/nodes.js';
 import { Client } from '../../node/cluster.js';
 import fc from '../../property.js';
 
-const history = [{ channels: ['jobs*', 'room.*', 'user:*'], durable: true, presence: true }];
+const history = [
+  { channels: ['jobs*', 'room.*', 'user:*'], durable: true, presence: true },
+  { channels: ['orders:*'], map: {} },
+];
 const settings = { access: { users: [] }, history, servers: [{ port: 0, bind: '127.0.0.1' }] };
 const [{ addresses }] = await startStreamNodes(t, { storing: 1, settings });
 const url = `http://${addresses.api}`;
@@ -130,7 +133,9 @@ t.test('OpenAPI: every response to a generated request matches the description',
           {
             ...example,
             ...Object.fromEntries(
-              Object.keys(example).flatMap((name) => (known[name] ? [[name, known[name][0]]] : [])),
+              Object.keys(example).flatMap((name) =>
+                known[name] && !path.includes('/map.') ? [[name, known[name][0]]] : [],
+              ),
             ),
           },
           null,
