@@ -22,6 +22,7 @@ const SIM_RUN_OPTIONS = [
   'durable',
   'consumers',
   'streams',
+  'maps',
   'seeds',
   'from',
   'seed',
@@ -108,6 +109,7 @@ function program(): Command {
     .option('--no-history', 'disable channel history in every run')
     .option('--presence', 'enable presence in every run')
     .option('--no-presence', 'disable presence in every run')
+    .option('--maps', 'add maps to every run, in memory or with --durable')
     .option('--zones', 'assign random zones, and mix in nodes that do not support them')
     .addOption(new Option('--consumers', 'add named consumers to every run of --durable').implies({ durable: true }))
     .addOption(new Option('--streams', 'add Durable Streams to every run of --durable').implies({ durable: true }))

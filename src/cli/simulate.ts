@@ -2,7 +2,7 @@
 import { runDurableSim } from '../sim/durable/run-seeds.js';
 import { runRules } from '../sim/rule-necessity.js';
 import { runSim, type SimOptions } from '../sim/run-seeds.js';
-import { isDurableRule } from '../sim/safety-rules.js';
+import { isDurableRule, isMapRule } from '../sim/safety-rules.js';
 import { CommandError, EXIT } from './exit.js';
 
 interface SimulateOptions extends SimOptions {
@@ -17,6 +17,8 @@ const RULE_TRIES = 500;
 export function simulate(options: SimulateOptions, print: (text: string) => void): void {
   if (isDurableRule(options.without) && !options.durable)
     throw new CommandError(EXIT.usage, `the rule "${options.without}" applies only to durable history; add --durable`);
+  if (isMapRule(options.without) && !options.maps)
+    throw new CommandError(EXIT.usage, `the rule "${options.without}" applies only to maps; add --maps`);
   const runSeeds = options.durable ? runDurableSim : runSim;
   const outcome = options.rules ? runRules(RULE_TRIES, print) : runSeeds(options, print);
   if (outcome === 'unknown-rule')

@@ -7,7 +7,7 @@ import { runDurableSeed } from './durable/run-seeds.js';
 import type { DurableChoice } from './durable/scenario.js';
 import type { Violation } from './oracle/delivery-model.js';
 import { flagsOf, type Print, runSeed, type SimOptions } from './run-seeds.js';
-import { type DurableRule, isDurableRule, RULE_NAMES, RULES, type SafetyRule } from './safety-rules.js';
+import { type DurableRule, isDurableRule, isMapRule, RULE_NAMES, RULES, type SafetyRule } from './safety-rules.js';
 import type { Profile } from './scenario/fault-plan.js';
 
 /**
@@ -79,6 +79,12 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'presence-before-confirmation': 4,
   'presence-corrections': 80,
   'presence-view-repair': 4,
+  'map-purge-committed': 19583,
+  'map-answer-committed': 2005,
+  'map-snapshot-in-time': 66683,
+  'map-clear-incomplete': 4745,
+  'map-judge-retry': 1329288,
+  'map-expire-after-takeover': 288354,
   'sync-after-registers': 6,
   settled: 110,
   'versioned-register-ack': 2,
@@ -149,6 +155,12 @@ export const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
   'presence-corrections': 'presence hooks converge',
   'presence-view-repair': 'convergence',
   'hold-while-reading': 'replay precedes live messages',
+  'map-purge-committed': 'maps are not lost',
+  'map-answer-committed': 'visible changes are final',
+  'map-snapshot-in-time': 'maps are not lost',
+  'map-clear-incomplete': 'reads return the whole map',
+  'map-judge-retry': 'a retry gets a result',
+  'map-expire-after-takeover': 'keys expire',
   'durable-sync-first': 'visible messages are replicated',
   'durable-majority': 'a minority acknowledges nothing',
   'durable-witness': 'only forget resets a channel',
@@ -198,6 +210,8 @@ function scenariosFor(rule: SafetyRule): RuleScenarios {
       run: (seed, without) => runDurableSeed(seed, choice, without).violations,
     };
   }
+  if (isMapRule(rule))
+    return { choice: { maps: true }, run: (seed, without) => runSeed(seed, { maps: true }, without).violations };
   const profile = PROFILE_OF[rule] ?? 'races';
   // The starting seeds were found without patterns. test/sim/patterns.test.ts covers the rules that patterns need.
   const choice = { profile, patterns: false, ...(rule === 'history-barrier' ? { history: true } : {}) };

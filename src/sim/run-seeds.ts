@@ -24,6 +24,7 @@ export interface SimOptions {
   readonly durable?: boolean;
   readonly consumers?: boolean;
   readonly streams?: boolean;
+  readonly maps?: boolean;
   readonly without?: string;
 }
 
@@ -33,15 +34,24 @@ export type SimEnd = 'passed' | 'failed' | 'unknown-rule' | 'unknown-profile';
 
 /** Runs the seeds and prints progress. If the rule or profile is unknown, prints the valid names. */
 export function runSim(options: SimOptions, print: Print): SimEnd {
-  const { without, profile, nodes, patterns, history, presence, zones, from = 1 } = options;
+  const { without, profile, nodes, patterns, history, presence, zones, maps, from = 1 } = options;
   if (without !== undefined && !isRule(without)) return printRules(print);
-  const choice: SwarmChoice = { nodes, profile: profile as Profile | undefined, patterns, history, presence, zones };
+  const choice: SwarmChoice = {
+    nodes,
+    profile: profile as Profile | undefined,
+    patterns,
+    history,
+    presence,
+    zones,
+    maps,
+  };
   if (profile !== undefined && !PROFILES.includes(profile as Profile)) {
     print(`Available profiles: ${PROFILES.join(', ')}`);
     return 'unknown-profile';
   }
   if (options.seed !== undefined) return replay(options.seed, choice, without, print);
   const totals = { publishes: 0, pairs: 0, reported: 0, ms: 0, steps: 0, recovered: 0, notRecovered: 0 };
+  const coverage = new Map<string, number>();
   for (let done = 0; done < options.seeds; ) {
     const seed = from + done;
     const outcome = runSeed(seed, choice, without);
@@ -53,10 +63,20 @@ export function runSim(options: SimOptions, print: Print): SimEnd {
     totals.steps += outcome.steps;
     totals.recovered += outcome.recovered;
     totals.notRecovered += outcome.notRecovered;
+    addCoverage(coverage, outcome.coverage);
     if (++done % 1000 === 0) print(`${done} seeds, ${totals.pairs} expected deliveries …`);
   }
   print(summary(options.seeds, totals));
+  printCoverage(coverage, print);
   return 'passed';
+}
+
+export function addCoverage(total: Map<string, number>, run: ReadonlyMap<string, number>): void {
+  for (const [name, count] of run) total.set(name, (total.get(name) ?? 0) + count);
+}
+
+export function printCoverage(coverage: ReadonlyMap<string, number>, print: Print): void {
+  for (const name of [...coverage.keys()].sort()) print(`${String(coverage.get(name)).padStart(9)} ${name}`);
 }
 
 /** Lists the valid names after an unknown rule. */
@@ -93,6 +113,7 @@ export function flagsOf(options: Omit<SimOptions, 'seeds'>): string {
     durable ? ' --durable' : '',
     options.consumers ? ' --consumers' : '',
     options.streams ? ' --streams' : '',
+    options.maps ? ' --maps' : '',
     nodes === undefined ? '' : ` --nodes ${nodes}`,
     profile === undefined ? '' : ` --profile ${profile}`,
     patterns === undefined ? '' : patterns ? ' --patterns' : ' --no-patterns',
@@ -138,7 +159,7 @@ export function printTrace(
   for (const { invariant, text, at } of violations) print(`VIOLATION at ${at.toFixed(1)} ms: ${invariant}: ${text}`);
 }
 
-function describeSwarm({ profile, nodes, spare, together, latency, faults, load, tuning }: Swarm): string[] {
+function describeSwarm({ profile, nodes, spare, together, latency, faults, load, tuning, maps }: Swarm): string[] {
   const named = (values: object): string =>
     Object.entries(values)
       .filter(([, value]) => value !== 0)
@@ -150,5 +171,6 @@ function describeSwarm({ profile, nodes, spare, together, latency, faults, load,
     `faults (mean interval in ms): ${named(faults) || 'none'}`,
     `  load: ${named(load)}`,
     `  settings: ${named(tuning)}`,
+    ...(maps ? [`  maps: ${JSON.stringify(maps)}`] : []),
   ];
 }

@@ -1,6 +1,6 @@
 /**
  * The safety rules that the simulator can disable one at a time to show that each is necessary (`lumesh sim
- * --without`). world/sim-mesh.ts and durable/overrides.ts implement the disabled variants.
+ * --without`). world/sim-mesh.ts, durable/overrides.ts and maps/overrides.ts implement the disabled variants.
  */
 
 /** For each rule, its number in the design documents and the node's behavior without it. */
@@ -95,6 +95,15 @@ export const RULES = {
   'durable-dead-letter-epoch': { rule: 'consumers 5', without: 'the idempotency key of a dead letter has no epoch' },
   'durable-request-once': { rule: 'consumers 6', without: 'a release takes effect again when its node repeats it' },
   'durable-when-full': { rule: 'whenFull', without: 'a full channel admits publishes despite `whenFull: refuse`' },
+  'map-purge-committed': { rule: 'M1', without: 'a map is purged up to a snapshot that is not committed' },
+  'map-answer-committed': { rule: 'M2', without: 'reads and suppressions show uncommitted changes' },
+  'map-snapshot-in-time': {
+    rule: 'M3',
+    without: "a map's last snapshot can be older than the epochs that its log keeps",
+  },
+  'map-clear-incomplete': { rule: 'M4', without: 'a map continues although its log has lost its snapshot' },
+  'map-judge-retry': { rule: 'M5', without: 'the retry of a suppressed write fails once the map has been purged' },
+  'map-expire-after-takeover': { rule: 'M6', without: 'a new leader expires keys only after a request' },
 } as const;
 
 export type SafetyRule = keyof typeof RULES;
@@ -106,6 +115,13 @@ export function isRule(name: string): name is SafetyRule {
 
 /** The rules of durable history, which only `lumesh sim --durable` exercises. */
 export type DurableRule = Extract<SafetyRule, `durable-${string}`>;
+
+/** The rules of maps, which only `lumesh sim --maps` exercises. */
+export type MapSafetyRule = Extract<SafetyRule, `map-${string}`>;
+
+export function isMapRule(name: string | undefined): name is MapSafetyRule {
+  return name !== undefined && isRule(name) && name.startsWith('map-');
+}
 
 export function isDurableRule(name: string | undefined): name is DurableRule {
   return name !== undefined && isRule(name) && name.startsWith('durable-');

@@ -7,6 +7,8 @@ import { PROFILES } from '../core/membership/timing-profiles.js';
 import { DEFAULTS, type HistoryRule } from '../core/mesh-options.js';
 import { presenceStreamOf } from '../core/presence-stream-name.js';
 import { InvariantError } from '../errors.js';
+import { mapRulesOf } from './maps/shape.js';
+import { MemoryMaps } from './memory-maps.js';
 import { convergenceBlocker } from './oracle/convergence.js';
 import { DeliveryChecker } from './oracle/delivery-checker.js';
 import { DeliveryModel, type Violation } from './oracle/delivery-model.js';
@@ -52,6 +54,8 @@ export interface SimResult {
   /** The number of successful history recoveries. `notRecovered` counts those that were reported as failed. */
   readonly recovered: number;
   readonly notRecovered: number;
+  /** The counts of the operations on maps. */
+  readonly coverage: ReadonlyMap<string, number>;
 }
 
 export class Simulation {
@@ -75,6 +79,9 @@ export class Simulation {
   /** Null if the scenario has no presence workload. */
   readonly presence: PresenceLoad | null = null;
   readonly presenceChecker: PresenceChecker | null = null;
+  /** Null if the scenario has no maps. */
+  readonly maps: MemoryMaps | null = null;
+  readonly coverage = new Map<string, number>();
   private readonly byEndpoint = new Map<unknown, SimNode>();
 
   constructor(
@@ -124,12 +131,16 @@ export class Simulation {
       views.splits.streams.push(...this.history.channels);
       this.workload.others.push(this.history);
     }
+    if (swarm.maps !== undefined) {
+      this.maps = new MemoryMaps(swarm.maps, this);
+      this.workload.others.push(this.maps);
+    }
     this.connect();
   }
 
   private world(without: SafetyRule | undefined): World {
     const { seed, tuning, turns, history, presence, uptimeMs, aliases, olderNodes } = this.swarm;
-    const rules: HistoryRule[] = [];
+    const rules: HistoryRule[] = mapRulesOf(this.swarm.maps);
     if (history !== null) rules.push({ channels: ['h*'], size: history.size, ttlMs: history.ttlMs });
     if (presence !== null) rules.push({ channels: ['p*'], size: 0, ttlMs: 0, presence: true });
     return {
@@ -176,6 +187,7 @@ export class Simulation {
       this.byEndpoint.set(node.endpoint, node);
       node.mesh.onEviction((stream) => this.losses.record('evicted', stream));
       this.limitChecker.begin(node);
+      this.maps?.started(node);
       this.workload.begin(node);
     };
     this.cluster.onEnd = (node) => {
@@ -212,6 +224,7 @@ export class Simulation {
       this.begin();
       this.history?.begin();
       this.presence?.begin();
+      this.maps?.begin();
       this.nemesis.begin();
       this.runUntil(this.time.now + this.swarm.activeMs);
       this.finish();
@@ -259,6 +272,7 @@ export class Simulation {
 
   /** Stops the faults and the workload, waits for convergence, and runs the final checks. */
   finish(): void {
+    this.maps?.stop();
     this.nemesis.stop();
     this.workload.stopped = true;
     if (this.history !== null) this.history.stopped = true;
@@ -270,6 +284,7 @@ export class Simulation {
         (this.nemesis.pendingStarts > 0 ? 'a node has yet to restart' : null) ??
         convergenceBlocker(this.cluster, this.oracle, this.workload) ??
         this.historyChecker?.convergenceBlocker() ??
+        this.maps?.convergenceBlocker() ??
         this.presenceChecker?.convergenceBlocker() ??
         null,
     );
@@ -279,10 +294,11 @@ export class Simulation {
     this.deliveryChecker.checkFinal();
     this.checkHistories();
     this.checkPresence();
+    this.maps?.finish();
   }
 
   /** Runs until `findBlocker` returns null. Reports a violation and returns false if that takes too long. */
-  private awaitConvergence(findBlocker: () => string | null): boolean {
+  awaitConvergence(findBlocker: () => string | null): boolean {
     const deadline = this.time.now + (this.swarm.tuning.profile === 'wan' ? WAN_CONVERGENCE_MS : CONVERGENCE_MS);
     let reason: string | null = 'convergence was not checked';
     while (reason !== null && this.time.now < deadline) {
@@ -377,6 +393,7 @@ export class Simulation {
       ms: time.now,
       recovered: this.history?.model.recovered ?? 0,
       notRecovered: this.history?.model.notRecovered ?? 0,
+      coverage: this.coverage,
     };
   }
 }

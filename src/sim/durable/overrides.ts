@@ -14,7 +14,7 @@ import type { DurableRule } from '../safety-rules.js';
 import { override } from '../world/override.js';
 
 /** Applies `change` to each term before it is activated. */
-function inEachTerm(storage: StorageNode, change: (term: Term) => void): void {
+export function inEachTerm(storage: StorageNode, change: (term: Term) => void): void {
   override(storage, 'createTerm', (createTerm) => (definition) => {
     const term = createTerm(definition);
     change(term);

@@ -1,6 +1,15 @@
 /** Implements `lumesh sim --durable`: runs seeds and prints a report for the first one that violates an invariant. */
 
-import { flagsOf, type Print, printRules, printTrace, type SimEnd, type SimOptions } from '../run-seeds.js';
+import {
+  addCoverage,
+  flagsOf,
+  type Print,
+  printCoverage,
+  printRules,
+  printTrace,
+  type SimEnd,
+  type SimOptions,
+} from '../run-seeds.js';
 import { isRule, type SafetyRule } from '../safety-rules.js';
 import {
   DURABLE_PROFILES,
@@ -17,14 +26,14 @@ export function runDurableSeed(seed: number, choice: DurableChoice = {}, without
 
 /** Runs the seeds and prints progress. If the rule or profile is unknown, prints the valid names. */
 export function runDurableSim(options: SimOptions, print: Print): SimEnd {
-  const { without, nodes, seeds, from = 1 } = options;
+  const { without, nodes, consumers, streams, maps, seeds, from = 1 } = options;
   if (without !== undefined && !isRule(without)) return printRules(print);
   const profile = DURABLE_PROFILES.find((name) => name === options.profile);
   if (profile !== options.profile) {
     print(`Available profiles with --durable: ${DURABLE_PROFILES.join(', ')}`);
     return 'unknown-profile';
   }
-  const choice: DurableChoice = { nodes, profile, consumers: options.consumers, streams: options.streams };
+  const choice: DurableChoice = { nodes, profile, consumers, streams, maps };
   if (options.seed !== undefined) return replay(options.seed, choice, without, print);
   const totals = { ms: 0, steps: 0, coverage: new Map<string, number>() };
   for (let done = 0; done < seeds; ) {
@@ -32,12 +41,11 @@ export function runDurableSim(options: SimOptions, print: Print): SimEnd {
     if (violations.length > 0) return replay(from + done, choice, without, print);
     totals.ms += ms;
     totals.steps += steps;
-    for (const [name, count] of coverage) totals.coverage.set(name, (totals.coverage.get(name) ?? 0) + count);
+    addCoverage(totals.coverage, coverage);
     if (++done % 1000 === 0) print(`${done} seeds …`);
   }
   print(`${seeds} seeds passed: ${(totals.ms / 3_600_000).toFixed(1)} hours of virtual time, ${totals.steps} events`);
-  for (const name of [...totals.coverage.keys()].sort())
-    print(`${String(totals.coverage.get(name)).padStart(9)} ${name}`);
+  printCoverage(totals.coverage, print);
   return 'passed';
 }
 
@@ -71,11 +79,13 @@ function describeScenario({
   channels,
   faults,
   tuning,
+  maps,
 }: DurableScenario): string[] {
   return [
     `profile ${profile}: ${nodes} nodes, up to ${spare} more, in the zones ${zones.slice(0, nodes + spare).join(' ')}`,
     `  channels: ${channels.map(describeChannel).join(', ')}`,
     `  faults: ${faults.map(({ kind, window }) => `${kind} (${window})`).join(', ')}`,
     `  settings: ${JSON.stringify({ coldStartMs: Math.round(coldStartMs), restartGraceMs, ...tuning })}`,
+    ...(maps ? [`  maps: ${JSON.stringify(maps)}`] : []),
   ];
 }

@@ -4,6 +4,7 @@
  */
 
 import type { Tuning } from '../../core/mesh-options.js';
+import { drawMaps, type MapShape } from '../maps/shape.js';
 import type { LatencyShape } from '../world/network.js';
 import { SeededRandom } from '../world/random.js';
 import type { TurnShape } from '../world/sim-node.js';
@@ -166,6 +167,7 @@ export interface DurableScenario {
   /** These add the workloads of named consumers and of streams. */
   readonly hasConsumers?: boolean;
   readonly hasStreams?: boolean;
+  readonly maps?: MapShape;
 }
 
 /** Narrows the scenario. A choice of one of the fault profiles also omits the workloads that it does not ask for. */
@@ -174,6 +176,7 @@ export interface DurableChoice {
   readonly profile?: DurableProfile;
   readonly consumers?: boolean;
   readonly streams?: boolean;
+  readonly maps?: boolean;
 }
 
 const MAX_SITES = 7;
@@ -210,8 +213,15 @@ export function drawDurableScenario(seed: number, choice: DurableChoice = {}): D
     ...drawn,
     hasConsumers: choice.consumers ?? drawn.hasConsumers,
     hasStreams: choice.streams ?? drawn.hasStreams,
+    ...(choice.maps && { maps: mapsFor(drawn) }),
   };
   return scenario.hasConsumers && !scenario.startsOlder ? withJobQueues(random, scenario) : scenario;
+}
+
+/** The profiles that upgrade nodes decide themselves which features each node lacks. */
+function mapsFor({ seed, profile }: DurableScenario): MapShape {
+  const maps = drawMaps(seed, true);
+  return profile === 'idle' || profile === 'upgrade' ? { ...maps, olderShare: 0 } : maps;
 }
 
 /** Gives some channels `whenFull: refuse`. */

@@ -7,6 +7,8 @@ import type { Frame } from '../../core/frames/index.js';
 import type { StoreBatch } from '../../core/history/durable/model/store.js';
 import type { HistoryRule } from '../../core/mesh-options.js';
 import { InvariantError } from '../../errors.js';
+import { mapRulesOf } from '../maps/shape.js';
+import type { MapWorkload } from '../maps/workload.js';
 import type { Violation } from '../oracle/delivery-model.js';
 import type { SafetyRule } from '../safety-rules.js';
 import { Trace } from '../trace.js';
@@ -21,6 +23,7 @@ import { ConsumerWorkload } from './consumer-workload.js';
 import { checkDisks, placementBlocker, rosterBlocker } from './convergence.js';
 import { DEAD_LETTER_RULE, DEAD_LETTERS } from './dead-letters.js';
 import { DurableCluster, type DurableSite } from './durable-cluster.js';
+import { durableMaps } from './durable-maps.js';
 import { LogModel, type Publication } from './log-model.js';
 import { DurableNemesis } from './nemesis.js';
 import { RevertedDisk } from './reverted-disk.js';
@@ -56,6 +59,7 @@ export class DurableSimulation {
   readonly models: readonly LogModel[];
   readonly workload: DurableWorkload;
   readonly streams: StreamWorkload;
+  readonly maps: MapWorkload | null;
   private readonly consumers: ConsumerWorkload;
   private readonly nemesis: DurableNemesis;
   private readonly random: SeededRandom;
@@ -86,8 +90,9 @@ export class DurableSimulation {
     this.workload = new DurableWorkload(scenario, cluster, this.models, this.report);
     this.consumers = new ConsumerWorkload(this);
     this.streams = new StreamWorkload(this);
+    this.maps = scenario.maps ? durableMaps(scenario.maps, this) : null;
     this.nemesis = new DurableNemesis(scenario, cluster, this.workload, this.report);
-    this.nemesis.backups.models.push(...this.models, this.consumers, this.streams);
+    this.nemesis.backups.models.push(...this.models, this.consumers, this.streams, ...(this.maps ? [this.maps] : []));
     this.connect();
   }
 
@@ -96,7 +101,7 @@ export class DurableSimulation {
   };
 
   private world(without: SafetyRule | undefined): World {
-    const { seed, channels, latency, tuning, turns, zones } = this.scenario;
+    const { seed, channels, latency, tuning, turns, zones, maps } = this.scenario;
     const { time, trace } = this;
     return {
       seed,
@@ -108,7 +113,7 @@ export class DurableSimulation {
       zones: { names: zones, olderShare: 0 },
       network: new Network(time, new SeededRandom(seed, 'network'), latency, LANE_BATCHES),
       names: new NameService(time, new SeededRandom(seed, 'names'), false),
-      history: [...rulesOf(channels), ...(this.scenario.hasConsumers ? [DEAD_LETTER_RULE] : [])],
+      history: [...rulesOf(channels), ...mapRulesOf(maps), ...(this.scenario.hasConsumers ? [DEAD_LETTER_RULE] : [])],
       hooks: false,
       events: {
         delivered: (_node, message, subscribers) => this.workload.deliver(message, subscribers),
@@ -130,11 +135,14 @@ export class DurableSimulation {
 
   private connect(): void {
     const { cluster, trace, time } = this;
+    cluster.onStart = (node) => this.maps?.started(node);
     cluster.onEnd = (node) => {
       this.checkResets(node);
       this.workload.end(node);
+      this.maps?.drain(node);
       if (node.site.disk === undefined) return;
       cluster.closeDisk(node.site as DurableSite);
+      this.maps?.ended(node);
       this.nemesis.onEnd(node.site as DurableSite);
     };
     time.afterTurn = (host) => trace.mix((Math.floor(time.now * 1000) | 0) + (host as SimNode).index);
@@ -144,7 +152,7 @@ export class DurableSimulation {
         if (trace.recording) cluster.note(site.nodeId, 'has synced');
         for (const { channel, data } of addedEntries(batch))
           if (channel === DEAD_LETTERS) this.consumers.deadLetters.onSynced(data);
-          else this.workload.onSynced(site.nodeId, data);
+          else if (!this.maps?.has(channel)) this.workload.onSynced(site.nodeId, data);
       };
     }
     if (!trace.recording) return;
@@ -190,6 +198,7 @@ export class DurableSimulation {
     this.workload.begin();
     if (this.scenario.hasConsumers) this.consumers.begin();
     if (this.scenario.hasStreams) this.streams.begin();
+    this.maps?.begin();
     this.nemesis.begin();
     while (!this.nemesis.isDone && this.runFor(POLL_MS)) this.closeFailedPurges();
     // After a disaster, the clients keep trying for longer than the cluster waits for the lost nodes.
@@ -234,6 +243,7 @@ export class DurableSimulation {
     cluster.note('world', 'faults stop');
     nemesis.stop();
     workload.isStopped = true;
+    this.maps?.stop();
     this.consumers.clients.isDraining = true;
     for (const { site } of cluster.nodes) if (site.lacks !== undefined) cluster.crash(site, false);
     for (const site of cluster.sites) if (site.node !== null && this.random.chance(0.5)) cluster.boot(site);
@@ -255,7 +265,7 @@ export class DurableSimulation {
     if (!this.waitFor(() => clusterBlocker() ?? workload.convergenceBlocker())) return;
     for (const model of models.slice(0, CHECKED_CHANNELS)) if (!this.checkChannel(model, clusterBlocker)) return;
     if (!this.waitFor(() => workload.convergenceBlocker() ?? this.consumers.convergenceBlocker())) return;
-    if (!this.streams.finish()) return;
+    if (!this.streams.finish() || this.maps?.finish() === false) return;
     for (const { node } of cluster.gateways) if (node !== null && !this.checkGateway(node)) return;
     for (const node of cluster.nodes) this.checkResets(node);
   }

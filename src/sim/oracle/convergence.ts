@@ -83,5 +83,6 @@ function directories(cluster: Cluster, oracle: DeliveryModel, workload: Workload
 
 /** Returns the channels and patterns that the node's clients are subscribed to. */
 function namesOf(workload: Workload, node: SimNode): string[] {
-  return workload.subscribersOf(node).flatMap((subscriber) => [...subscriber.subscriptions.keys()]);
+  const tracked = workload.subscribersOf(node).flatMap((subscriber) => [...subscriber.subscriptions.keys()]);
+  return [...tracked, ...workload.others.flatMap((other) => other.channelsOf?.(node) ?? [])];
 }

@@ -50,6 +50,8 @@ export interface Faults {
   readonly busy: number;
   /** A running node's address changes. */
   readonly move: number;
+  /** The leader of the first map is delayed or restarts. */
+  readonly leader?: number;
 }
 
 export const NO_FAULTS: Faults = {

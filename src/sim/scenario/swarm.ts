@@ -5,6 +5,7 @@
 
 import { type ProfileName, PROFILES as SWIM } from '../../core/membership/timing-profiles.js';
 import type { Tuning } from '../../core/mesh-options.js';
+import type { MapShape } from '../maps/shape.js';
 import type { LatencyShape } from '../world/network.js';
 import { SeededRandom } from '../world/random.js';
 import type { SimOccupancy, TurnShape } from '../world/sim-node.js';
@@ -19,6 +20,7 @@ import {
   type Profile,
   usesHistoryOrPresence,
 } from './fault-plan.js';
+import { drawMapProfile, withMaps } from './map-swarm.js';
 import type { HistoryShape, Load, Patterns, PresenceShape } from './workloads.js';
 import { backgroundLoad, drawHistory, drawHistoryTuning, drawPresence, drawPresenceTuning } from './workloads.js';
 import { drawZones, type ZoneShape } from './zones.js';
@@ -55,6 +57,7 @@ export interface Swarm {
   readonly history: HistoryShape | null;
   /** Null if no channel has presence. */
   readonly presence: PresenceShape | null;
+  readonly maps?: MapShape;
   /** True if the run has only graceful events, so no delivery may be missed and every result must be complete. */
   readonly lossless: boolean;
 }
@@ -70,9 +73,17 @@ export interface SwarmChoice {
   readonly presence?: boolean;
   /** Whether nodes share random zones. By default they do not, so that recorded seeds keep their placement. */
   readonly zones?: boolean;
+  /** Whether some channels are maps. By default they are not. */
+  readonly maps?: boolean;
 }
 
 export function drawSwarm(seed: number, choice: SwarmChoice = {}): Swarm {
+  if (choice.maps) {
+    const profile = choice.profile ?? drawMapProfile(seed);
+    // Other channels matter to maps only if they compete for memory.
+    const history = choice.history ?? profile === 'history-small';
+    return withMaps(drawSwarm(seed, { ...choice, profile, history, maps: false }));
+  }
   const random = new SeededRandom(seed, 'swarm');
   const drawn = drawProfile(random);
   const profile = choice.profile ?? drawn;

@@ -11,7 +11,7 @@ import type { VirtualTime } from '../world/time.js';
 /** The length of the payload prefix that holds the publication ID. */
 const ID_BYTES = 4;
 
-/** An additional workload (history-load.ts, presence-load.ts). */
+/** An additional workload (history-load.ts, presence-load.ts, memory-maps.ts). */
 export interface OtherLoad {
   /** Returns true if this workload handles deliveries on the channel. */
   has(channel: string): boolean;
@@ -19,6 +19,8 @@ export interface OtherLoad {
   drain(node: SimNode): void;
   end(node: SimNode): void;
   subscribersOf(node: SimNode): SimSubscriber[];
+  /** Returns the channels of the node's other clients, which the delivery oracle does not track. */
+  channelsOf?(node: SimNode): string[];
 }
 
 export class Workload {

@@ -5,7 +5,7 @@ import type { Swarm } from '../scenario/swarm.js';
 import type { Workload } from '../workloads/workload.js';
 import type { Cluster } from './cluster.js';
 import { SeededRandom } from './random.js';
-import type { Site } from './sim-node.js';
+import type { SimNode, Site } from './sim-node.js';
 import type { VirtualTime } from './time.js';
 
 const MAX_SEEDS = 5;
@@ -55,6 +55,7 @@ export class Nemesis {
       slow: () => this.pair((a, b) => this.slow(a, b)),
       busy: () => this.cluster.busy(this.site(), this.random.integer(1, this.random.integer(10, LONGEST_ROUND_MS))),
       move: () => this.cluster.move(this.site()),
+      leader: () => this.disturbLeader(),
     };
     for (const [kind, meanMs] of Object.entries(this.swarm.faults)) {
       if (meanMs > 0) this.repeat(meanMs, acts[kind as keyof Faults]);
@@ -68,6 +69,13 @@ export class Nemesis {
     this.cluster.world.network.releaseAll();
     for (const { site, roundMs } of this.cluster.nodes) if (roundMs > 0) this.cluster.busy(site, 0);
     this.cluster.world.names.stopFaults();
+    if (this.swarm.maps === undefined) return;
+    for (const { site } of this.cluster.nodes) if (site.lacks !== undefined) this.upgrade(site);
+  }
+
+  private upgrade(site: Site): void {
+    this.cluster.crash(site, false);
+    this.startLater(site, 1);
   }
 
   private repeat(meanMs: number, act: () => void): void {
@@ -166,6 +174,30 @@ export class Nemesis {
     if (!this.cluster.isUp(site) || this.cluster.nodes.length < 2) return;
     this.cluster.crash(site, silent);
     if (this.random.chance(0.8)) this.startLater(site, this.random.logUniform(20, 5000));
+  }
+
+  /** Restarts the first map's leader, often after holding its frames so that it has uncommitted entries. */
+  private disturbLeader(): void {
+    const { cluster, extraRandom } = this;
+    const ready = cluster.nodes.filter(({ mesh }) => mesh.phase === 'ready');
+    const [leaderId] = ready[0]?.mesh.replicasOf(this.swarm.maps!.maps[0].name) ?? [];
+    const leader = ready.find(({ nodeId }) => nodeId === leaderId);
+    if (leader === undefined) return;
+    if (extraRandom.chance(0.6)) return this.bounce(leader);
+    const ms = extraRandom.logUniform(50, 400);
+    const routes = ready.filter((node) => node !== leader).map(({ site }) => [leader.site, site] as const);
+    this.hold(routes, ms, ['data']);
+    if (extraRandom.chance(0.6)) this.time.at(this.time.now + 0.9 * ms, null, () => this.bounce(leader));
+  }
+
+  private bounce({ site, alive, mesh }: SimNode): void {
+    const { cluster, extraRandom } = this;
+    const ready = cluster.nodes.filter((node) => node.mesh.phase === 'ready');
+    if (this.stopped || !alive || mesh.phase !== 'ready' || ready.length < 2) return;
+    const start = (): void => this.startLater(site, extraRandom.logUniform(50, 500));
+    if (extraRandom.chance(0.6)) return cluster.leave(site, (node) => this.workload.drain(node), start);
+    cluster.crash(site, false);
+    start();
   }
 
   private startLater(site: Site, ms: number): void {

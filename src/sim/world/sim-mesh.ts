@@ -10,13 +10,15 @@ import { View } from '../../core/peers/view.js';
 import type { Ports } from '../../core/ports.js';
 import { planAsOwner, planFromLookup } from '../../core/routing/recipients.js';
 import { disableDurableRule } from '../durable/overrides.js';
-import { type DurableRule, isDurableRule, type SafetyRule } from '../safety-rules.js';
+import { MAP_OVERRIDES } from '../maps/overrides.js';
+import { type DurableRule, isDurableRule, isMapRule, type MapSafetyRule, type SafetyRule } from '../safety-rules.js';
 import { override } from './override.js';
 
 export class SimMesh extends Mesh {
   constructor(options: MeshOptions, ports: Ports, disabledRule?: SafetyRule) {
     super(options, ports);
     if (isDurableRule(disabledRule)) disableDurableRule(disabledRule, this.parts);
+    else if (isMapRule(disabledRule)) MAP_OVERRIDES[disabledRule](this.parts.needHistory());
     else if (disabledRule !== undefined) OVERRIDES[disabledRule](this.parts);
     // The simulator passes frames unencoded, so this override stands in for a decoder that does not know the field.
     if (this.self().zone === '')
@@ -92,7 +94,7 @@ function ignoreGenerations(view: View): View {
   return Object.assign(view, { digest: new View(members, view.shape).digest });
 }
 
-const OVERRIDES: Readonly<Record<Exclude<SafetyRule, DurableRule>, (node: MeshComponents) => void>> = {
+const OVERRIDES: Readonly<Record<Exclude<SafetyRule, DurableRule | MapSafetyRule>, (node: MeshComponents) => void>> = {
   'sync-after-registers': ({ interests }) =>
     override(interests, 'begin', (begin) => (walk) => {
       interests.sync(walk);

@@ -1,0 +1,154 @@
+/** Durable maps, in scripted scenarios. `lumesh sim --durable --maps` runs seeds. */
+
+import t from 'tap';
+import type { MapReadOutcome, MapWrite, MapWriteOutcome } from '../../src/core/map.js';
+import type { Tuning } from '../../src/core/mesh-options.js';
+import type { SubscribeOutcome } from '../../src/core/message.js';
+import { rosterBlocker } from '../../src/sim/durable/convergence.js';
+import type { DurableSite } from '../../src/sim/durable/durable-cluster.js';
+import { quietScenario } from '../../src/sim/durable/scenario.js';
+import { addedEntries } from '../../src/sim/world/sim-log.js';
+import type { SimMesh } from '../../src/sim/world/sim-mesh.js';
+import { DurableStage } from './durable-stage.js';
+import { contentOf, Follower, mapRule, setOf } from './map-stage.js';
+
+/** The name of the stage's channel. */
+const MAP = 'orders';
+const LARGE = 'x'.repeat(100_000);
+
+/** A durable cluster whose only channel is a map. */
+class DurableMapStage extends DurableStage {
+  constructor(tuning: Partial<Tuning> = {}) {
+    super({ tuning: { ...quietScenario().tuning, ...tuning } });
+    const history = [{ ...mapRule({ changes: 1 }, true), channels: [MAP] }];
+    for (const site of this.cluster.sites) {
+      site.history = history;
+      // The oracle for ordinary channels must not see the map's entries.
+      Object.assign(site.disk, { onWrite: () => {}, onSynced: () => {} });
+      this.turn(site, () => site.node!.mesh.setHistoryRules({ history }));
+    }
+    this.run(1000).settle();
+  }
+
+  /** Starts a request, and returns an array that receives its result. */
+  start<Result>(site: DurableSite, act: (mesh: SimMesh, done: (result: Result) => void) => void): Result[] {
+    const results: Result[] = [];
+    this.turn(site, () => act(site.node!.mesh, (result) => results.push(result)));
+    return results;
+  }
+
+  resultOf<Result>(results: Result[]): Result {
+    this.sim.waitFor(() => (results.length > 0 ? null : 'the request has no result'));
+    return results[0];
+  }
+
+  write(site: DurableSite, write: MapWrite): MapWriteOutcome {
+    return this.resultOf(this.start<MapWriteOutcome>(site, ({ maps }, done) => maps.write(MAP, write, done)));
+  }
+
+  content(site: DurableSite): ReturnType<typeof contentOf> {
+    return contentOf(this.resultOf(this.start<MapReadOutcome>(site, ({ maps }, done) => maps.read(MAP, {}, done))));
+  }
+
+  restartAll(): this {
+    const { sites } = this.cluster;
+    return this.crash(...sites)
+      .boot(...sites)
+      .settle();
+  }
+
+  /** Returns the number of the map's entries on each disk, or null if a disk has no record of it. */
+  storedEntries(): (number | null)[] {
+    return this.cluster.sites.map(({ disk }) => disk.logs.get(MAP)?.entries.size ?? null);
+  }
+}
+
+t.test('Durable maps: values, versions, idempotency keys and positions survive a power loss', async (t) => {
+  const stage = new DurableMapStage();
+  const [leader, other] = stage.replicas;
+  for (let i = 0; i < 6; i++) stage.write(other, setOf('large', LARGE + i));
+  stage.write(other, setOf('a', '1', { version: 5n }));
+  const { position: since } = stage.write(other, setOf('b', '2', { idempotencyKey: 'once' })) as MapWriteOutcome & {
+    ok: true;
+  };
+  stage.write(other, { op: 'remove', key: 'large' });
+  t.ok(stage.storedEntries()[0]! < 8, 'the log was purged');
+  stage.restartAll();
+  t.strictSame(stage.content(leader), { a: '1', b: '2' });
+  t.match(stage.write(other, setOf('a', '3', { version: 5n })), { suppressed: 'version' });
+  t.match(stage.write(other, setOf('b', '2', { idempotencyKey: 'once' })), {
+    suppressed: 'duplicate',
+    position: since,
+  });
+  const subscribe = stage.start<SubscribeOutcome>(other, (mesh, done) =>
+    mesh.subscribe(new Follower(mesh.newClientId()), MAP, done, { since, map: {} }),
+  );
+  t.match(stage.resultOf(subscribe), {
+    history: { recovered: true, replay: [{ change: { key: 'large', isRemoval: true } }] },
+  });
+  t.strictSame(stage.sim.violations, []);
+});
+
+for (const holders of [1, 2, 3])
+  t.test(`Durable maps: the leader fails while ${holders} of 3 disks have its snapshot`, async (t) => {
+    const stage = new DurableMapStage();
+    const [leader, ...others] = stage.replicas;
+    const expected: Record<string, string> = {};
+    let hasFailed = false;
+    stage.cluster.keepsUnsynced = () => true;
+    leader.disk.onWrite = (batch) => {
+      if (hasFailed || !addedEntries(batch).some(({ headers }) => headers.startsWith('{"map":["snapshot",1,'))) return;
+      hasFailed = true;
+      for (const site of others.slice(holders - 1)) stage.cluster.hold(leader, site);
+      stage.sim.time.at(stage.sim.time.now + 2, null, () => stage.cluster.crash(leader, false));
+    };
+    for (let i = 0; i < 30 && !hasFailed; i++) {
+      t.match(stage.write(others[0], setOf(`k${i % 7}`, LARGE + i)), { ok: true, suppressed: null });
+      expected[`k${i % 7}`] = LARGE + i;
+    }
+    t.ok(hasFailed, 'the leader wrote a snapshot in several parts');
+    stage.cluster.heal();
+    t.strictSame(stage.content(others[1]), expected);
+    t.strictSame(stage.boot(leader).settle().content(leader), expected);
+    t.strictSame(stage.sim.violations, []);
+  });
+
+for (const restarts of [false, true])
+  t.test(`Durable maps: a map without keys leaves every disk${restarts ? ' after a restart' : ''}`, async (t) => {
+    const stage = new DurableMapStage({ historyMetaTtlMs: 5000 });
+    const [leader] = stage.replicas;
+    stage.write(leader, setOf('a', '1'));
+    t.strictSame(stage.restartAll().run(20_000).content(leader), { a: '1' }, 'a map with a key stays');
+    stage.write(leader, { op: 'remove', key: 'a' });
+    if (restarts) stage.restartAll();
+    t.strictSame(stage.run(3000).storedEntries(), [3, 3, 3]);
+    t.strictSame(stage.run(17_000).storedEntries(), [null, null, null]);
+    t.strictSame(stage.content(leader), {});
+    t.strictSame(stage.sim.violations, []);
+  });
+
+t.test('Durable maps: a replaced leader serves neither reads nor suppressions from its old state', async (t) => {
+  const stage = new DurableMapStage();
+  const { cluster, sim } = stage;
+  const [leader, other] = stage.replicas;
+  stage.write(leader, setOf('old', '1'));
+  cluster.split([leader]);
+  cluster.stall(leader, 10_000);
+  stage.run(8000);
+  t.match(stage.write(other, setOf('new', '2')), { ok: true });
+  t.match(stage.write(other, { op: 'remove', key: 'old' }), { ok: true });
+  const results: unknown[] = [];
+  // These requests run as soon as the pause ends, before the node can notice the partition.
+  sim.time.at(sim.time.now, leader.node!, () => {
+    const { maps } = leader.node!.mesh;
+    maps.read(MAP, {}, (outcome) => results.push(outcome));
+    for (const write of [setOf('old', '3', { only: 'new' }), { op: 'remove', key: 'new' } as const])
+      maps.write(MAP, write, (outcome) => results.push(outcome));
+  });
+  sim.waitFor(() => (results.length === 3 ? null : 'a request has no result'));
+  t.match(results, Array(3).fill({ ok: false, reason: 'unavailable' }));
+  cluster.heal();
+  sim.waitFor(() => rosterBlocker(cluster));
+  t.strictSame(stage.content(leader), { new: '2' });
+  t.strictSame(sim.violations, []);
+});
