@@ -136,7 +136,7 @@ export class Leader {
     // A publish without a key and with a new sequence number cannot be a duplicate, so skip the lookup.
     const offset = key === '' && !isSame ? undefined : stream.log.find(entry);
     if (offset === undefined) {
-      if (map !== null) return this.writeToMap(map, entry, isSame, respond);
+      if (map !== null) return this.writeToMap(map, entry, last - seq, respond);
       // This is a retry of a publish whose entry has already been trimmed from the log. A conditional publish can only have
       // been stored right after its position, so if that entry is retained, it was a conflict.
       if (isSame && stream.firstOffset > (condition?.position?.offset ?? -1) + 1)
@@ -164,11 +164,12 @@ export class Leader {
     );
   }
 
-  private writeToMap(map: LedLog, entry: StoredEntry, isRetry: boolean, respond: AppendCallback): void {
+  /** `age` is negative for a new write, 0 for a retry of the node's last write, and positive for that of an earlier one. */
+  private writeToMap(map: LedLog, entry: StoredEntry, age: number, respond: AppendCallback): void {
     const { mapWriter } = this.owner;
-    if (isRetry && mapWriter.mayHavePurgedRetry(map)) return respond({ ...APPEND_REFUSED, outcome: 'known' });
-    const outcome = mapWriter.write(map, entry, respond);
-    if (outcome === 'refused') respond(APPEND_REFUSED);
+    const outcome =
+      age >= 0 && mapWriter.mayHavePurgedRetry(map) ? 'known' : mapWriter.write(map, entry, age > 0, respond);
+    if (outcome === 'refused' || outcome === 'known') respond({ ...APPEND_REFUSED, outcome });
     else if (outcome !== null) this.reportUnstored(map.stream, map.state, outcome, respond);
   }
 

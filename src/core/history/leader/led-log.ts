@@ -23,6 +23,9 @@ export interface MapWriter {
   load(log: LedLog, retry: () => void, refuse: () => void): boolean;
   /** Returns true if a retry that is not in the log may have been stored and purged. Otherwise it is judged again. */
   mayHavePurgedRetry(log: LedLog): boolean;
-  /** Appends the change and returns null, or returns why it stores nothing and does not call `respond`. */
-  write(log: LedLog, entry: StoredEntry, respond: AppendCallback): Unstored | null;
+  /**
+   * Appends the change and returns null, or returns why it stores nothing and does not call `respond`. A retry is overtaken
+   * if a later write of its node has been judged. It returns `known` instead of changing the map out of order.
+   */
+  write(log: LedLog, entry: StoredEntry, isOvertaken: boolean, respond: AppendCallback): Unstored | 'known' | null;
 }

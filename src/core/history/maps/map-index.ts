@@ -42,7 +42,8 @@ export class MapIndex {
   /** The number of changes and the size of all entries that were applied. */
   changes = 0;
   logBytes = 0;
-  /** The time of the last entry. */
+  /** The offset and the time of the last entry. */
+  lastOffset = 0;
   writtenAt = Number.NEGATIVE_INFINITY;
   /** The offset of the last ordinary message, or 0. A channel has such messages if it was not always a map. */
   lastMessageOffset = 0;
@@ -97,7 +98,8 @@ export class MapIndex {
     this.addSnapshot(parts[0].offset, parts.at(-1)!.offset, parts[0].at, false);
   }
 
-  private count({ data, headers, at }: Applied): void {
+  private count({ offset, data, headers, at }: Applied): void {
+    this.lastOffset = offset;
     this.logBytes += ENTRY_BYTES + data.length + headers.length;
     this.writtenAt = at;
   }

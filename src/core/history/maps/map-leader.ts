@@ -91,7 +91,7 @@ export class MapLeader implements MapWriter {
   }
 
   /** Rule M2: the index includes the uncommitted entries, so a condition sees every earlier write. */
-  write(log: LedLog, entry: StoredEntry, respond: AppendCallback): Unstored | null {
+  write(log: LedLog, entry: StoredEntry, isOvertaken: boolean, respond: AppendCallback): Unstored | 'known' | null {
     const { stream, isDurable } = log;
     const index = this.indexes.find(stream);
     const rule = this.ruleOf(stream.name);
@@ -99,6 +99,7 @@ export class MapLeader implements MapWriter {
     if (index === undefined || rule === undefined || write === null) return 'refused';
     const change = judge(index, rule, write, entry, isDurable || this.history.mapMemoryShare < 1);
     if (typeof change === 'string') return change;
+    if (isOvertaken) return 'known';
     const map = { ...log, index, rule };
     this.log.append(map, change, entry, respond);
     this.upkeep.schedule(map);

@@ -17,6 +17,13 @@ export interface LedMap extends LedLog {
   readonly rule: MapRule;
 }
 
+/**
+ * Returns false if the log has entries that the index lacks. A subscriber's callback can cause that during an append, by
+ * writing to the map after its index has left the cache.
+ */
+export const isCurrent = ({ index, stream, state }: LedMap): boolean =>
+  stream.leaderState === state && index.lastOffset === stream.lastOffset;
+
 export interface MapLogDeps {
   /** Returns true if the maps in memory are close to their limit. */
   isMemoryLow(): boolean;
@@ -79,6 +86,8 @@ export class MapLog {
     const { index } = map;
     const last = index.snapshots.at(-1);
     if (last === undefined || this.isAboutToLoseEpoch(map, last)) return true;
+    // A former leader may have purged a snapshot that no change followed (`Upkeep.purgeIfUnused`).
+    if (!last.isClear && last.to === index.lastOffset) return true;
     return index.logBytes - last.logBytes > Math.max(MIN_CHANGE_BYTES, index.bytes);
   }
 

@@ -5,7 +5,7 @@
 import type { CoreContext } from '../../context.js';
 import type { Cancel } from '../../ports.js';
 import { removalOf } from './judge.js';
-import { type LedMap, type MapLog, OWN_ENTRY } from './map-log.js';
+import { isCurrent, type LedMap, type MapLog, OWN_ENTRY } from './map-log.js';
 
 export interface UpkeepDeps {
   isMemoryLow(): boolean;
@@ -25,6 +25,8 @@ export class Upkeep {
   /** The maps in memory that have no keys. */
   private readonly empty = new Set<string>();
   private cancelTimer: Cancel | null = null;
+  /** The number of visits that wait for an index. They are limited, so that they cannot fill the queue of the index cache. */
+  private opening = 0;
   private isStopped = false;
 
   constructor(
@@ -34,7 +36,9 @@ export class Upkeep {
   ) {}
 
   /** Plans the next visit of a map after it was loaded or changed. */
-  schedule({ index, rule, stream, isDurable }: LedMap): void {
+  schedule(map: LedMap): void {
+    if (!isCurrent(map)) return;
+    const { index, rule, stream, isDurable } = map;
     const { name } = stream;
     const isEmpty = index.size === 0 && stream.firstOffset <= stream.lastOffset;
     if (isEmpty && !isDurable) this.empty.add(name);
@@ -66,7 +70,8 @@ export class Upkeep {
   }
 
   private step(channels: string[]): void {
-    for (const channel of channels.splice(-VISITS_PER_STEP)) this.visit(channel);
+    const count = Math.min(channels.length, VISITS_PER_STEP - this.opening);
+    for (const channel of channels.splice(channels.length - count)) this.visit(channel);
     this.cancelTimer = null;
     if (channels.length > 0) this.stepAfter(PAUSE_MS, channels);
     else if (this.due.size > 0) this.stepAfter(TICK_MS);
@@ -75,7 +80,9 @@ export class Upkeep {
   /** If another node leads the map now, that node visits it after the takeover. */
   visit(channel: string): void {
     if (this.isStopped) return;
+    this.opening++;
     this.deps.open(channel, (map) => {
+      this.opening--;
       if (map === null) {
         this.due.delete(channel);
         this.empty.delete(channel);
@@ -89,9 +96,9 @@ export class Upkeep {
   }
 
   private expireKeys(map: LedMap): void {
-    const { index, rule, leader, state, stream } = map;
+    const { index, rule, leader, state } = map;
     const expiredUpTo = this.context.clock.now() - rule.keyTtlMs;
-    for (let left = REMOVALS_PER_VISIT; left > 0 && stream.leaderState === state && !leader.isFull(state); left--) {
+    for (let left = REMOVALS_PER_VISIT; left > 0 && isCurrent(map) && !leader.isFull(state); left--) {
       const { oldest } = index;
       if (oldest === undefined || oldest.at > expiredUpTo) return;
       this.log.append(map, removalOf(index, oldest), OWN_ENTRY);

@@ -1,0 +1,26 @@
+/** Runs a few seeds with maps. `lumesh sim --maps` and `lumesh sim --durable --maps` run more. */
+import t from 'tap';
+import { runDurableSeed } from '../../src/sim/durable/run-seeds.js';
+import { runSeed } from '../../src/sim/run-seeds.js';
+
+const REACHED = [
+  'map reads: ok',
+  'map subscribes: recovered',
+  'map subscribes: whole map',
+  'map writes: key_not_found',
+];
+
+// Seeds 26 in memory and 24 on disk retry a suppressed write after a later write of its node.
+for (const [kind, run, seeds] of [
+  ['in memory', runSeed, [26, 4745]],
+  ['on disk', runDurableSeed, [2, 24]],
+] as const)
+  t.test(`Maps ${kind}: keep their guarantees under faults`, async (t) => {
+    const reached = new Set<string>();
+    for (const seed of seeds) {
+      const { violations, coverage } = run(seed, { maps: true });
+      t.strictSame(violations, [], `seed ${seed}`);
+      for (const name of coverage.keys()) reached.add(name);
+    }
+    for (const name of REACHED) t.ok(reached.has(name), name);
+  });
