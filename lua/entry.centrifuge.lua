@@ -5,6 +5,7 @@
 --   news#42,43        only users 42 and 43 may subscribe
 --   $secrets          requires a subscription token
 --   Publishing        requires a publish rule, a publish proxy or the option client_publish
+--   Writing to a map  requires map.clients in the history rule
 --   connect_proxy, …  delegate the decision to your backend (see proxies.lua)
 --
 -- Each function may make asynchronous calls such as mix.http.request. To reject a command, use `return false, 103,
@@ -12,7 +13,7 @@
 --
 -- A running node reloads this file within two seconds of a change, without disconnecting clients.
 
-local client_publish = mix.server.option("client_publish") == true
+local client_publish = mix.server.option("client_publish")
 local proxies = require "proxies"
 
 -- Returns true if the user is in the list after the channel's last "#", and nil if the channel has no such list.
@@ -47,10 +48,12 @@ function on_subscribe(request)
 end
 
 -- Authorizes a publish. The request has the fields channel, user, data, subscribed and remote_addr. The result may set
--- data, tags, skip_history and idempotency_key.
+-- data, tags, skip_history and idempotency_key. A write to a map also has the fields key and removed.
 function on_publish(request)
+  -- As in Centrifugo, the publish proxy is not called for maps, because its requests have no key.
+  if request.key then return client_publish ~= false end
   local has_proxy = proxies.has("publish")
-  if not client_publish and not has_proxy then return false, 103, "permission denied" end
+  if client_publish ~= true and not has_proxy then return false, 103, "permission denied" end
   if has_proxy then
     return proxies.decide("publish", { user = request.user, channel = request.channel }, request.data)
   end

@@ -15,7 +15,7 @@ const SLOW = [
   // `npm test` keeps one test that kills a node of a real cluster.
   /^test\/processes\/(?!recovery\.)/,
   /^test\/cli\/(command-line|config-commands|demo|init|secrets|signals|storage-commands|workers)\./,
-  /^test\/adapters\/(centrifuge\/closing|durable-streams\/quotas|pusher\/(failover|sdks)|redis\/socketio)\./,
+  /^test\/adapters\/(centrifuge\/(closing|maps-failover)|durable-streams\/quotas|pusher\/(failover|sdks)|redis\/socketio)\./,
   /^test\/api\/(fuzz|grpc\/server|openapi\/(lint|openapi|version-2))\./,
   /^test\/(conformance\/adapters\/replay|gateway\/websocket\/listener|runtime\/file-descriptors|testing\/runner)\./,
   /^test\/storage\/(commands|conversion|damage)\./,

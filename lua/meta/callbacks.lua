@@ -36,6 +36,8 @@
 ---@field channels string[]
 ---@field method string
 ---@field data? string
+---@field key? string
+---@field removed? boolean
 ---@field token any
 ---@field claims? table
 ---@field meta any

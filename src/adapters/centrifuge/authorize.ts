@@ -52,9 +52,12 @@ export function authorizeChannels(
 }
 
 /** Returns the error for a publish that the listener's rules deny, or null if the script may decide. */
-export function publishError({ tokens }: AdapterContext, { user, socket }: Client, channel: string): ErrorCode | null {
-  if (tokens.allows('publish', channel, user) === false)
-    return refuse(socket, 'publish', channel, tokens.explainDenial('publish', user));
+export function publishError(context: AdapterContext, { user, socket }: Client, channel: string): ErrorCode | null {
+  const { tokens, mesh } = context;
+  // On a map, the rule's `map.clients` takes the place of `clients.publish`.
+  const allowed =
+    mesh.maps.ruleOf(channel) === null ? tokens.allows('publish', channel, user) : tokens.admits('publish', user);
+  if (allowed === false) return refuse(socket, 'publish', channel, tokens.explainDenial('publish', user));
   if (!tokens.access.exceedsRate(user, socket.id)) return null;
   socket.refused({ action: 'publish', reason: 'rate_limit', channel, text: 'clients.publishesPerSecond is exceeded' });
   return ERRORS.tooManyRequests;

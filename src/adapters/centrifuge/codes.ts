@@ -30,6 +30,7 @@ export const ERRORS = {
 const withDetail = (error: ErrorCode, text: string): ErrorCode => ({ ...error, message: `${error.message}: ${text}` });
 export const badRequest = (cause: string): ErrorCode => withDetail(ERRORS.badRequest, cause);
 export const limitExceeded = (cause: string): ErrorCode => withDetail(ERRORS.limitExceeded, cause);
+export const permissionDenied = (cause: string): ErrorCode => withDetail(ERRORS.permissionDenied, cause);
 export const notAvailable = (what: string): ErrorCode => withDetail(ERRORS.notAvailable, what);
 
 export interface DisconnectCode {

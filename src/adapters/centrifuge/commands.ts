@@ -1,5 +1,6 @@
 /** Handles the commands of a connected client. See connect.ts and refresh.ts for the others. */
 import { validateChannelName } from '../../core/channel-name.js';
+import { isAMap, notAMap } from '../../core/map.js';
 import type { PublishOptions, PublishResult } from '../../core/message.js';
 import { parseJsonObject } from '../../wire/json-input.js';
 import { authorizeSubscribe, publishError, refuse } from './authorize.js';
@@ -10,11 +11,20 @@ import type { AdapterContext } from './context.js';
 import type { Mesh } from './deps.js';
 import { type Grant, hasExpired } from './grant.js';
 import { readHistory } from './history.js';
-import type { Allow } from './hook-result.js';
+import { Allow } from './hook-result.js';
+import { keyOf, writeMap } from './maps.js';
 import { readPresence, readPresenceStats } from './presence.js';
 import { Subscription } from './subscription.js';
 import type { Subscriptions } from './subscriptions.js';
-import { type Fields, type Method, REJECT_UNRECOVERED, type Requests, type SubscribeRequest } from './wire/frames.js';
+import {
+  type Fields,
+  MAP_TYPE,
+  type Method,
+  type PublishRequest,
+  REJECT_UNRECOVERED,
+  type Requests,
+  type SubscribeRequest,
+} from './wire/frames.js';
 import type { Payload } from './wire/payload.js';
 import { infoOf, membersOf, sinceOf, tagsOf } from './wire/publication.js';
 
@@ -55,7 +65,7 @@ export class Commands {
         this.subscriptions.leave(client, channel);
         return client.fail(id, ERRORS.unrecoverablePosition);
       }
-      client.reply(id, 'subscribe', joined.result, joined.result.publications !== undefined);
+      client.reply(id, 'subscribe', joined.result, (joined.result.publications ?? joined.result.state) !== undefined);
       after();
     });
   }
@@ -66,33 +76,34 @@ export class Commands {
     client.reply(id, 'unsubscribe', {});
   }
 
-  publish(client: Client, id: number, { channel, data, type }: Requests['publish']): void {
+  /** Publishes a message or writes to a map. */
+  publish(client: Client, id: number, request: PublishRequest): void {
+    const { channel, data, removed } = request;
     if (channel === '') return client.refuse('the publish command has no "channel"');
-    const problem =
-      type !== 0 ? ERRORS.notAvailable : data === null ? badRequest('data is required') : channelError(channel);
-    if (problem !== null || data === null) return client.fail(id, problem ?? ERRORS.badRequest);
-    const denied = publishError(this.context, client, channel);
-    if (denied !== null) return client.fail(id, denied);
+    const { mesh, tokens } = this.context;
+    const problem = publishProblem(request) ?? publishError(this.context, client, channel);
+    if (problem !== null) return client.fail(id, problem);
+    const denied = (text: string): void => client.fail(id, refuse(client.socket, 'publish', channel, text));
+    const rule = mesh.maps.ruleOf(channel);
+    if (rule === null && request.type === MAP_TYPE) return denied(notAMap(channel).problem);
+    if (rule !== null && request.type !== MAP_TYPE) return denied(isAMap(channel, 'set a key instead of publishing'));
     const release = client.occupy(channel);
-    const event = { ...client.identity, channel, data: data.data, subscribed: client.subscriptions.has(channel) };
+    const change = rule && { key: keyOf(rule, client, request.key), removed };
+    const subscribed = client.subscriptions.has(channel);
+    const event = { ...client.identity, channel, data: data?.data, subscribed, ...change };
     // The bundled script denies every publish unless there is a rule or a proxy.
-    const hint = this.context.tokens.access.policy.publish === null ? 'clients.publish is not set' : undefined;
-    client.callHook('on_publish', { args: [event], decides: { action: 'publish', channel, hint } }, (decision) => {
-      if (decision === null)
-        client.fail(
-          id,
-          refuse(
-            client.socket,
-            'publish',
-            channel,
-            'clients cannot publish, because the script does not define on_publish',
-          ),
-        );
+    const hint = rule === null && tokens.access.policy.publish === null ? 'clients.publish is not set' : undefined;
+    client.callHook('on_publish', { args: [event], decides: { action: 'publish', channel, hint } }, (result) => {
+      // On a map, `map.clients` grants the permission, and the script can only restrict it.
+      const decision = result ?? (rule && new Allow());
+      if (decision === null) denied('clients cannot publish, because the script does not define on_publish');
       else if (!decision.yes) client.deny(id, decision);
       else {
         const options = publishOptions(client, channel, decision);
+        const payload = removed ? null : (decision.data('data') ?? data);
         if (options === null) client.fail(id, INVALID_TAGS);
-        else this.publishAs(client, id, channel, decision.data('data') ?? data, options);
+        else if (rule === null && payload !== null) this.publishAs(client, id, channel, payload, options);
+        else writeMap(mesh, client, id, request, payload, options);
       }
       release();
     });
@@ -212,7 +223,12 @@ function channelError(channel: string): ErrorCode | null {
   return problem === null ? null : badRequest(problem);
 }
 
+function publishProblem({ channel, data, type, removed }: PublishRequest): ErrorCode | null {
+  if (type !== 0 && type !== MAP_TYPE) return ERRORS.notAvailable;
+  return data === null && !removed ? badRequest('data is required') : channelError(channel);
+}
+
 function subscribeProblem(client: Client, { channel, type }: SubscribeRequest): ErrorCode | null {
-  if (type !== 0) return ERRORS.notAvailable;
+  if (type !== 0 && type !== MAP_TYPE) return ERRORS.notAvailable;
   return client.subscriptions.has(channel) ? ERRORS.alreadySubscribed : channelError(channel);
 }

@@ -1,17 +1,18 @@
 /** Decides what one subscription receives: its tags filter, delta encoding, recovery mode, and join and leave events. */
 
 import type { ChannelView } from '../../core/connection.js';
-import type { Message, RecoveryResult, Since } from '../../core/message.js';
+import type { Message, RecoveryResult, Since, SubscribeOutcome } from '../../core/message.js';
 import { heapBytesOf } from '../../flow-control/heap-budget.js';
 import type { ChannelOptions } from './channel-options.js';
-import { badRequest, ERRORS, type ErrorCode, notAvailable } from './codes.js';
+import { badRequest, type ErrorCode, notAvailable } from './codes.js';
 import type { Mesh } from './deps.js';
+import { mapRequestError, mapResult } from './maps.js';
 import { overrideProblem } from './override.js';
 import type { SubscribeParams } from './subscription.js';
 import { compileTagsFilter, type TagsFilter } from './tags-filter.js';
 import type { ProtocolCodec } from './wire/codec.js';
 import { DeltaEncoder } from './wire/delta.js';
-import type { Fields } from './wire/frames.js';
+import { type Fields, MAP_TYPE } from './wire/frames.js';
 import { recoveryFields } from './wire/publication.js';
 
 /** Cache recovery searches this many publications for the newest one that passes the tags filter, as Centrifugo does by default. */
@@ -22,6 +23,7 @@ const FILTER_OVERHEAD = 2;
 export interface Delivery {
   /** The position from which to replay history. */
   readonly since: Since | undefined;
+  readonly isMap: boolean;
   readonly joinLeave: boolean;
   /** The client receives its position and must resubscribe after an unrecoverable gap. */
   readonly isPositioned: boolean;
@@ -30,7 +32,7 @@ export interface Delivery {
   /** The approximate memory of the tags filter. */
   readonly filterBytes: number;
   /** Returns the fields of the subscribe result that describe the position and the recovered publications. */
-  result(history: RecoveryResult | undefined): Fields;
+  result(outcome: Extract<SubscribeOutcome, { ok: true }>): Fields;
 }
 
 /** Returns an error if the request or the grant asks for something that cannot be honored. */
@@ -42,11 +44,21 @@ export function planDelivery(
   { grant: { override }, since: requested, presence, request }: SubscribeParams,
   hasConsumer = false,
 ): Delivery | ErrorCode {
-  if (request !== undefined && request.type !== 0) return ERRORS.notAvailable;
   const problem = overrideProblem(mesh, channel, override);
   if (problem !== null) return notAvailable(problem);
   const filter = request?.tf ? compileTagsFilter(request.tf) : null;
   if (typeof filter === 'string') return badRequest(filter);
+  const filtered = {
+    joinLeave: presence === true || (override?.force_push_join_leave ?? options.force_push_join_leave(channel)),
+    filterBytes: filter === null ? 0 : FILTER_OVERHEAD * heapBytesOf(request?.tf),
+    view: filter === null ? null : filteredView(filter, format),
+  };
+  if (request?.type === MAP_TYPE) {
+    const result: Delivery['result'] = (outcome) => mapResult(request, filter, outcome);
+    return (
+      mapRequestError(request, override) ?? { ...filtered, since: requested, isMap: true, isPositioned: true, result }
+    );
+  }
   const wantsDelta = request?.delta === 'fossil';
   if (wantsDelta && filter !== null) return badRequest('delta cannot be combined with a tags filter');
   // Delta is negotiated: without `delta` in the result, the client expects full payloads.
@@ -62,12 +74,12 @@ export function planDelivery(
   const newest = { epoch: '', offset: filter === null ? -1 : -CACHE_SEARCH_LIMIT };
   const since = !recovers ? undefined : cacheMode ? newest : requested;
   return {
+    ...filtered,
     since,
+    isMap: false,
     isPositioned,
-    joinLeave: presence === true || (override?.force_push_join_leave ?? options.force_push_join_leave(channel)),
-    filterBytes: filter === null ? 0 : FILTER_OVERHEAD * heapBytesOf(request?.tf),
-    view: delta ?? (filter === null ? null : filteredView(filter, format)),
-    result(history) {
+    view: delta ?? filtered.view,
+    result({ history }) {
       let selected = history && filter !== null ? { ...history, replay: history.replay.filter(filter) } : history;
       if (selected && since === newest) selected = recoverFromCache(selected, requested);
       const fields = recoveryFields(

@@ -10,7 +10,7 @@ import { infoText, presenceError } from './presence.js';
 import { type Expirable, Subscription } from './subscription.js';
 import type { Subscriptions } from './subscriptions.js';
 import type { ConnectClaims } from './tokens.js';
-import type { Requests } from './wire/frames.js';
+import { MAP_TYPE, type Requests } from './wire/frames.js';
 import type { Payload } from './wire/payload.js';
 
 export class RefreshHandler {
@@ -28,7 +28,8 @@ export class RefreshHandler {
     });
   }
 
-  subscription(client: Client, id: number, { channel, token }: Requests['sub_refresh']): void {
+  subscription(client: Client, id: number, { channel, token, type }: Requests['sub_refresh']): void {
+    if (type !== 0 && type !== MAP_TYPE) return client.fail(id, ERRORS.notAvailable);
     if (channel === '' || token === '') return client.refuse('the sub_refresh command needs "channel" and "token"');
     if (!this.context.tokens.verifiesSubscriptions) return client.fail(id, ERRORS.notAvailable);
     const subscription = client.subscriptions.get(channel);

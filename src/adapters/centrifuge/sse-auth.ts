@@ -10,6 +10,7 @@ import type { AdapterContext } from './context.js';
 import type { Socket } from './deps.js';
 import { grantsOf, hasExpired, metaOf } from './grant.js';
 import { callHook, type Deny, deny, type HookCall, type HookResult } from './hook-result.js';
+import { SERVER_SIDE_MAP } from './maps.js';
 import { infoText, presenceError } from './presence.js';
 import { rejection } from './refresh.js';
 import type { TimerEntry } from './timer-wheel.js';
@@ -123,8 +124,9 @@ export class SseAuthorizer {
       authorizeChannels(this.context, client, requests, (grants, refused) => {
         if (refused !== null) return decide(refused);
         for (const channel of channels) {
-          const unlisted = presenceError(this.context, channel, socket, info, null);
-          if (unlisted !== null) return decide(deny(unlisted, unlisted.message));
+          const isMap = this.context.mesh.maps.ruleOf(channel) !== null;
+          const error = isMap ? SERVER_SIDE_MAP : presenceError(this.context, channel, socket, info, null);
+          if (error !== null) return decide(deny(error, error.message));
         }
         const ends = channels.map((channel) => (granted.get(channel) ?? grants.get(channel))?.expireAt ?? 0);
         ends.push(decision?.number('expire_at') ?? claims?.expireAt ?? 0);

@@ -12,11 +12,20 @@ import { FILTERS_FULL } from '../../flow-control/heap-budget.js';
 import { holdFor } from '../connection-hold.js';
 import type { ChannelOptions } from './channel-options.js';
 import type { Client } from './client.js';
-import { DISCONNECTS, type DisconnectCode, ERRORS, type ErrorCode, limitExceeded, UNSUBSCRIBES } from './codes.js';
+import {
+  DISCONNECTS,
+  type DisconnectCode,
+  ERRORS,
+  type ErrorCode,
+  limitExceeded,
+  permissionDenied,
+  UNSUBSCRIBES,
+} from './codes.js';
 import { consumerOf } from './consumers.js';
 import type { AdapterContext } from './context.js';
 import { type Delivery, planDelivery } from './delivery.js';
 import type { Grant } from './grant.js';
+import { SERVER_SIDE_MAP } from './maps.js';
 import { infoText, presenceError, presencePush } from './presence.js';
 import {
   type CommitSubscribe,
@@ -39,8 +48,8 @@ const SUBSCRIBE_ERRORS: Readonly<Record<Refused, ErrorCode>> = {
   presence_too_large: ERRORS.limitExceeded,
   consumer_refused: ERRORS.badRequest,
   consumer_limit: ERRORS.limitExceeded,
-  is_map: ERRORS.permissionDenied,
-  not_a_map: ERRORS.permissionDenied,
+  is_map: permissionDenied(REASONS.is_map),
+  not_a_map: permissionDenied(REASONS.not_a_map),
   unrecoverable: ERRORS.unrecoverablePosition,
   closed: ERRORS.internal,
 };
@@ -70,6 +79,8 @@ export class Subscriptions {
       if (client.phase === 'connecting') client.end({ code, reason: error.message });
       confirmed(() => ({ joined: { error, reason }, after: NOTHING }), { ok: false, reason });
     };
+    if (!subscription.isClientSide && (params.request?.type || this.context.mesh.maps.ruleOf(channel) !== null))
+      return refuse(SERVER_SIDE_MAP, 'is_map');
     if (consumer !== undefined && 'code' in consumer) return refuse(consumer, 'consumer_refused');
     if ('code' in delivery) return refuse(delivery, 'closed');
     const unlisted = presenceError(this.context, channel, client.socket, client.info, grant.info);
@@ -95,6 +106,7 @@ export class Subscriptions {
       const hold = holdFor(client.socket, this.context);
       mesh.subscribe(client.socket, channel, onOutcome, {
         since: delivery.since,
+        map: delivery.isMap ? { recoverOnly: true } : undefined,
         consumer,
         hold,
         presence: identityOf(client, grant),
@@ -167,7 +179,7 @@ export class Subscriptions {
   ): Joined {
     const { channel } = subscription;
     if (outcome.ok) {
-      const position = delivery.result(outcome.history);
+      const position = delivery.result(outcome);
       return { result: { ...this.expiryFields(subscription), ...position, data: grant.data ?? undefined } };
     }
     client.subscriptions.delete(channel);

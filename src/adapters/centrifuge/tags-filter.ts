@@ -3,7 +3,7 @@
 import type { Message } from '../../core/message.js';
 import { parseJsonObject } from '../../wire/json-input.js';
 
-export type TagsFilter = (message: Message) => boolean;
+export type TagsFilter = (message: Pick<Message, 'headers'>) => boolean;
 
 type Tags = Readonly<Record<string, string>>;
 type Predicate = (tags: Tags) => boolean;

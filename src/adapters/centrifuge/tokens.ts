@@ -45,7 +45,12 @@ export class Tokens {
 
   /** Applies the channel rules and the restriction on anonymous users. Returns null if neither decides. */
   allows(action: ChannelAction, channel: string, user: string): boolean | null {
-    return user === '' && !this.allowsAnonymous[action] ? false : this.access.allows(action, channel, user);
+    return this.admits(action, user) && this.access.allows(action, channel, user);
+  }
+
+  /** Returns false if the user is denied the action on every channel. */
+  admits(action: ChannelAction, user: string): boolean {
+    return (user !== '' || this.allowsAnonymous[action]) && !this.access.isSuspended();
   }
 
   /** Explains to operators why `allows` returned false. */

@@ -78,7 +78,7 @@ t.test("Centrifuge adapter: rejected commands get Centrifugo's error codes", asy
   t.match(send({ subscribe: { channel: 'full' } }), error(106));
   t.match(send({ subscribe: { channel: 'a' } }), [{ id: 5, subscribe: {} }]);
   t.match(send({ subscribe: { channel: 'a' } }), error(105), 'a second subscribe is rejected');
-  t.match(send({ subscribe: { channel: 'b', type: 1 } }), error(108), 'map subscriptions are not available');
+  t.match(send({ subscribe: { channel: 'b', type: 4 } }), error(108), 'shared-poll subscriptions are not available');
   t.match(send({ subscribe: { channel: 'with space' } }), error(107));
   t.match(send({ publish: { channel: 'a', data: 1 } }), error(103));
   t.match(send({ rpc: { method: 'x' } }), error(108));

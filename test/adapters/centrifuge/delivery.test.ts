@@ -217,7 +217,7 @@ t.test('Client protocol: unsupported and invalid fields are refused', async (t) 
   const subscribe = (fields: object) => command(JSON.stringify({ id: 2, subscribe: { channel: 'a', ...fields } }));
   t.match(await subscribe({ tf: { cmp: 'like' } }), { error: { code: 107 } });
   t.match(await subscribe({ tf: red, delta: 'fossil' }), { error: { code: 107 } });
-  t.match(await subscribe({ type: 1, phase: 2 }), { error: { code: 108 } });
+  t.match(await subscribe({ type: 2, phase: 2 }), { error: { code: 108 } });
   t.strictSame(await subscribe({ delta: 'fossil' }), { id: 2, subscribe: {} }, 'delta is not enabled for this channel');
   t.equal(await subscribe({ delta: 'xdelta' }), 3501);
   t.equal(await subscribe({ cursor: 'a' }), 3501);

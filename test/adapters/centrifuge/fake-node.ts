@@ -165,6 +165,7 @@ export class FakeNode {
       get consumers(): never {
         throw new Error('consumers need a real node; see test/node/consumers.test.ts');
       },
+      maps: { ruleOf: () => null, writeAsClient: () => undefined },
       hasPresence: () => false,
       validatePresence: () => null,
       setPresence: () => undefined,

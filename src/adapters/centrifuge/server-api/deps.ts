@@ -24,6 +24,7 @@ interface ChannelPage {
 
 export interface ServerDeps
   extends Pick<Mesh, 'hasPresence' | 'hasHistory' | 'membersLacking' | 'presence' | 'history' | 'removeHistory'> {
+  readonly maps: Pick<Mesh['maps'], 'ruleOf' | 'read' | 'write'>;
   readonly requestBudget: HeapBudget;
   /** The value of `api.centrifugoBroadcastChannels`. */
   readonly maxBroadcastChannels: number;

@@ -7,7 +7,8 @@ import { forEachBatched } from '../../../runtime/for-each-batched.js';
 import { badRequest, ERRORS, type ErrorCode, limitExceeded, notAvailable } from '../codes.js';
 import { type Fields, Malformed, type Shape } from '../wire/frames.js';
 import type { ServerDeps } from './deps.js';
-import { BATCH_SIZE, type Done, type Request, SERVER_METHODS, unsupportedField } from './methods.js';
+import { BATCH_SIZE, SERVER_METHODS } from './methods.js';
+import { type Done, type Request, unsupportedField } from './request.js';
 
 /**
  * Returns an error if the caller lacks the role or a channel, or exceeds its rate limit, or null. Every call in a batch is checked
@@ -41,7 +42,7 @@ export class MethodDispatcher {
     const refused = authorize(definition.roles, isMalformed ? NO_CHANNELS : (definition.channels?.(request) ?? null));
     if (refused !== null) return done(refusalOf(refused), {});
     if (isMalformed) return done(badRequest(request.text), {});
-    const unsupported = unsupportedField(request);
+    const unsupported = unsupportedField(definition, request);
     if (unsupported !== null) return done(notAvailable(unsupported), {});
     definition.run(this.mesh, request, done);
   }

@@ -10,7 +10,8 @@ import { errorFields, SERVER_METHODS } from './methods.js';
 const definitions = lazy(() =>
   loadSync(packagePath('proto/centrifugo-api.proto'), {
     keepCase: true,
-    longs: Number,
+    // A map's versions need all 64 bits.
+    longs: String,
     defaults: true,
   }),
 );

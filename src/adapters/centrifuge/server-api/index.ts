@@ -33,6 +33,7 @@ export function createServerApi({ config, budgets, mesh, backplane, gateway, sub
     forEachBatched(candidates, apply, () => done(null));
   });
   const calls = new MethodDispatcher({
+    maps: mesh.maps,
     requestBudget: budgets.requests,
     maxBroadcastChannels: config.api.centrifugoBroadcastChannels,
     publish: (channel, data, binary, done, options) => backplane.publish(channel, data, binary, done, options),

@@ -1,11 +1,8 @@
-/**
- * The methods of Centrifugo's server API (https://centrifugal.dev/docs/server/server_api). Unsupported request fields
- * are refused, never ignored.
- */
+/** The methods of Centrifugo's server API (https://centrifugal.dev/docs/server/server_api). */
 
-import { PUBLISHERS, READERS, type Role } from '../../../api/auth/authenticator.js';
+import { PUBLISHERS, READERS } from '../../../api/auth/authenticator.js';
 import { validateChannelName } from '../../../core/channel-name.js';
-import { validateKey } from '../../../core/history/client/query.js';
+import { isAMap } from '../../../core/map.js';
 import type { PublishResult } from '../../../core/message.js';
 import { validatePattern } from '../../../core/pattern.js';
 import { forEachBatched } from '../../../runtime/for-each-batched.js';
@@ -13,6 +10,7 @@ import { parseJsonInput } from '../../../wire/json-input.js';
 import { isBase64 } from '../../../wire/text-encoding.js';
 import { badRequest, DISCONNECTS, disconnectOf, ERRORS, type ErrorCode, notAvailable } from '../codes.js';
 import { readHistory, removeHistory } from '../history.js';
+import { SERVER_SIDE_MAP } from '../maps.js';
 import { overrideProblem, readOverride } from '../override.js';
 import { readPresence, readPresenceStats } from '../presence.js';
 import type { Fields, Shape } from '../wire/frames.js';
@@ -20,55 +18,8 @@ import { Payload } from '../wire/payload.js';
 import { tagsOf } from '../wire/publication.js';
 import type { ControlCommand } from './control-commands.js';
 import type { ServerDeps } from './deps.js';
-
-/** Receives either an error or a result. */
-export type Done = (error: ErrorCode | null, result: Fields) => void;
-
-export interface ServerMethod {
-  /** The caller needs one of these roles. */
-  readonly roles: readonly Role[];
-  /** Returns the channels of a request. If it is omitted or returns null, users with channel patterns are refused. */
-  channels?(request: Request): readonly string[] | null;
-  readonly shape: Shape;
-  run(mesh: ServerDeps, request: Request, done: Done): void;
-}
-
-/** The fields of all requests. A decoded request has only those in its method's shape. */
-export interface Request {
-  readonly channel: string;
-  readonly channels: readonly string[];
-  readonly user: string;
-  readonly client: string;
-  readonly session: string;
-  readonly data: Payload | null;
-  readonly b64data: string;
-  readonly info: Payload | null;
-  readonly b64info: string;
-  readonly idempotency_key: string;
-  readonly skip_history: boolean;
-  readonly tags: Readonly<Record<string, string>>;
-  readonly version: number;
-  readonly expire_at: number;
-  readonly expired: boolean;
-  readonly whitelist: readonly string[];
-  readonly disconnect: Payload | null;
-  readonly limit: number;
-  readonly since: { readonly offset: number; readonly epoch: string } | null;
-  readonly reverse: boolean;
-  readonly recover_since: object | null;
-  readonly pattern: string;
-  readonly override: object | null;
-  readonly version_epoch: string;
-  readonly label_filter: object | null;
-  readonly all_users: boolean;
-}
-
-/** Fields of Centrifugo's API that are not implemented. A request that sets one is refused with error 108. */
-const UNSUPPORTED = ['version', 'version_epoch', 'recover_since', 'label_filter', 'all_users'] as const;
-
-export function unsupportedField(request: Request): string | null {
-  return UNSUPPORTED.find((name) => request[name]) ?? null;
-}
+import { MAP_METHODS } from './map-methods.js';
+import { type Done, ofChannel, payloadOf, type Request, type ServerMethod } from './request.js';
 
 const TARGET: Shape = { user: 'text', client: 'text', session: 'text', label_filter: 'object', all_users: 'flag' };
 const PUBLICATION: Shape = {
@@ -79,13 +30,12 @@ const PUBLICATION: Shape = {
   idempotency_key: 'text',
   // Subscribers that negotiated delta encoding receive deltas whether or not the publisher sets this flag.
   delta: 'flag',
-  version: 'number',
+  version: 'uint64',
   version_epoch: 'text',
 };
 /** Maximum number of channels in one response. */
 const MAX_CHANNELS = 10_000;
 
-const ofChannel = ({ channel }: Request): string[] => [channel];
 const reading = { roles: READERS, channels: ofChannel };
 
 export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
@@ -141,21 +91,26 @@ export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
   history: {
     ...reading,
     shape: { channel: 'text', limit: 'number', since: 'position', reverse: 'flag' },
-    run: readHistory,
+    run: unlessMap(readHistory, 'use map_read_state'),
   },
-  history_remove: { roles: ['write'], channels: ofChannel, shape: { channel: 'text' }, run: removeHistory },
+  history_remove: {
+    roles: ['write'],
+    channels: ofChannel,
+    shape: { channel: 'text' },
+    run: unlessMap(removeHistory, 'use map_clear'),
+  },
   presence: { ...reading, shape: { channel: 'text' }, run: readPresence },
   presence_stats: { ...reading, shape: { channel: 'text' }, run: readPresenceStats },
   channels: { roles: ['read'], channels: ({ pattern }) => [pattern || '*'], shape: { pattern: 'text' }, run: channels },
   info: { roles: ['read'], shape: {}, run: info },
+  ...MAP_METHODS,
 };
 
-/** Returns the payload to publish, or an error if the request is invalid. */
-function payloadOf({ data, b64data, idempotency_key }: Request): Payload | ErrorCode {
-  const key = idempotency_key === '' ? null : validateKey(idempotency_key, 'idempotency_key');
-  if (key !== null) return badRequest(key);
-  if (b64data !== '') return isBase64(b64data) ? Payload.ofBase64(b64data) : badRequest('b64data must be valid base64');
-  return data ?? badRequest('data or b64data is required');
+function unlessMap(run: ServerMethod['run'], instead: string): ServerMethod['run'] {
+  return (mesh, request, done) => {
+    if (mesh.maps.ruleOf(request.channel) === null) run(mesh, request, done);
+    else done(badRequest(isAMap(request.channel, instead)), {});
+  };
 }
 
 function publish(mesh: ServerDeps, request: Request, done: Done): void {
@@ -167,6 +122,7 @@ function publish(mesh: ServerDeps, request: Request, done: Done): void {
 function publishTo(mesh: ServerDeps, channel: string, payload: Payload, request: Request, done: Done): void {
   const problem = validateChannelName(channel);
   if (problem !== null) return done(badRequest(problem), {});
+  if (mesh.maps.ruleOf(channel) !== null) return done(badRequest(isAMap(channel, 'use map_publish')), {});
   const counted = ({ position, problem }: PublishResult): void => {
     if (problem !== undefined) done({ ...ERRORS.internal, message: problem }, {});
     else done(null, position === undefined ? {} : { ...position });
@@ -225,6 +181,7 @@ function subscribe(mesh: ServerDeps, request: Request, done: Done): void {
   const { user, client, session, channel, info, b64info, data, b64data, expire_at } = request;
   const problem = validateChannelName(channel);
   if (problem !== null) return done(badRequest(problem), {});
+  if (mesh.maps.ruleOf(channel) !== null) return done(SERVER_SIDE_MAP, {});
   const override = readOverride(request.override);
   if (override?.invalid !== undefined) return done(badRequest(override.invalid), {});
   const conflict = overrideProblem(mesh, channel, override);

@@ -31,9 +31,24 @@ export interface SubscribeRequest {
   readonly tf: object | null;
   /** A bit set. See REJECT_UNRECOVERED. */
   readonly flag: number;
-  /** The subscription type. Only 0 (stream) is supported. */
+  /** The subscription type. Only 0 (stream) and MAP_TYPE are supported. */
   readonly type: number;
+  /** The paging state of a map subscription. Its page size is not read, because the server may return any number of entries. */
+  readonly phase: number;
+  readonly cursor: string;
+  readonly asc: boolean;
 }
+
+export interface PublishRequest {
+  readonly channel: string;
+  readonly data: Payload | null;
+  /** 0 for a publish, or MAP_TYPE for a write to a map. */
+  readonly type: number;
+  readonly key: string;
+  readonly removed: boolean;
+}
+
+export const MAP_TYPE = 1;
 
 /** The subscribe flag that requests an error if missed messages cannot be recovered. */
 export const REJECT_UNRECOVERED = 2;
@@ -42,7 +57,7 @@ export interface Requests {
   readonly connect: ConnectRequest;
   readonly subscribe: SubscribeRequest;
   readonly unsubscribe: { readonly channel: string };
-  readonly publish: { readonly channel: string; readonly data: Payload | null; readonly type: number };
+  readonly publish: PublishRequest;
   readonly presence: { readonly channel: string };
   readonly presence_stats: { readonly channel: string };
   readonly history: {
@@ -80,9 +95,20 @@ export interface EmulationRequest {
 
 /**
  * The type of a request field. `list` is a string array, `texts` a string map, `subs` a map of subscribe requests, and
- * `position` an offset with an epoch.
+ * `position` an offset with an epoch. `uint64` is read as a bigint.
  */
-export type Kind = 'text' | 'number' | 'count' | 'flag' | 'payload' | 'list' | 'texts' | 'subs' | 'position' | 'object';
+export type Kind =
+  | 'text'
+  | 'number'
+  | 'count'
+  | 'uint64'
+  | 'flag'
+  | 'payload'
+  | 'list'
+  | 'texts'
+  | 'subs'
+  | 'position'
+  | 'object';
 export type Shape = Readonly<Record<string, Kind>>;
 
 const SUBSCRIBE: Shape = {
@@ -99,6 +125,9 @@ const SUBSCRIBE: Shape = {
   tf: 'object',
   flag: 'number',
   type: 'number',
+  phase: 'number',
+  cursor: 'text',
+  asc: 'flag',
 };
 
 /** The fields of each method. If a command contains several methods, the first in this order is used. */
@@ -106,7 +135,7 @@ export const SHAPES: Readonly<Record<Method, Shape>> = {
   connect: { token: 'text', data: 'payload', name: 'text', version: 'text', headers: 'texts', subs: 'subs' },
   subscribe: SUBSCRIBE,
   unsubscribe: { channel: 'text' },
-  publish: { channel: 'text', data: 'payload', type: 'number' },
+  publish: { channel: 'text', data: 'payload', type: 'number', key: 'text', removed: 'flag' },
   presence: { channel: 'text' },
   presence_stats: { channel: 'text' },
   history: { channel: 'text', limit: 'number', since: 'position', reverse: 'flag' },
@@ -117,7 +146,7 @@ export const SHAPES: Readonly<Record<Method, Shape>> = {
   sub_refresh: { channel: 'text', token: 'text', type: 'number' },
 };
 
-/** Fields of map and shared poll subscriptions. Requests of those types get error 108, and the fields are invalid in any other. */
+/** Fields of map and shared-poll subscriptions, which are invalid in a request without a type. */
 const KEYED_FIELDS: Partial<Record<Method, readonly string[]>> = {
   subscribe: ['phase', 'cursor', 'limit', 'asc'],
   publish: ['key', 'removed'],
@@ -132,14 +161,34 @@ export function checkRequest(method: Method, raw: Readonly<Record<string, unknow
   for (const name of KEYED_FIELDS[method] ?? []) {
     const value = raw[name];
     if (Array.isArray(value) ? value.length > 0 : value)
-      throw new Malformed(`${method}.${name} is for map and shared-poll subscriptions, which lumesh does not support`);
+      throw new Malformed(`${method}.${name} is for map and shared-poll subscriptions, so it requires a type`);
   }
 }
 
 export const METHODS = Object.keys(SHAPES) as readonly Method[];
 
+/** A list of messages that many frames contain. It is encoded on first use in each format. */
+export class EncodedList {
+  private text: string | null = null;
+  private items: readonly Uint8Array[] | null = null;
+
+  constructor(
+    private readonly toJson: () => string,
+    private readonly toProtobuf: () => readonly Uint8Array[],
+  ) {}
+
+  get json(): string {
+    this.text ??= this.toJson();
+    return this.text;
+  }
+  get protobuf(): readonly Uint8Array[] {
+    this.items ??= this.toProtobuf();
+    return this.items;
+  }
+}
+
 /** A field of an outgoing frame. Byte fields are Payload objects. */
-export type Value = string | number | boolean | Payload | undefined | readonly Value[] | Fields;
+export type Value = string | number | boolean | Payload | EncodedList | undefined | readonly Value[] | Fields;
 export interface Fields {
   readonly [name: string]: Value;
 }

@@ -8,6 +8,7 @@ import { memberText, memberTexts } from '../../../wire/raw-json.js';
 import {
   type Command,
   checkRequest,
+  EncodedList,
   type Fields,
   type Kind,
   Malformed,
@@ -81,6 +82,8 @@ function readField(kind: Kind, value: unknown, text: string, path: readonly stri
       return absent ? 0 : expect(Number.isSafeInteger(value), value, path, 'an integer');
     case 'count':
       return absent ? 0 : expect(isCount(value), value, path, 'a non-negative integer');
+    case 'uint64':
+      return absent ? 0n : readUint64(memberText(text, path.slice(depth)).trim(), path);
     case 'flag':
       return absent ? false : expect(typeof value === 'boolean', value, path, 'true or false');
     case 'list':
@@ -108,6 +111,11 @@ function readMap(kind: 'texts' | 'subs', value: unknown, text: string, path: rea
     return [name, readFields(SHAPES.subscribe, item, texts?.get(name) ?? '', within, within.length)] as const;
   });
   return Object.fromEntries(entries);
+}
+
+function readUint64(digits: string, path: readonly string[]): bigint {
+  const isValid = /^\d{1,20}$/.test(digits) && BigInt(digits) < 2n ** 64n;
+  return BigInt(expect(isValid, digits, path, 'an unsigned 64-bit integer'));
 }
 
 function expect<T>(isValid: boolean, value: T, path: readonly string[], what: string): T {
@@ -141,7 +149,7 @@ export function writeJson(fields: Fields): string {
 }
 
 function writeValue(value: Exclude<Value, undefined>): string {
-  if (value instanceof Payload) return value.json;
+  if (value instanceof Payload || value instanceof EncodedList) return value.json;
   if (typeof value !== 'object') return JSON.stringify(value);
   if (Array.isArray(value)) return `[${value.map(writeValue).join(',')}]`;
   return writeJson(value as Fields);

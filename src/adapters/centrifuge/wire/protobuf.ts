@@ -9,6 +9,7 @@ import {
   type Command,
   checkRequest,
   type EmulationRequest,
+  EncodedList,
   type Fields,
   Malformed,
   METHODS,
@@ -28,6 +29,7 @@ const codecOf = (name: string) =>
   lazy(() => definitions()[`lumesh.centrifuge.${name}`] as MessageTypeDefinition<object, object>);
 const commandCodec = codecOf('Command');
 const replyCodec = codecOf('Reply');
+const publicationCodec = codecOf('Publication');
 const emulationCodec = codecOf('EmulationRequest');
 
 type Raw = Readonly<Record<string, unknown>>;
@@ -70,12 +72,15 @@ function requestOf(method: Method, raw: Raw): Requests[Method] {
   return readMessage(SHAPES[method], raw) as unknown as Requests[Method];
 }
 
-/** Reads a decoded message, in which absent fields already have their default values. */
+/** Reads a decoded message, in which absent fields already have their default values. A 64-bit integer may be a string. */
 export function readMessage(shape: Shape, raw: Raw): Record<string, unknown> {
   const request: Record<string, unknown> = {};
   for (const [name, kind] of Object.entries(shape)) {
     const value = raw[name];
     if (kind === 'payload') request[name] = payloadOf(value as Buffer | object | null);
+    else if (kind === 'number' || kind === 'count') request[name] = Number(value);
+    else if (kind === 'uint64') request[name] = BigInt(value as string);
+    else if (kind === 'position' && value) request[name] = { ...value, offset: Number((value as Raw).offset) };
     else if (kind === 'subs') {
       const subs = Object.entries(value as Readonly<Record<string, Raw>>);
       request[name] = Object.fromEntries(subs.map(([channel, sub]) => [channel, requestOf('subscribe', sub)]));
@@ -103,6 +108,11 @@ export function writeProtobuf(fields: Fields): Uint8Array {
   return withLength(replyCodec().serialize(plain(fields) as object));
 }
 
+/** Encodes a publication for an EncodedList. */
+export function writePublication(fields: Fields): Uint8Array {
+  return publicationCodec().serialize(plain(fields) as object);
+}
+
 function withLength(message: Buffer): Uint8Array {
   const head = varintLength(message.length);
   const frame = Buffer.allocUnsafe(head + message.length);
@@ -115,6 +125,7 @@ function withLength(message: Buffer): Uint8Array {
 export function plain(value: Value): unknown {
   if (value instanceof Payload) return value.data;
   if (typeof value !== 'object') return value;
+  if (value instanceof EncodedList) return value.protobuf;
   if (Array.isArray(value)) return value.map(plain);
   return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, plain(inner)]));
 }

@@ -10,8 +10,11 @@ import type { Fields } from './frames.js';
 import { writeJson } from './json.js';
 import { Payload } from './payload.js';
 
-export function publicationOf({ data, binary, position, headers }: Message): Fields {
-  return { data: new Payload(data, binary), offset: position?.offset, ...fieldsOf(headers) };
+export function publicationOf({ data, binary, position, headers, change }: Message): Fields {
+  // A removal has the headers of the removed value, whose writer may not be the client that removed it.
+  if (change?.isRemoval)
+    return { key: change.key, removed: true, offset: position?.offset, tags: fieldsOf(headers).tags };
+  return { key: change?.key, data: new Payload(data, binary), offset: position?.offset, ...fieldsOf(headers) };
 }
 
 export function sinceOf({ epoch, offset }: { readonly epoch: string; readonly offset: number }): Since {
@@ -75,7 +78,7 @@ export function tagsOf(tags: Readonly<Record<string, string>>): string {
 /** Returns the headers as JSON members with a leading comma, to append to a publication object. */
 export const membersOf = (headers = ''): string => (headers === '' ? '' : `,${headers.slice(1, -1)}`);
 
-function fieldsOf(headers = ''): Fields {
+export function fieldsOf(headers = ''): Fields {
   if (headers === '') return {};
   const { info, tags }: PublicationHeaders = parseJsonObject(headers) ?? {};
   if (info === undefined) return { tags };
