@@ -4,6 +4,7 @@
  */
 
 import { MAX_META_TTL_SECONDS } from '../config/history-schema.js';
+import { convertMap, type Source } from './centrifugo-maps.js';
 
 export interface Conversion {
   readonly settings: Record<string, unknown>;
@@ -53,9 +54,13 @@ const ALWAYS_ON =
 
 const REASONS: readonly (readonly [RegExp, string])[] = [
   [
-    /^(engine|broker|presence_manager|controller)\./,
+    /^(engine|broker|map_broker|presence_manager|controller)\./,
     'lumesh nodes connect to each other; set cluster.seeds and cluster.secret',
   ],
+  [/\.subscription_type$/, 'only the types stream and map are supported'],
+  [/\.map\.\w+_page_size$/, 'a map is sent in one reply'],
+  [/\.map\.(stream|meta)_ttl$/, "a map keeps its rule's `size` changes, whatever their age"],
+  [/\.map_(clients|users)_presence_channel_prefix$/, 'set presence: true in the history rule instead'],
   [/^admin\./, 'lumesh has no admin settings; open its console on the API port, and define logins in access.users'],
   [/^consumers\./, 'lumesh does not read messages from Kafka or other brokers; publish them through the API'],
   [/^websocket\.compression_level$/, 'the compression level is fixed'],
@@ -76,7 +81,9 @@ interface Namespace {
   readonly name: string | null;
 }
 
-class Converter {
+type Rule = { readonly channels: readonly string[] } & Readonly<Record<string, unknown>>;
+
+class Converter implements Source {
   private readonly used = new Set<string>();
   private readonly reasons = new Map<string, string>();
   private readonly warnings: string[] = [];
@@ -150,7 +157,7 @@ class Converter {
     if (given.includes('*')) return [];
     const exact = given.filter((origin) => /^https?:\/\/[^\s/*?[{]+$/.test(origin));
     if (exact.length < given.length)
-      this.reasons.set('client.allowed_origins', 'entries with wildcards are left out; list each origin');
+      this.drop('client.allowed_origins', 'entries with wildcards are left out; list each origin');
     if (exact.length === 0)
       this.warnings.push('Pages of any origin can connect until you list the allowed ones in servers.0.origins.');
     return exact;
@@ -180,9 +187,8 @@ class Converter {
     for (const [name, path, enabled] of proxies) {
       const endpoint = this.take(`${path}.endpoint`);
       if (endpoint === undefined) continue;
-      if (!enabled) this.reasons.set(`${path}.endpoint`, 'this proxy is not enabled in the Centrifugo configuration');
-      else if (!/^https?:/.test(String(endpoint)))
-        this.reasons.set(`${path}.endpoint`, 'only HTTP proxies are supported');
+      if (!enabled) this.drop(`${path}.endpoint`, 'this proxy is not enabled in the Centrifugo configuration');
+      else if (!/^https?:/.test(String(endpoint))) this.drop(`${path}.endpoint`, 'only HTTP proxies are supported');
       else {
         this.option(`${name}_proxy`, endpoint);
         paths.push(path);
@@ -218,7 +224,7 @@ class Converter {
         if (this.peek(`${path}${action}_proxy_enabled`))
           return this.usesDefaultProxy(path, `${action}_`) && this.options.has(`${action}_proxy`);
         if (!forClient || forAnonymous || !admitsAnonymous) return forClient;
-        this.reasons.set(`${path}allow_${action}_for_client`, 'the rule would also apply to anonymous clients');
+        this.drop(`${path}allow_${action}_for_client`, 'the rule would also apply to anonymous clients');
         return false;
       });
     };
@@ -244,11 +250,13 @@ class Converter {
     this.option('auto_cache_recover', this.patterns('auto_cache_recover', isAutomatic).join(' '));
     this.option('force_push_join_leave', this.flagPatterns('force_push_join_leave').join(' '));
     const isDurable = this.storesHistory();
-    const rules = this.namespaces.flatMap(({ path, name }) => {
-      const size = this.take(`${path}history_size`) ?? 0;
-      const ttlSeconds = this.seconds(`${path}history_ttl`);
+    const rules = this.namespaces.flatMap((namespace): Rule[] => {
+      const { path, name } = namespace;
       const presence = [this.take(`${path}presence`), this.take(`${path}join_leave`)].includes(true);
       const channels = name === null ? ['*'] : [`${name}*`, `$${name}*`];
+      if (this.isMap(namespace)) return [{ channels, ...convertMap(this, path), presence }];
+      const size = this.take(`${path}history_size`) ?? 0;
+      const ttlSeconds = this.seconds(`${path}history_ttl`);
       const optional = { ...(ttlSeconds ? { ttlSeconds } : {}), ...(size && isDurable ? { durable: true } : {}) };
       return size || presence ? [{ channels, size, ...optional, presence }] : [];
     });
@@ -256,6 +264,15 @@ class Converter {
       this.warnings.push('The history rule for "*" also applies to namespaces that had neither history nor presence.');
     if (rules.length > 0) this.warnings.push('Every subscriber of a channel can read its history and presence.');
     return { history: rules, ...this.metaTtl(), ...(rules.some(({ durable }) => durable) ? this.storage() : {}) };
+  }
+
+  private isMap({ path, name }: Namespace): boolean {
+    const setting = `${path}subscription_type`;
+    if (this.peek(setting) === 'stream') this.take(setting);
+    if (this.peek(setting) !== 'map') return false;
+    if (name !== null || this.namespaces.length === 1) return true;
+    this.drop(setting, 'a rule for "*" would also match the namespaces; add a rule with patterns for these maps');
+    return false;
   }
 
   /** Returns true if Centrifugo kept history in a database, so that it survived a restart of all nodes. */
@@ -266,7 +283,7 @@ class Converter {
 
   private storage(): Record<string, unknown> {
     this.warnings.push(
-      'Centrifugo kept history in a database, so the history rules are durable and use storage.directory. Existing messages are not copied. To keep history only in memory, remove `durable` and `storage`.',
+      'Centrifugo kept history or maps in a database, so those history rules are durable and use storage.directory. Existing messages are not copied. To keep history only in memory, remove `durable` and `storage`.',
       'storage.bootstrap is 1, which suits a single node. Before you start a cluster, set it to the number of nodes.',
     );
     return { storage: { directory: 'data', bootstrap: 1 } };
@@ -302,6 +319,14 @@ class Converter {
     return matching.flatMap(({ name }) => (name === null ? [] : [`${name}*`]));
   }
 
+  drop(path: string, reason: string): void {
+    this.reasons.set(path, reason);
+  }
+
+  warn(text: string): void {
+    if (!this.warnings.includes(text)) this.warnings.push(text);
+  }
+
   private option(name: string, value: unknown): void {
     if (value) this.options.set(name, value);
   }
@@ -312,13 +337,13 @@ class Converter {
   }
 
   /** Parses a Go duration such as "1h30m". */
-  private seconds(path: string): number | undefined {
+  seconds(path: string): number | undefined {
     const text = this.take(path);
     if (text === undefined) return undefined;
     const parts = [...String(text).matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h)/g)];
     if (parts.map(([part]) => part).join('') === text)
       return parts.reduce((sum, [, number, unit]) => sum + Number(number) * UNIT_MS[unit], 0) / 1000;
-    this.reasons.set(path, 'expected a duration such as "300s"');
+    this.drop(path, 'expected a duration such as "300s"');
     return undefined;
   }
 
@@ -326,7 +351,7 @@ class Converter {
     return [this.take(path) ?? []].flat().map(String);
   }
 
-  private take(path: string): unknown {
+  take(path: string): unknown {
     this.used.add(path);
     return this.peek(path);
   }
@@ -335,7 +360,7 @@ class Converter {
    * Reads a setting without marking it as converted. Returns undefined for zero values, which Centrifugo treats as
    * unset.
    */
-  private peek(path: string): unknown {
+  peek(path: string): unknown {
     const value = this.values.get(path);
     return (Array.isArray(value) && value.length === 0) || value === '0s' ? undefined : value || undefined;
   }

@@ -4,7 +4,7 @@ import type { Config } from './schema.js';
 type Reporter = (path: string, text: string) => void;
 
 /** A subscriber must be able to catch up with the changes that were made while it read the map. */
-const MIN_SIZE = 100;
+export const MIN_MAP_SIZE = 100;
 /** Encoding can double the size of a map, and a reply between nodes has a few other fields. */
 const frameBytesFor = (maxBytes: number): number => 2 * maxBytes + 4096;
 
@@ -17,7 +17,7 @@ export function validateMaps(
   history.forEach(({ map, size, durable, whenFull }, i) => {
     if (map === undefined) return;
     const refuse = (name: string, text: string): void => report(`history.${i}.${name}`, text);
-    if (size < MIN_SIZE) refuse('size', `must be at least ${MIN_SIZE} in a rule for maps`);
+    if (size < MIN_MAP_SIZE) refuse('size', `must be at least ${MIN_MAP_SIZE} in a rule for maps`);
     if (isSet(`history.${i}.ttlSeconds`))
       refuse('ttlSeconds', 'does not apply to maps; use map.keyTtlSeconds to make keys expire');
     if (durable && whenFull === 'refuse')

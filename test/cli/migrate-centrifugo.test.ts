@@ -172,3 +172,50 @@ t.test('Migrate: a node with the converted settings enforces the original permis
   }
   await t.rejects(client.publish('chat:a', 1), { code: 103 });
 });
+
+t.test('Migrate: converts map namespaces of all modes, and reports what it narrows or drops', async (t) => {
+  const namespace = (name: string, map: object) => ({ name, subscription_type: 'map', map });
+  const writable = { allow_publish_for_client: true, allow_remove_for_subscriber: true };
+  const leaves = { remove_client_on_unsubscribe: true };
+  const namespaces = [
+    namespace('cursor', { mode: 'ephemeral', key_ttl: '1m', client_key: 'client_id', ...leaves, ...writable }),
+    namespace('order', { mode: 'recoverable', key_ttl: '1h', stream_size: 500, stream_ttl: '5m', max_page_size: 10 }),
+    namespace('board', { mode: 'persistent', publish_proxy_enabled: true, ...leaves, ...writable }),
+    { name: 'online', subscription_type: 'map_clients', map: { mode: 'ephemeral', key_ttl: '1m' } },
+  ];
+  const rulesOf = ({ history }: { history: Record<string, unknown>[] }) =>
+    history.map(({ channels, presence, ...rest }) => rest);
+  const { settings, report } = await convert(t, {
+    client: { token },
+    map_broker: { type: 'redis' },
+    channel: { namespaces },
+  });
+  t.strictSame(rulesOf(settings), [
+    { size: 100, map: { keyTtlSeconds: 60, clients: ['set', 'remove'], clientKey: 'client', removeOnLeave: true } },
+    { size: 500, map: { keyTtlSeconds: 3600 } },
+    { size: 100, durable: true, map: {} },
+  ]);
+  t.ok(settings.storage.directory);
+  for (const dropped of [
+    /1\.map\.stream_ttl.*whatever their age/,
+    /1\.map\.max_page_size.*one reply/,
+    /2\.map\.publish_proxy_enabled.*clients cannot write/,
+    /2\.map\.allow_remove_for_subscriber.*map proxy/,
+    /2\.map\.remove_client_on_unsubscribe.*keys that expire/,
+    /3\.subscription_type.*stream and map/,
+    /only to clients that are subscribed/,
+  ])
+    t.match(report, dropped);
+  t.notMatch(report, /namespaces\.0\./);
+
+  const anonymous = await convert(t, {
+    client: { token, allow_anonymous_connect_without_token: true },
+    channel: {
+      namespaces: [namespace('board', { mode: 'persistent', ...writable, allow_remove_for_anonymous: true })],
+      without_namespace: { subscription_type: 'map', map: { mode: 'persistent' } },
+    },
+  });
+  t.strictSame(rulesOf(anonymous.settings), [{ size: 100, map: { clients: ['remove'] } }]);
+  t.match(anonymous.report, /allow_publish_for_client.*anonymous/);
+  t.match(anonymous.report, /without_namespace\.subscription_type.*also match the namespaces/);
+});
