@@ -19,6 +19,9 @@ import { publicationOf } from './wire/publication.js';
 const STATE_PHASE = 2;
 
 export const SERVER_SIDE_MAP = notAvailable('a map needs a map subscription from a bidirectional client');
+export const DROPS_CHANGES = notAvailable(
+  'maps cannot be used with slowConsumerPolicy: drop, because the client would not notice a dropped change',
+);
 
 /** Returns an error if a map subscription cannot honor the request or the override. */
 export function mapRequestError(request: SubscribeRequest, override: Override | undefined): ErrorCode | null {

@@ -25,7 +25,7 @@ import { consumerOf } from './consumers.js';
 import type { AdapterContext } from './context.js';
 import { type Delivery, planDelivery } from './delivery.js';
 import type { Grant } from './grant.js';
-import { SERVER_SIDE_MAP } from './maps.js';
+import { DROPS_CHANGES, SERVER_SIDE_MAP } from './maps.js';
 import { infoText, presenceError, presencePush } from './presence.js';
 import {
   type CommitSubscribe,
@@ -83,6 +83,7 @@ export class Subscriptions {
       return refuse(SERVER_SIDE_MAP, 'is_map');
     if (consumer !== undefined && 'code' in consumer) return refuse(consumer, 'consumer_refused');
     if ('code' in delivery) return refuse(delivery, 'closed');
+    if (delivery.isMap && client.socket.dropsMessages) return refuse(DROPS_CHANGES, 'closed');
     const unlisted = presenceError(this.context, channel, client.socket, client.info, grant.info);
     if (unlisted !== null) return refuse(unlisted, 'presence_too_large');
     if (delivery.filterBytes > 0) {

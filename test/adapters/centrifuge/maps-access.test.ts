@@ -18,7 +18,7 @@ function on_publish(request)
   return { data = '"' .. request.key .. '"', tags = { by = request.user } }
 end`;
 const backend = await new ProxyBackend().listen();
-const [PLAIN, PROXIES, SCRIPT, NO_HOOK, TOKENS, CLOSED, LIMITED] = [0, 1, 2, 3, 4, 5, 6];
+const [PLAIN, PROXIES, SCRIPT, NO_HOOK, TOKENS, CLOSED, LIMITED, DROPPING] = [0, 1, 2, 3, 4, 5, 6, 7];
 const clients: ('set' | 'remove')[] = ['set', 'remove'];
 const node = await startNode('node-1', {
   servers: [
@@ -29,6 +29,7 @@ const node = await startNode('node-1', {
     shipped({ token_hmac_secret: SECRET }),
     shipped({ client_publish: false }),
     shipped({ publishes_per_second: '0' }),
+    shipped({}, { onSlow: 'drop' }),
   ],
   history: [
     { channels: ['open:*'], size: 100, map: { clients } },
@@ -141,6 +142,11 @@ t.test('Map subscriptions: an override that turns off recovery is refused', asyn
   await socket.call('connect', { token: await sign({ sub: 'ann' }) });
   const token = await sign({ sub: 'ann', channel: 'open:1', override: { force_recovery: { value: false } } });
   t.equal(await socket.outcome('subscribe', { channel: 'open:1', type: 1, phase: 2, token }), 'error 108');
+});
+
+t.test('Map subscriptions: a listener that drops messages refuses them', async (t) => {
+  const { subscription } = new MapCopy(connect(t, urlOf(node, DROPPING)), 'open:1');
+  t.match(await next(subscription, 'unsubscribed'), { code: 108, reason: /slowConsumerPolicy/ });
 });
 
 t.test('getState: a client receives what was published while it loaded the state', async (t) => {
