@@ -1,30 +1,46 @@
 /** Maps in memory: races between retries, callbacks and purges. */
 
 import t from 'tap';
-import type { MapWriteOutcome } from '../../src/core/map.js';
+import type { MapWrite, MapWriteOutcome } from '../../src/core/map.js';
 import { shrinkIndexCache } from '../../src/sim/maps/log-watcher.js';
 import { override } from '../../src/sim/world/override.js';
 import { contentOf, MapStage, setOf } from './map-stage.js';
 
-t.test('Maps: the retry of a suppressed write does not undo a later write of its node', async (t) => {
-  const stage = new MapStage();
+/** Sends the writes from a replica, which loses the responses and retries. `meanwhile` runs before the retries. */
+function retried(stage: MapStage, writes: MapWrite[], meanwhile = (_leader: number): unknown => 0): MapWriteOutcome[] {
   const [leader, writer] = stage.replicasOf('m');
   const { mesh } = stage.node(writer);
   const outcomes: MapWriteOutcome[] = [];
-  stage.write(writer, setOf('other', '0'));
   let losesResponses = true;
   override(mesh.components.history, 'data', (data) => (peer, frame) => {
     if (frame.kind !== 'appended' || !losesResponses) data(peer, frame);
   });
   stage.sim.time.turn(stage.node(writer), () => {
-    mesh.maps.write('m', { op: 'remove', key: 'k' }, (outcome) => outcomes.push(outcome));
-    mesh.maps.write('m', setOf('k', '1'), (outcome) => outcomes.push(outcome));
+    for (const write of writes) mesh.maps.write('m', write, (outcome) => outcomes.push(outcome));
   });
+  stage.run(20);
+  meanwhile(leader);
   stage.run(20).sim.cluster.reset(stage.site(leader), stage.site(writer));
   losesResponses = false;
-  stage.until('both writes have a result', () => outcomes.length === 2);
-  t.strictSame(contentOf(stage.read(writer)), { other: '0', k: '1' });
-  t.match(outcomes, [{ reason: 'unavailable' }, { ok: true, suppressed: null }]);
+  stage.until('all writes have a result', () => outcomes.length === writes.length);
+  return outcomes;
+}
+
+const UNKNOWN = { reason: 'unavailable', problem: /^the result of a write to m is unknown/ };
+
+t.test('Maps: the retry of a suppressed write does not undo a later write of its node', async (t) => {
+  const stage = new MapStage();
+  t.match(retried(stage, [{ op: 'remove', key: 'k' }, setOf('k', '1')]), [UNKNOWN, { ok: true, suppressed: null }]);
+  t.strictSame(contentOf(stage.read(0)), { k: '1' });
+});
+
+t.test('Maps: a retry is not applied again after a clear has purged the original', async (t) => {
+  const stage = new MapStage();
+  t.match(
+    retried(stage, [setOf('k', '1')], (leader) => stage.write(leader, { op: 'clear' })),
+    [UNKNOWN],
+  );
+  t.strictSame(contentOf(stage.read(0)), {});
 });
 
 /** Returns a single node on which the first removal from `m` makes a subscriber write to another map, and then to `m`. */

@@ -9,7 +9,7 @@ import type { MapWorkload } from './workload.js';
 
 interface Connection extends Subscriber {
   readonly node: SimNode;
-  /** `outdated` means that the subscriber has been told of a gap, and has yet to subscribe again. */
+  /** `outdated` means that the subscriber has been notified of a gap, and has yet to subscribe again. */
   state: 'subscribing' | 'live' | 'outdated';
 }
 

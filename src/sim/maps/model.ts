@@ -1,4 +1,4 @@
-/** Checks one map against the Maps section of docs/guarantees.md: what its leaders append, and what its clients see. */
+/** Checks one map against the Maps section of docs/guarantees.md: its leaders' entries and its clients' results. */
 import type { StoredEntry } from '../../core/frames/history.js';
 import { decodeMapHeaders } from '../../core/history/log/map-headers.js';
 import { formatPosition } from '../../core/history/log/position.js';

@@ -81,10 +81,10 @@ export function verdictOn(content: Content, write: MapWrite, { maxKeys }: MapRul
 
 export const idOf = (data: Uint8Array): number => new DataView(data.buffer, data.byteOffset).getUint32(0);
 
-/** Formats keys and their values so that equal maps have equal texts. */
+/** Formats keys and their values so that equal maps give equal strings. */
 export function describe(values: Iterable<readonly [string, Omit<Value, 'writtenAt'>]>): string {
-  const texts = Array.from(values, ([key, { id, bytes, headers, version, versionEpoch }]) => {
+  const parts = Array.from(values, ([key, { id, bytes, headers, version, versionEpoch }]) => {
     return `${key}=w${id}(${[bytes, headers, version, versionEpoch].filter((field) => field !== '')})`;
   });
-  return `{${texts.sort().join(' ')}}`;
+  return `{${parts.sort().join(' ')}}`;
 }

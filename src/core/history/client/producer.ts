@@ -199,7 +199,9 @@ export class Producer {
       return this.finish(item, { success, fail: 1, unconfirmed, problem, isFull: true });
     }
     if (epoch === '') {
-      const problem = `the position of a message on ${queue.channel} is unknown: it was retried after newer messages had replaced it in the history; it may have been delivered`;
+      const problem = queue.rule.map
+        ? `the result of a write to ${queue.channel} is unknown because the leader's response was lost; the write may have been applied, so read the key or retry with the same idempotency key`
+        : `the position of a message on ${queue.channel} is unknown: it was retried after newer messages had replaced it in the history; it may have been delivered`;
       return this.fallBack(item, { success, fail: 1, unconfirmed: [from?.nodeId ?? this.context.selfId], problem });
     }
     const position = { epoch, offset };
