@@ -31,8 +31,11 @@ export interface MaintenanceDeps {
   fail(error: unknown): void;
 }
 
-/** The share of `eraseSeconds` for which the core may delay a removal. The store's own delay is the rest. */
-export const TRIM_SHARE = 0.1;
+/**
+ * The share of `eraseSeconds` for which the core may delay a removal. The store's own delay is the rest. A smaller share
+ * makes the core scan all heads more often while channels are full, and a larger one makes the store compact more often.
+ */
+export const TRIM_SHARE = 0.25;
 
 const MIB = 1_048_576;
 /** The space that a start needs for LevelDB's manifests and other small files. */
