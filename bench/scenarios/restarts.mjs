@@ -44,21 +44,37 @@ async function restart(system, node) {
   return { stop, ready, bytes };
 }
 
+/** Restarts a node while the next one receives publishes. */
+async function restartUnderLoad(system, node, channels) {
+  const step = {};
+  const run = async () => Object.assign(step, await restart(system, node));
+  return Object.assign(step, await publishingTo(system, node + 1, channels, run));
+}
+
+async function awaitPublishes(system) {
+  const writer = await system.writer();
+  await untilAvailable(writer).finally(() => writer.close());
+}
+
+const restartOne = (channels) => async (system) => {
+  await system.fill(equalChannels(channels, 1));
+  await system.startAll();
+  await awaitPublishes(system);
+  await publishingTo(system, 1, channels, () => sleep(scaled(WARM_UP_MS)));
+  const { bytes, ...step } = await restartUnderLoad(system, 0, channels);
+  return { ...step, received: bytes / 1e6, memory: system.peakMemory() };
+};
+
 const rollingRestart = (channels, messages) => async (system) => {
   await system.fill(equalChannels(channels, messages));
   await system.startAll();
   await system.settled();
   const steps = [];
-  for (const node of system.servers.keys()) {
-    const step = {};
-    const run = async () => Object.assign(step, await restart(system, node));
-    steps.push(Object.assign(step, await publishingTo(system, node + 1, channels, run)));
-  }
+  for (const node of system.servers.keys()) steps.push(await restartUnderLoad(system, node, channels));
   const most = (name) => Math.max(...steps.map((step) => step[name]));
   const total = (name) => steps.reduce((sum, step) => sum + step[name], 0);
   return {
     share: (100 * total('bytes')) / (channels * messages * MESSAGE_BYTES),
-    received: total('bytes') / 1e6,
     failed: total('failed'),
     slowest: most('slowest'),
     stop: most('stop'),
@@ -67,9 +83,7 @@ const rollingRestart = (channels, messages) => async (system) => {
 };
 
 async function frozenNode(system) {
-  const writer = await system.writer();
-  await untilAvailable(writer);
-  writer.close();
+  await awaitPublishes(system);
   await publishingTo(system, 2, CHANNELS, () => sleep(scaled(WARM_UP_MS)));
   const steps = [];
   for (const { pid } of system.servers.slice(0, 2)) {
@@ -90,32 +104,35 @@ async function frozenNode(system) {
 }
 
 const FILLED = 'The stores are [filled offline](../bench/README.md#large-stores).';
-const ROLLING =
-  'Each node in turn is stopped with SIGTERM and started 2 seconds later, while another node receives 100 publishes per second to random channels.';
 const FAILED = lower('Failed publishes', { aim: { limit: 0 } });
-const TIMES = {
-  slowest: lower('Slowest publish, ms'),
-  stop: lower('Longest stop of a node, seconds'),
-  ready: lower('Longest time until a restarted node is ready, seconds'),
-};
+const SLOWEST = lower('Slowest publish, ms');
 const scenario = (fields) => ({ systems: [LUMESH], rounds: 1, ...fields });
 
 export const RESTARTS = {
   'rolling-restart': scenario({
     title: 'A rolling restart of five nodes',
-    description: `Five nodes store 1 GB of 128-byte messages in 10,000 channels. ${ROLLING} The traffic includes those publishes. ${FILLED}`,
+    description: `Five nodes store 1 GB of 128-byte messages in 10,000 channels. Each node in turn is stopped with SIGTERM and started 2 seconds later, while another node receives 100 publishes per second to random channels. The traffic includes those publishes. ${FILLED}`,
     metrics: {
       share: lower('Traffic between the nodes, % of the stored messages', { aim: { limit: 5 } }),
       failed: FAILED,
-      ...TIMES,
+      slowest: SLOWEST,
+      stop: lower('Longest stop of a node, seconds'),
+      ready: lower('Longest time until a restarted node is ready, seconds'),
     },
     run: withCluster(rollingRestart(10_000, scaled(1e9 / MESSAGE_BYTES / 10_000)), { nodes: 5 }),
   }),
-  'rolling-restart-channels': scenario({
-    title: 'A rolling restart with 3 million channels',
-    description: `Three nodes each store 3 million channels with one message of 128 bytes. ${ROLLING} ${FILLED}`,
-    metrics: { failed: FAILED, ...TIMES, received: lower('Traffic between the nodes, MB') },
-    run: withCluster(rollingRestart(scaled(3_000_000), 1)),
+  'restart-channels': scenario({
+    title: 'Restarting one node with 3 million channels',
+    description: `Three nodes each store 3 million channels with one message of 128 bytes. After a cold start and 10 seconds of publishes, while the nodes are still comparing their channels, the coordinator is stopped with SIGTERM and started 2 seconds later. Another node receives 100 publishes per second to random channels. A rolling restart repeats this for each node. ${FILLED}`,
+    metrics: {
+      failed: FAILED,
+      slowest: SLOWEST,
+      stop: lower('Seconds until the node has stopped'),
+      ready: lower('Seconds until the restarted node is ready'),
+      received: lower('Traffic between the nodes, MB'),
+      memory: lower('Most anonymous memory of a node, MB'),
+    },
+    run: withCluster(restartOne(scaled(3_000_000))),
   }),
   'frozen-node': scenario({
     title: 'One frozen node',
