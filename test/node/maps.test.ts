@@ -1,4 +1,6 @@
 /** Tests maps through the API, Lua and the default WebSocket protocol of real nodes, and how other protocols refuse them. */
+import { once } from 'node:events';
+import { connect } from 'node:net';
 import grpc from '@grpc/grpc-js';
 import { Redis } from 'ioredis';
 import t from 'tap';
@@ -31,6 +33,7 @@ const nodes = await startMesh(2, {
     scripted(t, SCRIPT, { protocol: 'websocket' }),
     { ...bundled, options: [{ name: 'publishes_per_second', value: '1' }] },
     { ...bundled, slowConsumerPolicy: 'drop' },
+    { ...bundled, protocol: 'socket', entry: `${luaFolder}entry.socket.lua` },
   ],
 });
 t.teardown(() => Promise.all(nodes.map((node) => node.close())));
@@ -226,6 +229,13 @@ t.test('Other protocols refuse a map with a permanent error that says so', async
 
   const events = await fetch(`http://${first.addresses.clients[1]}/sse?channel=plain&channel=${channel}`);
   t.match([events.status, await events.text()], [400, isAMap]);
+
+  const tcp = connect(Number(first.addresses.clients[5].split(':')[1]), '127.0.0.1');
+  t.teardown(() => tcp.destroy());
+  for (const line of [`subscribe ${channel}`, `publish ${channel} x`]) {
+    tcp.write(`${line}\n`);
+    t.match(String(await once(tcp, 'data')), /^error .*is a map/, `TCP ${line}`);
+  }
 
   const client = await open(t);
   for (const op of ['subscribe', 'publish', 'history'])

@@ -43,11 +43,12 @@ export function mapHandlers(backplane: Pick<Backplane, 'maps'>): Handlers<keyof 
     })),
     'map.remove': writing(({ key, idempotencyKey }) => ({ op: 'remove', key, idempotencyKey })),
     'map.clear': writing(({ idempotencyKey }) => ({ op: 'clear', idempotencyKey })),
-    'map.get': ({ channel, key, limit }, done, fail) =>
+    'map.get': ({ channel, key, limit }, done, fail, context) =>
       backplane.maps.read(channel, limit === 0 ? { countOnly: true } : { key }, (outcome) => {
         if (!outcome.ok) return fail(mapError(outcome));
         const { position, keys, bytes, entries } = outcome.state;
-        const newest = limit === undefined ? entries : entries.slice(-limit);
+        // Thousands of pipelined calls can share one read, so skip the encoding once their connection has closed.
+        const newest = context?.isCancelled() ? [] : entries.slice(-(limit ?? entries.length));
         done({ position: formatPosition(position), keys, bytes, entries: newest.map(entryOf) });
       }),
   };

@@ -52,6 +52,8 @@ const MAX_IN_FLIGHT = 65_536;
 /** Reading pauses when this many calls or bytes are queued behind earlier calls, and resumes at half of both. */
 const MAX_QUEUED_CALLS = 1024;
 const MAX_QUEUED_BYTES = 4 * 1024 * 1024;
+/** A result that takes the deferred output above this size is written at once. */
+const MAX_DEFERRED_BYTES = 256 * 1024;
 const DRAINING = 1012;
 const SLOW = 1013;
 const NOT_ALLOWED = 1008;
@@ -223,7 +225,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     const respond: Respond = (error, json) => {
       this.inFlight--;
       if (error !== null) this.refuse(error, id);
-      else this.write(this.protocol.result(json, id));
+      else this.writeResult(json, id);
       if (effect !== undefined) this.order.done(effect);
       this.afterCall();
     };
@@ -233,7 +235,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
       caller: this.caller,
       address: this.address,
       session: this.session,
-      isCancelled: () => this.isClosing,
+      isCancelled: () => this.isClosing || this.isSlow,
       traceparent: () => envelope.traceparent,
     };
     try {
@@ -272,6 +274,12 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     if (this.corked) return this.socket.send(text, false);
     this.deferredBytes += text.length;
     if (this.deferred.push(text) === 1) this.flushLater(this);
+  }
+
+  /** Many large results can arrive in one event-loop iteration, and only the socket applies the limits of send buffers. */
+  private writeResult(json: string, id: RequestId): void {
+    this.write(this.protocol.result(json, id));
+    if (this.deferredBytes > MAX_DEFERRED_BYTES) this.flush();
   }
 
   /** Writes the deferred output. */

@@ -1,7 +1,7 @@
 /** The Channels page: a paginated list of the cluster's channels, and the details of one channel. */
 import { call } from './api.js';
 import { card, draw, element, table } from './dom.js';
-import { age, count, day, plural, time } from './format.js';
+import { age, bytes as sizeText, count, day, plural, time } from './format.js';
 import { channelLink, traceLink } from './links.js';
 import { Pager } from './pager.js';
 
@@ -172,7 +172,7 @@ function mapSettings({ rule: { channels, size, map }, durable }) {
     map.clientKey
   ];
   const texts = [
-    `${plural(map.maxKeys, 'key')}, ${plural(map.maxBytes, 'byte')} and ${plural(size, 'change')} for reconnects${expiry}`,
+    `${plural(map.maxKeys, 'key')}, ${sizeText(map.maxBytes)} and ${plural(size, 'change')} for reconnects${expiry}`,
     storageOf(durable),
     map.clients.length === 0 ? 'Can only read' : `Can ${map.clients.join(' and ')} ${keys}`,
   ];
@@ -191,7 +191,7 @@ function mapKeys({ position, keys, bytes, entries }, { replicas }) {
   const shown = keys > entries.length ? `; showing the ${count(entries.length)} most recently written` : '';
   return card(
     `Map with ${plural(keys, 'key')}`,
-    `${plural(bytes, 'byte')} at position ${position}${shown}`,
+    `${sizeText(bytes)} at position ${position}${shown}`,
     table(['Key', 'Value'], rows, 'The map is empty.'),
     element('p', { class: 'quiet' }, `Replicas, leader first: ${replicas.map(({ node }) => node).join(', ')}.`),
   );
