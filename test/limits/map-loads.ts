@@ -87,9 +87,14 @@ export const MAP_LOADS: Readonly<Record<string, (target: Target) => Promise<unkn
     };
     const { clients, api } = target.addresses;
     const read = (id: number) => ({ jsonrpc: '2.0', method: 'map.get', params: { channel }, id });
+    const commands = [
+      { id: 1, connect: {} },
+      { id: 2, subscribe: { channel, type: 1, phase: 2 } },
+    ];
     await target.expectDrop('waiting_bytes', () =>
       Promise.all([
         ...times(100, () => stall(clients[0], Array(3).fill({ op: 'subscribe', channel, map: true }))),
+        ...times(100, () => stall(`${clients[2]}/connection/websocket`, commands)),
         ...times(4, () => stall(`${api}/ws/v2`, times(50, read))),
       ]),
     );

@@ -20,19 +20,19 @@ export class Maps {
   constructor(private readonly client: Caller) {}
 
   /** Sets a key to a string as text, a `Uint8Array` as binary data, or any other value as JSON. */
-  async set(channel: string, key: string, data: unknown, options: MapSetOptions = {}): Promise<api.MapWriteResult> {
+  async set(channel: string, key: string, data: unknown, options: MapSetOptions = {}): Promise<api.MapSetResult> {
     const { signal, timeoutSeconds, ...params } = options;
     return this.client.call('map.set', toParams({ ...params, channel, key, data }), { signal, timeoutSeconds });
   }
 
   /** Removes a key. */
-  async remove(channel: string, key: string, options: MapWriteOptions = {}): Promise<api.MapWriteResult> {
+  async remove(channel: string, key: string, options: MapWriteOptions = {}): Promise<api.MapRemoveResult> {
     const { signal, timeoutSeconds, ...params } = options;
     return this.client.call('map.remove', withKey({ ...params, channel, key }), { signal, timeoutSeconds });
   }
 
   /** Removes all keys. */
-  async clear(channel: string, options: MapWriteOptions = {}): Promise<api.MapWriteResult> {
+  async clear(channel: string, options: MapWriteOptions = {}): Promise<api.MapClearResult> {
     const { signal, timeoutSeconds, ...params } = options;
     return this.client.call('map.clear', withKey({ ...params, channel }), { signal, timeoutSeconds });
   }

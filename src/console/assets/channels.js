@@ -1,7 +1,7 @@
 /** The Channels page: a paginated list of the cluster's channels, and the details of one channel. */
 import { call } from './api.js';
 import { card, draw, element, table } from './dom.js';
-import { age, bytes as sizeText, count, day, plural, time } from './format.js';
+import { age, count, day, plural, bytes as sizeText, time } from './format.js';
 import { channelLink, traceLink } from './links.js';
 import { Pager } from './pager.js';
 

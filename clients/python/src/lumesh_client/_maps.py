@@ -45,7 +45,7 @@ class Maps:
         version_epoch: str | None = None,
         idempotency_key: str | Omitted | None = OMITTED,
         timeout_seconds: float | None = None,
-    ) -> api.MapWriteResult:
+    ) -> api.MapSetResult:
         """Sets a key to a string as text, bytes as binary data, or any other value as JSON."""
         params = _set_params(channel, key, content(data, idempotency_key), only, version, version_epoch)
         return self._client.call(params, timeout_seconds=timeout_seconds)
@@ -57,14 +57,14 @@ class Maps:
         *,
         idempotency_key: str | Omitted | None = OMITTED,
         timeout_seconds: float | None = None,
-    ) -> api.MapWriteResult:
+    ) -> api.MapRemoveResult:
         """Removes a key."""
         params = api.MapRemoveParams(channel=channel, key=key, idempotency_key=key_or_random(idempotency_key))
         return self._client.call(params, timeout_seconds=timeout_seconds)
 
     def clear(
         self, channel: str, *, idempotency_key: str | Omitted | None = OMITTED, timeout_seconds: float | None = None
-    ) -> api.MapWriteResult:
+    ) -> api.MapClearResult:
         """Removes all keys."""
         params = api.MapClearParams(channel=channel, idempotency_key=key_or_random(idempotency_key))
         return self._client.call(params, timeout_seconds=timeout_seconds)
@@ -94,7 +94,7 @@ class AsyncMaps:
         version_epoch: str | None = None,
         idempotency_key: str | Omitted | None = OMITTED,
         timeout_seconds: float | None = None,
-    ) -> api.MapWriteResult:
+    ) -> api.MapSetResult:
         """Sets a key to a string as text, bytes as binary data, or any other value as JSON."""
         params = _set_params(channel, key, content(data, idempotency_key), only, version, version_epoch)
         return await self._client.call(params, timeout_seconds=timeout_seconds)
@@ -106,14 +106,14 @@ class AsyncMaps:
         *,
         idempotency_key: str | Omitted | None = OMITTED,
         timeout_seconds: float | None = None,
-    ) -> api.MapWriteResult:
+    ) -> api.MapRemoveResult:
         """Removes a key."""
         params = api.MapRemoveParams(channel=channel, key=key, idempotency_key=key_or_random(idempotency_key))
         return await self._client.call(params, timeout_seconds=timeout_seconds)
 
     async def clear(
         self, channel: str, *, idempotency_key: str | Omitted | None = OMITTED, timeout_seconds: float | None = None
-    ) -> api.MapWriteResult:
+    ) -> api.MapClearResult:
         """Removes all keys."""
         params = api.MapClearParams(channel=channel, idempotency_key=key_or_random(idempotency_key))
         return await self._client.call(params, timeout_seconds=timeout_seconds)
