@@ -1,6 +1,8 @@
 /** Tests maps through the API, Lua and the default WebSocket protocol of real nodes, and how other protocols refuse them. */
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { connect } from 'node:net';
+import { promisify } from 'node:util';
 import grpc from '@grpc/grpc-js';
 import { Redis } from 'ioredis';
 import t from 'tap';
@@ -8,6 +10,7 @@ import { scripted } from '../adapters/centrifuge/servers.js';
 import { APP, backend, join, listener, pusherJs, statusOf } from '../adapters/pusher/harness.js';
 import { lumeshClient, subscribe } from '../api/grpc/lumesh-client.js';
 import { failure } from '../library/embedded.js';
+import { MAIN, NODE } from '../program.js';
 import { until } from '../until.js';
 import { Client, luaFolder, post, startMesh } from './cluster.js';
 
@@ -211,6 +214,15 @@ t.test('Other protocols refuse a map with a permanent error that says so', async
   t.match(JSON.parse(await post(first, '/v1/publish', { channel, data: 1 })), { E: { c: 101, m: isAMap } });
   const history = await fetch(`http://${first.addresses.api}/v1/channels/${channel}/history`);
   t.match(await history.json(), { E: { c: 101, m: isAMap } });
+
+  for (const command of [
+    ['publish', channel, 'x'],
+    ['history', channel],
+    ['subscribe', channel],
+  ]) {
+    const args = [MAIN, ...command, '--api', first.addresses.api];
+    t.match(await failure(promisify(execFile)(NODE, args, { env: {} })), { stderr: isAMap }, `lumesh ${command[0]}`);
+  }
 
   const rpc = lumeshClient(first.addresses.grpc);
   t.teardown(() => rpc.close());

@@ -46,14 +46,12 @@ const writing = {
   kind: 'write',
   effect: 'publish',
   channels,
-  result: z
-    .object({
-      applied: flag('False if the write changed nothing, which is not an error.'),
-      reason: text('Why the write changed nothing: `key_exists`, `key_not_found` or `version`.').optional(),
-      duplicate: flag('True if an earlier call with this idempotency key has applied the write.'),
-      position: text('The position of the change, or that of the map if nothing changed.'),
-    })
-    .meta({ title: 'MapWriteResult' }),
+  result: z.object({
+    applied: flag('False if the write changed nothing, which is not an error.'),
+    reason: text('Why the write changed nothing: `key_exists`, `key_not_found` or `version`.').optional(),
+    duplicate: flag('True if an earlier call with this idempotency key has applied the write.'),
+    position: text('The position of the change, or that of the map if nothing changed.'),
+  }),
   errors: {
     invalid_argument: NOT_A_MAP,
     not_ready: 'The write was not confirmed, and may still take effect. Retry with the same `idempotencyKey`.',

@@ -72,24 +72,24 @@ function optionsAt(stack: Stack, L: number, at: number, channels: number): Subsc
     'map',
   );
   const since = options.text('since');
-  const positions = options.flag('positions') || options.flag('map') === true;
+  const isMap = options.flag('map') ?? false;
+  const delivery = isMap ? { positions: true, map: {} } : { positions: options.flag('positions') ?? false };
   const readAhead = options.flag('read_ahead') ?? false;
   const name = options.text('consumer');
   const start = options.text('start') as ConsumerOptions['start'];
   const shared = options.flag('shared');
   const problem = validateConsumerOptions(name, start, since !== undefined, shared);
   if (problem !== null) return problem;
-  const map = options.flag('map') ? {} : undefined;
-  if (map && name !== undefined) return 'a subscription to a map cannot have a consumer';
+  if (isMap && name !== undefined) return 'a subscription to a map cannot have a consumer';
   if (name !== undefined && channels !== 1)
     return `a consumer belongs to one channel, but the request names ${channels}; subscribe to each separately`;
   if (name !== undefined) return { delivery: { positions: true }, readAhead, consumer: { name, start, shared } };
-  if (since === undefined) return { delivery: { positions, map }, readAhead };
+  if (since === undefined) return { delivery, readAhead };
   const invalid = validatePosition(since);
   if (invalid !== null) return `since: ${invalid}`;
   if (channels !== 1)
     return `"since" is a position in one channel, but the request names ${channels}; subscribe to each separately`;
-  return { delivery: { positions, map, since: parsePosition(since)! }, readAhead };
+  return { delivery: { ...delivery, since: parsePosition(since)! }, readAhead };
 }
 
 /** Returns the options with the connection's own consumer, or an error message. */
