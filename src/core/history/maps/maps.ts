@@ -159,6 +159,8 @@ export class Maps {
       done(
         outcome.ok ? { ...outcome, history: { ...outcome.history!, recovered, reason, replay }, map: state } : outcome,
       );
+      // The callback below would keep the map, and the encodings that adapters cache for it, until the subscriber reads.
+      state = undefined;
       if (bytes > MIN_PAGE_BYTES) recoveries.budget.whenDrained(subscriber, () => this.admission.release(bytes));
       else this.admission.release(bytes);
     };
