@@ -6,7 +6,7 @@ const query = new URLSearchParams(location.search);
 const name = query.get('name') ?? 'Guest';
 const node = Number(query.get('node') ?? 1);
 const form = document.querySelector('form');
-const showStatus = (text) => (form.querySelector('output').value = text);
+const showStatus = (text) => (form.querySelector('output').textContent = text);
 const showError = ({ message }) => showStatus(`The change was not saved: ${message}`);
 
 // The ports of the nodes of `lumesh demo` are 10 apart.

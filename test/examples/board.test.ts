@@ -65,6 +65,7 @@ t.test('Board example', { skip: browserPath === null && 'Chromium is not install
     await add(bob, 'Ship');
     await note(ann, 'Ship').waitFor();
     for (const page of [ann, bob]) t.strictSame(await notesOf(page), ['<b>Plan</b>', 'Ship']);
+    t.equal(await bob.getByRole('status').textContent(), 'Bob on node 2');
   });
 
   await t.test("shows a dragged note and the other user's cursor", async (t) => {
