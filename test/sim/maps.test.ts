@@ -220,3 +220,14 @@ t.test('Maps: requests fail while a member lacks the feature, and the error name
   t.match(stage.read(0), { reason: 'unavailable', ...expected });
   t.match(stage.follow(0, stage.follower(0)), { ok: false, ...expected });
 });
+
+t.test('Maps: the counted memory follows a large log as it grows', async (t) => {
+  const stage = new MapStage();
+  const { mesh } = stage.node(stage.replicasOf('m')[0]);
+  const overheads = new Set<number>();
+  for (let i = 0; i < 100; i++) {
+    stage.write(0, setOf(`k${i}`, KIB));
+    overheads.add(mesh.maps.bytes - mesh.explainHistory('m')!.bytes);
+  }
+  t.equal(overheads.size, 1);
+});

@@ -371,7 +371,7 @@ function nameOf({ key, by, seq }: DedupKey): string {
  */
 
 /** Larger logs are not compressed, because that would block the event loop for milliseconds. */
-const MAX_COMPRESSED = 65_536;
+export const MAX_COMPRESSED = 65_536;
 /** Messages resemble their immediate predecessors, so a 4 KiB window compresses nearly as well as a 32 KiB one. */
 const OPTIONS = { windowBits: 12, memLevel: 5 };
 

@@ -1,5 +1,6 @@
 /** Counts the memory of the maps that this node holds, as leader or replica. Maps are limited instead of evicted. */
 import type { Tuning } from '../../mesh-options.js';
+import { MAX_COMPRESSED } from '../log/entry-log.js';
 import { UNLIMITED_RULE } from '../log/policy.js';
 import type { Stream } from '../log/stream.js';
 
@@ -26,11 +27,17 @@ export class MapMemory {
     return [...this.sizes.keys()];
   }
 
-  /** Must be called after the entries of a stream have changed. In memory, only maps have the unlimited TTL. */
-  update({ name, ttlMs, log }: Stream): void {
+  /**
+   * Must be called after the entries of a stream have changed. In memory, only maps have the unlimited TTL. Measuring a log
+   * visits all its blocks, so pass its `growth` in bytes if that is known.
+   */
+  update({ name, ttlMs, log }: Stream, growth?: number): void {
     if (ttlMs !== UNLIMITED_RULE.ttlMs || log.length === 0) return this.forget(name);
-    const size = MAP_HEAP_BYTES + log.size;
-    this.bytes += size - (this.sizes.get(name) ?? 0);
+    const before = this.sizes.get(name) ?? 0;
+    // A smaller log may have been compressed or expanded since it was measured.
+    const isCurrent = growth !== undefined && before > MAP_HEAP_BYTES + MAX_COMPRESSED;
+    const size = isCurrent ? before + growth : MAP_HEAP_BYTES + log.size;
+    this.bytes += size - before;
     this.sizes.set(name, size);
   }
 

@@ -224,11 +224,12 @@ export class StreamStore {
   append(stream: Stream, entry: StoredEntry): number {
     const now = this.clock.now();
     const offset = ++stream.lastOffset;
+    const before = this.cursor.blocks.size;
     stream.log.push(offset, entry, now - entry.ageMs);
     this.entries++;
     this.touch(stream, now);
     this.trim(stream, now);
-    this.maps.update(stream);
+    this.maps.update(stream, this.cursor.blocks.size - before);
     if (this.bytes + this.reservedBytes > this.limits.historyBytes && !this.evicting) {
       this.evicting = true;
       this.clock.defer(() => this.evict());
