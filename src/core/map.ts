@@ -73,7 +73,7 @@ export interface MapEntry {
   readonly binary: boolean;
   /** See `Message.headers`. */
   readonly headers: string;
-  /** The offset of the change that wrote the value, and the time since then. */
+  /** The offset of the change that wrote the value, and the time since then. A subscribe may report an earlier age. */
   readonly offset: number;
   readonly ageMs: number;
   /** A decimal number, or an empty string if the key has no version. */

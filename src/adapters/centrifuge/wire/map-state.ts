@@ -1,4 +1,4 @@
-/** The entries of a map in a subscribe result. The subscribes of one tick share a state, so it is encoded once per format. */
+/** The entries of a map in a subscribe result. Subscribes share states and unchanged entries, so each is encoded once per format. */
 import type { MapEntry, MapState } from '../../../core/map.js';
 import type { TagsFilter } from '../tags-filter.js';
 import { EncodedList, type Fields } from './frames.js';
@@ -6,19 +6,30 @@ import { jsonOf, Payload } from './payload.js';
 import { writePublication } from './protobuf.js';
 import { fieldsOf, membersOf } from './publication.js';
 
-const shared = new WeakMap<MapState, EncodedList>();
+function memoized<Key extends object, Result>(compute: (key: Key) => Result): (key: Key) => Result {
+  const results = new WeakMap<Key, Result>();
+  return (key) => {
+    let result = results.get(key);
+    if (result === undefined) {
+      result = compute(key);
+      results.set(key, result);
+    }
+    return result;
+  };
+}
+
+const wholeList = memoized((state: MapState) => listOf(state.entries));
+const sharedJson = memoized(entryJson);
+const sharedProtobuf = memoized((entry: MapEntry) => writePublication(entryFields(entry)));
 
 export function stateOf(state: MapState, filter: TagsFilter | null): EncodedList {
-  if (filter !== null) return listOf(state.entries.filter(filter));
-  const list = shared.get(state) ?? listOf(state.entries);
-  shared.set(state, list);
-  return list;
+  return filter === null ? wholeList(state) : listOf(state.entries.filter(filter));
 }
 
 function listOf(entries: readonly MapEntry[]): EncodedList {
   return new EncodedList(
-    () => `[${entries.map(entryJson).join(',')}]`,
-    () => entries.map((entry) => writePublication(entryFields(entry))),
+    () => `[${entries.map(sharedJson).join(',')}]`,
+    () => entries.map(sharedProtobuf),
   );
 }
 

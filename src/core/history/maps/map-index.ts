@@ -63,9 +63,19 @@ export class MapIndex {
     return this.values.get(key);
   }
 
-  /** Returns the entry of one key, or all entries if `key` is omitted. */
-  entries(now: number, key?: string): MapEntry[] {
-    const values = key === undefined ? [...this.values.values()] : [this.values.get(key) ?? []].flat();
+  /** Returns the offsets of the values that were written up to `last`. */
+  offsetsUpTo(last: number): number[] {
+    const offsets: number[] = [];
+    for (const { offset } of this.values.values()) {
+      if (offset > last) break;
+      offsets.push(offset);
+    }
+    return offsets;
+  }
+
+  /** Returns the entry of one key, or all entries but the oldest `skipped` if `key` is omitted. */
+  entries(now: number, key?: string, skipped = 0): MapEntry[] {
+    const values = key === undefined ? [...this.values.values()].slice(skipped) : [this.values.get(key) ?? []].flat();
     return values.map(({ key, data, binary, headers, offset, at, version, versionEpoch }) => {
       return { key, data, binary, headers, offset, ageMs: Math.max(0, Math.round(now - at)), version, versionEpoch };
     });

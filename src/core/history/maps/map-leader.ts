@@ -1,16 +1,16 @@
 /** Serves the writes and reads of the maps that this node leads, in memory and on disk. */
 import type { CoreContext } from '../../context.js';
 import type { StoredEntry } from '../../frames/history.js';
-import type { MapQuery, MapRule } from '../../map.js';
+import type { MapRule } from '../../map.js';
 import type { LedLog, MapWriter, Unstored } from '../leader/led-log.js';
 import type { AppendCallback } from '../log/leader-state.js';
 import { decodeMapWrite } from '../log/map-headers.js';
-import { positionAt } from '../log/position.js';
+import { containsPosition, positionAt } from '../log/position.js';
 import { IndexCache } from './index-cache.js';
 import { judge } from './judge.js';
 import { CLEAR, type LedMap, MapLog, OWN_ENTRY } from './map-log.js';
 import type { MapHost } from './ports.js';
-import type { StateResponse } from './state-request.js';
+import type { StateRequest, StateResponse } from './state-request.js';
 import { Upkeep } from './upkeep.js';
 
 /** The indexes may use this share of the heap memory that subscriptions may use. */
@@ -118,15 +118,16 @@ export class MapLeader implements MapWriter {
   }
 
   /** Responds with null if the sender must try again. */
-  read(channel: string, { key, countOnly }: MapQuery, respond: (response: StateResponse | null) => void): void {
+  read({ channel, key, countOnly, known }: StateRequest, respond: (response: StateResponse | null) => void): void {
     this.open(channel, (map) => {
       if (map === null) return respond(null);
       const { index, stream } = map;
       const { epochHistory, lastOffset } = stream;
-      const entries = countOnly ? [] : index.entries(this.context.clock.now(), key);
+      const keptOffsets = known && containsPosition(stream, known) ? index.offsetsUpTo(known.offset) : undefined;
+      const entries = countOnly ? [] : index.entries(this.context.clock.now(), key, keptOffsets?.length);
       const state = { position: positionAt(epochHistory, lastOffset), keys: index.size, bytes: index.bytes, entries };
       this.indexes.update(stream, index);
-      this.whenCommitted(map, (isCommitted) => respond(isCommitted ? { state, epochHistory } : null));
+      this.whenCommitted(map, (isCommitted) => respond(isCommitted ? { state, epochHistory, keptOffsets } : null));
     });
   }
 

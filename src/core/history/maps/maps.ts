@@ -19,11 +19,15 @@ import type { LogService } from '../durable/service/log-service.js';
 import { changeOf } from '../log/map-headers.js';
 import { Admission } from './admission.js';
 import { EmptyMapFinder } from './empty-map-finder.js';
+import { KnownStates } from './known-states.js';
 import { MapLeader } from './map-leader.js';
 import type { MapHost } from './ports.js';
 import { STATE_REQUEST, type StateRequest, type StateResponse } from './state-request.js';
 
 type Result = StateResponse | MapFailure;
+/** Subscribers do not need the ages of entries, so their reads can reuse a known state. */
+type Query = MapQuery & { readonly isForSubscriber?: boolean };
+type Read = Query & { readonly channel: string };
 
 const MAX_READS = 65_536;
 /** A subscribe reads the map again if it cannot get the changes that follow it. */
@@ -38,8 +42,9 @@ export class Maps {
   private readonly client: LeaderClient<StateRequest, Result>;
   private readonly admission: Admission;
   /** The reads that were started in this tick, by their query. */
-  private batch = new Map<string, { readonly request: StateRequest; readonly done: ((result: Result) => void)[] }>();
+  private batch = new Map<string, { readonly request: Read; readonly done: ((result: Result) => void)[] }>();
   private reads = 0;
+  private readonly knownStates = new KnownStates();
   private readonly knownSizes = new Map<string, number>();
 
   constructor(
@@ -59,11 +64,12 @@ export class Maps {
   }
 
   /** The read of the position waits for the takeover, and confirms that this node still leads a durable map (rule D11). */
-  private serve({ channel, ...query }: StateRequest, respond: (response: StateResponse | null) => void): void {
+  private serve(request: StateRequest, respond: (response: StateResponse | null) => void): void {
+    const { channel } = request;
     const { history } = this;
     if (!history.ruleFor(channel)?.map) return respond(null);
     history.serveRead(history.reader.requestFor(channel, null), ({ outcome }) =>
-      outcome === 'ok' ? this.leader.read(channel, query, respond) : respond(null),
+      outcome === 'ok' ? this.leader.read(request, respond) : respond(null),
     );
   }
 
@@ -80,9 +86,9 @@ export class Maps {
   }
 
   /** Calls `done` once. Identical reads in one tick share a request. */
-  read(channel: string, { key, countOnly }: MapQuery, done: (result: Result) => void): void {
+  read(channel: string, { key, countOnly, isForSubscriber }: Query, done: (result: Result) => void): void {
     if (this.reads >= MAX_READS) return done(unavailable(`this node has ${MAX_READS} open reads of maps; retry later`));
-    const request = { channel, key, countOnly };
+    const request = { channel, key, countOnly, isForSubscriber };
     const name = JSON.stringify(request);
     if (this.batch.size === 0) this.context.clock.defer(() => this.sendBatch());
     const shared = this.batch.get(name) ?? { request, done: [] };
@@ -95,21 +101,30 @@ export class Maps {
     const { batch } = this;
     this.batch = new Map();
     for (const { request, done } of batch.values()) {
-      const { channel } = request;
+      const { channel, key, countOnly, isForSubscriber } = request;
+      const known = isForSubscriber ? this.knownStates.get(channel) : undefined;
       this.client.send({
         channel,
         timeoutMs: this.context.tuning.subscribeTimeoutMs,
-        isLargeRead: request.key === undefined && !request.countOnly,
-        requestFor: () => request,
+        isLargeRead: key === undefined && !countOnly,
+        requestFor: () => ({ channel, key, countOnly, known: known?.position }),
         refusal: () => this.refusal(channel),
         failure: (why) =>
           unavailable(`cannot read ${channel}: ${READ_ERRORS[why === 'stopped' ? 'not_ready' : 'unavailable']}`),
-        done: (result) => {
+        done: (response) => {
           this.reads -= done.length;
+          const result = isForSubscriber && 'state' in response ? this.complete(channel, known, response) : response;
           for (const one of done) one(result);
         },
       });
     }
+  }
+
+  private complete(channel: string, known: MapState | undefined, response: StateResponse): Result {
+    const state = this.knownStates.complete(channel, known, response);
+    if (state !== null) return { state, epochHistory: response.epochHistory };
+    this.context.log.warn("the leader's copy of a map differs from an earlier one at the same position", { channel });
+    return unavailable(`cannot read ${channel}; retry`);
   }
 
   /** Subscribes to a map. An existing subscription is replaced, so that the subscriber gets the map again after a gap. */
@@ -142,7 +157,7 @@ export class Maps {
       read: (failure, loaded) => {
         if (reads++ === 0) reason = failure;
         if (reads > MAX_READS_PER_SUBSCRIBE) return loaded(null);
-        this.read(channel, {}, (result) => {
+        this.read(channel, { isForSubscriber: true }, (result) => {
           if ('problem' in result) return loaded(null);
           state = result.state;
           setBounded(this.knownSizes, channel, state.bytes, MAX_KNOWN_SIZES);

@@ -1,20 +1,25 @@
 /** The request with which a node reads a map from its leader. */
 import { MAPS } from '../../features.js';
 import type { MapQuery, MapState } from '../../map.js';
+import type { Position } from '../../message.js';
 import { jsonCodec, ofFeature, type RequestType } from '../../peers/request.js';
 import type { EpochHistory } from '../log/position.js';
 import { decodeEntries, encodeEntries } from './snapshot.js';
 
 export interface StateRequest extends MapQuery {
   readonly channel: string;
+  /** The position at which the sender has the whole map. */
+  readonly known?: Position;
 }
 
 export interface StateResponse {
   readonly state: MapState;
   readonly epochHistory: EpochHistory;
+  /** The offsets of the entries that `state` omits because the sender has them, in ascending order. */
+  readonly keptOffsets?: readonly number[];
 }
 
-type Head = Omit<MapState, 'entries'> & Pick<StateResponse, 'epochHistory'>;
+type Head = Omit<MapState, 'entries'> & Omit<StateResponse, 'state'>;
 
 /** The response is null if the sender must try again. */
 export const STATE_REQUEST: RequestType<StateRequest, StateResponse | null> = {
@@ -26,14 +31,15 @@ export const STATE_REQUEST: RequestType<StateRequest, StateResponse | null> = {
   response: {
     encode(response) {
       if (response === null) return encodeEntries([]);
-      const { entries, ...head } = response.state;
-      return encodeEntries(entries, { ...head, epochHistory: response.epochHistory } satisfies Head);
+      const { state, ...rest } = response;
+      const { entries, ...head } = state;
+      return encodeEntries(entries, { ...head, ...rest } satisfies Head);
     },
     decode(bytes) {
       const decoded = decodeEntries<Head | null>(bytes);
       if (!decoded?.fields) return decoded && null;
-      const { epochHistory, ...head } = decoded.fields;
-      return { state: { ...head, entries: decoded.entries }, epochHistory };
+      const { epochHistory, keptOffsets, ...head } = decoded.fields;
+      return { state: { ...head, entries: decoded.entries }, epochHistory, keptOffsets };
     },
   },
 };

@@ -1,0 +1,54 @@
+/**
+ * The maps that this node has last read for subscribers. The next read names the known position, and the leader then sends
+ * only the offset of each entry that was written up to there.
+ */
+import type { MapEntry, MapState } from '../../map.js';
+import type { StateResponse } from './state-request.js';
+
+const MAX_BYTES = 4_194_304;
+/** The approximate memory of a state and of each entry, in addition to the size of the map. */
+const OVERHEAD_BYTES = 256;
+
+const bytesOf = ({ bytes, keys }: MapState): number => bytes + OVERHEAD_BYTES * (keys + 1);
+
+export class KnownStates {
+  /** Least recently read first. */
+  private readonly states = new Map<string, MapState>();
+  private bytes = 0;
+
+  get(channel: string): MapState | undefined {
+    return this.states.get(channel);
+  }
+
+  /**
+   * Returns the whole map for a response to a read after `known`, and remembers it. The entries from `known` are the same
+   * objects, with their earlier ages. Returns null if the response names an entry that `known` lacks.
+   */
+  complete(channel: string, known: MapState | undefined, { state, keptOffsets = [] }: StateResponse): MapState | null {
+    this.delete(channel);
+    const entries: MapEntry[] = [];
+    for (const entry of known?.entries ?? []) if (entry.offset === keptOffsets[entries.length]) entries.push(entry);
+    if (entries.length < keptOffsets.length) return null;
+    // Payloads are views. Without copies, each entry could keep a different response in memory.
+    const copies = entries.length > 0;
+    for (const entry of state.entries) entries.push(copies ? { ...entry, data: new Uint8Array(entry.data) } : entry);
+    const whole = { ...state, entries };
+    if (bytesOf(whole) <= MAX_BYTES) this.add(channel, whole);
+    return whole;
+  }
+
+  private add(channel: string, state: MapState): void {
+    this.states.set(channel, state);
+    this.bytes += bytesOf(state);
+    for (const oldest of this.states.keys()) {
+      if (this.bytes <= MAX_BYTES) return;
+      this.delete(oldest);
+    }
+  }
+
+  private delete(channel: string): void {
+    const state = this.states.get(channel);
+    if (state !== undefined) this.bytes -= bytesOf(state);
+    this.states.delete(channel);
+  }
+}
