@@ -21,6 +21,7 @@ import { handover } from './handover.mjs';
 import { history } from './history.mjs';
 import { httpPublish } from './http-publish.mjs';
 import { INBOXES } from './inboxes.mjs';
+import { maps } from './maps.mjs';
 import { replay, stalledReplays } from './replay.mjs';
 import { RESTARTS } from './restarts.mjs';
 import { scaleConnections } from './scale-connections.mjs';
@@ -41,6 +42,7 @@ export const SCENARIOS = {
   ...COMPATIBILITY,
   history,
   handover,
+  maps,
   ...DURABLE_PUBLISHES,
   ...INBOXES,
   ...DURABLE,

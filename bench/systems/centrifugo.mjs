@@ -17,15 +17,15 @@ export function centrifugoVersion() {
   return versions.includes(null) ? null : versions.join(', ');
 }
 
-/** A single node uses the memory engine, and a cluster uses Redis. */
-export async function startCentrifugo(count = 1) {
+/** A single node uses the memory engine, and a cluster uses Redis. `channels` extends the options of all channels. */
+export async function startCentrifugo(count = 1, channels = {}) {
   const redis = count > 1 ? await startRedis() : null;
   const folder = temporaryFolder();
   const nodes = [];
   for (let i = 0; i < count; i++) {
     const [port, grpc] = await Promise.all([freePort(), freePort()]);
     const file = join(folder, `${i}.json`);
-    writeFileSync(file, JSON.stringify(configOf(port, grpc, redis?.address().port)));
+    writeFileSync(file, JSON.stringify(configOf(port, grpc, redis?.address().port, channels)));
     const server = await startProgram(CENTRIFUGO_SERVER, ['-c', file], null, { cwd: folder });
     await Promise.all([accepts(port), accepts(grpc)]);
     nodes.push({ server, port, grpc });
@@ -45,14 +45,20 @@ export async function startCentrifugo(count = 1) {
 
 const subscribe = (client, channel) => subscribeCentrifuge(client, [channel]);
 
-const configOf = (port, grpc, redis) => ({
+const brokerOf = (redis) =>
+  redis ? { type: 'redis', redis: { address: `redis://127.0.0.1:${redis}` } } : { type: 'memory' };
+
+const configOf = (port, grpc, redis, channels) => ({
   http_server: { address: '127.0.0.1', port },
   websocket: { use_write_buffer_pool: true },
   grpc_api: { enabled: true, address: '127.0.0.1', port: grpc },
   http_api: { insecure: true },
-  engine: redis ? { type: 'redis', redis: { address: `redis://127.0.0.1:${redis}` } } : { type: 'memory' },
+  engine: brokerOf(redis),
+  ...(channels.map && { map_broker: brokerOf(redis) }),
   client: { allow_anonymous_connect_without_token: true, queue_max_size: 64 << 20, channel_limit: 10_000 },
-  channel: { without_namespace: { allow_subscribe_for_anonymous: true, allow_subscribe_for_client: true } },
+  channel: {
+    without_namespace: { allow_subscribe_for_anonymous: true, allow_subscribe_for_client: true, ...channels },
+  },
   usage_stats: { disabled: true },
   log: { level: 'warn' },
 });
