@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { status } from '@grpc/grpc-js';
 import { Redis } from 'ioredis';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { connect, next, scripted, shipped, urlOf } from '../adapters/centrifuge/servers.js';
 import { APP, backend, join, listener, pusherJs, statusOf } from '../adapters/pusher/harness.js';
 import { lumeshClient, publishStream } from '../api/grpc/lumesh-client.js';
@@ -14,6 +14,14 @@ const CHANNEL = 'orders.1';
 const history = [{ channels: ['orders.*'], size: 100, durable: true }];
 const NOT_READY = /^not ready: /;
 
+/** A node that has just started lets a publish wait, because it does not know yet that its channels are unavailable. */
+async function waitingNode(t: Test, servers: NonNullable<Parameters<typeof embeddedNode>[1]>['servers']) {
+  const node = await embeddedNode(t, { history, servers, storage: { directory: t.testdir() } });
+  const isRefused = async () => ((await failure(node.publish(CHANNEL, 'x'))) as { kind?: string }).kind === 'not_ready';
+  await until(isRefused);
+  return node;
+}
+
 const PUBLISHING_SCRIPT = `
 function on_message(msg)
   local _, _, err = mix.mesh.publish("${CHANNEL}", "x")
@@ -22,7 +30,7 @@ end`;
 
 t.test('Durable history: every kind of publisher gets a retryable error while channels wait', async (t) => {
   const servers = [listener(APP), scripted(t, PUBLISHING_SCRIPT, { protocol: 'websocket' })];
-  const node = await embeddedNode(t, { history, servers, storage: { directory: t.testdir() } });
+  const node = await waitingNode(t, servers);
   const { api, grpc, redis, clients } = node.addresses;
 
   const socket = await Client.open(api, '/ws/v1');
@@ -67,7 +75,7 @@ end`;
 
 t.test('Durable history: an idempotency key does not change the error of a waiting channel', async (t) => {
   const servers = [scripted(t, KEYED_SCRIPT, { protocol: 'websocket' })];
-  const node = await embeddedNode(t, { history, servers, storage: { directory: t.testdir() } });
+  const node = await waitingNode(t, servers);
   const { api, grpc, clients } = node.addresses;
   for (const [path, body] of [
     ['/v1/publish', { channel: CHANNEL, data: 'x', idempotencyKey: 'k' }],

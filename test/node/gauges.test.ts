@@ -79,7 +79,10 @@ t.test('Metrics: every metric is exported and increases with the activity that i
       { port: 0, bind: '127.0.0.1', entry, tls: { cert: pem('cert'), key: pem('key') } },
     ],
     lua: { queue: { topicSize: 2 }, pendingMessages: 10 },
-    history: [{ channels: ['stored.*'], presence: true }],
+    history: [
+      { channels: ['stored.*'], presence: true },
+      { channels: ['board'], map: {} },
+    ],
     presence: { webhooks: [{ url: `http://127.0.0.1:${(webhook.address() as AddressInfo).port}/` }] },
   });
   t.teardown(() => Promise.all(nodes.map((node) => node.close())));
@@ -96,6 +99,7 @@ t.test('Metrics: every metric is exported and increases with the activity that i
     m: 'mesh.subscribe',
     p: { c: ['stored.a'], since: { 'stored.a': `${publishResult.r.ep}:0` } },
   });
+  await post(one, '/v2/map.set', { channel: 'board', key: 'k', data: 'x' });
   for (let i = 0; i < 20; i++)
     for (const node of nodes) for (const c of CHANNELS) await post(node, '/v1/mesh/publish', { c, d: 'x' });
   for (let i = 0; i < 100; i++) clients[0].send('its callback waits');
