@@ -178,10 +178,10 @@ export class StreamWorkload {
         if (result !== null) this.sim.cluster.count(`stream writes: ${result.outcome}`);
         if (result?.outcome === 'not_found') this.sawNothing(stream, known);
         if (result?.outcome === 'closed') this.sawEnd(stream, known, result.tail!, true);
-        if (result?.outcome === 'written' || result?.outcome === 'unchanged')
+        if (result?.outcome === 'written' && action.op === 'delete') this.sawDeletion(stream, known, result.tail);
+        else if (result?.outcome === 'written' || result?.outcome === 'unchanged')
           this.sawEnd(stream, known, result.tail, result.closed);
         if (result?.outcome === 'written' && chunk !== '') this.sawChunk(stream, result.tail.offset, chunk);
-        if (result?.outcome === 'written' && action.op === 'delete') stream.isGone = true;
         done(result);
       },
     );
@@ -237,6 +237,14 @@ export class StreamWorkload {
     stream.isCreated = true;
     stream.tail = Math.max(stream.tail, offset);
     if (closed) stream.closedAt = offset;
+  }
+
+  private sawDeletion(stream: StreamModel, known: Known, { offset }: Position): void {
+    if (known.isGone) this.fail(stream, 'deleted and expired streams stay gone', 'it was deleted again');
+    if (offset <= stream.tail)
+      this.fail(stream, 'results are current', `it was deleted at ${offset}, but its data reached ${stream.tail}`);
+    stream.isCreated = true;
+    stream.isGone = true;
   }
 
   private sawNothing(stream: StreamModel, known: Known): void {

@@ -72,7 +72,7 @@ export interface StreamRequest {
 export interface Written {
   /** `unchanged`: the stream was created, closed or given this producer's write before. */
   readonly outcome: 'written' | 'unchanged';
-  /** The end of the stream's data. */
+  /** The end of the stream's data. For a delete, it is the position of the deletion, and `closed` is false. */
   readonly tail: Position;
   readonly closed: boolean;
   /** The producer's latest write. */

@@ -36,6 +36,10 @@ import { STREAM_BYTES, Sweeper } from './sweeper.js';
 type Respond = (result: StreamResult | null) => void;
 
 const NOT_FOUND: StreamResult = { outcome: 'not_found' };
+const DELETED_MEANWHILE: StreamResult = {
+  outcome: 'unavailable',
+  problem: 'the stream was deleted while the request was being retried',
+};
 
 export class StreamLeader implements Handler<StreamRequest, StreamResult> {
   readonly sweeper: Sweeper;
@@ -114,21 +118,16 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
   }
 
   private write(channel: LedChannel, request: StreamRequest, found: Found): StreamResult {
-    const { action, by, id, data } = request;
+    const { action, by, id } = request;
     const state = this.currentState(channel);
-    if (found === 'unknown')
-      return { outcome: 'unavailable', problem: 'the stream was deleted while the request was being retried' };
-    if (typeof found === 'number') {
-      const tail = channel.positionAt(data.length === 0 && state !== null ? Math.min(found, state.tail) : found);
-      const producer = (action.op === 'append' && action.producer) || undefined;
-      return { outcome: 'written', tail, closed: 'close' in action && action.close, producer };
-    }
+    if (found === 'unknown') return DELETED_MEANWHILE;
+    if (typeof found === 'number') return earlierResult(channel, request, state, found);
     if (action.op === 'create') return this.create(channel, request, state, action);
     if (state === null) return NOT_FOUND;
     if (action.op === 'append') return this.append(channel, request, state, action);
     this.lifetime.delete(channel, { key: '', by, seq: id });
     this.channels.context.meter.count('stream_changes_total', 1, 'deleted');
-    return { outcome: 'written', tail: channel.positionAt(state.tail), closed: state.closed };
+    return { outcome: 'written', tail: channel.positionAt(channel.lastOffset), closed: false };
   }
 
   private create(
@@ -255,6 +254,22 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
       });
     });
   }
+}
+
+/** Returns the result of a write whose earlier attempt has stored the entry at `offset`. */
+function earlierResult(
+  channel: LedChannel,
+  { action, data }: StreamRequest,
+  state: StreamState | null,
+  offset: number,
+): StreamResult {
+  const closed = 'close' in action && action.close;
+  const producer = (action.op === 'append' && action.producer) || undefined;
+  if (action.op !== 'append' || data.length > 0)
+    return { outcome: 'written', tail: channel.positionAt(offset), closed, producer };
+  // An entry without data follows the end of the data, and only the state of its own stream records that end.
+  if (state === null || offset < state.start) return DELETED_MEANWHILE;
+  return { outcome: 'written', tail: channel.positionAt(Math.min(offset, state.tail)), closed, producer };
 }
 
 function confirm(channel: LedChannel, result: StreamResult, respond: Respond): void {

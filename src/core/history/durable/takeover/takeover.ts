@@ -56,8 +56,10 @@ export class Takeover {
       const begin = (attachments: readonly Attachment[]): void => {
         if (!term.hasEnded) this.begin(replica, reports, adoption, { entries, attachments }, done);
       };
-      if (term.isIncremental && adoption.log.revision > 0) this.reader.readAttachments(adoption.holder, replica, begin);
-      else begin(attachmentsOf(replica));
+      if (!term.isIncremental) begin(attachmentsOf(replica));
+      // The adopted log has no attachments, so any that this replica has belong to changes that were never committed.
+      else if (adoption.log.revision === 0) begin([]);
+      else this.reader.readAttachments(adoption.holder, replica, begin);
     });
   }
 
