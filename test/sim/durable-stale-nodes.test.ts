@@ -1,5 +1,7 @@
 /** Nodes that were paused or cut off while the cluster continued without them. */
 import t from 'tap';
+import { DEFAULTS } from '../../src/core/mesh-options.js';
+import { statusOf } from '../../src/sim/durable/durable-cluster.js';
 import { quietScenario } from '../../src/sim/durable/scenario.js';
 import type { SafetyRule } from '../../src/sim/safety-rules.js';
 import { DurableStage } from './durable-stage.js';
@@ -82,3 +84,39 @@ t.test('Cut off: subscribers receive what they missed, although the leaders do n
   t.strictSame(missedAfterCut(), []);
   t.ok(missedAfterCut('durable-check-after-cut').length > 0, 'the scenario needs rule D14');
 });
+
+t.test('Returning leader: a purge covers the message that another leader acknowledged for it', async (t) => {
+  const stage = new DurableStage();
+  const [leader, other] = stage.replicas;
+  stage.publish(leader);
+  leader.disk.stall(6000);
+  t.match(
+    call(stage, other, (mesh, done) => mesh.publish('orders', DATA, true, done)),
+    { position: { offset: 2 } },
+  );
+  const { term } = statusOf(other.node);
+  while (statusOf(leader.node).term <= term) stage.run(1);
+  t.equal(
+    call(stage, leader, (mesh, done) => mesh.removeHistory('orders', done)),
+    null,
+  );
+  t.strictSame(call(stage, other, (mesh, done) => mesh.history('orders', {}, done)).messages, []);
+});
+
+t.test(
+  'Failed leader: a subscriber gets its last message if the next term begins before the node notices',
+  async (t) => {
+    const stage = new DurableStage({ tuning: DEFAULTS });
+    const { cluster } = stage;
+    const [gateway] = cluster.gateways;
+    const [leader, other] = stage.replicas;
+    const received = [];
+    const subscriber = { id: 'client', onMessage: ({ position }) => received.push(position.offset) };
+    cluster.start(gateway, cluster.sites);
+    call(stage.run(3000), gateway, (mesh, done) => mesh.subscribe(subscriber, 'orders', done, { positions: true }));
+    cluster.hold(leader, gateway);
+    stage.send(other);
+    stage.run(50).crash(leader).run(30_000);
+    t.strictSame(received, [1]);
+  },
+);

@@ -31,7 +31,7 @@ export function disableDurableRule(rule: DurableRule, node: MeshComponents): voi
 
 /** The rules that also apply to nodes without a disk. */
 const NODE_OVERRIDES = {
-  'durable-check-after-cut': ({ durable }) => override(durable.cluster, 'wasCutOff', () => () => {}),
+  'durable-check-after-cut': ({ durable }) => Object.assign(durable.cluster, { wasCutOff() {}, checkLeftOut() {} }),
   'durable-dead-letter-epoch': (history) =>
     override(history, 'publish', (publish) => (message, rule, key, done) => {
       return publish(message, rule, key?.replace(/^(dead-.*-)\w+-\w+:/, '$1'), done);

@@ -89,11 +89,8 @@ export class DurableGroup implements ReplicationGroup {
     if (hasChanged || (peer.inView && this.cluster.view.nodeIds.includes(peer.nodeId))) this.storageChanged();
   }
 
-  /** A leader that has crashed may have committed messages that it did not deliver. */
   sessionLost({ nodeId }: Peer): void {
-    const placement = this.cluster.lastPlacement;
-    if (placement?.definition.participants.some((disk) => disk.nodeId === nodeId))
-      this.owner.checkSubscribed((channel) => placement.mayHaveLed(nodeId, channel));
+    this.cluster.leaderLost(nodeId);
   }
 
   viewChanged(): void {

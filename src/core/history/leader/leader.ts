@@ -256,7 +256,9 @@ export class Leader {
       leaderState.ready = true;
       this.owner.leadershipBegan(stream, this.protocol.isDurable);
     }
-    if (stream.waitingForLeader !== null && !leaderState.isConfirming) this.unpark(stream);
+    // Another leader may have acknowledged the inherited entries, so waiting requests must find them committed.
+    const hasInherited = leaderState.committed < leaderState.begin;
+    if (!hasInherited) this.unparkIfConfirmed(stream, leaderState);
     leaderState.delivering = true;
     const before = leaderState.committed;
     while (leaderState.uncommitted.length > 0 && leaderState.committed < acked && stream.leaderState === leaderState) {
@@ -269,6 +271,11 @@ export class Leader {
     if (stream.leaderState !== leaderState) return;
     if (leaderState.committed > before) this.streams.trim(stream);
     this.completePurges(stream, leaderState);
+    if (hasInherited) this.unparkIfConfirmed(stream, leaderState);
+  }
+
+  private unparkIfConfirmed(stream: AnyStream, leaderState: LeaderState): void {
+    if (stream.waitingForLeader !== null && !leaderState.isConfirming) this.unpark(stream);
   }
 
   /**

@@ -43,13 +43,27 @@ export class ClusterState {
 
   /** Sends publishes and reads to the leaders of this placement. */
   use(placement: Placement): void {
-    const skipsTerm = placement.number > (this.lastPlacement?.number ?? 0) + 1;
+    const before = this.lastPlacement;
     this.placement = placement;
     this.lastPlacement = placement;
     this.obstacle = null;
     this.owner.policies.setRosterSets(placement.durableRuleSets);
     this.owner.retryRequests();
-    if (skipsTerm) this.wasCutOff();
+    if (placement.number > (before?.number ?? 0) + 1) this.wasCutOff();
+    if (before !== null) this.checkLeftOut(before, placement);
+  }
+
+  /** The others can notice that a leader has failed before this node loses its session with it. */
+  private checkLeftOut(before: Placement, placement: Placement): void {
+    const remaining = nodeIdsOf(placement.definition.participants);
+    for (const { nodeId } of before.definition.participants)
+      if (!remaining.includes(nodeId) && this.owner.host.peers.find(nodeId)?.session) this.leaderLost(nodeId, before);
+  }
+
+  /** A leader that has crashed may have committed messages that it did not deliver. */
+  leaderLost(nodeId: string, placement = this.lastPlacement): void {
+    if (placement?.definition.participants.some((disk) => disk.nodeId === nodeId))
+      this.owner.checkSubscribed((channel) => placement.mayHaveLed(nodeId, channel));
   }
 
   /**
