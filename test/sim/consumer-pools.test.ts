@@ -5,6 +5,7 @@ import { formatRanges, parseLeases } from '../../src/core/history/consumers/leas
 import { Pending } from '../../src/core/history/consumers/pending.js';
 import { WaitingPulls } from '../../src/core/history/consumers/waiting-pulls.js';
 import { formatPosition } from '../../src/core/history/log/position.js';
+import { replicasIn } from '../../src/sim/durable/roster-model.js';
 import { quietScenario } from '../../src/sim/durable/scenario.js';
 import { ConsumerStage, withDeadLetters } from './consumer-stage.js';
 
@@ -123,6 +124,21 @@ t.test('whenFull: refuses a publish until the backends have acknowledged the old
   stage.request(sites[0], { op: 'delete', id });
   t.strictSame(outcomes(), [5, 6, 7], "a client's consumer does not block the channel");
 });
+
+for (const start of ['oldest', 'new'])
+  t.test(`whenFull: a consumer that starts at "${start}" skips what admitted publishes push out`, async (t) => {
+    const stage = new ConsumerStage();
+    const publish = useRule(stage, { size: 3, whenFull: 'refuse' });
+    const id = { ...stage.id, channel: 'jobs' };
+    publish(stage.cluster.sites[0]);
+    const [{ nodeId }] = replicasIn(stage.cluster.rosters.newestSettled(), 'jobs');
+    const leader = stage.cluster.sites.find((site) => site.nodeId === nodeId);
+    stage.turn(leader, () => {
+      for (let i = 0; i < 5; i++) leader.node.mesh.publish('jobs', new Uint8Array(1), true, () => {});
+    });
+    t.strictSame(stage.pull(leader, { start, waitMs: 500 }, id), ['4:1', '5:1', '6:1']);
+    t.match(stage.list(leader), [{ missed: 0, lag: 3 }]);
+  });
 
 t.test('Consumers: a new leader reports a consumer as soon as its term begins', async (t) => {
   const stage = new ConsumerStage();

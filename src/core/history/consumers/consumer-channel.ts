@@ -45,19 +45,23 @@ export class ConsumerChannel {
     return bytes > LARGE_BYTES;
   }
 
-  /** The offset before the oldest message. With `whenFull: refuse`, it allows for the publishes that were already admitted. */
-  get beforeKept(): number {
+  /**
+   * Returns the offset after which a consumer starts. With `whenFull: refuse`, it skips the messages that publishes have
+   * already been admitted to push out, even if those messages are not committed yet.
+   */
+  offsetBefore(start: 'oldest' | 'new'): number {
     const { name, beforeOldest, lastOffset, committed, size } = this.log;
-    if (this.channels.ruleOf(name)?.whenFull !== 'refuse') return beforeOldest;
-    return Math.min(committed, Math.max(beforeOldest, lastOffset - size));
+    const offset = start === 'new' ? committed : beforeOldest;
+    return this.channels.ruleOf(name)?.whenFull === 'refuse' ? Math.max(offset, lastOffset - size) : offset;
   }
 
   positionAt(offset: number): Position {
     return this.log.positionAt(offset);
   }
 
+  /** Returns true if the positions are committed. */
   contains([epoch, from, to]: PositionRange): boolean {
-    return this.log.contains(epoch, from, to);
+    return to <= this.log.committed && this.log.has(epoch, from, to);
   }
 
   /** Returns undefined also if this node no longer leads the channel. */
@@ -69,7 +73,7 @@ export class ConsumerChannel {
     if (known !== undefined || value === undefined) return known;
     const record = decodeRecord(value);
     // The record was stored together with the log, so its offsets are valid after a reset, but messages may be lost.
-    if (record.offset > 0 && !this.contains([record.epoch, record.offset, record.offset])) record.gapAt = record.offset;
+    if (record.offset > 0 && !this.log.has(record.epoch, record.offset, record.offset)) record.gapAt = record.offset;
     if (record.kind === 'pull') this.decoded.set(key, record);
     return record;
   }

@@ -167,7 +167,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     if (known !== undefined) return known.kind === kind ? known : wrongKind(id, known);
     const refusal = this.diskFailure(id) ?? this.exceededLimit(channel, id);
     if (refusal !== null) return refusal;
-    const offset = start === 'new' ? channel.log.committed : channel.beforeKept;
+    const offset = channel.offsetBefore(start ?? 'oldest');
     const now = channel.now;
     const record = {
       kind,
@@ -237,7 +237,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
   private reset(channel: ConsumerChannel, record: ConsumerRecord, { id, to }: Request<'reset'>): Outcome<'reset'> {
     if (typeof to !== 'string' && !channel.contains([to.epoch, to.offset, to.offset]))
       return unknownPosition(id, [to.epoch, to.offset, to.offset]);
-    record.offset = to === 'oldest' ? channel.beforeKept : to === 'new' ? channel.log.committed : to.offset;
+    record.offset = typeof to === 'string' ? channel.offsetBefore(to) : to.offset;
     record.start = Math.min(record.start, record.offset);
     record.pending = new Pending();
     Object.assign(record, { gapAt: undefined, isGapNew: undefined, missed: undefined, countedUpTo: undefined });

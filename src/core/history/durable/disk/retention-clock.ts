@@ -83,6 +83,8 @@ export class RetentionClock {
   private gaps: readonly ClockGap[];
   /** The wall clock minus this clock before the restart, or null once the downtime has been dealt with. */
   private offsetBeforeStart: number | null;
+  /** The outage of all nodes that this process has counted, and the monotonic time at which it did so. */
+  private counted = { ms: 0, at: 0 };
 
   constructor(
     private readonly context: Pick<CoreContext, 'clock' | 'log'>,
@@ -123,6 +125,14 @@ export class RetentionClock {
     let time = this.now() - ageMs;
     for (let i = gaps.length - 1; i >= 0; i--) if (gaps[i].to > time) time -= gaps[i].to - gaps[i].from;
     return Math.max(0, Math.round(time));
+  }
+
+  /**
+   * Returns the age at which a message is certainly `ms` old, even if an outage was measured with wrong clocks. It is
+   * `ms` once the node has been running for that long.
+   */
+  certainAge(ms: number): number {
+    return this.context.clock.now() - this.counted.at < ms ? ms + this.counted.ms : ms;
   }
 
   /** The length of the outages that will count once they are confirmed. */
@@ -185,6 +195,7 @@ export class RetentionClock {
     const outageMs = Math.min(downtimeMs - provenMs, agreement.outageMs);
     this.base += provenMs;
     this.countOutage(outageMs);
+    if (outageMs > 0) this.counted = { ms: outageMs, at: this.context.clock.now() };
     if (downtimeMs - provenMs - outageMs > TOLERANCE_MS)
       this.warn(
         `this node's clock shows a downtime of ${formatDuration(downtimeMs)}, which the other nodes do not confirm; durable messages age by ${formatDuration(provenMs + outageMs)} instead`,

@@ -65,10 +65,10 @@ export class LedChannel {
     return positionAt(this.replica.epochHistory, offset);
   }
 
-  /** Returns true if the committed log has these offsets in this epoch. The epochs of removed entries may be forgotten. */
-  contains(epoch: string, from: number, to: number): boolean {
-    const { epochHistory, firstOffset } = this.replica;
-    if (to > this.committed) return false;
+  /** Returns true if the log has these offsets in this epoch. The epochs of removed entries may be forgotten. */
+  has(epoch: string, from: number, to: number): boolean {
+    const { epochHistory, firstOffset, lastOffset } = this.replica;
+    if (to > lastOffset) return false;
     if (epochIndex(epochHistory, epoch) < 0) return to < firstOffset && to < epochHistory[0].from;
     return to === 0 || (this.positionAt(from).epoch === epoch && this.positionAt(to).epoch === epoch);
   }
@@ -83,7 +83,7 @@ export class LedChannel {
 
   /** Finds the entry that an earlier attempt of a node's request has appended, possibly under another leader. */
   findAppended(by: number, seq: number, done: (found: Found) => void): void {
-    findEarlierAttempt(this.term.reader, this.replica, by, seq, done);
+    findEarlierAttempt(this.term, this.replica, by, seq, done);
   }
 
   append(entry: Omit<StoredEntry, 'ageMs'>): void {

@@ -1,7 +1,7 @@
 /** Finds the entry that an earlier attempt of a write has stored, possibly under another leader. */
 
 import type { ChannelReplica } from '../disk/channel-replica.js';
-import type { ReplicaReader } from '../replication/replica-reader.js';
+import type { Term } from '../term.js';
 
 /** A write is retried for less than this time, so older entries need not be searched. */
 const SEARCH_MS = 60_000;
@@ -13,7 +13,7 @@ export type Found = number | 'none' | 'unknown' | 'unreadable';
 
 /** Calls `done` with the entry's offset. The call is synchronous unless a later write of the same node came first. */
 export function findEarlierAttempt(
-  reader: ReplicaReader,
+  { reader, retention }: Pick<Term, 'reader' | 'retention'>,
   replica: ChannelReplica,
   by: number,
   id: number,
@@ -31,7 +31,7 @@ export function findEarlierAttempt(
     reader.read(replica, { from, to }, PAGE_BYTES, (page) => {
       if (page === null || page.length === 0) return done('unreadable');
       const at = page.findIndex((entry) => entry.by === by && entry.seq === id);
-      const isLast = isOldEnough || page[0].ageMs > SEARCH_MS;
+      const isLast = isOldEnough || page[0].ageMs > retention.certainAge(SEARCH_MS);
       if (at >= 0) done(from + at);
       else if (from + page.length <= to) search(first, from + page.length, to, isLast);
       else if (isLast) done('none');
