@@ -56,6 +56,28 @@ t.test('Clocks: an outage does not count if only one store has measured it', asy
   t.strictSame(stage.run(5000).read(leader), [0]);
 });
 
+for (const errorMs of [4 * MINUTE_MS, 2 * HOUR_MS])
+  t.test(`Clocks: a retry is recognized after a restart with clocks that are ${errorMs} ms ahead`, async (t) => {
+    const stage = new DurableStage();
+    const { cluster, replicas } = stage;
+    const [gateway] = cluster.gateways;
+    cluster.start(gateway, cluster.sites);
+    stage.run(1000);
+    replicas[2].disk.stall(100);
+    const publication = stage.send(gateway);
+    stage.run(50);
+    for (const site of replicas) {
+      cluster.crash(site, false);
+      cluster.setClock(site, errorMs);
+    }
+    cluster.slow(gateway, replicas[0], 50);
+    stage.boot(...replicas);
+    while (replicas[0].node.mesh.phase !== 'ready') stage.run(1);
+    stage.send(replicas[0]);
+    t.strictSame(stage.run().read(replicas[0]), [0, 1]);
+    t.ok(stage.isAcknowledged(publication));
+  });
+
 t.test('RetentionClock: a copy is not aged by an outage that is confirmed after it arrived', async (t) => {
   let now = 0;
   const context = { clock: { now: () => now }, log: { warn() {} } };

@@ -262,8 +262,9 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
 
   private notePublisher({ key, by, seq }: StoredEntry, offset: number, time: number): void {
     const { log } = this;
-    if (time - this.markTime > PUBLISHER_MS) {
-      const upTo = time - this.lastTime > PUBLISHER_MS ? this.lastOffset : this.markOffset;
+    const keepMs = this.deps.retention.certainAge(PUBLISHER_MS);
+    if (time - this.markTime > keepMs) {
+      const upTo = time - this.lastTime > keepMs ? this.lastOffset : this.markOffset;
       log.publishers = log.publishers.filter((publisher) => publisher.offset > upTo);
       this.markOffset = this.lastOffset;
       this.markTime = time;
