@@ -51,6 +51,31 @@ t.test('Readiness: a new disk that is too slow to take part is not ready', async
   t.equal(wasEverReady(stage, site), false);
 });
 
+t.test('Readiness: a new disk is not ready until it has synced that the copy is complete', async (t) => {
+  const { stage, site } = copying();
+  while (!isReady(site)) stage.run(5);
+  const { diskId, rosters } = site.disk.nodeRecord;
+  t.ok(rosters.settled.members.some((member) => member.diskId === diskId));
+});
+
+t.test('Readiness: a new disk that starts alone is not ready while its seeds are unreachable', async (t) => {
+  const stage = new DurableStage();
+  const [site] = stage.cluster.sites;
+  stage.cluster.loseDisk(site, 'wipe');
+  stage.cluster.split([site]);
+  t.equal(wasEverReady(stage.boot(site), site), false);
+  t.equal(site.node.mesh.phase, 'ready', 'it serves clients');
+  stage.cluster.heal();
+  t.equal(wasEverReady(stage, site), true);
+});
+
+t.test('Readiness: the first node of a new cluster is ready if its seeds refuse the connection', async (t) => {
+  const stage = new DurableStage();
+  const { sites } = stage.cluster;
+  for (const site of sites) stage.cluster.loseDisk(site, 'wipe');
+  t.equal(wasEverReady(stage.boot(sites[0]), sites[0]), true);
+});
+
 t.test('Readiness: the first node of a restarting cluster is ready, so that a rollout starts the others', async (t) => {
   const stage = new DurableStage();
   const { sites } = stage.cluster;

@@ -21,7 +21,7 @@ export interface HistoryHost {
   readonly ports: Pick<Ports, 'random' | 'store'>;
   readonly phase: Phase;
   readonly membership: Pick<Membership, 'self' | 'stateOf' | 'probeNow'>;
-  readonly gate: Pick<JoinGate, 'knowsMesh'>;
+  readonly gate: Pick<JoinGate, 'knowsMesh' | 'hasSilentSeeds'>;
   readonly peers: PeerTable;
   readonly rpc: PeerRpc;
   readonly channels: ChannelTable;

@@ -161,6 +161,14 @@ export class JoinGate {
     return seeds.addresses().filter((address) => this.results.get(address)?.end === 'refused');
   }
 
+  /** Returns true if a seed has neither responded nor refused the connection, so that it may belong to another mesh. */
+  hasSilentSeeds(): boolean {
+    return this.deps.seeds.addresses().some((address) => {
+      const { end } = this.results.get(address) ?? NOT_DIALED;
+      return NOT_REACHED.has(end) && !VACANT.has(end) && !this.isMember(address);
+    });
+  }
+
   /** Returns the reasons why the node is not ready, or an empty array if the gate may open. */
   reasons(): string[] {
     return [...this.obstacles()];

@@ -58,7 +58,7 @@ export class RosterAgent implements RosterParticipant {
     const { host } = owner;
     const planner = new RosterPlanner(context.tuning.replicas, () => randomId(host.ports.random));
     this.coordinator = new RosterCoordinator(context, host, planner, this);
-    this.readiness = new Readiness(disk.identity);
+    this.readiness = new Readiness(disk.identity, host.gate);
     this.absences = new Absences(context.clock, { ...STORAGE_DEFAULTS, ...host.options.storage }.restartGraceMs);
     this.startedAt = context.clock.now();
   }
@@ -260,8 +260,9 @@ export class RosterAgent implements RosterParticipant {
     if (transfer !== 'complete' || term.isSettled) return;
     term.isSettled = true;
     this.hasSettled = true;
-    this.readiness.rosterSettled(term.roster);
+    this.readiness.rosterSettling();
     identity.save({ rosters: { ...identity.record.rosters!, settled: term.roster, unsettled: [] }, isRestored: false });
+    this.disk.journal.afterSync(() => this.readiness.rosterSettled(term.roster));
     cluster.missing = [];
     cluster.logSettled(term);
   }

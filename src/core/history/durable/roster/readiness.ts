@@ -3,6 +3,7 @@
  * that it does not have yet is never ready, whatever happens to the other nodes meanwhile.
  */
 
+import type { JoinGate } from '../../../membership/join-gate.js';
 import type { DiskIdentity } from '../disk/disk-identity.js';
 import { diskIdsOf, openRosters, type Roster, type RosterLog } from '../model/roster.js';
 
@@ -15,16 +16,22 @@ export class Readiness {
   private knowsCluster = false;
   /** True once a roster with this disk as a member has settled. */
   private hasCopies = false;
+  /** True while the record that ends the wait is being synced. */
+  private awaitsSync = false;
 
-  constructor(private readonly identity: Pick<DiskIdentity, 'record'>) {}
+  constructor(
+    private readonly identity: Pick<DiskIdentity, 'record'>,
+    private readonly gate: Pick<JoinGate, 'hasSilentSeeds'>,
+  ) {}
 
   get isCatchingUp(): boolean {
-    return !this.hasCopies && (this.isStarting || this.lacksCopies);
+    return !this.hasCopies && (this.isStarting || this.awaitsSync || this.lacksCopies);
   }
 
   private get lacksCopies(): boolean {
     const { rosters, isRestored } = this.identity.record;
-    if (this.isNew) return this.knowsCluster || rosters !== null;
+    // A new node that is cut off cannot tell whether it replaces a disk of a running cluster.
+    if (this.isNew) return this.knowsCluster || rosters !== null || this.gate.hasSilentSeeds();
     const [oldest, ...later] = openRosters(rosters);
     return later.some((roster) => this.isMemberOf(roster)) && (isRestored || !this.isMemberOf(oldest));
   }
@@ -50,7 +57,14 @@ export class Readiness {
     if (new Set(memberLists).size === 1) this.isStarting = false;
   }
 
+  /** Called before the node records that a roster has settled. */
+  rosterSettling(): void {
+    this.awaitsSync = this.isCatchingUp;
+  }
+
+  /** Called once that record is on disk. Until then, a crash could make the cluster depend on the earlier disks again. */
   rosterSettled(roster: Roster): void {
+    this.awaitsSync = false;
     this.isStarting = false;
     this.hasCopies ||= this.isMemberOf(roster);
   }
