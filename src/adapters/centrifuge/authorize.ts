@@ -54,7 +54,7 @@ export function authorizeChannels(
 /** Returns the error for a publish that the listener's rules deny, or null if the script may decide. */
 export function publishError(context: AdapterContext, { user, socket }: Client, channel: string): ErrorCode | null {
   const { tokens, mesh } = context;
-  // On a map, the rule's `map.clients` takes the place of `clients.publish`.
+  // On a map, the history rule's `map.clients` applies instead of `clients.publish`.
   const allowed =
     mesh.maps.ruleOf(channel) === null ? tokens.allows('publish', channel, user) : tokens.admits('publish', user);
   if (allowed === false) return refuse(socket, 'publish', channel, tokens.explainDenial('publish', user));

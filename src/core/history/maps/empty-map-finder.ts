@@ -1,6 +1,6 @@
 /**
- * Finds the durable maps that lost their last key in an earlier term, so that their logs are purged even if nobody uses
- * them again. It scans the store once per term, and reads only the last entry of each idle map.
+ * Finds the durable maps that lost their last key in an earlier term, so that their logs are purged even if they get no
+ * more requests. It scans the store once per term, and reads only the last entry of each idle map.
  */
 import type { LedChannels } from '../durable/service/led-channels.js';
 import { leavesMapEmpty } from '../log/map-headers.js';

@@ -14,7 +14,7 @@ export class MapMemory {
 
   constructor(private readonly limits: Pick<Tuning, 'historyBytes' | 'subscriptionBytes'>) {}
 
-  /** The memory as a share of its limit: half of `historyBytes`, or a quarter of the heap memory for subscriptions. */
+  /** The fraction of the memory limit in use. The limit is 50% of `historyBytes` or 25% of `subscriptionBytes`. */
   get share(): number {
     const { historyBytes, subscriptionBytes } = this.limits;
     return Math.max((2 * this.bytes) / historyBytes, (4 * MAP_HEAP_BYTES * this.sizes.size) / subscriptionBytes);
