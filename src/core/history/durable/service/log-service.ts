@@ -49,12 +49,7 @@ export class LogService {
     type: RequestType<Request, Response | null>,
     createHandler: (channels: LedChannels) => Served,
   ): Registration<Request, Response, Served> {
-    let current: { readonly channels: LedChannels; readonly served: Served } | null = null;
-    const handler = (): Served | null => {
-      const { channels } = this;
-      if (channels !== current?.channels) current = channels && { channels, served: createHandler(channels) };
-      return current?.served ?? null;
-    };
+    const handler = this.perTerm(createHandler);
     const request = new PeerRequest(this.owner.host.rpc, type, (body, respond) => {
       const served = handler();
       if (served === null) respond(null);
@@ -68,12 +63,18 @@ export class LogService {
 
   /** Runs a background task about once per second on the leader. `createTask` is called again for each term. */
   eachTerm(createTask: (channels: LedChannels) => () => void): void {
-    let current: { readonly channels: LedChannels; readonly run: () => void } | null = null;
-    this.tasks.push(() => {
+    const task = this.perTerm(createTask);
+    this.tasks.push(() => task()?.());
+  }
+
+  /** Returns a getter that calls `create` on its first use in each term. It returns null while this node leads no channels. */
+  private perTerm<Value>(create: (channels: LedChannels) => Value): () => Value | null {
+    let current: { readonly channels: LedChannels; readonly value: Value } | null = null;
+    return () => {
       const { channels } = this;
-      if (channels !== current?.channels) current = channels && { channels, run: createTask(channels) };
-      current?.run();
-    });
+      if (channels !== current?.channels) current = channels && { channels, value: create(channels) };
+      return current?.value ?? null;
+    };
   }
 
   /** A term with a release before 0.5.0 would not replicate the applications' state. */
