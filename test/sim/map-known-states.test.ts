@@ -32,6 +32,11 @@ t.test('KnownStates: keeps at most 4 MiB, and forgets a map that a response cont
     ['a', 'b', 'c', 'd'].filter((channel) => states.get(channel)),
     ['b', 'c'],
   );
+  t.strictSame(
+    ['a', 'd', 'e'].map((channel) => states.sizeOf(channel)),
+    [2_000_000, 5_000_000, undefined],
+    'the sizes of evicted and oversized maps remain',
+  );
   t.equal(states.complete('b', states.get('b'), { ...responseOf(1), keptOffsets: [1] }), null);
   t.equal(states.get('b'), undefined);
 });

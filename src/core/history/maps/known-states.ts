@@ -3,9 +3,11 @@
  * only the offset of each entry that was written up to there.
  */
 import type { MapEntry, MapState } from '../../map.js';
+import { setBounded } from '../../util/bounded-map.js';
 import type { StateResponse } from './state-request.js';
 
 const MAX_BYTES = 4_194_304;
+const MAX_SIZES = 4096;
 /** The approximate memory of a state and of each entry, in addition to the size of the map. */
 const OVERHEAD_BYTES = 256;
 
@@ -15,9 +17,16 @@ export class KnownStates {
   /** Least recently read first. */
   private readonly states = new Map<string, MapState>();
   private bytes = 0;
+  /** A size outlasts its state, because the maps that do not fit in `states` are those whose estimate matters most. */
+  private readonly sizes = new Map<string, number>();
 
   get(channel: string): MapState | undefined {
     return this.states.get(channel);
+  }
+
+  /** Returns the size of the map at its last read, as an estimate of the next reply. */
+  sizeOf(channel: string): number | undefined {
+    return this.sizes.get(channel);
   }
 
   /**
@@ -33,6 +42,7 @@ export class KnownStates {
     const copies = entries.length > 0;
     for (const entry of state.entries) entries.push(copies ? { ...entry, data: new Uint8Array(entry.data) } : entry);
     const whole = { ...state, entries };
+    setBounded(this.sizes, channel, whole.bytes, MAX_SIZES);
     if (bytesOf(whole) <= MAX_BYTES) this.add(channel, whole);
     return whole;
   }

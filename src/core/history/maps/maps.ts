@@ -11,7 +11,6 @@ import {
 } from '../../message.js';
 import { PeerRequest } from '../../peers/request.js';
 import type { Cancel, Subscriber } from '../../ports.js';
-import { setBounded } from '../../util/bounded-map.js';
 import type { SnapshotSource } from '../client/recovery.js';
 import { MIN_PAGE_BYTES } from '../client/replay-budget.js';
 import { LeaderClient } from '../durable/service/leader-client.js';
@@ -32,8 +31,6 @@ type Read = Query & { readonly channel: string };
 const MAX_READS = 65_536;
 /** A subscribe reads the map again if it cannot get the changes that follow it. */
 const MAX_READS_PER_SUBSCRIBE = 5;
-/** The number of maps whose last size is remembered, to estimate their next reply. */
-const MAX_KNOWN_SIZES = 4096;
 
 const unavailable = (problem: string): MapFailure => ({ ok: false, reason: 'unavailable', problem });
 
@@ -45,7 +42,6 @@ export class Maps {
   private batch = new Map<string, { readonly request: Read; readonly done: ((result: Result) => void)[] }>();
   private reads = 0;
   private readonly knownStates = new KnownStates();
-  private readonly knownSizes = new Map<string, number>();
 
   constructor(
     private readonly context: CoreContext,
@@ -141,7 +137,7 @@ export class Maps {
     if (options.since !== undefined && options.since.offset < 0)
       return this.subscribe(subscriber, channel, rule, { ...options, since: undefined }, done);
     const { recoveries } = this.history;
-    const estimate = this.knownSizes.get(channel) ?? rule.maxBytes;
+    const estimate = this.knownStates.sizeOf(channel) ?? rule.maxBytes;
     let state: MapState | undefined;
     let reads = 0;
     let reason: RecoveryFailure | null = null;
@@ -160,7 +156,6 @@ export class Maps {
         this.read(channel, { isForSubscriber: true }, (result) => {
           if ('problem' in result) return loaded(null);
           state = result.state;
-          setBounded(this.knownSizes, channel, state.bytes, MAX_KNOWN_SIZES);
           loaded({ epochHistory: result.epochHistory, lastOffset: state.position.offset });
         });
       },
