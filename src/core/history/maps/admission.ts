@@ -31,11 +31,6 @@ export class Admission {
     return () => this.waiting.delete(waiting);
   }
 
-  /** Corrects a charge once the size of the reply is known. */
-  adjust(bytes: number): void {
-    this.budget.charge(bytes);
-  }
-
   release(bytes: number): void {
     this.budget.release(bytes);
     this.startWaiting(0);

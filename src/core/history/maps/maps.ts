@@ -164,7 +164,8 @@ export class Maps {
       leaveQueue();
       const replay = outcome.ok ? outcome.history!.replay.flatMap((entry) => changeOf(entry) ?? []) : [];
       const bytes = outcome.ok ? replay.reduce((sum, message) => sum + bytesOf(message), state?.bytes ?? 0) : 0;
-      this.admission.adjust(bytes - charged);
+      // The admission charged only an estimate.
+      recoveries.budget.charge(bytes - charged);
       const recovered = options.since === undefined ? null : state === undefined;
       done(
         outcome.ok ? { ...outcome, history: { ...outcome.history!, recovered, reason, replay }, map: state } : outcome,
