@@ -141,14 +141,16 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     if (refusal !== null) done({ problem: refusal.text });
   };
 
+  /** `rule` is the result of `ruleFor(channel)`. */
   subscribe(
     subscriber: Subscriber,
     channel: string,
+    rule: HistoryRule | null,
     options: SubscribeOptions,
     done: (outcome: SubscribeOutcome) => void,
   ): void {
     if (!this.hasReplicas) return done({ ok: false, reason: 'leaving' });
-    const { map } = this.policies.of(channel) ?? {};
+    const map = rule?.map;
     if (map && (!options.map || options.consumer)) return done({ ok: false, reason: 'is_map' });
     if (map) return this.maps.subscribe(subscriber, channel, map, options, done);
     if (options.consumer) return this.consumers.subscriptions.subscribe(subscriber, channel, options, done);

@@ -329,7 +329,8 @@ export class MeshComponents implements HistoryHost {
         subscriptions: {
           channelsOf: (subscriber) => subscribers.channelsOf(subscriber),
           isSubscribed: (subscriber, name) => subscribers.isSubscribed(subscriber, name),
-          subscribe: (subscriber, name, since, done) => history.subscribe(subscriber, name, { since }, done),
+          subscribe: (subscriber, name, since, done) =>
+            history.subscribe(subscriber, name, history.ruleFor(name), { since }, done),
           unsubscribe: (subscriber, name) => {
             if (!history.recoveries.cancel(subscriber, name)) subscribers.unsubscribe(subscriber, name);
           },

@@ -220,10 +220,11 @@ export class Mesh implements LinkEvents {
     if (!this.isServing() || this.leaving?.draining) {
       return done({ ok: false, reason: this.phase === 'joining' ? 'not_ready' : 'leaving' });
     }
-    const { history, subscribers } = this.parts;
-    if (options.map && this.maps.ruleOf(channel) === null) return done({ ok: false, reason: 'not_a_map' });
-    if (options.consumer) return this.parts.needHistory().subscribe(subscriber, channel, options, done);
-    if (history?.has(channel)) return history.subscribe(subscriber, channel, options, done);
+    const { subscribers } = this.parts;
+    const rule = this.ruleFor(channel);
+    if (options.map && !rule?.map) return done({ ok: false, reason: 'not_a_map' });
+    if (rule !== null || options.consumer)
+      return this.parts.needHistory().subscribe(subscriber, channel, rule, options, done);
     if (options.since === undefined) return subscribers.subscribe(subscriber, channel, options, done);
     subscribers.subscribe(subscriber, channel, options, (outcome) =>
       done(outcome.ok ? { ...outcome, history: NO_HISTORY } : outcome),
@@ -307,6 +308,7 @@ export class Mesh implements LinkEvents {
     options: PublishOptions = {},
   ): PublishRefusal | null {
     if (!this.isServing()) return notReady(this.notReadyReasons().join('; '));
+    const rule = this.ruleFor(channel);
     let { headers } = options;
     if (options.exclude !== undefined) {
       const refusal = exclusionRefusal(options.exclude, this.parts.peers);
@@ -314,39 +316,32 @@ export class Mesh implements LinkEvents {
       headers = encodeExclusion(options.exclude, headers);
     }
     if (options.ifPosition !== undefined) {
-      const refusal = conditionRefusal(channel, !options.skipHistory && this.hasHistory(channel), this.parts.peers);
+      const refusal = conditionRefusal(channel, !options.skipHistory && rule !== null, this.parts.peers);
       if (refusal !== null) return refusal;
     }
     this.parts.traffic.published(channel);
     this.onPublish?.(channel, data.length);
     const message = { channel, data, binary, headers };
-    if (options.key === undefined && !this.parts.deduplicator.isBlocked(channel))
-      return this.send(message, options, done);
-    return this.deduplicate(message, options, done);
-  }
-
-  private deduplicate(
-    message: Message,
-    options: PublishOptions,
-    done: ((result: PublishResult) => void) | null,
-  ): PublishRefusal | null {
-    if (!this.parts.supports(IDEMPOTENCY) || this.maps.ruleOf(message.channel) !== null)
-      return this.send(message, options, done);
-    return this.parts.deduplicator.publish(message, {
+    const { deduplicator } = this.parts;
+    const needsDeduplicator = options.key !== undefined || deduplicator.isBlocked(channel);
+    if (!needsDeduplicator || !this.parts.supports(IDEMPOTENCY) || rule?.map)
+      return this.send(message, rule, options, done);
+    return deduplicator.publish(message, {
       key: options.key,
-      stored: !options.skipHistory && this.hasHistory(message.channel),
-      send: (finished) => this.send(message, options, finished),
+      stored: !options.skipHistory && rule !== null,
+      // The rule can change while the publish waits for its idempotency key.
+      send: (finished) => this.send(message, this.ruleFor(channel), options, finished),
       done,
     });
   }
 
   private send(
     message: Message,
+    policy: HistoryRule | null,
     { key, skipHistory, steps, allNodes, ifPosition }: PublishOptions,
     done: ((result: PublishResult) => void) | null,
   ): PublishRefusal | null {
     const { history, router } = this.parts;
-    const policy = history?.ruleFor(message.channel);
     if (policy?.map)
       return { reason: 'invalid_argument', text: isAMap(message.channel, 'set a key instead of publishing') };
     const rule = skipHistory ? null : policy;
@@ -361,6 +356,10 @@ export class Mesh implements LinkEvents {
     return history!.publish(sent, rule, key, done);
   }
 
+  private ruleFor(channel: string): HistoryRule | null {
+    return this.parts.history?.ruleFor(channel) ?? null;
+  }
+
   private isServing(): boolean {
     return this.parts.gate.open && this.phase !== 'left' && this.replacedBy === null && !this.leaving?.drained;
   }
@@ -373,14 +372,15 @@ export class Mesh implements LinkEvents {
    */
   history(channel: string, query: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
     if (!this.isServing()) return done({ ok: false, reason: 'not_ready' });
-    if (!this.parts.history?.has(channel)) return done({ ok: false, reason: 'no_history' });
-    if (this.maps.ruleOf(channel) !== null)
+    const rule = this.ruleFor(channel);
+    if (rule === null) return done({ ok: false, reason: 'no_history' });
+    if (rule.map)
       return done({
         ok: false,
         reason: 'no_history',
         problem: isAMap(channel, 'read its keys instead of its history'),
       });
-    this.parts.history.read(channel, query, done);
+    this.parts.history!.read(channel, query, done);
   }
   /**
    * Purges the channel's history on all replicas. Offsets and live delivery continue. Calls `done` once, with null or
@@ -388,8 +388,9 @@ export class Mesh implements LinkEvents {
    */
   removeHistory(channel: string, done: (problem: NotAnswered | null) => void): void {
     if (!this.isServing()) return done('not_ready');
-    if (!this.parts.history?.has(channel) || this.maps.ruleOf(channel) !== null) return done('no_history');
-    this.parts.history.remove(channel, (isGone) => done(isGone ? null : 'unavailable'));
+    const rule = this.ruleFor(channel);
+    if (rule === null || rule.map) return done('no_history');
+    this.parts.history!.remove(channel, (isGone) => done(isGone ? null : 'unavailable'));
   }
   /**
    * Returns the position of the last message delivered to local subscribers. Null if the channel has no history, no
@@ -404,7 +405,7 @@ export class Mesh implements LinkEvents {
   }
   /** Returns true if the channel has a history policy. */
   hasHistory(channel: string): boolean {
-    return this.parts.history?.has(channel) ?? false;
+    return this.ruleFor(channel) !== null;
   }
   /** Returns the history rule that applies to the channel, even if it retains no messages. */
   historyRule(channel: string): HistoryRule | null {
