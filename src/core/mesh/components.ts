@@ -14,7 +14,7 @@ import { JoinGate } from '../membership/join-gate.js';
 import { Membership } from '../membership/membership.js';
 import { Seeds } from '../membership/seeds.js';
 import { PROFILES, subscribeTimeoutOf } from '../membership/timing-profiles.js';
-import { DEFAULTS, type MeshOptions, type Tuning } from '../mesh-options.js';
+import { DEFAULTS, type HistoryRule, type MeshOptions, type Tuning } from '../mesh-options.js';
 import type { Phase } from '../mesh-status.js';
 import type { Message } from '../message.js';
 import { Canaries } from '../peers/canary.js';
@@ -44,11 +44,13 @@ import { SubscriptionRegistry } from '../routing/subscription-registry.js';
 import { FlushScheduler } from './flush-scheduler.js';
 import { FrameDispatcher } from './frame-dispatcher.js';
 import type { Mesh } from './mesh.js';
+import { NodeLifecycle } from './node-lifecycle.js';
 import { PeerLifecycle } from './peer-lifecycle.js';
 
 export class MeshComponents implements HistoryHost {
   readonly tuning: Tuning;
   readonly context: CoreContext;
+  readonly lifecycle: NodeLifecycle;
   readonly channels: ChannelTable;
   readonly membership: Membership;
   readonly views: ViewTracker;
@@ -103,6 +105,7 @@ export class MeshComponents implements HistoryHost {
     const { clock, log, meter } = ports;
     this.tuning = tuning;
     this.context = { selfId: options.node.nodeId, boot: mesh.boot, tuning, clock, log, meter };
+    this.lifecycle = new NodeLifecycle(this, ports);
     this.channels = new ChannelTable();
     this.membership = this.createMembership();
     this.views = new ViewTracker(this.membership, tuning, log, (change) => this.peerLifecycle.viewChanged(change));
@@ -136,13 +139,18 @@ export class MeshComponents implements HistoryHost {
     );
     this.dispatcher = new FrameDispatcher(this, {
       now: () => clock.now(),
-      leave: () => mesh.leaving,
+      leave: () => this.lifecycle.leaving,
       gap: (channel, peer, why) => mesh.raiseGap(channel, peer, why),
     });
     const { history, appRules = [] } = options;
     this.presenceEnabled = [...appRules, ...(history ?? [])].some(({ presence }) => presence);
     this.occupancyEnabled = (options.occupancy?.channels.length ?? 0) > 0;
     if (history || appRules.length > 0 || this.occupancyEnabled || ports.store !== undefined) this.needHistory();
+  }
+
+  /** Returns the history rule of a channel or internal stream, or null. */
+  ruleFor(channel: string): HistoryRule | null {
+    return this.history?.ruleFor(channel) ?? null;
   }
 
   private createMembership(): Membership {
@@ -158,12 +166,12 @@ export class MeshComponents implements HistoryHost {
       },
       heardOfEnd: (record) => this.lostInstances.ended(record),
       isReady: () => this.gate.open,
-      replaced: (by) => mesh.replaced(by),
+      replaced: (by) => this.lifecycle.replaced(by),
     });
   }
 
   private createSessionManager(): SessionManager {
-    const { options, ports, mesh, tuning } = this;
+    const { options, ports, tuning } = this;
     return new SessionManager(
       this.membership,
       this.peers,
@@ -174,7 +182,7 @@ export class MeshComponents implements HistoryHost {
       },
       {
         isReady: () => this.gate.open,
-        hasLeft: () => mesh.leaving?.saidGoodbye ?? false,
+        hasLeft: () => this.lifecycle.leaving?.saidGoodbye ?? false,
         relayOf: (link) => this.relays.relayOf(link),
         adopt: (record) => this.peerLifecycle.adopt(record),
         began: (peer) => this.peerLifecycle.sessionBegan(peer),
@@ -213,13 +221,13 @@ export class MeshComponents implements HistoryHost {
   }
 
   private createFlushScheduler(): FlushScheduler {
-    const { ports, mesh } = this;
+    const { ports } = this;
     return new FlushScheduler(
       ports.clock,
       this.membership,
       this.announcer,
       { takeAcks: (peer) => this.directory.takeAcks(peer) },
-      () => mesh.check(),
+      () => this.lifecycle.check(),
       () => this.history?.flush(),
     );
   }
@@ -287,7 +295,7 @@ export class MeshComponents implements HistoryHost {
   }
 
   get phase(): Phase {
-    return this.mesh.phase;
+    return this.lifecycle.phase;
   }
 
   get logConsumer(): LogConsumer {
@@ -420,7 +428,7 @@ export class MeshComponents implements HistoryHost {
 
   /** Returns true if the address has a member without a direct session, or a seed that is still needed. */
   private isWanted(address: string): boolean {
-    if (this.mesh.phase === 'left') return false;
+    if (this.lifecycle.phase === 'left') return false;
     const missing = ({ record, session }: Peer): boolean =>
       record.address === address && (session === null || session.relayedBy !== null);
     return this.peers.inView.some(missing) || this.gate.needs(address);

@@ -25,10 +25,7 @@ const failure = (reason: MapFailure['reason'], problem: string): MapFailure => (
 const NOT_READY = failure('unavailable', READ_ERRORS.not_ready);
 
 export class MeshMaps {
-  constructor(
-    private readonly parts: MeshComponents,
-    private readonly isServing: () => boolean,
-  ) {}
+  constructor(private readonly parts: MeshComponents) {}
 
   /** Returns null unless the channel is a map. */
   ruleOf(channel: string): MapRule | null {
@@ -97,7 +94,7 @@ export class MeshMaps {
   }
 
   private refusal(channel: string): MapFailure | null {
-    if (!this.isServing()) return NOT_READY;
+    if (!this.parts.lifecycle.isServing()) return NOT_READY;
     return this.parts.history === null ? notAMap(channel) : this.parts.history.maps.refusal(channel);
   }
 

@@ -1,17 +1,15 @@
 /**
- * One cluster node, as used by the process (src/node/) and the simulator. components.ts lists its components. To follow
- * a publish, start at routing/router.ts; for a subscribe, start at routing/subscription-registry.ts.
+ * The interface of one cluster node, as used by the process (src/node/) and the simulator. It passes each call to a
+ * component (components.ts). To follow a publish, start at publish.ts; for a subscribe, start at
+ * routing/subscription-registry.ts; for joining and leaving, start at node-lifecycle.ts.
  */
 
 import { ClientIds } from '../client-id.js';
 import { reportingFailure } from '../client-observer.js';
-import { encodeExclusion } from '../exclusion.js';
-import { IDEMPOTENCY } from '../features.js';
 import type { Frame, MemberRecord } from '../frames/index.js';
 import type { HistoryQuery } from '../history/client/query.js';
 import type { Consumers } from '../history/consumers/consumers.js';
 import type { StorageStatus, StoredChannelInfo } from '../history/durable/model/status.js';
-import { encodeCondition } from '../history/log/condition.js';
 import type { HistoryCounts, StreamReport } from '../history/status.js';
 import type { Streams } from '../history/streams/streams.js';
 import type { StreamTotals } from '../history/streams/sweeper.js';
@@ -40,21 +38,15 @@ import { validateIdentity } from '../presence/local-presence.js';
 import type { PresenceSink } from '../presence/notifier.js';
 import type { OccupancySink } from '../presence/occupancy.js';
 import type { GracePolicy, PresenceCounts } from '../presence/presence.js';
-import { notReady, type PublishRefusal } from '../publish-refusal.js';
+import type { PublishRefusal } from '../publish-refusal.js';
 import type { ChannelTraffic } from '../routing/channel-stats.js';
 import { explain } from '../routing/explain.js';
 import { MeshComponents } from './components.js';
-import { conditionRefusal } from './condition-refusal.js';
-import { exclusionRefusal } from './exclusion-refusal.js';
-import { GracefulLeave } from './graceful-leave.js';
 import { MeshMaps } from './mesh-maps.js';
-import { NotReadyLogger } from './not-ready-logger.js';
+import { publish } from './publish.js';
 import { countsOf, departedMembers, membersOf } from './status.js';
 
 const NO_HISTORY: RecoveryResult = { position: null, recovered: false, reason: 'no_history', replay: [] };
-
-/** A ready node multiplies `watchMs` by this factor, because each periodic check wakes an idle process. */
-const READY_WATCH = 4;
 
 export class Mesh implements LinkEvents {
   /** Observes the publishes that enter the cluster at this node. It is set only while a trace is running. */
@@ -62,26 +54,11 @@ export class Mesh implements LinkEvents {
   readonly nodeId: string;
   /** The instance ID: a random number from 1 to 2^31-1. */
   readonly boot: number;
-  phase: Phase = 'joining';
 
   readonly maps: MeshMaps;
   protected readonly parts: MeshComponents;
-  /** The graceful leave, once it has begun. */
-  leaving: GracefulLeave | null = null;
-  private onReady: () => void = () => {};
-  /** The running process that took this node's ID, or null. */
-  replacedBy: MemberRecord | null = null;
-  private onReplaced: () => void = () => {};
   private reportGap: (channel: string | null, peer: string, why: string) => void = () => {};
   private readonly clientIds: ClientIds;
-  /** The value of `PeerTable.changes` when all waiting subscribes were last re-evaluated. */
-  private evaluatedChanges = -1;
-  private notReadyLogger: NotReadyLogger | null = null;
-  /**
-   * True once every peer has answered a health check (canary). It stays true if a link breaks later. Otherwise both
-   * ends would report not ready, and a failed link between two sites would take every node out of service.
-   */
-  private allPeersEchoed = false;
 
   constructor(
     options: MeshOptions,
@@ -94,7 +71,7 @@ export class Mesh implements LinkEvents {
       ...this.parts.subscribers.ids(),
     ]);
     this.parts = new MeshComponents(options, ports, this);
-    this.maps = new MeshMaps(this.parts, () => this.isServing());
+    this.maps = new MeshMaps(this.parts);
   }
 
   // ── Lifecycle ──
@@ -106,95 +83,32 @@ export class Mesh implements LinkEvents {
 
   /** Joins through the seeds (host:port), or starts a new cluster if there are none. Calls `onReady` once. */
   start(seeds: readonly string[], onReady: () => void): void {
-    this.onReady = onReady;
-    this.notReadyLogger = new NotReadyLogger(this.ports.clock, this.ports.log, () => this.parts.gate.reasons());
-    this.parts.history?.durable.storage?.start();
-    this.parts.gate.start();
-    this.parts.membership.start();
-    this.parts.canaries.start();
-    this.parts.dialer.start();
-    this.parts.seeds.start(seeds);
-    this.watch();
+    this.parts.lifecycle.start(seeds, onReady);
   }
-
-  /**
-   * Dials the seeds that the join gate still needs. They are needed again if all nodes that this joining node had met
-   * are gone.
-   */
-  private dialSeeds(): void {
-    for (const address of this.parts.seeds.addresses())
-      if (this.parts.gate.needs(address)) this.parts.dialer.want(address);
-  }
-
   /** Leaves gracefully (rule 18). `drain` must close the clients and then call its argument. */
   leave(drain: (drained: () => void) => void, done: () => void): void {
-    if (this.phase === 'leaving' || this.phase === 'left') return;
-    this.phase = 'leaving';
-    this.leaving = new GracefulLeave(this.parts, this.ports, this.parts.tuning.leaveStepMs, drain, () => {
-      this.stop();
-      done();
-    });
-    this.leaving.begin();
+    this.parts.lifecycle.leave(drain, done);
   }
-
   /** Stops immediately without notifying peers. This is the last step of a shutdown, and a crash in the simulator. */
   stop(): void {
-    if (this.phase === 'left') return;
-    this.phase = 'left';
-    const {
-      seeds,
-      dialer,
-      membership,
-      router,
-      canaries,
-      lookups,
-      subscribers,
-      traffic,
-      flusher: turn,
-      sessions,
-      history,
-    } = this.parts;
-    this.parts.deduplicator.stop();
-    this.parts.keyReplicas.stop();
-    history?.stop();
-    for (const part of [seeds, dialer, membership, router, canaries, lookups, subscribers, traffic]) part.stop();
-    turn.last();
-    sessions.stop();
+    this.parts.lifecycle.stop();
   }
-
+  get phase(): Phase {
+    return this.parts.lifecycle.phase;
+  }
+  /** Returns the reasons why this node is not ready, or an empty array if it is ready. */
+  notReadyReasons(): string[] {
+    return this.parts.lifecycle.notReadyReasons();
+  }
   /**
    * Calls `fn` after this node has stopped because another running process has its ID. The process should then exit.
    */
   onNameTaken(fn: () => void): void {
-    this.onReplaced = fn;
+    this.parts.lifecycle.onReplaced = fn;
   }
-  /** Stops this node because another running process has its node ID. Called by the membership. */
-  replaced(by: MemberRecord): void {
-    if (this.replacedBy !== null || this.phase !== 'ready') return;
-    this.replacedBy = by;
-    this.ports.log.error(
-      `stopping because another process at ${by.address} uses the node ID ${this.nodeId}; give each node a unique node.id`,
-    );
-    this.ports.clock.defer(() => {
-      this.stop();
-      this.onReplaced();
-    });
-  }
-
-  /** Returns the reasons why this node is not ready, or an empty array if it is ready. */
-  notReadyReasons(): string[] {
-    if (this.replacedBy !== null) return [`this node ID is in use by another process at ${this.replacedBy.address}`];
-    if (this.phase === 'joining') {
-      const reasons = this.parts.gate.reasons();
-      return reasons.length > 0 ? reasons : ['this node is about to finish joining'];
-    }
-    if (this.phase !== 'ready')
-      return [this.phase === 'left' ? 'this node has left the cluster' : `this node is ${this.phase}`];
-    if (this.allPeersEchoed) return [];
-    const silent = this.parts.peers.inView.filter((peer) => this.parts.canaries.lastEcho(peer) === null);
-    this.allPeersEchoed = silent.length === 0;
-    const linked = silent.filter(({ session }) => session !== null);
-    return linked.map((peer) => `waiting for the first response from ${peer.nodeId} to a test message`);
+  /** The running process that took this node's ID, or null. */
+  get replacedBy(): MemberRecord | null {
+    return this.parts.lifecycle.replacedBy;
   }
 
   /** Returns a client ID for a new subscriber. */
@@ -217,11 +131,11 @@ export class Mesh implements LinkEvents {
   ): void {
     const done = reportingFailure(subscriber, channel, callback);
     if (subscriber.isOpen === false) return done({ ok: false, reason: 'closed' });
-    if (!this.isServing() || this.leaving?.draining) {
+    if (!this.parts.lifecycle.acceptsSubscribes()) {
       return done({ ok: false, reason: this.phase === 'joining' ? 'not_ready' : 'leaving' });
     }
     const { subscribers } = this.parts;
-    const rule = this.ruleFor(channel);
+    const rule = this.parts.ruleFor(channel);
     if (options.map && !rule?.map) return done({ ok: false, reason: 'not_a_map' });
     if (rule !== null || options.consumer)
       return this.parts.needHistory().subscribe(subscriber, channel, rule, options, done);
@@ -242,7 +156,7 @@ export class Mesh implements LinkEvents {
    * trip to the channel's owners. Unused interest expires like that of a channel whose last subscriber has left.
    */
   prepareSubscribe(name: string): void {
-    if (!this.isServing() || this.leaving?.draining) return;
+    if (!this.parts.lifecycle.acceptsSubscribes()) return;
     const { channels, interests } = this.parts;
     const channel = channels.get(name);
     if (channel.interest !== null) return;
@@ -307,61 +221,7 @@ export class Mesh implements LinkEvents {
     done: ((result: PublishResult) => void) | null,
     options: PublishOptions = {},
   ): PublishRefusal | null {
-    if (!this.isServing()) return notReady(this.notReadyReasons().join('; '));
-    const rule = this.ruleFor(channel);
-    let { headers } = options;
-    if (options.exclude !== undefined) {
-      const refusal = exclusionRefusal(options.exclude, this.parts.peers);
-      if (refusal !== null) return refusal;
-      headers = encodeExclusion(options.exclude, headers);
-    }
-    if (options.ifPosition !== undefined) {
-      const refusal = conditionRefusal(channel, !options.skipHistory && rule !== null, this.parts.peers);
-      if (refusal !== null) return refusal;
-    }
-    this.parts.traffic.published(channel);
-    this.onPublish?.(channel, data.length);
-    const message = { channel, data, binary, headers };
-    const { deduplicator } = this.parts;
-    const needsDeduplicator = options.key !== undefined || deduplicator.isBlocked(channel);
-    if (!needsDeduplicator || !this.parts.supports(IDEMPOTENCY) || rule?.map)
-      return this.send(message, rule, options, done);
-    return deduplicator.publish(message, {
-      key: options.key,
-      stored: !options.skipHistory && rule !== null,
-      // The rule can change while the publish waits for its idempotency key.
-      send: (finished) => this.send(message, this.ruleFor(channel), options, finished),
-      done,
-    });
-  }
-
-  private send(
-    message: Message,
-    policy: HistoryRule | null,
-    { key, skipHistory, steps, allNodes, ifPosition }: PublishOptions,
-    done: ((result: PublishResult) => void) | null,
-  ): PublishRefusal | null {
-    const { history, router } = this.parts;
-    if (policy?.map)
-      return { reason: 'invalid_argument', text: isAMap(message.channel, 'set a key instead of publishing') };
-    const rule = skipHistory ? null : policy;
-    // A durable channel that refuses publishes also refuses those that bypass its history.
-    const refusal = skipHistory && history?.groupFor(message.channel).refusal(message.channel);
-    if (refusal) return refusal;
-    // The rule can be removed while a publish waits for its idempotency key.
-    if (!rule && ifPosition) return conditionRefusal(message.channel, false, this.parts.peers);
-    if (!rule) return router.publish(message, done, steps, allNodes);
-    router.entered();
-    const sent = ifPosition ? { ...message, headers: encodeCondition(ifPosition, message.headers) } : message;
-    return history!.publish(sent, rule, key, done);
-  }
-
-  private ruleFor(channel: string): HistoryRule | null {
-    return this.parts.history?.ruleFor(channel) ?? null;
-  }
-
-  private isServing(): boolean {
-    return this.parts.gate.open && this.phase !== 'left' && this.replacedBy === null && !this.leaving?.drained;
+    return publish(this.parts, { channel, data, binary }, options, done);
   }
 
   // ── History ──
@@ -371,8 +231,8 @@ export class Mesh implements LinkEvents {
    * unless `reverse` is set. Calls `done` once.
    */
   history(channel: string, query: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
-    if (!this.isServing()) return done({ ok: false, reason: 'not_ready' });
-    const rule = this.ruleFor(channel);
+    if (!this.parts.lifecycle.isServing()) return done({ ok: false, reason: 'not_ready' });
+    const rule = this.parts.ruleFor(channel);
     if (rule === null) return done({ ok: false, reason: 'no_history' });
     if (rule.map)
       return done({
@@ -387,8 +247,8 @@ export class Mesh implements LinkEvents {
    * the reason that the purge was not confirmed.
    */
   removeHistory(channel: string, done: (problem: NotAnswered | null) => void): void {
-    if (!this.isServing()) return done('not_ready');
-    const rule = this.ruleFor(channel);
+    if (!this.parts.lifecycle.isServing()) return done('not_ready');
+    const rule = this.parts.ruleFor(channel);
     if (rule === null || rule.map) return done('no_history');
     this.parts.history!.remove(channel, (isGone) => done(isGone ? null : 'unavailable'));
   }
@@ -405,7 +265,7 @@ export class Mesh implements LinkEvents {
   }
   /** Returns true if the channel has a history policy. */
   hasHistory(channel: string): boolean {
-    return this.ruleFor(channel) !== null;
+    return this.parts.ruleFor(channel) !== null;
   }
   /** Returns the history rule that applies to the channel, even if it retains no messages. */
   historyRule(channel: string): HistoryRule | null {
@@ -499,7 +359,7 @@ export class Mesh implements LinkEvents {
     return () => {};
   }
   private noPresence(channel: string): 'not_ready' | 'no_presence' | null {
-    return !this.isServing() ? 'not_ready' : this.hasPresence(channel) ? null : 'no_presence';
+    return !this.parts.lifecycle.isServing() ? 'not_ready' : this.hasPresence(channel) ? null : 'no_presence';
   }
   /**
    * Sets the sink for the presence events of channels that this node leads. Call it before `start`. Each event is
@@ -638,58 +498,5 @@ export class Mesh implements LinkEvents {
   }
   closed(link: LinkId, end: LinkEnd, text: string): void {
     this.parts.sessions.closed(link, end, text);
-  }
-
-  // ── Internal ──
-
-  /**
-   * Advances the join (rule 12). Becoming an owner changes the view, which all members must acknowledge again. Until
-   * this node is an owner, no subscribe waits for it.
-   */
-  private join(): void {
-    const { gate, membership, peers } = this.parts;
-    // True if the last owner is leaving and has no other node to transfer its channels to.
-    const isWanted = gate.knowsMesh() && peers.view.ring.owners('').length === 0;
-    if ((isWanted || gate.open || gate.mayOwn()) && membership.turnInto('full')) return;
-    if (!gate.open && !gate.mayOpen()) return;
-    gate.open = true;
-    this.phase = 'ready';
-    const seeds = gate.refusedSeeds();
-    if (seeds.length > 0)
-      this.ports.log.warn(
-        'no seed accepted a connection, so this node started a new cluster; if a cluster is already running, check cluster.seeds',
-        { event: 'bootstrapped', seeds },
-      );
-    this.ports.log.info('this node has joined the cluster', { members: peers.inView.length + 1 });
-    this.onReady();
-  }
-
-  /** Runs at the end of an event-loop iteration in which views or acknowledgements changed. */
-  check(): void {
-    const { peers, subscribers, history } = this.parts;
-    if (this.phase === 'joining') this.join();
-    if (peers.isViewAcked()) {
-      // Registration acknowledgements are handled per channel on arrival, so all subscribes are re-evaluated only if
-      // the peers changed.
-      if (this.evaluatedChanges !== peers.changes) subscribers.reevaluateAll();
-      this.evaluatedChanges = peers.changes;
-    }
-    history?.check();
-    this.leaving?.check();
-  }
-
-  /** Periodically checks the join gate's timeouts, stalled lanes (rule 14) and links that need a relay. */
-  private watch(): void {
-    if (this.phase === 'left') return;
-    const { watchMs } = this.parts.tuning;
-    this.ports.clock.after(this.phase === 'ready' ? READY_WATCH * watchMs : watchMs, () => this.watch());
-    this.parts.gate.tick();
-    if (this.phase === 'joining') {
-      this.dialSeeds();
-      this.notReadyLogger?.tick();
-    }
-    if (this.phase !== 'ready') this.parts.flusher.checkSoon();
-    this.parts.peerLifecycle.checkLanes();
-    this.parts.peerLifecycle.relayAround();
   }
 }

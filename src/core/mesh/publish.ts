@@ -1,0 +1,69 @@
+/** Validates a publish that enters the cluster at this node, deduplicates it, and passes it to history or the router. */
+import { encodeExclusion } from '../exclusion.js';
+import { IDEMPOTENCY } from '../features.js';
+import { encodeCondition } from '../history/log/condition.js';
+import { isAMap } from '../map.js';
+import type { HistoryRule } from '../mesh-options.js';
+import type { Message, PublishOptions, PublishResult } from '../message.js';
+import { notReady, type PublishRefusal } from '../publish-refusal.js';
+import type { MeshComponents } from './components.js';
+import { conditionRefusal } from './condition-refusal.js';
+import { exclusionRefusal } from './exclusion-refusal.js';
+
+type Done = ((result: PublishResult) => void) | null;
+
+/** Implements `Mesh.publish`. */
+export function publish(
+  parts: MeshComponents,
+  { channel, data, binary }: Pick<Message, 'channel' | 'data' | 'binary'>,
+  options: PublishOptions,
+  done: Done,
+): PublishRefusal | null {
+  const { lifecycle, peers, deduplicator } = parts;
+  if (!lifecycle.isServing()) return notReady(lifecycle.notReadyReasons().join('; '));
+  const rule = parts.ruleFor(channel);
+  const stored = !options.skipHistory && rule !== null;
+  let { headers } = options;
+  if (options.exclude !== undefined) {
+    const refusal = exclusionRefusal(options.exclude, peers);
+    if (refusal !== null) return refusal;
+    headers = encodeExclusion(options.exclude, headers);
+  }
+  if (options.ifPosition !== undefined) {
+    const refusal = conditionRefusal(channel, stored, peers);
+    if (refusal !== null) return refusal;
+  }
+  parts.traffic.published(channel);
+  parts.mesh.onPublish?.(channel, data.length);
+  const message = { channel, data, binary, headers };
+  const needsDeduplicator = options.key !== undefined || deduplicator.isBlocked(channel);
+  if (!needsDeduplicator || !parts.supports(IDEMPOTENCY) || rule?.map) return send(parts, message, rule, options, done);
+  return deduplicator.publish(message, {
+    key: options.key,
+    stored,
+    // The rule can change while the publish waits for its idempotency key.
+    send: (finished) => send(parts, message, parts.ruleFor(channel), options, finished),
+    done,
+  });
+}
+
+function send(
+  { history, router, peers }: MeshComponents,
+  message: Message,
+  policy: HistoryRule | null,
+  { key, skipHistory, steps, allNodes, ifPosition }: PublishOptions,
+  done: Done,
+): PublishRefusal | null {
+  if (policy?.map)
+    return { reason: 'invalid_argument', text: isAMap(message.channel, 'set a key instead of publishing') };
+  const rule = skipHistory ? null : policy;
+  // A durable channel that refuses publishes also refuses those that bypass its history.
+  const refusal = skipHistory && history?.groupFor(message.channel).refusal(message.channel);
+  if (refusal) return refusal;
+  // The rule has been removed since the condition was accepted.
+  if (!rule && ifPosition) return conditionRefusal(message.channel, false, peers);
+  if (!rule) return router.publish(message, done, steps, allNodes);
+  router.entered();
+  const sent = ifPosition ? { ...message, headers: encodeCondition(ifPosition, message.headers) } : message;
+  return history!.publish(sent, rule, key, done);
+}
