@@ -70,8 +70,11 @@ function describe(frame: Frame): string {
 }
 
 function describeValue(name: string, value: unknown): string {
-  if (name === 'data')
-    return `#${new DataView((value as Uint8Array).buffer, (value as Uint8Array).byteOffset).getUint32(0)}`;
+  if (name === 'data') {
+    const { buffer, byteOffset, length } = value as Uint8Array;
+    // A message starts with its 4-byte number. The payload of a map's entry can be shorter.
+    return length < 4 ? `(${length} bytes)` : `#${new DataView(buffer, byteOffset).getUint32(0)}`;
+  }
   if (name === 'digest') return String(value).slice(0, 6);
   if (name === 'body') return new TextDecoder().decode(value as Uint8Array).slice(0, 200);
   if (name === 'members' || name === 'updates') {

@@ -2,6 +2,7 @@
 import t from 'tap';
 import { runDurableSeed } from '../../src/sim/durable/run-seeds.js';
 import { runSeed } from '../../src/sim/run-seeds.js';
+import { Trace } from '../../src/sim/trace.js';
 
 const REACHED = [
   'map reads: ok',
@@ -24,3 +25,12 @@ for (const [kind, run, seeds] of [
     }
     for (const name of REACHED) t.ok(reached.has(name), name);
   });
+
+t.test('Trace: records a frame with a short payload, so that a seed with maps can be replayed', async (t) => {
+  const trace = new Trace(true);
+  for (const data of [new Uint8Array(0), Uint8Array.of(0, 0, 0, 7)]) trace.frame(0, 'a', 'b', { kind: 'append', data });
+  t.strictSame(
+    trace.lines.map(({ text }) => text),
+    ['← b append data=(0 bytes)', '← b append data=#7'],
+  );
+});
