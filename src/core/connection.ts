@@ -46,9 +46,9 @@ export interface Connection extends Subscriber {
   usesPublishHook(channel: string): boolean;
   /**
    * Sends missed messages in order. The send buffer limit does not apply, because a slow client could otherwise never
-   * catch up.
+   * catch up. Returns false if it skipped a message, for example because a script's hook failed on it.
    */
-  replay(messages: readonly Message[]): void;
+  replay(messages: readonly Message[]): boolean;
   /**
    * Writes bytes to the client unchanged (`conn:send`). `data` may be borrowed: it is copied or written before the call
    * returns.

@@ -214,6 +214,7 @@ export type SubscribeOutcome =
         | 'is_map'
         | 'not_a_map'
         | 'unrecoverable'
+        | 'map_not_sent'
         | 'closed';
       /** Why a durable channel is waiting, if that is the cause. */
       readonly problem?: string;

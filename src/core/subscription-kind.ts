@@ -30,5 +30,7 @@ export const SUBSCRIBE_ERRORS: Readonly<Record<Extract<SubscribeOutcome, { ok: f
   is_map: 'the channel is a map, so it needs a map subscription',
   not_a_map: 'the channel is not a map; add it to a history rule that has the map setting',
   unrecoverable: 'the changes after that position are no longer available; subscribe without a position',
+  map_not_sent:
+    "the map was not sent, because the script's on_publish or protocol_encode failed or returned nothing for it; fix the script",
   closed: 'connection closed',
 };

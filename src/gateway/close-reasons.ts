@@ -31,6 +31,11 @@ export const TOO_MANY_PINGS: CloseReason = {
   reason: 'the client sent too many ping or pong frames at once',
   error: 'the client sent too many ping or pong frames at once',
 };
+export const CHANGE_NOT_ENCODED: CloseReason = {
+  code: 1011,
+  reason: 'protocol_encode failed on a change to a map',
+  error: 'protocol_encode failed on a change to a map',
+};
 export const RESTART: CloseReason = { code: 1012, reason: 'service restart', error: '1012 service restart' };
 
 /**

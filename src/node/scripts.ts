@@ -6,9 +6,10 @@ import type { Config, ServerConfig } from '../config/schema.js';
 import { scriptSlots } from '../config/script-slots.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { ClientSubscribeOptions, SubscribeOutcome } from '../core/message.js';
+import { SUBSCRIBE_ERRORS } from '../core/subscription-kind.js';
 import { packagePath } from '../runtime/package-path.js';
 import type { ScriptConnection, ScriptHost } from '../scripting/host.js';
-import { stateMessage } from '../scripting/map-state.js';
+import { initialMessages } from '../scripting/map-state.js';
 import { createScript, type Script } from '../scripting/script.js';
 import type { CleanupStack } from './cleanup-stack.js';
 import type { ClientRouter } from './client-router.js';
@@ -94,10 +95,26 @@ export function subscribeClient(
   if (hookChanged) mesh.unsubscribe(connection, channel);
   connection.setPublishHook(channel, positions);
   const onSubscribed = (outcome: SubscribeOutcome): void => {
-    if (outcome.ok && outcome.map) connection.replay([stateMessage(channel, outcome.map)]);
+    if (outcome.ok && map) return done(sendMap(mesh, connection, channel, outcome));
     if (outcome.ok) connection.replay(outcome.history?.replay ?? []);
     else if (hookChanged) connection.setPublishHook(channel, false);
     done(outcome);
   };
   mesh.subscribe(connection, channel, onSubscribed, { since, isPositionOptional, consumer, map });
+}
+
+/** Sends a map to its new subscriber. If a part cannot be sent, it ends the subscription and returns a failure. */
+function sendMap(
+  mesh: SubscriptionDispatch,
+  connection: ScriptConnection,
+  channel: string,
+  outcome: Extract<SubscribeOutcome, { ok: true }>,
+): SubscribeOutcome {
+  const messages = initialMessages(channel, outcome.map, outcome.history!.replay);
+  // Stop at the first failure, so that the client never sees a position that its copy has not reached.
+  if (messages.every((message) => connection.replay([message]))) return outcome;
+  mesh.unsubscribe(connection, channel);
+  if (!connection.isOpen) return { ok: false, reason: 'closed' };
+  connection.refused({ action: 'subscribe', reason: 'script', channel, text: SUBSCRIBE_ERRORS.map_not_sent });
+  return { ok: false, reason: 'map_not_sent' };
 }

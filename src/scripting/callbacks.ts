@@ -11,6 +11,7 @@ import { Framing } from './framing.js';
 import { type HandshakeDecision, pushUpgrade, REJECTED_BY_ERROR, readDecision } from './handshake.js';
 import { type HookCall, HookResultReader, pushHookCall } from './hook-call.js';
 import type { ScriptConnection, ScriptHost } from './host.js';
+import { isLiveChange } from './map-state.js';
 import { OutboundHooks } from './outbound-hooks.js';
 import type { Reloader } from './reloader.js';
 import type { Outcome, Scheduler, Thread } from './scheduler.js';
@@ -226,10 +227,12 @@ export class Callbacks {
 
   /**
    * Returns the message as `on_publish` formats it for subscribers that requested positions, or null if the script
-   * failed.
+   * failed. A map's subscribers cannot skip a change, so a failure on one is a gap.
    */
   publication(message: Message): Message | null {
-    return this.outbound.publication(message);
+    const formatted = this.outbound.publication(message);
+    if (formatted === null && isLiveChange(message)) this.gap(message.channel, true);
+    return formatted;
   }
 
   closed(connection: ScriptConnection, error: string | null): void {

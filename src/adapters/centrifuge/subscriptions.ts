@@ -51,6 +51,7 @@ const SUBSCRIBE_ERRORS: Readonly<Record<Refused, ErrorCode>> = {
   is_map: permissionDenied(REASONS.is_map),
   not_a_map: permissionDenied(REASONS.not_a_map),
   unrecoverable: ERRORS.unrecoverablePosition,
+  map_not_sent: ERRORS.internal,
   closed: ERRORS.internal,
 };
 

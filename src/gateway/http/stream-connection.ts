@@ -78,8 +78,9 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   onMessage(message: Message): boolean {
     return this.writeMessage(message, true);
   }
-  replay(messages: readonly Message[]): void {
+  replay(messages: readonly Message[]): boolean {
     for (const message of messages) this.writeMessage(message, false);
+    return true;
   }
   deliver(data: Uint8Array, binary: boolean): SendOutcome {
     return this.send(data, binary);

@@ -8,7 +8,7 @@ import type { Socket } from 'node:net';
 import type { Connection, SendOutcome } from '../../core/connection.js';
 import type { Message } from '../../core/message.js';
 import { ClientConnection } from '../client-connection.js';
-import { type CloseReason, IDLE, SLOW_CONSUMER } from '../close-reasons.js';
+import { CHANGE_NOT_ENCODED, type CloseReason, IDLE, SLOW_CONSUMER } from '../close-reasons.js';
 import type { TcpHandler } from '../handlers.js';
 import type { ListenerContext } from '../listener-context.js';
 
@@ -85,13 +85,20 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
 
   onMessage(message: Message, name = message.channel): boolean {
     const sent = this.usesPublishHook(name) ? this.shared.publishHook.published(message) : message;
-    return sent !== null && this.deliver(sent.data) === 'sent';
+    if (sent === null) return false;
+    const outcome = this.deliver(sent.data);
+    // The client would not notice the missing change. The subscribers must not change during a delivery.
+    if (outcome === 'refused' && message.change !== undefined && !this.replaying)
+      this.shared.batcher.atEnd(() => this.end(CHANGE_NOT_ENCODED));
+    return outcome === 'sent';
   }
 
-  replay(messages: readonly Message[]): void {
+  replay(messages: readonly Message[]): boolean {
+    let isComplete = true;
     this.replaying = true;
-    for (const message of messages) this.onMessage(message);
+    for (const message of messages) if (!this.onMessage(message)) isComplete = false;
     this.replaying = false;
+    return isComplete;
   }
 
   /** Takes ownership of `data`. */

@@ -170,11 +170,14 @@ export class WebSocketConnection
     return true;
   }
 
-  replay(messages: readonly Message[]): void {
+  replay(messages: readonly Message[]): boolean {
+    let isComplete = true;
     for (const message of messages) {
       const sent = this.encode(message, message.channel);
-      if (sent !== null) this.writeMissed(sent.data, sent.binary);
+      if (sent === null) isComplete = false;
+      else this.writeMissed(sent.data, sent.binary);
     }
+    return isComplete;
   }
 
   writeMissed(data: Uint8Array, binary: boolean): void {

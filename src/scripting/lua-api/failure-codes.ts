@@ -31,6 +31,7 @@ const CODES: Readonly<Record<FailureReason, string | null>> = {
   is_map: null,
   not_a_map: null,
   unrecoverable: null,
+  map_not_sent: null,
   no_history: 'no_history',
   no_presence: 'no_presence',
 };
