@@ -5,7 +5,7 @@
 --   news#42,43        only users 42 and 43 may subscribe
 --   $secrets          requires a subscription token
 --   Publishing        requires a publish rule, a publish proxy or the option client_publish
---   Writing to a map  requires map.clients in the history rule
+--   Writing to a map  requires map.clients in the history rule, and the approval of the publish proxy if there is one
 --   connect_proxy, …  delegate the decision to your backend (see proxies.lua)
 --
 -- Each function may make asynchronous calls such as mix.http.request. To reject a command, use `return false, 103,
@@ -15,6 +15,12 @@
 
 local client_publish = mix.server.option("client_publish")
 local proxies = require "proxies"
+
+for _, proxy in ipairs({ "map_publish", "map_remove" }) do
+  if proxies.has(proxy) then
+    error("option " .. proxy .. "_proxy is not supported; set publish_proxy, which also receives writes to maps")
+  end
+end
 
 -- Returns true if the user is in the list after the channel's last "#", and nil if the channel has no such list.
 local function is_listed(channel, user)
@@ -50,12 +56,12 @@ end
 -- Authorizes a publish. The request has the fields channel, user, data, subscribed and remote_addr. The result may set
 -- data, tags, skip_history and idempotency_key. A write to a map also has the fields key and removed.
 function on_publish(request)
-  -- As in Centrifugo, the publish proxy is not called for maps, because its requests have no key.
-  if request.key then return client_publish ~= false end
-  local has_proxy = proxies.has("publish")
-  if client_publish ~= true and not has_proxy then return false, 103, "permission denied" end
+  local has_proxy, is_map = proxies.has("publish"), request.key ~= nil
+  if is_map and client_publish == false then return false, 103, "permission denied" end
+  if not is_map and client_publish ~= true and not has_proxy then return false, 103, "permission denied" end
   if has_proxy then
-    return proxies.decide("publish", { user = request.user, channel = request.channel }, request.data)
+    local write = { user = request.user, channel = request.channel, key = request.key, removed = request.removed or nil }
+    return proxies.decide("publish", write, request.data)
   end
 end
 

@@ -169,6 +169,9 @@ local function read_result(text)
     idempotency_key = field(fields, "idempotency_key", "string"),
     tags = fields.tags,
     version = field(fields, "version", "number"),
+    -- These two stay JSON text, because they mean nothing unless the request is a write to a map.
+    key = fields.key,
+    key_mode = fields.key_mode,
   }
 end
 
@@ -262,13 +265,23 @@ local function keep_meta(meta)
   if include_meta and meta then mix.connection():set_context_value(META, meta) end
 end
 
+-- Returns the name of a field in a publish result that lumesh cannot apply, or nil.
+local function unsupported_field(request, result)
+  local function is_set(json) return json ~= nil and json ~= '""' end
+  if (result.version or 0) ~= 0 then return "version" end
+  if request.key == nil then return nil end
+  if is_set(result.key) and mix.json_decode(result.key) ~= request.key then return "key" end
+  return is_set(result.key_mode) and "key_mode" or nil
+end
+
 -- Returns the return values for on_connect, on_subscribe or on_publish.
 local function decide(proxy, request, data)
   local response, code, reason, kind = request_result(proxy, request, data)
   if not response then return false, code, reason, kind end
   local result = response.result
-  if proxy == "publish" and (result.version or 0) ~= 0 then
-    warn(proxy, "result.version is not supported; remove it from the response")
+  local unsupported = proxy == "publish" and unsupported_field(request, result)
+  if unsupported then
+    warn(proxy, "result." .. unsupported .. " is not supported; remove it from the response")
     return false, NOT_AVAILABLE
   end
   local expire_at = proxy ~= "publish" and result.expire_at or 0

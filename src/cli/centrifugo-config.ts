@@ -262,6 +262,10 @@ class Converter implements Source {
     });
     if (rules.at(-1)?.channels[0] === '*' && rules.length < this.namespaces.length)
       this.warnings.push('The history rule for "*" also applies to namespaces that had neither history nor presence.');
+    if (this.options.has('publish_proxy') && rules.some(({ map }) => 'clients' in Object(map)))
+      this.warnings.push(
+        "Unlike in Centrifugo, the publish proxy also receives clients' writes to maps, and must approve them.",
+      );
     if (rules.length > 0) this.warnings.push('Every subscriber of a channel can read its history and presence.');
     return { history: rules, ...this.metaTtl(), ...(rules.some(({ durable }) => durable) ? this.storage() : {}) };
   }

@@ -51,7 +51,7 @@ function clientWrites(source: Source, at: string): string[] {
   for (const path of proxies)
     source.drop(
       path,
-      'map proxies are not supported, so clients cannot write; set map.clients and check writes in on_publish',
+      'map proxies are not supported, so clients cannot write; set map.clients and check the writes in the publish proxy or in on_publish',
     );
   const isAllowed = (action: string): boolean => {
     const [forClient, forSubscriber, forAnonymous] = ['client', 'subscriber', 'anonymous'].map(

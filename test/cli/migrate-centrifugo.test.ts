@@ -207,6 +207,24 @@ t.test('Migrate: converts map namespaces of all modes, and reports what it narro
   ])
     t.match(report, dropped);
   t.notMatch(report, /namespaces\.0\./);
+  t.notMatch(report, /publish proxy also receives/);
+
+  const proxied = await convert(t, {
+    client: { token },
+    channel: {
+      proxy: { publish: { endpoint: 'http://127.0.0.1:3000/publish' } },
+      namespaces: [
+        { name: 'chat', publish_proxy_enabled: true },
+        namespace('open', { mode: 'persistent', ...writable }),
+        namespace('guarded', { mode: 'persistent', remove_proxy_enabled: true, remove_proxy_name: 'own', ...writable }),
+      ],
+    },
+  });
+  t.strictSame(rulesOf(proxied.settings), [
+    { size: 100, map: { clients: ['set', 'remove'] } },
+    { size: 100, map: {} },
+  ]);
+  t.match(proxied.report, /publish proxy also receives clients' writes to maps/);
 
   const anonymous = await convert(t, {
     client: { token, allow_anonymous_connect_without_token: true },

@@ -1,5 +1,6 @@
 /** Authorizes subscriptions: first the subscription token, then the channel rules, then `on_subscribe`. */
 import type { ChannelAction } from '../../access/client-access.js';
+import { booleanOption } from '../../access/listener-options.js';
 import { Rejected } from '../../jwt/verification-key.js';
 import type { Client } from './client.js';
 import { ERRORS, type ErrorCode } from './codes.js';
@@ -61,6 +62,11 @@ export function publishError(context: AdapterContext, { user, socket }: Client, 
   if (!tokens.access.exceedsRate(user, socket.id)) return null;
   socket.refused({ action: 'publish', reason: 'rate_limit', channel, text: 'clients.publishesPerSecond is exceeded' });
   return ERRORS.tooManyRequests;
+}
+
+/** Returns true if the listener has an option that restricts writes to maps and that only `on_publish` enforces. */
+export function needsPublishHook({ access: { options } }: AdapterContext['tokens']): boolean {
+  return Boolean(options.get('publish_proxy')?.value) || booleanOption(options, 'client_publish') === false;
 }
 
 /** Reports that the listener's settings deny a request, and returns the error for the client. */

@@ -3,7 +3,7 @@ import { validateChannelName } from '../../core/channel-name.js';
 import { isAMap, notAMap } from '../../core/map.js';
 import type { PublishOptions, PublishResult } from '../../core/message.js';
 import { parseJsonObject } from '../../wire/json-input.js';
-import { authorizeSubscribe, publishError, refuse } from './authorize.js';
+import { authorizeSubscribe, needsPublishHook, publishError, refuse } from './authorize.js';
 import { ACK_METHOD, type Client } from './client.js';
 import { badRequest, DISCONNECTS, ERRORS, type ErrorCode } from './codes.js';
 import { acknowledge } from './consumers.js';
@@ -87,6 +87,10 @@ export class Commands {
     const rule = mesh.maps.ruleOf(channel);
     if (rule === null && request.type === MAP_TYPE) return denied(notAMap(channel).problem);
     if (rule !== null && request.type !== MAP_TYPE) return denied(isAMap(channel, 'set a key instead of publishing'));
+    // A backend may act on a write that it approves, so the script must not see one that the map's rule denies.
+    const denial =
+      rule && mesh.maps.clientDenial(client.socket, client.user, channel, rule, removed ? 'remove' : 'set');
+    if (denial !== null) return denied(denial);
     const release = client.occupy(channel);
     const change = rule && { key: keyOf(rule, client, request.key), removed };
     const subscribed = client.subscriptions.has(channel);
@@ -95,7 +99,7 @@ export class Commands {
     const hint = rule === null && tokens.access.policy.publish === null ? 'clients.publish is not set' : undefined;
     client.callHook('on_publish', { args: [event], decides: { action: 'publish', channel, hint } }, (result) => {
       // On a map, `map.clients` grants the permission, and the script can only restrict it.
-      const decision = result ?? (rule && new Allow());
+      const decision = result ?? (rule !== null && !needsPublishHook(tokens) ? new Allow() : null);
       if (decision === null) denied('clients cannot publish, because the script does not define on_publish');
       else if (!decision.yes) client.deny(id, decision);
       else {

@@ -39,7 +39,7 @@ export type Mesh = Pick<
   | 'hasHistory'
   | 'history'
   | 'consumers'
-> & { readonly maps: Pick<FullMesh['maps'], 'ruleOf' | 'writeAsClient'> };
+> & { readonly maps: Pick<FullMesh['maps'], 'ruleOf' | 'clientDenial' | 'writeAsClient'> };
 
 /**
  * A value returned by a callback. Strings and nested tables are bytes, and a top-level table is a map of its fields.

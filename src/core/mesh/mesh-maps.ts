@@ -69,16 +69,26 @@ export class MeshMaps {
   ): void {
     const rule = this.ruleOf(channel);
     if (rule === null) return done(notAMap(channel));
-    if (!rule.clients.includes(write.op))
-      return done(
-        failure('forbidden', `clients may not ${write.op} keys of ${channel} (map.clients in its history rule)`),
-      );
-    if (!this.parts.subscribers.isSubscribed(subscriber, channel))
-      return done(failure('forbidden', `subscribe to ${channel} before you write to it`));
-    if (rule.clientKey === 'user' && user === '')
-      return done(failure('forbidden', `the keys of ${channel} are user IDs, and this client has not logged in`));
+    const denial = this.clientDenial(subscriber, user, channel, rule, write.op);
+    if (denial !== null) return done(failure('forbidden', denial));
     const key = rule.clientKey === undefined ? write.key : rule.clientKey === 'user' ? user : subscriber.id;
     this.write(channel, { ...write, key }, done);
+  }
+
+  /** Returns why the map's rule does not let the client make a write, or null. */
+  clientDenial(
+    subscriber: Subscriber,
+    user: string,
+    channel: string,
+    rule: MapRule,
+    op: 'set' | 'remove',
+  ): string | null {
+    if (!rule.clients.includes(op)) return `clients may not ${op} keys of ${channel} (map.clients in its history rule)`;
+    if (!this.parts.subscribers.isSubscribed(subscriber, channel))
+      return `subscribe to ${channel} before you write to it`;
+    if (rule.clientKey === 'user' && user === '')
+      return `the keys of ${channel} are user IDs, and this client has not logged in`;
+    return null;
   }
 
   /** Applies `removeOnLeave` when a subscription has ended. If the removal fails, the key expires later. */

@@ -18,7 +18,7 @@ function on_publish(request)
   return { data = '"' .. request.key .. '"', tags = { by = request.user } }
 end`;
 const backend = await new ProxyBackend().listen();
-const [PLAIN, PROXIES, SCRIPT, NO_HOOK, TOKENS, CLOSED, LIMITED, DROPPING] = [0, 1, 2, 3, 4, 5, 6, 7];
+const [PLAIN, PROXIES, SCRIPT, NO_HOOK, TOKENS, CLOSED, LIMITED, DROPPING, UNUSED_PROXY, UNUSED_BAN] = Array(10).keys();
 const clients: ('set' | 'remove')[] = ['set', 'remove'];
 const node = await startNode('node-1', {
   servers: [
@@ -30,9 +30,13 @@ const node = await startNode('node-1', {
     shipped({ client_publish: false }),
     shipped({ publishes_per_second: '0' }),
     shipped({}, { onSlow: 'drop' }),
+    // Loading proxies.lua satisfies the startup check for unenforced options.
+    scripted(t, 'require "proxies"', { options: shipped(backend.options('publish')).options }),
+    scripted(t, 'require "proxies"', { options: shipped({ client_publish: false }).options }),
   ],
   history: [
     { channels: ['open:*'], size: 100, map: { clients } },
+    { channels: ['read-only'], size: 100, map: {} },
     { channels: ['feed'], size: 10 },
     { channels: ['user:*'], size: 100, map: { clients, clientKey: 'user' } },
     { channels: ['small:*'], size: 100, map: { clients, maxKeys: 1, maxBytes: 1024 } },
@@ -66,6 +70,8 @@ t.test('Map writes: map.clients is the grant, and the listener can restrict it',
   t.equal(await write(PLAIN), 'ok', 'clients.publish does not apply');
   t.equal(await write(NO_HOOK), 'ok');
   t.equal(await write(CLOSED), 103);
+  t.equal(await write(UNUSED_PROXY), 103, 'without on_publish, the proxy cannot approve the write');
+  t.equal(await write(UNUSED_BAN), 103);
   t.equal(await write(LIMITED), 111);
   t.equal(await write(PLAIN, 'user:1'), 103, 'an anonymous client has no key');
   const anonymous = connect(t, urlOf(node, TOKENS), { token: await sign({ sub: '' }) });
@@ -82,17 +88,58 @@ t.test('Map writes: on_publish sees the effective key, and can deny or change th
   await t.rejects((await open(t, SCRIPT, 'open:2')).subscription.publish('live', 1), { code: 108 });
 });
 
-t.test('Map proxies: the subscribe proxy decides, and the publish proxy is not called', async (t) => {
+t.test('Map proxies: the subscribe proxy decides who can subscribe', async (t) => {
   backend.respond = ({ body }) => (body.channel === 'open:no' ? '{"error":{"code":403}}' : '{"result":{"data":7}}');
   const client = connect(t, urlOf(node, PROXIES));
   t.match(await next(new MapCopy(client, 'open:no').subscription, 'unsubscribed'), { code: 403 });
   const { subscription } = new MapCopy(client, 'open:yes');
   t.match(await next(subscription, 'subscribed'), { data: 7 });
+});
+
+t.test('Map proxies: the publish proxy decides each write that the rule allows', async (t) => {
+  backend.respond = () => '{"result":{}}';
+  const [copy, readOnly] = [await open(t, PROXIES, 'open:proxied'), await open(t, PROXIES, 'read-only')];
+  const { subscription } = copy;
+  backend.requests.length = 0;
+  await t.rejects(readOnly.subscription.publish('k', 1), { code: 103 });
+  t.strictSame(backend.requests, [], 'the backend does not see a write that the rule denies');
+
+  backend.respond = () => '{"result":{"key":"k","data":"checked"}}';
   await subscription.publish('k', 1);
-  t.strictSame(
-    backend.requests.map(({ kind }) => kind),
-    ['subscribe', 'subscribe'],
-  );
+  t.strictSame(await copy.with('k'), { k: 'checked' });
+  for (const [response, code] of [
+    ['{"error":{"code":403}}', 403],
+    [500, 100],
+    ['{"result":{"key":"other"}}', 108],
+    ['{"result":{"key_mode":"if_new"}}', 108],
+  ] as const) {
+    backend.respond = () => response;
+    await t.rejects(subscription.publish('k', 2), { code });
+    await t.rejects(subscription.remove('k'), { code });
+  }
+  t.match((await call('map_read_state', { channel: 'open:proxied', limit: -1 })).result.entries, {
+    length: 1,
+    0: { key: 'k', data: 'checked' },
+  });
+  backend.respond = () => '{"result":{}}';
+  await subscription.remove('k');
+  const writes = backend.requests.map(({ kind, body: { channel, key, data, removed } }) => [
+    kind,
+    channel,
+    key,
+    data,
+    removed,
+  ]);
+  t.strictSame(writes[0], ['publish', 'open:proxied', 'k', 1, undefined]);
+  t.strictSame(writes.at(-1), ['publish', 'open:proxied', 'k', undefined, true]);
+});
+
+t.test('Map proxies: a node refuses to start with the option of a map proxy', async (t) => {
+  for (const kind of ['map_publish', 'map_remove'])
+    await t.rejects(
+      startNode('node-2', { servers: [shipped(backend.options(kind))] }),
+      new RegExp(`${kind}_proxy is not supported; set publish_proxy`),
+    );
 });
 
 t.test('Map limits: a write that exceeds one gets error 106 with the setting', async (t) => {
