@@ -5,6 +5,7 @@ import { scriptSlots } from '../config/script-slots.js';
 import type { Log } from '../core/ports.js';
 import type { Script } from '../scripting/script.js';
 import { describeAccess, findExposures } from './exposure.js';
+import { mapWriteWarnings } from './map-write-warnings.js';
 
 export interface OpenListener {
   readonly server: ServerConfig;
@@ -13,7 +14,7 @@ export interface OpenListener {
 }
 
 /** Logs the listeners and returns the addresses that they are bound to. */
-export function logListeners(listeners: readonly OpenListener[], log: Log): string[] {
+export function logListeners(listeners: readonly OpenListener[], { history }: Config, log: Log): string[] {
   const described = listeners.map(({ server, port, script }) => describeAccess(server, script, port));
   for (const [i, { address, server, access }] of described.entries()) {
     const { options } = listeners[i].script.access.listener;
@@ -25,6 +26,11 @@ export function logListeners(listeners: readonly OpenListener[], log: Log): stri
     for (const warning of clientProtocol(server).warnings?.(server) ?? []) log.warn(warning, { address });
   }
   for (const { address, message } of findExposures(described)) log.warn(message, { address });
+  for (const warning of mapWriteWarnings(
+    history,
+    listeners.map(({ script }) => script),
+  ))
+    log.warn(warning);
   return [...new Set(described.map(({ address }) => address))];
 }
 
@@ -40,5 +46,6 @@ export function listenerWarnings(
   return [
     ...open.flatMap(({ server }) => clientProtocol(server).warnings?.(server) ?? []),
     ...findExposures(open).map(({ message }) => message),
+    ...mapWriteWarnings(config.history, scripts),
   ];
 }

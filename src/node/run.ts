@@ -140,7 +140,7 @@ async function openClients(components: NodeComponents, clients: string[]) {
     }
   }
   state.open = true;
-  const addresses = logListeners(listeners, log);
+  const addresses = logListeners(listeners, components.config, log);
   const scheme = config.api.tls.cert === '' ? 'http' : 'https';
   log.info('ready', {
     event: 'ready',
