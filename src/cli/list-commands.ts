@@ -41,9 +41,9 @@ export async function storedChannels(options: ListOptions, print: Print): Promis
     listOf(
       'stored channels',
       ['CHANNEL', 'MESSAGES', 'SIZE', 'OLDEST', 'NEWEST', 'REPLICAS'],
-      channels.map(({ channel, messages, bytes, oldestSeconds, newestSeconds, replicas }) => [
+      channels.map(({ channel, map, messages, bytes, oldestSeconds, newestSeconds, replicas }) => [
         channel,
-        `${messages}`,
+        map ? `map (log entries: ${messages})` : `${messages}`,
         formatBytes(bytes),
         age(oldestSeconds),
         age(newestSeconds),

@@ -11,7 +11,7 @@ import { formatBytes, table } from './table.js';
 type Print = (text: string) => void;
 
 const POLL_INTERVAL_MS = 250;
-const HEAD = ['NODE', 'STATE', 'MEMBERSHIP', 'CHANNELS', 'WAITING', 'MESSAGES', 'MEMORY', 'DISK', 'FREE', 'MEAN SYNC'];
+const HEAD = ['NODE', 'STATE', 'MEMBERSHIP', 'CHANNELS', 'WAITING', 'ENTRIES', 'MEMORY', 'DISK', 'FREE', 'MEAN SYNC'];
 
 const fetchReports = (options: ApiCommandOptions) => call<readonly StorageReport[]>(options, '/v1/storage');
 

@@ -1,7 +1,9 @@
 /** Tests how the console and the command line describe a map. Set SCREENSHOTS to a directory to save the page. */
 import t from 'tap';
 import { channel as describeChannel } from '../../src/cli/api-commands.js';
+import { storedChannels } from '../../src/cli/list-commands.js';
 import { post, startNode } from '../node/cluster.js';
+import { until } from '../until.js';
 import { browserPath, startBrowser } from './browser.js';
 
 t.test('Console: shows the rule and the keys of a map', { skip: browserPath === null && 'no Chromium' }, async (t) => {
@@ -33,3 +35,39 @@ t.test('Console: shows the rule and the keys of a map', { skip: browserPath === 
     /^Map rule: board:\*; up to 10000 keys and 1048576 bytes, in memory; keys expire .*500 changes/m,
   );
 });
+
+t.test(
+  'Console: does not count the log of a map as messages',
+  { skip: browserPath === null && 'no Chromium' },
+  async (t) => {
+    const node = await startNode('node-1', {
+      storage: { directory: t.testdir(), bootstrap: 1 },
+      history: [
+        { channels: ['board'], durable: true, map: {} },
+        { channels: ['orders'], durable: true },
+      ],
+    });
+    const browser = await startBrowser();
+    t.teardown(() => Promise.all([browser.close(), node.close()]));
+    await until(() => node.mesh.storageStatus()?.state === 'settled');
+    for (const data of [1, 2, 3]) {
+      await post(node, '/v2/map.set', { channel: 'board', key: 'a', data });
+      await post(node, '/v2/publish', { channel: 'orders', data });
+    }
+
+    const page = await browser.newPage({ viewport: { width: 1280, height: 700 } });
+    page.on('pageerror', (error) => t.fail(String(error)));
+    const url = `http://${node.addresses.api}`;
+    await page.goto(`${url}/#storage`);
+    await page.getByRole('link', { name: 'orders' }).waitFor();
+    if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/map-storage.png` });
+    const column = (title: string) => page.locator(`#storage td[data-label="${title}"]`).allInnerTexts();
+    // The log of the map starts with a snapshot.
+    t.strictSame(await column('Messages'), ['Map\n4 log entries', '3']);
+    t.strictSame(await column('Log entries'), ['7']);
+
+    const lines: string[] = [];
+    await storedChannels({ api: url, limit: 10 }, (line) => lines.push(line));
+    t.match(lines.join('\n'), /^board +map \(log entries: 4\) .*\norders +3 /m);
+  },
+);

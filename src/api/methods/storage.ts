@@ -38,7 +38,7 @@ const status = {
   copiedBytes: count('Bytes of large channels that the node has copied since the last membership change.'),
   wasDamaged: flag('True if the node found a damaged store at startup.'),
   channels: count('Durable channels with a replica on the node.'),
-  entries: count('Messages in those replicas.'),
+  entries: count("Log entries in those replicas: messages, writes to streams, and maps' changes and snapshots."),
   bytes: count('Memory used by the cache of those replicas.'),
   waitingChannels: count('Channels with a replica on the node that cannot be served.'),
 } satisfies Record<keyof StorageStatus, z.ZodType>;
@@ -69,7 +69,10 @@ const channelList = z.object({
     .array(
       z.object({
         channel: text('The channel name.'),
-        messages: count('Number of stored messages.'),
+        map: flag('True if the channel is a map. Absent otherwise.').optional(),
+        messages: count(
+          'Number of stored messages. For a map, the number of log entries, which are changes and snapshots, not keys.',
+        ),
         bytes: count('Approximate size of those messages on one replica.'),
         oldestAgeSeconds: count(
           'Age of the oldest message, which may be overestimated, or null if there is none.',

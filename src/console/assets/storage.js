@@ -18,7 +18,7 @@ const COLUMNS = [
   'State',
   ['Channels', 'number'],
   ['Waiting', 'number'],
-  ['Messages', 'number'],
+  ['Log entries', 'number'],
   ['Memory', 'number'],
   ['Disk', 'number'],
   ['Free', 'number'],

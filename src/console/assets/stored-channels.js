@@ -1,7 +1,7 @@
 /** The paginated tables of stored channels and streams on the Storage page. */
 import { call } from './api.js';
 import { card, element, table } from './dom.js';
-import { age, bytes, count } from './format.js';
+import { age, bytes, count, plural } from './format.js';
 import { Pager } from './pager.js';
 
 const PAGE = 50;
@@ -64,12 +64,14 @@ function streamsCard({ channels, nextCursor: next }) {
   return streams;
 }
 
-function cells({ channel, messages, bytes: size, oldestAgeSeconds, newestAgeSeconds, replicas }) {
+function cells({ channel, map, messages, bytes: size, oldestAgeSeconds, newestAgeSeconds, replicas }) {
   return [
     isStream(channel)
       ? element('span', { class: 'mono' }, channel.slice(STREAM_PREFIX.length))
       : element('a', { href: `#channels/${encodeURIComponent(channel)}`, class: 'mono' }, channel),
-    count(messages),
+    map
+      ? element('span', {}, 'Map', element('small', {}, plural(messages, 'log entry', 'log entries')))
+      : count(messages),
     bytes(size),
     ...[oldestAgeSeconds, newestAgeSeconds].map((seconds) => (seconds === null ? '–' : age(seconds))),
     count(replicas),

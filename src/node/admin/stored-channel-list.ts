@@ -20,12 +20,17 @@ export function listStoredChannels(mesh: Mesh): Admin['storage.channels'] {
       else mesh.listStoredChannels(after, limit + 1, (replicas) => respond({ replicas, total: status.channels }));
     },
   );
+  const isMap = (channel: string): boolean => mesh.maps.ruleOf(channel) !== null;
   return ({ cursor, limit }, done) =>
-    request.sendToAll({ after: cursor, limit }, (pages) => done(mergePages(pages, limit)));
+    request.sendToAll({ after: cursor, limit }, (pages) => done(mergePages(pages, limit, isMap)));
 }
 
 /** Lists each channel once. A replica can lag or be incomplete, so the one with the most messages describes it. */
-function mergePages(pages: ReadonlyMap<string, NodePage | null>, limit: number): ResultOf<'storage.channels'> {
+function mergePages(
+  pages: ReadonlyMap<string, NodePage | null>,
+  limit: number,
+  isMap: (channel: string) => boolean,
+): ResultOf<'storage.channels'> {
   const found = new Map<string, { best: StoredChannelInfo; replicas: number; name: Buffer }>();
   for (const replica of [...pages.values()].flatMap((page) => page?.replicas ?? [])) {
     const known = found.get(replica.channel) ?? { best: replica, replicas: 0, name: Buffer.from(replica.channel) };
@@ -40,6 +45,7 @@ function mergePages(pages: ReadonlyMap<string, NodePage | null>, limit: number):
       const seconds = (ms: number | null) => (ms === null ? null : Math.floor(ms / 1000));
       return {
         channel,
+        ...(isMap(channel) && { map: true }),
         messages,
         bytes,
         oldestAgeSeconds: seconds(oldestAgeMs),

@@ -1647,7 +1647,7 @@ class NodeStorageStorage:
     channels: int
     """Durable channels with a replica on the node."""
     entries: int
-    """Messages in those replicas."""
+    """Log entries in those replicas: messages, writes to streams, and maps' changes and snapshots."""
     bytes: int
     """Memory used by the cache of those replicas."""
     waiting_channels: int
@@ -1698,8 +1698,10 @@ class StorageStatusParams(Params[StorageStatusResult]):
 class StorageChannelsChannelsItem:
     channel: str
     """The channel name."""
+    map: bool | None = None
+    """True if the channel is a map. Absent otherwise."""
     messages: int
-    """Number of stored messages."""
+    """Number of stored messages. For a map, the number of log entries, which are changes and snapshots, not keys."""
     bytes: int
     """Approximate size of those messages on one replica."""
     oldest_age_seconds: int | None

@@ -1319,7 +1319,7 @@ export interface NodeStorageStorage {
   wasDamaged: boolean;
   /** Durable channels with a replica on the node. */
   channels: number;
-  /** Messages in those replicas. */
+  /** Log entries in those replicas: messages, writes to streams, and maps' changes and snapshots. */
   entries: number;
   /** Memory used by the cache of those replicas. */
   bytes: number;
@@ -1363,7 +1363,9 @@ export interface StorageStatusParams {
 export interface StorageChannelsChannelsItem {
   /** The channel name. */
   channel: string;
-  /** Number of stored messages. */
+  /** True if the channel is a map. Absent otherwise. */
+  map?: boolean | undefined;
+  /** Number of stored messages. For a map, the number of log entries, which are changes and snapshots, not keys. */
   messages: number;
   /** Approximate size of those messages on one replica. */
   bytes: number;
