@@ -1,6 +1,8 @@
 /** Tests `LumeshNode.map`. */
 import t from 'tap';
+import { createMaps } from '../../src/library/maps.js';
 import { Arrivals } from '../arrivals.js';
+import { startNode } from '../node/cluster.js';
 import { embeddedNode } from './embedded.js';
 
 const history = [{ channels: ['board'], map: { maxKeys: 2 } }];
@@ -45,5 +47,26 @@ t.test('Library: a subscription to a map gets a new state after a clear', async 
   subscription.close();
   await node.map.clear('board');
   await node.map.set('board', 'd', 'four');
+  t.strictSame(events.rest(), []);
+});
+
+t.test('Library: onEnd runs once when the channel stops being a map, but not after close', async (t) => {
+  const node = await startNode('node-1', { history, servers: [] });
+  t.teardown(() => node.close());
+  const maps = createMaps(node.mesh, 1024);
+  const events = new Arrivals();
+  const follow = (name: string) =>
+    maps.subscribe('board', {
+      onState() {},
+      onChange: () => events.push([name, 'change']),
+      onEnd: ({ kind, message }) => events.push([name, kind, message]),
+    });
+  (await follow('closed')).close();
+  await follow('open');
+  // In a cluster, this happens when the last node with the map rule has been replaced.
+  node.mesh.setHistoryRules({ history: [{ channels: ['board'], size: 10, ttlMs: 60_000 }] });
+  t.match(await events.next(), ['open', 'invalid_argument', /board is not a map/]);
+  t.equal(node.mesh.subscribersOf('board'), 0);
+  await new Promise((resolve) => node.mesh.publish('board', Buffer.from('message'), false, resolve));
   t.strictSame(events.rest(), []);
 });
