@@ -11,6 +11,7 @@ export const CONDITIONAL_PUBLISH = 'conditional-publish';
 export const CRASH_GUARD = 'crash-guard';
 export const DURABLE = 'durable';
 export const DURABLE_AWAY = 'durable-away';
+export const DURABLE_DISPLACE = 'durable-displace';
 export const DURABLE_INCREMENTAL = 'durable-incremental';
 export const EXCLUDE = 'exclude';
 export const IDEMPOTENCY = 'idempotency';
@@ -41,6 +42,7 @@ export const FEATURES: readonly string[] = [
   CRASH_GUARD, // The request with which a node asks for permission to exit after an uncaught exception.
   DURABLE, // Roster requests, `DurableBatch` and the `durable` flag. Only a node with a data directory lists it.
   DURABLE_AWAY, // A roster can have members that are away, and a term can leave out a member that is silent.
+  DURABLE_DISPLACE, // An uncommitted append can remove the entry that it displaces, and a takeover that loses it keeps the entry.
   DURABLE_INCREMENTAL, // Durable channels are taken over on demand and copied in pages, and members may lack a data directory.
   EXCLUDE, // The headers of a message can name a connection that must not receive it.
   IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.

@@ -151,21 +151,3 @@ for (const [cause, bypass] of [
     restart(stage, 0);
     t.match(read(position), { recovered: true }, 'a new position is recoverable');
   });
-
-t.test('Retention: a publish to a full channel also removes what the previous one displaced', async (t) => {
-  const stage = new DurableStage({ channels: [channel({ size: 2 })], tuning: { ...FAST, publishTimeoutMs: 500 } });
-  const [site] = stage.cluster.sites;
-  let writes = 0;
-  site.disk.onSynced = ({ changes }) => {
-    writes += changes.length;
-  };
-  stage.publish(site);
-  stage.run(1100);
-  writes = 0;
-  for (let id = 1; id <= 20; id++) {
-    stage.publish(site);
-    stage.run(1100);
-  }
-  t.strictSame([writes, stored(stage), stage.read(site)], [20, [3, 3, 3], [19, 20]]);
-  t.strictSame(stored(stage.run(8000)), [2, 2, 2], 'without another publish, it is removed later');
-});

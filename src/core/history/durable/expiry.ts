@@ -1,8 +1,10 @@
 /**
  * Applies retention to the durable channels that this node leads. Replicas remove only what their leader has removed.
  * Cached channels are visited every few seconds, and the others are found by a scan of the store when one of them is due.
+ * A channel that only exceeds its `size` is remembered by name, so it needs no scan.
  */
 
+import { DURABLE_DISPLACE } from '../../features.js';
 import { isInternalChannel } from '../../internal-names.js';
 import { UNLIMITED_RULE } from '../log/policy.js';
 import type { ChannelReplica } from './disk/channel-replica.js';
@@ -12,13 +14,18 @@ import type { DurableReplicator } from './replication/durable-replicator.js';
 import type { ReplicaReader } from './replication/replica-reader.js';
 import type { TermScope } from './replication/term-scope.js';
 import type { DurableLeadership } from './takeover/durable-leadership.js';
+import { TrimSchedule } from './trim-schedule.js';
 
 /** The maximum number of cached replicas that one step visits. */
 const REPLICAS_PER_STEP = 4000;
+/** The maximum number of channels that one step loads to trim them. */
+const TRIMS_PER_STEP = 1000;
 const SCAN_PAGE = 250;
 const SCAN_PAUSE_MS = 10;
 /** The size of the pages in which the first unexpired entry is searched. */
 const PROBE_BYTES = 4096;
+/** A replica whose displacing append is lost must receive the whole channel again, so larger channels are trimmed later. */
+const MAX_DISPLACING_BYTES = 131_072;
 /** No channel expires this soon after a term has started, so that subscribers can reconnect after a restart. */
 const RECONNECT_MS = 600_000;
 /** The lifetime of an unused channel that never had a message, while there are too many of them. */
@@ -28,11 +35,14 @@ type Retained = Pick<Head, 'firstOffset' | 'lastOffset' | 'firstTime' | 'lastTim
 
 export class Expiry {
   private readonly startedAt: number;
+  /** True if every node that may take over a channel can undo a displacement. */
+  private readonly mayDisplace: boolean;
   private walk: Iterator<ChannelReplica> | null = null;
   /** The earliest time at which a channel outside the cache needs a visit, and the earliest start of the next scan. */
   private dueAt = Number.POSITIVE_INFINITY;
   private restUntil = Number.NEGATIVE_INFINITY;
   private isScanning = false;
+  private readonly trims = new TrimSchedule();
   /** The number of empty channels that remained after the unused ones were last removed. */
   private usedEmptyChannels = 0;
   /** The time at which there were too many empty channels, or null once the unused ones have been removed. */
@@ -44,7 +54,12 @@ export class Expiry {
     private readonly replicator: DurableReplicator,
     private readonly reader: ReplicaReader,
   ) {
+    const { host } = term.owner;
     this.startedAt = term.context.clock.now();
+    this.mayDisplace =
+      term.isIncremental &&
+      host.supports(DURABLE_DISPLACE) &&
+      [...term.links.keys()].every((nodeId) => host.peers.find(nodeId)!.supports(DURABLE_DISPLACE));
   }
 
   /** Runs about once per second. */
@@ -61,7 +76,9 @@ export class Expiry {
     const allowed = isNearlyFull ? 0 : term.context.tuning.durableEmptyChannels;
     this.usedEmptyChannels = Math.min(this.usedEmptyChannels, totals.emptyChannels);
     if (totals.emptyChannels > this.usedEmptyChannels + allowed && term.isSettled) this.crowdedAt ??= now;
-    if (this.isScanning || now < this.restUntil || !this.leadership.review.isComplete) return;
+    if (!this.leadership.review.isComplete) return;
+    for (const channel of this.trims.takeDue(now, TRIMS_PER_STEP)) this.visit(term.cache.get(channel), () => {});
+    if (this.isScanning || now < this.restUntil) return;
     const removesUnused = this.crowdedAt !== null && now >= this.crowdedAt + 2 * CROWDED_TTL_MS;
     if (now < this.dueAt && !removesUnused) return;
     this.isScanning = true;
@@ -88,9 +105,9 @@ export class Expiry {
 
   /** Remembers when a replica that leaves the cache is due, and keeps the time of its last use if that matters. */
   evicting(replica: ChannelReplica): void {
-    const { clock, tuning } = this.term.context;
+    const { tuning } = this.term.context;
     if (replica.leaderState === null) return;
-    this.dueAt = Math.min(this.dueAt, clock.now() + this.dueIn(replica));
+    this.schedule(replica.name, replica, replica.maxEntries, replica.ttlMs, replica.idleMs);
     const isOutdated = replica.touchedAt - replica.savedTouchedAt > tuning.historyMetaTtlMs / 4;
     const isRead = isInternalChannel(replica.name) && replica.touchedAt > replica.savedTouchedAt;
     if (isRead || (isOutdated && replica.log.first === undefined)) replica.save();
@@ -121,10 +138,20 @@ export class Expiry {
     const { term } = this;
     if (term.replicasOf(channel)[0] !== term.context.selfId || term.cache.find(channel)?.leaderState) return false;
     const { size, ttlMs } = term.ruleFor(channel, head);
-    const dueIn = this.timeUntilDue(head, size, ttlMs, term.retention.ageOf(head.touchedAt));
-    if (dueIn <= 0 || size !== head.size || ttlMs !== head.ttlMs) return true;
-    this.dueAt = Math.min(this.dueAt, term.context.clock.now() + dueIn);
+    const idleMs = term.retention.ageOf(head.touchedAt);
+    if (this.timeUntilDue(head, size, ttlMs, idleMs) <= 0 || size !== head.size || ttlMs !== head.ttlMs) return true;
+    this.schedule(channel, head, size, ttlMs, idleMs);
     return false;
+  }
+
+  /** Arranges the next visit of a channel outside the cache. */
+  private schedule(channel: string, log: Retained, size: number, ttlMs: number, idleMs: number): void {
+    const now = this.term.context.clock.now();
+    const dueIn = this.timeUntilDue(log, size, ttlMs, idleMs);
+    const isScheduled = log.lastOffset - log.firstOffset >= size && this.trims.add(channel, now + dueIn);
+    if (isScheduled) return;
+    this.trims.delete(channel);
+    this.dueAt = Math.min(this.dueAt, now + dueIn);
   }
 
   private dueIn(replica: ChannelReplica): number {
@@ -173,18 +200,41 @@ export class Expiry {
       done();
     };
     if (replica.log.first === undefined) return this.deleteIfUnused(replica, state, finish);
-    this.trimIfQuiet(replica);
+    if (this.isQuiet(replica)) this.remove(replica, state.committed - replica.maxEntries);
     this.trim(replica);
     if (this.term.retention.ageOf(replica.firstTime) < replica.ttlMs) return finish();
     this.search(replica, replica.firstOffset, state.committed, finish);
   }
 
-  /** Removes the committed entries beyond `size` if all entries are too old for a retry. It runs before every append. */
-  trimIfQuiet(replica: ChannelReplica): void {
-    const excessUpTo = (stateOf(replica)?.committed ?? 0) - replica.maxEntries;
-    if (excessUpTo < replica.firstOffset) return;
+  /**
+   * Runs before every append, so that a full and quiet channel needs no second write to remove the entry that the append
+   * displaces. Every disk has both changes or neither, and a takeover that loses the append keeps the entry.
+   */
+  makeRoom(replica: ChannelReplica): void {
+    const state = stateOf(replica)!;
+    const displaced = replica.lastOffset + 1 - replica.maxEntries;
+    if (displaced < replica.firstOffset || !this.isQuiet(replica)) return;
+    this.remove(replica, state.committed - replica.maxEntries);
+    if (!this.mayRemoveUncommitted(replica, state)) return;
+    this.remove(replica, displaced);
+    state.displacedBy = replica.lastOffset + 1;
+  }
+
+  /**
+   * No read may be in progress, because it would miss the entry. The entry must also keep two copies if a takeover loses
+   * the append, which it cannot while a replica has holes or one of three is away.
+   */
+  private mayRemoveUncommitted(replica: ChannelReplica, state: DurableLeaderState): boolean {
+    const hasAllCopies = state.sources === null && state.replicaIds.length !== 1;
+    const isCommitted = state.ready && state.committed === replica.lastOffset;
+    const isSmall = replica.log.size <= MAX_DISPLACING_BYTES;
+    return this.mayDisplace && hasAllCopies && isCommitted && isSmall && replica.pins === 0;
+  }
+
+  /** Returns true if all entries are too old for a retry. */
+  private isQuiet(replica: ChannelReplica): boolean {
     const { retention, context } = this.term;
-    if (retention.ageOf(replica.lastTime) >= 2 * context.tuning.publishTimeoutMs) this.remove(replica, excessUpTo);
+    return retention.ageOf(replica.lastTime) >= 2 * context.tuning.publishTimeoutMs;
   }
 
   /** Removes the entries beyond `size` that no retry can need any more, also if the channel never becomes quiet. */

@@ -74,7 +74,7 @@ export class Term extends TermScope {
         if (replica.term === 0 && rule.size > 0) replica.setRule(rule);
       },
       append: (replica: ChannelReplica, entry) => {
-        this.expiry.trimIfQuiet(replica);
+        this.expiry.makeRoom(replica);
         return replica.append(entry);
       },
       trim: (replica: ChannelReplica) => this.expiry.trim(replica),

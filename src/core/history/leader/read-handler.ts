@@ -72,6 +72,7 @@ export class ReadHandler {
       if (stream.epochHistory.length === 0) this.streams.applyRule(stream, request);
       return this.park(stream, request, reply);
     }
+    if (leaderState.isDisplacing) return this.park(stream, request, reply);
     stream.touchedAt = this.context.clock.now();
     this.streams.trim(stream);
     if (request.what === 'members') this.snapshot(stream, leaderState, request.limit, reply);

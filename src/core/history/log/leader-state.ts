@@ -116,6 +116,11 @@ export class LeaderState {
     return this.progress.length > 0 && this.progress.every(({ confirmId }) => confirmId !== 0);
   }
 
+  /** True while an uncommitted append has removed an entry. Reads must wait, because a takeover can restore the entry. */
+  get isDisplacing(): boolean {
+    return false;
+  }
+
   /** Returns true if all replicas have acknowledged the purge of the entries up to `upTo`. */
   isPurgedByAll(upTo: number): boolean {
     return this.progress.every(({ purgedOffset }) => purgedOffset >= upTo);

@@ -36,18 +36,24 @@ export class DurableLeaderState extends LeaderState {
   /** The offset that was committed at the time `markedAt`. It tells expiry.ts the age of entries without a read. */
   markedOffset = 0;
   markedAt = Number.NEGATIVE_INFINITY;
+  /** The last append that removed the entry which it displaced (expiry.ts). Any inherited append may have done so. */
+  displacedBy: number;
   /** Called after new entries were committed. */
   onCommit: (() => void) | null = null;
 
   constructor(epoch: string, begin: number, replicaIds: readonly string[]) {
     super(epoch, begin);
     this.sentLast = begin;
+    this.displacedBy = begin;
     this.replicaIds = replicaIds;
   }
 
   /** One replica may be as outdated as this leader, so all of them must confirm. */
   override get isConfirming(): boolean {
     return this.confirmation !== 'none';
+  }
+  override get isDisplacing(): boolean {
+    return this.committed < this.displacedBy;
   }
   /** Even a purge that removes nothing waits for the replicas, because a newer leader may have appended entries. */
   override isPurgedByAll(): boolean {

@@ -114,8 +114,9 @@ export class DurableReplicator implements ChannelReplicator {
       state.purgesSynced = purgesRequested;
       state.syncedLast = lastOffset;
       if (confirms) state.confirmation = 'none';
-      const { committed } = state;
+      const { committed, isDisplacing } = state;
       this.term.leader.commit(replica);
+      if (isDisplacing && !state.isConfirming) this.term.leader.unpark(replica);
       if (state.committed > committed) state.onCommit?.();
       if (callbacks !== null && this.unconfirmed.delete(callbacks)) for (const done of callbacks) done(true);
     });

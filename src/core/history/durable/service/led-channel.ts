@@ -39,8 +39,12 @@ export class LedChannel {
 
   // ── the log ──
 
+  /** An entry that an append displaces counts as retained until all replicas have that append. */
   get firstOffset(): number {
-    return this.replica.firstOffset;
+    const { firstOffset } = this.replica;
+    const { isDisplacing, displacedBy, begin } = this.state;
+    const displaced = displacedBy - this.size;
+    return isDisplacing && displacedBy > begin && firstOffset === displaced + 1 ? displaced : firstOffset;
   }
 
   get lastOffset(): number {
@@ -78,7 +82,14 @@ export class LedChannel {
    * null on failure.
    */
   read(from: number, to: number, done: (entries: readonly Entry[] | null) => void): void {
-    this.term.pages.loadPage(this.replica, from, to, (page) => done(typeof page === 'string' ? null : page.entries));
+    const { term, replica } = this;
+    if (this.isLed && this.state.isDisplacing)
+      term.leader.park(
+        replica,
+        () => this.read(from, to, done),
+        () => done(null),
+      );
+    else term.pages.loadPage(replica, from, to, (page) => done(typeof page === 'string' ? null : page.entries));
   }
 
   /** Finds the entry that an earlier attempt of a node's request has appended, possibly under another leader. */

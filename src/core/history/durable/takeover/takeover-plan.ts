@@ -168,7 +168,7 @@ export class TakeoverPlanner {
       sources.set(nodeId, within(heldBy(report), 1, shared));
       committed = Math.max(committed, Math.min(report.committed, shared));
       if (lastEpochOf(report) !== lastEpochOf(newest)) continue;
-      firstOffset = Math.max(firstOffset, report.firstOffset);
+      firstOffset = Math.max(firstOffset, firstOffsetAt(report, lastOffset));
       // If the previous leader is gone, all entries count as delivered.
       if (report.lastOffset === lastOffset) undelivered = Math.max(undelivered, report.undelivered);
     }
@@ -186,6 +186,11 @@ export class TakeoverPlanner {
     const log = { ...newest, firstOffset, committed, undelivered, idleMs };
     return { holder, log, sources, setAside, reset, lostUpTo };
   }
+}
+
+/** Returns the replica's first offset if its log ends at `last`. A lost append does not displace an entry (expiry.ts). */
+function firstOffsetAt({ firstOffset, lastOffset, size }: ReplicaSummary, last: number): number {
+  return lastOffset > last && firstOffset === last + 2 - size ? firstOffset - 1 : firstOffset;
 }
 
 function isSameLog(a: ReplicaSummary, b: ReplicaSummary): boolean {
