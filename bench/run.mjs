@@ -49,9 +49,13 @@ async function measure(scenario) {
   const systems = installedSystems(scenario);
   const rounds = Number(options.rounds ?? (options.quick ? 1 : (scenario.rounds ?? ROUNDS)));
   const runs = new Map(systems.map(({ name }) => [name, []]));
+  const allRounds = await scenario.runRounds?.(
+    systems.map(({ start }) => start),
+    rounds,
+  );
   for (let round = 0; round < rounds; round++) {
-    const ordered = systems.map((_, i) => systems[(i + round) % systems.length]);
-    const together = await scenario.runTogether?.(ordered.map(({ start }) => start));
+    const ordered = allRounds ? systems : systems.map((_, i) => systems[(i + round) % systems.length]);
+    const together = allRounds?.[round] ?? (await scenario.runTogether?.(ordered.map(({ start }) => start)));
     for (const [i, { name, start }] of ordered.entries()) {
       const result = together?.[i] ?? (await scenario.run(start, name));
       const invalid = Object.keys(scenario.metrics).find((key) => key in result && !Number.isFinite(result[key]));

@@ -32,17 +32,41 @@ const write = (store, node, changes) => new Promise((resolve) => store.write({ n
 
 /**
  * `channels` yields `[name, number of messages]`. `rule` has the `size` and `ttlSeconds` of their history rule, and can
- * set `messagesPerRecord`.
+ * set `separateMessages`, the number of each channel's oldest messages that have a record each. With `compacts`, the
+ * database ends up as it is after an erasure.
  */
 export async function fillStores(directories, channels, rule) {
   if (directories.length > REPLICAS) return fillShares(directories, [...channels], rule);
   const [first, ...others] = directories;
-  await withStore(first, (store) => fill(store, channels, rule));
-  for (const directory of others) {
-    const node = await withStore(directory, async (store) => store.node);
-    copyDatabase(first, directory);
-    await withStore(directory, (store) => write(store, node, []));
-  }
+  await withStore(first, async (store) => {
+    await fill(store, channels, rule);
+    if (rule.compacts) await store.maintenance.compactor.compact(() => false);
+  });
+  for (const directory of others) await copyChannels(first, directory);
+}
+
+/** Gives a cluster of three nodes the channels of a filled store, which is much faster than filling it too. */
+export async function copyStores(source, [first, ...others], { size }) {
+  const term = (await copyChannels(source, first)).rosters.settled.number;
+  await withStore(first, async (store) => {
+    const list = (after) => new Promise((resolve) => store.list(after, MESSAGES_PER_BATCH, resolve));
+    const changeOf = ({ channel, head }) => ({
+      stored: store.open(channel),
+      operations: [],
+      head: { ...head, term, size },
+    });
+    for (let page = await list(''); page.length > 0; page = await list(page.at(-1).channel))
+      await write(store, null, page.map(changeOf));
+  });
+  for (const directory of others) await copyChannels(first, directory);
+}
+
+/** Resolves with the node record of `to`, which stays. */
+async function copyChannels(from, to) {
+  const node = await withStore(to, async (store) => store.node);
+  copyDatabase(from, to);
+  await withStore(to, (store) => write(store, node, []));
+  return node;
 }
 
 async function fillShares(directories, channels, rule) {
@@ -55,7 +79,7 @@ async function fillShares(directories, channels, rule) {
     });
 }
 
-async function fill(store, channels, { size, ttlSeconds, messagesPerRecord = MESSAGES_PER_RECORD }) {
+async function fill(store, channels, { size, ttlSeconds, separateMessages = 0 }) {
   const { rosters, clock } = store.node;
   if (rosters.unsettled.length > 0) throw new Error('cannot fill the stores, because their roster has not settled');
   const { time } = clock;
@@ -84,8 +108,8 @@ async function fill(store, channels, { size, ttlSeconds, messagesPerRecord = MES
     for (let last = 0; last < messages; ) {
       const count = Math.min(room, messages - last);
       const operations = [];
-      for (let done = 0; done < count; done += messagesPerRecord) {
-        const length = Math.min(messagesPerRecord, count - done);
+      for (let done = 0, length = 0; done < count; done += length) {
+        length = last + done < separateMessages ? 1 : Math.min(MESSAGES_PER_RECORD, count - done);
         const entries = [];
         for (let i = 0; i < length; i++) entries.push(entryAt(last + done + i + 1));
         operations.push({ kind: 'add', from: last + done + 1, entries });

@@ -1,6 +1,7 @@
 /** One durable channel for each user: publishes to new, existing and full inboxes, and reads of one inbox. */
 import { publishWhile, retrying, smallPayload, untilAvailable } from '../lib/durable-load.mjs';
-import { lower, percentile } from '../lib/measure.mjs';
+import { sleep } from '../lib/fanout.mjs';
+import { higher, lower, percentile } from '../lib/measure.mjs';
 import { cpuOf } from '../lib/process.mjs';
 import { startDurableLumesh, startJetStream } from '../systems/durable.mjs';
 import { LUMESH, NATS } from '../systems/index.mjs';
@@ -11,7 +12,6 @@ const WINDOW = 256;
 /** The number of messages in flight while a system is filled, which is not measured. */
 const FILL_WINDOW = 2500;
 const TURN_PUBLISHES = 5000;
-const WARM_UP_PUBLISHES = 60_000;
 const UNLIMITED = 100_000;
 /** Selects the default of the setting. */
 const DEFAULT_HISTORY_BYTES = 0;
@@ -21,7 +21,13 @@ const PREVIOUS = {
   name: 'lumesh 0.5.1',
   start: async () => startDurableLumesh(UNLIMITED, await buildRelease('0.5.1'), DEFAULT_HISTORY_BYTES),
 };
-const stored = (size) => ({ ...LUMESH, start: () => startStored({ size }) });
+const ERASE_SECONDS = scaled(600);
+/** A node starts to erase removed messages this long after it has removed the first one. */
+const ERASE_CYCLE_MS = 0.75 * ERASE_SECONDS * 1000;
+const stored = (size) => ({
+  ...LUMESH,
+  start: () => startStored({ size, settings: { 'storage.eraseSeconds': ERASE_SECONDS } }),
+});
 const jetStream = (size) => ({ ...NATS, start: () => startJetStream(size, 1) });
 
 async function connect(system) {
@@ -31,11 +37,11 @@ async function connect(system) {
 }
 
 /** Runs `use` while all systems are running. */
-const together = (use) => async (starts) => {
+const together = (use) => async (starts, rounds) => {
   const systems = [];
   try {
     for (const start of starts) systems.push(Object.assign(await start(), { peakBytes: 0 }));
-    return await use(systems);
+    return await use(systems, rounds);
   } finally {
     for (const { publisher } of systems) publisher?.close();
     await Promise.all(systems.map((system) => system.stop()));
@@ -48,50 +54,78 @@ const sampleMemory = (system) => {
 
 const writtenBy = (servers) => servers.reduce((sum, server) => sum + server.writtenBytes(), 0);
 
-/**
- * Lets the systems publish the same `count` messages in turns, where `channelAt(i)` is the channel of a message. Returns
- * each system's costs per publish, which include the work that it defers to the turns of the others.
- */
+const usageOf = ({ servers }) => ({ cpu: cpuOf(servers), bytes: writtenBy(servers) });
+
+/** Returns the CPU time and the bytes that each system uses while `action` runs. */
+async function usageDuring(systems, action) {
+  const before = systems.map(usageOf);
+  await action();
+  return systems
+    .map(usageOf)
+    .map(({ cpu, bytes }, i) => ({ cpu: cpu - before[i].cpu, bytes: bytes - before[i].bytes }));
+}
+
+/** Lets the systems publish the same `count` messages in turns, where `channelAt(i)` is the channel of a message. */
 async function publishInTurns(systems, count, channelAt, window = WINDOW) {
-  const before = systems.map(({ servers }) => ({ cpu: cpuOf(servers), bytes: writtenBy(servers) }));
   for (let first = 0; first < count; first += TURN_PUBLISHES) {
     const channels = Array.from({ length: Math.min(TURN_PUBLISHES, count - first) }, (_, i) => channelAt(first + i));
     for (const system of systems) {
-      const { publisher } = system;
-      const writer = { ...publisher, send: (i, payload, id) => publisher.send(channels[i], payload, id) };
+      const { publisher, maxChannels = Number.POSITIVE_INFINITY } = system;
+      const writer = { ...publisher, send: (i, payload, id) => publisher.send(channels[i] % maxChannels, payload, id) };
       publisher.onResult = (...result) => writer.onResult(...result);
       await publishWhile(writer, window, (sent) => sent < channels.length, smallPayload, channels.length);
       sampleMemory(system);
     }
   }
-  return systems.map(({ servers, peakBytes }, i) => ({
-    cpu: (cpuOf(servers) - before[i].cpu) / count,
-    bytes: (writtenBy(servers) - before[i].bytes) / count,
-    memory: peakBytes / 1e6,
+}
+
+/** Returns each system's costs per publish, which include the work that it defers to the turns of the others. */
+async function costsOfPublishes(systems, count, channelAt) {
+  const usage = await usageDuring(systems, () => publishInTurns(systems, count, channelAt));
+  return usage.map(({ cpu, bytes }, i) => ({
+    cpu: cpu / count,
+    bytes: bytes / count,
+    memory: systems[i].peakBytes / 1e6,
   }));
+}
+
+/** Waits for two seconds in which the system uses less than `limit` of the CPU time or the bytes. */
+async function untilBelow(system, key, limit) {
+  for (let tries = 0; tries < 300; tries++) {
+    const [usage] = await usageDuring([system], () => sleep(2000));
+    sampleMemory(system);
+    if (usage[key] < limit) return;
+  }
+  throw new Error('timed out waiting for the background work of lumesh to end');
 }
 
 const inOrder = (channels) => (i) => i % channels;
 const randomOf = (channels) => () => Math.floor(Math.random() * channels);
 
-/** Gives each channel its messages, and connects the publishers. lumesh is filled offline, with a record for each message. */
+/** In an offline fill, only this many of a channel's messages have a record each. A run displaces about half of them. */
+const SEPARATE_MESSAGES = 10;
+
+/** Gives each channel its messages, and connects the publishers. lumesh is filled offline. */
 async function fill(systems, channels, messages) {
   const offline = systems.filter((system) => system.fill);
-  const online = systems.filter((system) => !system.fill);
-  for (const system of offline) {
-    await system.fill(equalChannels(channels, messages), 1);
-    await system.startAll();
+  const [first, ...others] = offline;
+  await first.fill(equalChannels(channels, messages), { separateMessages: SEPARATE_MESSAGES, compacts: true });
+  for (const system of others) await system.fillLike(first);
+  await Promise.all(offline.map((system) => system.startAll()));
+  for (const system of systems.filter(({ fill }) => !fill)) {
+    const count = Math.min(channels, system.maxChannels ?? channels);
+    await connect(system);
+    await publishInTurns([system], count * messages, inOrder(count), FILL_WINDOW);
   }
-  for (const system of online) await connect(system);
-  await publishInTurns(online, channels * messages, inOrder(channels), FILL_WINDOW);
-  for (const system of offline) await system.settled().then(() => connect(system));
+  for (const system of offline) await system.settled();
+  for (const system of offline) await connect(system);
 }
 
 async function newAndExisting(systems) {
   const channels = scaled(100_000);
   for (const system of systems) await connect(system);
-  const created = await publishInTurns(systems, channels, inOrder(channels));
-  const existing = await publishInTurns(systems, scaled(150_000), randomOf(channels));
+  const created = await costsOfPublishes(systems, channels, inOrder(channels));
+  const existing = await costsOfPublishes(systems, scaled(150_000), randomOf(channels));
   return existing.map((costs, i) => ({ ...costs, newCpu: created[i].cpu }));
 }
 
@@ -102,35 +136,80 @@ const COSTS = 'CPU time and bytes are the totals of three nodes, and memory is t
 const SETUP = 'The systems are set up as in [Durable publishes](#durable-publishes), and JetStream has one stream.';
 const MEMORY = lower('Most anonymous memory of a node, MB');
 
-const FILLED =
-  'The stores of lumesh are [filled offline](../bench/README.md#large-stores), with a record for each message.';
+const FILLED = 'The stores of lumesh are [filled offline](../bench/README.md#large-stores).';
+const FULL_CHANNELS = 100_000;
+/** Publishing more messages than this to JetStream would take longer than the measurement. */
+const MAX_JETSTREAM_MESSAGES = 2_000_000;
+/** The publishes stop this long before the erasure, so that no turn overlaps with it. */
+const MARGIN_MS = ERASE_CYCLE_MS / 50;
 const withCommas = (number) => number.toLocaleString('en-US');
 
-/** A store deletes trimmed messages in bulk. `measured` is the number of publishes after which it does so. */
-const full = (size, { channels, measured }) => ({
-  title: `Full inboxes of ${size} ${size === 1 ? 'message' : 'messages'}`,
-  description: `${withCommas(channels)} channels are filled to their limit, and ${withCommas(WARM_UP_PUBLISHES)} more messages warm up the systems. Each of the next ${withCommas(measured)} goes to a random channel and displaces its oldest message, which is enough for lumesh to delete the displaced messages from its database once. "lumesh, not full" starts with the same messages and removes none. The method is that of [Publishes to 100,000 inboxes](#publishes-to-100000-inboxes).`,
-  caveat: `${FILLED} JetStream's limit is \`max_msgs_per_subject\`.`,
-  systems: [stored(size), NOT_FULL, jetStream(size)],
-  rounds: 1,
-  metrics: {
-    cpu: lower('CPU µs per publish', { aim: { limit: 1.4, of: NOT_FULL.name } }),
-    bytes: lower('Bytes written per publish'),
-    memory: MEMORY,
-  },
-  runTogether: together(async (systems) => {
-    await fill(systems, scaled(channels), size);
-    await publishInTurns(systems, scaled(WARM_UP_PUBLISHES), inOrder(scaled(channels)));
-    return publishInTurns(systems, scaled(measured), randomOf(scaled(channels)));
-  }),
-});
+/** Measures one erase cycle. The first system is the one that erases. */
+async function fullCycle(systems, size) {
+  const [channels, turn] = [scaled(FULL_CHANNELS), scaled(TURN_PUBLISHES)];
+  await fill(systems, channels, size);
+  const eraseAt = performance.now() + ERASE_CYCLE_MS;
+  await publishInTurns(systems, channels, inOrder(channels));
+  let count = 0;
+  const publishing = await usageDuring(systems, async () => {
+    do {
+      await publishInTurns(systems, turn, randomOf(channels));
+      count += turn;
+    } while (performance.now() < eraseAt - MARGIN_MS);
+  });
+  const erasing = await usageDuring(systems, async () => {
+    await sleep(Math.max(0, eraseAt - performance.now()));
+    await untilBelow(systems[0], 'bytes', 200_000);
+  });
+  // The erasure also deletes the messages that the warm-up has displaced.
+  const publishes = channels + count;
+  return systems.map(({ peakBytes }, i) => ({
+    cpu: publishing[i].cpu / count + (i === 0 ? erasing[i].cpu / publishes : 0),
+    bytes: publishing[i].bytes / count + (i === 0 ? erasing[i].bytes / publishes : 0),
+    memory: peakBytes / 1e6,
+    ...(i === 0 && { publishCpu: publishing[i].cpu / count, eraseCpu: erasing[i].cpu / 1e6, publishes }),
+  }));
+}
+
+const FULL_METHOD = `Every publish then displaces the oldest message of its channel. "lumesh, not full" starts with the same messages and removes none. One publish to each channel warms up the systems. They then publish to random channels, as in [Publishes to 100,000 inboxes](#publishes-to-100000-inboxes), until lumesh [erases](durability.md#erase-messages) the displaced messages, which it does every 450 seconds by default. The cost of that erasure is divided among all publishes since the first.`;
+
+function full(size) {
+  const subjects = Math.min(FULL_CHANNELS, MAX_JETSTREAM_MESSAGES / size);
+  const startLimited = async () => Object.assign(await startJetStream(size, 1), { maxChannels: scaled(subjects) });
+  const fewer = ` **JetStream has only ${withCommas(subjects)} subjects,** because filling it takes long.`;
+  const method =
+    size === 1 ? FULL_METHOD : 'The method is that of [Full inboxes of 1 message](#full-inboxes-of-1-message).';
+  return {
+    title: `Full inboxes of ${size} ${size === 1 ? 'message' : 'messages'}`,
+    description: `${withCommas(FULL_CHANNELS)} channels are filled to their limit. ${method}`,
+    caveat: `${FILLED} JetStream's limit is \`max_msgs_per_subject\`.${subjects < FULL_CHANNELS ? fewer : ''}`,
+    systems: [stored(size), NOT_FULL, { ...NATS, start: startLimited }],
+    rounds: 1,
+    metrics: {
+      cpu: lower('CPU µs per publish', { aim: { limit: 1.4, of: NOT_FULL.name } }),
+      publishCpu: lower('CPU µs per publish, without the erasure'),
+      eraseCpu: lower('CPU seconds of the erasure'),
+      publishes: higher('Publishes before the erasure'),
+      bytes: lower('Bytes written per publish'),
+      memory: MEMORY,
+    },
+    async runRounds(starts, rounds) {
+      const results = [];
+      while (results.length < rounds) results.push(await together((systems) => fullCycle(systems, size))(starts));
+      return results;
+    },
+  };
+}
 
 const READ_MESSAGES = 2;
 const READ_TURNS = 20;
+const READ_WARM_UP_ROUNDS = 3;
 
-async function reads(systems) {
+async function reads(systems, rounds) {
   const channels = scaled(1_000_000);
   await fill(systems, channels, READ_MESSAGES);
+  // After its start, lumesh verifies its store in the background.
+  await untilBelow(systems[0], 'cpu', 300_000);
   const readers = await Promise.all(systems.map((system) => system.reader()));
   const measure = async () => {
     const tallies = systems.map(() => ({ cpu: 0, times: [] }));
@@ -148,17 +227,18 @@ async function reads(systems) {
         sampleMemory(systems[i]);
       }
     }
-    return tallies;
+    return tallies.map(({ cpu, times }, i) => ({
+      p50: percentile(times, 0.5),
+      p99: percentile(times, 0.99),
+      cpu: cpu / times.length,
+      memory: systems[i].peakBytes / 1e6,
+    }));
   };
-  await measure();
-  const tallies = await measure();
+  for (let i = 0; i < READ_WARM_UP_ROUNDS; i++) await measure();
+  const results = [];
+  while (results.length < rounds) results.push(await measure());
   for (const reader of readers) reader.close();
-  return tallies.map(({ cpu, times }, i) => ({
-    p50: percentile(times, 0.5),
-    p99: percentile(times, 0.99),
-    cpu: cpu / times.length,
-    memory: systems[i].peakBytes / 1e6,
-  }));
+  return results;
 }
 
 export const INBOXES = {
@@ -175,17 +255,16 @@ export const INBOXES = {
     },
     runTogether: together(newAndExisting),
   },
-  'inboxes-full-1': full(1, { channels: 20_000, measured: 140_000 }),
-  'inboxes-full-20': full(20, { channels: 20_000, measured: 140_000 }),
-  'inboxes-full-100': full(100, { channels: 10_000, measured: 130_000 }),
+  'inboxes-full-1': full(1),
+  'inboxes-full-20': full(20),
+  'inboxes-full-100': full(100),
   'inbox-reads': {
     title: 'Reading one inbox among a million',
     description:
-      'Each of 1 million durable channels has two messages of 128 bytes. One connection then reads random channels, one at a time. All systems run at the same time and read in turns of 100 channels, first 2,000 to warm up and then 2,000 that are measured.',
+      'Each of 1 million durable channels has two messages of 128 bytes. One connection then reads random channels, one at a time. All systems run at the same time and read in turns of 100 channels, first 6,000 to warm up and then 2,000 in each round. The rounds use the same servers.',
     caveat: `${FILLED} JetStream is read with a batched direct get, which needs no consumer. Any replica can answer that request, so it can miss the newest messages, whereas the leader in lumesh first confirms its leadership with the other replicas.`,
     systems: [stored(UNLIMITED), jetStream(UNLIMITED)],
-    rounds: 1,
     metrics: { p50: lower('p50 ms'), p99: lower('p99 ms'), cpu: lower('CPU µs per read'), memory: MEMORY },
-    runTogether: together(reads),
+    runRounds: together(reads),
   },
 };

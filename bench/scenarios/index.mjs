@@ -4,6 +4,7 @@
  * - `systems`, starting with lumesh;
  * - `run(start, name)`, which measures one system once and resolves with an object of numbers;
  * - or `runTogether(starts)`, which measures all systems in turns and resolves with such an object for each;
+ * - or `runRounds(starts, rounds)`, which sets up the systems only once and resolves with such a list for each round;
  * - `metrics`, which selects and labels the numbers to record, and can set an aim for each (lib/measure.mjs);
  * - `rounds`, if the default is not 3;
  * - `manual`, if it runs only when it is named and is never recorded.

@@ -1,5 +1,5 @@
 /** Starts a cluster with default settings for the scenarios with more durable history than memory. */
-import { fillStores } from '../lib/fill-stores.mjs';
+import { copyStores, fillStores } from '../lib/fill-stores.mjs';
 import { quick } from '../lib/measure.mjs';
 import { temporaryFolder } from '../lib/process.mjs';
 import { waitFor } from '../lib/wait.mjs';
@@ -58,10 +58,16 @@ export async function startStored({ nodes = 3, settings = {}, size = 100_000_000
     // A graceful stop would first try to transfer the history to the remaining nodes.
     kill: () => Promise.all(lumesh.servers.map((server) => server.stop('SIGKILL'))),
     /** Kills the nodes and fills their stores. `channels` yields `[channel number, number of messages]`. */
-    async fill(channels, messagesPerRecord) {
+    async fill(channels, options) {
       await system.settled();
       await system.kill();
-      await fillStores(directories.slice(0, nodes), named(channels), { size, ttlSeconds, messagesPerRecord });
+      await fillStores(directories.slice(0, nodes), named(channels), { size, ttlSeconds, ...options });
+    },
+    /** Like `fill`, with the channels of a system that has been filled and not started again. */
+    async fillLike(other) {
+      await system.settled();
+      await system.kill();
+      await copyStores(other.directories[0], directories.slice(0, nodes), { size });
     },
     /** Starts the killed nodes, without waiting until they are ready. */
     startAll: () => Promise.all(Array.from({ length: nodes }, (_, node) => lumesh.startNode(node))),
