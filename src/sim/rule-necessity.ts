@@ -83,7 +83,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'map-answer-committed': 2005,
   'map-snapshot-in-time': 66683,
   'map-clear-incomplete': 4745,
-  'map-judge-retry': 1329288,
+  'map-judge-retry': 365064,
   'map-expire-after-takeover': 288354,
   'sync-after-registers': 6,
   settled: 110,

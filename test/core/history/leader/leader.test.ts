@@ -165,7 +165,7 @@ t.test(
       [ack(3), responses()],
       [
         ['began', '2: 2', '3: 3'],
-        ['1 known 1 0', '3 accepted 3 3'],
+        ['3 accepted 3 3', '1 known 1 0'],
       ],
     );
   },
