@@ -105,19 +105,28 @@ const randomOf = (channels) => () => Math.floor(Math.random() * channels);
 /** In an offline fill, only this many of a channel's messages have a record each. A run displaces about half of them. */
 const SEPARATE_MESSAGES = 10;
 
+async function fillOffline(systems, channels, messages) {
+  const [first, ...others] = systems;
+  await first.fill(equalChannels(channels, messages), { separateMessages: SEPARATE_MESSAGES, compacts: true });
+  for (const system of others) await system.fillLike(first);
+  await Promise.all(systems.map((system) => system.startAll()));
+  for (const system of systems) await system.settled();
+}
+
+async function fillByPublishing(system, channels, messages) {
+  const count = Math.min(channels, system.maxChannels ?? channels);
+  await connect(system);
+  await publishInTurns([system], count * messages, inOrder(count), FILL_WINDOW);
+}
+
 /** Gives each channel its messages, and connects the publishers. lumesh is filled offline. */
 async function fill(systems, channels, messages) {
   const offline = systems.filter((system) => system.fill);
-  const [first, ...others] = offline;
-  await first.fill(equalChannels(channels, messages), { separateMessages: SEPARATE_MESSAGES, compacts: true });
-  for (const system of others) await system.fillLike(first);
-  await Promise.all(offline.map((system) => system.startAll()));
-  for (const system of systems.filter(({ fill }) => !fill)) {
-    const count = Math.min(channels, system.maxChannels ?? channels);
-    await connect(system);
-    await publishInTurns([system], count * messages, inOrder(count), FILL_WINDOW);
-  }
-  for (const system of offline) await system.settled();
+  const online = systems.filter((system) => !system.fill);
+  await Promise.all([
+    fillOffline(offline, channels, messages),
+    ...online.map((system) => fillByPublishing(system, channels, messages)),
+  ]);
   for (const system of offline) await connect(system);
 }
 
