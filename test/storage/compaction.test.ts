@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
 import type { Head, LogOperation } from '../../src/core/history/durable/model/store.js';
+import { sweepThreshold } from '../../src/storage/maintenance/maintenance.js';
 import { verifyStore } from '../../src/storage/offline/verify.js';
 import { missing } from '../missing.js';
 import { NODE } from '../program.js';
@@ -91,4 +92,15 @@ t.test('LevelStore: on a 48 MiB disk', { skip: missing('unshare', ...UNSHARE, 't
     { failure: /No space left for a write/, isComplete: true },
     'saved messages leave room for a start',
   );
+});
+
+t.test('sweepThreshold: grows with the store and, up to a limit, with the number of logs', async (t) => {
+  const MIB = 1_048_576;
+  const thresholds = [
+    [0, 1],
+    [0, 16_384],
+    [0, 1_000_000],
+    [2048, 1_000_000],
+  ].map(([mebibytes, logs]) => sweepThreshold(mebibytes * MIB, logs) / MIB);
+  t.strictSame(thresholds, [8, 32, 128, 256]);
 });

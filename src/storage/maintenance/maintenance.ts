@@ -43,10 +43,17 @@ const START_BYTES = MIB;
 /** Up to this many logs are swept every few seconds, however little they seem to hold, because that size is an estimate. */
 const FEW_LOGS = 256;
 const FEW_LOGS_INTERVAL_MS = 10_000;
-/** A sweep rewrites the head of each log, so it waits until it can delete this much per log, up to a total size. */
-const SWEPT_BYTES_PER_LOG = 1024;
-const MAX_BYTES_FOR_LOGS = 64 * MIB;
+const SWEPT_BYTES_PER_LOG = 2048;
+const MAX_BYTES_FOR_LOGS = 128 * MIB;
 const SCRUB_INTERVAL_MS = 86_400_000;
+
+/**
+ * Returns the size of the trimmed entries from which a sweep is worthwhile. A sweep rewrites the head of each log, and its
+ * deletions make LevelDB rewrite the tables of those logs, so it waits longer if there are many.
+ */
+export function sweepThreshold(retainedBytes: number, logs: number): number {
+  return Math.max(retainedBytes / 8, 8 * MIB, Math.min(logs * SWEPT_BYTES_PER_LOG, MAX_BYTES_FOR_LOGS));
+}
 
 export class Maintenance {
   readonly space: FreeSpace;
@@ -202,8 +209,7 @@ export class Maintenance {
 
   private isSweepWorthwhile(): boolean {
     const { chunkBytes, bytes, unsweptLogs } = this.deps.committer.totals;
-    const forLogs = Math.min(unsweptLogs * SWEPT_BYTES_PER_LOG, MAX_BYTES_FOR_LOGS);
-    if (this.space.isLow || chunkBytes - bytes > Math.max(bytes / 8, 8 * MIB, forLogs)) return true;
+    if (this.space.isLow || chunkBytes - bytes > sweepThreshold(bytes, unsweptLogs)) return true;
     return unsweptLogs <= FEW_LOGS && performance.now() - this.sweptAt > FEW_LOGS_INTERVAL_MS;
   }
 
