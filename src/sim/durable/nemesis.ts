@@ -50,6 +50,8 @@ export class DurableNemesis {
   private armed: { readonly window: FaultWindow; readonly strike: (site: DurableSite) => void } | null = null;
   /** Counts the network faults, so that the end of one does not heal its successor. */
   private networkFaults = 0;
+  /** Counts the reverted disks, so that an earlier shutdown does not stop a node while the cluster repairs one. */
+  private revertedDisks = 0;
   private readonly snapshots = new Map<DurableSite, DiskSnapshot>();
   private readonly random: SeededRandom;
   private readonly timers: FaultTimers;
@@ -225,9 +227,12 @@ export class DurableNemesis {
     },
     leave: (site) => this.leave(site),
     shutdown: () => {
+      const { revertedDisks } = this;
       const spreadMs = this.random.logUniform(1, 1000);
       for (const site of this.cluster.sites)
-        this.timers.later(this.random.between(0, spreadMs), () => this.leave(site));
+        this.timers.later(this.random.between(0, spreadMs), () => {
+          if (revertedDisks === this.revertedDisks) this.leave(site);
+        });
     },
     loseDisk: (site) => {
       if (!this.cluster.rosters.toleratesDiskLoss()) return;
@@ -425,6 +430,7 @@ export class DurableNemesis {
     cluster.crash(site, false);
     this.repair();
     this.snapshots.clear();
+    this.revertedDisks++;
     cluster.revertDisk(site, backup);
     for (const other of cluster.sites) if (other.node !== null) this.timers.startAfter(other, random.between(1, 400));
     this.timers.later(500, () => this.timers.when(() => rosterBlocker(cluster) === null, STALE_WAIT_MS, then));
