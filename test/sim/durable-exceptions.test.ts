@@ -134,6 +134,15 @@ t.test('Durable oracle: forgetting one of three disks excuses no reset, but forg
   t.notOk(cluster.rosters.mayRestartEmpty('orders'), 'one replica remains');
 });
 
+t.test('Durable oracle: a lost disk counts as forgotten only if no remaining node knows it', async (t) => {
+  for (const isKnown of [true, false]) {
+    const { cluster, replicas } = new DurableStage({ nodes: 4 });
+    for (const site of isKnown ? replicas : cluster.sites) cluster.loseDisk(site, 'retire');
+    for (const { nodeId } of replicas.slice(1)) cluster.rosters.forget(nodeId);
+    t.equal(cluster.rosters.mayRestartEmpty('orders'), !isKnown);
+  }
+});
+
 t.test('Durable oracle: forgotten disks excuse only the messages that had not been copied', async (t) => {
   for (const [uncopied, expected] of [
     [at(2), []],

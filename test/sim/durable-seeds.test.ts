@@ -57,3 +57,11 @@ t.test('Durable simulation: a channel continues after the entries that only forg
 t.test('Durable simulation: allows a deleted stream to return with a reverted disk after a power loss', async (t) => {
   for (const seed of [1_001_091, 1_001_881]) t.strictSame(runDurableSeed(seed).violations, [], String(seed));
 });
+
+t.test('Durable simulation: a channel continues from an outdated copy if all newer ones are lost', async (t) => {
+  t.strictSame(runDurableSeed(4_008_468).violations, []);
+});
+
+t.test('Durable simulation: an earlier shutdown stops no node while a reverted disk is repaired', async (t) => {
+  t.strictSame(runDurableSeed(4_039_223).violations, []);
+});

@@ -34,6 +34,8 @@ export class RosterModel {
   highestTerm = 0;
   /** The IDs of the disks that an operator has tried to forget. */
   private readonly forgotten = new Set<string>();
+  /** The IDs of the lost disks that no remaining node knew during a request to forget, so that no operator could name them. */
+  private readonly unknown = new Set<string>();
   /** The number of the oldest roster that was open on a node that received a request to forget. */
   private oldestAffected = Number.POSITIVE_INFINITY;
   /** Every roster that a node has written, without regard to duplicates. */
@@ -99,8 +101,13 @@ export class RosterModel {
   /** Records that an operator forgets the node, which covers all of its lost disks. */
   forget(nodeId: string, settledNumber = 0): void {
     this.oldestAffected = Math.min(this.oldestAffected, settledNumber);
-    for (const { voters } of this.written)
-      for (const voter of voters) if (voter.nodeId === nodeId && !this.exists(voter)) this.forgotten.add(voter.diskId);
+    const remainingVoters = this.logs().flatMap((log) => openRostersOf(log).flatMap(({ voters }) => voters));
+    const known = new Set(remainingVoters.map(({ diskId }) => diskId));
+    for (const voter of this.written.flatMap(({ voters }) => voters)) {
+      if (this.exists(voter)) continue;
+      if (voter.nodeId === nodeId) this.forgotten.add(voter.diskId);
+      if (!known.has(voter.diskId)) this.unknown.add(voter.diskId);
+    }
     if (this.forgotten.size > 0) this.noteUncopied();
   }
 
@@ -133,9 +140,20 @@ export class RosterModel {
     return this.forgotten.size > 0 && this.written.some((one) => one.number >= this.oldestAffected && isAffected(one));
   }
 
-  /** Returns true if the channel may lose its messages, because all its replicas under an open roster were forgotten. */
+  /**
+   * Returns true if the channel may lose its messages, because all its replicas under an open roster were forgotten. A lost
+   * disk that only the forgotten nodes knew is forgotten with them.
+   */
   mayRestartEmpty(channel: string): boolean {
-    return this.affects((roster) => replicasIn(roster, channel).every((disk) => this.isForgotten(disk)));
+    return this.affects((roster) => {
+      const remaining = replicasIn(roster, channel).filter((disk) => !this.isForgotten(disk));
+      if (remaining.length === 0) return true;
+      return this.lacksMajority(roster) && remaining.every(({ diskId }) => this.unknown.has(diskId));
+    });
+  }
+
+  private lacksMajority({ voters }: Roster): boolean {
+    return voters.filter((disk) => this.isForgotten(disk)).length >= 2;
   }
 
   /**
@@ -143,7 +161,6 @@ export class RosterModel {
    * others to continue without a true majority, which takes at least two.
    */
   mayReset(channel: string): boolean {
-    const lacksMajority = ({ voters }: Roster): boolean => voters.filter((disk) => this.isForgotten(disk)).length >= 2;
-    return this.affects(lacksMajority) || this.mayRestartEmpty(channel);
+    return this.affects((roster) => this.lacksMajority(roster)) || this.mayRestartEmpty(channel);
   }
 }
