@@ -207,7 +207,6 @@ export class LevelStore implements Store {
 
   /** Does the periodic work: detects stalls, advances the marker and starts the maintenance. It runs every second. */
   async tick(): Promise<void> {
-    if (this.failure !== null) return;
     this.committer.tick();
     if (this.committer.isStopped) return;
     await Promise.all([this.committer.advanceMarker(), this.maintenance.tick(), this.checkFiles()]);
@@ -275,7 +274,7 @@ export class LevelStore implements Store {
       }
     };
     const finished = finish().catch((error) => this.fail('write to', error));
-    await Promise.race([finished, this.failed]);
+    await Promise.race([finished, this.committer.stalled]);
     if (!this.committer.isWriting) await finished;
     this.stopTimer();
   }

@@ -26,6 +26,9 @@ export class Committer {
   /** True once the store has failed or is closing. No further batch begins. */
   isStopped = false;
   observer: RecordObserver | null = null;
+  /** Resolves when a write has stalled. */
+  readonly stalled: Promise<void>;
+  private resolveStalled: () => void = () => undefined;
   /** Ages are counted in ticks, so that time during which the process was paused is excluded. */
   private ticks = 0;
   /** The tick at which the write in progress began or last made progress, or null if there is none. */
@@ -45,6 +48,9 @@ export class Committer {
     private readonly options: CommitterOptions,
   ) {
     this.markedBatch = totals.batch;
+    this.stalled = new Promise((resolve) => {
+      this.resolveStalled = resolve;
+    });
   }
 
   /** True if `commit` would fill its batch before it returns. */
@@ -78,8 +84,9 @@ export class Committer {
   /** Counts a second. */
   tick(): void {
     this.ticks++;
-    if ([this.batchTick, this.markerTick].some((tick) => tick !== null && this.ticks - tick > STALL_SECONDS))
-      this.options.fail(new StorageError(`the disk has not completed a write in ${STALL_SECONDS} seconds`));
+    if (![this.batchTick, this.markerTick].some((tick) => tick !== null && this.ticks - tick > STALL_SECONDS)) return;
+    this.options.fail(new StorageError(`the disk has not completed a write in ${STALL_SECONDS} seconds`));
+    this.resolveStalled();
   }
 
   noteFailure(): void {
