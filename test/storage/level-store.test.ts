@@ -1,8 +1,9 @@
 /** Checks the running store: its marker, failures, disk space and the messages that it sets aside. */
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync, statfsSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ClassicLevel } from 'classic-level';
 import t from 'tap';
 import { SeededRandom } from '../../src/sim/world/random.js';
@@ -152,6 +153,24 @@ t.test('LevelStore: fails after a write has stalled for 30 seconds, and closes w
   await readFile(pipe);
 });
 
+t.test('LevelStore: after another failure, a close waits for the marker and releases the directory', async (t) => {
+  const directory = temporaryDirectory(t);
+  const store = await open(directory);
+  const [pipe, obstacle] = ['lumesh.marker.new', 'set-aside'].map((name) => join(directory, name));
+  execFileSync('mkfifo', [pipe]);
+  writeFileSync(obstacle, '');
+  await new Model().append(store, [entry(1)]);
+  void store.tick();
+  const operations = [{ kind: 'setAside', from: 1, to: 1, since: 0 }];
+  void write(store, { changes: [{ stored: store.open('orders'), operations, head: null }] });
+  await store.failed;
+  const closed = store.close().then(() => 'closed');
+  t.equal(await Promise.race([closed, nextTurn('waiting')]), 'waiting');
+  await Promise.all([readFile(pipe), closed]);
+  for (const path of [pipe, obstacle]) rmSync(path);
+  t.equal((await reopen(directory)).channels.length, 1);
+});
+
 t.test('LevelStore: disk use stays level under retention, and shrinks when the records are removed', async (t) => {
   const directory = temporaryDirectory(t);
   const model = new Model();
@@ -187,6 +206,9 @@ t.test('FreeSpace: counts writes before the next measurement, and resumes only w
     t.equal(space.isNearlyFull, false);
     space.reserve(0.3 * bavail * bsize);
     t.equal(space.isNearlyFull, true);
+    await space.measure();
+    t.equal(space.isNearlyFull, true, 'a measurement may not include the write in progress');
+    space.noteWritten();
     await space.measure();
     t.strictSame(
       lines.map(({ event }) => event),

@@ -39,6 +39,7 @@ export class Compactor {
   logBytes = 0;
   /** The manual compaction in progress, and the size of the writes since it began. */
   private slice: { readonly done: Promise<void>; writtenBytes: number } | null = null;
+  private writtenBytes = 0;
   private hasWarned = false;
   private isChanged = true;
   /** The sizes of the tables that were complete at the last measurement. A table never changes afterwards. */
@@ -62,6 +63,7 @@ export class Compactor {
 
   noteWritten(bytes: number): void {
     if (this.slice !== null) this.slice.writtenBytes += bytes;
+    this.writtenBytes += bytes;
     this.bytes += bytes;
     this.logBytes += bytes;
     this.isChanged = true;
@@ -73,6 +75,7 @@ export class Compactor {
 
   async measure(): Promise<void> {
     this.isChanged = false;
+    const writtenBefore = this.writtenBytes;
     const { location } = this.database;
     const names = await namesIn(location);
     if (names.some((name) => name.endsWith('.ldb') && !this.tableSizes.has(name)))
@@ -80,10 +83,18 @@ export class Compactor {
     let bytes = 0;
     let logBytes = 0;
     for (const name of names) {
-      const size = this.tableSizes.get(name) ?? (await unlessMissing(stat(join(location, name))))?.size ?? 0;
+      const size = this.tableSizes.get(name) ?? (await unlessMissing(stat(join(location, name))))?.size;
+      // LevelDB has moved the records of a deleted file to another file, which this measurement may have missed.
+      if (size === undefined) {
+        this.isChanged = true;
+        return;
+      }
       bytes += size;
       if (name.endsWith('.log')) logBytes += size;
     }
+    // The sizes may not include the writes that finished during the measurement.
+    bytes += this.writtenBytes - writtenBefore;
+    logBytes += this.writtenBytes - writtenBefore;
     // LevelDB may be compacting in the background, so a size is final only once it has been measured twice.
     this.isChanged ||= bytes !== this.bytes;
     this.bytes = bytes;

@@ -14,9 +14,11 @@ export class FreeSpace {
   /** The last measurement, less an estimate for the writes since then. */
   bytes = Number.POSITIVE_INFINITY;
   isNearlyFull = false;
-  /** The estimated space for all writes so far, and its value when the last measurement began. */
+  /** The estimated space for all writes so far, and for those that had finished when the last measurement began. */
   private used = 0;
   private usedWhenMeasured = 0;
+  /** The estimated space for the write in progress, which a measurement may not include yet. */
+  private unwritten = 0;
   private measuring: Promise<void> | null = null;
 
   constructor(
@@ -39,14 +41,19 @@ export class FreeSpace {
 
   /** Accounts for a write that is about to begin. Fast writes could fill the disk between two periodic measurements. */
   reserve(bytes: number): void {
-    this.used += WRITE_FACTOR * bytes;
-    this.update(this.bytes - WRITE_FACTOR * bytes);
+    this.unwritten = WRITE_FACTOR * bytes;
+    this.used += this.unwritten;
+    this.update(this.bytes - this.unwritten);
     if (this.used - this.usedWhenMeasured > this.minFreeBytes / 4) void this.measure();
+  }
+
+  noteWritten(): void {
+    this.unwritten = 0;
   }
 
   measure(): Promise<void> {
     if (this.measuring !== null) return this.measuring;
-    this.usedWhenMeasured = this.used;
+    this.usedWhenMeasured = this.used - this.unwritten;
     // After an error, the estimate remains in effect. If the disk has failed, the next write reports it.
     this.measuring = orIfFailed(statfs(this.directory), null)
       .then((disk) => {

@@ -120,6 +120,7 @@ export class Maintenance {
 
   noteWritten(bytes: number): void {
     this.compactor.noteWritten(bytes);
+    this.space.noteWritten();
     if (this.eraseAt === Number.POSITIVE_INFINITY && this.hasGarbage)
       this.eraseAt = performance.now() + (1 - TRIM_SHARE) * this.options.eraseSeconds * 1000;
   }
@@ -236,7 +237,8 @@ export class Maintenance {
 
   /** Returns true if the node could still start after a write of this size. A start copies LevelDB's logs to tables. */
   private hasRoomFor(bytes: number): boolean {
-    return this.space.bytes - bytes >= this.compactor.logBytes + this.copyBytes + bytes + START_BYTES;
+    const copyBytes = this.deps.hasHardLinks ? 0 : this.copyBytes + bytes;
+    return this.space.bytes - bytes >= this.compactor.logBytes + bytes + copyBytes + START_BYTES;
   }
 
   /** Reclaims what space it can. It cannot sweep, because a sweep would wait for the write that needs the space. */
