@@ -65,3 +65,7 @@ t.test('Durable simulation: a channel continues from an outdated copy if all new
 t.test('Durable simulation: an earlier shutdown stops no node while a reverted disk is repaired', async (t) => {
   t.strictSame(runDurableSeed(4_039_223).violations, []);
 });
+
+t.test('Durable simulation: allows a consumer to start again after nodes of release 0.4.0 have returned', async (t) => {
+  t.strictSame(runDurableSeed(5_001_218).violations, []);
+});

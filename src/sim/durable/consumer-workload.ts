@@ -3,10 +3,13 @@
  * a second pool, whose abandoned messages become dead letters.
  */
 
+import { DURABLE_INCREMENTAL } from '../../core/features.js';
+import type { StoreBatch } from '../../core/history/durable/model/store.js';
 import { ConsumerClients, type ConsumerStage } from './consumer-clients.js';
 import { ConsumerModel } from './consumer-model.js';
 import { DEAD_LETTERS, DeadLetters } from './dead-letters.js';
 import { Device } from './devices.js';
+import type { DurableSite } from './durable-cluster.js';
 import type { LogModel } from './log-model.js';
 import { Workers } from './workers.js';
 
@@ -52,6 +55,15 @@ export class ConsumerWorkload {
     });
     this.models.push(model);
     return model;
+  }
+
+  /** A channel can lose its consumers when it moves to a node of release 0.4.0 (docs/upgrading.md). */
+  observe({ lacks, disk }: DurableSite, { changes }: StoreBatch): void {
+    if (!lacks?.includes(DURABLE_INCREMENTAL)) return;
+    for (const { stored, head } of changes) {
+      if (head === null || head.term === disk.logs.get(stored.channel)?.head.term) continue;
+      for (const model of this.models) if (model.log.channel.name === stored.channel) model.allowNewStart();
+    }
   }
 
   /** Call it when a backup begins. The returned function forgets what the consumers have done since then, for a restore. */

@@ -166,6 +166,7 @@ export class DurableSimulation {
     if (this.trace.recording) this.cluster.note(site.nodeId, `writes ${describeBatch(batch)}`);
     this.cluster.rosters.observe(batch);
     for (const model of this.models) model.observe(batch);
+    this.consumers.observe(site, batch);
     this.nemesis.onWrite(site, batch);
   }
 
