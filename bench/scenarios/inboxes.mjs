@@ -102,8 +102,8 @@ async function untilBelow(system, key, limit) {
 const inOrder = (channels) => (i) => i % channels;
 const randomOf = (channels) => () => Math.floor(Math.random() * channels);
 
-/** In an offline fill, only this many of a channel's messages have a record each. A run displaces about half of them. */
-const SEPARATE_MESSAGES = 10;
+/** In an offline fill, only this many of a channel's messages have a record each. A run must not displace more. */
+const SEPARATE_MESSAGES = 20;
 
 async function fillOffline(systems, channels, messages) {
   const [first, ...others] = systems;
