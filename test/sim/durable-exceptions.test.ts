@@ -181,3 +181,17 @@ t.test(
     }
   },
 );
+
+t.test('Durable oracle: the start of a stream may be gone only if it had not been copied', async (t) => {
+  for (const isUncopied of [true, false]) {
+    const { sim, cluster } = new DurableStage();
+    sim.streams.begin();
+    sim.waitFor(() => (sim.streams.streams[0]?.isCreated ? null : 'no stream exists'));
+    const stream = Object.assign(sim.streams.streams[0], { mayBeGone: false });
+    if (isUncopied) cluster.rosters.uncopied.set(`stream ${stream.name}`, at(1));
+    sim.streams.send = (_ask, done) => done({ outcome: 'gone' });
+    const results = [];
+    sim.streams.read(stream, 'start', (isComplete) => results.push(isComplete));
+    t.strictSame([results, sim.violations.length], [[isUncopied], isUncopied ? 0 : 1]);
+  }
+});

@@ -69,3 +69,7 @@ t.test('Durable simulation: an earlier shutdown stops no node while a reverted d
 t.test('Durable simulation: allows a consumer to start again after nodes of release 0.4.0 have returned', async (t) => {
   t.strictSame(runDurableSeed(5_001_218).violations, []);
 });
+
+t.test('Durable simulation: allows a stream to lose the data that only forgotten disks held', async (t) => {
+  t.strictSame(runDurableSeed(5_015_093).violations, []);
+});
