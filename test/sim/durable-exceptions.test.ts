@@ -100,6 +100,21 @@ t.test('Durable oracle: a restore may remove only the messages after the start o
   t.strictSame(reused.violations, ['unique positions']);
 });
 
+t.test(
+  'Durable oracle: a channel may return to an earlier position only after its messages have expired',
+  async (t) => {
+    for (const [now, expected] of [
+      [10_000, []],
+      [0, LOST],
+    ]) {
+      const { state, model, readNothing } = setUp();
+      state.now = now;
+      model.allowRevival({ epochHistory: [{ epoch: 'x-1', from: 1 }], committed: 0 });
+      t.strictSame(readNothing(0), expected);
+    }
+  },
+);
+
 t.test('Durable oracle: a conditional publish directly follows its position, or is never stored', async (t) => {
   for (const [offset, hasConflict, expected] of [
     [3, false, []],

@@ -73,3 +73,7 @@ t.test('Durable simulation: allows a consumer to start again after nodes of rele
 t.test('Durable simulation: allows a stream to lose the data that only forgotten disks held', async (t) => {
   t.strictSame(runDurableSeed(5_015_093).violations, []);
 });
+
+t.test('Durable simulation: allows an expired channel to return with a reverted disk after a power loss', async (t) => {
+  t.strictSame(runDurableSeed(5_015_640).violations, []);
+});

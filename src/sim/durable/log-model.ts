@@ -207,13 +207,23 @@ export class LogModel {
 
   /** Call it when a backup begins. The returned function forgets what clients have seen since then, for a restore. */
   checkpoint(): () => void {
-    const { log, head, purgedUpTo } = this.baseline();
-    return () => {
-      for (const one of this.seen) this.discardAfter(one, one === log ? head : 0);
-      this.current = log;
-      this.seen.clear();
-      if (log !== null) this.seen.add(Object.assign(log, { purgedUpTo }));
-    };
+    const baseline = this.baseline();
+    return () => this.rollBack(baseline);
+  }
+
+  /** Allows an expired channel to return as it is on a reverted disk. */
+  allowRevival({ epochHistory, committed }: Head): void {
+    const { current } = this;
+    if (current === null || this.firstRequired(current, 1, current.head) !== null) return;
+    const log = this.logOf({ epoch: epochHistory[0].epoch, offset: committed });
+    this.rollBack({ log, head: Math.min(log.head, committed), purgedUpTo: 0 });
+  }
+
+  private rollBack({ log, head, purgedUpTo }: Baseline): void {
+    for (const one of this.seen) this.discardAfter(one, one === log ? head : 0);
+    this.current = log;
+    this.seen.clear();
+    if (log !== null) this.seen.add(Object.assign(log, { purgedUpTo }));
   }
 
   private discardAfter(log: ReferenceLog, head: number): void {

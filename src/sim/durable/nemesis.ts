@@ -432,6 +432,10 @@ export class DurableNemesis {
     this.snapshots.clear();
     this.revertedDisks++;
     cluster.revertDisk(site, backup);
+    for (const model of this.workload.models) {
+      const stored = site.disk.logs.get(model.channel.name);
+      if (stored !== undefined && cluster.rosters.revivable.has(model.channel.name)) model.allowRevival(stored.head);
+    }
     for (const other of cluster.sites) if (other.node !== null) this.timers.startAfter(other, random.between(1, 400));
     this.timers.later(500, () => this.timers.when(() => rosterBlocker(cluster) === null, STALE_WAIT_MS, then));
   }

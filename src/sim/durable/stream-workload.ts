@@ -204,7 +204,8 @@ export class StreamWorkload {
         if (result?.outcome === 'not_found') this.sawNothing(stream, known);
         if (result?.outcome === 'gone' && !stream.mayBeGone)
           this.fail(stream, 'data never changes', 'its start is gone');
-        if (result?.outcome === 'gone') return done(this.sim.cluster.rosters.uncopied.has(resumableChannelOf(stream.name)));
+        if (result?.outcome === 'gone')
+          return done(this.sim.cluster.rosters.uncopied.has(resumableChannelOf(stream.name)));
         if (result?.outcome !== 'page') return done(result?.outcome === 'not_found');
         for (const [i, chunk] of result.chunks.entries())
           this.sawChunk(stream, result.from.offset + 1 + i, decoder.decode(chunk));

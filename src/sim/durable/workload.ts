@@ -56,7 +56,7 @@ export class DurableWorkload {
   constructor(
     private readonly scenario: DurableScenario,
     private readonly cluster: DurableCluster,
-    private readonly models: readonly LogModel[],
+    readonly models: readonly LogModel[],
     private readonly report: Report,
   ) {
     this.random = new SeededRandom(scenario.seed, 'durable workload');
