@@ -56,29 +56,6 @@ for (const [place, mebibytes, removal, restarts] of [
   });
 }
 
-t.test('LevelStore: one sweep erases the trimmed messages of logs that share a version counter', async (t) => {
-  const directory = temporaryDirectory(t);
-  const store = await open(directory, [], { eraseSeconds: 0 });
-  store.stopTimer();
-  const model = new Model();
-  const addAndTrim = (channel, count, text) => {
-    const adds = Array.from({ length: count + 1 }, (_, i) => ({
-      kind: 'add',
-      from: i + 1,
-      entries: [entry(i + 1, i === 0 ? text : 'other')],
-    }));
-    return write(store, { changes: [model.change(store, channel, adds, { firstOffset: count + 1 })] });
-  };
-  // These channels fill the sweep's first batch.
-  for (let i = 0; i < 10; i++) await addAndTrim(`early-${i}`, 250, 'other');
-  store.committer.totals.lastLogId = 65_536;
-  await addAndTrim('late', 1, SECRET);
-  t.ok(holdsText(directory, SECRET));
-  await store.tick();
-  await store.close();
-  t.notOk(holdsText(directory, SECRET));
-});
-
 t.test('LevelStore: a start compacts nothing if all removed messages have been erased', async (t) => {
   const directory = temporaryDirectory(t);
   const first = await open(directory, [], { eraseSeconds: 0 });

@@ -21,12 +21,6 @@ const BATCH_BYTES = 4_194_304;
 const CHANNEL_RECORDS = 3;
 /** The chunks of up to this many trimmed entries of a log are looked up by key. */
 const MAX_LOOKUPS = 256;
-/**
- * The limits of one read by key. For as long as such reads continue, LevelDB compacts the tables that they pass through,
- * so many small reads would make it rewrite the whole database.
- */
-const READ_RECORDS = 16_384;
-const READ_BYTES = 4_194_304;
 
 /** The deletions of one batch. */
 class Deletions {
@@ -116,7 +110,7 @@ export class Sweeper {
     const remaining: string[] = [];
     for (let next = 0; next < channels.length && !this.committer.isStopped; ) {
       const group: { before: ChannelHandle; keys: Buffer[] }[] = [];
-      for (let records = 0, bytes = 0; next < channels.length && records < READ_RECORDS && bytes < READ_BYTES; next++) {
+      for (let records = 0, bytes = 0; next < channels.length && records < PAGE.records && bytes < PAGE.bytes; next++) {
         const before = this.open(channels[next]);
         const { keys, estimatedBytes } = trimmedKeysOf(before);
         if (keys.length === 0) remaining.push(before.channel);
@@ -129,13 +123,10 @@ export class Sweeper {
       let at = 0;
       for (const { before, keys } of group) {
         const chunks = keys.flatMap((key) => chunkOrNone(key, values[at++]));
-        const isComplete = chunks.reduce((sum, { length }) => sum + length, 0) >= keys.length;
-        // Logs share their version counters, so the previous batch may have advanced the version of this log.
-        if (isComplete && before.version === this.heads.versions.of(before.logId))
-          this.deletions.addTrimmed(before, chunks);
-        else remaining.push(before.channel);
-        if (this.deletions.isFull) await this.flush();
+        if (chunks.reduce((sum, { length }) => sum + length, 0) < keys.length) remaining.push(before.channel);
+        else this.deletions.addTrimmed(before, chunks);
       }
+      if (this.deletions.isFull) await this.flush();
     }
     return remaining;
   }
