@@ -8,7 +8,7 @@ import { words } from '../adapters/redis/raw.js';
 import { lumeshClient, subscribe } from '../api/grpc/lumesh-client.js';
 import type { Addresses } from '../processes/process.js';
 import fc from '../property.js';
-import { until } from '../until.js';
+import { repeatUntil, until } from '../until.js';
 import { MAP_LOADS } from './map-loads.js';
 
 const ignore = (): void => {};
@@ -205,9 +205,18 @@ export const LOADS: Readonly<Record<string, (target: Target) => Promise<unknown>
     // Readers of the same page share its memory, so each one starts at another offset.
     const read = (offset: string, live: string) =>
       target.tcp(address, `GET /v1/stream/${name}?offset=${offset}${live} HTTP/1.1\r\nHost: x\r\n\r\n`);
-    await target.expectDrop('waiting_bytes', () =>
-      Promise.all(times(60, (i) => read(offsets[i], i % 10 > 1 ? '&live=sse' : ['', '&live=long-poll'][i % 10]))),
-    );
+    const drops = (): Promise<number> => target.metric('drops_total{reason="waiting_bytes"}');
+    const responses = (): Promise<number> => target.metric('stream_responses_total');
+    const before = await drops();
+    let readers = 0;
+    // A busy node refuses the reads that wait too long, so a fixed number of readers may not reach the limit.
+    await repeatUntil(async () => {
+      const expected = (await responses()) + 20;
+      const modes = times(20, (i) => (i % 10 > 1 ? '&live=sse' : ['', '&live=long-poll'][i % 10]));
+      await Promise.all(modes.map((mode) => read(offsets[readers++ % 200], mode)));
+      await until(async () => (await responses()) >= expected || (await drops()) > before, 'the reads have begun');
+      return (await drops()) > before;
+    });
   },
   async 'subscribes and unsubscribes with unused names'(target) {
     for (let i = 0; i < 6; i++) {
