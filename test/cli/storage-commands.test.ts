@@ -10,6 +10,7 @@ import { call } from '../../src/cli/api-client.js';
 import { claimPorts } from '../ports.js';
 import { DurableCluster } from '../processes/durable-cluster.js';
 import { MAIN, NODE } from '../program.js';
+import { temporaryDirectory } from '../storage/stores.js';
 import { until } from '../until.js';
 import { ALONE, Running, run } from './running.js';
 
@@ -55,7 +56,7 @@ async function lumesh(...args: string[]): Promise<{ code: unknown; output: strin
 }
 
 t.test('Storage: a damaged node refuses publishes until it is forgotten, and a backup restores it', async (t) => {
-  const root = t.testdir();
+  const root = temporaryDirectory(t);
   const [data, backup] = [join(root, 'data'), join(root, 'backup')];
   let node = await start(t, data, 'settled');
   await node.publish(1);
@@ -112,7 +113,7 @@ t.test('Storage: remove replaces the replicas of a stopped node at once, and ref
 });
 
 t.test('Storage: centrifuge-js recovers after all workers are killed', async (t) => {
-  const data = t.testdir();
+  const data = temporaryDirectory(t);
   const subscribe = (endpoint: string, since?: { epoch: string; offset: number }) => {
     const client = new Centrifuge(endpoint, { websocket: WebSocket });
     t.teardown(() => client.disconnect());

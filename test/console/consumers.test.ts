@@ -2,6 +2,7 @@
 import t from 'tap';
 import { luaFolder, startNode } from '../node/cluster.js';
 import { openWith, TOKEN_SECRET, tokenOf } from '../node/tokens.js';
+import { temporaryDirectory } from '../storage/stores.js';
 import { until } from '../until.js';
 import { browserPath, startBrowser } from './browser.js';
 
@@ -10,7 +11,7 @@ t.test(
   { skip: browserPath === null && 'no Chromium' },
   async (t) => {
     const node = await startNode('node-1', {
-      storage: { directory: t.testdir(), bootstrap: 1 },
+      storage: { directory: temporaryDirectory(t), bootstrap: 1 },
       history: [
         { channels: ['lossy'], size: 3, ttlSeconds: 3600, durable: true },
         { channels: ['jobs', 'user:*'], size: 100, ttlSeconds: 3600, durable: true },

@@ -3,6 +3,7 @@ import t from 'tap';
 import { channel as describeChannel } from '../../src/cli/api-commands.js';
 import { storedChannels } from '../../src/cli/list-commands.js';
 import { post, startNode } from '../node/cluster.js';
+import { temporaryDirectory } from '../storage/stores.js';
 import { until } from '../until.js';
 import { browserPath, startBrowser } from './browser.js';
 
@@ -41,7 +42,7 @@ t.test(
   { skip: browserPath === null && 'no Chromium' },
   async (t) => {
     const node = await startNode('node-1', {
-      storage: { directory: t.testdir(), bootstrap: 1 },
+      storage: { directory: temporaryDirectory(t), bootstrap: 1 },
       history: [
         { channels: ['board'], durable: true, map: {} },
         { channels: ['orders'], durable: true },

@@ -7,6 +7,7 @@ import { connect, next, scripted, shipped, urlOf } from '../adapters/centrifuge/
 import { APP, backend, join, listener, pusherJs, statusOf } from '../adapters/pusher/harness.js';
 import { lumeshClient, publishStream } from '../api/grpc/lumesh-client.js';
 import { embeddedNode, failure } from '../library/embedded.js';
+import { temporaryDirectory } from '../storage/stores.js';
 import { until } from '../until.js';
 import { Client, post, startNode } from './cluster.js';
 
@@ -16,7 +17,7 @@ const NOT_READY = /^not ready: /;
 
 /** A node that has just started lets a publish wait, because it does not know yet that its channels are unavailable. */
 async function waitingNode(t: Test, servers: NonNullable<Parameters<typeof embeddedNode>[1]>['servers']) {
-  const node = await embeddedNode(t, { history, servers, storage: { directory: t.testdir() } });
+  const node = await embeddedNode(t, { history, servers, storage: { directory: temporaryDirectory(t) } });
   const isRefused = async () => ((await failure(node.publish(CHANNEL, 'x'))) as { kind?: string }).kind === 'not_ready';
   await until(isRefused);
   return node;
@@ -101,7 +102,7 @@ t.test('Durable history: an idempotency key does not change the error of a waiti
 });
 
 t.test('Durable history: clients that never retry can subscribe while channels wait', async (t) => {
-  const root = t.testdir();
+  const root = temporaryDirectory(t);
   const start = async (id: string, seeds: string[]) => {
     const node = await startNode(id, {
       history: [{ channels: ['*orders.*'], size: 100, durable: true }],
@@ -140,7 +141,7 @@ t.test('Durable history: clients that never retry can subscribe while channels w
 });
 
 t.test('Durable history: a client that returns while its channel waits keeps its position', async (t) => {
-  const root = t.testdir();
+  const root = temporaryDirectory(t);
   const start = async (id: string, seeds: string[]) => {
     const storage = { directory: `${root}/${id}`, bootstrap: 1 };
     const node = await startNode(id, { history, storage, cluster: { seeds }, servers: [shipped()] });

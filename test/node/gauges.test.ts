@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { METRICS } from '../../src/core/metrics.js';
 import type { RunningNode } from '../../src/node/running-node.js';
+import { temporaryDirectory } from '../storage/stores.js';
 import { until } from '../until.js';
 import { Client, post, startMesh } from './cluster.js';
 
@@ -125,7 +126,7 @@ for (const [bootstrap, state] of [
   [3, 'waiting'],
 ] as const)
   t.test(`Metrics: a node with a data directory exports the storage metrics while it is ${state}`, async (t) => {
-    const nodes = await startMesh(1, { storage: { directory: t.testdir(), bootstrap } });
+    const nodes = await startMesh(1, { storage: { directory: temporaryDirectory(t), bootstrap } });
     let found = new Map<string, number>();
     await until(async () => {
       found = await sums(nodes);

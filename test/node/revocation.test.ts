@@ -9,6 +9,7 @@ import t from 'tap';
 import { WebSocket } from 'ws';
 import { revocations, revoke } from '../../src/cli/revocation-commands.js';
 import { RevocationFile } from '../../src/storage/files/revocation-file.js';
+import { temporaryDirectory } from '../storage/stores.js';
 import { until } from '../until.js';
 import { Client, startMesh, startNode } from './cluster.js';
 import { accepts, callTokens, openWith, TOKEN_SECRET, tokenOf, unixSeconds } from './tokens.js';
@@ -164,7 +165,7 @@ t.test('Revocation: is listed, undone, limited in time, and validated', async (t
 });
 
 t.test('Revocation: a long list is loaded from disk and reaches a new node before it accepts clients', async (t) => {
-  const directory = t.testdir({});
+  const directory = temporaryDirectory(t);
   const settings = { clients: { token, revocations: { maxUsers: 8001 } }, storage: { directory, bootstrap: 1 } };
   await (await startNode('stored', settings)).close();
   const file = new RevocationFile(directory);

@@ -6,6 +6,7 @@ import { LOADS, Target } from '../limits/loads.js';
 import { MAP_RULES } from '../limits/map-loads.js';
 import { MAIN, NODE } from '../program.js';
 import fc from '../property.js';
+import { temporaryDirectory } from '../storage/stores.js';
 import { until } from '../until.js';
 import type { Addresses } from './process.js';
 
@@ -31,7 +32,7 @@ const settings = [
   ...['cluster.port', 'api.port', 'api.grpcPort', 'api.redisPort'].map((name) => `${name}=0`),
   `servers=${JSON.stringify(servers)}`,
   `history=${JSON.stringify(history)}`,
-  `storage={directory: ${folder}/data, bootstrap: 1}`,
+  `storage={directory: ${temporaryDirectory(t)}, bootstrap: 1}`,
   'maxBufferedBytes=33554432',
 ];
 const child = fork(MAIN, ['start', ...settings.flatMap((setting) => ['--set', setting])], {

@@ -4,6 +4,7 @@ import t, { type Test } from 'tap';
 import { DescriptorWatch, sharesOf } from '../../src/runtime/file-descriptors.js';
 import { ALONE, run, status } from '../cli/running.js';
 import { Client } from '../node/cluster.js';
+import { temporaryDirectory } from '../storage/stores.js';
 import { until } from '../until.js';
 
 t.test(
@@ -70,7 +71,7 @@ function closeAll(sockets: Iterable<Socket>): void {
 t.test('Node: silent connections on every port leave descriptors for storage', async (t) => {
   const settings = [
     ...ALONE,
-    `storage={directory: ${t.testdir()}, bootstrap: 1}`,
+    `storage={directory: ${temporaryDirectory(t)}, bootstrap: 1}`,
     'history=[{channels: [orders], durable: true}]',
   ];
   const running = run(t, settings, { under: ['sh', '-c', 'ulimit -n 512; exec "$@"', 'sh'] });

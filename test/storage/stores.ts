@@ -10,6 +10,7 @@ import type { LevelStore } from '../../src/storage/level-store.js';
 import { type OpenOptions, openStore } from '../../src/storage/open-store.js';
 import { contentsOf } from './model.js';
 
+/** Use it for a running node. tap can delete a `testdir` before the teardown that stops the node, while it still writes. */
 export function temporaryDirectory(t: Test): string {
   const directory = mkdtempSync(join(tmpdir(), 'lumesh-storage-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));

@@ -6,6 +6,7 @@ import type { RunningNode } from '../../../src/node/running-node.js';
 import { scripted } from '../../adapters/centrifuge/servers.js';
 import { Arrivals } from '../../arrivals.js';
 import { startNode } from '../../node/cluster.js';
+import { temporaryDirectory } from '../../storage/stores.js';
 import { until } from '../../until.js';
 import { grpc, type OnFrame, SERVERS, sse, type TestClient, tcp, webSocket } from './protocols.js';
 
@@ -26,7 +27,7 @@ function on_message(channel)
   mix.socket.tcp():subscribe(channel, { since = "0" })
 end`;
 
-const root = t.testdir();
+const root = temporaryDirectory(t);
 const start = (id: string, seeds: string[]): Promise<RunningNode> =>
   startNode(id, {
     history: [{ channels: [CHANNEL], size: 10_000, durable: true }],
