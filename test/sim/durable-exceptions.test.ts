@@ -210,3 +210,27 @@ t.test('Durable oracle: the start of a stream may be gone only if it had not bee
     t.strictSame([results, sim.violations.length], [[isUncopied], isUncopied ? 0 : 1]);
   }
 });
+
+t.test('Durable oracle: one lost disk needs an operator only after a failed purge with two replicas', async (t) => {
+  for (const [replicas, failedPurges, firstOffset, expected] of [
+    [2, 1, 2, true],
+    [3, 1, 2, false],
+    [2, 0, 2, false],
+    [2, 1, 1, false],
+  ]) {
+    const stage = new DurableStage();
+    const [copying, outdated, lost] = stage.replicas;
+    stage.publish(copying);
+    stage.cluster.loseDisk(lost, 'wipe');
+    const change = ({ disk }, fields) => {
+      const log = disk.logs.get('orders');
+      log.entries.clear();
+      log.head = { ...log.head, ...fields };
+    };
+    change(copying, { term: 9, holes: [{ from: 1, to: 1 }] });
+    change(outdated, { firstOffset });
+    stage.cluster.rosters.newestSettled = () => ({ replicas });
+    stage.model.failedPurges = failedPurges;
+    t.equal(stage.sim.nemesis.hasLostPurgedMessages(), expected);
+  }
+});

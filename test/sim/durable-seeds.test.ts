@@ -77,3 +77,7 @@ t.test('Durable simulation: allows a stream to lose the data that only forgotten
 t.test('Durable simulation: allows an expired channel to return with a reverted disk after a power loss', async (t) => {
   t.strictSame(runDurableSeed(5_015_640).violations, []);
 });
+
+t.test('Durable simulation: an operator forgets the only disk that a failed purge did not reach', async (t) => {
+  t.strictSame(runDurableSeed(6_012_970).violations, []);
+});

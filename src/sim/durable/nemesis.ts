@@ -238,7 +238,8 @@ export class DurableNemesis {
       if (!this.cluster.rosters.toleratesDiskLoss()) return;
       if (this.random.chance(0.4)) this.cluster.powerLoss();
       this.loseDisk(site);
-      this.cluster.count('disks lost within the guarantee');
+      if (this.hasLostPurgedMessages()) this.hadDisaster = true;
+      else this.cluster.count('disks lost within the guarantee');
     },
     slowDisk: ({ nodeId, disk }) => {
       const ms = this.random.logUniform(20, 6000);
@@ -407,6 +408,17 @@ export class DurableNemesis {
     cluster.loseDisk(site, random.pick(['damage', 'wipe', remaining.length >= 2 ? 'retire' : 'wipe'] as const));
     // A node without data is most dangerous if it returns first.
     if (random.chance(0.5)) this.timers.startAfter(site, 1);
+  }
+
+  /** With two replicas, a failed purge can leave its messages on one disk. An operator must forget that disk if it is lost. */
+  private hasLostPurgedMessages(): boolean {
+    const { rosters } = this.cluster;
+    return (
+      rosters.newestSettled()?.replicas === 2 &&
+      this.workload.models.some(
+        ({ failedPurges, channel }) => failedPurges > 0 && rosters.lacksRemovedEntry(channel.name),
+      )
+    );
   }
 
   private takeSnapshot(): void {

@@ -112,14 +112,27 @@ export class RosterModel {
   }
 
   private noteUncopied(): void {
+    for (const { channel, ...position } of this.unheldEntries())
+      if (position.offset > (this.uncopied.get(channel)?.offset ?? 0)) this.uncopied.set(channel, position);
+  }
+
+  /** Yields the entries that a replica lacks and that no remaining disk holds. */
+  private *unheldEntries(): Iterable<Position & { readonly channel: string }> {
     const disks = this.sites.filter(({ isRetired }) => !isRetired).map(({ disk }) => disk);
     for (const [channel, { head }] of disks.flatMap(({ logs }) => [...logs]))
       for (const { from, to } of head.holes)
-        for (let offset = from; offset <= to; offset++) {
-          const isHeld = disks.some(({ logs }) => logs.get(channel)?.entries.has(offset));
-          if (!isHeld && offset > (this.uncopied.get(channel)?.offset ?? 0))
-            this.uncopied.set(channel, { epoch: head.epochHistory[0].epoch, offset });
-        }
+        for (let offset = from; offset <= to; offset++)
+          if (!disks.some(({ logs }) => logs.get(channel)?.entries.has(offset)))
+            yield { channel, epoch: head.epochHistory[0].epoch, offset };
+  }
+
+  /** Returns true if a replica lacks an entry of the channel that no disk holds, because one from an earlier term removed it. */
+  lacksRemovedEntry(channel: string): boolean {
+    const heads = this.sites.flatMap(({ disk }) => disk.logs.get(channel)?.head ?? []);
+    const newestTerm = Math.max(...heads.map(({ term }) => term));
+    const isRemoved = (offset: number): boolean =>
+      heads.some(({ term, firstOffset }) => term < newestTerm && firstOffset > offset);
+    return [...this.unheldEntries()].some((entry) => entry.channel === channel && isRemoved(entry.offset));
   }
 
   /** A deleted channel may return with the reverted disk if no other replica is running or still has its record. */
