@@ -47,7 +47,9 @@ export class Term extends TermScope {
     this.leadership = new DurableLeadership(this, this.reader, this.handler, this.replicator, (stored) =>
       this.expiry.listed(stored),
     );
-    this.leaderCheck = new LeaderCheck(this, this.reader, this.replicator);
+    this.leaderCheck = new LeaderCheck(this, this.reader, this.replicator, (replica) =>
+      this.leadership.leaderStateOf(replica),
+    );
     this.expiry = new Expiry(this, this.leadership, this.replicator, this.reader);
     this.pages = new PageLoader(context, this.logReader());
     const duplicates = new DuplicateFinder(this, this.reader);

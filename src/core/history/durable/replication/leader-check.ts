@@ -5,7 +5,7 @@
  */
 
 import type { ChannelReplica } from '../disk/channel-replica.js';
-import { stateOf } from './durable-leader-state.js';
+import type { DurableLeaderState } from './durable-leader-state.js';
 import type { DurableReplicator } from './durable-replicator.js';
 import type { ReplicaReader } from './replica-reader.js';
 import type { TermScope } from './term-scope.js';
@@ -30,6 +30,8 @@ export class LeaderCheck {
     private readonly term: TermScope,
     private readonly reader: ReplicaReader,
     private readonly replicator: DurableReplicator,
+    /** Restores the state of a replica that was evicted from the cache. Returns null if it needs a takeover. */
+    private readonly leaderStateOf: (replica: ChannelReplica) => DurableLeaderState | null,
   ) {}
 
   /** Calls `done` once, possibly before it returns. True means that this node led the channel at the time of the call. */
@@ -69,7 +71,7 @@ export class LeaderCheck {
 
   /** A release before 0.5.0 responds only to changes. */
   private confirmByWrite(replica: ChannelReplica, done: (isLeader: boolean) => void): void {
-    const state = stateOf(replica);
+    const state = this.leaderStateOf(replica);
     // A takeover that has yet to start writes to all replicas before the channel is served.
     if (state === null) done(true);
     else this.replicator.afterSync(replica, state, done);
