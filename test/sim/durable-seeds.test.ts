@@ -81,3 +81,7 @@ t.test('Durable simulation: allows an expired channel to return with a reverted 
 t.test('Durable simulation: an operator forgets the only disk that a failed purge did not reach', async (t) => {
   t.strictSame(runDurableSeed(6_012_970).violations, []);
 });
+
+t.test('Durable simulation: waits for a node with a full disk only after its pause has ended', async (t) => {
+  t.strictSame(runDurableSeed(8_002_151).violations, []);
+});

@@ -292,6 +292,8 @@ export class DurableSimulation {
   private outwaitRetirement(): void {
     const retired = this.cluster.storingNodes.find(({ site }) => site.disk!.nodeRecord?.isRetired);
     if (retired === undefined || this.outwaited.has(retired)) return;
+    // The 10 minutes begin when the node notices the free space, which it cannot do while it is paused.
+    if (this.time.now < retired.stalledUntil + OPERATOR_MS) return;
     this.outwaited.add(retired);
     this.cluster.count('retirements of full disks');
     this.time.skip(RETIREMENT_MS / this.scenario.slowestClock);
