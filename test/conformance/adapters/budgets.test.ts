@@ -89,7 +89,9 @@ for (const [adapter, loads] of Object.entries(LOADS)) {
     const responses: string[] = [];
     for (let i = 0; i < 30; i++)
       void loads.logIn(guarded.addresses, `b${adapter}${i}`).then((text) => responses.push(text));
-    await until(() => responses.length >= 20, 'the attempts that need not wait are refused');
+    // A request uses the budget while its token is being verified, so every attempt without a delay must finish first.
+    const immediate = loads.delaysLogins ? 20 : 30;
+    await until(() => responses.length >= immediate, 'the attempts that need not wait are refused');
     for (const response of responses) t.match(response, loads.refused);
     t.equal(await guarded.metric('budget_bytes{budget="requests"}'), 0, 'waiting attempts use no shared budget');
     t.match(await loads.logIn(guarded.addresses, 'secret'), loads.accepted);

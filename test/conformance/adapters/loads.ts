@@ -51,6 +51,8 @@ export interface Loads {
   logIn(addresses: Addresses, secret: string): Promise<string>;
   readonly accepted: RegExp;
   readonly refused: RegExp;
+  /** True if the secret is a password, so that failed logins delay later ones. Tokens and signatures have no delay. */
+  readonly delaysLogins?: boolean;
 }
 
 export async function post(url: string, body: string, headers = {}, method = 'POST'): Promise<string> {
@@ -156,6 +158,7 @@ export const LOADS: Readonly<Record<string, Loads>> = {
     logIn: ({ redis }, secret) => exchangeLine(redis, words('AUTH', 'redis', secret) + words('PING', padding(FRAME))),
     accepted: /^\+OK/,
     refused: /^-/,
+    delaysLogins: true,
   },
   'durable-streams': {
     readers: ['sse', 'long-poll'].map((live) => ({
@@ -173,5 +176,6 @@ export const LOADS: Readonly<Record<string, Loads>> = {
       post(streamUrl(addresses, 'login'), padding(500_000), { ...TEXT, authorization: `Bearer app:${secret}` }, 'PUT'),
     accepted: /^20[01]/,
     refused: /^(401|429 Too many failed logins|closed)/,
+    delaysLogins: true,
   },
 };
