@@ -275,13 +275,15 @@ t.test('Link: suggests an MTU problem if only the data lane stalls', async (t) =
   const a = await node(t, 'node-a', { keepaliveMs: 500 });
   const link = a.links.dial(proxy.address);
   await until('the link is open', () => a.events.opens.length + b.events.opens.length === 2);
+  // The hint depends on when each lane was last active, which a stall of this process must not change.
+  let now = Math.ceil(performance.now());
+  t.intercept(performance, 'now', { value: () => now });
   // The data lane uses the second connection.
   for (const direction of ['in', 'out'] as const) proxy.block(direction, '2');
   a.links.send(link, 'data', [publish(2000)]);
-  await until('the stall is detected', () => {
-    b.links.send(b.events.opens[0], 'control', [{ kind: 'pingNack', seq: 1 }]);
-    return a.events.ends.length === 1;
-  });
+  now += 1000;
+  b.links.send(b.events.opens[0], 'control', [{ kind: 'pingNack', seq: 1 }]);
+  await until('the stall is detected', () => a.events.ends.length === 1);
   t.match(a.events.ends, [{ end: 'reset', text: /^small packets arrive, .* \(MTU\)$/ }]);
 });
 

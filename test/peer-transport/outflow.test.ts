@@ -44,8 +44,10 @@ for (const { ends, readClientsFirst } of CASES) {
     `Link: delivers ${readClientsFirst ? 'deferred and ' : ''}throttled frames in order when ${ends}`,
     async (t) => {
       const outflow = new FakeThrottle();
-      const a = await startLinks('node-a');
-      const b = await startLinks('node-b', { outflow, readClientsFirst });
+      // Either side discards the remaining frames when a graceful close times out.
+      const limits = ends === 'the sender dies' ? {} : { closeMs: 60_000 };
+      const a = await startLinks('node-a', { limits });
+      const b = await startLinks('node-b', { limits, outflow, readClientsFirst });
       t.teardown(() => Promise.all([a.links.closeAll(), b.links.closeAll()]));
       const received: Record<Lane, Frame[]> = { control: [], data: [] };
       let [isOpen, opened, closed] = [false, false, false];
