@@ -401,8 +401,10 @@ t.test('gRPC Subscribe: the server enforces short deadlines and ignores very lon
   };
   const longDeadlines = ['720H', '2592000S', '99999999H'].map((timeout) => subscribed(timeout, 'b'));
   const call = subscribed('100m', 'a');
-  const [trailers] = await once(call, 'trailers');
-  t.equal(Number(trailers['grpc-status']), grpc.status.DEADLINE_EXCEEDED);
+  const trailers = once(call, 'trailers');
+  const [headers] = await once(call, 'response');
+  // If the deadline expires before the subscription is confirmed, the status is in the headers.
+  t.equal(Number(headers['grpc-status'] ?? (await trailers)[0]['grpc-status']), grpc.status.DEADLINE_EXCEEDED);
   await until(() => !mesh.subscribers.get('a')?.size);
   t.match(await unary(client, 'publish', { channel: 'b' }), { success: '3' });
   for (const one of longDeadlines) one.close();
