@@ -10,6 +10,7 @@ import type { ServerConfig } from '../../src/config/schema.js';
 import type { Message } from '../../src/core/message.js';
 import type { WebSocketConnection } from '../../src/gateway/websocket/connection.js';
 import { sendBrokenRecord } from '../broken-tls.js';
+import { claimPort } from '../ports.js';
 import { until } from '../until.js';
 import { CONFIG, NO_CONTEXTS, setup, TestAudience, turn } from './harness.js';
 
@@ -49,7 +50,8 @@ async function serveSecurely(t: Test, protocol: ServerConfig['protocol'] = 'webs
   const { gateway, script, log } = setup();
   t.teardown(() => gateway.close());
   const tls = { cert: join(folder, 'cert.pem'), key: join(folder, 'cert.key') };
-  const config: ServerConfig = { ...CONFIG, protocol, port: 0, tls };
+  // A reload or a pause closes the port and opens it again.
+  const config: ServerConfig = { ...CONFIG, protocol, port: await claimPort(), tls };
   const { port } =
     protocol === 'websocket'
       ? await gateway.listenWebSocket(config, script)

@@ -4,6 +4,7 @@ import t from 'tap';
 import type { ServerConfig } from '../../../src/config/schema.js';
 import type { Connection } from '../../../src/core/connection.js';
 import type { Message, RecoveryResult, SubscribeOutcome } from '../../../src/core/message.js';
+import { claimPort } from '../../ports.js';
 import { until } from '../../until.js';
 import { serving, TestAudience, turn } from '../harness.js';
 
@@ -203,7 +204,7 @@ t.test('SSE: sends keep-alives, closes a slow consumer, and lets a replay exceed
 });
 
 t.test('SSE: closes streams with code 1012 during a drain', async (t) => {
-  const { open, gateway, port, clock } = await listening(t);
+  const { open, gateway, port, clock } = await listening(t, { port: await claimPort() });
   const { reader } = await open('channel=a', [subscribed()]);
   const drained = gateway.drain(0);
   await reader.ended;

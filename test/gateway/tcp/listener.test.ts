@@ -6,6 +6,7 @@ import type { Connection } from '../../../src/core/connection.js';
 import type { Message } from '../../../src/core/message.js';
 import type { TcpHandler } from '../../../src/gateway/handlers.js';
 import { Arrivals } from '../../arrivals.js';
+import { claimPort } from '../../ports.js';
 import { repeatUntil } from '../../until.js';
 import { Client, CONFIG, dial, NO_CONTEXTS, setup, TestAudience, turn } from '../harness.js';
 
@@ -231,7 +232,7 @@ t.test('TcpListener: shares a port if Node.js supports it, and otherwise names t
 });
 
 t.test('TcpListener: closes clients and rejects new ones during a drain', async (t) => {
-  const { gateway, script, port, clock } = await listening(t);
+  const { gateway, script, port, clock } = await listening(t, { port: await claimPort() });
   const socket = await dial(port);
   await script.connections.first(1);
   const closed = once(socket.resume(), 'close');

@@ -404,7 +404,7 @@ t.test('WebSocketListener: shares a port if all listeners enable sharing', async
 });
 
 t.test('WebSocketListener: closes clients gradually with 1012 and rejects new ones during a drain', async (t) => {
-  const { gateway, clock, unsubscribed, port } = await serving(t);
+  const { gateway, clock, unsubscribed, port } = await serving(t, { port: await claimPort() });
   const clients: Client[] = [];
   for (let i = 0; i < 10; i++) clients.push(await Client.open(port));
   const others = Array.from({ length: 10 }, () => ({
