@@ -8,11 +8,15 @@ import { missing } from '../missing.js';
 import { Client, startNode } from '../node/cluster.js';
 import { claimPorts } from '../ports.js';
 import { nginxConfig, startFront } from '../proxies.js';
+import { temporaryDirectory } from '../storage/stores.js';
+import { until } from '../until.js';
 
 /** Both nodes use the same ports, as they would on separate hosts. */
 const NODES = ['127.0.0.1', '127.0.0.2'];
 const HOLD = `
-  function on_message(msg) mix.websocket():send(mix.websocket():remote_addr()) end`;
+  function on_message(msg)
+    mix.websocket():send(msg.data == "which node" and mix.server.option("address") or mix.websocket():remote_addr())
+  end`;
 
 interface Tool {
   readonly name: string;
@@ -63,7 +67,7 @@ function documented(name: string, front: number, [api, clients]: readonly number
 }
 
 async function run(t: Test, tool: Tool, front: number, ports: readonly number[]): Promise<void> {
-  const folder = t.testdir({});
+  const folder = temporaryDirectory(t);
   // Traefik detects the format by the file extension. The other proxies accept any name.
   const file = join(folder, 'proxy.yaml');
   writeFileSync(file, tool.file(documented(tool.name, front, ports), folder));
@@ -72,26 +76,27 @@ async function run(t: Test, tool: Tool, front: number, ports: readonly number[])
   await startFront(t, command, async () => (await whoAmI(front)) !== '', env);
 }
 
-/**
- * Connects through a proxy from 127.0.0.9 with forged forwarding headers, and returns the address that the script sees.
- */
-async function whoAmI(front: number): Promise<string> {
+/** Connects through a proxy from 127.0.0.9 with forged forwarding headers, and returns the script's reply to a message. */
+async function ask(front: number, message: string): Promise<string> {
   const headers = { 'x-forwarded-for': '6.6.6.6', forwarded: 'for=7.7.7.7' };
   const client = await Client.open(`127.0.0.1:${front}`, '/', { headers, localAddress: '127.0.0.9' });
-  client.send('who am I');
+  client.send(message);
   const address = await client.text();
   client.close();
   return address;
 }
 
+/** Returns the client address that the script sees. */
+const whoAmI = (front: number): Promise<string> => ask(front, 'who am I');
+
 t.test('Documented proxies: preserve the client address and fail over when a node leaves', async (t) => {
-  const folder = t.testdir({ 'entry.lua': HOLD });
+  const entry = join(t.testdir({ 'entry.lua': HOLD }), 'entry.lua');
   const [api, port, ...fronts] = await claimPorts(2 + TOOLS.length);
   const start = (i: number, seeds: string[]) =>
     startNode(`node-${i + 1}`, {
       cluster: { seeds },
       api: { port: api, bind: NODES[i] },
-      servers: [{ port, bind: NODES[i], entry: join(folder, 'entry.lua'), centrifuge: true }],
+      servers: [{ port, bind: NODES[i], entry, centrifuge: true, options: [{ name: 'address', value: NODES[i] }] }],
       trustedProxies: NODES,
     });
   const first = await start(0, []);
@@ -109,6 +114,8 @@ t.test('Documented proxies: preserve the client address and fail over when a nod
       await t2.resolves(client.ready(30_000), 'centrifuge-js connects through the same port');
     });
   }
+  // A health check that timed out takes a node out of rotation for several seconds.
+  for (const front of running) await until(async () => (await ask(front, 'which node').catch(() => '')) === NODES[1]);
   await first.close();
   for (const front of running)
     for (let k = 0; k < 4; k++) t.match(await whoAmI(front), /^127\.0\.0\.9:/, 'the remaining node accepts the client');
