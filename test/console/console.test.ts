@@ -14,6 +14,8 @@ import { until } from '../until.js';
 import { browserPath, startBrowser } from './browser.js';
 
 const HISTORY_RULES = [{ channels: ['stored.*'], presence: true }];
+/** The other profiles have a subscribe timeout that 10,000 concurrent subscribes can exceed on a busy machine. */
+const PROFILE = 'wan';
 /** A browser expression that counts the tables that overflow their container. */
 const CUT_OFF =
   "[...document.querySelectorAll('article:not([hidden]) .frame')].filter((f) => f.scrollWidth > f.clientWidth).length";
@@ -81,6 +83,7 @@ if (browserPath === null) {
 async function inBrowser(t: Test, browser: Browser): Promise<void> {
   const entry = `${t.testdir({ 'entry.lua': ENTRY })}/entry.lua`;
   const node = await startNode('node-1', {
+    cluster: { profile: PROFILE },
     servers: [{ port: 0, bind: '127.0.0.1', entry }] as never,
     history: HISTORY_RULES,
   });
@@ -91,7 +94,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
       'node.id=node-2',
       `cluster.port=${peers}`,
       `cluster.seeds=${node.addresses.peers}`,
-      'cluster.profile=local',
+      `cluster.profile=${PROFILE}`,
       `api.port=${api}`,
       'api.grpcPort=0',
       'api.redisPort=0',
@@ -132,7 +135,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
   t.test('Console: every page shows cluster data and fits large and small screens', async (t) => {
     // A typical default node name on a cloud host.
     const host = await startNode('ip-10-0-112-34.eu-central-1.compute.internal:6788', {
-      cluster: { seeds: [node.addresses.peers] },
+      cluster: { seeds: [node.addresses.peers], profile: PROFILE },
     });
     t.teardown(() => host.close());
     const client = await Client.open(node.addresses.clients[0]);
@@ -394,7 +397,11 @@ async function publishFrom(page: Page, channel: string, text: string): Promise<v
 
 async function subscribeTo({ mesh }: RunningNode, channels: readonly string[]): Promise<void> {
   const subscriber = { id: mesh.newClientId(), onMessage: () => true };
-  await Promise.all(
-    channels.map((channel) => new Promise<void>((resolve) => mesh.subscribe(subscriber, channel, () => resolve()))),
-  );
+  const subscribe = (channel: string) =>
+    new Promise<void>((resolve, reject) =>
+      mesh.subscribe(subscriber, channel, (outcome) =>
+        outcome.ok ? resolve() : reject(new Error(`cannot subscribe to ${channel}: ${outcome.reason}`)),
+      ),
+    );
+  await Promise.all(channels.map(subscribe));
 }
