@@ -94,7 +94,8 @@ t.test('connect: exits after --wait even if messages keep arriving', async (t) =
     while (isRunning) await published('never-silent', 'x');
   })();
   const subscribe = '{"op":"subscribe","channel":"never-silent"}';
-  const { err } = await piped(subscribe, 'connect', '--wait', '1', `ws://${nodes[0].addresses.clients[0]}`);
+  // --wait also limits the handshake, which must succeed on a busy machine.
+  const { err } = await piped(subscribe, 'connect', '--wait', '5', `ws://${nodes[0].addresses.clients[0]}`);
   isRunning = false;
   await load;
   t.match(err, /\nclosed \(1000\)\n$/);
@@ -181,16 +182,16 @@ t.test('top: shows node rates, channel rates and links', async (t) => {
   })();
   const channelsOf = async () =>
     (await printed((print) => top({ ...second, interval: 1, once: true }, print))).join('\n');
+  const nodeRates = /^NODE +STATE .*\nnode-1 +alive +1 +0 +[1-9].*\nnode-2 +alive +0 +[1-9]/;
+  const channelRates = /\nBUSIEST CHANNELS +PUBLISHES\/S +DELIVERIES\/S\nbusy +[1-9]/;
   let text = '';
   // Channel rates are measured from the first request and reported after a two-second window.
   await until(async () => {
     text = await channelsOf();
-    return text.includes('busy');
-  });
-  isRunning = false;
+    // If this process stalls during a sample, a rate can be below 1.
+    return nodeRates.test(text) && channelRates.test(text);
+  }, 'top shows the rates').finally(() => (isRunning = false));
   await load;
-  t.match(text, /^NODE +STATE .*\nnode-1 +alive +1 +0 +[1-9].*\nnode-2 +alive +0 +[1-9]/);
-  t.match(text, /\nBUSIEST CHANNELS +PUBLISHES\/S +DELIVERIES\/S\nbusy +[1-9]/);
   const [json] = await printed((print) => top({ ...second, interval: 1, json: true }, print));
   t.match(JSON.parse(json), { nodes: [{ nodeId: 'node-1' }, { nodeId: 'node-2' }], channels: [], links: [{}, {}] });
   t.match(text, /\nSLOWEST LINKS .*\n(node-1 → node-2|node-2 → node-1) +\d+\.\d ms/);

@@ -175,14 +175,16 @@ t.test('CLI: exits if the node hangs after accepting a WebSocket', async (t) => 
     server.close();
   });
   const place = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const subscribe = ['subscribe', 'c', '--timeout', '1', '--api', place];
-  t.match(await runInChild(t, ...subscribe), { code: 3, output: /timed out after 1 s/ });
+  const subscribe = (seconds: string) => runInChild(t, 'subscribe', 'c', '--timeout', seconds, '--api', place);
+  t.match(await subscribe('1'), { code: 3, output: /timed out after 1 s/ });
   answers.push('{"E":null,"r":{"s":true},"i":1}');
-  t.match(await runInChild(t, ...subscribe), { code: 3, output: /the node closed the connection \(connection lost\)/ });
-  t.match(await runInChild(t, 'connect', '--wait', '1', `ws://${place}`), {
-    code: 3,
-    output: /closed \(connection lost\)/,
-  });
+  // The timeout also limits the handshake, which must succeed on a busy machine.
+  const [subscribed, connected] = await Promise.all([
+    subscribe('5'),
+    runInChild(t, 'connect', '--wait', '5', `ws://${place}`),
+  ]);
+  t.match(subscribed, { code: 3, output: /the node closed the connection \(connection lost\)/ });
+  t.match(connected, { code: 3, output: /closed \(connection lost\)/ });
 });
 
 t.test('connect: exits with 0 if the server closes without a status code', async (t) => {
@@ -291,14 +293,16 @@ t.test(
   'top: restores the terminal on a key press or signal, even if the node is not responding',
   { skip: noTerminal() },
   async (t) => {
-    const server = createTcpServer((socket) => socket.on('error', () => undefined).resume());
-    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-    t.teardown(() => server.close());
-    const place = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-    const top = `exec "${NODE}" "${MAIN}" top --timeout 3600 --api ${place}`;
     for (const end of ['q', '\x03', 'SIGTERM'] as const) {
+      const server = createTcpServer((socket) => socket.on('error', () => undefined).resume());
+      await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+      t.teardown(() => server.close());
+      const place = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+      const top = `exec "${NODE}" "${MAIN}" top --timeout 3600 --api ${place}`;
       const terminal = new Running(spawn('script', ['-qec', `${top}`, '/dev/null']), false);
       t.teardown(() => terminal.child.kill('SIGKILL'));
+      // The command connects after it has enabled raw mode. Until then, the terminal turns Ctrl-C into SIGINT.
+      await once(server, 'connection');
       await until(() => terminal.output.includes('\x1b[?1049h'));
       if (end === 'SIGTERM') for (const shell of childrenOf(terminal.child)) process.kill(shell, end);
       else terminal.child.stdin?.write(end);
