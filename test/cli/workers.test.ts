@@ -1,5 +1,7 @@
 /** Tests `--workers`: several nodes share the ports, appear as one server and are replaced when they die. */
-import { writeFileSync } from 'node:fs';
+import { once } from 'node:events';
+import { rmSync, writeFileSync } from 'node:fs';
+import { get } from 'node:http';
 import { connect } from 'node:net';
 import t, { type Test } from 'tap';
 import { WebSocket } from 'ws';
@@ -24,8 +26,13 @@ function on_message(msg)
   mix.websocket():send(err or "queued")
 end`;
 
-async function machine(t: Test, settings: readonly string[]): Promise<Machine> {
-  const running = run(t, ['node.id=w', ...ALONE, ...settings], TWO);
+/** A preloaded module that blocks the start of a process while the file `hold` exists in the module's folder. */
+const GATE = `
+while (require('node:fs').existsSync(__dirname + '/hold'))
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);`;
+
+async function machine(t: Test, settings: readonly string[], env = {}): Promise<Machine> {
+  const running = run(t, ['node.id=w', ...ALONE, ...settings], { ...TWO, env });
   const entry = (await running.line(({ msg }) => / worker processes share /.test(msg))) as unknown as Omit<
     Machine,
     'running'
@@ -89,19 +96,24 @@ async function connectBackend(api: string) {
 }
 
 t.test('Supervisor: two workers appear as one server and are replaced when they die', async (t) => {
-  const folder = t.testdir({ 'push.lua': PUSHES });
+  const folder = t.testdir({ 'push.lua': PUSHES, 'gate.cjs': GATE });
   const [peers, grpc, redis] = await claimPorts(3);
   const second = [`servers.1.entry=${folder}/push.lua`, 'servers.1.port=0', 'servers.1.bind=127.0.0.1'];
-  const shared = await machine(t, [
+  const settings = [
     ...second,
+    // The local profile declares a worker dead if it stalls for two seconds.
+    'cluster.profile=lan',
     `cluster.port=${peers}`,
     `api.grpcPort=${grpc}`,
     `api.redisPort=${redis}`,
-  ]);
+  ];
+  const shared = await machine(t, settings, { NODE_OPTIONS: `--require "${folder}/gate.cjs"` });
   await t.test('the API reports on both workers', (t) => checkSharedApi(t, shared));
   await t.test('the workers share one queue', (t) => checkSharedQueue(t, shared));
   for (const node of ['w.2', 'w']) {
-    await t.test(`${node} is replaced after it is killed`, (t) => checkReplacement(t, shared, node, [peers, grpc]));
+    await t.test(`${node} is replaced after it is killed`, (t) =>
+      checkReplacement(t, shared, node, [peers, grpc], `${folder}/hold`),
+    );
   }
   await t.test('a signal to the process group shuts each worker down gracefully, once', (t) => leave(t, shared));
 });
@@ -197,23 +209,24 @@ async function checkReplacement(
   { running, api }: Machine,
   node: string,
   ports: readonly number[],
+  holdFile: string,
 ): Promise<void> {
   const before = pidOf(running, node);
+  writeFileSync(holdFile, '');
   process.kill(before, 'SIGKILL');
   const died = await running.line(
     (line) => line.msg === 'a worker process exited; restarting it' && line.node === node,
   );
   t.match(died, { with: 'SIGKILL', level: 50 });
   // The surviving worker serves requests, and reports not ready until the replacement is up.
-  const meanwhile = new Set<number>();
+  await until(async () => (await status(api, '/readyz')) === 503, 'readiness fails during the restart');
   const published = new Set<number>();
   const publish = { method: 'POST', body: '{"c":"c","d":"hello"}', headers: { connection: 'close' } };
   await until(async () => {
-    meanwhile.add(await status(api, '/readyz'));
     published.add((await fetch(`http://${api}/v1/mesh/publish`, publish)).status);
+    rmSync(holdFile, { force: true });
     return pidOf(running, node) !== before;
   });
-  t.ok(meanwhile.has(503), 'readiness fails during the restart');
   t.strictSame([...published], [200], 'every publish succeeds during the restart');
   await until(async () => (await status(api, '/readyz')) === 200);
   await until(async () => (await nodesOf(api)).filter(({ state }) => state === 'alive').length === 2);
@@ -331,8 +344,12 @@ t.test('Supervisor: reassigns or closes API connections queued for a frozen work
   process.kill(frozen, 'SIGSTOP');
   let answered = 0;
   let over = 0;
+  // Each request needs a new connection. `fetch` would reuse those of the readiness checks, which bypass the supervisor.
   const call = () =>
-    fetch(`http://${api}/healthz`, { headers: { connection: 'close' } })
+    once(
+      get(`http://${api}/healthz`, { agent: false }, (response) => response.resume()),
+      'response',
+    )
       .then(
         () => void answered++,
         () => {},
