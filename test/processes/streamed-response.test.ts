@@ -31,6 +31,9 @@ t.test(
     for (const [i, part] of parts.entries()) {
       if (i % PARTS_PER_KILL === PARTS_PER_KILL / 2) {
         await back;
+        // A node counts the connection before the page has the response, and nginx would repeat that request silently.
+        const kills = Math.floor(i / PARTS_PER_KILL);
+        await until(async () => (await read(page)).opened > kills, 'the page is connected');
         const node = await serving(cluster);
         await node.end('SIGKILL');
         back = node.start().then(() => cluster.agrees());
