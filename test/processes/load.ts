@@ -73,14 +73,14 @@ export async function underLoad(cluster: Cluster): Promise<Load> {
   return load;
 }
 
-/** Publishes one message and returns its counts. */
+/** Publishes one message and returns its counts. A refusal, as from a node that is rejoining, counts as a failure. */
 export async function probe(node: NodeProcess): Promise<{ s: number; f: number }> {
   const answer = await fetch(`http://${node.addresses.api}/v1/mesh/publish`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify({ c: CHANNEL, d: 'probe:0' }),
   });
-  return ((await answer.json()) as { r: { s: number; f: number } }).r;
+  return ((await answer.json()) as { r?: { s: number; f: number } }).r ?? { s: 0, f: 1 };
 }
 
 /** Waits until a publish on the node reaches `count` subscribers without failures. */
