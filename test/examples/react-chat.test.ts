@@ -24,7 +24,8 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
   const env = {
     PATH: process.env.PATH,
     PORT: String(web),
-    TOKEN_SECONDS: '3',
+    // A token must still be valid when it reaches a node on a busy machine.
+    TOKEN_SECONDS: '6',
     LUMESH_API_REDISPORT: String(redis),
     LUMESH_API_GRPCPORT: String(grpc),
     LUMESH_CLUSTER_PORT: String(peers),

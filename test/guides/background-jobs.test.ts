@@ -14,6 +14,7 @@ testGuide(t, 'background-jobs', { skip: missing('curl', '--version') }, async (t
   t.equal(await status(guide.address(6790), '/sse?channel=jobs'), 403);
   worker.signal('SIGTERM');
   t.equal(await worker.ended, 0);
-  // The first two jobs run at the same time.
-  guide.checkOutput('worker.ts', worker.output.split('\n').sort().reverse().join('\n'));
+  // The first two jobs run at the same time, and Python's `print` writes the text and the line break separately.
+  const lines = worker.output.replaceAll('\n', '').split(/(?=Resized|Failed)/);
+  guide.checkOutput('worker.ts', lines.sort().reverse().join('\n'));
 });
