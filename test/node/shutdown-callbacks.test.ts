@@ -45,14 +45,12 @@ t.test('Shutdown: waits for an on_close that calls a backend, and delivers its p
 });
 
 t.test('Shutdown: abandons an on_close after the grace period and logs a warning', async (t) => {
-  const { pendingResponses, servers } = await backEnd(t);
+  const { servers } = await backEnd(t);
   const lines: { level: string; message: string; fields?: unknown }[] = [];
   const one = await startNode('node-1', { servers, lua: { farewellSeconds: 0.05 } }, quietLog(lines));
   await Client.open(one.addresses.clients[0]);
-  const closed = one.close();
-  const response = await pendingResponses.next();
-  await closed;
-  response.end();
+  // The backend never responds. On a busy machine, the grace period can end before the request reaches it.
+  await one.close();
   t.match(
     lines.filter(({ message }) => message.startsWith('the shutdown abandoned Lua callbacks')),
     [{ level: 'warn', fields: { clients: 1 } }],
