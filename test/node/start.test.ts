@@ -57,12 +57,14 @@ t.test(
       await once(client, 'connect');
       const there = `${hex(port)} 0100007F:${hex(client.localPort ?? 0)} 01`;
       // In proc(5), "tr" is 2 for the keepalive timer, and "tm->when" is its remaining time in hundredths of a second.
-      const timer = () =>
-        readFileSync('/proc/net/tcp', 'latin1')
-          .split(there)[1]
-          ?.split(/[\s:]+/);
-      await until(() => timer()?.[3] === '02', `TCP keep-alive is enabled for the client at ${address}`);
-      t.ok(Number.parseInt(timer()?.[4] ?? '', 16) <= 3000);
+      // A read can miss a row while other sockets close, so both fields come from the same read.
+      let fields: string[] = [];
+      await until(() => {
+        const row = readFileSync('/proc/net/tcp', 'latin1').split(there)[1] ?? '';
+        fields = row.split(/[\s:]+/);
+        return fields[3] === '02';
+      }, `TCP keep-alive is enabled for the client at ${address}`);
+      t.ok(Number.parseInt(fields[4], 16) <= 3000);
     }
   },
 );
