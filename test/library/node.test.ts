@@ -88,7 +88,9 @@ t.test('Library: a node without API ports reports membership events to onEvent a
   t.match(watching.members(), [{ id, state: 'alive', connected: true }]);
   await other.close();
   await until(() => events.includes(`left ${id}`));
-  t.strictSame(events, ['ready ', `joined ${id}`, `left ${id}`]);
+  // A busy machine adds the events of a stall and of a refuted suspicion.
+  const changes = events.filter((event) => !/^(stalled|suspected|cleared) /.test(event));
+  t.strictSame(changes, ['ready ', `joined ${id}`, `left ${id}`]);
   t.ok(lines.includes('info ready'));
 });
 

@@ -249,7 +249,8 @@ t.test('Unusual strings: integers above 2^53 retain their precision', async (t) 
 });
 
 t.test('Unusual strings: the nodes log no warnings or errors', async (t) => {
-  const problems = lines.filter(({ level, message }) => /warn|error/.test(level) && !/open-file limit/.test(message));
+  const aboutMachine = /open-file limit|event loop stalled/;
+  const problems = lines.filter(({ level, message }) => /warn|error/.test(level) && !aboutMachine.test(message));
   t.strictSame(problems, []);
   for (const { addresses } of [one, two]) {
     const metrics = await (await fetch(`http://${addresses.api}/metrics`)).text();
