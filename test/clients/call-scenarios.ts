@@ -187,12 +187,16 @@ export const CALL_SCENARIOS: Scenarios = {
     t.match(await client.run('call', { method: 'tokens.revoke', user }), { user, closed: 1, revokedAt: /^\d{4}-/ });
   },
 
-  async 'reads presence and verifies its webhooks'(t, { client, cluster, id, webhooks }) {
+  async 'reads presence and verifies its webhooks'(t, { client, cluster, api, id, webhooks }) {
     const channel = `room.${id}`;
     const token = await client.run('signToken', { secret: TOKEN_SECRET, user: 'jörg' });
     const member = await Client.open(cluster.nodes[1].addresses.clients[0], `/?token=${token}`);
     t.teardown(() => member.close());
     await member.request({ op: 'subscribe', channel });
+    await until(
+      async () => (await api('presence', { channel })).clients === 1,
+      "the channel's leader lists the member",
+    );
     t.match(await client.run('presence', { channel }), { clients: 1, members: [{ user: 'jörg' }] });
 
     for (const [index, secret] of WEBHOOK_SECRETS.entries()) {

@@ -125,6 +125,8 @@ t.test('Library: history and presence work across three nodes', async (t) => {
   const following = followPresence(backEnd, 'hall.1').on('data', (event) => events.push(event));
   t.match(await events.next(), { list: { clients: '0', members: [] }, event: '' });
   const ann = await one.subscribe('hall.1', () => {}, { presence: { user: 'ann', info: { name: 'Ann' } } });
+  // Joins on different nodes can reach the channel's leader in either order.
+  await waitForMembers(three, 'hall.1', 1);
   await two.subscribe('hall.1', () => {}, { presence: { user: 'ben' } });
   await two.subscribe('hall.1', () => {});
   const both = await waitForMembers(three, 'hall.1', 2);
