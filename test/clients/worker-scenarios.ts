@@ -65,9 +65,9 @@ export const WORKER_SCENARIOS: Scenarios = {
   async 'work: keeps a job that takes three times its lease'(t, context) {
     const { client, channel, api } = context;
     await publishAll(context, ['slow']);
-    const stop = startWorker(context, { leaseSeconds: 3 });
+    const stop = startWorker(context, { leaseSeconds: 5 });
     const { position } = await client.event('job');
-    const rival = await api('consumers.pull', { channel, consumer, waitSeconds: 9 });
+    const rival = await api('consumers.pull', { channel, consumer, waitSeconds: 15 });
     t.strictSame(rival.messages, [], 'another worker waits for three leases and gets nothing');
     await client.run('finish', { position });
     await stop();
@@ -84,7 +84,10 @@ export const WORKER_SCENARIOS: Scenarios = {
     const [taken] = (await api('consumers.pull', { channel, consumer, waitSeconds: 60, leaseSeconds: 600 })).messages;
     t.equal(taken.attempts, 2);
     client.signal('SIGCONT');
-    t.match(await client.event('error'), { code: 'lease_lost', position });
+    // An extension that was in flight during the pause reports its timeout first.
+    const loss = () => client.events('error').find(({ code }) => code === 'lease_lost');
+    await until(() => loss() !== undefined, 'the worker reports the lost lease');
+    t.match(loss(), { position });
     await client.run('finish', { position, error: 'cancelled' });
     await stop();
     t.match(client.events('finished'), [{ isLeaseLost: true }]);
