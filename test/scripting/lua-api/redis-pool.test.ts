@@ -106,6 +106,8 @@ else {
 
   t.test('mix.redis: enforces the command timeout and the pending limit', async (t) => {
     const pool = poolOf(t, { addr: server.addr, poolSize: 1, timeoutSeconds: 1, maxPending: 2 });
+    // The timeout also applies to the handshake, which can fail on a busy machine.
+    await until(async () => (await runCommand(pool, 'ping')) === 'PONG');
     const [first, second, third] = [
       runCommand(pool, 'blpop', 'no', '0'),
       runCommand(pool, 'ping'),

@@ -134,6 +134,9 @@ else {
     const from = ranges.findIndex(([first, last]) => Number(slot) >= first && Number(slot) <= last);
     const to = (from + 1) % 3;
     const id = String(await runCommand(admins[to]!, 'cluster', 'myid'));
+    // An import raises the new owner's epoch. Otherwise a heartbeat of the old owner could take the slot back.
+    const oldId = String(await runCommand(admins[from]!, 'cluster', 'myid'));
+    t.equal(await runCommand(admins[to]!, 'cluster', 'setslot', slot, 'importing', oldId), 'OK');
     for (const at of [to, from]) t.equal(await runCommand(admins[at]!, 'cluster', 'setslot', slot, 'node', id), 'OK');
     t.equal(await runCommand(used, 'set', 'moving', 'x'), 'OK', 'a command follows a moved slot');
     t.equal(await runCommand(admins[to]!, 'get', 'moving'), 'x');
@@ -155,7 +158,7 @@ async function clusterNode(t: Test, i: number): Promise<RedisServer & { readonly
   const server = await started(
     t,
     ...['--cluster-enabled', 'yes', '--cluster-config-file', file, '--cluster-port', String(bus)],
-    ...['--cluster-require-full-coverage', 'no', '--cluster-node-timeout', '1000'],
+    ...['--cluster-require-full-coverage', 'no', '--cluster-node-timeout', '5000'],
   );
   return Object.assign(server, { bus });
 }
