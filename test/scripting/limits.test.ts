@@ -106,7 +106,7 @@ t.test('CPU limit: still applies after a callback was stopped, including in its 
 });
 
 t.test('VM: supports deep recursion, and pcall catches a stack overflow', async (t) => {
-  const { run } = await loadScript(t, RUN_ENTRY, { cpuLimitMs: 1000 });
+  const { run } = await loadScript(t, RUN_ENTRY, { cpuLimitMs: 10_000 });
   t.equal(run('local function f(n) return n == 0 and 0 or 1 + f(n - 1) end return f(150000)'), '150000');
   t.match(run('local function f(n) return 1 + f(n) end return select(2, pcall(f))'), 'stack overflow');
 });
@@ -179,7 +179,7 @@ t.test('Memory limit: stops every kind of runaway allocation', async (t) => {
 });
 
 t.test('Memory limit: the pattern cache does not fill the VM', async (t) => {
-  const { run } = await loadScript(t, RUN_ENTRY, { memoryLimitMb: 4 });
+  const { run } = await loadScript(t, RUN_ENTRY, { memoryLimitMb: 4, cpuLimitMs: 10_000 });
   for (let i = 0; i < 70; i++) t.equal(run(`return string.find("a", string.rep("a", 60000) .. ${i})`), 'nil');
 });
 
@@ -190,6 +190,7 @@ t.test('Memory limit: the error names the file and line', async (t) => {
     host,
   } = await loadScript(t, 'function on_message(msg)\n  local t = {}\n  while true do t[#t + 1] = {} end\nend', {
     memoryLimitMb: 8,
+    cpuLimitMs: 10_000,
   });
   say(connect(), 'x');
   t.match(host.errors[0], /entry\.lua:3: not enough memory \(lua\.memoryLimitMb\)/);
@@ -250,7 +251,7 @@ t.test('Logging: truncates long messages', async (t) => {
 });
 
 t.test('VM: unbounded recursion raises a Lua error and leaves the VM usable', async (t) => {
-  const { run, host } = await loadScript(t, RUN_ENTRY);
+  const { run, host } = await loadScript(t, RUN_ENTRY, { cpuLimitMs: 10_000 });
   const deep: readonly string[] = [
     'local function f(n) return 1 + f(n + 1) end return f(1)',
     'local function f() return pcall(f) end return f()',

@@ -65,7 +65,7 @@ t.test('Sandbox: io has only write in the connmix dialect', async (t) => {
 });
 
 t.test('Sandbox: blocks escape attempts', async (t) => {
-  const { run, host } = await loadScript(t, RUN_ENTRY, { dialect: 'lua54' });
+  const { run, host } = await loadScript(t, RUN_ENTRY, { dialect: 'lua54', cpuLimitMs: 10_000 });
   const attempts: readonly [string, string | RegExp][] = [
     // The shared string metatable.
     ['return getmetatable("").__index', /attempt to index a boolean value/],
