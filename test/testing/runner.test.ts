@@ -16,7 +16,7 @@ t.test('lumesh test: prints TAP and exits with 0 if all tests pass', async (t) =
 });
 
 t.test('lumesh test: reports each failure with its file and line, and exits with 1', async (t) => {
-  const { status, stdout } = lumesh(app, 'test', 'failing', '--timeout', '1');
+  const { status, stdout } = lumesh(app, 'test', 'failing', '--timeout', '5');
   t.equal(status, 1);
   const failures = [...stdout.matchAll(/^not ok \d+ - (.*)\n {2}---\n([\s\S]*?)\n {2}\.\.\.$/gm)].map(
     ([, name, yaml]) => ({ name: name.replaceAll('\\\\', '\\'), ...parse(yaml) }),

@@ -9,7 +9,7 @@ end
 
 test('a.b[2]: expected 3, got 2 in the message', function(t) send(t, 'echo {"a":{"b":[1,2]}}'):expect { a = { b = { 1, 3 } } } end)
 test('expected "a", got "b\\x1b"', function(t) send(t, "echo b\27"):expect "a" end)
-test("did not arrive within 1 s", function(t) send(t, "post nowhere"):receive() end)
+test("did not arrive within 5 s", function(t) send(t, "post nowhere"):receive() end)
 test("the connection was closed (code 4000, bye)", function(t) send(t, "quit"):expect_nothing() end)
 test("script error in on_message: app.lua:19: crashed", function(t) send(t, "crash"):expect "a" end)
 test("app.lua:19: crashed", function(t) send(t, "crash") end)
