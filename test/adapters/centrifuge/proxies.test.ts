@@ -4,6 +4,7 @@ import { loadConfig } from '../../../src/config/load.js';
 import { checkScripts } from '../../../src/node/check-script.js';
 import { quietLog, startNode } from '../../node/cluster.js';
 import { until } from '../../until.js';
+import { stopWallClock } from '../wall-clock.js';
 import { ProxyBackend, type ProxyRequest, RawClient } from './proxy-backend.js';
 import { connectBinary, next, SECRET, scripted, shipped, sign, subscribe, urlOf } from './servers.js';
 
@@ -31,7 +32,9 @@ const servers = [
 ];
 const logged: { level: string; message: string; fields?: unknown }[] = [];
 const history = [{ channels: ['stored.*'], size: 10, presence: true }];
-const node = await startNode('node-1', { servers, history }, quietLog(logged));
+// On a busy machine, the script can take more than the default limit to read a large response.
+const lua = { cpuLimitMs: 30_000 };
+const node = await startNode('node-1', { servers, history, lua }, quietLog(logged));
 t.teardown(async () => {
   await node.close();
   backend.close();
@@ -206,6 +209,7 @@ t.test('Proxies: a token client forwards its headers and the meta of its latest 
 });
 
 t.test('Proxies: a connection expires unless the refresh proxy extends it or a grace period is set', async (t) => {
+  const advance = stopWallClock(t);
   // Centrifugo treats the last three as an outage and extends the connection.
   const refusals = ['{}', '{"result":{}}', '{"result":{"expire_at":1}}', '{"error":{"code":100}}', '<html>', 403, 503];
   const responses = [...refusals, 503, `{"result":{"expire_at":${inSeconds(600)},"info":"new"}}`];
@@ -216,13 +220,16 @@ t.test('Proxies: a connection expires unless the refresh proxy extends it or a g
   const extended = await connected(PROXIES, { name: String(refusals.length + 1) });
   const duringOutage = await connected(LENIENT, { name: String(refusals.length) });
   const refused = await Promise.all(refusals.map((_, i) => connected(PROXIES, { name: String(i) })));
+  advance(2);
   for (const [i, client] of refused.entries()) t.equal(await client.closed(), 'close 3005', `${refusals[i]}`);
+  await until(() => backend.requests.filter(({ kind }) => kind === 'refresh').length >= responses.length);
   t.equal(await duringOutage.outcome('rpc'), 'ok');
   await extended.call('subscribe', { channel: 'stored.refreshed' });
   t.match(await extended.call('presence', { channel: 'stored.refreshed' }), '"conn_info":"new"');
 });
 
 t.test('Proxies: the refresh proxies decide for clients and subscriptions with a token', async (t) => {
+  const advance = stopWallClock(t);
   respond({ refresh: '{"result":{"expired":true}}', sub_refresh: '{}' });
   const expiring = await open(TOKENS_AND_REFRESH);
   t.notMatch(await expiring.call('connect', { token: await sign({ sub: 'ann', exp: inSeconds(2) }) }), '"expires"');
@@ -232,6 +239,7 @@ t.test('Proxies: the refresh proxies decide for clients and subscriptions with a
     channel: '$a',
     token: await sign({ sub: 'bob', channel: '$a', exp: inSeconds(2) }),
   });
+  advance(2);
   t.equal(await expiring.closed(), 'close 3005');
   t.match(await client.line('"unsubscribe"'), '"code":2501');
   const proxyCalls = backend.requests.map(({ kind, body }) => `${kind} ${body.user}`);

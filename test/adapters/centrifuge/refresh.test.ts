@@ -6,6 +6,7 @@ import t from 'tap';
 import { WebSocket } from 'ws';
 import { startNode } from '../../node/cluster.js';
 import { until } from '../../until.js';
+import { stopWallClock } from '../wall-clock.js';
 import { connect, connectBinary, next, SECRET, shipped, sign, subscribe, urlOf } from './servers.js';
 
 t.test('Refresh: a client stays connected and subscribed by sending new tokens', async (t) => {
@@ -13,7 +14,8 @@ t.test('Refresh: a client stays connected and subscribed by sending new tokens',
   const node = await startNode('node-1', { servers });
   t.teardown(() => node.close());
   const signed: string[] = [];
-  // The lifetime is long enough for the token to be used on a loaded machine.
+  // The client refreshes each token after its lifetime, which it measures with a timer.
+  stopWallClock(t);
   const short = (channel?: string) => {
     signed.push(channel ?? 'connection');
     return sign({ sub: 'ann', channel, exp: Math.ceil(Date.now() / 1000) + 2 });
@@ -41,6 +43,7 @@ class WithHeader extends WebSocket {
 type ProxyRequest = Readonly<Record<string, string>> & { readonly data: unknown };
 
 t.test('Proxy endpoints: a backend written for Centrifugo works unchanged', async (t) => {
+  const advance = stopWallClock(t);
   const soon = () => Math.ceil(Date.now() / 1000) + 1;
   const endpoints: string[] = [];
   const proxyRequests: ProxyRequest[] = [];
@@ -59,10 +62,10 @@ t.test('Proxy endpoints: a backend written for Centrifugo works unchanged', asyn
   };
   const backend = createServer(async (request, response) => {
     const what = request.url?.slice(1) ?? '';
-    endpoints.push(what);
     let body = '';
     for await (const part of request) body += part;
     const proxyRequest = JSON.parse(body);
+    endpoints.push(what);
     proxyRequests.push(proxyRequest);
     if (proxyRequest.method === 'fail') response.statusCode = 500;
     const isKnown = request.headers['x-shop'] === 'a' && typeof proxyRequest.client === 'string';
@@ -90,9 +93,14 @@ t.test('Proxy endpoints: a backend written for Centrifugo works unchanged', asyn
   t.strictSame(await next(refused, 'unsubscribed'), { channel: 'no', code: 1000, reason: 'not you' });
   t.strictSame((await client.rpc('count', 1)).data, { got: 1 });
   await t.rejects(client.rpc('fail', 1), { code: 100 });
-  t.match(await ended, { code: 3005 }, 'the connection expires after one refresh');
-  await until(() => endpoints.includes('sub_refresh'), 'the subscription also expires');
+  advance(1);
+  await until(() => endpoints.includes('refresh') && endpoints.includes('sub_refresh'), 'both have expired');
   t.match(proxyRequests[endpoints.indexOf('sub_refresh')], { user: 'ann', channel: 'yes' });
+  t.strictSame((await client.rpc('count', 2)).data, { got: 2 }, 'the first refresh extends the connection');
+  advance(1);
+  t.match(await ended, { code: 3005 }, 'the connection expires after one refresh');
+  // A reconnect would add requests between those of the next client.
+  client.disconnect();
 
   const inProtobuf = connectBinary(t, urlOf(node), { websocket: WithHeader, data: Buffer.from('"bob"') });
   await inProtobuf.rpc('count', Buffer.from('{"a":1}'));

@@ -9,6 +9,7 @@ import { WebSocket } from 'ws';
 import { RawHttp } from '../../api/live-raw.js';
 import { Client, post, startMesh } from '../../node/cluster.js';
 import { until } from '../../until.js';
+import { stopWallClock } from '../wall-clock.js';
 import { next, SECRET, scripted, shipped, sign, subscribe } from './servers.js';
 
 const history = [{ channels: ['keep.*'], size: 100, ttlSeconds: 300 }];
@@ -164,9 +165,11 @@ t.test('GET /sse: streams and recovers authorized channels on a Centrifugo liste
 t.test('GET /sse: requires a valid token and closes the stream when it expires', async (t) => {
   const path = '/sse?channel=hers';
   for (const more of ['', '&token=wrong']) t.equal((await fetch(at(path + more, one, 1))).status, 401, more);
+  const advance = stopWallClock(t);
   const token = await sign({ sub: 'ann', exp: Math.ceil(Date.now() / 1000) + 2 });
   const events = await ResponseStream.open(at(`${path}&token=${token}`, one, 1));
   t.match(await events.piece('\n\n'), /^event: ready\nretry: /);
+  advance(2);
   t.match(await events.piece('\n\n'), /^event: close\ndata: {"code":3005,/);
   const authorization = `Bearer ${await sign({ sub: 'ann' })}`;
   const other = await ResponseStream.open(at(path, one, 1), { headers: { authorization } });
@@ -228,7 +231,12 @@ t.test('HTTP transports: answer a request without a body whose headers arrive in
   // Let the server read the first part before sending the rest.
   for (let i = 0; i < 10; i++) await new Promise(setImmediate);
   socket.write('Content-Length: 0\r\n\r\n');
-  t.match(String(await once(socket, 'data')), /^HTTP\/1.1 200 [\s\S]*{"connect":/);
+  let response = '';
+  socket.on('data', (chunk) => {
+    response += chunk;
+  });
+  await until(() => response.includes('}'));
+  t.match(response, /^HTTP\/1.1 200 [\s\S]*{"connect":/);
 });
 
 t.test('WebSocket transport: ignores unknown subprotocols, including Object.prototype names', async (t) => {

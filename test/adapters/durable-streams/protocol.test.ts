@@ -8,6 +8,7 @@ import { patternName } from '../../../src/core/pattern.js';
 import type { RunningNode } from '../../../src/node/running-node.js';
 import { TOKEN_SECRET, tokenOf, unixSeconds } from '../../node/tokens.js';
 import { until } from '../../until.js';
+import { stopWallClock } from '../wall-clock.js';
 import { BACKEND, startStreamNodes } from './nodes.js';
 
 const nodes = await startStreamNodes(t, {
@@ -96,12 +97,14 @@ t.test('Durable Streams access: clients need a rule, and backends a role', async
 t.test('Durable Streams access: a live read ends when its token expires or is revoked', async (t) => {
   await call('PUT', 'public/live');
   const read = (headers: Headers) => call('GET', 'public/live?offset=-1&live=sse', headers);
+  const advance = stopWallClock(t);
   const [expiring, revoked] = [
     await read(await bearer('ann', { exp: unixSeconds() + 2 })),
     await read(await bearer('eve')),
   ];
   const headers = { ...BACKEND, 'content-type': 'application/json' };
   await fetch(`http://${gateway.addresses.api}/v1/tokens/revoke`, { method: 'POST', headers, body: '{"user":"eve"}' });
+  advance(2);
   for (const response of [expiring, revoked]) t.match(await response.text(), /^event: control\n/);
   t.equal((await read(await bearer('eve'))).status, 401);
 });
@@ -179,7 +182,13 @@ t.test('Durable Streams: closes an SSE connection after sseSeconds, and continue
   await call('PUT', 'brief', BACKEND, 'one');
   const read = async (headers = {}): Promise<string> => {
     const url = `http://${gateway.addresses.clients[1]}/s/brief?offset=-1&live=sse`;
-    return (await fetch(url, { headers: { ...BACKEND, ...headers } })).text();
+    let response!: Response;
+    // The status is 503 if sseSeconds pass before the first page has been read.
+    await until(async () => {
+      response = await fetch(url, { headers: { ...BACKEND, ...headers } });
+      return response.status !== 503;
+    });
+    return response.text();
   };
   const first = await read();
   t.match(first, /^event: data\ndata:one\nid:/);
