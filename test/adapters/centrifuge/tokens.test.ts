@@ -102,6 +102,8 @@ t.test('Centrifugo tokens: JWKS keys can rotate while clients connect', async (t
     if (!('connect' in answer)) t.match(answer, { error: { temporary: true } }, 'an unknown key is a temporary error');
     return 'connect' in answer;
   });
+  // An unknown key is a temporary error only for a second after the last fetch.
+  t.intercept(performance, 'now', { value: () => 0 });
   t.match(await connect(node, await tokenOf('old')), { error: { temporary: true } });
 });
 

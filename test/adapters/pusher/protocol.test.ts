@@ -1,7 +1,7 @@
 /** Frames, errors, limits and the isolation of apps, with raw clients against two nodes. */
 import { createHash, createHmac } from 'node:crypto';
 import t from 'tap';
-import { Client, post, quietLog, startMesh, startNode } from '../../node/cluster.js';
+import { Client, loadSettings, post, quietLog, startMesh, startNode } from '../../node/cluster.js';
 import { until } from '../../until.js';
 import { shipped } from '../centrifuge/servers.js';
 import { APP, backend, listener, metricsOf, portOf, query, RawClient, statusOf, webhookReceiver } from './harness.js';
@@ -291,7 +291,7 @@ t.test('Pusher: connections are counted and limited for the whole cluster, and e
 });
 
 t.test('Pusher: /up stays healthy and /ready fails while the node drains', async (t) => {
-  const own = await startNode('own', { acceptWhileDrainingSeconds: 1, servers: [listener(APP)] });
+  const own = await startNode('own', { acceptWhileDrainingSeconds: 3600, servers: [listener(APP)] });
   const url = `http://127.0.0.1:${portOf(own)}`;
   const statuses = () => Promise.all(['up', 'ready'].map((path) => statusOf(fetch(`${url}/${path}`))));
   t.strictSame(await statuses(), [200, 200]);
@@ -299,6 +299,7 @@ t.test('Pusher: /up stays healthy and /ready fails while the node drains', async
   t.equal(await statusOf(fetch(`${url}/up`, { method: 'HEAD' })), 200);
   const closed = own.close();
   t.strictSame(await statuses(), [200, 503]);
+  own.reload(loadSettings('own', { acceptWhileDrainingSeconds: 0, servers: [listener(APP)] }));
   await closed;
 });
 
