@@ -4,6 +4,7 @@ import t, { type Test } from 'tap';
 import { WebSocket } from 'ws';
 import { MAX_JSON_DEPTH } from '../../../src/core/util/bigint-json.js';
 import { startMesh } from '../../node/cluster.js';
+import { until } from '../../until.js';
 import { connect, connectBinary, next, SECRET, shipped, sign, urlOf } from './servers.js';
 
 const options = {
@@ -88,6 +89,8 @@ for (const [name, open] of Object.entries(clients)) {
     t.strictSame([context.recovered, await received(2)], [true, [2, 4]]);
     subscription.unsubscribe();
     client.removeSubscription(subscription);
+    // Over HTTP streaming each command is a separate request, so the next subscribe could overtake the unsubscribe.
+    await until(() => node.mesh.subscribersOf(channel) === 0);
     const unfiltered = await listen(client, channel);
     await publish(channel, 5);
     t.strictSame(await unfiltered.received(1), [5], 'the filter ends with its subscription');

@@ -87,7 +87,7 @@ t.test('CONNMIX discovery: parses and rejects requests like the API port', async
 });
 
 t.test('CONNMIX discovery: distinguishes fragmented and pipelined HTTP/1.1 requests from gRPC', async (t) => {
-  const { api } = await open(t);
+  const { api, get } = await open(t);
   const socket = connect(api.grpcPort, '127.0.0.1').setNoDelay();
   let text = '';
   socket.on('data', (chunk) => {
@@ -106,6 +106,8 @@ t.test('CONNMIX discovery: distinguishes fragmented and pipelined HTTP/1.1 reque
   t.match(text, /^HTTP\/1\.1 404[\s\S]*HTTP\/1\.1 200[\s\S]*"apis":\["v1"\]/);
   const silent = connect(api.grpcPort, '127.0.0.1').resume();
   await once(silent, 'connect');
+  // Connections are accepted in order. Closing the port would reset one that has not been accepted yet.
+  await get('/version');
   await Promise.all([once(silent, 'close'), api.close()]);
 });
 

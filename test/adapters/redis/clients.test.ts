@@ -94,14 +94,15 @@ t.test(
 const PYTHON = `
 import asyncio, sys, redis, redis.asyncio
 one, two = int(sys.argv[1]), int(sys.argv[2])
-listener = redis.Redis(port=one).pubsub(ignore_subscribe_messages=True)
+listener = redis.Redis(port=one).pubsub()
 listener.subscribe("py"); listener.psubscribe("p?")
 publisher = redis.Redis(port=two, protocol=3)
 def received(listener):
     while True:
         message = listener.get_message(timeout=10)
         if message is not None: return message
-while publisher.pubsub_numsub("py")[0][1] == 0: pass
+assert [received(listener)["type"], received(listener)["type"]] == ["subscribe", "psubscribe"]
+assert publisher.pubsub_numsub("py")[0][1] == 1
 assert publisher.publish("py", b"\\x00\\xff") == 2
 assert [received(listener)["data"], received(listener)["data"]] == [b"\\x00\\xff"] * 2
 # A pipeline uses MULTI and EXEC.
