@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { Cluster } from '../../processes/cluster.js';
+import { temporaryDirectory } from '../../storage/stores.js';
 import { until } from '../../until.js';
 import { startLoadBalancer } from './load-balancer.js';
 import { callApi, MapCopy } from './map-copy.js';
@@ -10,9 +11,9 @@ import { connect } from './servers.js';
 /** Enough maps of each kind that the killed node leads some of them. */
 const CHANNELS = ['memory', 'disk'].flatMap((kind) => Array.from({ length: 8 }, (_, i) => `${kind}:${i}`));
 
+const root = temporaryDirectory(t);
 let cluster: Cluster | undefined;
 t.teardown(() => cluster?.stop());
-const root = t.testdir();
 
 t.test(
   'Maps: copies stay correct when a leader is killed, and durable maps survive the loss of all nodes',

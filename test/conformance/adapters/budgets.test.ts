@@ -2,12 +2,13 @@
 import { get } from 'node:http';
 import t, { type Test } from 'tap';
 import { ADAPTERS } from '../../../src/adapters/index.js';
+import { temporaryDirectory } from '../../storage/stores.js';
 import { until } from '../../until.js';
 import { GUARDED, LOADS, type Loads, OPEN, post, type Reader, streamUrl } from './loads.js';
 import { MIB, startSmallNode } from './small-node.js';
 
 t.setTimeout(600_000);
-const root = t.testdir();
+const root = temporaryDirectory(t);
 const [node, guarded] = await Promise.all([
   startSmallNode(t, `${root}/open`, OPEN),
   startSmallNode(t, `${root}/guarded`, GUARDED),
