@@ -7,7 +7,12 @@ const LEAD_MS = 60_000;
 /** Stops `Date.now` at a whole second until the test ends, and returns a function that advances it. Timers keep running. */
 export function stopWallClock(t: Test): (seconds: number) => void {
   let now = Math.ceil(Date.now() / 1000) * 1000 + LEAD_MS;
-  t.intercept(Date, 'now', { value: () => now });
+  // `t.intercept` would capture a stack trace on every call, which slows the nodes down.
+  const original = Date.now;
+  Date.now = () => now;
+  t.teardown(() => {
+    Date.now = original;
+  });
   return (seconds) => {
     now += seconds * 1000;
   };
