@@ -1,14 +1,16 @@
 /** Checks that a store erases removed records, and that it keeps working on a small disk. */
 import { execFileSync } from 'node:child_process';
+import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import type { Head, LogOperation } from '../../src/core/history/durable/model/store.js';
+import { Compactor } from '../../src/storage/maintenance/compactor.js';
 import { sweepThreshold } from '../../src/storage/maintenance/maintenance.js';
 import { verifyStore } from '../../src/storage/offline/verify.js';
 import { missing } from '../missing.js';
 import { NODE } from '../program.js';
 import { Model } from './model.js';
-import { entry, filesIn, holdsText, maintain, open, temporaryDirectory, write } from './stores.js';
+import { entry, filesIn, holdsText, logTo, maintain, open, temporaryDirectory, write } from './stores.js';
 
 const SECRET = 'the text of a removed message';
 const UNSHARE = ['--user', '--map-root-user', '--mount'];
@@ -92,6 +94,21 @@ t.test('LevelStore: on a 48 MiB disk', { skip: missing('unshare', ...UNSHARE, 't
     { failure: /No space left for a write/, isComplete: true },
     'saved messages leave room for a start',
   );
+});
+
+t.test('Compactor: measures again if LevelDB replaces a file during the measurement', async (t) => {
+  const location = temporaryDirectory(t);
+  const path = (number: number) => join(location, `00000${number}.ldb`);
+  writeFileSync(path(1), Buffer.alloc(1000));
+  let listings = 0;
+  // The compactor asks for the tables after it has listed the directory, and before it reads the sizes of the files.
+  const getProperty = () => {
+    if (listings++ === 0) renameSync(path(1), path(2));
+    return '';
+  };
+  const compactor = new Compactor({ location, getProperty }, { bytes: 0, isLow: false }, logTo([]));
+  await compactor.measure();
+  t.equal(compactor.bytes, 1000);
 });
 
 t.test('sweepThreshold: grows with the store and, up to a limit, with the number of logs', async (t) => {

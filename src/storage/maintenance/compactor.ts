@@ -30,6 +30,7 @@ const MAX_WRITTEN_PER_SLICE = 16 * MIB;
 const CATCH_UP_MS = 5000;
 const MAX_UPPER_BYTES = 64 * MIB;
 const POLL_MS = 100;
+const MAX_MEASURE_ATTEMPTS = 3;
 /** No key ends with these bytes, because UTF-8 has no byte 0xff and the keys that end with a number are shorter. */
 const UNUSED_SUFFIX = Buffer.alloc(17, 0xff).fill(0, 0, 1);
 
@@ -73,7 +74,13 @@ export class Compactor {
     if (this.isChanged) await this.measure();
   }
 
+  /** If files keep disappearing during the measurement, the previous sizes remain until the next one. */
   async measure(): Promise<void> {
+    for (let i = 0; i < MAX_MEASURE_ATTEMPTS; i++) if (await this.tryToMeasure()) return;
+    this.isChanged = true;
+  }
+
+  private async tryToMeasure(): Promise<boolean> {
     this.isChanged = false;
     const writtenBefore = this.writtenBytes;
     const { location } = this.database;
@@ -85,10 +92,7 @@ export class Compactor {
     for (const name of names) {
       const size = this.tableSizes.get(name) ?? (await unlessMissing(stat(join(location, name))))?.size;
       // LevelDB has moved the records of a deleted file to another file, which this measurement may have missed.
-      if (size === undefined) {
-        this.isChanged = true;
-        return;
-      }
+      if (size === undefined) return false;
       bytes += size;
       if (name.endsWith('.log')) logBytes += size;
     }
@@ -99,6 +103,7 @@ export class Compactor {
     this.isChanged ||= bytes !== this.bytes;
     this.bytes = bytes;
     this.logBytes = logBytes;
+    return true;
   }
 
   /**
