@@ -82,10 +82,21 @@ export class Target {
 
   /** Runs the load and waits until the node has refused a part of it for this reason. */
   async expectDrop(reason: string, load: () => Promise<unknown>): Promise<void> {
+    const isDropped = await this.watchDrops(reason);
+    await load();
+    await until(isDropped, `a drop with the reason ${reason}`);
+  }
+
+  /** Repeats a step until the node has refused something for this reason. The step can wait for that with `isDropped`. */
+  async repeatUntilDrop(reason: string, step: (isDropped: () => Promise<boolean>) => Promise<unknown>): Promise<void> {
+    const isDropped = await this.watchDrops(reason);
+    await repeatUntil(() => step(isDropped).then(isDropped));
+  }
+
+  private async watchDrops(reason: string): Promise<() => Promise<boolean>> {
     const drops = (): Promise<number> => this.metric(`drops_total{reason="${reason}"}`);
     const before = await drops();
-    await load();
-    await until(async () => (await drops()) > before, `a drop with the reason ${reason}`);
+    return async () => (await drops()) > before;
   }
 
   /** Disconnects all clients without a close handshake. */
@@ -137,12 +148,6 @@ function groups<T>(items: readonly T[], size: number): T[][] {
   return times(Math.ceil(items.length / size), (i) => items.slice(i * size, (i + 1) * size));
 }
 
-/** Adds connections until the node refuses a subscription. */
-async function fillSubscriptions(target: Target, subscribeOne: () => Promise<unknown>): Promise<void> {
-  const drops = (): Promise<number> => target.metric('drops_total{reason="too_many_channels"}');
-  for (const before = await drops(); (await drops()) === before; ) await subscribeOne();
-}
-
 function pusher(target: Target, events: readonly object[]): Promise<void> {
   const frames = [...events, { event: 'pusher:ping' }].map((event) => json(event));
   return target.webSocket(`${target.addresses.clients[3]}/app/key?protocol=7`, frames, 'pusher:pong');
@@ -172,14 +177,14 @@ const EMPTY_OBJECTS = times(21_000, () => ({}));
 export const LOADS: Readonly<Record<string, (target: Target) => Promise<unknown>>> = {
   ...MAP_LOADS,
   'long channel names on every listener': (target) =>
-    fillSubscriptions(target, () =>
+    target.repeatUntilDrop('too_many_channels', () =>
       Promise.all(Object.values(SUBSCRIBERS).map((subscribeTo) => subscribeTo(target, target.names(1000, 1000)))),
     ),
   ...Object.fromEntries(
     ['plain.', 'presence.'].map((prefix) => [
       `subscriptions to ${prefix}* on every listener`,
       (target: Target) =>
-        fillSubscriptions(target, () =>
+        target.repeatUntilDrop('too_many_channels', () =>
           Promise.all([
             ...Object.values(SUBSCRIBERS).map((subscribeTo) => subscribeTo(target, target.names(1500, 0, prefix))),
             pusher(
@@ -205,17 +210,14 @@ export const LOADS: Readonly<Record<string, (target: Target) => Promise<unknown>
     // Readers of the same page share its memory, so each one starts at another offset.
     const read = (offset: string, live: string) =>
       target.tcp(address, `GET /v1/stream/${name}?offset=${offset}${live} HTTP/1.1\r\nHost: x\r\n\r\n`);
-    const drops = (): Promise<number> => target.metric('drops_total{reason="waiting_bytes"}');
     const responses = (): Promise<number> => target.metric('stream_responses_total');
-    const before = await drops();
     let readers = 0;
     // A busy node refuses the reads that wait too long, so a fixed number of readers may not reach the limit.
-    await repeatUntil(async () => {
+    await target.repeatUntilDrop('waiting_bytes', async (isDropped) => {
       const expected = (await responses()) + 20;
       const modes = times(20, (i) => (i % 10 > 1 ? '&live=sse' : ['', '&live=long-poll'][i % 10]));
       await Promise.all(modes.map((mode) => read(offsets[readers++ % 200], mode)));
-      await until(async () => (await responses()) >= expected || (await drops()) > before, 'the reads have begun');
-      return (await drops()) > before;
+      await until(async () => (await responses()) >= expected || isDropped(), 'the reads have begun');
     });
   },
   async 'subscribes and unsubscribes with unused names'(target) {

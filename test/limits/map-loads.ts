@@ -91,15 +91,10 @@ export const MAP_LOADS: Readonly<Record<string, (target: Target) => Promise<unkn
       { id: 1, connect: {} },
       { id: 2, subscribe: { channel, type: 1, phase: 2 } },
     ];
-    const centrifugo = [
-      { id: 1, connect: {} },
-      { id: 2, subscribe: { channel, type: 1, phase: 2 } },
-    ];
     await target.expectDrop('waiting_bytes', () =>
       Promise.all([
         ...times(100, () => stall(clients[0], Array(3).fill({ op: 'subscribe', channel, map: true }))),
-        ...times(100, () => stall(`${clients[2]}/connection/websocket`, commands)),
-        ...times(50, () => stall(`${clients[2]}/connection/websocket`, centrifugo)),
+        ...times(150, () => stall(`${clients[2]}/connection/websocket`, commands)),
         ...times(4, () => stall(`${api}/ws/v2`, times(50, read))),
       ]),
     );
