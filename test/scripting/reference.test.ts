@@ -18,6 +18,7 @@ import { pure } from '../../src/scripting/lua-api/utilities.js';
 import { bufferMethods } from '../../src/scripting/tcp-buffer.js';
 import { luaFile } from '../../src/scripting/vm/files.js';
 import type { Stack } from '../../src/scripting/vm/stack.js';
+import { claimPort } from '../ports.js';
 import { loadScript, RUN_ENTRY } from './harness.js';
 import { BareVm } from './lua-api/bare-vm.js';
 
@@ -66,15 +67,17 @@ const GRANTED = `
   if rawget(_ENV, "on_message") then on_message(msg) end`;
 
 t.test('Lua reference: every example runs', async (t) => {
+  // The examples send Redis commands and an HTTP request, which must not reach a server of the developer.
+  const addr = `127.0.0.1:${await claimPort()}`;
   const { host, run } = await loadScript(t, RUN_ENTRY, {
-    redis: schema.parse({ lua: { redis: [{ name: 'main' }, { name: 'default' }] } }).lua.redis,
+    redis: schema.parse({ lua: { redis: ['main', 'default'].map((name) => ({ name, addr })) } }).lua.redis,
   });
   const position = { epoch: 'a-1', offset: 1 };
   host.historyOutcome = { ok: true, position, recovered: true, reason: null, messages: [] };
   host.presenceOutcome = { ok: true, position, clients: 1, users: 1, members: [], complete: true };
   for (const { name, text } of entries.filter(({ text }) => !/Only on a TCP listener/.test(text))) {
     const code = /```lua\n([\s\S]*?)```/.exec(text)?.[1]?.replace(/^.*-->.*$/gm, '') ?? '';
-    t.notMatch(run(GRANTED.replace('EXAMPLE', () => code)), /error: /, name);
+    t.notMatch(run(GRANTED.replace('EXAMPLE', () => code.replace(/127\.0\.0\.1:\d+/g, addr))), /error: /, name);
   }
 });
 
