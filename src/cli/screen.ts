@@ -29,8 +29,8 @@ export async function watchOnScreen(intervalMs: number, render: (rows: number) =
   };
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
     process.once(signal, () => process.exit(128 + constants.signals[signal]));
-  output.write(ENTER);
   if (input.isTTY) input.setRawMode(true);
+  output.write(ENTER);
   input.on('data', onKey);
   try {
     for (;;) {
