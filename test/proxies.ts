@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import type { Test } from 'tap';
 import { Running } from './cli/running.js';
 import { claimPorts } from './ports.js';
+import { temporaryDirectory } from './storage/stores.js';
 import { until } from './until.js';
 
 /** Starts a proxy that is killed when the test ends. Resolves when `isReady` returns true. */
@@ -45,7 +46,7 @@ export interface Front {
 
 /** Starts nginx and resolves with its URL. The upstream servers see the Host header "api". */
 export async function startNginx(t: Test, { ports, location, probe }: Front): Promise<string> {
-  const folder = t.testdir({});
+  const folder = temporaryDirectory(t);
   const [port] = await claimPorts(1);
   const servers = ports.map((port) => `server 127.0.0.1:${port} max_fails=0;`).join(' ');
   const http = `map $http_upgrade $connection_upgrade { default upgrade; "" ""; }
