@@ -267,6 +267,21 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     t.strictSame(browserErrors, []);
   });
 
+  t.test("Console: a link's channel replaces typed text if the page in between was never rendered", async (t) => {
+    const { page } = await open(t, node.addresses.api);
+    const field = page.getByLabel('Channel');
+    const visit = (hash: string) => page.goto(`http://${node.addresses.api}/#${hash}`);
+    await visit('connections/channel=news');
+    await field.fill('other');
+    let resume = (): void => {};
+    const resumed = new Promise<void>((resolve) => (resume = resolve));
+    await page.route('**/nodes.list*', (route) => resumed.then(() => route.continue()));
+    await visit('channels/news');
+    await visit('connections/channel=news');
+    resume();
+    await t.resolves(until(async () => (await field.inputValue()) === 'news'));
+  });
+
   t.test('Connections page: closes all connections of a user after confirmation', async (t) => {
     const clients = await Promise.all([1, 2].map(() => Client.open(node.addresses.clients[0])));
     for (const client of clients) {

@@ -44,8 +44,8 @@ const NAMES = Object.keys(PAGES);
 let node = '';
 let lostAt = null;
 let timer;
-/** The URL hash that was rendered last, used to distinguish navigation from a refresh. */
-let shown = null;
+/** True from a navigation until its first render. A page applies the argument of its link only in that render. */
+let hasNavigated = true;
 
 /** Splits a hash such as `#channels/user%3A1001` into the page name and its argument. */
 function currentRoute() {
@@ -87,10 +87,10 @@ async function refresh() {
       // After an outage, the node may be running a different version.
       if (node === '' || lostAt !== null) await loadNodeInfo();
       await poll();
-      const { hash } = location;
       const { name, what } = currentRoute();
-      await PAGES[name](byId(name), what, hash !== shown);
-      if (hash === location.hash) shown = hash;
+      const isNew = hasNavigated;
+      hasNavigated = false;
+      await PAGES[name](byId(name), what, isNew);
       clearError();
     } catch (error) {
       showError(error);
@@ -149,6 +149,7 @@ function onKeyDown(event) {
 }
 
 addEventListener('hashchange', () => {
+  hasNavigated = true;
   selectPage();
   scrollTo(0, 0);
   refresh();
