@@ -13,7 +13,7 @@ import { SCENARIOS } from './scenarios/index.mjs';
 
 const RESULTS = 'bench/results.json';
 const ROUNDS = 3;
-const TIMEOUT_MS = 30 * 60_000;
+const TIMEOUT_MS = 50 * 60_000;
 /** A ratio below this fraction of the recorded one is reported as a regression. */
 const REGRESSION = 0.85;
 

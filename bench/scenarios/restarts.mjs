@@ -7,7 +7,7 @@ import { using } from '../lib/workloads.mjs';
 import { LUMESH } from '../systems/index.mjs';
 import { equalChannels, scaled, startStored } from '../systems/stored.mjs';
 
-const LIMIT_MS = 28 * 60_000;
+const LIMIT_MS = 45 * 60_000;
 const MESSAGE_BYTES = 128;
 const FREEZE_MS = 5000;
 /** A node that has just started was busy, and is therefore slower to suspect others. */
@@ -56,30 +56,36 @@ async function awaitPublishes(system) {
   await untilAvailable(writer).finally(() => writer.close());
 }
 
-const restartOne = (channels) => async (system) => {
+/** Restarts each node in turn. */
+async function restartAll(system, channels) {
+  const steps = [];
+  for (const node of system.servers.keys()) steps.push(await restartUnderLoad(system, node, channels));
+  const most = (name) => Math.max(...steps.map((step) => step[name]));
+  const total = (name) => steps.reduce((sum, step) => sum + step[name], 0);
+  return {
+    bytes: total('bytes'),
+    failed: total('failed'),
+    slowest: most('slowest'),
+    stop: most('stop'),
+    ready: most('ready'),
+  };
+}
+
+const restartWithChannels = (channels) => async (system) => {
   await system.fill(equalChannels(channels, 1));
   await system.startAll();
   await awaitPublishes(system);
   await publishingTo(system, 1, channels, () => sleep(scaled(WARM_UP_MS)));
-  const { bytes, ...step } = await restartUnderLoad(system, 0, channels);
-  return { ...step, received: bytes / 1e6, memory: system.peakMemory() };
+  const { bytes, ...result } = await restartAll(system, channels);
+  return { ...result, received: bytes / 1e6, memory: system.peakMemory() };
 };
 
 const rollingRestart = (channels, messages) => async (system) => {
   await system.fill(equalChannels(channels, messages));
   await system.startAll();
   await system.settled();
-  const steps = [];
-  for (const node of system.servers.keys()) steps.push(await restartUnderLoad(system, node, channels));
-  const most = (name) => Math.max(...steps.map((step) => step[name]));
-  const total = (name) => steps.reduce((sum, step) => sum + step[name], 0);
-  return {
-    share: (100 * total('bytes')) / (channels * messages * MESSAGE_BYTES),
-    failed: total('failed'),
-    slowest: most('slowest'),
-    stop: most('stop'),
-    ready: most('ready'),
-  };
+  const { bytes, ...result } = await restartAll(system, channels);
+  return { share: (100 * bytes) / (channels * messages * MESSAGE_BYTES), ...result };
 };
 
 async function frozenNode(system) {
@@ -106,6 +112,8 @@ async function frozenNode(system) {
 const FILLED = 'The stores are [filled offline](../bench/README.md#large-stores).';
 const FAILED = lower('Failed publishes', { aim: { limit: 0 } });
 const SLOWEST = lower('Slowest publish, ms');
+const STOP = lower('Longest stop of a node, seconds');
+const READY = lower('Longest time until a restarted node is ready, seconds');
 const scenario = (fields) => ({ systems: [LUMESH], rounds: 1, ...fields });
 
 export const RESTARTS = {
@@ -116,23 +124,23 @@ export const RESTARTS = {
       share: lower('Traffic between the nodes, % of the stored messages', { aim: { limit: 5 } }),
       failed: FAILED,
       slowest: SLOWEST,
-      stop: lower('Longest stop of a node, seconds'),
-      ready: lower('Longest time until a restarted node is ready, seconds'),
+      stop: STOP,
+      ready: READY,
     },
     run: withCluster(rollingRestart(10_000, scaled(1e9 / MESSAGE_BYTES / 10_000)), { nodes: 5 }),
   }),
   'restart-channels': scenario({
-    title: 'Restarting one node with 3 million channels',
-    description: `Three nodes each store 3 million channels with one message of 128 bytes. After a cold start and 10 seconds of publishes, while the nodes are still comparing their channels, the coordinator is stopped with SIGTERM and started 2 seconds later. Another node receives 100 publishes per second to random channels. A rolling restart repeats this for each node. ${FILLED}`,
+    title: 'A rolling restart with 3 million channels',
+    description: `Three nodes each store 3 million channels with one message of 128 bytes. Each node in turn is stopped with SIGTERM and started 2 seconds later, while another node receives 100 publishes per second to random channels. The first stop is that of the coordinator. It comes 10 seconds after a cold start, while the nodes are still comparing their channels. ${FILLED}`,
     metrics: {
       failed: FAILED,
       slowest: SLOWEST,
-      stop: lower('Seconds until the node has stopped'),
-      ready: lower('Seconds until the restarted node is ready'),
+      stop: STOP,
+      ready: READY,
       received: lower('Traffic between the nodes, MB'),
       memory: lower('Most anonymous memory of a node, MB'),
     },
-    run: withCluster(restartOne(scaled(3_000_000))),
+    run: withCluster(restartWithChannels(scaled(3_000_000))),
   }),
   'frozen-node': scenario({
     title: 'One frozen node',
