@@ -82,7 +82,8 @@ function compare(
 ): void {
   if (!include(type)) return;
   const node = unwrap(type);
-  if (isObject(node)) {
+  // An optional group, such as the `map` of a history rule, can be missing on either side.
+  if (isObject(node) && before !== undefined && after !== undefined) {
     for (const [key, child] of Object.entries(node.shape)) {
       const at = path === '' ? key : `${path}.${key}`;
       compare(child as z.ZodType, at, (before as Tree)[key], (after as Tree)[key], into, include);

@@ -38,6 +38,19 @@ t.test('settingsNeedingRestart: lists each changed setting that is not live', as
   );
 });
 
+t.test(
+  'differences: names an optional group that was added or removed, and the settings of one that changed',
+  async (t) => {
+    const [without, withMap, changedMap] = [undefined, {}, { maxKeys: 5 }].map((map) =>
+      schema.parse({ history: [{ channels: ['a'], map }] }),
+    );
+    t.strictSame(differences(without, without), []);
+    t.strictSame(differences(without, withMap), ['history.0.map']);
+    t.strictSame(differences(withMap, without), ['history.0.map']);
+    t.strictSame(differences(withMap, changedMap), ['history.0.map.maxKeys']);
+  },
+);
+
 t.test('applyReloadable: applies only the live settings', async (t) => {
   const settings = {
     drainSeconds: 1,

@@ -52,6 +52,16 @@ t.test('Reload: applies user changes and logs settings that need a restart until
   t.equal(await post(node, '/v1/mesh/publish', MESSAGE), '{"E":null,"r":{"s":0,"f":0}}');
 });
 
+t.test('Reload: works with history rules, and a changed rule needs a restart', async (t) => {
+  const map = { channels: ['board.*'], map: {} };
+  const history = [{ channels: ['room.*'], presence: true }, map];
+  const { lines, reload } = await running(t, { history });
+  reload({ history, access: { users } });
+  t.strictSame(lines.at(-1)?.fields, { event: 'settings_changed', changed: ['access.users'] });
+  reload({ history: [{ channels: ['room.*'], presence: true }, { channels: map.channels }], access: { users } });
+  t.match(lines.at(-1)?.fields, { event: 'settings_changed', restartNeededFor: ['history.1.map'] });
+});
+
 t.test('Reload: disconnects a Redis subscriber whose user loses the read role', async (t) => {
   const { node, reload } = await running(t, { access: { users } });
   const [host, port] = node.addresses.redis.split(':');
