@@ -2,6 +2,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { ConfigError } from '../../src/config/errors.js';
+import { applyReloadable, differences } from '../../src/config/hot-reload.js';
 import { settings } from '../../src/config/introspection.js';
 import { loadConfig, type Origins } from '../../src/config/load.js';
 
@@ -348,14 +349,17 @@ t.test('crossValidate: rejects a history pattern that an earlier pattern shadows
     t.equal(taken(one!, other!), 0, `${one} does not shadow ${other}`);
 });
 
-t.test('loadConfig: accepts every YAML example in the docs', async (t) => {
+t.test('loadConfig: accepts every YAML example in the docs, also as a reload', async (t) => {
   const docs = new URL('../../docs/', import.meta.url);
   const secret = join(folder, 'secret');
   writeFileSync(secret, '0123456789abcdef0123456789abcdef');
   let shown = 0;
   for (const name of readdirSync(docs).filter((file) => file.endsWith('.md'))) {
     for (const [, text = ''] of readFileSync(new URL(name, docs), 'utf8').matchAll(/^```yaml\n([\s\S]*?)^```$/gm)) {
-      t.strictSame(problemsOf({ file: yaml(text.replace(/\/run\/secrets\/\w+/g, secret)) }), [], `${name}: ${text}`);
+      const origins = { file: yaml(text.replace(/\/run\/secrets\/\w+/g, secret)) };
+      t.strictSame(problemsOf(origins), [], `${name}: ${text}`);
+      const [running, reloaded] = [loadConfig(origins).config, loadConfig(origins).config];
+      t.strictSame([...applyReloadable(running, reloaded), ...differences(running, reloaded)], []);
       shown++;
     }
   }
