@@ -21,6 +21,7 @@ const settings = {
   history: [
     { channels: ['small.*'], size: 3, ttlSeconds: 3600, durable: true },
     { channels: ['memory.*'] },
+    { channels: ['map.*'], durable: true, map: {} },
     { channels: ['d.*'], size: 10_000, ttlSeconds: 3600, durable: true },
   ],
   clients: { token: { hmacSecret: TOKEN_SECRET }, subscribe: ['*'] },
@@ -152,6 +153,7 @@ t.test('Consumers: invalid requests are refused with the reason', async (t) => {
   for (const [name, body, m] of [
     ['pull', { wait: 1 }, /unknown parameter "wait"/],
     ['pull', { maxAttempts: 2, deadLetterChannel: 'memory.1' }, /dead-letter channel memory\.1/],
+    ['pull', { maxAttempts: 2, deadLetterChannel: 'map.1' }, /map\.1 is a map; set deadLetterChannel/],
     ['ack', {}, /either positions/],
     ['ack', { positions: ['-1'] }, /positions\.0/],
     ['ack', { positions: ['a-b:1'] }, /not a position of d\.invalid/],

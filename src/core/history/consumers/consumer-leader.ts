@@ -1,6 +1,7 @@
 /** Serves the consumer requests for the channels that this node leads in one term. */
 
 import { validateChannelName } from '../../channel-name.js';
+import { isAMap } from '../../map.js';
 import type { ConsumerEnd } from '../../message.js';
 import type { LedChannel } from '../durable/service/led-channel.js';
 import type { LedChannels } from '../durable/service/led-channels.js';
@@ -304,8 +305,10 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     const { context } = this.channels;
     if (maxAttemptsOf(id.channel, { maxAttempts }, context.tuning) === 0) return null;
     const target = deadLetterChannelOf(id.channel, { deadLetterChannel });
-    if (target !== id.channel && validateChannelName(target) === null && this.channels.ruleOf(target)?.durable)
-      return null;
+    const rule = target !== id.channel && validateChannelName(target) === null ? this.channels.ruleOf(target) : null;
+    if (rule?.map)
+      return failure('invalid', isAMap(target, 'set deadLetterChannel to a durable channel that is not a map'));
+    if (rule?.durable) return null;
     return failure(
       'invalid',
       `the dead-letter channel ${target} must be another durable channel; add it to a history rule with durable: true, set deadLetterChannel, or set maxAttempts to 0`,
