@@ -5,7 +5,7 @@ import { isAbsolute, resolve } from 'node:path';
 import type { Config, ServerConfig } from '../config/schema.js';
 import { scriptSlots } from '../config/script-slots.js';
 import type { Mesh } from '../core/mesh/mesh.js';
-import type { ClientSubscribeOptions, SubscribeOutcome } from '../core/message.js';
+import type { ClientSubscribeOptions, ConsumerOptions, SubscribeOutcome } from '../core/message.js';
 import { SUBSCRIBE_ERRORS } from '../core/subscription-kind.js';
 import { packagePath } from '../runtime/package-path.js';
 import type { ScriptConnection, ScriptHost } from '../scripting/host.js';
@@ -57,8 +57,12 @@ export function createScriptHost(
 ): ScriptHost {
   return {
     ...passThrough,
-    subscribe: (connection, channel, done, options) =>
-      subscribeClient(subscriptions, connection, channel, done, options, !options?.positions && !options?.since),
+    subscribe(connection, channel, done, options) {
+      // The mesh refuses this request. `subscribeClient` would end the client's existing subscription first.
+      const isWrongKind = (options?.map === undefined) !== (mesh.maps.ruleOf(channel) === null);
+      if (isWrongKind) return subscriptions.subscribe(connection, channel, done, { map: options?.map });
+      subscribeClient(subscriptions, connection, channel, done, options, !options?.positions && !options?.since);
+    },
     prepareSubscribe: mesh.prepareSubscribe.bind(mesh),
     maps: mesh.maps,
     isDurable: mesh.isDurable.bind(mesh),
@@ -90,8 +94,8 @@ export function subscribeClient(
   // Whether a subscription uses `on_publish` is fixed when it starts, because sockets are grouped by that choice.
   // Changing it requires unsubscribing first. Other nodes do not notice, because this node stays registered for the
   // channel for a while after its last unsubscribe.
-  // The core replaces an existing subscription to a map, which would reset the choice.
-  const hookChanged = connection.usesPublishHook(channel) !== positions || map !== undefined;
+  // The core replaces an existing subscription if the new one has a map or a consumer, which would reset the choice.
+  const hookChanged = connection.usesPublishHook(channel) !== positions || map !== undefined || consumer !== undefined;
   if (hookChanged) mesh.unsubscribe(connection, channel);
   connection.setPublishHook(channel, positions);
   const onSubscribed = (outcome: SubscribeOutcome): void => {
@@ -100,7 +104,13 @@ export function subscribeClient(
     else if (hookChanged) connection.setPublishHook(channel, false);
     done(outcome);
   };
-  mesh.subscribe(connection, channel, onSubscribed, { since, isPositionOptional, consumer, map });
+  const notify: ConsumerOptions['notify'] = (event) => {
+    // If retention overtakes a replay, the core unsubscribes, reports the gap and starts the replay again.
+    if (event === 'gap') connection.setPublishHook(channel, positions);
+    consumer?.notify(event);
+  };
+  const options = { since, isPositionOptional, consumer: consumer && { ...consumer, notify }, map };
+  mesh.subscribe(connection, channel, onSubscribed, options);
 }
 
 /** Sends a map to its new subscriber. If a part cannot be sent, it ends the subscription and returns a failure. */

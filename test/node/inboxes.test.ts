@@ -75,6 +75,42 @@ t.test('Shared subscriptions: all tabs receive every message, and an acknowledge
   });
 });
 
+t.test('A consumer that replaces a subscription of the same connection receives positions', async (t) => {
+  const channel = 'again';
+  const { client, next } = await tab(t, other, channel, {});
+  t.match(await client.request({ op: 'subscribe', channel, consumer: 'laptop' }), { success: true });
+  const { position } = await library.publish(channel, '1');
+  t.strictSame(await next(), { op: 'message', channel, data: '1', position });
+});
+
+t.test('A consumer receives positions after retention has overtaken its replay', async (t) => {
+  const channel = 'jobs-overtaken';
+  await library.publish(channel, '1');
+  // Push out the first message after the leader has named the starting position, and before the replay reads it.
+  const requests = Reflect.get(other.mesh.consumers.subscriptions, 'leader');
+  const { send } = requests;
+  requests.send = (request, done) => {
+    requests.send = send;
+    requests.send(request, async (outcome) => {
+      for (const data of ['2', '3']) await library.publish(channel, data);
+      done(outcome);
+    });
+  };
+  const client = await openWith(other, await tokenOf('ann'));
+  t.teardown(() => client.close());
+  client.send({ op: 'subscribe', channel, consumer: 'laptop' });
+  const frames = [];
+  while (frames.length < 4) frames.push(JSON.parse(await client.text()));
+  t.match(frames, [
+    { op: 'gap', channel },
+    { op: 'message', data: '2', position: /:2$/ },
+    { op: 'message', data: '3', position: /:3$/ },
+    { op: 'subscribe', success: true, recovered: false },
+  ]);
+  const { position } = await library.publish(channel, '4');
+  t.strictSame(JSON.parse(await client.text()), { op: 'message', channel, data: '4', position });
+});
+
 t.test('A backlog appears once if a WebSocket client acknowledges each message', async (t) => {
   const channel = 'backlog';
   const client = await openWith(other, await tokenOf('bob'));

@@ -164,6 +164,18 @@ t.test('WebSocket protocol: a subscriber gets the state, the changes, and a gap 
   t.match(late, [{ op: 'state', entries: [{ key: 'c' }] }, { recovered: false }], 'no recovery across a clear');
 });
 
+t.test('WebSocket protocol: a subscribe of the wrong kind leaves the existing subscription in place', async (t) => {
+  const client = await open(t);
+  await follow(client, 'board.kind');
+  await client.request({ op: 'subscribe', channel: 'room.kind', positions: true });
+  t.match(await client.request({ op: 'subscribe', channel: 'board.kind' }), { error: /needs a map subscription/ });
+  t.match(await follow(client, 'room.kind'), [{ error: /not a map/ }]);
+  t.match(await api('publish', { channel: 'room.kind', data: 'x' }), { delivered: 1 });
+  t.match(await client.json(), { op: 'message', data: 'x' });
+  await set('board.kind', 'a', 'one');
+  t.match(await client.json(), { op: 'change', key: 'a' });
+});
+
 t.test('WebSocket protocol: a subscriber writes only what the rules allow', async (t) => {
   const client = await open(t);
   /** Returns the response, which follows the client's own change. */
