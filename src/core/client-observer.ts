@@ -66,6 +66,7 @@ const SUBSCRIBE_REFUSALS: Partial<Record<keyof typeof SUBSCRIBE_ERRORS, Refusal[
   leaving: 'unavailable',
   is_map: 'bad_request',
   not_a_map: 'bad_request',
+  consumer_refused: 'bad_request',
 };
 
 /** Wraps the callback of a subscribe, so that a failure is reported as a refusal. */
@@ -78,7 +79,8 @@ export function reportingFailure(
   return (outcome) => {
     if (!outcome.ok && outcome.reason !== 'closed' && outcome.reason !== 'unrecoverable') {
       const reason = SUBSCRIBE_REFUSALS[outcome.reason] ?? 'limit';
-      subscriber.refused?.({ action: 'subscribe', reason, channel, text: SUBSCRIBE_ERRORS[outcome.reason] });
+      const text = outcome.problem ?? SUBSCRIBE_ERRORS[outcome.reason];
+      subscriber.refused?.({ action: 'subscribe', reason, channel, text });
     }
     done(outcome);
   };
