@@ -138,6 +138,9 @@ t.test('Consumers: invalid requests are refused with the reason', async (t) => {
     ['d.invalid', { consumer: undefined, start: 'new' }, /"start" applies only to a named consumer/],
   ] as const)
     t.match((await device(t, 'gil', channel, fields)).reply, { error, code: 'invalid_request' });
+  t.match(JSON.parse(await post(gateway, '/v2/refusals.list', { channel: 'plain' })).refusals, [
+    { reason: 'bad_request', text: /plain is not durable/ },
+  ]);
   for (const [server, error] of [
     [2, /no user ID/],
     [3, /slowConsumerPolicy/],
@@ -161,6 +164,12 @@ t.test('Consumers: invalid requests are refused with the reason', async (t) => {
     ['ack', { position }, /worker pool/],
   ] as const)
     t.match(await call(name, 'd.invalid', body), { c: 101, m });
+});
+
+t.test('Storage: a diskless node refuses to remove or forget a node, and names itself as the reason', async (t) => {
+  const reason = /node-1: the request reached node-2, which has no storage\.directory/;
+  t.match(gateway.mesh.removeStorageNode('node-1'), reason);
+  t.match(gateway.mesh.forgetStorageNode('node-1'), reason);
 });
 
 t.test('Consumers: a message has one worker until it is released or its lease ends', async (t) => {

@@ -105,6 +105,15 @@ t.test('Map API: refuses invalid input and writes above a limit, and does not su
   t.hasStrict(rule, { size: 100, ttlSeconds: null, map: { maxKeys: 2, clients: ['set'], clientKey: 'any' } });
 });
 
+t.test('channels.get: does not count pattern subscribers on a map', async (t) => {
+  const client = await open(t, -1, '/ws/v2');
+  const params = { patterns: ['*.counted'] };
+  await client.request({ jsonrpc: '2.0', id: 1, method: 'subscribePatterns', params });
+  const subscribersOf = async (channel: string) => (await api('channels.get', { channel })).subscribers['node-1'];
+  t.equal(await subscribersOf('room.counted'), 1);
+  t.notOk(await subscribersOf('board.counted'));
+});
+
 t.test('Lua: mix.map writes and reads a map', async (t) => {
   const client = await open(t, 2);
   const lua = (name: string, ...args: unknown[]) => client.request({ name, args });

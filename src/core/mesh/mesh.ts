@@ -316,12 +316,15 @@ export class Mesh implements LinkEvents {
    */
   forgetStorageNode(nodeId: string): string | null {
     const storage = this.parts.history?.durable.storage;
-    return storage ? storage.agent.forget(nodeId) : `cannot forget ${nodeId}: this node has no storage.directory`;
+    return storage ? storage.agent.forget(nodeId) : `cannot forget ${nodeId}: ${this.noStorage()}`;
   }
   /** Replaces the replicas of a stopped node without waiting for its return. Returns an error message if it is not away. */
   removeStorageNode(nodeId: string): string | null {
     const storage = this.parts.history?.durable.storage;
-    return storage ? storage.agent.remove(nodeId) : `cannot remove ${nodeId}: this node has no storage.directory`;
+    return storage ? storage.agent.remove(nodeId) : `cannot remove ${nodeId}: ${this.noStorage()}`;
+  }
+  private noStorage(): string {
+    return `the request reached ${this.nodeId}, which has no storage.directory; send it to a node that has one`;
   }
 
   // ── Presence ──
@@ -472,7 +475,9 @@ export class Mesh implements LinkEvents {
   explain(name: string): ChannelExplanation {
     const channel = this.parts.channels.find(name);
     const leased = channel ? this.parts.lookups.leased(channel) : null;
-    return explain(name, channel, this.parts.channels.matching(name), this.parts.peers, leased);
+    // Pattern subscribers do not receive the changes of a map.
+    const patterns = this.parts.ruleFor(name)?.map ? [] : this.parts.channels.matching(name);
+    return explain(name, channel, patterns, this.parts.peers, leased);
   }
   /**
    * Returns this node's busiest channels. Traffic is counted from the first call, and only while this method is called
