@@ -8,6 +8,7 @@ import { isDeepStrictEqual, promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { type Roster, ringOf } from '../../src/core/history/durable/model/roster.js';
 import type { Head, LogOperation } from '../../src/core/history/durable/model/store.js';
+import { UNLIMITED_RULE } from '../../src/core/history/log/policy.js';
 import { readFormat } from '../../src/storage/files/layout.js';
 import { downgradeStore } from '../../src/storage/offline/format-1/downgrade.js';
 import { verifyStore } from '../../src/storage/offline/verify.js';
@@ -198,6 +199,11 @@ t.test('Downgrade: explains what format 1 cannot hold, and changes nothing', asy
     [[{ kind: 'add', from: 5, entries: [entry(5)] }], {}, /"orders" is still being copied to this node/],
     [[{ kind: 'attach', name: 'c', value: Uint8Array.of(1) }], {}, /"orders" has consumers or other state/],
     [[], { size: 100_001 }, /"orders" has a size above 100000/],
+    [
+      [],
+      { size: UNLIMITED_RULE.size, ttlMs: UNLIMITED_RULE.ttlMs },
+      /because the channel "orders" is a map \([^)]*\)$/,
+    ],
   ];
   for (const [operations, head, reason] of cases) {
     const directory = temporaryDirectory(t);

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { wallTimeOf } from '../../../core/history/durable/disk/retention-clock.js';
 import { ringOf } from '../../../core/history/durable/model/roster.js';
 import type { Head, NodeRecord } from '../../../core/history/durable/model/store.js';
+import { UNLIMITED_RULE } from '../../../core/history/log/policy.js';
 import { isResumableChannel } from '../../../core/internal-names.js';
 import type { Database } from '../../files/database.js';
 import { StorageError } from '../../files/errors.js';
@@ -94,10 +95,15 @@ async function checkFits(database: Database, node: NodeRecord | null, isBypassed
 }
 
 function obstaclesOf({ head, attachments }: HeadRecord): string[] {
+  // Apart from streams, only maps have this TTL, which is higher than any that a rule can set.
+  const isMap = head.ttlMs === UNLIMITED_RULE.ttlMs;
   return [
     head.holes.length > 0 && 'is still being copied to this node (start the node, and wait for the state "settled")',
     attachments !== 'none' && 'has consumers or other state that is stored with it (delete them first)',
-    head.size > MAX_SIZE && `has a size above ${MAX_SIZE} (lower its history rule's size, and publish to it once)`,
+    isMap && 'is a map (give it a durable history rule without the map setting, and publish to it once)',
+    !isMap &&
+      head.size > MAX_SIZE &&
+      `has a size above ${MAX_SIZE} (lower its history rule's size, and publish to it once)`,
   ].filter((obstacle) => obstacle !== false);
 }
 
