@@ -190,7 +190,9 @@ export async function channel(options: ApiCommandOptions, name: string, print: P
         : `History rule: ${channels.join(' ')}; ${size} messages for ${formatDuration(ttlSeconds!)}, ${storage}`,
     );
   }
-  if (report.history) {
+  if (report.durable && report.history?.keepers.length === 0) {
+    print('The channel is unavailable, so its position is unknown; `lumesh storage status` shows the cause.');
+  } else if (report.history) {
     const unit = report.rule?.map ? 'log entries' : 'messages';
     const keepers = report.history.keepers.map(({ nodeId, messages }) => `${nodeId} (${messages ?? '?'} ${unit})`);
     print(`History position: ${report.history.position ?? 'none'}; replicas: ${keepers.join(', ')}`);
