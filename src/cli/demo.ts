@@ -203,7 +203,7 @@ function instructions(
   const last = nodes[nodes.length - 1];
   const clients = nodes.map(
     (node, i) =>
-      `  ${node.id}  PID ${pids[i]}  clients ws://${node.clients[0]}  API http://${node.api}  gRPC ${node.grpc}  Redis ${node.redis}`,
+      `  ${node.id}  PID ${pids[i]}  clients ws://${node.clients[0]}  API http://${node.api}  gRPC ${node.grpc || 'off'}  Redis ${node.redis || 'off'}`,
   );
   return `
 ${nodes.length === 1 ? '1 node is' : `${nodes.length} nodes are`} ready:

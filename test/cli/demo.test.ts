@@ -45,11 +45,12 @@ t.test('demo: accepts port 0 for every port except cluster.port', async (t) => {
   t.equal(await demo.ended, 0);
 
   // Simulate a closed terminal. `ended` resolves only when the node has also exited and closed the shared pipe.
-  const alone = start({ LUMESH_CLUSTER_PORT: `${peers}` }, 1);
+  const alone = start({ LUMESH_CLUSTER_PORT: `${peers}`, LUMESH_API_REDIS_ENABLED: 'false' }, 1);
   t.teardown(() => alone.child.kill('SIGKILL'));
   await until(() => alone.output.includes('1 node is ready'), 'it is ready');
   alone.child.kill('SIGHUP');
   t.equal(await alone.ended, 'SIGHUP');
+  t.match(alone.output, /gRPC 127\S+ {2}Redis off\n/, 'a disabled API has no address');
 
   const folder = t.testdir({ 'lumesh.yaml': 'cluster: { port: 0 }' });
   const refused = start({ LUMESH_CONFIG: join(folder, 'lumesh.yaml') });
