@@ -293,16 +293,14 @@ t.test(
   'top: restores the terminal on a key press or signal, even if the node is not responding',
   { skip: noTerminal() },
   async (t) => {
+    const server = createTcpServer((socket) => socket.on('error', () => undefined).resume());
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    t.teardown(() => server.close());
+    const place = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const top = `exec "${NODE}" "${MAIN}" top --timeout 3600 --api ${place}`;
     for (const end of ['q', '\x03', 'SIGTERM'] as const) {
-      const server = createTcpServer((socket) => socket.on('error', () => undefined).resume());
-      await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-      t.teardown(() => server.close());
-      const place = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-      const top = `exec "${NODE}" "${MAIN}" top --timeout 3600 --api ${place}`;
       const terminal = new Running(spawn('script', ['-qec', `${top}`, '/dev/null']), false);
       t.teardown(() => terminal.child.kill('SIGKILL'));
-      // The command connects after it has enabled raw mode. Until then, the terminal turns Ctrl-C into SIGINT.
-      await once(server, 'connection');
       await until(() => terminal.output.includes('\x1b[?1049h'));
       if (end === 'SIGTERM') for (const shell of childrenOf(terminal.child)) process.kill(shell, end);
       else terminal.child.stdin?.write(end);
