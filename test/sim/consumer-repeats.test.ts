@@ -146,3 +146,32 @@ t.test('Consumers: a consumer can be listed and deleted after its durable rule w
       [[id.channel, 0]],
     );
 });
+
+for (const earlier of [0, 1])
+  t.test(`Consumers: offset 0 has a gap after a reset of ${earlier} messages, but not after a restart`, async (t) => {
+    const stage = new ConsumerStage({ nodes: 1 });
+    const [site] = stage.cluster.sites;
+    const id = { ...stage.id, channel: 'jobs' };
+    const restart = (durable: boolean): void => {
+      const rule = { size: 10, ttlMs: 3_600_000 };
+      site.history = [
+        { ...rule, channels: ['jobs'], durable },
+        { ...rule, channels: ['*'], durable: true },
+      ];
+      stage.crash(site).boot(site).settle();
+    };
+    const publish = () => stage.result(site, (done) => site.node!.mesh.publish('jobs', new Uint8Array(1), true, done));
+    const hasGap = () =>
+      stage.result(site, (done) => site.node!.mesh.consumers.pull(id, { max: 9, waitMs: 0, leaseMs: 100 }, done)).gap;
+    for (let i = 0; i < 3; i++) {
+      restart(true);
+      t.equal(hasGap(), false);
+    }
+    const [{ position }] = stage.list(site);
+    if (earlier > 0) publish();
+    restart(false);
+    publish();
+    restart(true);
+    t.equal(hasGap(), true);
+    t.match(stage.request(site, { op: 'reset', id, to: position }), { text: /is not a position of jobs/ });
+  });

@@ -73,7 +73,7 @@ export class ConsumerChannel {
     if (known !== undefined || value === undefined) return known;
     const record = decodeRecord(value);
     // The record was stored together with the log, so its offsets are valid after a reset, but messages may be lost.
-    if (record.offset > 0 && !this.log.has(record.epoch, record.offset, record.offset)) record.gapAt = record.offset;
+    if (!this.log.has(record.epoch, record.offset, record.offset)) record.gapAt = record.offset;
     if (record.kind === 'pull') this.decoded.set(key, record);
     return record;
   }

@@ -69,11 +69,11 @@ export class LedChannel {
     return positionAt(this.replica.epochHistory, offset);
   }
 
-  /** Returns true if the log has these offsets in this epoch. The epochs of removed entries may be forgotten. */
+  /** Returns true if the log has these offsets in this epoch. Epochs before the last removed entry may be forgotten. */
   has(epoch: string, from: number, to: number): boolean {
     const { epochHistory, firstOffset, lastOffset } = this.replica;
     if (to > lastOffset) return false;
-    if (epochIndex(epochHistory, epoch) < 0) return to < firstOffset && to < epochHistory[0].from;
+    if (epochIndex(epochHistory, epoch) < 0) return to < firstOffset - 1 && to < epochHistory[0].from;
     return to === 0 || (this.positionAt(from).epoch === epoch && this.positionAt(to).epoch === epoch);
   }
 
