@@ -208,7 +208,7 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   const limits = memoryLimits(config, memoryFor(options.processes ?? 1));
   // The store is opened before any port, because peers would connect and time out while it loads.
   const store = await openDataDirectory(loaded, limits.historyBytes, log, metrics, cleanup);
-  const clock = createClock();
+  const clock = options.clock ?? createClock();
   const random = createRandom();
   const unfinished = new InboundBudget(unfinishedBytes(config, limits), { log, meter: metrics });
   const budgets = createHeapBudgets(heapBytes(), { log, meter: metrics });

@@ -3,7 +3,7 @@
 import type { Loaded } from '../config/load.js';
 import type { EventName } from '../core/events.js';
 import type { Mesh } from '../core/mesh/mesh.js';
-import type { Resolver } from '../core/ports.js';
+import type { Clock, Resolver } from '../core/ports.js';
 import type { OccupancyEvent } from '../core/presence/occupancy.js';
 import type { NodeLog } from '../observability/log.js';
 import type { ClientRouter } from './client-router.js';
@@ -74,4 +74,6 @@ export interface NodeOptions {
   readonly api?: boolean;
   /** Resolves the host names of seeds. Defaults to the operating system's resolver. */
   readonly names?: Resolver;
+  /** The clock for the node's timeouts. Defaults to the system's monotonic clock. */
+  readonly clock?: Clock;
 }
