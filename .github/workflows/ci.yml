@@ -72,15 +72,18 @@ jobs:
       - run: npm ci --no-audit --no-fund
       - run: npm run test:containers
 
-  full:
-    name: full test suite
-    needs: fast
+  suites:
+    name: ${{ matrix.suite }} suite
     runs-on: ubuntu-24.04
     timeout-minutes: 40
+    strategy:
+      fail-fast: false
+      matrix:
+        suite: [smoke, main, slow, external, install]
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # test/upgrade builds release 0.1.0 from the history.
+          fetch-depth: 0 # test/upgrade builds earlier releases from the history.
       - uses: actions/setup-node@v4
         with:
           node-version-file: .nvmrc
@@ -90,4 +93,4 @@ jobs:
           go-version: stable
           cache: false
       - uses: mamba-org/setup-micromamba@v2
-      - run: sudo -E env "PATH=$PATH" .ci/run
+      - run: sudo -E env "PATH=$PATH" .ci/run ${{ matrix.suite }}
