@@ -48,7 +48,7 @@ export default {
       section('Getting started', ['installation', 'concepts', 'guarantees']),
       section('Guides', inDirectory('guides', ['backend', 'notifications', 'offline-inbox', 'chat', 'background-jobs', 'resumable-answers', 'live-state', 'kafka'])),
       section('Features', ['clients', 'authentication', 'history', 'durability', 'consumers', 'presence', 'maps', 'scripting', 'library']),
-      section('Running in production', ['deployment', 'clustering', 'proxies', 'security', 'monitoring', 'sizing', 'upgrading', 'troubleshooting', 'storage-recovery']),
+      section('Running in production', ['deployment', 'clustering', 'proxies', 'security', 'monitoring', 'sizing', 'upgrading', 'upgrading-early', 'troubleshooting', 'storage-recovery']),
       {
         text: 'Reference',
         items: [
