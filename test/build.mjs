@@ -101,9 +101,9 @@ async function bundlePackage(name, contents) {
 
 /** Compiles one TypeScript file into the output folder. `text` replaces the file's contents in mutation tests. */
 export async function compile(path, output = OUTPUT, text = readFileSync(path, 'utf8')) {
-  const keepAlive = `./${relative(dirname(path), 'test/keep-alive.js')}`;
+  const setup = `./${relative(dirname(path), 'test/setup.js')}`;
   const { code } = await transform(text, {
-    banner: path.endsWith('.test.ts') ? `import ${JSON.stringify(keepAlive)};` : '',
+    banner: /\.(test|check|soak)\.ts$/.test(path) ? `import ${JSON.stringify(setup)};` : '',
     loader: 'ts',
     target: 'node20',
     sourcemap: 'inline',

@@ -1,5 +1,5 @@
 /**
- * Keeps the process alive while a test is running. test/build.mjs adds this import to every test file.
+ * Keeps the process alive while a test is running.
  *
  * Most of lumesh's timers are unreferenced, so that they do not delay shutdown. If a test awaits only such a timer, the
  * event loop is empty, Node.js exits, and tap reports the test as unfinished.

@@ -2,7 +2,7 @@
  * Runs the given test files one after another in this process, each as a subtest. Loading and warming up lumesh takes longer
  * than the tests of most files, and here it happens once. run.mjs decides which files share a process.
  */
-import './keep-alive.js';
+import './setup.js';
 import { dirname, join } from 'node:path';
 import * as tap from 'tap';
 import { raiseHeaderLimit } from '../src/gateway/uws.js';

@@ -118,7 +118,7 @@ t.test('Durable history: clients that never retry can subscribe while channels w
   t.equal(await redis.subscribe(CHANNEL), 1);
   const pusher = pusherJs(t, first);
   const [plain, cache] = await Promise.all([join(pusher, CHANNEL), join(pusher, `cache-${CHANNEL}`)]);
-  t.match(await cache.events.next(), ['pusher:cache_miss']);
+  t.match(await cache.events.next(), ['pusher:cache_miss', {}]);
   const socket = await Client.open(first.addresses.clients[1]);
   const subscribe = { op: 'subscribe', channel: CHANNEL };
   t.match(

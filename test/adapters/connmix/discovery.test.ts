@@ -49,7 +49,7 @@ t.test('CONNMIX discovery: the gRPC port lists API versions and nodes', async (t
   t.match(await settings(api.grpcPort), { maxConcurrentStreams: 1000 });
   t.match(
     await (await fetch(`${url}/version`)).json(),
-    { apis: ['v1'], node: 'node-1' },
+    { apis: ['v1', 'v2'], node: 'node-1' },
     'the API port also serves /version',
   );
 });

@@ -13,9 +13,9 @@ async function problemsOf(document: object): Promise<string[]> {
 t.test('OpenAPI: the description passes the recommended rules, with warnings as errors', async (t) => {
   const document = openApi('1.2.3');
   t.strictSame(await problemsOf(document), []);
-  t.match(
+  t.strictNotSame(
     await problemsOf({ ...document, paths: { '/a': { get: {} } } }),
-    [/./],
+    [],
     'the linter reports a broken description',
   );
 });

@@ -97,12 +97,12 @@ t.test('JSON-RPC: events are notifications with the declared fields', async (t) 
       { channel: 'b1', base64: '/w==' },
     ],
   });
-  t.match(await event(), ['message', { channel: 'a', data: '{"n":1}' }]);
-  t.match(await event(), ['message', { channel: 'b1', pattern: 'b*', base64: '/w==' }]);
+  t.match(await event(), ['message', { channel: 'a', data: '{"n":1}' }, String]);
+  t.match(await event(), ['message', { channel: 'b1', pattern: 'b*', base64: '/w==' }, String]);
   t.match(await older.next(), '{"e":"mesh.subscribe"', 'each version gets its own form of a message');
 
   [...mesh.subscribers.get('a')][0].gap('a');
-  t.match(await event(), ['gap', { channel: 'a' }]);
+  t.match(await event(), ['gap', { channel: 'a' }, String]);
 
   await client.request(rpc('queues.subscribe', { topics: ['login'], maxUnacknowledged: 1 }));
   queue.push('login', '7', '{"id":18446744073709551616}');

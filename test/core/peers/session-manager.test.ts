@@ -147,7 +147,10 @@ t.test('SessionManager: reports the reason for each rejected HELLO', async (t) =
     'redirect: both nodes connected at once; keeping the connection from the lower node ID',
     'closed 2: redirect',
   ]);
-  t.match(sendHello(record('a', 5)), ['accused: the process was declared dead, or a newer one has used its node ID']);
+  t.strictSame(sendHello(record('a', 5)), [
+    'accused: the process was declared dead, or a newer one has used its node ID',
+    'closed 2: accused',
+  ]);
   left.has = true;
   t.strictSame(sendHello(record('x', 5)), [false, 'closed 2: this node has left']);
 });
