@@ -8,16 +8,24 @@ import { PAGE_BYTES } from '../../features.js';
 import type { ReadAnswer } from '../../frames/history.js';
 import type { Position } from '../../message.js';
 import type { Peer, Session } from '../../peers/peer.js';
+import type { Cancel } from '../../ports.js';
+import { backoffTicks } from '../../util/backoff.js';
 import { timeoutAfterIo } from '../../util/timeout.js';
 import { STALLED_REQUEST_MS } from '../leader/group.js';
 import type { ReadReply, ReadRequest } from '../leader/read-handler.js';
 import { positionAt } from '../log/position.js';
 import type { ClientParts } from './parts.js';
 
+type Done = (response: ReadReply | null) => void;
+
 interface PendingRead {
   readonly request: ReadRequest;
   readonly deadline: number;
-  readonly done: ((response: ReadReply | null) => void)[];
+  /** The callbacks of the callers that share the read and have not cancelled it. */
+  readonly callers: Set<{ readonly done: Done }>;
+  refusals: number;
+  /** The number of ticks until a refused read is repeated. */
+  ticksLeft: number;
   /** The ID of the attempt in flight, or 0. */
   id: number;
   to: Peer | null;
@@ -75,22 +83,37 @@ export class Reader {
     });
   }
 
-  /** Calls `done` asynchronously with the response, or with null on timeout. */
-  read(request: ReadRequest, done: (response: ReadReply | null) => void): void {
+  /** Calls `done` asynchronously with the response, or with null on timeout, unless the read is cancelled first. */
+  read(request: ReadRequest, done: Done): Cancel {
     const { channel, what, epoch, offset, limit, maxBytes } = request;
     const key = `${what} ${epoch} ${offset} ${limit} ${maxBytes} ${channel}`;
     const existing = this.batch.get(key);
     // A read that `retry` sent early may already be finished.
-    if (existing !== undefined && this.pendingReads.has(existing)) {
-      existing.done.push(done);
-      return;
-    }
+    if (existing !== undefined && this.pendingReads.has(existing)) return this.addCaller(existing, done);
     const deadline = this.context.clock.now() + this.context.tuning.subscribeTimeoutMs;
-    const pending: PendingRead = { request, deadline, done: [done], id: 0, to: null, session: null };
+    const pending: PendingRead = {
+      request,
+      deadline,
+      callers: new Set(),
+      refusals: 0,
+      ticksLeft: 0,
+      id: 0,
+      to: null,
+      session: null,
+    };
     this.pendingReads.add(pending);
     this.batch.set(key, pending);
     if (this.batch.size === 1) this.context.clock.defer(this.sendBatch);
     if (!this.ticking) this.tick();
+    return this.addCaller(pending, done);
+  }
+
+  private addCaller(pending: PendingRead, done: Done): Cancel {
+    const caller = { done };
+    pending.callers.add(caller);
+    return () => {
+      if (pending.callers.delete(caller) && pending.callers.size === 0) this.end(pending, null);
+    };
   }
 
   private readonly sendBatch = (): void => {
@@ -142,13 +165,14 @@ export class Reader {
     if (pending === undefined) return;
     this.inFlight.delete(id);
     pending.id = 0;
-    // A refusal means that the node is not the leader at the moment. The next tick retries.
+    // A refusal means that the node is not the leader at the moment. A later tick retries.
     if (response.outcome !== 'refused') this.end(pending, response);
+    else pending.ticksLeft = backoffTicks(++pending.refusals);
   }
 
   private end(pending: PendingRead, response: ReadReply | null): void {
     this.inFlight.delete(pending.id);
-    if (this.pendingReads.delete(pending)) for (const done of pending.done) done(response);
+    if (this.pendingReads.delete(pending)) for (const { done } of pending.callers) done(response);
   }
 
   /**
@@ -186,7 +210,7 @@ export class Reader {
         // A durable channel can wait indefinitely, and the caller should learn why.
         const isWaiting = pending.request.durable && this.whyWaiting(pending.request.channel) !== undefined;
         if (pending.deadline <= now || isWaiting) this.end(pending, null);
-        else this.send(pending);
+        else if (--pending.ticksLeft <= 0) this.send(pending);
       }
       this.ticking = this.pendingReads.size > 0;
       if (this.ticking) this.tick();

@@ -5,6 +5,7 @@ import { CONSUMERS } from '../../features.js';
 import { isAMap } from '../../map.js';
 import type { HistoryRule } from '../../mesh-options.js';
 import { READ_ERRORS } from '../../message.js';
+import type { Cancel } from '../../ports.js';
 import type { LeaderClient } from '../durable/service/leader-client.js';
 import type { LogService } from '../durable/service/log-service.js';
 import {
@@ -35,12 +36,12 @@ export class ConsumerClient {
     this.stamps = new Stamps(context.boot);
   }
 
-  /** Calls `done` once, possibly before it returns. */
-  send<Op extends Operation>(request: Request<Op>, done: (outcome: Outcome<Op>) => void): void {
+  /** Calls `done` once, possibly before it returns, unless the request is cancelled first. It may then still take effect. */
+  send<Op extends Operation>(request: Request<Op>, done: (outcome: Outcome<Op>) => void): Cancel {
     const { id, op } = request;
     if (!STAMPED.includes(op)) return this.sendAttempts({ op, id }, () => request, done);
     const { stamp, end } = this.stamps.begin(id);
-    this.sendAttempts<Op>(
+    const cancel = this.sendAttempts<Op>(
       { op, id },
       () => ({ ...request, stamp: stamp() }),
       (outcome) => {
@@ -49,6 +50,10 @@ export class ConsumerClient {
         done('leased' in outcome ? Object.assign({ refused: [] }, outcome) : outcome);
       },
     );
+    return () => {
+      cancel();
+      end();
+    };
   }
 
   /** Like `send`, for a request that differs in each attempt. */
@@ -56,16 +61,18 @@ export class ConsumerClient {
     { op, id }: { readonly op: Operation; readonly id: ConsumerId },
     requestFor: (attempt: number) => Request<Op>,
     done: (outcome: Outcome<Op>) => void,
-  ): void {
+  ): Cancel {
     const limit = id.user === '' ? MAX_REQUESTS : MAX_REQUESTS / 2;
-    if (this.client.size >= limit)
-      return done(
+    if (this.client.size >= limit) {
+      done(
         failure(
           'unavailable',
           `this node has ${limit} open consumer requests, which is the limit; retry later or on another node`,
         ),
       );
-    this.client.send({
+      return () => {};
+    }
+    return this.client.send({
       channel: id.channel,
       timeoutMs: this.context.tuning.subscribeTimeoutMs,
       requestFor: requestFor as (attempt: number) => Request,

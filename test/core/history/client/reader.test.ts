@@ -47,7 +47,7 @@ function setup() {
     }),
   );
   const responses: string[] = [];
-  const read = (channel: string): void =>
+  const read = (channel: string) =>
     reader.read(request(channel), (respond) => void responses.push(`${channel} ${respond?.lastOffset ?? 'nothing'}`));
   const run = (ms: number): string[] => {
     pass(ms);
@@ -139,4 +139,17 @@ t.test('Reader: uses a response that arrived while the event loop was blocked be
   read('a');
   stall(5000, () => respond(sent[0]));
   t.strictSame(responses, ['a 5']);
+});
+
+t.test('Reader: drops a read when its last caller cancels it', async (t) => {
+  const { reader, sent, read, run, respond } = setup();
+  const [cancelShared, , cancelOnly] = ['a', 'a', 'b'].map(read);
+  run(0);
+  cancelShared();
+  cancelOnly();
+  t.equal(reader.waiting, 1);
+  respond(sent[0]);
+  respond(sent[1], 'refused');
+  t.strictSame(run(2000), ['a 5']);
+  t.equal(sent.length, 2);
 });

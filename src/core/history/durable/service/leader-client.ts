@@ -1,10 +1,12 @@
 /**
- * Sends an application's requests to the leader of their channel, and repeats them until it responds or they time out. The
- * leader may therefore receive a request more than once, and the application must make that harmless.
+ * Sends an application's requests to the leader of their channel, and repeats them with backoff until it responds, they
+ * time out or they are cancelled. The leader may therefore receive a request more than once, and the application must make
+ * that harmless.
  */
 
 import type { PeerRequest } from '../../../peers/request.js';
-import type { Clock } from '../../../ports.js';
+import type { Cancel, Clock } from '../../../ports.js';
+import { backoffTicks } from '../../../util/backoff.js';
 import { Fifo } from '../../../util/fifo.js';
 import { timeoutAfterIo } from '../../../util/timeout.js';
 
@@ -34,6 +36,8 @@ interface OpenCall<Request, Response> {
   /** The open calls with the same timeout, in the order of their deadlines. */
   readonly group: Set<OpenCall<Request, Response>>;
   attempts: number;
+  /** The number of retry ticks until the next attempt. */
+  ticksLeft: number;
 }
 
 export class LeaderClient<Request, Response> {
@@ -52,15 +56,29 @@ export class LeaderClient<Request, Response> {
     private readonly leaderOf: (channel: string) => string | undefined,
   ) {}
 
-  /** Calls `done` once, possibly before it returns. */
-  send(call: Call<Request, Response>): void {
-    if (this.isStopped) return call.done(call.failure('stopped'));
+  /**
+   * Calls `done` once, possibly before it returns, unless the call is cancelled first. A cancelled call is not repeated, but an
+   * attempt that was already sent may still take effect.
+   */
+  send(call: Call<Request, Response>): Cancel {
+    if (this.isStopped) {
+      call.done(call.failure('stopped'));
+      return () => {};
+    }
     const group = this.byTimeout.get(call.timeoutMs) ?? new Set();
-    const open = { call, number: ++this.lastNumber, deadline: this.clock.now() + call.timeoutMs, group, attempts: 0 };
+    const open = {
+      call,
+      number: ++this.lastNumber,
+      deadline: this.clock.now() + call.timeoutMs,
+      group,
+      attempts: 0,
+      ticksLeft: 0,
+    };
     this.byTimeout.set(call.timeoutMs, group.add(open));
     this.size++;
     if (!this.isCheckingTimeouts) this.checkTimeouts();
     this.attempt(open);
+    return () => void this.close(open);
   }
 
   private attempt(open: OpenCall<Request, Response>): void {
@@ -69,11 +87,11 @@ export class LeaderClient<Request, Response> {
     const refusal = call.refusal?.() ?? null;
     if (refusal !== null) return this.end(open, refusal);
     const leaderId = this.leaderOf(call.channel);
-    if (leaderId === undefined) return this.retry(open);
+    if (leaderId === undefined) return this.retry(open, 1);
     if (call.isLargeRead && !this.beginRead(leaderId, open)) return;
     this.request.send(leaderId, call.requestFor(open.attempts++), (response) => {
       if (call.isLargeRead) this.endRead(leaderId);
-      if (response === null) this.retry(open);
+      if (response === null) this.retry(open, backoffTicks(open.attempts));
       else this.end(open, response);
     });
   }
@@ -97,20 +115,33 @@ export class LeaderClient<Request, Response> {
     });
   }
 
-  /** Calls are repeated in the order in which they began, which a pipelining writer relies on. */
-  private retry(open: OpenCall<Request, Response>): void {
-    if (this.retries.push(open) > 1) return;
-    this.clock.after(RETRY_MS, () => {
-      const retries = this.retries.sort((a, b) => a.number - b.number);
-      this.retries = [];
-      for (const one of retries) this.attempt(one);
-    });
+  private retry(open: OpenCall<Request, Response>, ticks: number): void {
+    open.ticksLeft = ticks;
+    if (this.retries.push(open) === 1) this.clock.after(RETRY_MS, () => this.repeatDueCalls());
+  }
+
+  /** The calls of a channel are repeated together and in the order in which they began, which a pipelining writer relies on. */
+  private repeatDueCalls(): void {
+    const retries = this.retries.filter((open) => open.group.has(open)).sort((a, b) => a.number - b.number);
+    this.retries = [];
+    const isDue = new Map<string, boolean>();
+    for (const open of retries) {
+      const { channel } = open.call;
+      if (!isDue.has(channel)) isDue.set(channel, open.ticksLeft <= 1);
+      if (isDue.get(channel)) this.attempt(open);
+      else this.retry(open, open.ticksLeft - 1);
+    }
+  }
+
+  /** Returns false if the call has already ended. */
+  private close(open: OpenCall<Request, Response>): boolean {
+    const wasOpen = open.group.delete(open);
+    if (wasOpen) this.size--;
+    return wasOpen;
   }
 
   private end(open: OpenCall<Request, Response>, response: Response): void {
-    if (!open.group.delete(open)) return;
-    this.size--;
-    open.call.done(response);
+    if (this.close(open)) open.call.done(response);
   }
 
   private checkTimeouts(): void {

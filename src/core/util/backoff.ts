@@ -1,0 +1,10 @@
+/** Backoff for requests that a periodic timer repeats. */
+
+const FACTOR = 1.25;
+const MAX_TICKS = 16;
+
+/**
+ * Returns how many timer ticks a request waits after this many failed attempts. The wait grows slowly, because most refusals
+ * come from a change of the leader that ends within a few ticks.
+ */
+export const backoffTicks = (attempts: number): number => Math.min(MAX_TICKS, Math.floor(FACTOR ** attempts));
