@@ -17,7 +17,7 @@ export function exitSoon(code: number, isStalled = false): void {
  * threads, and it also works for PID 1 of a container, which cannot kill itself.
  */
 function exitNow(code: number, isStalled: boolean): void {
-  execve?.('/bin/sh', ['sh', '-c', `exit ${code}`]);
+  execve?.('/bin/sh', ['sh', '-c', `exit ${code}`], {});
   if (isStalled) process.kill(process.pid, 'SIGKILL');
   process.exit(code);
 }

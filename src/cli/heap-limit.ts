@@ -16,5 +16,5 @@ export function restartWithFittingHeap(): void {
   // The restart would close an IPC channel, and the pipe behind `--config <(…)`.
   const usesDescriptors = process.connected || process.argv.some((argument) => /\/fd\/\d+$/.test(argument));
   if (usesDescriptors || reducedHeapMib(1) === null) return;
-  execve?.(process.execPath, [process.argv0, ...nodeOptionsFor(1), ...process.argv.slice(1)]);
+  execve?.(process.execPath, [process.argv0, ...nodeOptionsFor(1), ...process.argv.slice(1)], process.env);
 }
