@@ -5,7 +5,7 @@ import { deadLetterChannelOf } from '../../core/history/consumers/dead-letter.js
 import { validateConsumerUser } from '../../core/history/consumers/protocol.js';
 import { parsePosition } from '../../core/history/log/position.js';
 import type { Position } from '../../core/message.js';
-import { READERS } from '../auth/authenticator.js';
+import { PUBLISHERS, READERS } from '../auth/authenticator.js';
 import { excerpt } from '../json.js';
 import {
   count,
@@ -155,6 +155,9 @@ export const CONSUMER_METHODS = {
     summary: 'Leases the next messages of a consumer to a worker.',
     details:
       'The first pull creates the consumer. A message on its last attempt is handed out alone, so a pull can return one message although more are available. A waiting pull whose caller has disconnected leases nothing.',
+    // Choosing where messages are copied to is a way to publish.
+    extraRoles: ({ channel, deadLetterChannel }) =>
+      deadLetterChannel === undefined || deadLetterChannel === deadLetterChannelOf(channel, {}) ? null : PUBLISHERS,
     // The default dead-letter channel counts only if the caller, and not the configuration, sends messages there.
     channels: ({ channel, maxAttempts, deadLetterChannel }) => [
       channel,
@@ -173,7 +176,7 @@ export const CONSUMER_METHODS = {
       deadLetterChannel: channelName
         .optional()
         .describe(
-          "Receives the messages without attempts left, also in later pulls. The default is the channel's name followed by `:dead`.",
+          "Receives the messages without attempts left, also in later pulls. The default is the channel's name followed by `:dead`. Any other channel requires the role `write` or `publish`.",
         ),
     }),
     result: pulled,
@@ -189,7 +192,9 @@ export const CONSUMER_METHODS = {
   'consumers.ack': method({
     ...working,
     summary: 'Acknowledges pulled messages, or the messages of a subscription up to a position.',
-    details: 'An acknowledgement counts even if its lease has ended.',
+    details:
+      'An acknowledgement counts even if its lease has ended. With `user`, the call requires the role `write`, because the device will not receive the acknowledged messages.',
+    extraRoles: ({ user }) => (user === '' ? null : ['write']),
     kind: 'idempotent',
     params: z
       .strictObject({

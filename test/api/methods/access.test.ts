@@ -61,6 +61,22 @@ t.test('Roles: read and write together allow everything, and read alone changes 
   t.notOk(isForbidden(await call('subscribe', params, 'consume')));
 });
 
+t.test('Roles: consume neither copies messages to another channel nor acknowledges for a device', async (t) => {
+  const { call } = inProcess([...ONE_ROLE, { username: 'both', roles: ['consume', 'publish'] }]);
+  const pull = { channel: 'user:ann', consumer: 'w', maxAttempts: 1 };
+  const ack = { channel: 'user:ann', consumer: 'phone', position: '1k2f9x-3:57' };
+  for (const [method, params, user, error] of [
+    ['consumers.pull', { ...pull, deadLetterChannel: 'user:bob' }, 'consume', 'forbidden'],
+    ['consumers.pull', { ...pull, deadLetterChannel: 'user:bob' }, 'both'],
+    ['consumers.pull', { ...pull, deadLetterChannel: 'user:ann:dead' }, 'consume'],
+    ['consumers.pull', pull, 'consume'],
+    ['consumers.ack', { ...ack, user: 'ann' }, 'both', 'forbidden'],
+    ['consumers.ack', { ...ack, user: 'ann' }, 'write'],
+    ['consumers.ack', ack, 'consume'],
+  ])
+    t.equal((await call(method, params, user)).error?.code, error, `${user}: ${method} ${JSON.stringify(params)}`);
+});
+
 t.test('Roles: conn.call of version 1 needs the role of the function that it calls', async (t) => {
   const { run } = inProcess(ONE_ROLE);
   const method = ROUTED_METHODS.find(({ name }) => name === 'conn.call');
