@@ -141,7 +141,7 @@ export async function checkConfig(origins: Origins, print: Print, warn: Print): 
   const { checkTlsFiles } = await import('../node/check-tls.js');
   const { problems: scriptProblems, warnings } = await checkScripts(loaded);
   const problems = [...checkTlsFiles(loaded), ...scriptProblems];
-  for (const warning of [...warnings, ...retentionWarnings(loaded), ...roleWarnings(loaded)])
+  for (const warning of [...loaded.warnings, ...warnings, ...retentionWarnings(loaded), ...roleWarnings(loaded)])
     warn(`warning: ${warning}`);
   for (const [i, { username, passwordHash }] of loaded.config.access.users.entries()) {
     if (passwordHash === '' || SCRYPT_HASH.test(passwordHash)) continue;

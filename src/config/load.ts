@@ -2,9 +2,11 @@
  * Loads the configuration. Flags override the environment, which overrides the YAML file. Secret files are then read
  * and the result is validated. An invalid value is always an error and never falls back to the default.
  */
+
 import { existsSync, readFileSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
 import { dirname, resolve } from 'node:path';
+import { allowsAllIfUnset } from './blank-settings.js';
 import { crossValidate } from './cross-validation.js';
 import { PREFIX, pathOfVariable, unknownVariable } from './environment.js';
 import { ConfigError, fromZod, type Problem, safeKey, unknownKey } from './errors.js';
@@ -36,6 +38,8 @@ export interface Loaded {
   readonly file?: string;
   /** Paths of the settings that a variable may have put a secret into: its name suggests one, or the setting is a URL. */
   readonly secretPaths: ReadonlySet<string>;
+  /** Describes the blank values that were accepted but are probably mistakes. */
+  readonly warnings: readonly string[];
 }
 
 export interface Origins {
@@ -102,7 +106,7 @@ export function loadConfig(origins: Origins): Loaded {
   problems.push(...found.filter(({ path }) => !reported.has(path)));
   if (!parsed.success || problems.length > 0) throw new ConfigError(problems, files);
   certificateFiles(parsed.data).forEach(watch);
-  return { config: parsed.data, sources, folder, files, file, secretPaths };
+  return { config: parsed.data, sources, folder, files, file, secretPaths, warnings: layers.warnings };
 }
 
 /** Merges the sources of a configuration. A later source overrides an earlier one. */
@@ -110,6 +114,7 @@ class Layers {
   tree: Tree = {};
   readonly sources = new Map<string, string>();
   readonly problems: Problem[] = [];
+  readonly warnings: string[] = [];
   readonly secretPaths = new Set<string>();
   /** Variables that values refer to. They need not be settings, even if their names begin with LUMESH_. */
   private readonly referenced = new Set<string>();
@@ -179,7 +184,10 @@ class Layers {
         if (other === undefined) this.set(path, value, name);
         else
           this.problems.push({ path: dotted, source: name, text: `both ${other} and ${name} are set; set only one` });
-      }
+      } else if (allowsAllIfUnset(path) && this.valueAt(path) === undefined)
+        this.warnings.push(
+          `${name} is empty, so it counts as unset and restricts nothing; set it to [] for an empty list`,
+        );
     }
   }
 
@@ -256,7 +264,7 @@ class Layers {
       for (const error of errors) report(path, error);
       return errors.length === 0 ? text : undefined;
     };
-    return { expand, report };
+    return { expand, report, warn: (path, text) => void this.warnings.push(`${path.join('.')} ${text}`) };
   }
 }
 

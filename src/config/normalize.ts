@@ -2,7 +2,9 @@
  * Converts values as people write them into the form that the schema validates. The conversions follow each setting's type and
  * metadata, so a new setting needs no code here. A value that cannot be converted is left for the schema to refuse.
  */
+
 import type { z } from 'zod';
+import { blankError, blankWarning } from './blank-settings.js';
 import { isArray, isEnum, isObject, metaOf, schemaKey, unwrap } from './introspection.js';
 import { AMBIGUOUS_NUMBER, isAmbiguousNumber, parseBoolean, parseNumber } from './scalars.js';
 import { isTokenKey } from './token-keys.js';
@@ -14,6 +16,7 @@ export interface NormalizeContext {
   /** Expands variable references. Returns undefined after it has reported a problem. */
   expand(text: string, path: readonly string[]): string | undefined;
   report(path: readonly string[], text: string): void;
+  warn?(path: readonly string[], text: string): void;
 }
 
 export function isTree(value: unknown): value is Tree {
@@ -62,12 +65,13 @@ export function fromText(node: z.ZodType, text: string): unknown {
 function convert(type: z.ZodType, value: unknown, path: readonly string[], context: NormalizeContext): unknown {
   const node = unwrap(type);
   const kind = node.def.type;
-  if (value === null && isArray(node) && type.def.type === 'optional') {
-    // An unset `clients.subscribe` allows all channels and an empty one allows none, so a blank value is ambiguous.
-    context.report(path, 'has no value; write [] for an empty list, or remove the setting');
-    return undefined;
+  if (value === null) {
+    const warning = blankWarning(path);
+    if (warning !== undefined) context.warn?.(path, warning);
+    const error = blankError(path, isArray(node) && type.def.type === 'optional');
+    if (error !== undefined) return void context.report(path, error);
   }
-  // `password:` or `users:` with nothing after the colon is the same as leaving the line out.
+  // `password:` or `seeds:` with nothing after the colon is the same as leaving the line out.
   const mayBeBlank = (kind === 'string' && !isTokenKey(path)) || isArray(node) || isObject(node);
   if (value === undefined || (value === null && mayBeBlank)) return undefined;
   if (isObject(node) && isTree(value)) return convertGroup(node, value, path, context);

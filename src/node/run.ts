@@ -82,7 +82,7 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   ready.catch(() => undefined);
 
   const reload: RunningNode['reload'] = (changed) => {
-    for (const warning of retentionWarnings(changed)) log.warn(warning);
+    for (const warning of [...changed.warnings, ...retentionWarnings(changed)]) log.warn(warning);
     applyConfig(components, changed.config);
   };
   const addresses = addressesOf(components, clients);

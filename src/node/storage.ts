@@ -17,7 +17,7 @@ export async function openDataDirectory(
   cleanup: CleanupStack,
 ): Promise<LevelStore | undefined> {
   const { config, folder } = loaded;
-  for (const warning of retentionWarnings(loaded)) log.warn(warning);
+  for (const warning of [...loaded.warnings, ...retentionWarnings(loaded)]) log.warn(warning);
   if (config.storage.directory === '') {
     await markBypassedStores(ownerOf(loaded), process.env, log);
     return undefined;

@@ -148,3 +148,31 @@ t.test('Exposure: warns that centrifuge: true admits anonymous clients past a cu
   writeFileSync(join(folder, 'connect.lua'), 'function on_connect() return false end');
   t.equal(await warningsOf(listener.replace('entry:', 'centrifugeEntry: connect.lua, entry:')), '');
 });
+
+t.test('Blank settings: a blank that would allow more than a value is an error', async (t) => {
+  const user = 'access:\n  users:\n    - username: a\n      password: b\n      ';
+  const token = 'clients:\n  token:\n    hmacSecret: a\n    ';
+  for (const [yaml, path] of [
+    [`${user}roles:\n      # - publish`, 'access.users.0.roles'],
+    [`${user}channels:\n      # - "a:*"`, 'access.users.0.channels'],
+    [`${user}host:`, 'access.users.0.host'],
+    [`${token}audience:`, 'clients.token.audience'],
+    [`${token}issuer:`, 'clients.token.issuer'],
+    ['clients:\n  token:\n    # hmacSecret: a', 'clients.token'],
+    ['clients:\n  # subscribe: [a]', 'clients'],
+    ['servers:\n  - origins:', 'servers.0.origins'],
+  ])
+    t.throws(() => load(yaml), new RegExp(`${path}\\b.*has no value`), path);
+  const [{ roles, channels }] = load(`${user}roles: []\n      channels: []`).config.access.users;
+  t.strictSame([roles, channels], [[], []]);
+});
+
+t.test('Blank settings: a blank map, a blank user list and an empty variable for a rule get a warning', async (t) => {
+  const rule = 'history:\n  - channels: [a]\n    map:';
+  t.match(load(rule).warnings, [/^history\.0\.map has no value, so these channels are not maps/]);
+  t.strictSame(load(`${rule} {}`).warnings, []);
+  t.match(load('access:\n  users:').warnings, [/^access\.users has no value, so the API requires no login/]);
+  const env = { LUMESH_CLIENTS_SUBSCRIBE: '' };
+  t.match(loadConfig({ env }).warnings, [/^LUMESH_CLIENTS_SUBSCRIBE is empty/]);
+  t.strictSame(loadConfig({ env, settings: { clients: { subscribe: ['a'] } } }).warnings, []);
+});
