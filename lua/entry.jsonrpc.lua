@@ -33,7 +33,7 @@ end
 function methods.publish(conn, params)
   local refusal = access.refusal(conn, "publish", params[1])
   if refusal then return nil, refusal end
-  local success, fail, err = mix.mesh.publish(params[1], params[2])
+  local success, fail, err = mix.mesh.publish(params[1], params[2], "text", { as_client = true })
   return { success = success, fail = fail }, err
 end
 

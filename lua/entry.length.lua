@@ -30,7 +30,7 @@ local function handle_packet(conn, packet)
     if not channel then return 'epublish: expected a channel, a line break, and data' end
     local refusal = access.refusal(conn, "publish", channel)
     if refusal then return "e" .. refusal end
-    local success, fail, err = mix.mesh.publish(channel, payload, "binary")
+    local success, fail, err = mix.mesh.publish(channel, payload, "binary", { as_client = true })
     return err and "e" .. err or "p" .. string.pack(">I4I4", success, fail)
   end
   return 'eexpected "l", "s" or "p" as the first byte'

@@ -28,7 +28,7 @@ local function handle_command(conn, line)
     return err and "error " .. err or "ok"
   end
   if command == "publish" then
-    local success, fail, err = mix.mesh.publish(channel, payload)
+    local success, fail, err = mix.mesh.publish(channel, payload, "text", { as_client = true })
     if err then return "error " .. err end
     return "success " .. success .. " fail " .. fail
   end

@@ -25,7 +25,7 @@ function on_message(msg)
   if channel then
     local refusal = access.refusal(conn, "publish", channel)
     if refusal then return protocol.send(conn, refusal) end
-    local success, fail, err = mix.mesh.publish(channel, payload)
+    local success, fail, err = mix.mesh.publish(channel, payload, "text", { as_client = true })
     return protocol.send(conn, err or "success " .. success .. " fail " .. fail)
   end
   local err = access.refusal(conn, "subscribe", msg.data) or conn:subscribe(msg.data)

@@ -93,7 +93,7 @@ end
 function operations.publish(_, request, text)
   local data = data_of(request, text)
   if not data then return error_response('publish: "data" is required') end
-  local success, fail, err, position, code = mix.mesh.publish(request.channel, data, "text", { key = request.key })
+  local success, fail, err, position, code = mix.mesh.publish(request.channel, data, "text", { key = request.key, as_client = true })
   if err then return error_response("publish: " .. err, code) end
   local position_field = position and ',"position":' .. to_json(position) or ""
   return '{"op":"publish","success":' .. success .. ',"fail":' .. fail .. position_field .. "}"

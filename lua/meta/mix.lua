@@ -60,6 +60,7 @@ local redis = {}
 ---@field wait? boolean If false, `mix.mesh.publish` returns zero counts at once.
 ---@field exclude? string The client ID of a connection that does not receive the message.
 ---@field traceparent? string W3C trace context.
+---@field as_client? boolean Names the current connection as the `sender` of the message.
 
 ---@class lumesh.Message
 ---@field data string

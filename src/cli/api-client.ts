@@ -47,10 +47,19 @@ export async function call<Result>(options: ClientOptions, path: string, body?: 
       dispatcher,
       signal: AbortSignal.timeout(timeoutSeconds(options) * 1000),
     });
-    return parseEnvelope(await response.text()).r as Result;
+    const text = await response.text();
+    return (path.startsWith('/v2/') ? parseResult(text) : parseEnvelope(text).r) as Result;
   } catch (error) {
     throw unreachable(options, error);
   }
+}
+
+/** Like `parseEnvelope`, for a response of version 2. */
+function parseResult(text: string): unknown {
+  if (!text.startsWith('{')) throw new Error(`the response is not JSON: ${firstLine(text)}`);
+  const result = JSON.parse(text) as { readonly error?: { readonly message?: string } };
+  if (result.error) throw new CommandError(EXIT.refused, `error: ${inCommandTerms(String(result.error.message))}`);
+  return result;
 }
 
 /** Parses an API envelope. Throws a CommandError for an API error, and a plain Error if the text is not an envelope. */

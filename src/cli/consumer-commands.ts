@@ -1,4 +1,4 @@
-/** `lumesh consumers`, which lists, resets and deletes named consumers. */
+/** `lumesh consumers`, which manages named consumers. */
 import type { ConsumerPage } from '../node/admin/reports.js';
 import { call } from './api-client.js';
 import type { ApiCommandOptions } from './api-commands.js';
@@ -23,6 +23,9 @@ export async function list(
     for (const { channel, consumer, blockedBy } of page.consumers)
       if (blockedBy)
         notes.push(`${consumer} on ${channel} gets no new jobs, because it has reached consumers.${blockedBy}.`);
+    for (const { channel, consumer, deadLetters, deadLetterChannel } of page.consumers)
+      if (deadLetters > 0)
+        notes.push(`Dead letters of ${consumer} on ${channel}: ${deadLetters} in ${deadLetterChannel}.`);
     return listOf(
       'consumers',
       ['CHANNEL', 'CONSUMER', 'USER', 'TYPE', 'POSITION', 'LAG', 'PENDING', 'IDLE', 'OLDEST', 'MISSED'],
@@ -42,6 +45,16 @@ export async function list(
   });
   for (const note of notes) print(note);
   if (unconfirmed.size > 0) print(`The list is incomplete: no response from ${[...unconfirmed].join(', ')}.`);
+}
+
+export async function retry(
+  options: ApiCommandOptions,
+  channel: string,
+  consumer: string,
+  print: Print,
+): Promise<void> {
+  const result = await call<{ retried: number }>(options, '/v2/consumers.retry', { channel, consumer });
+  print(options.json ? JSON.stringify(result) : `dead letters retried: ${result.retried}`);
 }
 
 export async function reset(

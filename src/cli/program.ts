@@ -311,7 +311,7 @@ function monitoring(root: Command): void {
 }
 
 function consumers(root: Command): void {
-  const client = apiCommands(root.command('consumers').description('list, reset and delete named consumers'));
+  const client = apiCommands(root.command('consumers').description('manage named consumers'));
   const load = () => import('./consumer-commands.js');
   const one = (name: string, description: string) =>
     client(name, description)
@@ -322,6 +322,10 @@ function consumers(root: Command): void {
     .argument('[channel]', 'show only this channel')
     .option('--user-id <id>', 'show only the consumers of this user')
     .action(async (channel, options) => (await load()).list(options, channel, print));
+  client('retry', "give a worker pool's dead letters back to its workers")
+    .argument('<channel>', 'channel name')
+    .argument('<consumer>', 'consumer name')
+    .action(async (channel, name, options) => (await load()).retry(options, channel, name, print));
   one('reset', 'move a consumer to a position')
     .argument('<position>', 'the consumer continues after this position, or at "oldest" or "new"')
     .action(async (channel, name, position, options) => (await load()).reset(options, channel, name, position, print));

@@ -9,6 +9,7 @@ export const CLIENT_ACTIVITY = 'client-activity';
 export const CONSUMERS = 'consumers';
 export const CONDITIONAL_PUBLISH = 'conditional-publish';
 export const CRASH_GUARD = 'crash-guard';
+export const DEAD_LETTER_RETRY = 'dead-letter-retry';
 export const DURABLE = 'durable';
 export const DURABLE_AWAY = 'durable-away';
 export const DURABLE_DISPLACE = 'durable-displace';
@@ -40,6 +41,7 @@ export const FEATURES: readonly string[] = [
   CONSUMERS, // The requests that use and list named consumers, and that end their subscriptions.
   CONDITIONAL_PUBLISH, // The headers of an `Append` can begin with a condition, and its outcome can be `conflict`.
   CRASH_GUARD, // The request with which a node asks for permission to exit after an uncaught exception.
+  DEAD_LETTER_RETRY, // The consumer request `retried`, and messages that only one worker pool receives.
   DURABLE, // Roster requests, `DurableBatch` and the `durable` flag. Only a node with a data directory lists it.
   DURABLE_AWAY, // A roster can have members that are away, and a term can leave out a member that is silent.
   DURABLE_DISPLACE, // An uncommitted append can remove the entry that it displaces, and a takeover that loses it keeps the entry.

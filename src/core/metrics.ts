@@ -105,6 +105,7 @@ export const METRICS = {
     label: 'consumer',
   },
   consumer_redeliveries_total: { type: 'counter', help: 'Messages that were leased to a worker again.' },
+  consumer_failures_total: { type: 'counter', help: 'Messages that a worker released with an error.' },
   consumer_dead_letters_total: { type: 'counter', help: 'Messages that were moved to a dead-letter channel.' },
   consumer_missed_total: {
     type: 'counter',

@@ -15,7 +15,7 @@ export interface Consumers {
     channel: string,
     consumer: string,
     leases: readonly string[],
-    options?: { readonly delaySeconds?: number; readonly countAttempt?: boolean },
+    options?: { readonly delaySeconds?: number; readonly countAttempt?: boolean; readonly error?: string },
   ): Promise<number>;
   /** Renews leases, which are named as for `release`. Resolves with the number of messages that were still leased. */
   extend(
@@ -34,6 +34,8 @@ export interface Consumers {
     readonly after?: string;
     readonly limit?: number;
   }): Promise<ConsumerList>;
+  /** Gives a worker pool's dead letters back to its workers. Resolves with their number. */
+  retry(channel: string, consumer: string, options?: { readonly max?: number }): Promise<number>;
   /** Moves a consumer to a position, `oldest` or `new`. Resolves with the new position. */
   reset(channel: string, consumer: string, position: string, options?: UserOption): Promise<string>;
   /** Deletes a consumer. Resolves with false if it did not exist. */
@@ -84,6 +86,8 @@ export interface DeadLetter {
   readonly position: string;
   /** Number of times that it was pulled. */
   readonly attempts: number;
+  /** The error with which its last attempt was released. */
+  readonly error?: string;
 }
 
 /** The result of {@link Consumers.pull}. */
@@ -124,6 +128,16 @@ export interface ConsumerInfo {
   readonly shared: boolean;
   /** Approximate time since the last use. */
   readonly idleSeconds: number;
+  /** Number of messages that workers have released with an error. */
+  readonly failures: number;
+  /** The latest of those errors. */
+  readonly lastError?: string;
+  /** Time since that error. */
+  readonly lastErrorAgeSeconds?: number;
+  /** Number of dead letters that have not been retried. */
+  readonly deadLetters: number;
+  /** Set if the consumer has had a dead letter. */
+  readonly deadLetterChannel?: string;
 }
 
 /** One page of {@link Consumers.list}. */

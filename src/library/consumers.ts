@@ -56,6 +56,8 @@ export function createConsumers(mesh: Mesh, toMessage: (message: MeshMessage) =>
       });
       return { ...page, next: nextCursor } as ConsumerList;
     },
+    retry: async (channel, consumer, options) =>
+      (await call<ResultOf<'consumers.retry'>>('consumers.retry', { ...options, channel, consumer })).retried,
     reset: async (channel, consumer, position, options) =>
       (await call<{ position: string }>('consumers.reset', { ...options, channel, consumer, position })).position,
     delete: async (channel, consumer, options) =>

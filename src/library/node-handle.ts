@@ -5,7 +5,6 @@ import { type Published, type PublisherOptions, publish } from '../api/publisher
 import { notSubscribed } from '../api/subscriber-session.js';
 import { validateChannelName } from '../core/channel-name.js';
 import { parseHistoryQuery } from '../core/history/client/query.js';
-import { deadLetterOf } from '../core/history/consumers/dead-letter.js';
 import { validateConsumerOptions } from '../core/history/consumers/protocol.js';
 import { formatPosition, parsePosition, validatePosition } from '../core/history/log/position.js';
 import { isAMap } from '../core/map.js';
@@ -19,6 +18,7 @@ import type {
 import { READ_ERRORS } from '../core/message.js';
 import { infoOf } from '../core/presence/entry-codec.js';
 import { validateLimit } from '../core/presence/local-presence.js';
+import { provenanceOf } from '../core/provenance.js';
 import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../core/subscription-kind.js';
 import { MeshError } from '../errors.js';
 import type { RunningNode } from '../node/running-node.js';
@@ -156,10 +156,9 @@ function subscribe(
 }
 
 function toMessage({ channel, data, binary, position, headers }: MeshMessage): Message {
-  const message = { channel, data, binary, text: () => decodeText(data) };
+  const message = { channel, data, binary, text: () => decodeText(data), ...provenanceOf({ headers }) };
   if (position === undefined) return message;
-  const deadLetter = deadLetterOf({ headers });
-  return { ...message, position: formatPosition(position), ...(deadLetter && { deadLetter }) };
+  return { ...message, position: formatPosition(position) };
 }
 
 function recoveryFields(history: RecoveryResult | undefined): Pick<Subscription, 'position' | 'recovered' | 'reason'> {

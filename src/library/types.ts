@@ -104,6 +104,12 @@ export interface Message {
   readonly position?: string;
   /** Where the message failed. Set only on a message that was moved to a dead-letter channel. */
   readonly deadLetter?: DeadLetter;
+  /** The earlier failure of a dead letter that was retried. */
+  readonly retryOf?: DeadLetter;
+  /** The user ID and client ID of the publisher. Set only if a client published the message. */
+  readonly sender?: { readonly user: string; readonly client: string };
+  /** The original message. Set only on a copy that a forwarding rule made. */
+  readonly source?: { readonly channel: string; readonly position: string };
   /** Decodes the payload as UTF-8. */
   text(): string;
 }

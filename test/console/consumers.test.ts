@@ -14,7 +14,7 @@ t.test(
       storage: { directory: temporaryDirectory(t), bootstrap: 1 },
       history: [
         { channels: ['lossy'], size: 3, ttlSeconds: 3600, durable: true },
-        { channels: ['jobs', 'user:*'], size: 100, ttlSeconds: 3600, durable: true },
+        { channels: ['jobs', 'mail*', 'user:*'], size: 100, ttlSeconds: 3600, durable: true },
       ],
       clients: { token: { hmacSecret: TOKEN_SECRET }, subscribe: ['*'] },
       consumers: { maxPending: 2 },
@@ -68,6 +68,16 @@ t.test(
     );
     await page.fill('#consumers input[name=user]', 'bob');
     await until(async () => String(await column('subscription', 'User')) === 'bob', 'only one user is listed');
+
+    const pool = { channel: 'mail', consumer: 'sender' };
+    const pull = async () => (await (await call('consumers.pull', { ...pool, maxAttempts: 1 })).json()).messages;
+    await publish('mail', 1);
+    await call('consumers.release', { ...pool, leases: [(await pull())[0].lease], error: '<b>no such mailbox</b>' });
+    await page.fill('#consumers input[name=user]', '');
+    await open('consumers', '<b>no such mailbox</b>');
+    for (const name of ['Retry', 'Retry 1 job?']) await page.getByRole('button', { name }).click();
+    await open('consumers', 'Retried 1 dead letter.');
+    t.equal((await pull())[0].retryOf.error, '<b>no such mailbox</b>');
     t.strictSame(errors, []);
   },
 );

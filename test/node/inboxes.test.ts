@@ -22,7 +22,7 @@ const settings = {
     { channels: ['jobs*'], size: 2, ttlSeconds: 3600, durable: true, whenFull: 'refuse' },
     { channels: ['*'], size: BACKLOG, ttlSeconds: 3600, durable: true },
   ],
-  clients: { token: { hmacSecret: TOKEN_SECRET }, subscribe: ['*'] },
+  clients: { token: { hmacSecret: TOKEN_SECRET }, subscribe: ['*'], publish: ['room'] },
   servers: [{ port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua` }, shipped()],
 };
 const leader = await startNode('node-1', { ...settings, storage: { directory, bootstrap: 1 } });
@@ -178,4 +178,24 @@ t.test('Library: a worker uses leases, a full queue refuses jobs, and a dead let
   t.strictSame([dead.text(), dead.deadLetter], ['a', { channel: 'jobs', consumer: 'w', position, attempts: 1 }]);
   t.strictSame((await library.history('jobs:dead')).messages[0].deadLetter, dead.deadLetter);
   await until(async () => (await failure(library.publish('jobs', 'c'))) === null);
+});
+
+t.test('Messages: name the client that published them, whatever its request and token claim', async (t) => {
+  const forged = { sender: { user: 'root' }, info: { user: 'root' }, source: { channel: 'x' } };
+  const live = [];
+  await library.subscribe('room', (message) => live.push(message));
+  const client = await openWith(leader, await tokenOf('ann'));
+  t.teardown(() => client.close());
+  await client.request({ op: 'publish', channel: 'room', data: forged });
+  await connect(t, urlOf(leader, 1), { token: await tokenOf('bob', { info: forged }) }).publish('room', forged);
+  await library.publish('room', JSON.stringify(forged));
+  const history = await (await fetch(`http://${other.addresses.api}/v2/history?channel=room`)).json();
+  const pulled = await library.consumers.pull('room', 'archive', { max: 3 });
+  for (const messages of [live, history.messages, pulled.messages]) {
+    t.strictSame(
+      messages.map(({ sender, source }) => source ?? sender?.user),
+      ['ann', 'bob', undefined],
+    );
+    t.match(messages[0].sender.client, /^\d+$/);
+  }
 });

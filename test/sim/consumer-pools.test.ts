@@ -1,10 +1,10 @@
 /** Tests worker pools in the simulator: lease tokens, last attempts, delays, `whenFull` and the operator's figures. */
 import t from 'tap';
-import { deadLetterOf } from '../../src/core/history/consumers/dead-letter.js';
 import { formatRanges, parseLeases } from '../../src/core/history/consumers/leases.js';
 import { Pending } from '../../src/core/history/consumers/pending.js';
 import { WaitingPulls } from '../../src/core/history/consumers/waiting-pulls.js';
 import { formatPosition } from '../../src/core/history/log/position.js';
+import { provenanceOf } from '../../src/core/provenance.js';
 import { replicasIn } from '../../src/sim/durable/roster-model.js';
 import { quietScenario } from '../../src/sim/durable/scenario.js';
 import { ConsumerStage, withDeadLetters } from './consumer-stage.js';
@@ -62,9 +62,10 @@ t.test('Worker pools: a job that stops its worker becomes a dead letter alone, w
     stage.run(500);
   }
   t.strictSame(batches, [10, 10, ...Array(10).fill(1)]);
-  t.strictSame(stage.take(second, {}, stage.deadId).map(deadLetterOf), [
-    { channel: stage.id.channel, consumer: 'workers', position: formatPosition(poison.position), attempts: 3 },
-  ]);
+  t.strictSame(
+    stage.take(second, {}, stage.deadId).map((message) => provenanceOf(message).deadLetter),
+    [{ channel: stage.id.channel, consumer: 'workers', position: formatPosition(poison.position), attempts: 3 }],
+  );
 });
 
 t.test('Worker pools: delayed messages have their own limit, and an empty pull names the limit', async (t) => {
@@ -175,4 +176,44 @@ t.test('Consumers: lag, losses and the oldest age are right without workers, als
     t.match(metered(), { length: 1, 0: { lag: 3, missed: 2 } }, `after a restart of ${site.nodeId}`);
   }
   t.match(stage.take(sites[0], {}, id), { length: 3 });
+});
+
+t.test('Dead letters: keep their error, skip the delay, and are retried once and only for their pool', async (t) => {
+  const stage = new ConsumerStage();
+  const publish = useRule(stage, { size: 1000 });
+  const [site, other] = stage.cluster.sites;
+  const [mail, audit] = ['mail', 'audit'].map((name) => ({ channel: 'jobs', user: '', name }));
+  const fail = (id, error) => {
+    const messages = stage.take(site, { maxAttempts: 1 }, id);
+    stage.request(site, { op: 'release', id, ranges: rangesOf(messages), ms: 3_600_000, error });
+    stage.run(200);
+    return provenanceOf(messages[0]);
+  };
+  const retry = (max = 1000) =>
+    stage.result(other, (done) => other.node.mesh.consumers.retry({ id: mail, max, isCancelled: () => false, done }));
+  const info = () => stage.list(site).find(({ name }) => name === 'mail');
+  for (let i = 0; i < 120; i++) {
+    publish(site);
+    fail(mail, `error ${i}`);
+    fail(audit, 'other pool');
+  }
+  t.match(info(), { failures: 120, deadLetters: 120, lag: 0, lastError: { text: 'error 119' } });
+  t.equal(retry(2).retried, 2);
+  t.equal(info().deadLetters, 118);
+  useRule(stage, { size: 1000 });
+  t.strictSame([retry().retried, retry().retried, info().deadLetters, info().lag], [118, 0, 0, 120]);
+  publish(site);
+  t.strictSame(stage.pull(site, {}, audit), ['241:1'], 'the other pool receives only the new job');
+  t.match(fail(mail, 'again').retryOf, { consumer: 'mail', attempts: 1, error: 'error 0' });
+  t.equal(retry().retried, 1, 'a job that fails again can be retried again');
+});
+
+t.test('Worker pools: a pull on a pattern is refused, unless a channel has that name', async (t) => {
+  const stage = new ConsumerStage({ nodes: 1 });
+  useRule(stage, { size: 10 });
+  const [site] = stage.cluster.sites;
+  const id = { ...stage.id, channel: 'chat:*' };
+  t.match(stage.pull(site, {}, id), /takes no pattern.*"forward"/);
+  stage.result(site, (done) => site.node.mesh.publish(id.channel, new Uint8Array(1), true, done));
+  t.strictSame(stage.pull(site, {}, id), ['1:1']);
 });

@@ -200,11 +200,14 @@ export class Client implements AdapterSession, AppClient {
     if (problem !== null) return refuse('bad_request', problem);
 
     const user_id = subscription.member?.user;
-    const headers = eventHeaders({
-      pusher_event: event,
-      pusher_user_id: user_id,
-      pusher_json: isText ? undefined : '1',
-    });
+    const headers = eventHeaders(
+      {
+        pusher_event: event,
+        pusher_user_id: user_id,
+        pusher_json: isText ? undefined : '1',
+      },
+      { user: this.connection.user, client: this.connection.id },
+    );
     const options = { headers, skipHistory: true, exclude: this.connection.id };
     const failure = node.mesh.publish(app.toMesh(name), Buffer.from(data), false, null, options);
     if (failure !== null)

@@ -4,6 +4,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import type { Message } from '../../core/message.js';
+import type { Sender } from '../../core/provenance.js';
 import { isJson, parseJsonObject } from '../../wire/json-input.js';
 
 /** The name of a message that was not published as a Pusher event. */
@@ -21,7 +22,7 @@ interface EventTags {
 
 export const isReservedEvent = (name: string): boolean => /^pusher(_internal)?:/.test(name);
 
-export const eventHeaders = (tags: EventTags): string => JSON.stringify({ tags });
+export const eventHeaders = (tags: EventTags, info?: Sender): string => JSON.stringify({ info, tags });
 
 export function tagsOf({ headers }: Pick<Message, 'headers'>): EventTags {
   return (headers && parseJsonObject(headers)?.tags) || {};

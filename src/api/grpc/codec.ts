@@ -3,9 +3,9 @@
  * proto/lumesh.proto, and tests compare the output with protobufjs. Unary calls use protobufjs.
  */
 import { isUtf8 } from 'node:buffer';
-import { type DeadLetter, deadLetterOf } from '../../core/history/consumers/dead-letter.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { Message, PublishResult } from '../../core/message.js';
+import { type DeadLetter, provenanceOf } from '../../core/provenance.js';
 import type { MeshError } from '../../errors.js';
 import {
   ByteReader,
@@ -65,6 +65,9 @@ const POSITION = 0x2a;
 const BEGAN = 0x32;
 const GAP = 0x38;
 const DEAD_LETTER = 0x52;
+const SENDER = 0x5a;
+const SOURCE = 0x62;
+const RETRY_OF = 0x6a;
 const REPLY_POSITION = 0x32;
 const RECOVERED = 0x10;
 const REASON = 0x1a;
@@ -177,15 +180,21 @@ export function encodeMessage(message: Message, pattern: string | null): Buffer 
   if (binary) parts.push(Buffer.from([BINARY, 1]));
   if (pattern !== null) parts.push(field(PATTERN, Buffer.from(pattern)));
   if (position !== undefined) parts.push(field(POSITION, Buffer.from(formatPosition(position))));
-  const deadLetter = deadLetterOf(message);
+  const { deadLetter, sender, source, retryOf } = provenanceOf(message);
   if (deadLetter !== undefined) parts.push(field(DEAD_LETTER, encodeDeadLetter(deadLetter)));
+  if (sender !== undefined) parts.push(field(SENDER, encodeTexts(sender.user, sender.client)));
+  if (source !== undefined) parts.push(field(SOURCE, encodeTexts(source.channel, source.position)));
+  if (retryOf !== undefined) parts.push(field(RETRY_OF, encodeDeadLetter(retryOf)));
   return Buffer.concat(parts);
 }
 
-/** Its fields have the numbers 1 to 4. */
-function encodeDeadLetter({ channel, consumer, position, attempts }: DeadLetter): Buffer {
-  const texts = [channel, consumer, position].map((text, i) => field((i + 1) * 8 + 2, Buffer.from(text)));
-  return Buffer.concat([...texts, number(4 * 8, attempts)]);
+/** Encodes string fields whose numbers begin at 1. */
+const encodeTexts = (...texts: string[]): Buffer =>
+  Buffer.concat(texts.map((text, i) => field((i + 1) * 8 + 2, Buffer.from(text))));
+
+function encodeDeadLetter({ channel, consumer, position, attempts, error }: DeadLetter): Buffer {
+  const parts = [encodeTexts(channel, consumer, position), number(4 * 8, attempts)];
+  return Buffer.concat(error ? [...parts, field(ERROR, Buffer.from(error))] : parts);
 }
 
 /** Encodes a Message that reports the result of a recovery. */

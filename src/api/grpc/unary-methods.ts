@@ -83,6 +83,7 @@ export const UNARY_METHODS: Readonly<Record<string, UnaryMethod>> = {
     params: ({ after, ...request }) => ({ ...paramsOf({ ...request, cursor: after }), user: request.user }),
     reply: ({ nextCursor, ...page }: ResultOf<'consumers.list'>) => replyOf({ ...page, next: nextCursor }),
   },
+  RetryDeadLetters: { method: 'consumers.retry' },
   ResetConsumer: { method: 'consumers.reset' },
   DeleteConsumer: { method: 'consumers.delete' },
 };

@@ -1,7 +1,7 @@
 /** Implements the methods that methods/consumers.ts declares, for the APIs and the library. */
 
 import type { Consumers } from '../../core/history/consumers/consumers.js';
-import { deadLetterOf } from '../../core/history/consumers/dead-letter.js';
+import { shortenError } from '../../core/history/consumers/failures.js';
 import { formatRanges, parseLeases } from '../../core/history/consumers/leases.js';
 import {
   type ConsumerId,
@@ -13,6 +13,7 @@ import {
 } from '../../core/history/consumers/protocol.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { Position } from '../../core/message.js';
+import { provenanceOf } from '../../core/provenance.js';
 import { MeshError } from '../../errors.js';
 import { excerpt } from '../json.js';
 import { type CONSUMER_METHODS, notAPosition, parseMessagePosition } from '../methods/consumers.js';
@@ -93,7 +94,7 @@ function pullAsJson(source: Source): Admin['consumers.pull'] {
           position: formatPosition(message.position),
           attempts: message.attempts,
           lease: message.lease,
-          deadLetter: deadLetterOf(message),
+          ...provenanceOf(message),
         })),
         gap,
         blockedBy,
@@ -108,7 +109,18 @@ function listHandler(source: Source): Admin['consumers.list'] {
       { ...query, after: cursor },
       answer(({ consumers, next, unconfirmed }) => {
         const rows = consumers.map(({ channel, name, user, kind, position, oldestAgeMs, idleMs, ...figures }) => {
-          const { lag, pending, delayed, missed, blockedBy, shared } = figures;
+          const {
+            lag,
+            pending,
+            delayed,
+            missed,
+            blockedBy,
+            shared,
+            failures,
+            lastError,
+            deadLetters,
+            deadLetterChannel,
+          } = figures;
           return {
             channel,
             consumer: name,
@@ -123,6 +135,10 @@ function listHandler(source: Source): Admin['consumers.list'] {
             blockedBy,
             shared,
             idleSeconds: Math.floor(idleMs / 1000),
+            failures,
+            ...(lastError && { lastError: lastError.text, lastErrorAgeSeconds: Math.floor(lastError.ageMs / 1000) }),
+            deadLetters,
+            ...(deadLetterChannel && { deadLetterChannel }),
           };
         });
         done({ consumers: rows, nextCursor: next, unconfirmed });
@@ -130,10 +146,21 @@ function listHandler(source: Source): Admin['consumers.list'] {
     );
 }
 
+function retryHandler(source: Source): Admin['consumers.retry'] {
+  return (params, done, fail, context) =>
+    source.consumers.retry({
+      id: idOf(params),
+      max: params.max ?? Number.POSITIVE_INFINITY,
+      isCancelled: () => context?.isCancelled() ?? false,
+      done: answer(({ retried }) => done({ retried }), fail),
+    });
+}
+
 export function consumerHandlers(source: Source): ConsumerHandlers {
   return {
     'consumers.pull': pullAsJson(source),
     'consumers.list': listHandler(source),
+    'consumers.retry': retryHandler(source),
     'consumers.ack'(params, done, fail) {
       const id = idOf(params);
       const confirmed = answer(() => done({}), fail);
@@ -153,6 +180,7 @@ export function consumerHandlers(source: Source): ConsumerHandlers {
             ranges,
             ms: toMs(params.delaySeconds),
             isUnseen: params.countAttempt ? undefined : true,
+            error: params.error && shortenError(params.error),
           },
           answer((change) => done(leaseChangeOf(change)), fail),
         ),

@@ -1,8 +1,9 @@
 /** Implements the methods that methods/reading.ts declares. */
-import { deadLetterOf } from '../../core/history/consumers/dead-letter.js';
+
 import { formatPosition, parsePosition } from '../../core/history/log/position.js';
 import { type HistoryOutcome, type PresenceOutcome, READ_ERRORS } from '../../core/message.js';
 import { infoOf, type PresenceMember } from '../../core/presence/entry-codec.js';
+import { provenanceOf } from '../../core/provenance.js';
 import { MeshError } from '../../errors.js';
 import { FILTERS_FULL } from '../../flow-control/heap-budget.js';
 import type { Backplane, FollowOutcome } from '../backplane.js';
@@ -56,7 +57,7 @@ function historyOf({
       ...encodePayload(message),
       position: formatPosition(message.position!),
       at: message.ageMs === undefined ? undefined : new Date(now - message.ageMs).toISOString(),
-      deadLetter: deadLetterOf(message),
+      ...provenanceOf(message),
     })),
   };
 }

@@ -2,6 +2,7 @@
 import * as z from 'zod';
 import { MAX_ATTEMPTS } from '../../config/consumers-schema.js';
 import { deadLetterChannelOf } from '../../core/history/consumers/dead-letter.js';
+import { MAX_ERROR_LENGTH } from '../../core/history/consumers/failures.js';
 import { validateConsumerUser } from '../../core/history/consumers/protocol.js';
 import { parsePosition } from '../../core/history/log/position.js';
 import type { Position } from '../../core/message.js';
@@ -19,7 +20,7 @@ import {
   unconfirmed,
 } from './declaration.js';
 import { channelFilter, channelName, expected, integer, limit, option, shortText, validatedBy } from './params.js';
-import { deadLetter, payloadFields, position as positionField } from './payload.js';
+import { payloadFields, position as positionField, provenanceFields } from './payload.js';
 import { CONSUMER_ROLES, consumerName, consumerStart } from './subscriptions.js';
 
 const MAX_BATCH = 1000;
@@ -83,7 +84,7 @@ const pulled = z.object({
           position: positionField,
           attempts: count('Number of times that the message has been pulled, including this one.'),
           lease: text('Identifies this delivery in `consumers.ack`, `consumers.release` and `consumers.extend`.'),
-          deadLetter,
+          ...provenanceFields,
         })
         .meta({ title: 'PulledMessage' }),
     )
@@ -123,6 +124,11 @@ const list = z.object({
             .describe('The `consumers` setting that holds back new messages, or null.'),
           shared: flag('True if the latest subscription was a shared one.'),
           idleSeconds: count('Approximate time since the last use.'),
+          failures: count('Number of messages that workers have released with an `error`.'),
+          lastError: text('The latest of those errors.').optional(),
+          lastErrorAgeSeconds: count('Time since that error.').optional(),
+          deadLetters: count('Number of dead letters that have not been retried, including any that have expired.'),
+          deadLetterChannel: text('Present if the consumer has had a dead letter.').optional(),
         })
         .meta({ title: 'Consumer' }),
     )
@@ -218,6 +224,12 @@ export const CONSUMER_METHODS = {
         ...backendConsumer,
         ...pulledMessages,
         delaySeconds: seconds(0, MAX_LEASE_SECONDS).default(0).describe('The time until the next delivery.'),
+        error: z
+          .string(expected('a string'))
+          .optional()
+          .describe(
+            `Why the job failed, for \`consumers.list\` and the dead letter. Only the first ${MAX_ERROR_LENGTH} characters are kept.`,
+          ),
         countAttempt: option
           .default(true)
           .describe(
@@ -297,12 +309,29 @@ export const CONSUMER_METHODS = {
             blockedBy: null,
             shared: false,
             idleSeconds: 0,
+            failures: 0,
+            deadLetters: 0,
           },
         ],
         nextCursor: null,
         unconfirmed: [],
       },
     },
+  }),
+  'consumers.retry': method({
+    ...managing,
+    summary: "Gives a worker pool's dead letters back to its workers.",
+    details:
+      "Each is published to the pool's channel again, with `retryOf` and a new set of attempts. Other pools and forwarding rules skip it. A dead letter is retried once, so a call that failed can be repeated.",
+    params: z.strictObject({
+      ...backendConsumer,
+      max: integer(1, 1_000_000_000)
+        .optional()
+        .describe('Maximum number of dead letters, oldest first. The default is all.'),
+    }),
+    result: z.object({ retried: count('Number of dead letters that were retried.') }),
+    errors: { no_such_consumer: NO_CONSUMER },
+    example: { params: example, result: { retried: 3 } },
   }),
   'consumers.reset': method({
     ...managing,

@@ -60,13 +60,27 @@ export const payloadFields = {
 
 export const position = z.string().describe('The position of the message.');
 
-export const deadLetter = z
+const deadLetter = z
   .object({
     channel: text('The channel in which the message failed.'),
     consumer: text('The consumer that had no attempts left.'),
     position: text('The position of the message in that channel.'),
     attempts: count('Number of attempts that it had.'),
+    error: text('The `error` with which its last attempt was released.').optional(),
   })
-  .meta({ title: 'DeadLetter' })
-  .optional()
-  .describe('Present on a message that was moved to a dead-letter channel.');
+  .meta({ title: 'DeadLetter' });
+
+const sender = z
+  .object({ user: text('The user ID, or an empty string for an anonymous client.'), client: text('The client ID.') })
+  .meta({ title: 'Sender' });
+
+const source = z
+  .object({ channel: text('The channel of the original message.'), position: text('Its position in that channel.') })
+  .meta({ title: 'Source' });
+
+export const provenanceFields = {
+  sender: sender.optional().describe('Present if a client published the message. A client cannot forge it.'),
+  source: source.optional().describe('Present on a copy that a forwarding rule made.'),
+  deadLetter: deadLetter.optional().describe('Present on a message that was moved to a dead-letter channel.'),
+  retryOf: deadLetter.optional().describe('Present on a dead letter that `consumers.retry` published again.'),
+};

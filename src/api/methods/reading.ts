@@ -6,7 +6,7 @@ import { READERS } from '../auth/authenticator.js';
 import { stringifyWithRaw } from '../json.js';
 import { count, EXAMPLE_CLIENT, EXAMPLE_POSITION, flag, method, text, time } from './declaration.js';
 import { channelName, checked, expected, integer, option } from './params.js';
-import { deadLetter, payloadFields, position } from './payload.js';
+import { payloadFields, position, provenanceFields } from './payload.js';
 
 export const SINCE = { type: 'string', pattern: '^(0|-[1-9][0-9]{0,4}|[0-9a-z]{1,16}-[0-9a-z]{1,16}:[0-9]{1,15})$' };
 
@@ -17,7 +17,7 @@ const message = z
     ...payloadFields,
     position,
     at: time('When the message was stored, accurate to about 0.1 seconds. Present with `withTimes` only.').optional(),
-    deadLetter,
+    ...provenanceFields,
   })
   .meta({ title: 'HistoryMessage' });
 

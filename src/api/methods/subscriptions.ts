@@ -6,7 +6,7 @@ import { READERS } from '../auth/authenticator.js';
 import { excerpt, isObject } from '../json.js';
 import { type EventDeclaration, EXAMPLE_POSITION, flag, method, noResult, text } from './declaration.js';
 import { channelName, channelNames, checked, expected, option, patterns } from './params.js';
-import { deadLetter, payloadFields } from './payload.js';
+import { payloadFields, provenanceFields } from './payload.js';
 import { member, memberCounts, memberList, recoveryReason, SINCE } from './reading.js';
 
 /** Validates a map from channels to positions. Returns an error message, or null. */
@@ -144,7 +144,7 @@ export const SUBSCRIPTION_EVENTS = {
       pattern,
       ...payloadFields,
       position: text('The position of the message, if the channel has history.').optional(),
-      deadLetter,
+      ...provenanceFields,
     }),
   },
   gap: {

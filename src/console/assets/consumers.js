@@ -1,6 +1,7 @@
 /** The Consumers page: the worker pools and the devices that use named consumers, with their lag. */
 import { call } from './api.js';
 import { card, draw, element, filterForm, prose, table } from './dom.js';
+import { failuresCard, retryClicked } from './failed-jobs.js';
 import { age, count, plural } from './format.js';
 import { Pager } from './pager.js';
 
@@ -43,6 +44,7 @@ const SECTIONS = {
       ...LAG_COLUMNS,
       column('Pending', 'pending', ({ pending }) => count(pending)),
       column('Delayed', 'delayed', ({ delayed }) => count(delayed)),
+      column('Failures', 'failures', ({ failures }) => count(failures)),
       ...LAST_COLUMNS,
     ],
   }),
@@ -78,7 +80,9 @@ export async function consumers(root) {
           { class: 'health warn', role: 'status' },
           problems.map((line) => element('span', {}, prose(line))),
         ),
-    Object.keys(SECTIONS).map((type, i) => sectionCard(type, pages[i])),
+    sectionCard('pull', pages[0]),
+    failuresCard(pages[0].consumers),
+    sectionCard('subscription', pages[1]),
   );
 }
 
@@ -151,6 +155,7 @@ function listen(root) {
     refresh();
   };
   root.onclick ??= ({ target }) => {
+    if (target.dataset.retry !== undefined) return void retryClicked(target, refresh);
     const clicked = SECTIONS[target.closest('[data-type]')?.dataset.type];
     const { sort } = target.dataset;
     if (clicked === undefined || (sort === undefined && !clicked.pager.turn(target))) return;

@@ -6,9 +6,10 @@ import { type HistoryQuery, parseHistoryQuery, validateKey } from '../../core/hi
 import { validateCondition } from '../../core/history/log/condition.js';
 import { formatPosition, parsePosition } from '../../core/history/log/position.js';
 import type { HistoryOutcome, PublishResult } from '../../core/message.js';
+import { provenanceHeaders } from '../../core/provenance.js';
 import type { PublishRefusal } from '../../core/publish-refusal.js';
 import type { ConnectionState } from '../connection-state.js';
-import type { ScriptHost } from '../host.js';
+import type { ScriptConnection, ScriptHost } from '../host.js';
 import type { Stack } from '../vm/stack.js';
 import { isBinary, isText, NOT_UTF8 } from './connection.js';
 import { pushFailureCode } from './failure-codes.js';
@@ -23,7 +24,7 @@ interface SendArguments {
 
 type PublishArguments = SendArguments & NonNullable<Parameters<ScriptHost['publish']>[4]> & { readonly wait?: boolean };
 
-const PUBLISH_OPTIONS = ['idempotency_key', 'key', 'if_position', 'exclude', 'traceparent'];
+const PUBLISH_OPTIONS = ['idempotency_key', 'key', 'if_position', 'exclude', 'traceparent', 'as_client'];
 
 /** The result of a publish that does not wait. */
 const ACCEPTED: PublishResult = { success: 0, fail: 0, unconfirmed: [] };
@@ -36,7 +37,7 @@ export function mesh(host: ScriptHost): ModuleFactory {
   return ({ stack, wait, connection }) => ({
     functions: {
       'mix.mesh.publish'(L) {
-        const args = readPublish(stack, L, 'wait');
+        const args = readPublish(stack, L, connection(), 'wait');
         if (typeof args === 'string') return pushPublishError(stack, L, args);
         if (args.wait === false && !mustWait(host, args)) {
           const refused = host.publish(args.to, args.payload, args.binary, null, args);
@@ -53,7 +54,7 @@ export function mesh(host: ScriptHost): ModuleFactory {
         });
       },
       'mix.mesh.publish_nowait'(L) {
-        const args = readPublish(stack, L);
+        const args = readPublish(stack, L, connection());
         if (typeof args === 'string') return stack.pushTextOrNil(L, args);
         if (!mustWait(host, args))
           return stack.pushTextOrNil(L, host.publish(args.to, args.payload, args.binary, null, args)?.text ?? null);
@@ -137,7 +138,12 @@ function read(stack: Stack, L: number): SendArguments | string {
 }
 
 /** Reads the arguments (channel, data [, type [, options]]). `extraOptions` are those that only one function has. */
-function readPublish(stack: Stack, L: number, ...extraOptions: string[]): PublishArguments | string {
+function readPublish(
+  stack: Stack,
+  L: number,
+  current: ScriptConnection | null,
+  ...extraOptions: string[]
+): PublishArguments | string {
   if (!isText(stack.checkBytes(L, 1))) return NOT_UTF8_CHANNEL;
   const args = read(stack, L);
   if (typeof args === 'string') return args;
@@ -152,7 +158,18 @@ function readPublish(stack: Stack, L: number, ...extraOptions: string[]): Publis
   const problem = validateKey(key) ?? validateExclude(exclude) ?? validateCondition(condition);
   if (problem !== null) return problem;
   const ifPosition = condition === undefined ? undefined : parsePosition(condition)!;
-  return { ...args, key, exclude, ifPosition, wait: options.flag('wait'), traceparent: options.text('traceparent') };
+  const sender = options.flag('as_client') ? current : undefined;
+  if (sender === null) return 'as_client needs a current connection, which this callback does not have';
+  const headers = sender && provenanceHeaders({ sender: { user: sender.user, client: sender.id } });
+  return {
+    ...args,
+    key,
+    exclude,
+    headers,
+    ifPosition,
+    wait: options.flag('wait'),
+    traceparent: options.text('traceparent'),
+  };
 }
 
 /** Reads the arguments (channel [, { limit, since, reverse }]). */

@@ -2,7 +2,9 @@
 
 import { formatPosition } from '../log/position.js';
 import type { ConsumerChannel } from './consumer-channel.js';
-import { changeLeases, takeBackUnseen } from './pool.js';
+import { maxAttemptsOf } from './dead-letter.js';
+import { noteFailure } from './failures.js';
+import { changeLeases, isExhausted, takeBackUnseen } from './pool.js';
 import {
   type ConsumerId,
   describe,
@@ -73,7 +75,12 @@ export function settle(
   const { now } = channel;
   if (request.op === 'release' && request.unseenBefore !== undefined)
     takeBackUnseen(record.pending, request.unseenBefore, now);
-  return { ok: true, ...changeLeases(record.pending, request, now) };
+  const error = request.op === 'release' ? request.error : undefined;
+  const maxAttempts = maxAttemptsOf(id.channel, record, channel.context.tuning);
+  const change = changeLeases(record.pending, request, now, (run) => {
+    if (error) noteFailure(channel, record, run, { error, isFinal: isExhausted(run, maxAttempts) });
+  });
+  return { ok: true, ...change };
 }
 
 export function isAcknowledged(

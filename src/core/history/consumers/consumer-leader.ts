@@ -10,6 +10,7 @@ import { advance, isAcknowledged, settle, unknownPosition, wrongKind } from './a
 import { Admission } from './admission.js';
 import { ConsumerChannel } from './consumer-channel.js';
 import { deadLetterChannelOf, maxAttemptsOf } from './dead-letter.js';
+import { storeProgress } from './dead-letter-retry.js';
 import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
 import { Inventory, usedAtPrecision } from './inventory.js';
 import { Losses } from './losses.js';
@@ -49,6 +50,12 @@ const OK = { ok: true } as const;
 /** A result is kept for this many times the timeout of its request, in case the sender's clock is slow. */
 const RESULT_TIMEOUTS = 4;
 const MAX_OPEN_RESULTS = 8;
+
+const notAPattern = (channel: string): Failure =>
+  failure(
+    'invalid',
+    `a consumer reads one channel and takes no pattern, and no channel named ${channel} has had a message; to collect the messages of many channels, add "forward" to their history rule and pull from its target`,
+  );
 
 export class ConsumerLeader implements Handler<Request, Outcome> {
   private readonly inventory: Inventory;
@@ -133,18 +140,24 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     if (earlier !== undefined) return earlier;
     this.forgetResults(channel, record, request);
     if (!hasRoomForResult(record, stamp)) return null;
-    const outcome =
-      request.op === 'reset'
-        ? this.reset(channel, record, request)
-        : request.op === 'advance' || request.op === 'keepAlive'
-          ? advance(channel, record, request)
-          : settle(channel, record, request);
+    const outcome = this.change(channel, record, request);
     if (!outcome.ok) return outcome;
     keepResult(record, stamp, channel.now, outcome);
     this.saveUsed(channel, id, record);
     // The next publish must not push out the messages that a reset has made unacknowledged.
     if (request.op === 'reset') channel.sendHeld();
     return outcome;
+  }
+
+  private change(
+    channel: ConsumerChannel,
+    record: ConsumerRecord,
+    request: Request<'reset' | 'retried' | 'advance' | 'keepAlive' | 'ack' | 'release' | 'extend'>,
+  ): Outcome {
+    if (request.op === 'reset') return this.reset(channel, record, request);
+    if (request.op === 'retried') return storeProgress(record, request);
+    if (request.op === 'advance' || request.op === 'keepAlive') return advance(channel, record, request);
+    return settle(channel, record, request);
   }
 
   private forgetResults({ now, context }: ConsumerChannel, record: ConsumerRecord, { stamp }: Request): void {
@@ -241,6 +254,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     record.offset = typeof to === 'string' ? channel.offsetBefore(to) : to.offset;
     record.start = Math.min(record.start, record.offset);
     record.pending = new Pending();
+    record.finalErrors = undefined;
     Object.assign(record, { gapAt: undefined, isGapNew: undefined, missed: undefined, countedUpTo: undefined });
     record.resetAt = Math.max(record.resetAt + 1, channel.now);
     this.setHolder(channel, record, undefined, 'reset');
@@ -288,6 +302,9 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     const { channel } = served;
     const { id } = request;
     const known = channel.find(id);
+    // A channel name may contain `*`, but one that never had a message is almost certainly meant as a pattern.
+    if (known === undefined && id.channel.includes('*') && channel.log.lastOffset === 0)
+      return channel.confirm(notAPattern(id.channel), respond);
     const maxAttempts = request.maxAttempts ?? known?.maxAttempts;
     const deadLetterChannel = request.deadLetterChannel ?? known?.deadLetterChannel;
     const record = this.deadLetterProblem(id, maxAttempts, deadLetterChannel) ?? this.findOrCreate(channel, request);

@@ -4,7 +4,7 @@
  */
 
 import type { CoreContext } from '../../context.js';
-import { CONSUMERS, SHARED_CONSUMERS } from '../../features.js';
+import { CONSUMERS, DEAD_LETTER_RETRY, SHARED_CONSUMERS } from '../../features.js';
 import { type ConsumerEnd, READ_ERRORS } from '../../message.js';
 import { ofFeature, PeerRequest } from '../../peers/request.js';
 import type { ClientParts } from '../client/parts.js';
@@ -12,6 +12,7 @@ import type { LogService, Registration } from '../durable/service/log-service.js
 import type { GroupOwner } from '../leader/group.js';
 import { ConsumerClient } from './consumer-client.js';
 import { ConsumerLeader, type LeaderDeps } from './consumer-leader.js';
+import { DeadLetterRetry, type RetryCall, type RetryHost } from './dead-letter-retry.js';
 import type { ConsumerInfo } from './figures.js';
 import { type ConsumerList, type ListQuery, listLed, mergePages, type NodePage } from './listing.js';
 import { Monitor } from './monitor.js';
@@ -30,9 +31,7 @@ import {
 import { Puller } from './puller.js';
 import { ConsumerSubscriptions } from './subscriptions.js';
 
-export interface ConsumerHost extends GroupOwner, ClientParts {
-  readonly publishDurable: LeaderDeps['publish'];
-}
+export interface ConsumerHost extends GroupOwner, ClientParts, RetryHost {}
 
 const NOT_READY = failure('unavailable', READ_ERRORS.not_ready);
 
@@ -121,6 +120,16 @@ export class Consumers {
   pull(id: ConsumerId, options: PullOptions, done: (outcome: PullOutcome) => void, isCancelled = () => false): void {
     if (this.isServing) this.puller.pull(id, options, done, isCancelled);
     else done(NOT_READY);
+  }
+
+  /** Gives a pool's dead letters back to its workers. */
+  retry(call: RetryCall): void {
+    const outdated = this.client.versionProblem(DEAD_LETTER_RETRY, 'retrying dead letters requires lumesh 0.7.0');
+    if (outdated !== null) return call.done(outdated);
+    this.request<'retried'>({ op: 'retried', id: call.id }, (before) => {
+      if (before.ok) new DeadLetterRetry(this.history, this.client, call, before).readAfter(before.progress?.upTo);
+      else call.done(before);
+    });
   }
 
   /** Lists consumers by channel, name and user. A page can be short or empty although more pages follow. */

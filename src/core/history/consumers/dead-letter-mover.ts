@@ -2,10 +2,12 @@
 
 import type { Message, PublishResult } from '../../message.js';
 import { hash128 } from '../../peers/hash128.js';
+import { withFailure } from '../../provenance.js';
 import type { Entry } from '../log/entry-log.js';
 import { formatPosition } from '../log/position.js';
 import type { ConsumerChannel } from './consumer-channel.js';
-import { deadLetterChannelOf, withOrigin } from './dead-letter.js';
+import { deadLetterChannelOf } from './dead-letter.js';
+import { finalErrorOf, forgetFinishedErrors } from './failures.js';
 import type { Run } from './pending.js';
 import type { ConsumerId } from './protocol.js';
 import type { ConsumerRecord } from './record.js';
@@ -75,9 +77,15 @@ export class DeadLetterMover {
     if (record?.pending.find(offset)?.attempts !== attempts) return done();
     const target = deadLetterChannelOf(id.channel, record);
     const position = formatPosition(channel.positionAt(offset));
-    const origin = { channel: id.channel, consumer: id.name, position, attempts };
+    const deadLetter = {
+      channel: id.channel,
+      consumer: id.name,
+      position,
+      attempts,
+      error: finalErrorOf(record, offset),
+    };
     const { a, b } = hash128(`${id.channel} ${id.name} ${resetAt}`);
-    const message = { data, binary, headers: withOrigin(headers, origin) };
+    const message = { data, binary, headers: withFailure(headers, { deadLetter }) };
     this.publish(target, message, `dead-${a}-${b}-${position}`, ({ problem }) => {
       if (problem === undefined) this.removeMoved(offset, resetAt);
       else this.postpone(target, problem);
@@ -88,6 +96,8 @@ export class DeadLetterMover {
   private removeMoved(offset: number, resetAt: number): void {
     const record = this.recordSince(resetAt);
     if (record === undefined || record.pending.remove(offset, offset) === 0) return;
+    record.deadLetters = (record.deadLetters ?? 0) + 1;
+    forgetFinishedErrors(record);
     this.channel.context.meter.count('consumer_dead_letters_total');
     this.channel.save(this.id, record);
   }

@@ -4,9 +4,10 @@
  */
 
 import type { Cancel } from '../../ports.js';
+import { provenanceHeaders, provenanceOf } from '../../provenance.js';
 import type { Entry } from '../log/entry-log.js';
 import type { ConsumerChannel } from './consumer-channel.js';
-import { maxAttemptsOf, originOnly } from './dead-letter.js';
+import { maxAttemptsOf } from './dead-letter.js';
 import { DeadLetterMover, type PublishDurable } from './dead-letter-mover.js';
 import type { Losses } from './losses.js';
 import type { Pending } from './pending.js';
@@ -147,8 +148,9 @@ export class Dispatcher {
     this.deps.losses.count(channel, this.id, record);
     const offer = { entries, last: record.offset + this.roomOf(this.survey(record, now)), next: 0 };
     for (const pull of this.waiting.all()) {
+      const { offset } = record;
       const result = this.lease(record, offer, pull.request, now);
-      if (result.messages.length === 0) return;
+      if (result.messages.length === 0) return record.offset > offset ? channel.save(this.id, record) : undefined;
       record.isGapNew = undefined;
       channel.save(this.id, record);
       channel.confirm<'pull'>({ ok: true, ...result }, this.waiting.remove(pull).respond);
@@ -163,6 +165,8 @@ export class Dispatcher {
     const maxAttempts = this.maxAttemptsOf(record);
     const leaseEnd = now + request.leaseMs;
     const messages: PulledMessage[] = [];
+    /** The offsets of the dead letters that other pools retry. */
+    const otherPools: number[] = [];
     let isLast = false;
     let isUnconfirmed: true | undefined;
     for (; offer.next < offer.entries.length && messages.length < request.max && !isLast; offer.next++) {
@@ -170,6 +174,12 @@ export class Dispatcher {
       const isNew = offset === record.offset + 1 && offset <= offer.last;
       const run = isNew ? undefined : pending.find(offset);
       if (!isNew && (run === undefined || run.leaseEnd > now || isExhausted(run, maxAttempts))) continue;
+      const provenance = provenanceOf({ headers });
+      if (isNew && (provenance.retryOf?.consumer ?? this.id.name) !== this.id.name) {
+        record.offset = offset;
+        otherPools.push(offset);
+        continue;
+      }
       const attempts = run === undefined ? 1 : run.attempts + (run.isUnconfirmed ? 0 : 1);
       isLast = maxAttempts > 0 && attempts >= maxAttempts;
       if (isLast && messages.length > 0) break;
@@ -178,10 +188,11 @@ export class Dispatcher {
       else pending.update(offset, offset, () => ({ attempts, leaseEnd, lease, isUnconfirmed }));
       if (attempts > 1) channel.context.meter.count('consumer_redeliveries_total');
       const position = channel.positionAt(offset);
-      messages.push({ data, binary, position, attempts, headers: originOnly(headers) });
+      messages.push({ data, binary, position, attempts, headers: provenanceHeaders(provenance) });
     }
     if (record.offset > before)
       pending.append({ from: before + 1, to: record.offset, attempts: 1, leaseEnd, lease, isUnconfirmed });
+    for (const offset of otherPools) pending.remove(offset, offset);
     return { messages, gap: record.gapAt !== undefined, isUnconfirmed };
   }
 

@@ -3,7 +3,7 @@
 import type { Position } from '../../message.js';
 import type { ChannelView, LedChannels } from '../durable/service/led-channels.js';
 import { positionAt } from '../log/position.js';
-import { maxAttemptsOf } from './dead-letter.js';
+import { deadLetterChannelOf, maxAttemptsOf } from './dead-letter.js';
 import { uncountedOf } from './losses.js';
 import { reachedLimit, surveyOf } from './pool.js';
 import { type ConsumerId, isSharedHolder, type PoolLimit } from './protocol.js';
@@ -27,6 +27,12 @@ export interface ConsumerInfo extends ConsumerId {
   /** True if the latest subscription was a shared one. */
   readonly shared: boolean;
   readonly idleMs: number;
+  /** The number of messages that workers have released with an error, and the latest error. */
+  readonly failures: number;
+  readonly lastError: { readonly text: string; readonly ageMs: number } | null;
+  /** The number of dead letters that have not been retried, and their channel if the consumer has had any. */
+  readonly deadLetters: number;
+  readonly deadLetterChannel: string | null;
 }
 
 export interface Figures {
@@ -64,6 +70,10 @@ export function figuresOf(channels: LedChannels, view: ChannelView | null, id: C
     blockedBy: unread > 0 ? reachedLimit(survey, context.tuning) : null,
     shared: isSharedHolder(record.holder),
     idleMs: Math.max(0, now - record.usedAt),
+    failures: record.failures ?? 0,
+    lastError: record.lastError ? { text: record.lastError.text, ageMs: Math.max(0, now - record.lastError.at) } : null,
+    deadLetters: Math.max(0, (record.deadLetters ?? 0) - (record.retried?.count ?? 0)),
+    deadLetterChannel: record.deadLetters ? deadLetterChannelOf(id.channel, record) : null,
   };
   const oldest = lag === 0 ? 0 : Math.max(beforeOldest + 1, retained[0]?.from ?? record.offset + 1);
   return { info, oldest, uncounted };

@@ -31,8 +31,18 @@ export interface ConsumerList {
 
 /** One request reads at most this many pages of channels. */
 const MAX_PAGES = 40;
-/** The figures that a release before 0.6.0 does not report. */
-const UNREPORTED = { delayed: 0, missed: 0, oldestAgeMs: 0, blockedBy: null, shared: false };
+/** The figures that earlier releases do not report. */
+const UNREPORTED = {
+  delayed: 0,
+  missed: 0,
+  oldestAgeMs: 0,
+  blockedBy: null,
+  shared: false,
+  failures: 0,
+  lastError: null,
+  deadLetters: 0,
+  deadLetterChannel: null,
+};
 
 /** Channel names have no spaces, so cursors sort by channel first. A channel name with ` ~` follows all its consumers. */
 export const cursorOf = (id: ConsumerId): string => `${id.channel} ${attachmentName(id)}`;

@@ -2,7 +2,7 @@
 
 import type { Tuning } from '../../mesh-options.js';
 import { firstLeaseOf } from './leases.js';
-import { type Pending, RELEASED, type Run } from './pending.js';
+import { type Pending, RELEASED, type Run, runOf } from './pending.js';
 import type { PoolLimit, PositionRange, Request, Results } from './protocol.js';
 
 /** The state of the pending messages at one time. */
@@ -31,12 +31,13 @@ export function surveyOf({ runs }: Pending, maxAttempts: number, now: number): S
   let changesAt = Number.POSITIVE_INFINITY;
   let exhaustsAt = Number.POSITIVE_INFINITY;
   for (const run of runs) {
-    const hasEnded = run.leaseEnd <= now;
+    // The delay of a release separates two attempts, so it does not apply after the last one.
+    const hasEnded = run.leaseEnd <= now || (run.lease === RELEASED && isExhausted(run, maxAttempts));
     if (!hasEnded && run.lease === RELEASED) delayed += run.to - run.from + 1;
     else active += run.to - run.from + 1;
     if (!hasEnded) changesAt = Math.min(changesAt, run.leaseEnd);
     if (isExhausted(run, maxAttempts)) {
-      exhaustsAt = Math.min(exhaustsAt, run.leaseEnd);
+      exhaustsAt = Math.min(exhaustsAt, hasEnded ? now : run.leaseEnd);
       if (hasEnded) exhausted ??= run;
     } else hasAvailable ||= hasEnded;
   }
@@ -65,8 +66,13 @@ function isHeld(run: Run, lease: number | undefined, now: number): boolean {
   return run.lease === lease && (run.leaseEnd > now || run.isUnconfirmed === true);
 }
 
-/** Releases or extends the leases that the request's sender still holds. */
-export function changeLeases(pending: Pending, request: Request<'release' | 'extend'>, now: number): Results['extend'] {
+/** Releases or extends the leases that the request's sender still holds, and calls `released` for each released run. */
+export function changeLeases(
+  pending: Pending,
+  request: Request<'release' | 'extend'>,
+  now: number,
+  released: (run: Run) => void,
+): Results['extend'] {
   const leaseEnd = now + request.ms;
   const refused: PositionRange[] = [];
   let leased = 0;
@@ -82,7 +88,9 @@ export function changeLeases(pending: Pending, request: Request<'release' | 'ext
       leased += part.to - part.from + 1;
       if (request.op === 'extend') return { attempts: part.attempts, leaseEnd, lease: part.lease };
       const refund = request.isUnseen && part.lease !== RELEASED && part.attempts > 0 ? 1 : 0;
-      return { attempts: part.attempts - refund, leaseEnd, lease: RELEASED };
+      const run = runOf(part.from, part.to, { attempts: part.attempts - refund, leaseEnd, lease: RELEASED });
+      released(run);
+      return run;
     });
     refuseBefore(to + 1);
   }

@@ -32,6 +32,12 @@ export interface PullOptions {
   readonly deadLetterChannel?: string;
 }
 
+/** The number of dead letters that need no retry, and the position in their channel at which the next retry begins. */
+export interface RetryProgress {
+  readonly count: number;
+  readonly upTo: Position;
+}
+
 /** The fields of each request, apart from the consumer's ID. */
 export interface Requests {
   /** `holder` identifies the subscription in the cluster. Shared subscriptions take the one that the result names. */
@@ -50,15 +56,19 @@ export interface Requests {
     readonly isUnseen?: boolean;
     /** Also takes back the leases of a pull's attempts before this ID. */
     readonly unseenBefore?: number;
+    /** Why the worker failed. */
+    readonly error?: string;
   };
   readonly extend: { readonly ranges: readonly PositionRange[]; readonly ms: number };
   readonly reset: { readonly to: Position | 'oldest' | 'new' };
   /** With `createdAt`, only that consumer is deleted, and not a later one with its name. `isQuery` deletes nothing. */
   readonly delete: { readonly createdAt?: number; readonly isQuery?: boolean };
   readonly isAcknowledged: { readonly position: Position };
+  /** Returns the progress of retrying dead letters, after storing `progress` if it is given. */
+  readonly retried: { readonly progress?: RetryProgress };
 }
 
-/** A message as the leader sends it. It has headers only if it is a dead letter. */
+/** A message as the leader sends it. Its headers contain only its provenance. */
 export interface PulledMessage extends Omit<Message, 'channel'> {
   readonly position: Position;
   /** The number of times that the message has been leased, including this one. */
@@ -101,6 +111,11 @@ export interface Results {
   readonly reset: { readonly position: Position };
   readonly delete: { readonly deleted: boolean; readonly createdAt?: number };
   readonly isAcknowledged: { readonly acknowledged: boolean };
+  readonly retried: {
+    readonly deadLetterChannel: string;
+    readonly deadLetters: number;
+    readonly progress?: RetryProgress;
+  };
 }
 
 export type Operation = keyof Requests;

@@ -1,7 +1,7 @@
 /** The stored state of a consumer, which is one attachment of its channel. docs/internals/consumers.md has the format. */
 
 import { Pending, type Run, runOf } from './pending.js';
-import type { ConsumerId, Outcome } from './protocol.js';
+import type { ConsumerId, Outcome, RetryProgress } from './protocol.js';
 
 /** Times are in the cluster's running time (durable/disk/retention-clock.ts), which all nodes share. */
 export interface ConsumerRecord {
@@ -29,6 +29,14 @@ export interface ConsumerRecord {
   maxAttempts?: number;
   deadLetterChannel?: string;
   pending: Pending;
+  /** The number of messages that workers have released with an error, and the latest error (failures.ts). */
+  failures?: number;
+  lastError?: { readonly text: string; readonly at: number };
+  /** The errors of the messages that wait for their move to the dead-letter channel. */
+  finalErrors?: (readonly [from: number, to: number, error: string])[];
+  /** The number of messages that have moved to the dead-letter channel. */
+  deadLetters?: number;
+  retried?: RetryProgress;
   /** The results of the requests that their nodes may still repeat (repeats.ts). */
   results?: [by: number, seq: number, at: number, outcome: Outcome][];
 }

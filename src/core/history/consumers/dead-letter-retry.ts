@@ -1,0 +1,123 @@
+/**
+ * Retries the dead letters of one worker pool by publishing them to its channel again, with a mark that makes other pools
+ * skip them. The original messages cannot be leased again instead, because dead letters often outlive them.
+ */
+
+import { type HistoryOutcome, type Message, type Position, READ_ERRORS } from '../../message.js';
+import { provenanceOf, withFailure } from '../../provenance.js';
+import type { HistoryQuery } from '../client/query.js';
+import type { ClusterRules } from '../log/cluster-rules.js';
+import { formatPosition } from '../log/position.js';
+import { wrongKind } from './acknowledgements.js';
+import type { ConsumerClient } from './consumer-client.js';
+import { deadLetterChannelOf } from './dead-letter.js';
+import type { PublishDurable } from './dead-letter-mover.js';
+import { type ConsumerId, type Failure, failure, type Outcome, type Request, type Results } from './protocol.js';
+import type { ConsumerRecord } from './record.js';
+
+const PAGE_MESSAGES = 100;
+
+export type RetryOutcome = { readonly ok: true; readonly retried: number } | Failure;
+
+export interface RetryHost {
+  readonly policies: ClusterRules;
+  readonly publishDurable: PublishDurable;
+  read(channel: string, query: HistoryQuery, done: (outcome: HistoryOutcome) => void): void;
+}
+
+export interface RetryCall {
+  readonly id: ConsumerId;
+  readonly max: number;
+  isCancelled(): boolean;
+  done(outcome: RetryOutcome): void;
+}
+
+/** Applies a `retried` request on the leader. */
+export function storeProgress(record: ConsumerRecord, { id, progress }: Request<'retried'>): Outcome<'retried'> {
+  if (record.kind !== 'pull') return wrongKind(id, record);
+  const { deadLetters = 0 } = record;
+  if (progress !== undefined && progress.count >= (record.retried?.count ?? 0)) record.retried = progress;
+  return {
+    ok: true,
+    deadLetterChannel: deadLetterChannelOf(id.channel, record),
+    deadLetters,
+    progress: record.retried,
+  };
+}
+
+/** One call, on the node that received it. Idempotency keys make repeated and concurrent calls harmless. */
+export class DeadLetterRetry {
+  private retried = 0;
+  /** The last offset of the dead-letter channel at the start, so that a job which fails again is not retried twice. */
+  private lastOffset: number | undefined;
+
+  constructor(
+    private readonly host: RetryHost,
+    private readonly client: ConsumerClient,
+    private readonly call: RetryCall,
+    private readonly before: Results['retried'],
+  ) {}
+
+  /** Continues after a position of the dead-letter channel, or with its oldest message. */
+  readAfter(position: Position | undefined): void {
+    const { host, client, call } = this;
+    const channel = this.before.deadLetterChannel;
+    if (!client.isDurable(channel)) return call.done(client.unsuitable(channel));
+    const since = position ?? { epoch: '', offset: -host.policies.of(channel)!.size };
+    host.read(channel, { since, limit: Math.min(PAGE_MESSAGES, call.max - this.retried) }, (page) => {
+      if (!page.ok) return this.fail(page.problem ?? READ_ERRORS.unavailable);
+      if (!page.recovered)
+        return position ? this.readAfter(undefined) : this.fail(`${channel} changed during the read`);
+      this.lastOffset ??= page.position.offset;
+      const letters = page.messages.filter((message) => message.position!.offset <= this.lastOffset!);
+      if (letters.length > 0) this.publish(letters);
+      else this.save(page.messages.length === 0 ? page.position : since, true);
+    });
+  }
+
+  private publish(letters: readonly Message[]): void {
+    const { id } = this.call;
+    const results: { readonly count: number; readonly problem?: string }[] = [];
+    let remaining = letters.length;
+    for (const [i, { data, binary, headers, position }] of letters.entries()) {
+      const ended = (count: number, problem?: string): void => {
+        results[i] = { count, problem };
+        if (--remaining > 0) return;
+        const failed = results.findIndex((result) => result.problem !== undefined);
+        const stored = failed < 0 ? results : results.slice(0, failed);
+        if (stored.length === 0) return this.fail(results[0].problem!);
+        for (const result of stored) this.retried += result.count;
+        const upTo = letters[stored.length - 1].position!;
+        this.save(upTo, upTo.offset === this.lastOffset);
+      };
+      const { deadLetter: retryOf } = provenanceOf({ headers });
+      if (retryOf?.channel !== id.channel || retryOf.consumer !== id.name) ended(0);
+      else {
+        const message = { data, binary, headers: withFailure(headers, { retryOf }) };
+        this.host.publishDurable(id.channel, message, `retry-${formatPosition(position!)}`, ({ problem }) =>
+          ended(1, problem),
+        );
+      }
+    }
+  }
+
+  /** At the end of the channel, the count also covers the dead letters that have expired. */
+  private save(upTo: Position, isAtEnd: boolean): void {
+    const { call, before, retried } = this;
+    const count = isAtEnd ? before.deadLetters : Math.min(before.deadLetters, (before.progress?.count ?? 0) + retried);
+    this.client.send<'retried'>({ op: 'retried', id: call.id, progress: { count, upTo } }, (outcome) => {
+      if (!outcome.ok) call.done(outcome);
+      else if (isAtEnd || retried >= call.max || call.isCancelled()) call.done({ ok: true, retried });
+      else this.readAfter(upTo);
+    });
+  }
+
+  private fail(problem: string): void {
+    this.call.done(
+      failure(
+        'unavailable',
+        `the retry stopped after ${this.retried} dead letters, and another call continues it: ${problem}`,
+      ),
+    );
+  }
+}
