@@ -71,6 +71,8 @@ t.test('Consumers: every message is delivered until acknowledged, and never afte
   t.match(await lumesh('reset', id.channel, id.consumer, 'oldest'), /^workers continues after \S+:0\n/);
   t.match(await lumesh('list'), /orders\.jobs +workers +- +pull +\S+:0 +240 +0 /);
   t.notMatch(await lumesh('list', '--user-id', 'ann'), /workers/);
+  t.equal(await lumesh('retry', id.channel, id.consumer), 'dead letters retried: 0\n');
+  await t.rejects(lumesh('retry', id.channel, 'other'), { stderr: /other on \S+ does not exist/ });
   t.equal(await lumesh('delete', id.channel, id.consumer), 'deleted workers\n');
   await t.rejects(lumesh('delete', id.channel, id.consumer), { stderr: /has no consumer workers/ });
 });

@@ -164,6 +164,22 @@ class RoutesTestParams(Params[RoutesTestResult]):
 
 
 @dataclass(frozen=True, kw_only=True)
+class Sender:
+    user: str
+    """The user ID, or an empty string for an anonymous client."""
+    client: str
+    """The client ID."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Source:
+    channel: str
+    """The channel of the original message."""
+    position: str
+    """Its position in that channel."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class DeadLetter:
     channel: str
     """The channel in which the message failed."""
@@ -173,6 +189,8 @@ class DeadLetter:
     """The position of the message in that channel."""
     attempts: int
     """Number of attempts that it had."""
+    error: str | None = None
+    """The `error` with which its last attempt was released."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -185,8 +203,14 @@ class HistoryMessage:
     """The position of the message."""
     at: str | None = None
     """When the message was stored, accurate to about 0.1 seconds. Present with `withTimes` only."""
+    sender: Sender | None = None
+    """Present if a client published the message. A client cannot forge it."""
+    source: Source | None = None
+    """Present on a copy that a forwarding rule made."""
     dead_letter: DeadLetter | None = None
     """Present on a message that was moved to a dead-letter channel."""
+    retry_of: DeadLetter | None = None
+    """Present on a dead letter that `consumers.retry` published again."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -721,8 +745,14 @@ class PulledMessage:
     """Number of times that the message has been pulled, including this one."""
     lease: str
     """Identifies this delivery in `consumers.ack`, `consumers.release` and `consumers.extend`."""
+    sender: Sender | None = None
+    """Present if a client published the message. A client cannot forge it."""
+    source: Source | None = None
+    """Present on a copy that a forwarding rule made."""
     dead_letter: DeadLetter | None = None
     """Present on a message that was moved to a dead-letter channel."""
+    retry_of: DeadLetter | None = None
+    """Present on a dead letter that `consumers.retry` published again."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -808,6 +838,8 @@ class ConsumersReleaseParams(Params[ConsumersReleaseResult]):
     """The positions of the messages, instead of `leases`. They also match a lease that another worker now holds."""
     delay_seconds: float | None = None
     """The time until the next delivery."""
+    error: str | None = None
+    """Why the job failed, for `consumers.list` and the dead letter. Only the first 500 characters are kept."""
     count_attempt: bool | None = None
     """If false, the delivery does not count as an attempt. Use it to give back a job that you did not try."""
 
@@ -888,6 +920,16 @@ class Consumer:
     """True if the latest subscription was a shared one."""
     idle_seconds: int
     """Approximate time since the last use."""
+    failures: int
+    """Number of messages that workers have released with an `error`."""
+    last_error: str | None = None
+    """The latest of those errors."""
+    last_error_age_seconds: int | None = None
+    """Time since that error."""
+    dead_letters: int
+    """Number of dead letters that have not been retried, including any that have expired."""
+    dead_letter_channel: str | None = None
+    """Present if the consumer has had a dead letter."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -916,6 +958,26 @@ class ConsumersListParams(Params[ConsumersListResult]):
     """The `nextCursor` of the previous page."""
     limit: int | None = None
     """Maximum number of items."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersRetryResult:
+    retried: int
+    """Number of dead letters that were retried."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersRetryParams(Params[ConsumersRetryResult]):
+    """Gives a worker pool's dead letters back to its workers."""
+
+    _method = "consumers.retry"
+    _is_repeatable = False
+    channel: str
+    """A durable channel."""
+    consumer: str
+    """The name of the consumer."""
+    max: int | None = None
+    """Maximum number of dead letters, oldest first. The default is all."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -129,6 +129,20 @@ export interface RoutesTestParams {
   data?: unknown | undefined;
 }
 
+export interface Sender {
+  /** The user ID, or an empty string for an anonymous client. */
+  user: string;
+  /** The client ID. */
+  client: string;
+}
+
+export interface Source {
+  /** The channel of the original message. */
+  channel: string;
+  /** Its position in that channel. */
+  position: string;
+}
+
 export interface DeadLetter {
   /** The channel in which the message failed. */
   channel: string;
@@ -138,6 +152,8 @@ export interface DeadLetter {
   position: string;
   /** Number of attempts that it had. */
   attempts: number;
+  /** The `error` with which its last attempt was released. */
+  error?: string | undefined;
 }
 
 export interface HistoryMessage {
@@ -149,8 +165,14 @@ export interface HistoryMessage {
   position: string;
   /** When the message was stored, accurate to about 0.1 seconds. Present with `withTimes` only. */
   at?: string | undefined;
+  /** Present if a client published the message. A client cannot forge it. */
+  sender?: Sender | undefined;
+  /** Present on a copy that a forwarding rule made. */
+  source?: Source | undefined;
   /** Present on a message that was moved to a dead-letter channel. */
   deadLetter?: DeadLetter | undefined;
+  /** Present on a dead letter that `consumers.retry` published again. */
+  retryOf?: DeadLetter | undefined;
 }
 
 export interface HistoryResult {
@@ -550,8 +572,14 @@ export interface PulledMessage {
   attempts: number;
   /** Identifies this delivery in `consumers.ack`, `consumers.release` and `consumers.extend`. */
   lease: string;
+  /** Present if a client published the message. A client cannot forge it. */
+  sender?: Sender | undefined;
+  /** Present on a copy that a forwarding rule made. */
+  source?: Source | undefined;
   /** Present on a message that was moved to a dead-letter channel. */
   deadLetter?: DeadLetter | undefined;
+  /** Present on a dead letter that `consumers.retry` published again. */
+  retryOf?: DeadLetter | undefined;
 }
 
 export interface ConsumersPullResult {
@@ -617,6 +645,8 @@ export interface ConsumersReleaseParams {
   positions?: Array<string> | undefined;
   /** The time until the next delivery. */
   delaySeconds?: number | undefined;
+  /** Why the job failed, for `consumers.list` and the dead letter. Only the first 500 characters are kept. */
+  error?: string | undefined;
   /** If false, the delivery does not count as an attempt. Use it to give back a job that you did not try. */
   countAttempt?: boolean | undefined;
 }
@@ -684,6 +714,16 @@ export interface Consumer {
   shared: boolean;
   /** Approximate time since the last use. */
   idleSeconds: number;
+  /** Number of messages that workers have released with an `error`. */
+  failures: number;
+  /** The latest of those errors. */
+  lastError?: string | undefined;
+  /** Time since that error. */
+  lastErrorAgeSeconds?: number | undefined;
+  /** Number of dead letters that have not been retried, including any that have expired. */
+  deadLetters: number;
+  /** Present if the consumer has had a dead letter. */
+  deadLetterChannel?: string | undefined;
 }
 
 export interface ConsumersListResult {
@@ -706,6 +746,20 @@ export interface ConsumersListParams {
   cursor?: string | undefined;
   /** Maximum number of items. */
   limit?: number | undefined;
+}
+
+export interface ConsumersRetryResult {
+  /** Number of dead letters that were retried. */
+  retried: number;
+}
+
+export interface ConsumersRetryParams {
+  /** A durable channel. */
+  channel: string;
+  /** The name of the consumer. */
+  consumer: string;
+  /** Maximum number of dead letters, oldest first. The default is all. */
+  max?: number | undefined;
 }
 
 export interface ConsumersResetResult {
@@ -1494,6 +1548,8 @@ export interface Methods {
   "consumers.acknowledged": { params: ConsumersAcknowledgedParams; result: ConsumersAcknowledgedResult };
   /** Lists consumers with their lag. */
   "consumers.list": { params: ConsumersListParams; result: ConsumersListResult };
+  /** Gives a worker pool's dead letters back to its workers. */
+  "consumers.retry": { params: ConsumersRetryParams; result: ConsumersRetryResult };
   /** Moves a consumer backward or forward. */
   "consumers.reset": { params: ConsumersResetParams; result: ConsumersResetResult };
   /** Deletes a consumer, and ends its leases and its subscription. */
