@@ -25,7 +25,8 @@ export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   '42663513683b74f7', // entry.websocket.lua, 0.4.0
   '483ef0e8f9391523', // access.lua, 0.4.0
   '59ded0ead81acd7c', // entry.websocket.lua, 0.5.0
-  '17c99f8b1bc94ab2', // entry.websocket.lua
+  '17c99f8b1bc94ab2', // entry.websocket.lua, 0.6.0
+  '4e2eae11cc7e46de', // entry.websocket.lua
   '32109434f8eac75e', // access.lua, 0.5.0
   'efff479765e58e1f', // access.lua
   'fbcb70cfab2083b5', // rate.lua
