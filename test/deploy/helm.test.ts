@@ -234,7 +234,10 @@ function rendered(): void {
     t.strictSame(parse(find('ConfigMap x-gateway').data['lumesh.yaml']), shared);
     const { replicas, template } = find('Deployment x-gateway').spec;
     t.equal(replicas, 9);
-    t.match(template.spec, { priorityClassName: 'low', volumes: [{ configMap: { name: 'x-gateway' } }] });
+    t.match(template.spec, {
+      priorityClassName: 'low',
+      volumes: [{ configMap: { name: 'x-gateway' } }, { name: String }],
+    });
     t.strictSame(template.spec.containers[0].resources, { limits: { memory: '4Gi' } });
     t.notMatch(JSON.stringify(template), '/var/lib/lumesh');
     const selectors = (found: typeof find) =>
