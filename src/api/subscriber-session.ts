@@ -102,7 +102,7 @@ export class SubscriberSession {
     const problem =
       validateList(type, texts) ??
       validatePositions(since, texts as string[]) ??
-      validateConsumerOptions(consumer ?? undefined, start ?? undefined, Object.keys(since ?? {}).length > 0, shared);
+      validateConsumerOptions(consumer ?? undefined, start ?? undefined, Object.values(since ?? {}), shared);
     if (problem !== null) return done(invalid(problem), NONE);
     const named = [...new Set(texts as string[])];
     const added = named.filter((text) => !this.subscriptions.has(type.name(text)));
@@ -113,10 +113,12 @@ export class SubscriberSession {
     // Count the subscriptions before they are confirmed, so that concurrent calls cannot exceed the limit.
     const wanted = named.map((text) => this.retain(type, text));
     const positions = (since ?? {}) as Record<string, string>;
-    const optionsFor = (subscription: SharedSubscription): SubscribeOptions | undefined => {
+    const optionsFor = (subscription: SharedSubscription): SubscribeOptions => {
       const { text } = subscription;
-      if (consumer) return { consumer: this.consumerOf(subscription, consumer as string, from) };
-      return Object.hasOwn(positions, text) ? { since: parsePosition(positions[text])! } : undefined;
+      return {
+        since: Object.hasOwn(positions, text) ? parsePosition(positions[text])! : undefined,
+        consumer: consumer ? this.consumerOf(subscription, consumer as string, from) : undefined,
+      };
     };
     this.subscribeAll(wanted, optionsFor, (failed, began) => {
       if (failed !== null) for (const subscription of wanted) this.release(subscription);
@@ -161,7 +163,7 @@ export class SubscriberSession {
   /** Subscribes in the mesh. Calls `done` when all subscriptions are confirmed, or on the first failure. */
   private subscribeAll(
     wanted: readonly SharedSubscription[],
-    optionsFor: (subscription: SharedSubscription) => SubscribeOptions | undefined,
+    optionsFor: (subscription: SharedSubscription) => SubscribeOptions,
     done: (failed: MeshError | null, began: SubscribePositions) => void,
   ): void {
     let waiting = wanted.length;

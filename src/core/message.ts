@@ -94,7 +94,7 @@ export interface SubscribeOptions {
   readonly hold?: HoldOptions;
   /** The presence identity of a new subscription, if it differs from the subscriber's identity on other channels. */
   readonly presence?: PresenceIdentity;
-  /** Replays the messages that a named consumer has not acknowledged. It replaces `since` and any earlier subscription. */
+  /** Replays the messages that a named consumer has not acknowledged. The replay starts at `since` if that is earlier. */
   readonly consumer?: ConsumerOptions;
   /** Required for a map, and refused for any other channel. It replaces any earlier subscription. */
   readonly map?: MapSubscribeOptions;
@@ -113,6 +113,8 @@ export interface ConsumerOptions {
   readonly shared?: boolean;
   /** Reports that retention has removed unacknowledged messages, or that the cluster has ended the subscription. */
   notify(event: 'gap' | ConsumerEnd): void;
+  /** Reports that an acknowledgement has moved the consumer's position. */
+  onAdvance?(position: Position): void;
 }
 
 /** How a client appears in presence lists. */

@@ -117,7 +117,7 @@ function subscribe(
       validateCallback('onMessage', onMessage) ??
       (onGap === undefined ? null : validateCallback('onGap', onGap)) ??
       (onEnd === undefined ? null : validateCallback('onEnd', onEnd)) ??
-      validateConsumerOptions(consumer, start, since !== undefined, shared) ??
+      validateConsumerOptions(consumer, start, [since], shared) ??
       kind.problem(text) ??
       (since === undefined ? null : validatePosition(since)) ??
       (identity ? mesh.validatePresence(identity) : null);
@@ -149,9 +149,10 @@ function subscribe(
     };
     const notify = (event: 'gap' | ConsumerEnd): void =>
       event === 'gap' ? subscriber.gap(name) : invokeUserCallback(() => onEnd?.(event));
-    if (consumer !== undefined)
-      return mesh.subscribe(subscriber, name, done, { consumer: { name: consumer, user: '', start, shared, notify } });
-    mesh.subscribe(subscriber, name, done, since === undefined ? {} : { since: parsePosition(since)! });
+    mesh.subscribe(subscriber, name, done, {
+      since: since === undefined ? undefined : parsePosition(since)!,
+      consumer: consumer === undefined ? undefined : { name: consumer, user: '', start, shared, notify },
+    });
   });
 }
 

@@ -75,6 +75,49 @@ t.test('Shared subscriptions: all tabs receive every message, and an acknowledge
   });
 });
 
+t.test('Shared subscriptions: a tab that returns receives what another tab has acknowledged', async (t) => {
+  const channel = 'returning';
+  const active = await tab(t, leader, channel);
+  const centrifuge = connect(t, urlOf(other, 1), { token: await tokenOf('ann') });
+  const inbox = centrifuge.newSubscription(channel, { data: { 'lumesh.consumer': 'laptop', 'lumesh.shared': true } });
+  const received = [];
+  inbox.on('publication', ({ data }) => received.push(data));
+  inbox.subscribe();
+  await inbox.ready();
+  const handle = async (data: string) => {
+    await library.publish(channel, data);
+    const { position } = await active.next();
+    await active.client.request({ op: 'ack', channel, position });
+    return position;
+  };
+  const first = await handle('1');
+  await until(() => received.length === 1);
+  centrifuge.disconnect();
+  await handle('2');
+  const last = await handle('3');
+  const subscribed = next(inbox, 'subscribed');
+  centrifuge.connect();
+  t.match(await subscribed, { recovered: true });
+  t.strictSame(received, [1, 2, 3]);
+
+  for (const [since, expected] of [
+    [first, ['2', '3', true]],
+    [last, [true]],
+    ['other-1:1', ['gap', false]],
+    ['other-1:50', ['gap', false]],
+  ]) {
+    const client = await openWith(other, await tokenOf('ann'));
+    t.teardown(() => client.close());
+    const frames = [await client.request({ op: 'subscribe', channel, consumer: 'laptop', shared: true, since })];
+    while (frames.at(-1).op !== 'subscribe') frames.push(JSON.parse(await client.text()));
+    t.strictSame(
+      frames.map(({ op, data, recovered }) => data ?? recovered ?? op),
+      expected,
+      since,
+    );
+  }
+});
+
 t.test('A consumer that replaces a subscription of the same connection receives positions', async (t) => {
   const channel = 'again';
   const { client, next } = await tab(t, other, channel, {});

@@ -36,7 +36,7 @@ export function consumerOf(
   end: (code: DisconnectCode) => void,
 ): ConsumerOptions | ErrorCode | undefined {
   const { [NAME_FIELD]: name, [START_FIELD]: start, [SHARED_FIELD]: shared } = fieldsOf(data);
-  const problem = validateConsumerOptions(name, start, false, shared);
+  const problem = validateConsumerOptions(name, start, [], shared);
   if (problem !== null) return badRequest(problem);
   if (name === undefined) return undefined;
   if (user === '') return { ...ERRORS.permissionDenied, message: 'a consumer requires a user ID' };

@@ -73,23 +73,24 @@ function optionsAt(stack: Stack, L: number, at: number, channels: number): Subsc
   );
   const since = options.text('since');
   const isMap = options.flag('map') ?? false;
-  const delivery = isMap ? { positions: true, map: {} } : { positions: options.flag('positions') ?? false };
   const readAhead = options.flag('read_ahead') ?? false;
   const name = options.text('consumer');
   const start = options.text('start') as ConsumerOptions['start'];
   const shared = options.flag('shared');
-  const problem = validateConsumerOptions(name, start, since !== undefined, shared);
+  const problem = validateConsumerOptions(name, start, [since], shared);
   if (problem !== null) return problem;
   if (isMap && name !== undefined) return 'a subscription to a map cannot have a consumer';
   if (name !== undefined && channels !== 1)
     return `a consumer belongs to one channel, but the request names ${channels}; subscribe to each separately`;
-  if (name !== undefined) return { delivery: { positions: true }, readAhead, consumer: { name, start, shared } };
-  if (since === undefined) return { delivery, readAhead };
+  const consumer = name === undefined ? undefined : { name, start, shared };
+  const positions = options.flag('positions') === true || consumer !== undefined;
+  const delivery = isMap ? { positions: true, map: {} } : { positions };
+  if (since === undefined) return { delivery, readAhead, consumer };
   const invalid = validatePosition(since);
   if (invalid !== null) return `since: ${invalid}`;
   if (channels !== 1)
     return `"since" is a position in one channel, but the request names ${channels}; subscribe to each separately`;
-  return { delivery: { ...delivery, since: parsePosition(since)! }, readAhead };
+  return { delivery: { ...delivery, since: parsePosition(since)! }, readAhead, consumer };
 }
 
 /** Returns the options with the connection's own consumer, or an error message. */

@@ -19,6 +19,8 @@ interface Tab {
 export class Device {
   private readonly isShared: boolean;
   private tabs: Tab[] = [];
+  /** The position of the tab that was closed last. Every second subscribe continues from it. */
+  private closedAt: Position | undefined;
   private subscriptions = 0;
 
   constructor(
@@ -34,6 +36,7 @@ export class Device {
     const { mesh } = node;
     const channel = model.log.channel.name;
     const requestedAt = clients.now;
+    const since = this.subscriptions % 2 === 0 ? this.closedAt : undefined;
     let previous: number | null = null;
     let isAfterGap = false;
     let tab: Tab | null = null;
@@ -51,7 +54,9 @@ export class Device {
       const position = message.position!;
       clients.note(node, model, () => `receives offset ${position.offset}`);
       if (!isAfterGap) model.checkContinues(previous, position);
-      model.delivered(message, requestedAt);
+      if (!isAfterGap && previous === null) this.checkResumes(since, position.offset - 1);
+      const isMissed = since !== undefined && position.offset > since.offset;
+      model.delivered(message, isMissed ? Number.NEGATIVE_INFINITY : requestedAt);
       if (isAfterGap) model.sawGap();
       previous = position.offset;
       if (tab !== null) tab.position = position;
@@ -72,19 +77,30 @@ export class Device {
     const done = (outcome: SubscribeOutcome): void => {
       if (!outcome.ok) return;
       replay(outcome.history!.replay);
+      if (!isAfterGap && previous === null) this.checkResumes(since, outcome.history!.position!.offset);
       if (this.isShared) tab = this.opened({ node, subscriber, position: outcome.history!.position! });
     };
     mesh.subscribe(subscriber, channel, done, {
+      since,
       consumer: { name: model.name, user: 'u1', shared: this.isShared, notify },
     });
+  }
+
+  /** Checks a subscription that continues after `offset` without a gap. */
+  private checkResumes(since: Position | undefined, offset: number): void {
+    if (since === undefined || offset <= since.offset) return;
+    const text = `a tab returned at offset ${since.offset} and continued after ${offset} without a gap`;
+    this.clients.stage.report('shared subscriptions receive every message', text, this.model.log.channel.name);
   }
 
   private opened(tab: Tab): Tab {
     const { time } = this.clients.stage.cluster.world;
     this.clients.count('shared subscriptions');
     this.tabs = [...this.tabs.filter(({ node }) => node.alive), tab];
-    for (const { node, subscriber } of this.tabs.splice(0, this.tabs.length - MAX_TABS))
+    for (const { node, subscriber, position } of this.tabs.splice(0, this.tabs.length - MAX_TABS)) {
+      this.closedAt = position;
       time.at(time.now, node, () => node.mesh.unsubscribeAll(subscriber));
+    }
     return tab;
   }
 

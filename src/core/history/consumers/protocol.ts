@@ -5,6 +5,7 @@
  */
 
 import type { ConsumerEnd, Message, Position } from '../../message.js';
+import { parsePosition } from '../log/position.js';
 
 /** Identifies a consumer. The user ID is empty for a backend's consumer. */
 export interface ConsumerId {
@@ -164,18 +165,19 @@ export function validateConsumerUser(user: string): string | null {
   return `the user ID of a consumer must be valid Unicode text of at most ${MAX_USER_LENGTH} bytes`;
 }
 
-/** Validates the `consumer`, `start` and `shared` options of a subscribe, all of which may be absent. */
+/** Validates the `consumer`, `start`, `since` and `shared` options of a subscribe, all of which may be absent. */
 export function validateConsumerOptions(
   name: unknown,
   start: unknown,
-  hasSince: boolean,
+  since: readonly unknown[],
   shared?: unknown,
 ): string | null {
   if (shared !== undefined && typeof shared !== 'boolean') return 'shared must be true or false';
   if (name === undefined && shared) return '"shared" applies only to a named consumer; set "consumer" too';
   if (name === undefined)
     return start === undefined ? null : '"start" applies only to a named consumer; set "consumer" too';
-  if (hasSince) return 'since cannot be combined with consumer, which has its own position';
+  if (since.some((position) => typeof position === 'string' && parsePosition(position)?.epoch === ''))
+    return 'a relative since cannot be combined with consumer; pass the position of the last received message';
   if (start !== undefined && start !== 'oldest' && start !== 'new') return 'start must be "oldest" or "new"';
   return validateConsumerName(name);
 }

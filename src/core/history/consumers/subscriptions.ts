@@ -5,24 +5,14 @@
 
 import type { CoreContext } from '../../context.js';
 import { SHARED_CONSUMERS } from '../../features.js';
-import type {
-  ConsumerEnd,
-  ConsumerOptions,
-  Position,
-  RecoveryFailure,
-  SubscribeOptions,
-  SubscribeOutcome,
-} from '../../message.js';
+import type { ConsumerEnd, ConsumerOptions, Position, SubscribeOptions, SubscribeOutcome } from '../../message.js';
 import type { Cancel, Subscriber } from '../../ports.js';
 import type { ClientParts } from '../client/parts.js';
 import { Acknowledger } from './acknowledger.js';
 import type { ConsumerClient } from './consumer-client.js';
 import { type ConsumerId, type Failure, failure, type Outcome, validateConsumerUser } from './protocol.js';
+import { firstStart, needsLog, nextStart, type ReplayStart } from './replay-start.js';
 
-/** How often a replay may start again because retention has overtaken it. */
-const MAX_RESTARTS = 3;
-/** Recovery fails for these reasons if messages after the position are gone. */
-const GAPS: readonly (RecoveryFailure | null)[] = ['too_old', 'unknown_epoch'];
 const SUBSCRIBE_REASONS = {
   invalid: 'consumer_refused',
   no_consumer: 'consumer_refused',
@@ -99,7 +89,14 @@ export class ConsumerSubscriptions {
       if (!outcome.ok) return finish(refused(outcome));
       this.hold(subscription, outcome.holder ?? holder);
       this.keepAlive(subscription);
-      this.replay(subscription, outcome.since, outcome.gap, 0, finish);
+      const own = options.since;
+      if (!needsLog(outcome.since, own)) return this.replay(subscription, firstStart(outcome, own), finish);
+      const { reader } = this.history;
+      reader.read(reader.requestFor(channel, null), (log) => {
+        if (!this.isCurrent(subscription)) done(CLOSED);
+        else if (log === null) finish({ ok: false, reason: 'timeout' });
+        else this.replay(subscription, firstStart(outcome, own, log), finish);
+      });
     });
   }
 
@@ -119,14 +116,9 @@ export class ConsumerSubscriptions {
   }
 
   /** A gap is reported before the messages that follow it, because their acknowledgement also covers the gap. */
-  private replay(
-    subscription: Subscription,
-    since: Position,
-    gap: boolean,
-    restarts: number,
-    done: (outcome: SubscribeOutcome) => void,
-  ): void {
+  private replay(subscription: Subscription, start: ReplayStart, done: (outcome: SubscribeOutcome) => void): void {
     const { subscriber, id, options, consumer } = subscription;
+    const { since, gap } = start;
     if (gap) consumer.notify('gap');
     if (!this.isCurrent(subscription)) return done(CLOSED);
     const from = since.offset === 0 ? { epoch: '', offset: 0 } : since;
@@ -137,9 +129,8 @@ export class ConsumerSubscriptions {
         return done(gap ? { ...outcome, history: { ...history, recovered: false, reason: 'too_old' } } : outcome);
       // A failed recovery continues with live messages, and would skip those that are still retained.
       this.leave(subscriber, id.channel);
-      const size = this.history.ruleFor(id.channel)?.size ?? 0;
-      if (GAPS.includes(history.reason) && restarts < MAX_RESTARTS && size > 0)
-        return this.replay(subscription, { epoch: '', offset: -size }, true, restarts + 1, done);
+      const next = nextStart(start, history.reason!, this.history.ruleFor(id.channel)?.size ?? 0);
+      if (next !== null) return this.replay(subscription, next, done);
       done({
         ok: false,
         reason: 'timeout',
@@ -189,6 +180,11 @@ export class ConsumerSubscriptions {
 
   private endIfOutdated(holder: string, outcome: Outcome): void {
     if (!outcome.ok && outcome.ended !== undefined) this.end(holder, outcome.ended);
+  }
+
+  /** Tells this holder's subscriptions on this node that the consumer's position has advanced. */
+  advanced(holder: string, position: Position): void {
+    for (const { consumer } of [...(this.byHolder.get(holder) ?? [])]) consumer.onAdvance?.(position);
   }
 
   /** Ends the subscriptions on this node that have this holder. */
