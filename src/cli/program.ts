@@ -150,6 +150,7 @@ function nodes(root: Command): void {
     .description('start a node')
     .option('--set <path=value>', 'override a setting, such as cluster.port=6788 (repeatable)', collect, [])
     .option('--workers <n>', 'number of worker processes that share the client and API ports', atLeastOne, 1)
+    .option('--temporary', 'run alone on free loopback ports with an empty data directory, for tests')
     .action(async (file, options) =>
       (await import('./start.js')).start({ ...options, config: configFile(file, options.config) }),
     );

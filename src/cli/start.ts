@@ -13,11 +13,13 @@ import { onHangup, onSignals, requestShutdown } from './signals.js';
 import { checkDataDirectory, storageFlags } from './supervisor/data-directories.js';
 import { type Report, SHARING, WORKER_INDEX } from './supervisor/ipc-messages.js';
 import { SupervisedNode } from './supervisor/worker-ipc.js';
+import { prepareTemporaryNode } from './temporary-node.js';
 
 export interface StartOptions {
   readonly config?: string;
   readonly set: readonly string[];
   readonly workers: number;
+  readonly temporary?: boolean;
 }
 
 /** The supervisor sets these variables to the number of workers and this worker's index. */
@@ -26,6 +28,11 @@ const { [SHARING]: sharing, [WORKER_INDEX]: workerIndex, ...env } = process.env;
 /** Runs until a signal stops the node. Throws before starting anything if the configuration is invalid. */
 export async function start(options: StartOptions): Promise<void> {
   if (options.workers === 1) restartWithFittingHeap();
+  if (options.temporary)
+    options = {
+      ...options,
+      set: prepareTemporaryNode({ file: options.config, env, flags: options.set }, options.workers),
+    };
   const { origins, loaded } = loadOwnConfig(options);
   if (options.workers > 1) return (await import('./supervisor/supervisor.js')).supervise(options, loaded.config);
   const lifecycle = new NodeLifecycle();

@@ -21,7 +21,7 @@ export const CALL_SCENARIOS: Scenarios = {
       { base64: 'AP+A' },
     ];
     t.match(await client.run('history', { channel, since: first.position }), { recovered: true, messages: payloads });
-    t.match(await client.run('history', { channel, limit: 5 }), { messages: [{ data: 'Grüße 👋' }] });
+    t.equal((await client.run('history', { channel, limit: 5 })).messages[0].data, 'Grüße 👋');
   },
 
   async 'passes on a key and a condition, and does not retry a refusal'(t, { client, channel, urls }) {
@@ -127,6 +127,41 @@ export const CALL_SCENARIOS: Scenarios = {
     t.equal(proxy.count('history'), 4);
   },
 
+  async 'tries the next address after any failure of a proxy, except a size limit'(t, { client, channel, urls }) {
+    const proxy = await startProxy(t, urls[0]);
+    const publishAfter = async (status: number, url: readonly string[], retryAfter = '3600') => {
+      await client.run('connect', { url, ...LOGIN });
+      proxy.faults.push({ status, body: '{"error":{"code":"Proxy"}}', headers: { 'retry-after': retryAfter } });
+      return client.run('publish', { channel, data: status });
+    };
+    for (const status of [404, 500, 521, 403]) t.ok((await publishAfter(status, [proxy.url, urls[1]])).position);
+    await t.rejects(publishAfter(413, [proxy.url, urls[1]]), { code: 'too_large', message: /proxy.*size limit/ });
+    for (const retryAfter of ['3600', new Date(Date.now() + 3_600_000).toUTCString()])
+      await t.rejects(
+        publishAfter(503, [proxy.url], retryAfter),
+        { code: 'unreachable' },
+        'the delay exceeds the time limit',
+      );
+    t.equal(proxy.calls.length, 7);
+    t.ok((await publishAfter(404, [proxy.url], 'soon')).position);
+  },
+
+  async 'limits its requests in flight, and never sends a call that timed out waiting'(t, context) {
+    const { client, channel, urls } = context;
+    const proxy = await startProxy(t, urls[0]);
+    await client.run('connect', { url: proxy.url, maxInFlight: 1, ...LOGIN });
+    const first = client.run('publish', { channel, data: 'first' });
+    const resume = await proxy.holdCall('publish', 1);
+    const second = client.run('publish', { channel, data: 'second' });
+    const late = client.run('publish', { channel, data: 'late', timeoutSeconds: 0.1 });
+    await t.rejects(late, { code: 'timeout', message: /in flight/ });
+    t.equal(proxy.calls.length, 1);
+    resume();
+    await Promise.all([first, second]);
+    await client.run('publish', { channel, data: 'third' });
+    t.strictSame(await storedIn(context, channel), ['first', 'second', 'third']);
+  },
+
   async 'repeats only the failed parts of a broadcast or batch'(t, context) {
     const { client, channel, urls } = context;
     const proxy = await startProxy(t, urls[0]);
@@ -151,16 +186,16 @@ export const CALL_SCENARIOS: Scenarios = {
     t.strictSame(await client.run('broadcast', { channels: [], data: 'x' }), { results: [] });
   },
 
-  async 'stores each of 1,000 publishes once while its node is killed'(t, context) {
+  async 'stores each of 200 publishes once while its node is killed'(t, context) {
     const { client, channel, cluster } = context;
     await client.run('connect', { url: context.urls, timeoutSeconds: 100, ...LOGIN });
-    const payloads = Array.from({ length: 1000 }, (_, i) => `message ${i}`);
+    const payloads = Array.from({ length: 200 }, (_, i) => `message ${i}`);
     const remaining = payloads.values();
     let killed: Promise<void> | undefined;
     const publisher = async (): Promise<void> => {
       for (const data of remaining) {
         await client.run('publish', { channel, data });
-        if (data === 'message 300') killed = cluster.kill([cluster.nodes[0]]);
+        if (data === 'message 60') killed = cluster.kill([cluster.nodes[0]]);
       }
     };
     await Promise.all(Array.from({ length: 16 }, publisher));

@@ -6,7 +6,10 @@ import { text } from 'node:stream/consumers';
 import type { Test } from 'tap';
 
 /** `reset` and `hang` lose the response of an executed call. The others replace the call. */
-export type Fault = 'reset' | 'hang' | { readonly status: number; readonly body: string };
+export type Fault =
+  | 'reset'
+  | 'hang'
+  | { readonly status: number; readonly body: string; readonly headers?: Record<string, string> };
 
 export async function startProxy(t: Test, target: string) {
   const calls: { method: string; params: Record<string, unknown> }[] = [];
@@ -19,7 +22,7 @@ export async function startProxy(t: Test, target: string) {
     calls.push({ method: request.url!.replace('/v2/', ''), params: JSON.parse(body) });
     await beforeForwarding();
     const fault = faults.shift();
-    if (typeof fault === 'object') return response.writeHead(fault.status).end(fault.body);
+    if (typeof fault === 'object') return response.writeHead(fault.status, fault.headers).end(fault.body);
     const headers = { 'content-type': 'application/json', authorization: request.headers.authorization ?? '' };
     const reply = await fetch(`${target}${request.url}`, { method: 'POST', headers, body }).catch(() => null);
     if (reply === null || fault === 'reset') return response.destroy();

@@ -3,13 +3,13 @@ import { spawnSync } from 'node:child_process';
 import t from 'tap';
 import { missing } from '../missing.js';
 import { PYTHON_DRIVER } from './driver.js';
-import { runScenarios } from './scenarios.js';
+import { LONG_SCENARIOS, runScenarios } from './scenarios.js';
 
-t.test('lumesh-client for Python', { skip: missing('python3', '-c', 'import httpx') }, (t) =>
-  runScenarios(
-    t,
-    ['sync', 'async'].map((name) => ({ name, command: ['python3', PYTHON_DRIVER, name] })),
-  ),
+t.test('lumesh-client for Python', { skip: missing('python3', '-c', 'import aiohttp, urllib3') }, (t) =>
+  runScenarios(t, [
+    { name: 'sync', command: ['python3', PYTHON_DRIVER, 'sync'] },
+    { name: 'async', command: ['python3', PYTHON_DRIVER, 'async'], except: LONG_SCENARIOS },
+  ]),
 );
 
 for (const command of [

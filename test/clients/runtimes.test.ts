@@ -2,18 +2,24 @@
 import t from 'tap';
 import { missing } from '../missing.js';
 import { JAVASCRIPT_DRIVER } from './driver.js';
-import { runScenarios } from './scenarios.js';
+import { LONG_SCENARIOS, runScenarios } from './scenarios.js';
 
 const BUN = 'node_modules/.cache/runtimes/node_modules/.bin/bun';
 const DENO = 'node_modules/.cache/runtimes/node_modules/deno/deno';
 
 t.test('lumesh-client', (t) =>
   runScenarios(t, [
-    { name: 'Bun', command: [BUN, '--no-install', JAVASCRIPT_DRIVER], skip: missing(BUN, '--version') },
+    {
+      name: 'Bun',
+      command: [BUN, '--no-install', JAVASCRIPT_DRIVER],
+      skip: missing(BUN, '--version'),
+      except: LONG_SCENARIOS,
+    },
     {
       name: 'Deno',
       command: [DENO, 'run', '--no-config', '--allow-net=127.0.0.1', JAVASCRIPT_DRIVER],
       skip: missing(DENO, '--version'),
+      except: LONG_SCENARIOS,
     },
   ]),
 );

@@ -15,7 +15,12 @@ export interface Runtime {
   readonly name: string;
   readonly command: readonly string[];
   readonly skip?: string | false;
+  /** The scenarios to leave out, because another runtime runs them with the same code. */
+  readonly except?: RegExp;
 }
+
+/** The scenarios that wait for a lease, a retry delay or a restart. */
+export const LONG_SCENARIOS = /lease|dead letters|is killed/;
 
 async function startWebhookReceiver(t: Test) {
   const requests: Context['webhooks'] = [];
@@ -54,10 +59,11 @@ export async function runScenarios(t: Test, runtimes: readonly Runtime[]): Promi
   }
 
   let scenarios = 0;
-  for (const { name, command, skip } of runtimes) {
+  for (const { name, command, skip, except } of runtimes) {
     await t.test(name, { skip }, async (t) => {
       const client = new Driver(t, command);
       for (const [title, scenario] of Object.entries({ ...CALL_SCENARIOS, ...WORKER_SCENARIOS })) {
+        if (except?.test(title)) continue;
         await t.test(title, async (t) => {
           await until(async () => (await Promise.all(cluster.nodes.map((node) => node.isReady()))).every(Boolean));
           const id = `s${++scenarios}`;

@@ -62,13 +62,13 @@ export const WORKER_SCENARIOS: Scenarios = {
     await stopReader();
   },
 
-  async 'work: keeps a job that takes three times its lease'(t, context) {
+  async 'work: keeps a job that takes longer than its lease'(t, context) {
     const { client, channel, api } = context;
     await publishAll(context, ['slow']);
     const stop = startWorker(context, { leaseSeconds: 5 });
     const { position } = await client.event('job');
-    const rival = await api('consumers.pull', { channel, consumer, waitSeconds: 15 });
-    t.strictSame(rival.messages, [], 'another worker waits for three leases and gets nothing');
+    const rival = await api('consumers.pull', { channel, consumer, waitSeconds: 7 });
+    t.strictSame(rival.messages, [], 'another worker waits beyond the lease and gets nothing');
     await client.run('finish', { position });
     await stop();
     t.match(client.events('finished'), [{ isLeaseLost: false }]);

@@ -116,7 +116,7 @@ process.env.PYTHONPATH = PYTHON_ENV.PYTHONPATH;
 t.jobs = 4;
 const { startExample } = await import(fileURLToPath(new URL('run.mjs', folder)));
 for (const [name, lines] of Object.entries(EXPECTED)) {
-  const skip = name === 'python-worker' && missing('python3', '-c', 'import httpx');
+  const skip = name === 'python-worker' && missing('python3', '-c', 'import aiohttp, urllib3');
   t.test(`Examples: the ${name} demo prints the expected output`, { skip }, async (t) => {
     const example = await startExample(name, { free: true });
     t.teardown(() => example.stop());

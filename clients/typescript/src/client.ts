@@ -3,10 +3,11 @@
 import { LumeshError } from './error.js';
 import type * as api from './generated/api.js';
 import { REPEATABLE_METHODS } from './generated/repeatable.js';
+import { toJson } from './json.js';
 import { Maps } from './maps.js';
 import { checkNoOthers } from './options.js';
 import { type KeyOption, toParams } from './params.js';
-import { type CallOptions, type LumeshOptions, type Send, Transport } from './transport.js';
+import { type CallOptions, type LumeshOptions, type RetryOptions, type Send, Transport } from './transport.js';
 import { type JobHandler, Worker, type WorkOptions } from './worker.js';
 
 type Supplied = 'channel' | 'channels' | 'data' | 'base64' | 'idempotencyKey';
@@ -33,7 +34,8 @@ export class Lumesh {
     const { idempotencyKey, waitSeconds } = params as { idempotencyKey?: string; waitSeconds?: number };
     const isRepeatable = REPEATABLE_METHODS.has(method) || idempotencyKey !== undefined;
     const options = { signal, timeoutSeconds, isRepeatable, waitSeconds };
-    return (await this.transport.retry(options, (send) => send(method, params))) as api.Methods[Method]['result'];
+    const body = toJson(params);
+    return (await this.transport.retry(options, (send) => send(method, body))) as api.Methods[Method]['result'];
   }
 
   /** Publishes a string as text, a `Uint8Array` as binary data, and any other value as JSON. */
@@ -50,9 +52,11 @@ export class Lumesh {
   ): Promise<api.BroadcastResult> {
     const { signal, timeoutSeconds, ...rest } = options;
     const params = toParams({ ...rest, data });
-    const retry = { signal, timeoutSeconds, hasKey: () => params.idempotencyKey !== undefined };
+    const retry = { signal, timeoutSeconds, isRepeatable: params.idempotencyKey !== undefined };
+    // The payload is copied now, because the caller may change it while the call waits.
+    const copy = JSON.parse(toJson(params));
     return this.publishEach([...new Set(channels)], retry, (send, pending) =>
-      send('broadcast', { ...params, channels: pending }),
+      send('broadcast', JSON.stringify({ ...copy, channels: pending })),
     );
   }
 
@@ -61,8 +65,10 @@ export class Lumesh {
     const { signal, timeoutSeconds, ...others } = options;
     checkNoOthers('batch', others);
     const publishes = messages.map(toParams);
-    const retry = { signal, timeoutSeconds, hasKey: (one: KeyOption) => one.idempotencyKey !== undefined };
-    return this.publishEach(publishes, retry, (send, pending) => send('batch', { publishes: pending }));
+    const retry = { signal, timeoutSeconds, isRepeatable: publishes.every((one) => one.idempotencyKey !== undefined) };
+    return this.publishEach(publishes.map(toJson), retry, (send, pending) =>
+      send('batch', `{"publishes":[${pending.join(',')}]}`),
+    );
   }
 
   /** Reads a channel's retained messages. */
@@ -93,21 +99,23 @@ export class Lumesh {
   }
 
   /** Sends a call that has one result for each item, and repeats it with the items that failed temporarily. */
-  private async publishEach<Item, Result extends object>(
-    items: readonly Item[],
-    { hasKey, ...options }: CallOptions & { hasKey: (item: Item) => boolean },
-    request: (send: Send, pending: Item[]) => Promise<unknown>,
+  private async publishEach<Result extends object>(
+    items: readonly string[],
+    options: RetryOptions,
+    request: (send: Send, pending: string[]) => Promise<unknown>,
   ): Promise<{ results: Result[] }> {
     const results: Result[] = [];
     let pending = items.map((item, index) => ({ item, index }));
     if (pending.length === 0) return { results };
     try {
-      await this.transport.retry({ ...options, isRepeatable: items.every(hasKey) }, async (send) => {
+      await this.transport.retry(options, async (send) => {
         const sent = pending.map(({ item }) => item);
         const response = (await request(send, sent)) as { results: Result[] };
         pending.forEach(({ index }, i) => (results[index] = response.results[i]!));
         pending = pending.filter(({ index }) => errorOf(results[index]!)?.retry);
-        if (pending[0]) throw new LumeshError(errorOf(results[pending[0].index]!)!);
+        const errors = pending.map(({ index }) => errorOf(results[index]!)!);
+        const [slowest] = errors.sort((a, b) => (b.retryAfterSeconds ?? 0) - (a.retryAfterSeconds ?? 0));
+        if (slowest) throw new LumeshError(slowest);
       });
     } catch (error) {
       // After the first response, every item has its own result or error, which the caller needs.

@@ -8,6 +8,11 @@ export function checkDuration(name: string, seconds: number): number {
   throw new RangeError(`${name} must be a number above 0 and at most ${MAX_DURATION_SECONDS}, but is ${seconds}`);
 }
 
+export function checkCount(name: string, count: number, max: number): number {
+  if (Number.isInteger(count) && count >= 1 && count <= max) return count;
+  throw new RangeError(`${name} must be an integer from 1 to ${max}, but is ${count}`);
+}
+
 /** Refuses the options that remain after destructuring, so that a misspelled one is not ignored in JavaScript. */
 export function checkNoOthers(caller: string, others: object): void {
   const [name] = Object.keys(others);

@@ -1,5 +1,5 @@
 /** Builds the parameters of publishes and of writes to maps. */
-import { toBase64 } from './encoding.js';
+import { isBytes, toBase64, typeName } from './encoding.js';
 
 export interface KeyOption {
   /** Identifies the call, so that a retry does not take effect twice. Default: a random key. `null` sends no key. */
@@ -14,10 +14,10 @@ export function withKey<Params extends KeyOption>({ idempotencyKey, ...others }:
 /** Encodes binary data and adds an idempotency key. */
 export function toParams<Message extends KeyOption & { data: unknown }>(message: Message) {
   const { data, idempotencyKey, ...others } = message;
-  const bytes = data instanceof ArrayBuffer ? new Uint8Array(data) : data;
+  const bytes = typeName(data) === 'ArrayBuffer' ? new Uint8Array(data as ArrayBuffer) : data;
   return {
     ...others,
-    ...(bytes instanceof Uint8Array ? { base64: toBase64(bytes) } : { data }),
+    ...(isBytes(bytes) ? { base64: toBase64(bytes) } : { data }),
     ...withKey({ idempotencyKey }),
   };
 }

@@ -1,5 +1,6 @@
 /** Signs the JSON Web Tokens with which clients connect and subscribe. */
 import { toBase64, utf8 } from './encoding.js';
+import { toJson } from './json.js';
 import { checkNoOthers } from './options.js';
 
 export interface TokenOptions {
@@ -15,7 +16,7 @@ export interface TokenOptions {
 
 const toBase64Url = (bytes: Uint8Array): string =>
   toBase64(bytes).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');
-const encodePart = (value: object): string => toBase64Url(utf8(JSON.stringify(value)));
+const encodePart = (value: object): string => toBase64Url(utf8(toJson(value)));
 
 /** Returns an HS256 token with which a user connects. It has the `iat` claim that revocation needs. */
 export async function signToken({ secret, user, ttlSeconds = 600, claims, ...others }: TokenOptions): Promise<string> {

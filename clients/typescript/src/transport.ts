@@ -1,7 +1,10 @@
 /** Sends calls over HTTP, and retries them on the next node. */
 import { toBase64, utf8 } from './encoding.js';
-import { type ErrorDetails, LumeshError } from './error.js';
-import { checkDuration, checkNoOthers } from './options.js';
+import { LumeshError } from './error.js';
+import { createPost, type Fetch, type HttpResponse, type Post } from './http.js';
+import { checkCount, checkDuration, checkNoOthers } from './options.js';
+import { parseResponse } from './response.js';
+import { Slots } from './slots.js';
 import { backoffSeconds, sleep } from './time.js';
 
 export interface LumeshOptions {
@@ -14,8 +17,10 @@ export interface LumeshOptions {
   readonly timeoutSeconds?: number | undefined;
   /** The time after which a node counts as failed if it has not responded. Default: 10. */
   readonly attemptTimeoutSeconds?: number | undefined;
-  /** Replaces the global `fetch`, for example to use a proxy or a client certificate. */
-  readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
+  /** The maximum number of concurrent requests. Further calls wait. Default: 256. */
+  readonly maxInFlight?: number | undefined;
+  /** Sends the requests, for example with a proxy or a client certificate. Default: `node:http` or the global `fetch`. */
+  readonly fetch?: Fetch | undefined;
 }
 
 /** The options of a call that are not sent to the node. */
@@ -33,92 +38,130 @@ export interface RetryOptions extends CallOptions {
   readonly waitSeconds?: number | undefined;
   /** Default: as many as fit in the time limit. */
   readonly maxAttempts?: number | undefined;
+  /** Whether the call counts toward `maxInFlight`. Default: true, unless the node may hold the call. */
+  readonly needsSlot?: boolean | undefined;
   /** Lowers the client's `attemptTimeoutSeconds`. */
   readonly attemptTimeoutSeconds?: number | undefined;
 }
 
 /** Sends one request to the current node. */
-export type Send = (method: string, params: object) => Promise<unknown>;
+export type Send = (method: string, body: string) => Promise<unknown>;
+
+interface Endpoint {
+  readonly url: string;
+  readonly post: Post;
+}
 
 /** An attempt with less time than this would only replace the last error with a timeout. */
 const MIN_ATTEMPT_SECONDS = 0.25;
-/** Statuses with which a proxy reports that it has no working node. */
-const PROXY_FAILURES = [408, 429, 502, 503, 504];
+/** A call stops waiting for a slot this long before its deadline, so that nodes get no requests that will time out. */
+const RESPONSE_RESERVE_SECONDS = 2;
 /** How Node.js, Bun and Deno report that no connection was established. */
-const NOT_CONNECTED = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|ConnectionRefused|\(Connect\)/;
+const NOT_CONNECTED =
+  /connect E[A-Z]+|ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|ConnectionRefused|\(Connect\)/;
 
 export class Transport {
-  private readonly urls: readonly string[];
+  private readonly endpoints: readonly Endpoint[];
   private readonly timeoutSeconds: number;
   private readonly attemptTimeoutSeconds: number;
-  private readonly post: (url: string, body: string, signal: AbortSignal) => Promise<Response>;
+  private readonly slots: Slots;
   /** The index of the URL that the next attempt uses. */
   private current = 0;
 
   constructor(options: LumeshOptions) {
-    const { url, user, password, timeoutSeconds, attemptTimeoutSeconds, fetch: customFetch, ...others } = options;
+    const { url, user, password, timeoutSeconds, attemptTimeoutSeconds, maxInFlight, fetch, ...others } = options;
     checkNoOthers('Lumesh', others);
-    this.urls = [url ?? 'http://127.0.0.1:6789'].flat().map(parseUrl);
-    if (this.urls.length === 0) throw new TypeError('url is an empty list; give the address of at least one node');
+    const urls = [url ?? 'http://127.0.0.1:6789'].flat().map(parseUrl);
+    if (urls.length === 0) throw new TypeError('url is an empty list; give the address of at least one node');
     if ((user === undefined) !== (password === undefined))
       throw new TypeError('give both user and password, or neither');
-    // The credentials stay in a closure, so that logging the client does not print them.
     const headers: Record<string, string> = { 'content-type': 'application/json' };
     if (user !== undefined) headers.authorization = `Basic ${toBase64(utf8(`${user}:${password}`))}`;
-    this.post = (address, body, signal) =>
-      (customFetch ?? fetch)(address, { method: 'POST', headers, body, redirect: 'manual', signal });
+    this.endpoints = urls.map((address) => ({ url: address, post: createPost(address, headers, fetch) }));
+    this.slots = new Slots(checkCount('maxInFlight', maxInFlight ?? 256, 10_000));
     this.timeoutSeconds = checkDuration('timeoutSeconds', timeoutSeconds ?? 30);
     this.attemptTimeoutSeconds = checkDuration('attemptTimeoutSeconds', attemptTimeoutSeconds ?? 10);
   }
 
   /** Runs `attempt` until it succeeds, fails permanently, or has no time left. Rejects with its last error. */
   async retry<T>(options: RetryOptions, attempt: (send: Send) => Promise<T>): Promise<T> {
-    const { signal, isRepeatable, waitSeconds = 0 } = options;
+    const { signal, isRepeatable, waitSeconds = 0, needsSlot = waitSeconds === 0 } = options;
     const timeoutSeconds = checkDuration('timeoutSeconds', options.timeoutSeconds ?? this.timeoutSeconds);
     const attemptSeconds = Math.min(options.attemptTimeoutSeconds ?? Infinity, this.attemptTimeoutSeconds);
     const deadline = performance.now() + (timeoutSeconds + waitSeconds) * 1000;
     const secondsLeft = (): number => (deadline - performance.now()) / 1000;
+    let lastError: LumeshError | undefined;
     for (let failures = 1; ; failures++) {
       signal?.throwIfAborted();
+      if (needsSlot && !this.slots.tryAcquire()) await this.waitForSlot(secondsLeft(), signal, lastError);
       const node = this.current;
-      const seconds = Math.min(attemptSeconds + waitSeconds, secondsLeft());
+      const limits = { seconds: Math.max(Math.min(attemptSeconds + waitSeconds, secondsLeft()), 0), signal };
       try {
-        return await attempt((method, params) => this.send(`${this.urls[node]}/v2/${method}`, params, seconds, signal));
+        return await attempt((method, body) => send(this.endpoints[node]!, `/v2/${method}`, body, limits));
       } catch (error) {
-        if (!(error instanceof LumeshError && error.retry)) throw error;
+        if (!(error instanceof LumeshError && (error.retry || error.code === 'invalid_response'))) throw error;
+        lastError = error;
         // Concurrent calls that fail on the same node move on by one node, not by one each.
-        if (this.current === node) this.current = (node + 1) % this.urls.length;
-        const delaySeconds = Math.max(backoffSeconds(failures), error.retryAfterSeconds ?? 0);
-        const isOver = failures === options.maxAttempts || delaySeconds + MIN_ATTEMPT_SECONDS > secondsLeft();
-        if (isOver || !(isRepeatable || wasNeverSent(error))) throw error;
-        await sleep(delaySeconds, signal);
+        if (this.current === node) this.current = (node + 1) % this.endpoints.length;
+      } finally {
+        if (needsSlot) this.slots.release();
       }
+      const delaySeconds = this.retryDelay(lastError, failures);
+      const isOver = failures === options.maxAttempts || delaySeconds + MIN_ATTEMPT_SECONDS > secondsLeft();
+      // After an invalid response, only another address can help.
+      const canHelp = lastError.retry || failures < this.endpoints.length;
+      if (isOver || !canHelp || !(isRepeatable || wasNeverSent(lastError))) throw lastError;
+      await sleep(delaySeconds, signal);
     }
   }
 
-  private async send(url: string, params: object, seconds: number, signal?: AbortSignal): Promise<unknown> {
-    const body = JSON.stringify(params);
-    const request = new AbortController();
-    const abort = (): void => request.abort();
-    const timer = setTimeout(abort, seconds * 1000);
-    signal?.addEventListener('abort', abort);
-    let response: Response;
-    let text: string;
-    try {
-      response = await this.post(url, body, request.signal);
-      text = await response.text();
-    } catch (cause) {
-      signal?.throwIfAborted();
-      const [code, message] = request.signal.aborted
-        ? ['timeout', `${url} did not respond within ${seconds.toFixed(1)} seconds`]
-        : ['unreachable', `the request to ${url} failed: ${describe(cause)}`];
-      throw new LumeshError({ code, message, retry: true }, { cause });
-    } finally {
-      clearTimeout(timer);
-      signal?.removeEventListener('abort', abort);
-    }
-    return parseResponse(url, response.status, text);
+  /** Returns the seconds to wait after a number of failures. They are random, so that backends do not retry in step. */
+  retryDelay({ code, retryAfterSeconds = 0 }: LumeshError, failures: number): number {
+    // The Retry-After of a proxy says nothing about the addresses that have not been tried.
+    const hasAlternative = code === 'unreachable' && failures < this.endpoints.length;
+    return Math.max(backoffSeconds(failures), hasAlternative ? 0 : retryAfterSeconds * (1 + Math.random() / 2));
   }
+
+  private async waitForSlot(secondsLeft: number, signal?: AbortSignal, lastError?: LumeshError): Promise<void> {
+    if (await this.slots.wait(Math.max(secondsLeft - RESPONSE_RESERVE_SECONDS, secondsLeft / 2, 0), signal)) return;
+    signal?.throwIfAborted();
+    const message = 'the call timed out while too many requests were in flight; use batch or raise maxInFlight';
+    throw lastError ?? new LumeshError({ code: 'timeout', message, retry: true });
+  }
+}
+
+async function send(
+  endpoint: Endpoint,
+  path: string,
+  body: string,
+  { seconds, signal }: { seconds: number; signal: AbortSignal | undefined },
+): Promise<unknown> {
+  signal?.throwIfAborted();
+  const url = endpoint.url + path;
+  const exchange = endpoint.post(path, body);
+  let isTimeout = false;
+  const timer = setTimeout(
+    () => {
+      isTimeout = true;
+      exchange.abort();
+    },
+    Math.ceil(seconds * 1000),
+  );
+  signal?.addEventListener('abort', exchange.abort);
+  let response: HttpResponse;
+  try {
+    response = await exchange.response;
+  } catch (cause) {
+    signal?.throwIfAborted();
+    const [code, message] = isTimeout
+      ? ['timeout', `${url} did not respond within ${seconds.toFixed(1)} seconds`]
+      : ['unreachable', `the request to ${url} failed: ${describe(cause)}`];
+    throw new LumeshError({ code, message, retry: true }, { cause });
+  } finally {
+    clearTimeout(timer);
+    signal?.removeEventListener('abort', exchange.abort);
+  }
+  return parseResponse(url, response);
 }
 
 function parseUrl(text: string): string {
@@ -129,27 +172,11 @@ function parseUrl(text: string): string {
   return url.href.replace(/\/+$/, '');
 }
 
-function parseResponse(url: string, status: number, text: string): unknown {
-  let body: { error?: ErrorDetails } | null = null;
-  try {
-    body = JSON.parse(text);
-  } catch {
-    // The response is reported as invalid below.
-  }
-  if (status === 200 && typeof body === 'object' && body !== null) return body;
-  if (typeof body?.error?.code === 'string') throw new LumeshError(body.error);
-  if (PROXY_FAILURES.includes(status))
-    throw new LumeshError({ code: 'unreachable', message: `${url} responded with status ${status}`, retry: true });
-  const message = `${url} sent an unexpected response with status ${status}; check that url is the API port of lumesh 0.6 or later`;
-  throw new LumeshError({ code: 'invalid_response', message, retry: false });
-}
-
 /** Describes a network error. `fetch` puts the reason in its `cause`. */
 function describe(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
-  const code = 'code' in error && typeof error.code === 'string' ? error.code : '';
-  const own = error.message.includes(code) ? error.message : `${error.message} (${code})`;
-  return error.cause === undefined ? own : `${own}: ${describe(error.cause)}`;
+  const { message = String(error), code, cause } = Object(error) as Partial<Error> & { code?: unknown };
+  const own = typeof code !== 'string' || message.includes(code) ? message : `${message} (${code})`;
+  return cause === undefined ? own : `${own}: ${describe(cause)}`;
 }
 
 function wasNeverSent({ code, cause }: LumeshError): boolean {

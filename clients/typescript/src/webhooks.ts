@@ -1,5 +1,5 @@
 /** Verifies the Standard Webhooks signature of presence and occupancy webhooks. */
-import { fromBase64, utf8 } from './encoding.js';
+import { fromBase64, isBytes, utf8 } from './encoding.js';
 import { LumeshError } from './error.js';
 import { checkDuration, checkNoOthers } from './options.js';
 
@@ -55,7 +55,7 @@ export async function verifyWebhook(request: WebhookRequest): Promise<Webhook> {
   checkNoOthers('verifyWebhook', others);
   checkDuration('toleranceSeconds', toleranceSeconds);
   if (!secret) throw new TypeError("secret is empty; pass the webhook's secret");
-  if (typeof body !== 'string' && !(body instanceof Uint8Array))
+  if (typeof body !== 'string' && !isBytes(body))
     throw new TypeError('body must be the text or bytes of the request, not parsed JSON');
   const text = typeof body === 'string' ? body : new TextDecoder().decode(body);
   const signatures = headerOf(headers, 'webhook-signature').split(' ');

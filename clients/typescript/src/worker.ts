@@ -4,7 +4,7 @@ import { fromBase64, utf8 } from './encoding.js';
 import { LumeshError } from './error.js';
 import type * as api from './generated/api.js';
 import { checkDuration, checkNoOthers } from './options.js';
-import { backoffSeconds, sleep } from './time.js';
+import { sleep } from './time.js';
 import type { RetryOptions, Transport } from './transport.js';
 
 export interface Job extends Readonly<api.PulledMessage> {
@@ -102,7 +102,7 @@ export class Worker {
         if (!(error instanceof LumeshError && error.retry)) throw error;
         // An outage is reported once, not for each attempt.
         if (++failures === 1) this.report(error);
-        await sleep(Math.max(backoffSeconds(failures), error.retryAfterSeconds ?? 0), signal);
+        await sleep(this.transport.retryDelay(error, failures), signal);
         continue;
       }
       if (signal.aborted) return this.giveBack(pulled.messages);
@@ -197,8 +197,9 @@ export class Worker {
   }
 
   private call<Result>(method: string, params: object, options?: Partial<RetryOptions>): Promise<Result> {
-    const request = { ...this.consumer, ...params };
-    const result = this.transport.retry({ isRepeatable: true, ...options }, (send) =>
+    const request = JSON.stringify({ ...this.consumer, ...params });
+    // The concurrency limits a worker's requests, and an extension must not wait behind the handlers' publishes.
+    const result = this.transport.retry({ isRepeatable: true, needsSlot: false, ...options }, (send) =>
       send(`consumers.${method}`, request),
     );
     return result as Promise<Result>;

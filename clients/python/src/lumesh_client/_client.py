@@ -6,23 +6,21 @@ import ssl
 import threading
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, Generic, TypeVar
-
-import httpx
+from typing import Any
 
 from . import api
+from ._async_http import AsyncPools
 from ._codec import OMITTED, Omitted, Params, ResultT
+from ._http import create_endpoints
 from ._maps import AsyncMaps, Maps
+from ._payload import Encoder, json_encoder
 from ._publish import Message, batch_call, broadcast_call, publish_params
-from ._transport import Attempts, Call, Cluster, HttpOptions, check_duration, parse_urls
+from ._sync_http import Pools
+from ._transport import Attempts, Call, Cluster, check_duration
 from ._worker import Consumer, Job, Worker, WorkOptions
 
-HttpT = TypeVar("HttpT", httpx.Client, httpx.AsyncClient)
 
-
-class _Client(Generic[HttpT]):
-    _http_class: type[HttpT]
-
+class _Client:
     def __init__(
         self,
         url: str | Sequence[str] = "http://127.0.0.1:6789",
@@ -32,6 +30,9 @@ class _Client(Generic[HttpT]):
         timeout_seconds: float = 30,
         attempt_timeout_seconds: float = 10,
         ssl_context: ssl.SSLContext | None = None,
+        max_in_flight: int = 256,
+        proxy: str | Omitted | None = OMITTED,
+        encoder: Encoder | None = None,
     ) -> None:
         """Creates a client, which connects on its first call.
 
@@ -42,27 +43,30 @@ class _Client(Generic[HttpT]):
             timeout_seconds: The time limit for a call, including its retries.
             attempt_timeout_seconds: The time after which a node counts as failed if it has not responded.
             ssl_context: Trusted authorities and a client certificate for https addresses.
+            max_in_flight: The maximum number of concurrent requests. Further calls wait.
+            proxy: The address of an HTTP proxy, or `None` for direct connections. By default, the environment's proxy
+                is used for all addresses except loopback.
+            encoder: Converts a value that JSON cannot represent. It returns `None` or raises `TypeError` to leave a
+                value to the built-in conversions.
         """
-        if (user is None) != (password is None):
-            raise ValueError("give both user and password, or neither")
+        if not isinstance(max_in_flight, int) or not 1 <= max_in_flight <= 10_000:
+            raise ValueError(f"max_in_flight must be an integer from 1 to 10000, but is {max_in_flight}")
+        if encoder is not None and (not callable(encoder) or hasattr(encoder, "default")):
+            raise TypeError(
+                "encoder must be a function; for a JSONEncoder class, pass its method, as in Encoder().default"
+            )
         self._cluster = Cluster(
-            parse_urls(url),
+            create_endpoints(url, user=user, password=password, proxy=proxy, ssl_context=ssl_context),
+            json_encoder(encoder),
             check_duration("timeout_seconds", timeout_seconds),
             check_duration("attempt_timeout_seconds", attempt_timeout_seconds),
         )
-        self._http_options = HttpOptions(
-            auth=None if user is None or password is None else (user, password),
-            verify=ssl_context or True,
-            # A worker has one request for each job, one pull and one extension. None of them may wait for another.
-            limits=httpx.Limits(max_connections=1024, max_keepalive_connections=20),
-        )
-        self._http: HttpT = self._http_class(**self._http_options)
+        self._pools = Pools(self._cluster.endpoints, max_in_flight)
+        self._async_pools = AsyncPools(max_in_flight)
 
 
-class Lumesh(_Client[httpx.Client]):
-    """A synchronous client. Threads can share it."""
-
-    _http_class = httpx.Client
+class Lumesh(_Client):
+    """A synchronous client. Threads and forked processes can share it."""
 
     @property
     def map(self) -> Maps:
@@ -76,11 +80,11 @@ class Lumesh(_Client[httpx.Client]):
         self.close()
 
     def close(self) -> None:
-        self._http.close()
+        self._pools.close()
 
     def call(self, params: Params[ResultT], *, timeout_seconds: float | None = None) -> ResultT:
         """Calls the method to which a class in `lumesh_client.api` belongs. It is retried if that is harmless."""
-        return Attempts(self._cluster, Call(params), timeout_seconds).run(self._http)
+        return Attempts(self._cluster, Call(params), timeout_seconds).run(self._pools)
 
     def publish(
         self,
@@ -116,13 +120,13 @@ class Lumesh(_Client[httpx.Client]):
         call = broadcast_call(channels, data, idempotency_key, exclude, wait)
         if not channels:
             return api.BroadcastResult(results=[])
-        return Attempts(self._cluster, call, timeout_seconds).run(self._http)
+        return Attempts(self._cluster, call, timeout_seconds).run(self._pools)
 
     def batch(self, messages: Sequence[Message], *, timeout_seconds: float | None = None) -> api.BatchResult:
         """Publishes several messages in one request. Returns a result or an error for each, in the same order."""
         if not messages:
             return api.BatchResult(results=[])
-        return Attempts(self._cluster, batch_call(messages), timeout_seconds).run(self._http)
+        return Attempts(self._cluster, batch_call(messages), timeout_seconds).run(self._pools)
 
     def history(
         self,
@@ -164,18 +168,15 @@ class Lumesh(_Client[httpx.Client]):
 
         async def run(threads: ThreadPoolExecutor, options: WorkOptions) -> None:
             loop = asyncio.get_running_loop()
-            async with httpx.AsyncClient(**self._http_options) as http:
-                source = Consumer(self._cluster, http, channel, consumer)
-                await Worker(source, lambda job: loop.run_in_executor(threads, handle, job), options, stop).run()
+            source = Consumer(self._cluster, self._async_pools, channel, consumer)
+            await Worker(source, lambda job: loop.run_in_executor(threads, handle, job), options, stop).run()
 
         with ThreadPoolExecutor(options.concurrency, thread_name_prefix="lumesh-worker") as threads:
             asyncio.run(run(threads, options))
 
 
-class AsyncLumesh(_Client[httpx.AsyncClient]):
-    """A client for asyncio, with the same methods as `Lumesh`."""
-
-    _http_class = httpx.AsyncClient
+class AsyncLumesh(_Client):
+    """A client for asyncio, with the same methods as `Lumesh`. Event loops and forked processes can share it."""
 
     @property
     def map(self) -> AsyncMaps:
@@ -189,11 +190,11 @@ class AsyncLumesh(_Client[httpx.AsyncClient]):
         await self.aclose()
 
     async def aclose(self) -> None:
-        await self._http.aclose()
+        await self._async_pools.close()
 
     async def call(self, params: Params[ResultT], *, timeout_seconds: float | None = None) -> ResultT:
         """Calls the method to which a class in `lumesh_client.api` belongs. It is retried if that is harmless."""
-        return await Attempts(self._cluster, Call(params), timeout_seconds).run_async(self._http)
+        return await Attempts(self._cluster, Call(params), timeout_seconds).run_async(self._async_pools)
 
     async def publish(
         self,
@@ -229,13 +230,13 @@ class AsyncLumesh(_Client[httpx.AsyncClient]):
         call = broadcast_call(channels, data, idempotency_key, exclude, wait)
         if not channels:
             return api.BroadcastResult(results=[])
-        return await Attempts(self._cluster, call, timeout_seconds).run_async(self._http)
+        return await Attempts(self._cluster, call, timeout_seconds).run_async(self._async_pools)
 
     async def batch(self, messages: Sequence[Message], *, timeout_seconds: float | None = None) -> api.BatchResult:
         """Publishes several messages in one request. Returns a result or an error for each, in the same order."""
         if not messages:
             return api.BatchResult(results=[])
-        return await Attempts(self._cluster, batch_call(messages), timeout_seconds).run_async(self._http)
+        return await Attempts(self._cluster, batch_call(messages), timeout_seconds).run_async(self._async_pools)
 
     async def history(
         self,
@@ -273,5 +274,5 @@ class AsyncLumesh(_Client[httpx.AsyncClient]):
         If `stop` is set or the task is cancelled, the worker finishes its running jobs and ends. It does the same, and
         then raises `LumeshError`, after an error that retrying cannot fix, such as a wrong password.
         """
-        source = Consumer(self._cluster, self._http, channel, consumer)
+        source = Consumer(self._cluster, self._async_pools, channel, consumer)
         await Worker(source, handler, options or WorkOptions(), stop).run()

@@ -54,6 +54,8 @@ def encode(params: Any) -> dict[str, Any]:
 
 
 def _encode_value(value: Any) -> Any:
+    if isinstance(value, str):
+        return value
     if dataclasses.is_dataclass(value):
         return encode(value)
     return [_encode_value(item) for item in value] if isinstance(value, list | tuple) else value
@@ -61,9 +63,9 @@ def _encode_value(value: Any) -> Any:
 
 def decode(kind: Any, value: Any) -> Any:
     """Converts JSON to the given type. Unknown fields are ignored, because results gain fields in new releases."""
+    if not isinstance(value, (dict, list)):
+        return value
     origin, arguments = typing.get_origin(kind), typing.get_args(kind)
-    if value is None:
-        return None
     if origin in (types.UnionType, typing.Union):
         return decode(next((one for one in arguments if _fits(one, value)), Any), value)
     if origin is list:

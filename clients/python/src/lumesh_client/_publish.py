@@ -10,7 +10,8 @@ from typing import Any, TypeVar
 from . import api
 from ._codec import OMITTED, Omitted
 from ._error import LumeshError
-from ._transport import Call, to_exception
+from ._response import to_exception
+from ._transport import Call
 
 ListResultT = TypeVar("ListResultT", api.BroadcastResult, api.BatchResult)
 
@@ -61,6 +62,8 @@ class ListCall(Call[ListResultT]):
         self._merged: ListResultT | None = None
 
     def accept(self, result: ListResultT) -> ListResultT:
+        if len(result.results) != len(self._pending):
+            raise LumeshError("invalid_response", "the response does not have one result for each message")
         merged = self._merged = self._merged or result
         results: list[Any] = merged.results
         for index, one in zip(self._pending, list[Any](result.results), strict=True):
@@ -70,7 +73,8 @@ class ListCall(Call[ListResultT]):
             return merged
         items = getattr(self._original, self._field)
         self.params = dataclasses.replace(self._original, **{self._field: [items[index] for index in self._pending]})
-        raise to_exception(results[self._pending[0]].error)
+        errors = (results[index].error for index in self._pending)
+        raise to_exception(max(errors, key=lambda error: error.retry_after_seconds or 0))
 
     def give_up(self, error: LumeshError) -> ListResultT:
         # After the first response, every item has its own result or error, which the caller needs.

@@ -1,32 +1,26 @@
-"""Builds requests, parses responses and decides on retries. The synchronous and asynchronous classes do the I/O."""
+"""Sends calls, and retries them on the next node."""
 
 import asyncio
 import json
 import random
-import ssl
+import threading
 import time
-from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any, Generic, TypedDict
+from typing import Generic
 
-import httpx
-
-from . import api
-from ._codec import Params, ResultT, decode, encode, result_type
+from ._async_http import AsyncPools
+from ._codec import Params, ResultT, encode, result_type
 from ._error import LumeshError
+from ._http import Endpoint, NotSentError, Request, Response
+from ._response import parse_response
+from ._sync_http import Pools
 
 FIRST_BACKOFF_SECONDS = 0.05
 MAX_BACKOFF_SECONDS = 2.0
 MIN_ATTEMPT_SECONDS = 0.25
 """An attempt with less time than this would only replace the last error with a timeout."""
-PROXY_FAILURES = (408, 429, 502, 503, 504)
-"""Statuses with which a proxy reports that it has no working node."""
-NOT_CONNECTED = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)
-
-
-def backoff_seconds(failures: int) -> float:
-    """Returns the delay after a number of failures. It is random, so that backends do not retry in step."""
-    return min(FIRST_BACKOFF_SECONDS * 2.0 ** min(failures - 1, 16), MAX_BACKOFF_SECONDS) * random.uniform(0.5, 1)
+RESPONSE_RESERVE_SECONDS = 2.0
+"""A call stops waiting for a slot this long before its deadline, so that nodes get no requests that will time out."""
 
 
 def check_duration(name: str, seconds: float) -> float:
@@ -35,42 +29,23 @@ def check_duration(name: str, seconds: float) -> float:
     return seconds
 
 
-def to_exception(error: api.ApiError) -> LumeshError:
-    return LumeshError(error.code, error.message, error.retry, error.field, error.retry_after_seconds)
-
-
-class HttpOptions(TypedDict):
-    """The arguments of an httpx client."""
-
-    auth: tuple[str, str] | None
-    verify: ssl.SSLContext | bool
-    limits: httpx.Limits
-
-
 @dataclass
 class Cluster:
-    """The addresses and time limits of a client, and the node that it currently uses."""
+    """The settings of a client, and the node that it currently uses."""
 
-    urls: list[str]
+    endpoints: list[Endpoint]
+    encoder: json.JSONEncoder
     timeout_seconds: float
     attempt_timeout_seconds: float
     current: int = 0
 
-
-def parse_urls(url: str | Sequence[str]) -> list[str]:
-    urls = [url] if isinstance(url, str) else list(url)
-    if not urls:
-        raise ValueError("url is an empty list; give the address of at least one node")
-    for text in urls:
-        try:
-            parsed = httpx.URL(text)
-        except httpx.InvalidURL:
-            parsed = httpx.URL()
-        if parsed.userinfo:
-            raise ValueError("url must not contain credentials; use user and password")
-        if parsed.scheme not in ("http", "https") or not parsed.host or parsed.query or parsed.fragment:
-            raise ValueError(f'url must be an address such as http://127.0.0.1:6789, but is "{text}"')
-    return [text.rstrip("/") for text in urls]
+    def retry_delay(self, error: LumeshError, failures: int) -> float:
+        """Returns the delay after a number of failures. It is random, so that backends do not retry in step."""
+        backoff = min(FIRST_BACKOFF_SECONDS * 2.0 ** min(failures - 1, 16), MAX_BACKOFF_SECONDS)
+        # The Retry-After of a proxy says nothing about the addresses that have not been tried.
+        has_alternative = error.code == "unreachable" and failures < len(self.endpoints)
+        requested = 0 if has_alternative else error.retry_after_seconds or 0
+        return max(backoff * random.uniform(0.5, 1), requested * random.uniform(1, 1.5))
 
 
 class Call(Generic[ResultT]):
@@ -100,6 +75,7 @@ class Attempts(Generic[ResultT]):
         *,
         attempt_timeout_seconds: float = float("inf"),
         max_attempts: int | None = None,
+        needs_slot: bool = True,
     ) -> None:
         # The node holds a pull on purpose, so that time is added to both limits.
         wait_seconds = getattr(call.params, "wait_seconds", None) or 0
@@ -111,75 +87,82 @@ class Attempts(Generic[ResultT]):
         self._max_attempts = max_attempts
         self._failures = 0
         self._node = 0
+        self._needs_slot = needs_slot and not wait_seconds
+        self._last_error: LumeshError | None = None
+        self._encode()
 
-    def run(self, http: httpx.Client) -> ResultT:
+    def run(self, pools: Pools) -> ResultT:
         while True:
-            request = self._request(http)
+            pool = pools.current()
+            if self._needs_slot and not pool.slots.acquire(timeout=self._slot_seconds()):
+                return self._give_up_waiting()
             try:
-                try:
-                    return self._result(http.send(request))
-                except httpx.RequestError as cause:
-                    raise _network_error(request, cause) from cause
+                request = self._request()
+                return self._result(request, pool.send(request))
             except LumeshError as error:
                 if (delay := self._delay_after(error)) is None:
                     return self._call.give_up(error)
+            finally:
+                if self._needs_slot:
+                    pool.slots.release()
             time.sleep(delay)
 
-    async def run_async(self, http: httpx.AsyncClient) -> ResultT:
+    async def run_async(self, pools: AsyncPools) -> ResultT:
         while True:
-            request = self._request(http)
+            pool = await pools.current()
+            if self._needs_slot and not await pool.acquire_slot(self._slot_seconds()):
+                return self._give_up_waiting()
             try:
-                try:
-                    return self._result(await http.send(request))
-                except httpx.RequestError as cause:
-                    raise _network_error(request, cause) from cause
+                request = self._request()
+                return self._result(request, await pool.send(request))
             except LumeshError as error:
                 if (delay := self._delay_after(error)) is None:
                     return self._call.give_up(error)
+            finally:
+                if self._needs_slot:
+                    pool.slots.release()
             await asyncio.sleep(delay)
 
-    def _request(self, http: httpx.Client | httpx.AsyncClient) -> httpx.Request:
-        params = self._call.params
-        self._node = self._cluster.current
-        return http.build_request(
-            "POST",
-            f"{self._cluster.urls[self._node]}/v2/{params._method}",
-            content=json.dumps(encode(params), separators=(",", ":"), ensure_ascii=False, allow_nan=False),
-            headers={"content-type": "application/json"},
-            timeout=max(min(self._attempt_seconds, self._deadline - time.monotonic()), 0.001),
-        )
+    def _seconds_left(self) -> float:
+        return max(self._deadline - time.monotonic(), 0.001)
 
-    def _result(self, response: httpx.Response) -> ResultT:
-        url, status = response.request.url, response.status_code
-        try:
-            body: Any = response.json()
-            if status == 200 and isinstance(body, dict):
-                return self._call.accept(decode(result_type(self._call.params), body))
-            raise to_exception(decode(api.ApiError, {**body["error"]}))
-        except (ValueError, KeyError, TypeError) as cause:
-            if status in PROXY_FAILURES:
-                raise LumeshError("unreachable", f"{url} responded with status {status}", retry=True) from None
-            hint = "check that url is the API port of lumesh 0.6 or later"
-            message = f"{url} sent an unexpected response with status {status}; {hint}"
-            raise LumeshError("invalid_response", message) from cause
+    def _slot_seconds(self) -> float:
+        seconds = min(self._seconds_left(), threading.TIMEOUT_MAX)
+        return max(seconds - RESPONSE_RESERVE_SECONDS, seconds / 2)
+
+    def _give_up_waiting(self) -> ResultT:
+        message = (
+            "the call timed out while too many requests were in flight; use batch or raise max_in_flight"
+        )
+        return self._call.give_up(self._last_error or LumeshError("timeout", message, retry=True))
+
+    def _encode(self) -> None:
+        self._params = self._call.params
+        self._body = self._cluster.encoder.encode(encode(self._params)).encode()
+
+    def _request(self) -> Request:
+        if self._params is not self._call.params:
+            self._encode()
+        self._node = self._cluster.current
+        seconds = min(self._attempt_seconds, self._seconds_left())
+        return Request(self._cluster.endpoints[self._node], f"/v2/{self._params._method}", self._body, seconds)
+
+    def _result(self, request: Request, response: Response) -> ResultT:
+        return self._call.accept(parse_response(request.url, response, result_type(self._params)))
 
     def _delay_after(self, error: LumeshError) -> float | None:
         """Moves on to the next node, and returns the delay before the next attempt, or None if there is none."""
-        if not error.retry:
+        if not error.retry and error.code != "invalid_response":
             return None
+        nodes = len(self._cluster.endpoints)
         # Concurrent calls that fail on the same node move on by one node, not by one each.
         if self._cluster.current == self._node:
-            self._cluster.current = (self._node + 1) % len(self._cluster.urls)
+            self._cluster.current = (self._node + 1) % nodes
         self._failures += 1
-        delay = max(backoff_seconds(self._failures), error.retry_after_seconds or 0)
-        seconds_left = self._deadline - time.monotonic()
-        is_over = self._failures == self._max_attempts or delay + MIN_ATTEMPT_SECONDS > seconds_left
-        is_safe = self._call.is_repeatable or isinstance(error.__cause__, NOT_CONNECTED)
-        return delay if is_safe and not is_over else None
-
-
-def _network_error(request: httpx.Request, cause: httpx.RequestError) -> LumeshError:
-    if isinstance(cause, httpx.TimeoutException):
-        seconds = request.extensions["timeout"]["read"]
-        return LumeshError("timeout", f"{request.url} did not respond within {seconds:.1f} seconds", retry=True)
-    return LumeshError("unreachable", f"the request to {request.url} failed: {cause!r}", retry=True)
+        self._last_error = error
+        delay = self._cluster.retry_delay(error, self._failures)
+        is_over = self._failures == self._max_attempts or delay + MIN_ATTEMPT_SECONDS > self._seconds_left()
+        is_safe = self._call.is_repeatable or isinstance(error, NotSentError)
+        # After an invalid response, only another address can help.
+        can_help = error.retry or self._failures < nodes
+        return delay if is_safe and can_help and not is_over else None

@@ -10,12 +10,11 @@ from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass
 from typing import Any, Literal
 
-import httpx
-
 from . import api
+from ._async_http import AsyncPools
 from ._codec import Params, ResultT
 from ._error import LumeshError
-from ._transport import Attempts, Call, Cluster, backoff_seconds, check_duration
+from ._transport import Attempts, Call, Cluster, check_duration
 
 MAX_CONCURRENCY = 1000
 PULL_WAIT_SECONDS = 2
@@ -78,7 +77,7 @@ class WorkOptions:
 @dataclass(frozen=True)
 class Consumer:
     cluster: Cluster
-    http: httpx.AsyncClient
+    pools: AsyncPools
     channel: str
     name: str
 
@@ -145,7 +144,7 @@ class Worker:
                 # An outage is reported once, not for each attempt.
                 if failures == 1:
                     self._report(error)
-                await asyncio.sleep(max(backoff_seconds(failures), error.retry_after_seconds or 0))
+                await asyncio.sleep(self._consumer.cluster.retry_delay(error, failures))
                 continue
             if self._is_stopping():
                 return await self._give_back([message.lease for message in pulled.messages])
@@ -234,14 +233,16 @@ class Worker:
             self._report(LumeshError("lease_lost", message), job)
 
     async def _call(self, params: Params[ResultT], **limits: Any) -> ResultT:
-        return await Attempts(self._consumer.cluster, Call(params), **limits).run_async(self._consumer.http)
+        # The concurrency limits a worker's requests, and an extension must not wait behind the handlers' publishes.
+        attempts = Attempts(self._consumer.cluster, Call(params), needs_slot=False, **limits)
+        return await attempts.run_async(self._consumer.pools)
 
     def _report(self, error: Exception, job: Job | None = None) -> None:
         if self._options.on_error:
             self._options.on_error(error, job)
         else:
             subject = f"attempt {job.attempts} of job {job.position}" if job else "a call of the worker"
-            # The traceback of a failed call shows only this package and httpx.
+            # The traceback of a failed call shows only this package and aiohttp.
             traceback = None if job is None else error
             log.error("%s on %s failed: %s", subject, self._consumer.channel, error, exc_info=traceback)
 

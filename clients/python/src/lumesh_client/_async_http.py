@@ -1,0 +1,122 @@
+"""Sends requests with aiohttp, on connections that belong to one event loop of one process.
+
+aiohttp is imported on first use, because the import is slow and most synchronous programs do not need it.
+"""
+
+import asyncio
+import atexit
+import math
+from collections.abc import AsyncGenerator
+
+from ._http import Request, Response, network_error
+from ._process import ProcessId, current_process
+
+CONNECT_SHARE = 0.9
+"""Connecting times out before the whole request does, so that the error shows that nothing was sent."""
+
+_open_pools: set["AsyncPool"] = set()
+"""Prevents the garbage collection of open pools. In a child process, that would remove the sockets from the parent's
+event loop."""
+
+
+class AsyncPool:
+    """The connections of one client in one event loop."""
+
+    def __init__(self, max_in_flight: int) -> None:
+        import aiohttp
+
+        self.process = current_process()
+        self.loop = asyncio.get_running_loop()
+        self.slots = asyncio.Semaphore(max_in_flight)
+        connector = aiohttp.TCPConnector(limit=0, keepalive_timeout=4)
+        self._session = aiohttp.ClientSession(connector=connector, cookie_jar=aiohttp.DummyCookieJar())
+        _open_pools.add(self)
+
+    async def acquire_slot(self, seconds: float) -> bool:
+        try:
+            return await asyncio.wait_for(self.slots.acquire(), seconds if self.slots.locked() else None)
+        except asyncio.TimeoutError:
+            return False
+
+    async def send(self, request: Request) -> Response:
+        import aiohttp
+
+        endpoint, seconds = request.endpoint, request.timeout_seconds
+        try:
+            async with self._session.post(
+                request.url,
+                data=request.body,
+                headers=endpoint.headers,
+                proxy=endpoint.proxy,
+                ssl=endpoint.ssl_context or True,
+                allow_redirects=False,
+                timeout=aiohttp.ClientTimeout(total=seconds, connect=seconds * CONNECT_SHARE, ceil_threshold=math.inf),
+            ) as response:
+                return Response(response.status, response.headers.get("retry-after"), await response.read())
+        except aiohttp.ClientHttpProxyError as refusal:
+            # The text of this error contains the proxy's password.
+            return Response(refusal.status, None, b"")
+        except (aiohttp.ClientError, asyncio.TimeoutError) as cause:
+            is_timeout = isinstance(cause, asyncio.TimeoutError)
+            was_connected = not isinstance(cause, aiohttp.ClientConnectorError | aiohttp.ConnectionTimeoutError)
+            raise network_error(request, cause, is_timeout=is_timeout, was_connected=was_connected) from cause
+
+    async def close(self) -> None:
+        _open_pools.discard(self)
+        await self._session.close()
+
+
+async def _close_with_loop(pool: AsyncPool) -> AsyncGenerator[None, None]:
+    """An event loop has no shutdown hook, but it closes a suspended generator at shutdown or when it is collected."""
+    try:
+        yield
+    finally:
+        if pool.process == current_process():
+            await pool.close()
+
+
+def _own_pools() -> list[AsyncPool]:
+    return [pool for pool in _open_pools.copy() if pool.process == current_process()]
+
+
+@atexit.register
+def _close_at_exit() -> None:
+    for pool in _own_pools():
+        if pool.loop.is_closed():
+            asyncio.run(pool.close())
+        elif not pool.loop.is_running():
+            pool.loop.run_until_complete(pool.close())
+
+
+class AsyncPools:
+    """Gives each event loop its own pool. Under WSGI, Django and Flask run each async view in a new loop."""
+
+    def __init__(self, max_in_flight: int) -> None:
+        self._max_in_flight = max_in_flight
+        self._pools: dict[
+            tuple[ProcessId, asyncio.AbstractEventLoop], tuple[AsyncPool, AsyncGenerator[None, None]]
+        ] = {}
+
+    async def current(self) -> AsyncPool:
+        key = (current_process(), asyncio.get_running_loop())
+        if (entry := self._pools.get(key)) and entry[0] in _open_pools:
+            return entry[0]
+        pool = AsyncPool(self._max_in_flight)
+        closer = _close_with_loop(pool)
+        self._pools[key] = (pool, closer)
+        await anext(closer)
+        await self._forget_closed_loops()
+        return pool
+
+    async def close(self) -> None:
+        if entry := self._pools.pop((current_process(), asyncio.get_running_loop()), None):
+            await entry[1].aclose()
+
+    async def _forget_closed_loops(self) -> None:
+        for process, loop in self._pools.copy():
+            if loop.is_closed():
+                self._pools.pop((process, loop), None)
+        # A program that calls loop.close() itself may have skipped the loop's shutdown.
+        for pool in _own_pools():
+            if pool.loop.is_closed():
+                await pool.close()

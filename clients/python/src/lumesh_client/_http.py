@@ -1,0 +1,130 @@
+"""The settings, responses and errors that the synchronous and the asynchronous HTTP library have in common."""
+
+import base64
+import ipaddress
+import os
+import ssl
+import urllib.request
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple
+from urllib.parse import unquote, urlsplit
+
+import certifi
+
+from ._codec import OMITTED, Omitted
+from ._error import LumeshError
+
+
+@dataclass(frozen=True, eq=False)
+class Endpoint:
+    """The address of a node, and how to connect to it."""
+
+    url: str
+    headers: dict[str, str] = field(repr=False)
+    proxy: str | None = field(repr=False)
+    ssl_context: ssl.SSLContext | None
+
+
+class Request(NamedTuple):
+    endpoint: Endpoint
+    path: str
+    body: bytes
+    timeout_seconds: float
+
+    @property
+    def url(self) -> str:
+        return self.endpoint.url + self.path
+
+
+class Response(NamedTuple):
+    status: int
+    retry_after: str | None
+    body: bytes
+
+
+class NotSentError(LumeshError):
+    """The client could not connect, so any call is safe to repeat."""
+
+
+def network_error(request: Request, cause: Exception, *, is_timeout: bool, was_connected: bool) -> LumeshError:
+    kind = LumeshError if was_connected else NotSentError
+    if is_timeout:
+        return kind("timeout", f"{request.url} did not respond within {request.timeout_seconds:.1f} seconds", True)
+    # The repr of an aiohttp error can contain the request's credentials.
+    return kind("unreachable", f"the request to {request.url} failed: {type(cause).__name__}: {cause}", True)
+
+
+def create_endpoints(
+    url: str | Sequence[str],
+    *,
+    user: str | None,
+    password: str | None,
+    proxy: str | Omitted | None,
+    ssl_context: ssl.SSLContext | None,
+) -> list[Endpoint]:
+    urls = [_check_url(text) for text in ([url] if isinstance(url, str) else url)]
+    if not urls:
+        raise ValueError("url is an empty list; give the address of at least one node")
+    if (user is None) != (password is None):
+        raise ValueError("give both user and password, or neither")
+    headers = {"content-type": "application/json"}
+    if user is not None:
+        headers["authorization"] = _basic(f"{user}:{password}")
+    if ssl_context is None and any(urlsplit(text).scheme == "https" for text in urls):
+        has_own_authorities = os.environ.get("SSL_CERT_FILE") or os.environ.get("SSL_CERT_DIR")
+        ssl_context = ssl.create_default_context(cafile=None if has_own_authorities else certifi.where())
+    return [Endpoint(text, headers, _proxy_for(text, proxy), ssl_context) for text in urls]
+
+
+def proxy_headers(proxy: str) -> dict[str, str]:
+    credentials = urlsplit(proxy).netloc.rpartition("@")[0]
+    return {"proxy-authorization": _basic(unquote(credentials))} if credentials else {}
+
+
+def _basic(credentials: str) -> str:
+    return f"Basic {base64.b64encode(credentials.encode()).decode()}"
+
+
+def _is_http_address(text: str) -> bool:
+    try:
+        url = urlsplit(text)
+        return bool(url.scheme in ("http", "https") and url.hostname and url.port != 0 and not url.query + url.fragment)
+    except ValueError:
+        return False
+
+
+def _check_url(text: str) -> str:
+    if "@" in text.split("://")[-1].partition("/")[0]:
+        raise ValueError("url must not contain credentials; use user and password")
+    if not _is_http_address(text):
+        raise ValueError(f'url must be an address such as http://127.0.0.1:6789, but is "{text}"')
+    return text.rstrip("/")
+
+
+def _proxy_for(url: str, option: str | Omitted | None) -> str | None:
+    proxy = _environment_proxy(url) if option is OMITTED else option
+    if proxy is not None and not _is_http_address(proxy):
+        source = "the proxy in the environment" if option is OMITTED else "proxy"
+        raise ValueError(f"{source} must be an address such as http://proxy:3128; pass proxy=None to connect directly")
+    return proxy
+
+
+def _environment_proxy(text: str) -> str | None:
+    url = urlsplit(text)
+    # A proxy cannot reach this machine's loopback interface, and would only learn the credentials.
+    if _is_loopback(url.hostname or ""):
+        return None
+    proxies = urllib.request.getproxies()
+    proxy = proxies.get(url.scheme) or proxies.get("all")
+    if not proxy or urllib.request.proxy_bypass(url.netloc):
+        return None
+    return proxy if "://" in proxy else f"http://{proxy}"
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        address = ipaddress.ip_address(host)
+    except ValueError:
+        return host.rstrip(".").rpartition(".")[2] == "localhost"
+    return address.is_loopback or address.is_unspecified

@@ -1,0 +1,67 @@
+/** Sends one POST request. Node.js uses `node:http`, which needs much less CPU time than its `fetch`. */
+
+export type Fetch = (url: string, init: RequestInit) => Promise<Response>;
+
+export interface HttpResponse {
+  readonly status: number;
+  readonly retryAfter: string | null | undefined;
+  readonly text: string;
+}
+
+export interface Exchange {
+  readonly response: Promise<HttpResponse>;
+  /** Ends the request and rejects `response`. This is cheaper than an `AbortSignal` for each request. */
+  abort(): void;
+}
+
+export type Post = (path: string, body: string) => Exchange;
+type HeaderValues = Readonly<Record<string, string>>;
+
+const LOOPBACK = /^(127(\.\d+){3}|0\.0\.0\.0|\[::1?\]|(.+\.)?localhost\.?)$/;
+/** The agents for loopback addresses, by protocol. All clients share them, because a client is never closed. */
+const directAgents: Record<string, import('node:http').Agent> = {};
+
+/** Returns the function that sends requests to one node. It hides the credentials from code that logs the client. */
+export function createPost(url: string, headers: HeaderValues, customFetch: Fetch | undefined): Post {
+  const isNode = !('Bun' in globalThis || 'Deno' in globalThis) && globalThis.process?.versions?.uv;
+  // Unlike an import, `getBuiltinModule` does not disturb bundlers for other runtimes. Node.js has it from 20.16.
+  const hasNodeHttp = isNode && typeof process.getBuiltinModule === 'function';
+  return hasNodeHttp && !customFetch ? postWithNode(new URL(url), headers) : postWithFetch(url, headers, customFetch);
+}
+
+function postWithFetch(url: string, headers: HeaderValues, customFetch: Fetch | undefined): Post {
+  async function send(path: string, body: string, signal: AbortSignal): Promise<HttpResponse> {
+    const init: RequestInit = { method: 'POST', headers, body, redirect: 'manual', signal };
+    const response = await (customFetch ?? fetch)(url + path, init);
+    const retryAfter = response.status === 200 ? null : response.headers.get('retry-after');
+    return { status: response.status, retryAfter, text: await response.text() };
+  }
+  return (path, body) => {
+    const controller = new AbortController();
+    return { response: send(path, body, controller.signal), abort: () => controller.abort() };
+  };
+}
+
+function postWithNode(url: URL, headers: HeaderValues): Post {
+  const { protocol, port } = url;
+  const http = protocol === 'https:' ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http');
+  const hostname = url.hostname.replace(/^\[|\]$/g, '');
+  const prefix = url.pathname.replace(/\/$/, '');
+  // The global agent can use the environment's proxy, which must not get the credentials for a loopback address.
+  directAgents[protocol] ??= new http.Agent({ keepAlive: true, timeout: 4000 });
+  const agent = LOOPBACK.test(url.hostname) ? directAgents[protocol] : undefined;
+  return (path, body) => {
+    const request = http.request({ method: 'POST', hostname, port, path: prefix + path, headers, agent });
+    const response = new Promise<HttpResponse>((resolve, reject) => {
+      request.on('error', reject).on('response', (incoming) => {
+        const status = incoming.statusCode ?? 0;
+        const retryAfter = status === 200 ? null : incoming.headers['retry-after'];
+        let text = '';
+        incoming.setEncoding('utf8').on('error', reject);
+        incoming.on('data', (chunk) => (text += chunk)).on('end', () => resolve({ status, retryAfter, text }));
+      });
+    });
+    request.end(body);
+    return { response, abort: () => request.destroy(new Error('the request was aborted')) };
+  };
+}
