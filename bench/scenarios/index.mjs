@@ -10,6 +10,7 @@
  * - `manual`, if it runs only when it is named and is never recorded.
  */
 import { API_COST } from './api-cost.mjs';
+import { backendClients } from './backend-clients.mjs';
 import { clientTraffic } from './client-traffic.mjs';
 import { COMPATIBILITY } from './compatibility.mjs';
 import { compression } from './compression.mjs';
@@ -39,6 +40,7 @@ export const SCENARIOS = {
   'subscribe-guarantee': subscribeGuarantee,
   'http-publish': httpPublish,
   ...API_COST,
+  'backend-clients': backendClients,
   'client-traffic': clientTraffic,
   ...COMPATIBILITY,
   history,
