@@ -131,7 +131,8 @@ function python({ objects, methods }) {
         own === 'Any' && name.includes('Params') ? 'Any = OMITTED' : `${own.replace(/ \| None$/, '')} | None = None`;
       return `    ${snakeCase(key)}: ${isRequired ? own : absent}\n${docstring(description)}`;
     });
-    if (!method) return `class ${name}:\n${lines.join('') || '    pass\n'}`;
+    const hasPayload = ['data', 'base64'].every((wanted) => fields.some(({ key }) => key === wanted));
+    if (!method) return `class ${name}${hasPayload ? '(Payload)' : ''}:\n${lines.join('') || '    pass\n'}`;
     const attributes = `    _method = "${method.name}"\n    _is_repeatable = ${method.isRepeatable ? 'True' : 'False'}\n`;
     return `class ${name}(Params[${pythonType(method.result)}]):\n${docstring(method.summary)}\n${attributes}${lines.join('')}`;
   });
@@ -141,6 +142,7 @@ from dataclasses import dataclass
 from typing import Any, Literal
 
 from ._codec import OMITTED, Params
+from ._payload import Payload
 ${classes.map((text) => `\n\n@dataclass(frozen=True, kw_only=True)\n${text}`).join('')}`;
 }
 

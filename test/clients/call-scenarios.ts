@@ -38,6 +38,21 @@ export const CALL_SCENARIOS: Scenarios = {
     t.equal(proxy.count('publish'), 6);
   },
 
+  async 'iterates over a history and over the pages of a list'(t, { client, channel, api, id }) {
+    const values = Array.from({ length: 103 }, (_, n) => ({ n }));
+    t.strictSame(await client.run('messages', { channel }), []);
+    await api('batch', { publishes: values.map((data) => ({ channel, data })) });
+    t.strictSame(await client.run('messages', { channel }), values);
+    t.strictSame(await client.run('messages', { channel, since: '-102' }), values.slice(1));
+    for (const data of [1, 2, 3]) await api('publish', { channel: `short.${id}`, data });
+    await t.rejects(client.run('messages', { channel: `short.${id}` }), { code: 'not_recovered', message: /too_old/ });
+    const pages = await client.run('pages', { method: 'nodes.list', limit: 2 });
+    t.strictSame(
+      pages.map(({ nodes }: { nodes: unknown[] }) => nodes.length),
+      [2, 1],
+    );
+  },
+
   async 'refuses invalid options'(t, { client, channel }) {
     const refuses = (operation: string, args: object, message: RegExp) =>
       t.rejects(client.run(operation, args), { message });

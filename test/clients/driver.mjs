@@ -21,6 +21,12 @@ async function handle(job) {
   if (error) throw new Error(error);
 }
 
+async function collect(iterator) {
+  const items = [];
+  for await (const item of iterator) items.push(item);
+  return items;
+}
+
 const OPERATIONS = {
   connect(options) {
     lumesh = new library.Lumesh(options);
@@ -35,6 +41,9 @@ const OPERATIONS = {
   mapClear: ({ channel }) => lumesh.map.clear(channel),
   mapGet: ({ channel, ...options }) => lumesh.map.get(channel, options),
   call: ({ method, ...params }) => lumesh.call(method, params),
+  pages: ({ method, ...params }) => collect(lumesh.pages(method, params)),
+  messages: async ({ channel, ...options }) =>
+    (await collect(lumesh.messages(channel, options))).map((one) => one.json()),
   signToken: library.signToken,
   signSubscriptionToken: library.signSubscriptionToken,
   verifyWebhook: library.verifyWebhook,

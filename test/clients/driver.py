@@ -69,8 +69,12 @@ def payload_of(data):
     return bytes(data["bytes"]) if isinstance(data, dict) and "bytes" in data else data
 
 
-def call(method, **params):
-    return lumesh.call(getattr(library.api, f"{method.title().replace('.', '')}Params")(**params))
+def params_of(method, **params):
+    return getattr(library.api, f"{method.title().replace('.', '')}Params")(**params)
+
+
+async def collect(iterator, convert=lambda item: item):
+    return [convert(item) async for item in iterator] if IS_ASYNC else [convert(item) for item in iterator]
 
 
 def work(channel, consumer, **options):
@@ -96,7 +100,9 @@ OPERATIONS = {
     "mapRemove": lambda **args: lumesh.map.remove(**args),
     "mapClear": lambda **args: lumesh.map.clear(**args),
     "mapGet": lambda **args: lumesh.map.get(**args),
-    "call": call,
+    "call": lambda **args: lumesh.call(params_of(**args)),
+    "pages": lambda **args: collect(lumesh.pages(params_of(**args))),
+    "messages": lambda **args: collect(lumesh.messages(**args), lambda message: message.json()),
     "signToken": library.sign_token,
     "signSubscriptionToken": library.sign_subscription_token,
     "verifyWebhook": library.verify_webhook,

@@ -31,8 +31,8 @@ export class Driver {
   private readonly exited: Promise<unknown[]>;
   private lastId = 0;
 
-  constructor(t: Test, [program, ...args]: readonly string[]) {
-    this.child = spawn(program, args, { env: PYTHON_ENV, stdio: ['pipe', 'pipe', 'inherit'] });
+  constructor(t: Test, [program, ...args]: readonly string[], env: object) {
+    this.child = spawn(program, args, { env: { ...PYTHON_ENV, ...env }, stdio: ['pipe', 'pipe', 'inherit'] });
     this.exited = once(this.child, 'exit');
     createInterface({ input: this.child.stdout! }).on('line', (line) => {
       const message = JSON.parse(line);

@@ -13,8 +13,8 @@ export type Fault =
 
 export async function startProxy(t: Test, target: string) {
   const calls: { method: string; params: Record<string, unknown> }[] = [];
-  /** The faults for the next calls. */
-  const faults: Fault[] = [];
+  /** The faults for the next calls. `undefined` lets a call pass. */
+  const faults: (Fault | undefined)[] = [];
   const count = (name: string): number => calls.filter(({ method }) => method === name).length;
   let beforeForwarding = async (): Promise<void> => {};
   const server = createServer(async (request, response) => {

@@ -20,7 +20,7 @@ export interface Runtime {
 }
 
 /** The scenarios that wait for a lease, a retry delay or a restart. */
-export const LONG_SCENARIOS = /lease|dead letters|is killed/;
+export const LONG_SCENARIOS = /its lease|dead letters|is killed/;
 
 async function startWebhookReceiver(t: Test) {
   const requests: Context['webhooks'] = [];
@@ -61,7 +61,12 @@ export async function runScenarios(t: Test, runtimes: readonly Runtime[]): Promi
   let scenarios = 0;
   for (const { name, command, skip, except } of runtimes) {
     await t.test(name, { skip }, async (t) => {
-      const client = new Driver(t, command);
+      // A client that sent its loopback calls through the environment's proxy would get invalid responses.
+      const client = new Driver(t, command, {
+        HTTP_PROXY: receiver.url,
+        NODE_USE_ENV_PROXY: '1',
+        NODE_NO_WARNINGS: '1',
+      });
       for (const [title, scenario] of Object.entries({ ...CALL_SCENARIOS, ...WORKER_SCENARIOS })) {
         if (except?.test(title)) continue;
         await t.test(title, async (t) => {

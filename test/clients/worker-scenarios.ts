@@ -95,6 +95,38 @@ export const WORKER_SCENARIOS: Scenarios = {
     t.equal(extended.leased, 1, 'the other worker keeps the job');
   },
 
+  async 'work: tells a job that its lease has ended if no node responds'(t, context) {
+    const { client, urls } = context;
+    await publishAll(context, ['slow']);
+    const proxy = await startProxy(t, urls[0]);
+    await client.run('connect', { url: proxy.url, ...LOGIN });
+    proxy.faults.push(undefined, ...Array(1000).fill({ status: 404, body: '' }));
+    const stop = startWorker(context, { leaseSeconds: 1 });
+    const { position } = await client.event('job');
+    await until(() => client.events('error').some(({ code }) => code === 'lease_lost'), 'the lease ends');
+    proxy.faults.length = 0;
+    await client.run('finish', { position });
+    await stop();
+    t.match(client.events('finished'), [{ isLeaseLost: true }]);
+  },
+
+  async 'work: releases jobs at their time limit, and outlasts the errors of a proxy'(t, context) {
+    const { client, urls } = context;
+    await publishAll(context, ['hangs', 'hangs too']);
+    const proxy = await startProxy(t, urls[0]);
+    await client.run('connect', { url: proxy.url, ...LOGIN });
+    // The first pull and its release succeed.
+    proxy.faults.push(undefined, undefined, ...[404, 200, 403].map((status) => ({ status, body: '<html>' })));
+    const stop = startWorker(context, { jobTimeoutSeconds: 0.05, retryDelaySeconds: 600, leaseSeconds: 600 });
+    await client.event('job', 2);
+    await stop();
+    t.strictSame(
+      client.events('error').map(({ code }) => code),
+      ['job_timeout', 'unreachable', 'job_timeout'],
+    );
+    t.equal(proxy.count('consumers.release'), 2);
+  },
+
   async 'work: after SIGTERM, finishes its jobs and gives back the others without an attempt'(t, context) {
     const { client, channel, api, urls } = context;
     const proxy = await startProxy(t, urls[0]);

@@ -7,8 +7,8 @@ import { testGuide } from './guide.js';
 
 testGuide(t, 'background-jobs', { skip: missing('curl', '--version') }, async (t, guide) => {
   await guide.startDemo();
-  await guide.run('enqueue.ts');
   const worker = guide.start('worker.ts');
+  await guide.run('enqueue.ts');
   await until(async () => worker.isOver || (await guide.run('jobs:dead')).includes('notes.txt'), 'the job has failed');
   await guide.check('jobs:dead');
   t.equal(await status(guide.address(6790), '/sse?channel=jobs'), 403);

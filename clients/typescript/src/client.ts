@@ -7,6 +7,7 @@ import { toJson } from './json.js';
 import { Maps } from './maps.js';
 import { checkNoOthers } from './options.js';
 import { type KeyOption, toParams } from './params.js';
+import { type Payload, withPayload } from './payload.js';
 import { type CallOptions, type LumeshOptions, type RetryOptions, type Send, Transport } from './transport.js';
 import { type JobHandler, Worker, type WorkOptions } from './worker.js';
 
@@ -14,6 +15,19 @@ type Supplied = 'channel' | 'channels' | 'data' | 'base64' | 'idempotencyKey';
 export type PublishOptions = Omit<api.PublishParams, Supplied> & KeyOption & CallOptions;
 export type BroadcastOptions = Omit<api.BroadcastParams, Supplied> & KeyOption & CallOptions;
 export type BatchItem = Omit<api.PublishParams, Supplied> & KeyOption & { channel: string; data: unknown };
+export type MessagesOptions = Pick<api.HistoryParams, 'since' | 'withTimes'> & CallOptions;
+
+type HasCursor<Method extends keyof api.Methods> = Method extends unknown
+  ? api.Methods[Method]['result'] extends { nextCursor: unknown }
+    ? Method
+    : never
+  : never;
+/** The methods that return a list in pages. */
+export type PagedMethod = Exclude<HasCursor<keyof api.Methods>, 'traces.read'>;
+
+export interface History extends api.HistoryResult {
+  messages: (api.HistoryMessage & Payload)[];
+}
 
 export class Lumesh {
   /** Reads and writes maps. */
@@ -75,8 +89,42 @@ export class Lumesh {
   async history(
     channel: string,
     { signal, timeoutSeconds, ...params }: Omit<api.HistoryParams, 'channel'> & CallOptions = {},
-  ): Promise<api.HistoryResult> {
-    return this.call('history', { ...params, channel }, { signal, timeoutSeconds });
+  ): Promise<History> {
+    const result = await this.call('history', { ...params, channel }, { signal, timeoutSeconds });
+    return { ...result, messages: result.messages.map(withPayload) };
+  }
+
+  /** Yields all messages after `since`, oldest first. Throws `not_recovered` if some are no longer retained. */
+  async *messages(channel: string, options: MessagesOptions = {}): AsyncGenerator<api.HistoryMessage & Payload, void> {
+    const { since: start = '0', withTimes, signal, timeoutSeconds, ...others } = options;
+    checkNoOthers('messages', others);
+    for (let since = start; ; ) {
+      const page = await this.history(channel, { since, withTimes, signal, timeoutSeconds });
+      if (!page.recovered) {
+        const message = `${channel} does not have all messages after "${since}" (${page.reason}); since: "-1000" reads the last 1000`;
+        throw new LumeshError({ code: 'not_recovered', message, retry: false, field: 'since' });
+      }
+      since = page.messages.at(-1)?.position ?? page.position;
+      yield* page.messages;
+      if (since === page.position) return;
+    }
+  }
+
+  /** Yields each page of a method that takes a `cursor`. The time limit applies to each request. */
+  async *pages<Method extends PagedMethod>(
+    method: Method,
+    params: api.Methods[Method]['params'],
+    options: CallOptions = {},
+  ): AsyncGenerator<api.Methods[Method]['result'], void> {
+    // A trace has a cursor for as long as it runs, so an iterator would poll it without a pause.
+    if ((method as string) === 'traces.read')
+      throw new TypeError(`${method} does not return a list in pages; use call`);
+    let { cursor } = params;
+    do {
+      const page = await this.call(method, { ...params, cursor }, options);
+      cursor = page.nextCursor ?? undefined;
+      yield page;
+    } while (cursor !== undefined);
   }
 
   /** Lists the clients that are subscribed to a channel with presence. */

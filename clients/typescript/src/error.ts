@@ -8,9 +8,11 @@ export interface ErrorDetails {
   readonly retryAfterSeconds?: number | undefined;
 }
 
+const BRAND = Symbol.for('lumesh-client.LumeshError');
+
 /**
  * A failed call or a refused webhook. `code` is one of the API's error codes, or one that the client adds:
- * `unreachable`, `timeout`, `invalid_response`, `lease_lost` or `invalid_signature`.
+ * `unreachable`, `timeout`, `invalid_response`, `not_recovered`, `lease_lost`, `job_timeout` or `invalid_signature`.
  */
 export class LumeshError extends Error {
   override readonly name = 'LumeshError';
@@ -20,6 +22,16 @@ export class LumeshError extends Error {
   /** The parameter that caused the error. */
   readonly field: string | undefined;
   readonly retryAfterSeconds: number | undefined;
+
+  /** Makes `instanceof` work in a program that loads both the ES module and the CommonJS build. */
+  static {
+    Object.defineProperty(LumeshError.prototype, BRAND, { value: true });
+    Object.defineProperty(LumeshError, Symbol.hasInstance, {
+      value(this: unknown, value: unknown): boolean {
+        return this === LumeshError ? BRAND in Object(value) : Function.prototype[Symbol.hasInstance].call(this, value);
+      },
+    });
+  }
 
   constructor(details: ErrorDetails, options?: { cause?: unknown }) {
     super(details.message, options);

@@ -23,16 +23,25 @@ const directAgents: Record<string, import('node:http').Agent> = {};
 
 /** Returns the function that sends requests to one node. It hides the credentials from code that logs the client. */
 export function createPost(url: string, headers: HeaderValues, customFetch: Fetch | undefined): Post {
-  const isNode = !('Bun' in globalThis || 'Deno' in globalThis) && globalThis.process?.versions?.uv;
+  if (customFetch) return postWithFetch(url, headers, customFetch);
+  // Every runtime can use the environment's proxy, which must not get the credentials for a loopback address.
+  const isDirect = LOOPBACK.test(new URL(url).hostname);
+  if ('Bun' in globalThis)
+    return postWithFetch(url, headers, (address, init) =>
+      fetch(address, { ...init, ...(isDirect && { proxy: false }) }),
+    );
+  // Deno's `fetch` has no option that disables the proxy.
+  const prefersNodeHttp = 'Deno' in globalThis ? isDirect : globalThis.process?.versions?.uv;
   // Unlike an import, `getBuiltinModule` does not disturb bundlers for other runtimes. Node.js has it from 20.16.
-  const hasNodeHttp = isNode && typeof process.getBuiltinModule === 'function';
-  return hasNodeHttp && !customFetch ? postWithNode(new URL(url), headers) : postWithFetch(url, headers, customFetch);
+  if (prefersNodeHttp && typeof globalThis.process?.getBuiltinModule === 'function')
+    return postWithNode(new URL(url), headers, isDirect);
+  return postWithFetch(url, headers, (address, init) => fetch(address, init));
 }
 
-function postWithFetch(url: string, headers: HeaderValues, customFetch: Fetch | undefined): Post {
+function postWithFetch(url: string, headers: HeaderValues, fetch: Fetch): Post {
   async function send(path: string, body: string, signal: AbortSignal): Promise<HttpResponse> {
     const init: RequestInit = { method: 'POST', headers, body, redirect: 'manual', signal };
-    const response = await (customFetch ?? fetch)(url + path, init);
+    const response = await fetch(url + path, init);
     const retryAfter = response.status === 200 ? null : response.headers.get('retry-after');
     return { status: response.status, retryAfter, text: await response.text() };
   }
@@ -42,14 +51,13 @@ function postWithFetch(url: string, headers: HeaderValues, customFetch: Fetch | 
   };
 }
 
-function postWithNode(url: URL, headers: HeaderValues): Post {
+function postWithNode(url: URL, headers: HeaderValues, isDirect: boolean): Post {
   const { protocol, port } = url;
   const http = protocol === 'https:' ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http');
   const hostname = url.hostname.replace(/^\[|\]$/g, '');
   const prefix = url.pathname.replace(/\/$/, '');
-  // The global agent can use the environment's proxy, which must not get the credentials for a loopback address.
   directAgents[protocol] ??= new http.Agent({ keepAlive: true, timeout: 4000 });
-  const agent = LOOPBACK.test(url.hostname) ? directAgents[protocol] : undefined;
+  const agent = isDirect ? directAgents[protocol] : undefined;
   return (path, body) => {
     const request = http.request({ method: 'POST', hostname, port, path: prefix + path, headers, agent });
     const response = new Promise<HttpResponse>((resolve, reject) => {

@@ -1,9 +1,18 @@
 /** The public interface of lumesh-client. */
 
-export { type BatchItem, type BroadcastOptions, Lumesh, type PublishOptions } from './client.js';
+export {
+  type BatchItem,
+  type BroadcastOptions,
+  type History,
+  Lumesh,
+  type MessagesOptions,
+  type PagedMethod,
+  type PublishOptions,
+} from './client.js';
 export { LumeshError } from './error.js';
 export type * from './generated/api.js';
-export type { MapGetOptions, MapSetOptions, Maps, MapWriteOptions } from './maps.js';
+export type { MapContents, MapGetOptions, MapSetOptions, Maps, MapWriteOptions } from './maps.js';
+export type { Payload } from './payload.js';
 export { signSubscriptionToken, signToken, type TokenOptions } from './tokens.js';
 export type { CallOptions, LumeshOptions } from './transport.js';
 export {

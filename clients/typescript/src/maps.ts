@@ -1,11 +1,16 @@
 /** The calls that read and write maps. */
 import type * as api from './generated/api.js';
 import { type KeyOption, toParams, withKey } from './params.js';
+import { type Payload, withPayload } from './payload.js';
 import type { CallOptions } from './transport.js';
 
 export type MapWriteOptions = KeyOption & CallOptions;
 export type MapSetOptions = Pick<api.MapSetParams, 'only' | 'version' | 'versionEpoch'> & MapWriteOptions;
 export type MapGetOptions = Omit<api.MapGetParams, 'channel'> & CallOptions;
+
+export interface MapContents extends api.MapGetResult {
+  entries: (api.MapEntry & Payload)[];
+}
 
 interface Caller {
   call<Method extends keyof api.Methods>(
@@ -38,8 +43,9 @@ export class Maps {
   }
 
   /** Reads the whole map, or only `key`. */
-  async get(channel: string, options: MapGetOptions = {}): Promise<api.MapGetResult> {
+  async get(channel: string, options: MapGetOptions = {}): Promise<MapContents> {
     const { signal, timeoutSeconds, ...params } = options;
-    return this.client.call('map.get', { ...params, channel }, { signal, timeoutSeconds });
+    const result = await this.client.call('map.get', { ...params, channel }, { signal, timeoutSeconds });
+    return { ...result, entries: result.entries.map(withPayload) };
   }
 }

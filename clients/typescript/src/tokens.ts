@@ -10,7 +10,7 @@ export interface TokenOptions {
   readonly user: string;
   /** The time until the token expires. Default: 600. */
   readonly ttlSeconds?: number | undefined;
-  /** Further claims, such as `info`, `aud` or `iss`. */
+  /** Further claims, such as `info`, `aud` or a tenant ID. */
   readonly claims?: Readonly<Record<string, unknown>> | undefined;
 }
 

@@ -83,6 +83,10 @@ export class Transport {
     this.attemptTimeoutSeconds = checkDuration('attemptTimeoutSeconds', attemptTimeoutSeconds ?? 10);
   }
 
+  get addressCount(): number {
+    return this.endpoints.length;
+  }
+
   /** Runs `attempt` until it succeeds, fails permanently, or has no time left. Rejects with its last error. */
   async retry<T>(options: RetryOptions, attempt: (send: Send) => Promise<T>): Promise<T> {
     const { signal, isRepeatable, waitSeconds = 0, needsSlot = waitSeconds === 0 } = options;

@@ -1,19 +1,17 @@
 /** Pulls jobs from a consumer, keeps their leases while they run, and acknowledges or releases them. */
 
-import { fromBase64, utf8 } from './encoding.js';
+import { typeName } from './encoding.js';
 import { LumeshError } from './error.js';
 import type * as api from './generated/api.js';
-import { checkDuration, checkNoOthers } from './options.js';
+import { Leases } from './leases.js';
+import { checkCount, checkDuration, checkNoOthers } from './options.js';
+import { type Payload, payloadOf } from './payload.js';
 import { sleep } from './time.js';
 import type { RetryOptions, Transport } from './transport.js';
 
-export interface Job extends Readonly<api.PulledMessage> {
-  /** Aborted if the lease is lost, after which another worker may run the same job. */
+export interface Job extends Readonly<api.PulledMessage>, Payload {
+  /** Aborted if the lease or the time limit has ended, after which another worker may run the same job. */
   readonly signal: AbortSignal;
-  /** Parses the payload as JSON. */
-  json<T = unknown>(): T;
-  /** Returns the payload as bytes, whether it was published as text or as binary data. */
-  bytes(): Uint8Array;
 }
 
 export type JobHandler = (job: Job) => unknown;
@@ -23,6 +21,8 @@ export interface WorkOptions extends Pick<api.ConsumersPullParams, 'start' | 'ma
   readonly concurrency?: number | undefined;
   /** How long a job waits for another worker if this one crashes. Jobs can run for longer. Default: 30. */
   readonly leaseSeconds?: number | undefined;
+  /** The time after which a running job counts as failed. Default: no limit. */
+  readonly jobTimeoutSeconds?: number | undefined;
   /** Returns the delay before a failed job runs again. Default: 1 second, doubling up to 5 minutes. */
   readonly retryDelaySeconds?: ((attempts: number) => number) | undefined;
   /** Stops the worker. */
@@ -34,6 +34,9 @@ export interface WorkOptions extends Pick<api.ConsumersPullParams, 'start' | 'ma
 }
 
 const MAX_CONCURRENCY = 1000;
+/** The worker fails if this many handlers are still running after their time limit. */
+const MAX_OVERDUE_HANDLERS = 1000;
+const MAX_PULL_DELAY_SECONDS = 60;
 /**
  * A stopping worker waits for its last pull, so pulls are short. Aborting a pull instead could lose a response that is
  * on its way, and its jobs would then wait for their leases to end.
@@ -41,16 +44,18 @@ const MAX_CONCURRENCY = 1000;
 const PULL_WAIT_SECONDS = 2;
 /** Leases are extended this often per lease, so that one failed attempt does not lose them. */
 const EXTENSIONS_PER_LEASE = 3;
+/** The concurrency limits a worker's requests, and an extension must not wait behind the handlers' publishes. */
+const WORKER_CALL: RetryOptions = { isRepeatable: true, needsSlot: false };
 
 export class Worker {
-  /** The jobs whose leases are being extended, by lease. */
-  private readonly leased = new Map<string, { job: Job; controller: AbortController }>();
+  private readonly leases = new Leases();
   /** The jobs that occupy a slot, which they do until their outcome is stored. */
   private readonly running = new Set<Promise<void>>();
   /** Aborted by the caller's signal or by a fatal error. */
   private readonly stopping = new AbortController();
   private fatal: { error: unknown } | null = null;
   private onSlotFree = (): void => {};
+  private overdueHandlers = 0;
   private isInGap = false;
   private readonly concurrency: number;
   private readonly leaseSeconds: number;
@@ -61,13 +66,12 @@ export class Worker {
     private readonly handler: JobHandler,
     private readonly options: WorkOptions,
   ) {
-    const { concurrency = 1, leaseSeconds = 30, ...rest } = options;
+    const { concurrency = 1, leaseSeconds = 30, jobTimeoutSeconds, ...rest } = options;
     const { start, maxAttempts, deadLetterChannel, retryDelaySeconds, signal, onError, onGap, ...others } = rest;
     checkNoOthers('work', others);
     if (typeof handler !== 'function') throw new TypeError('the third argument of work must be a function');
-    if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > MAX_CONCURRENCY)
-      throw new RangeError(`concurrency must be an integer from 1 to ${MAX_CONCURRENCY}, but is ${concurrency}`);
-    this.concurrency = concurrency;
+    if (jobTimeoutSeconds !== undefined) checkDuration('jobTimeoutSeconds', jobTimeoutSeconds);
+    this.concurrency = checkCount('concurrency', concurrency, MAX_CONCURRENCY);
     this.leaseSeconds = checkDuration('leaseSeconds', leaseSeconds);
   }
 
@@ -89,6 +93,7 @@ export class Worker {
   private async pullJobs(): Promise<void> {
     const { signal } = this.stopping;
     let failures = 0;
+    let hasPulled = false;
     while (!signal.aborted) {
       if (this.running.size === this.concurrency) {
         await new Promise<void>((resolve) => (this.onSlotFree = resolve));
@@ -98,11 +103,16 @@ export class Worker {
       try {
         pulled = await this.pull();
         failures = 0;
+        hasPulled = true;
       } catch (error) {
-        if (!(error instanceof LumeshError && error.retry)) throw error;
+        if (!(error instanceof LumeshError)) throw error;
+        failures++;
+        // An invalid response means a wrong address only if no address has ever worked.
+        const mayBeProxy = hasPulled || failures < this.transport.addressCount;
+        if (!(error.retry || (error.code === 'invalid_response' && mayBeProxy))) throw error;
         // An outage is reported once, not for each attempt.
-        if (++failures === 1) this.report(error);
-        await sleep(this.transport.retryDelay(error, failures), signal);
+        if (failures === 1) this.report(error);
+        await sleep(Math.min(this.transport.retryDelay(error, failures), MAX_PULL_DELAY_SECONDS), signal);
         continue;
       }
       if (signal.aborted) return this.giveBack(pulled.messages);
@@ -132,30 +142,55 @@ export class Worker {
 
   private start(message: api.PulledMessage): void {
     const controller = new AbortController();
-    const bytes = (): Uint8Array =>
-      message.base64 === undefined ? utf8(message.data ?? '') : fromBase64(message.base64);
-    const json = () => JSON.parse(message.data ?? new TextDecoder().decode(bytes()));
-    const job: Job = { ...message, signal: controller.signal, json, bytes };
-    this.leased.set(job.lease, { job, controller });
-    const task = this.stopOnError(this.process(job)).then(() => {
+    const job: Job = { ...message, ...payloadOf(message), signal: controller.signal };
+    this.leases.hold(job.lease, this.leaseSeconds, () => this.loseLease(job, controller));
+    const task = this.stopOnError(this.process(job, controller)).then(() => {
       this.running.delete(task);
       this.onSlotFree();
     });
     this.running.add(task);
   }
 
-  private async process(job: Job): Promise<void> {
+  private async process(job: Job, controller: AbortController): Promise<void> {
     try {
-      await this.handler(job);
+      await this.withTimeLimit(this.handle(job), controller).finally(() => this.leases.drop(job.lease));
     } catch (error) {
-      this.leased.delete(job.lease);
-      const delaySeconds = this.options.retryDelaySeconds?.(job.attempts) ?? Math.min(2 ** (job.attempts - 1), 300);
-      const released = this.store('release', { leases: [job.lease], delaySeconds }, job);
-      this.report(error, job);
-      return released;
+      return this.release(job, error);
     }
-    this.leased.delete(job.lease);
     await this.store('ack', { leases: [job.lease] }, job);
+  }
+
+  private async handle(job: Job): Promise<void> {
+    if (/^(Async)?Generator$/.test(typeName(await this.handler(job))))
+      throw new TypeError('the handler returned a generator, which was not run; remove its yield');
+  }
+
+  private withTimeLimit(handling: Promise<void>, controller: AbortController): Promise<void> {
+    const seconds = this.options.jobTimeoutSeconds;
+    if (seconds === undefined) return handling;
+    const timeout = (message: string) => new LumeshError({ code: 'job_timeout', message, retry: false });
+    return new Promise((resolve, reject) => {
+      const ended = handling.then(resolve, reject).then(() => clearTimeout(timer));
+      const timer = setTimeout(() => {
+        const error = timeout(`the job did not finish within ${seconds} seconds (jobTimeoutSeconds)`);
+        reject(error);
+        controller.abort(error);
+        void ended.then(() => this.overdueHandlers--);
+        if (++this.overdueHandlers > MAX_OVERDUE_HANDLERS)
+          this.fail(timeout(`${MAX_OVERDUE_HANDLERS} handlers still run after their time limit; pass on job.signal`));
+      }, seconds * 1000);
+    });
+  }
+
+  private async release(job: Job, error: unknown): Promise<void> {
+    this.report(error, job);
+    let delaySeconds = Math.min(2 ** (job.attempts - 1), 300);
+    try {
+      delaySeconds = this.options.retryDelaySeconds?.(job.attempts) ?? delaySeconds;
+    } catch (callbackError) {
+      this.fail(callbackError);
+    }
+    await this.store('release', { leases: [job.lease], delaySeconds }, job);
   }
 
   private async giveBack(messages: readonly api.PulledMessage[]): Promise<void> {
@@ -174,47 +209,55 @@ export class Worker {
     const limits = { signal: finished, timeoutSeconds: leaseSeconds, attemptTimeoutSeconds: intervalSeconds };
     while (!finished.aborted) {
       const interval = sleep(intervalSeconds, finished);
-      const leases = [...this.leased.keys()];
-      if (leases.length > 0) {
-        await this.call<api.ConsumersExtendResult>('extend', { leases, leaseSeconds }, limits).then(
-          ({ refused }) => refused.forEach((lease) => this.loseLease(lease)),
-          (error) => finished.aborted || this.report(error),
-        );
-      }
+      const leases = this.leases.list();
+      if (leases.length > 0) await this.extend(leases, limits).catch((error) => finished.aborted || this.report(error));
       await interval;
     }
   }
 
-  private loseLease(lease: string): void {
-    const held = this.leased.get(lease);
-    // The job may have finished while the extension was in flight.
-    if (!held) return;
-    this.leased.delete(lease);
+  private extend(leases: readonly string[], limits: Partial<RetryOptions>): Promise<void> {
+    const { leaseSeconds } = this;
+    const request = JSON.stringify({ ...this.consumer, leases, leaseSeconds });
+    return this.transport.retry({ ...WORKER_CALL, ...limits }, async (send) => {
+      const sentAt = performance.now();
+      const { refused } = (await send('consumers.extend', request)) as api.ConsumersExtendResult;
+      for (const lease of refused) this.leases.lose(lease);
+      const secondsLeft = leaseSeconds - (performance.now() - sentAt) / 1000;
+      for (const lease of leases) this.leases.extend(lease, secondsLeft);
+    });
+  }
+
+  private loseLease(job: Job, controller: AbortController): void {
+    if (controller.signal.aborted) return;
     const message = 'the lease ended before it was extended, so the job may run twice; raise leaseSeconds';
     const error = new LumeshError({ code: 'lease_lost', message, retry: false });
-    held.controller.abort(error);
-    this.report(error, held.job);
+    controller.abort(error);
+    this.report(error, job);
   }
 
   private call<Result>(method: string, params: object, options?: Partial<RetryOptions>): Promise<Result> {
     const request = JSON.stringify({ ...this.consumer, ...params });
-    // The concurrency limits a worker's requests, and an extension must not wait behind the handlers' publishes.
-    const result = this.transport.retry({ isRepeatable: true, needsSlot: false, ...options }, (send) =>
-      send(`consumers.${method}`, request),
-    );
+    const result = this.transport.retry({ ...WORKER_CALL, ...options }, (send) => send(`consumers.${method}`, request));
     return result as Promise<Result>;
   }
 
   private report(error: unknown, job?: Job): void {
     const subject = job ? `attempt ${job.attempts} of job ${job.position}` : 'a call of the worker';
-    if (this.options.onError) this.options.onError(error, job);
-    else console.error(`lumesh: ${subject} on ${this.consumer.channel} failed:`, error);
+    try {
+      if (this.options.onError) this.options.onError(error, job);
+      else console.error('lumesh: %s on %s failed:', subject, this.consumer.channel, error);
+    } catch (callbackError) {
+      this.fail(callbackError);
+    }
   }
 
   private stopOnError(task: Promise<void>): Promise<void> {
-    return task.catch((error) => {
-      this.fatal ??= { error };
-      this.stopping.abort();
-    });
+    return task.catch((error) => this.fail(error));
+  }
+
+  /** Makes the worker finish its running jobs and then throw `error`. */
+  private fail(error: unknown): void {
+    this.fatal ??= { error };
+    this.stopping.abort();
   }
 }

@@ -3,10 +3,10 @@
 from . import api
 from ._client import AsyncLumesh, Lumesh
 from ._error import LumeshError
+from ._job import Job, WorkOptions
 from ._publish import Message
 from ._tokens import sign_subscription_token, sign_token
 from ._webhooks import OccupancyEvent, PresenceEvent, Webhook, verify_webhook
-from ._worker import Job, WorkOptions
 
 __all__ = [
     "AsyncLumesh",

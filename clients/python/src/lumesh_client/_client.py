@@ -1,23 +1,25 @@
 """The synchronous and the asynchronous client for lumesh's backend API."""
 
 import asyncio
-import inspect
 import ssl
 import threading
-from collections.abc import Awaitable, Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import closing
 from typing import Any
 
 from . import api
 from ._async_http import AsyncPools
 from ._codec import OMITTED, Omitted, Params, ResultT
+from ._handlers import TaskRunner, ThreadRunner
 from ._http import create_endpoints
+from ._job import Job, WorkOptions
 from ._maps import AsyncMaps, Maps
+from ._paging import check_paged, next_history_page, next_page
 from ._payload import Encoder, json_encoder
 from ._publish import Message, batch_call, broadcast_call, publish_params
 from ._sync_http import Pools
 from ._transport import Attempts, Call, Cluster, check_duration
-from ._worker import Consumer, Job, Worker, WorkOptions
+from ._worker import Consumer, Worker
 
 
 class _Client:
@@ -142,6 +144,24 @@ class Lumesh(_Client):
         params = api.HistoryParams(channel=channel, since=since, limit=limit, reverse=reverse, with_times=with_times)
         return self.call(params, timeout_seconds=timeout_seconds)
 
+    def pages(self, params: Params[ResultT], *, timeout_seconds: float | None = None) -> Iterator[ResultT]:
+        """Yields each page of a method that takes a `cursor`. The time limit applies to each request."""
+        pending: Params[ResultT] | None = check_paged(params)
+        while pending:
+            page = self.call(pending, timeout_seconds=timeout_seconds)
+            pending = next_page(pending, page)
+            yield page
+
+    def messages(
+        self, channel: str, *, since: str = "0", with_times: bool | None = None, timeout_seconds: float | None = None
+    ) -> Iterator[api.HistoryMessage]:
+        """Yields all messages after `since`, oldest first. Raises `not_recovered` if some are no longer retained."""
+        pending: api.HistoryParams | None = api.HistoryParams(channel=channel, since=since, with_times=with_times)
+        while pending:
+            page = self.call(pending, timeout_seconds=timeout_seconds)
+            pending = next_history_page(pending, page)
+            yield from page.messages
+
     def presence(
         self, channel: str, *, limit: int | None = None, timeout_seconds: float | None = None
     ) -> api.PresenceResult:
@@ -158,21 +178,9 @@ class Lumesh(_Client):
         stop: threading.Event | None = None,
     ) -> None:
         """Runs `handler` in threads for the messages of a durable channel. See `AsyncLumesh.work`."""
-        if inspect.iscoroutinefunction(handler):
-            raise TypeError("handler is an async function; use AsyncLumesh.work for it")
-        options = options or WorkOptions()
-
-        def handle(job: Job) -> None:
-            if inspect.isawaitable(handler(job)):
-                raise TypeError("handler returned an awaitable, which was not run; use AsyncLumesh.work")
-
-        async def run(threads: ThreadPoolExecutor, options: WorkOptions) -> None:
-            loop = asyncio.get_running_loop()
-            source = Consumer(self._cluster, self._async_pools, channel, consumer)
-            await Worker(source, lambda job: loop.run_in_executor(threads, handle, job), options, stop).run()
-
-        with ThreadPoolExecutor(options.concurrency, thread_name_prefix="lumesh-worker") as threads:
-            asyncio.run(run(threads, options))
+        source = Consumer(self._cluster, self._async_pools, channel, consumer)
+        with closing(ThreadRunner(handler)) as threads:
+            asyncio.run(Worker(source, threads, options or WorkOptions(), stop).run())
 
 
 class AsyncLumesh(_Client):
@@ -252,6 +260,25 @@ class AsyncLumesh(_Client):
         params = api.HistoryParams(channel=channel, since=since, limit=limit, reverse=reverse, with_times=with_times)
         return await self.call(params, timeout_seconds=timeout_seconds)
 
+    async def pages(self, params: Params[ResultT], *, timeout_seconds: float | None = None) -> AsyncIterator[ResultT]:
+        """Yields each page of a method that takes a `cursor`. The time limit applies to each request."""
+        pending: Params[ResultT] | None = check_paged(params)
+        while pending:
+            page = await self.call(pending, timeout_seconds=timeout_seconds)
+            pending = next_page(pending, page)
+            yield page
+
+    async def messages(
+        self, channel: str, *, since: str = "0", with_times: bool | None = None, timeout_seconds: float | None = None
+    ) -> AsyncIterator[api.HistoryMessage]:
+        """Yields all messages after `since`, oldest first. Raises `not_recovered` if some are no longer retained."""
+        pending: api.HistoryParams | None = api.HistoryParams(channel=channel, since=since, with_times=with_times)
+        while pending:
+            page = await self.call(pending, timeout_seconds=timeout_seconds)
+            pending = next_history_page(pending, page)
+            for message in page.messages:
+                yield message
+
     async def presence(
         self, channel: str, *, limit: int | None = None, timeout_seconds: float | None = None
     ) -> api.PresenceResult:
@@ -262,17 +289,18 @@ class AsyncLumesh(_Client):
         self,
         channel: str,
         consumer: str,
-        handler: Callable[[Job], Awaitable[object]],
+        handler: Callable[[Job], object],
         options: WorkOptions | None = None,
         *,
         stop: asyncio.Event | None = None,
     ) -> None:
         """Runs `handler` for the messages of a durable channel, shared with all workers that use the same consumer.
 
-        A message is acknowledged when the handler returns, and delivered again later if it raises an exception.
+        A message is acknowledged when the handler returns, and delivered again later if it raises an exception. A
+        plain function runs in the event loop, so it must not block.
 
         If `stop` is set or the task is cancelled, the worker finishes its running jobs and ends. It does the same, and
         then raises `LumeshError`, after an error that retrying cannot fix, such as a wrong password.
         """
         source = Consumer(self._cluster, self._async_pools, channel, consumer)
-        await Worker(source, handler, options or WorkOptions(), stop).run()
+        await Worker(source, TaskRunner(handler), options or WorkOptions(), stop).run()

@@ -63,7 +63,7 @@ def _encode_value(value: Any) -> Any:
 
 def decode(kind: Any, value: Any) -> Any:
     """Converts JSON to the given type. Unknown fields are ignored, because results gain fields in new releases."""
-    if not isinstance(value, (dict, list)):
+    if value is None or isinstance(value, (str, int, float)):
         return value
     origin, arguments = typing.get_origin(kind), typing.get_args(kind)
     if origin in (types.UnionType, typing.Union):

@@ -5,8 +5,8 @@ class LumeshError(Exception):
     """A failed call or a refused webhook.
 
     `code` is one of the API's error codes, or one that the client adds: `unreachable`, `timeout`, `invalid_response`,
-    `lease_lost` or `invalid_signature`. `retry` is true if repeating the call can help, and `field` names the parameter
-    that caused the error, as the API spells it.
+    `not_recovered`, `lease_lost`, `job_timeout` or `invalid_signature`. `retry` is true if repeating the call can help,
+    and `field` names the parameter that caused the error, as the API spells it.
     """
 
     def __init__(

@@ -1,7 +1,6 @@
 """Converts the application's values to JSON and back."""
 
 import base64
-import builtins
 import dataclasses
 import datetime
 import decimal
@@ -55,10 +54,7 @@ def _validator(kind: Any) -> Callable[[bytes], Any]:
 class Payload:
     """Reads the payload of a job, a retained message or a map entry."""
 
-    data: str | None
-    base64: str | None
-
-    def bytes(self) -> builtins.bytes:
+    def bytes(self: Any) -> bytes:
         """Returns the payload as bytes, whether it was published as text or as binary data."""
         return (self.data or "").encode() if self.base64 is None else base64.b64decode(self.base64)
 

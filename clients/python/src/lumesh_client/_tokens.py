@@ -2,10 +2,11 @@
 
 import base64
 import hmac
-import json
 import time
 from collections.abc import Mapping
 from typing import Any
+
+from ._payload import json_encoder
 
 
 def _base64url(data: bytes) -> str:
@@ -13,13 +14,13 @@ def _base64url(data: bytes) -> str:
 
 
 def _encode_part(value: Mapping[str, Any]) -> str:
-    return _base64url(json.dumps(value, separators=(",", ":"), allow_nan=False).encode())
+    return _base64url(json_encoder().encode(value).encode())
 
 
 def sign_token(*, secret: str, user: str, ttl_seconds: int = 600, claims: Mapping[str, Any] | None = None) -> str:
     """Returns an HS256 token with which a user connects. It has the `iat` claim that revocation needs.
 
-    `secret` is the value of `clients.token.hmacSecret`. `claims` adds claims such as `info`, `aud` or `iss`.
+    `secret` is the value of `clients.token.hmacSecret`. `claims` adds claims such as `info`, `aud` or a tenant ID.
     """
     claims = claims or {}
     if not secret:

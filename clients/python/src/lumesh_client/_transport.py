@@ -87,6 +87,8 @@ class Attempts(Generic[ResultT]):
         self._max_attempts = max_attempts
         self._failures = 0
         self._node = 0
+        self.sent_at = 0.0
+        """The monotonic time at which the latest attempt began."""
         self._needs_slot = needs_slot and not wait_seconds
         self._last_error: LumeshError | None = None
         self._encode()
@@ -131,9 +133,7 @@ class Attempts(Generic[ResultT]):
         return max(seconds - RESPONSE_RESERVE_SECONDS, seconds / 2)
 
     def _give_up_waiting(self) -> ResultT:
-        message = (
-            "the call timed out while too many requests were in flight; use batch or raise max_in_flight"
-        )
+        message = "the call timed out while too many requests were in flight; use batch or raise max_in_flight"
         return self._call.give_up(self._last_error or LumeshError("timeout", message, retry=True))
 
     def _encode(self) -> None:
@@ -143,7 +143,7 @@ class Attempts(Generic[ResultT]):
     def _request(self) -> Request:
         if self._params is not self._call.params:
             self._encode()
-        self._node = self._cluster.current
+        self._node, self.sent_at = self._cluster.current, time.monotonic()
         seconds = min(self._attempt_seconds, self._seconds_left())
         return Request(self._cluster.endpoints[self._node], f"/v2/{self._params._method}", self._body, seconds)
 

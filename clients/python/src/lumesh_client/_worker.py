@@ -1,77 +1,40 @@
 """Pulls jobs from a consumer, keeps their leases while they run, and acknowledges or releases them."""
 
 import asyncio
-import base64
-import json
 import logging
 import threading
 import time
-from collections.abc import Awaitable, Callable, Coroutine
-from dataclasses import dataclass
-from typing import Any, Literal
+from collections.abc import Coroutine
+from dataclasses import dataclass, fields
+from typing import Any
 
 from . import api
 from ._async_http import AsyncPools
 from ._codec import Params, ResultT
 from ._error import LumeshError
-from ._transport import Attempts, Call, Cluster, check_duration
+from ._handlers import Outcome, Runner
+from ._job import Job, WorkOptions
+from ._transport import Attempts, Call, Cluster
 
-MAX_CONCURRENCY = 1000
+MAX_OVERDUE_HANDLERS = 1000
+"""The worker fails if this many handlers are still running after their time limit."""
+MAX_PULL_DELAY_SECONDS = 60
+STOP_POLL_SECONDS = 0.25
 PULL_WAIT_SECONDS = 2
 """A stopping worker waits for its last pull, so pulls are short. Cancelling a pull instead could lose a response that
 is on its way, and its jobs would then wait for their leases to end."""
 EXTENSIONS_PER_LEASE = 3
 """Leases are extended this often per lease, so that one failed attempt does not lose them."""
+JOB_FIELDS = {field.name for field in fields(Job)}
 
 log = logging.getLogger("lumesh")
 
 
-@dataclass(kw_only=True)
-class Job:
-    data: str | None
-    """The payload, unless it is binary."""
-    base64: str | None
-    position: str
-    attempts: int
-    """1 on the first delivery."""
-    lease: str
-    dead_letter: api.DeadLetter | None
-    lease_lost: bool = False
-    """Becomes true if the lease is lost, after which another worker may run the same job."""
-
-    def bytes(self) -> bytes:
-        """Returns the payload as bytes, whether it was published as text or as binary data."""
-        return (self.data or "").encode() if self.base64 is None else base64.b64decode(self.base64)
-
-    def json(self) -> Any:
-        """Parses the payload as JSON."""
-        return json.loads(self.bytes())
-
-
-def _default_retry_delay(attempts: int) -> float:
-    return min(2.0 ** min(attempts - 1, 16), 300)
-
-
-@dataclass(frozen=True, kw_only=True)
-class WorkOptions:
-    concurrency: int = 1
-    """The number of jobs that run at the same time, up to 1,000."""
-    lease_seconds: float = 30
-    """How long a job waits for another worker if this one crashes. Jobs can run for longer."""
-    retry_delay_seconds: Callable[[int], float] = _default_retry_delay
-    """Takes the number of attempts, and returns the delay before a failed job runs again."""
-    start: Literal["oldest", "new"] | None = None
-    max_attempts: int | None = None
-    dead_letter_channel: str | None = None
-    on_error: Callable[[Exception, Job | None], object] | None = None
-    """Receives the errors after which the worker continues. By default, they go to the logger `lumesh`."""
-    on_gap: Callable[[], object] | None = None
-    """Called when retention has removed jobs that no worker finished. By default, the worker logs an error."""
-
-    def __post_init__(self) -> None:
-        check_duration("lease_seconds", self.lease_seconds)
-        if not isinstance(self.concurrency, int) or not 1 <= self.concurrency <= MAX_CONCURRENCY:
-            raise ValueError(f"concurrency must be an integer from 1 to {MAX_CONCURRENCY}, but is {self.concurrency}")
+@dataclass
+class Lease:
+    job: Job
+    expiry: asyncio.TimerHandle
+    """Tells the job that its lease has ended, even if no node can be reached."""
 
 
 @dataclass(frozen=True)
@@ -86,21 +49,22 @@ class Worker:
     def __init__(
         self,
         consumer: Consumer,
-        handler: Callable[[Job], Awaitable[object]],
+        runner: Runner,
         options: WorkOptions,
         stop: asyncio.Event | threading.Event | None,
     ) -> None:
         self._consumer = consumer
         self._names: dict[str, Any] = {"channel": consumer.channel, "consumer": consumer.name}
-        self._handler = handler
+        self._runner = runner
         self._options = options
-        self._leased: dict[str, Job] = {}
+        self._leased: dict[str, Lease] = {}
         """The jobs whose leases are being extended, by lease."""
         self._running: set[asyncio.Task[None]] = set()
         """The jobs that occupy a slot, which they do until their outcome is stored."""
+        self._overdue: set[Outcome] = set()
         self._stop = stop
         self._is_ending = False
-        self._fatal: Exception | None = None
+        self._fatal: BaseException | None = None
         self._is_in_gap = False
 
     async def run(self) -> None:
@@ -129,27 +93,35 @@ class Worker:
                 task.cancel()
 
     async def _pull_jobs(self) -> None:
-        failures = 0
+        failures, has_pulled = 0, False
         while not self._is_stopping():
             if len(self._running) == self._options.concurrency:
                 await asyncio.wait(self._running, return_when=asyncio.FIRST_COMPLETED)
                 continue
             try:
                 pulled = await self._pull()
-                failures = 0
+                failures, has_pulled = 0, True
             except LumeshError as error:
-                if not error.retry:
-                    raise
                 failures += 1
+                # An invalid response means a wrong address only if no address has ever worked.
+                may_be_proxy = has_pulled or failures < len(self._consumer.cluster.endpoints)
+                if not (error.retry or (error.code == "invalid_response" and may_be_proxy)):
+                    raise
                 # An outage is reported once, not for each attempt.
                 if failures == 1:
                     self._report(error)
-                await asyncio.sleep(self._consumer.cluster.retry_delay(error, failures))
+                await self._pause(min(self._consumer.cluster.retry_delay(error, failures), MAX_PULL_DELAY_SECONDS))
                 continue
             if self._is_stopping():
                 return await self._give_back([message.lease for message in pulled.messages])
             self._start(pulled)
             self._note_gap(pulled.gap)
+
+    async def _pause(self, seconds: float) -> None:
+        """Sleeps unless the worker is stopped. It polls, because asyncio cannot wait for a `threading.Event`."""
+        end = time.monotonic() + seconds
+        while not self._is_stopping() and (left := end - time.monotonic()) > 0:  # noqa: ASYNC110
+            await asyncio.sleep(min(left, STOP_POLL_SECONDS))
 
     async def _pull(self) -> api.ConsumersPullResult:
         params = api.ConsumersPullParams(
@@ -173,30 +145,47 @@ class Worker:
 
     def _start(self, pulled: api.ConsumersPullResult) -> None:
         for message in pulled.messages:
-            job = self._leased[message.lease] = Job(
-                data=message.data,
-                base64=message.base64,
-                position=message.position,
-                attempts=message.attempts,
-                lease=message.lease,
-                dead_letter=message.dead_letter,
-            )
+            job = Job(**{name: value for name, value in vars(message).items() if name in JOB_FIELDS})
+            self._hold(job, self._options.lease_seconds)
             task = asyncio.create_task(self._stop_on_error(self._process(job)))
             self._running.add(task)
             task.add_done_callback(self._running.discard)
 
     async def _process(self, job: Job) -> None:
+        error = await self._handle(job)
+        if error is None:
+            return await self._store(api.ConsumersAckParams(**self._names, leases=[job.lease]), job)
+        if isinstance(error, SystemExit | KeyboardInterrupt):
+            self._fail(error)
+        if not isinstance(error, Exception):
+            cause, error = error, RuntimeError(f"the handler ended with {error!r}")
+            error.__cause__ = cause
+        delay = None
+        self._report(error, job)
         try:
-            try:
-                await self._handler(job)
-            finally:
-                self._leased.pop(job.lease, None)
-        except Exception as error:
             delay = self._options.retry_delay_seconds(job.attempts)
-            await self._store(api.ConsumersReleaseParams(**self._names, leases=[job.lease], delay_seconds=delay), job)
-            self._report(error, job)
-        else:
-            await self._store(api.ConsumersAckParams(**self._names, leases=[job.lease]), job)
+        except Exception as callback_error:
+            self._fail(callback_error)
+        await self._store(api.ConsumersReleaseParams(**self._names, leases=[job.lease], delay_seconds=delay), job)
+
+    async def _handle(self, job: Job) -> BaseException | None:
+        """Runs the handler until it ends or reaches its time limit, and returns its error."""
+        seconds = self._options.job_timeout_seconds
+        outcome = self._runner.start(job)
+        try:
+            await asyncio.wait([outcome], timeout=seconds)
+        finally:
+            self._drop(job.lease)
+            if not outcome.done():
+                job.lease_lost = True
+                self._runner.interrupt(outcome)
+        if outcome.done():
+            return asyncio.CancelledError() if outcome.cancelled() else outcome.result()
+        if len(self._overdue) >= MAX_OVERDUE_HANDLERS:
+            self._fail(LumeshError("job_timeout", f"{len(self._overdue)} handlers still run after their time limit"))
+        self._overdue.add(outcome)
+        outcome.add_done_callback(self._overdue.discard)
+        return LumeshError("job_timeout", f"the job did not finish within {seconds} seconds (job_timeout_seconds)")
 
     async def _give_back(self, leases: list[str]) -> None:
         if leases:
@@ -210,36 +199,55 @@ class Worker:
             self._report(error, job)
 
     async def _extend_leases(self) -> None:
-        seconds = self._options.lease_seconds
-        interval = seconds / EXTENSIONS_PER_LEASE
+        interval = self._options.lease_seconds / EXTENSIONS_PER_LEASE
         while True:
             due = time.monotonic() + interval
             if self._leased:
-                params = api.ConsumersExtendParams(**self._names, leases=list(self._leased), lease_seconds=seconds)
-                try:
-                    extended = await self._call(params, timeout_seconds=seconds, attempt_timeout_seconds=interval)
-                except LumeshError as error:
-                    self._report(error)
-                else:
-                    for lease in extended.refused:
-                        self._lose_lease(lease)
+                await self._extend(list(self._leased), interval)
             await asyncio.sleep(due - time.monotonic())
 
-    def _lose_lease(self, lease: str) -> None:
-        # The job may have finished while the extension was in flight.
-        if job := self._leased.pop(lease, None):
+    async def _extend(self, leases: list[str], interval: float) -> None:
+        seconds = self._options.lease_seconds
+        params = api.ConsumersExtendParams(**self._names, leases=leases, lease_seconds=seconds)
+        attempts = self._attempts(params, timeout_seconds=seconds, attempt_timeout_seconds=interval)
+        try:
+            refused = set((await attempts.run_async(self._consumer.pools)).refused)
+        except LumeshError as error:
+            return self._report(error)
+        # Some jobs may have finished while the extension was in flight.
+        for job in filter(None, map(self._drop, leases)):
+            if job.lease in refused:
+                self._lose_lease(job)
+            else:
+                self._hold(job, attempts.sent_at + seconds - time.monotonic())
+
+    def _hold(self, job: Job, seconds: float) -> None:
+        self._leased[job.lease] = Lease(job, asyncio.get_running_loop().call_later(seconds, self._lose_lease, job))
+
+    def _drop(self, lease: str) -> Job | None:
+        if held := self._leased.pop(lease, None):
+            held.expiry.cancel()
+        return held.job if held else None
+
+    def _lose_lease(self, job: Job) -> None:
+        if not job.lease_lost:
             job.lease_lost = True
             message = "the lease ended before it was extended, so the job may run twice; raise lease_seconds"
             self._report(LumeshError("lease_lost", message), job)
 
     async def _call(self, params: Params[ResultT], **limits: Any) -> ResultT:
+        return await self._attempts(params, **limits).run_async(self._consumer.pools)
+
+    def _attempts(self, params: Params[ResultT], **limits: Any) -> Attempts[ResultT]:
         # The concurrency limits a worker's requests, and an extension must not wait behind the handlers' publishes.
-        attempts = Attempts(self._consumer.cluster, Call(params), needs_slot=False, **limits)
-        return await attempts.run_async(self._consumer.pools)
+        return Attempts(self._consumer.cluster, Call(params), needs_slot=False, **limits)
 
     def _report(self, error: Exception, job: Job | None = None) -> None:
         if self._options.on_error:
-            self._options.on_error(error, job)
+            try:
+                self._options.on_error(error, job)
+            except Exception as callback_error:
+                self._fail(callback_error)
         else:
             subject = f"attempt {job.attempts} of job {job.position}" if job else "a call of the worker"
             # The traceback of a failed call shows only this package and aiohttp.
@@ -250,5 +258,9 @@ class Worker:
         try:
             await task
         except Exception as error:
-            self._fatal = self._fatal or error
-            self._is_ending = True
+            self._fail(error)
+
+    def _fail(self, error: BaseException) -> None:
+        """Makes the worker finish its running jobs and then raise `error`."""
+        self._fatal = self._fatal or error
+        self._is_ending = True

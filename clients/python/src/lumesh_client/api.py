@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from typing import Any, Literal
 
 from ._codec import OMITTED, Params
+from ._payload import Payload
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -194,7 +195,7 @@ class DeadLetter:
 
 
 @dataclass(frozen=True, kw_only=True)
-class HistoryMessage:
+class HistoryMessage(Payload):
     data: str | None = None
     """The text of the message, as subscribers received it. Absent for a binary message."""
     base64: str | None = None
@@ -366,7 +367,7 @@ class MapClearParams(Params[MapClearResult]):
 
 
 @dataclass(frozen=True, kw_only=True)
-class MapEntry:
+class MapEntry(Payload):
     key: str
     """The key."""
     data: str | None = None
@@ -734,7 +735,7 @@ class TokensRevocationsParams(Params[TokensRevocationsResult]):
 
 
 @dataclass(frozen=True, kw_only=True)
-class PulledMessage:
+class PulledMessage(Payload):
     data: str | None = None
     """The text of the message, as subscribers received it. Absent for a binary message."""
     base64: str | None = None

@@ -1,0 +1,25 @@
+/** Reads the payload of a job, a retained message or a map entry. */
+import { fromBase64, utf8 } from './encoding.js';
+
+export interface Payload {
+  /** Parses the payload as JSON. */
+  json<T = unknown>(): T;
+  /** Returns the payload as bytes, whether it was published as text or as binary data. */
+  bytes(): Uint8Array;
+}
+
+interface Encoded {
+  readonly data?: string | undefined;
+  readonly base64?: string | undefined;
+}
+
+export function payloadOf({ data, base64 }: Encoded): Payload {
+  const bytes = (): Uint8Array => (base64 === undefined ? utf8(data ?? '') : fromBase64(base64));
+  return { bytes, json: () => JSON.parse(data ?? new TextDecoder().decode(bytes())) };
+}
+
+/** The added methods are not enumerable, so the item still compares and clones as plain data. */
+export function withPayload<Item extends Encoded>(item: Item): Item & Payload {
+  const { json, bytes } = payloadOf(item);
+  return Object.defineProperties(item, { json: { value: json }, bytes: { value: bytes } }) as Item & Payload;
+}
