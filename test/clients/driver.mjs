@@ -12,10 +12,10 @@ let stopping;
 const jobs = new Map();
 
 async function handle(job) {
-  const { position, attempts, deadLetter } = job;
+  const { position, attempts, deadLetter, retryOf } = job;
   const finished = new Promise((resolve) => jobs.set(position, resolve));
   const json = job.data?.startsWith('{') ? job.json() : undefined;
-  send({ event: 'job', position, attempts, deadLetter, json, bytes: [...job.bytes()] });
+  send({ event: 'job', position, attempts, deadLetter, retryOf, json, bytes: [...job.bytes()] });
   const error = await finished;
   send({ event: 'finished', position, isLeaseLost: job.signal.aborted });
   if (error) throw new Error(error);
@@ -44,6 +44,7 @@ const OPERATIONS = {
   pages: ({ method, ...params }) => collect(lumesh.pages(method, params)),
   messages: async ({ channel, ...options }) =>
     (await collect(lumesh.messages(channel, options))).map((one) => one.json()),
+  retryDeadLetters: ({ channel, consumer }) => lumesh.retryDeadLetters(channel, consumer),
   signToken: library.signToken,
   signSubscriptionToken: library.signSubscriptionToken,
   verifyWebhook: library.verifyWebhook,

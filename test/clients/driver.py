@@ -42,7 +42,7 @@ def begin(job):
     finished = jobs[job.position] = Future()
     parsed = job.json() if (job.data or "").startswith("{") else None
     details = {"attempts": job.attempts, "deadLetter": job.dead_letter, "json": parsed, "bytes": list(job.bytes())}
-    send(event="job", position=job.position, **details)
+    send(event="job", position=job.position, retryOf=job.retry_of, **details)
     return finished
 
 
@@ -103,6 +103,7 @@ OPERATIONS = {
     "call": lambda **args: lumesh.call(params_of(**args)),
     "pages": lambda **args: collect(lumesh.pages(params_of(**args))),
     "messages": lambda **args: collect(lumesh.messages(**args), lambda message: message.json()),
+    "retryDeadLetters": lambda **args: lumesh.retry_dead_letters(**args),
     "signToken": library.sign_token,
     "signSubscriptionToken": library.sign_subscription_token,
     "verifyWebhook": library.verify_webhook,

@@ -57,9 +57,26 @@ export const WORKER_SCENARIOS: Scenarios = {
 
     const stopReader = startWorker({ ...context, channel: `${channel}:dead` });
     const letter = await client.event('job', 3);
-    t.match(letter.deadLetter, { channel, consumer, attempts: 2 });
+    t.match(letter.deadLetter, { channel, consumer, attempts: 2, error: /Error: no such image$/ });
     await client.run('finish', { position: letter.position });
     await stopReader();
+
+    t.strictSame(await client.run('retryDeadLetters', { channel, consumer }), { retried: 1 });
+    const stopAgain = startWorker(context, { retryDelaySeconds: 600, leaseSeconds: 600 });
+    const retried = await client.event('job', 4);
+    t.match(retried, { attempts: 1, retryOf: { attempts: 2 } });
+    const stopped = stopAgain();
+    await client.event('stopping', 3);
+    const error = { code: 'invalid_argument', message: 'unknown parameter', field: 'error', retry: false };
+    proxy.faults.push({ status: 400, body: JSON.stringify({ error }) });
+    await client.run('finish', { position: retried.position, error: 'still broken' });
+    await stopped;
+    const releases = proxy.calls.filter(({ params }) => params.delaySeconds === 600);
+    t.strictSame(
+      releases.map(({ params }) => 'error' in params),
+      [true, false],
+      'an older node gets no error text',
+    );
   },
 
   async 'work: keeps a job that takes longer than its lease'(t, context) {

@@ -146,6 +146,15 @@ export class Lumesh {
     await new Worker(this.transport, { channel, consumer }, handler, options).run();
   }
 
+  /** Gives the dead letters of a worker pool back to its workers. Other pools do not run them again. */
+  async retryDeadLetters(
+    channel: string,
+    consumer: string,
+    { signal, timeoutSeconds, ...params }: Omit<api.ConsumersRetryParams, 'channel' | 'consumer'> & CallOptions = {},
+  ): Promise<api.ConsumersRetryResult> {
+    return this.call('consumers.retry', { ...params, channel, consumer }, { signal, timeoutSeconds });
+  }
+
   /** Sends a call that has one result for each item, and repeats it with the items that failed temporarily. */
   private async publishEach<Result extends object>(
     items: readonly string[],

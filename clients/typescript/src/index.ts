@@ -16,6 +16,7 @@ export type { Payload } from './payload.js';
 export { signSubscriptionToken, signToken, type TokenOptions } from './tokens.js';
 export type { CallOptions, LumeshOptions } from './transport.js';
 export {
+  type JobEvent,
   type OccupancyEvent,
   type PresenceEvent,
   verifyWebhook,

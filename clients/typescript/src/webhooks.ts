@@ -1,7 +1,9 @@
-/** Verifies the Standard Webhooks signature of presence and occupancy webhooks. */
+/** Verifies the Standard Webhooks signature of presence, occupancy and consumer webhooks. */
 import { fromBase64, isBytes, utf8 } from './encoding.js';
 import { LumeshError } from './error.js';
+import type { PulledMessage } from './generated/api.js';
 import { checkDuration, checkNoOthers } from './options.js';
+import { type Payload, withPayload } from './payload.js';
 
 export interface PresenceEvent {
   readonly event: 'join' | 'update' | 'leave';
@@ -21,9 +23,18 @@ export interface OccupancyEvent {
   readonly id: string;
 }
 
+/** A job of a webhook consumer. */
+export interface JobEvent extends Readonly<Omit<PulledMessage, 'lease'>>, Payload {
+  readonly event: 'message';
+  readonly channel: string;
+  /** Stays the same across attempts. */
+  readonly id: string;
+  readonly consumer: string;
+}
+
 export interface Webhook {
   readonly node: string;
-  readonly events: readonly (PresenceEvent | OccupancyEvent)[];
+  readonly events: readonly (PresenceEvent | OccupancyEvent | JobEvent)[];
 }
 
 export interface WebhookRequest {
@@ -49,6 +60,12 @@ function headerOf(headers: WebhookRequest['headers'], name: string): string {
   return typeof value === 'string' ? value : refuse(`it has no ${name} header; set the webhook's secret in lumesh`);
 }
 
+function parseWebhook(text: string): Webhook {
+  const webhook: Webhook = JSON.parse(text);
+  for (const event of webhook.events) if (event.event === 'message') withPayload(event);
+  return webhook;
+}
+
 /** Returns the events of a webhook request, or rejects with the code `invalid_signature`. */
 export async function verifyWebhook(request: WebhookRequest): Promise<Webhook> {
   const { secret, body, headers, toleranceSeconds = 300, ...others } = request;
@@ -69,7 +86,7 @@ export async function verifyWebhook(request: WebhookRequest): Promise<Webhook> {
   const signed = utf8(`${headerOf(headers, 'webhook-id')}.${timestamp}.${text}`);
   for (const signature of signatures) {
     const base64 = SIGNATURE.exec(signature)?.[1];
-    if (base64 && (await crypto.subtle.verify('HMAC', key, fromBase64(base64), signed))) return JSON.parse(text);
+    if (base64 && (await crypto.subtle.verify('HMAC', key, fromBase64(base64), signed))) return parseWebhook(text);
   }
   return refuse('its signature does not match; check the secret, and pass the body unchanged');
 }

@@ -46,6 +46,19 @@ const PULL_WAIT_SECONDS = 2;
 const EXTENSIONS_PER_LEASE = 3;
 /** The concurrency limits a worker's requests, and an extension must not wait behind the handlers' publishes. */
 const WORKER_CALL: RetryOptions = { isRepeatable: true, needsSlot: false };
+/** Nodes keep this much of a handler's error. */
+const MAX_ERROR_LENGTH = 500;
+
+function describeFailure(error: unknown): string {
+  try {
+    const text = typeName(error) === 'Object' ? ((error as Error).message ?? error) : error;
+    return String(text)
+      .slice(0, MAX_ERROR_LENGTH)
+      .replace(/\p{Cs}/gu, '?');
+  } catch {
+    return 'the handler threw a value that cannot be converted to text';
+  }
+}
 
 export class Worker {
   private readonly leases = new Leases();
@@ -190,7 +203,11 @@ export class Worker {
     } catch (callbackError) {
       this.fail(callbackError);
     }
-    await this.store('release', { leases: [job.lease], delaySeconds }, job);
+    const params = { leases: [job.lease], delaySeconds };
+    await this.call('release', { ...params, error: describeFailure(error) }).catch((refusal) =>
+      // A node before 0.7 refuses the field `error`.
+      refusal.code === 'invalid_argument' ? this.store('release', params, job) : this.report(refusal, job),
+    );
   }
 
   private async giveBack(messages: readonly api.PulledMessage[]): Promise<void> {

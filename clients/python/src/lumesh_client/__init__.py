@@ -6,11 +6,12 @@ from ._error import LumeshError
 from ._job import Job, WorkOptions
 from ._publish import Message
 from ._tokens import sign_subscription_token, sign_token
-from ._webhooks import OccupancyEvent, PresenceEvent, Webhook, verify_webhook
+from ._webhooks import JobEvent, OccupancyEvent, PresenceEvent, Webhook, verify_webhook
 
 __all__ = [
     "AsyncLumesh",
     "Job",
+    "JobEvent",
     "Lumesh",
     "LumeshError",
     "Message",

@@ -168,6 +168,13 @@ class Lumesh(_Client):
         """Lists the clients that are subscribed to a channel with presence."""
         return self.call(api.PresenceParams(channel=channel, limit=limit), timeout_seconds=timeout_seconds)
 
+    def retry_dead_letters(
+        self, channel: str, consumer: str, *, max: int | None = None, timeout_seconds: float | None = None
+    ) -> api.ConsumersRetryResult:
+        """Gives the dead letters of a worker pool back to its workers. Other pools do not run them again."""
+        params = api.ConsumersRetryParams(channel=channel, consumer=consumer, max=max)
+        return self.call(params, timeout_seconds=timeout_seconds)
+
     def work(
         self,
         channel: str,
@@ -284,6 +291,13 @@ class AsyncLumesh(_Client):
     ) -> api.PresenceResult:
         """Lists the clients that are subscribed to a channel with presence."""
         return await self.call(api.PresenceParams(channel=channel, limit=limit), timeout_seconds=timeout_seconds)
+
+    async def retry_dead_letters(
+        self, channel: str, consumer: str, *, max: int | None = None, timeout_seconds: float | None = None
+    ) -> api.ConsumersRetryResult:
+        """Gives the dead letters of a worker pool back to its workers. Other pools do not run them again."""
+        params = api.ConsumersRetryParams(channel=channel, consumer=consumer, max=max)
+        return await self.call(params, timeout_seconds=timeout_seconds)
 
     async def work(
         self,

@@ -21,6 +21,9 @@ class Job(Payload):
     """1 on the first delivery."""
     lease: str
     dead_letter: api.DeadLetter | None
+    sender: api.Sender | None = None
+    source: api.Source | None = None
+    retry_of: api.DeadLetter | None = None
     lease_lost: bool = False
     """Becomes true if the lease or the time limit has ended, after which another worker may run the same job."""
 

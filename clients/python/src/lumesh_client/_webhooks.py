@@ -1,4 +1,4 @@
-"""Verifies the Standard Webhooks signature of presence and occupancy webhooks."""
+"""Verifies the Standard Webhooks signature of presence, occupancy and consumer webhooks."""
 
 import base64
 import hmac
@@ -9,8 +9,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any, Literal, Protocol
 
+from . import api
 from ._codec import decode
 from ._error import LumeshError
+from ._payload import Payload
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -34,9 +36,28 @@ class OccupancyEvent:
 
 
 @dataclass(frozen=True, kw_only=True)
+class JobEvent(Payload):
+    """A job of a webhook consumer."""
+
+    event: Literal["message"]
+    channel: str
+    id: str
+    """Stays the same across attempts."""
+    consumer: str
+    position: str
+    attempts: int
+    data: str | None = None
+    base64: str | None = None
+    dead_letter: api.DeadLetter | None = None
+    sender: api.Sender | None = None
+    source: api.Source | None = None
+    retry_of: api.DeadLetter | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
 class Webhook:
     node: str
-    events: list[PresenceEvent | OccupancyEvent]
+    events: list[PresenceEvent | JobEvent | OccupancyEvent]
 
 
 class Headers(Protocol):

@@ -5,7 +5,8 @@ import logging
 import threading
 import time
 from collections.abc import Coroutine
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, fields, replace
+from traceback import format_exception_only
 from typing import Any
 
 from . import api
@@ -18,6 +19,8 @@ from ._transport import Attempts, Call, Cluster
 
 MAX_OVERDUE_HANDLERS = 1000
 """The worker fails if this many handlers are still running after their time limit."""
+MAX_ERROR_LENGTH = 500
+"""Nodes keep this much of a handler's error."""
 MAX_PULL_DELAY_SECONDS = 60
 STOP_POLL_SECONDS = 0.25
 PULL_WAIT_SECONDS = 2
@@ -160,13 +163,24 @@ class Worker:
         if not isinstance(error, Exception):
             cause, error = error, RuntimeError(f"the handler ended with {error!r}")
             error.__cause__ = cause
+        await self._release(job, error)
+
+    async def _release(self, job: Job, error: Exception) -> None:
         delay = None
         self._report(error, job)
         try:
             delay = self._options.retry_delay_seconds(job.attempts)
         except Exception as callback_error:
             self._fail(callback_error)
-        await self._store(api.ConsumersReleaseParams(**self._names, leases=[job.lease], delay_seconds=delay), job)
+        params = api.ConsumersReleaseParams(**self._names, leases=[job.lease], delay_seconds=delay)
+        text = "".join(format_exception_only(error)).strip()[:MAX_ERROR_LENGTH].encode(errors="replace").decode()
+        try:
+            await self._call(replace(params, error=text))
+        except LumeshError as refusal:
+            if refusal.code != "invalid_argument":
+                return self._report(refusal, job)
+            # A node before 0.7 refuses the field `error`.
+            await self._store(params, job)
 
     async def _handle(self, job: Job) -> BaseException | None:
         """Runs the handler until it ends or reaches its time limit, and returns its error."""

@@ -787,7 +787,7 @@ class ConsumersPullParams(Params[ConsumersPullResult]):
     max_attempts: int | None = None
     """Overrides `consumers.maxAttempts` for this consumer, also in later pulls."""
     dead_letter_channel: str | None = None
-    """Receives the messages without attempts left, also in later pulls. The default is the channel's name followed by `:dead`."""
+    """Receives the messages without attempts left, also in later pulls. The default is the channel's name followed by `:dead`. Any other channel requires the role `write` or `publish`."""
 
 
 @dataclass(frozen=True, kw_only=True)

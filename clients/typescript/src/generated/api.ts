@@ -606,7 +606,7 @@ export interface ConsumersPullParams {
   start?: "oldest" | "new" | undefined;
   /** Overrides `consumers.maxAttempts` for this consumer, also in later pulls. */
   maxAttempts?: number | undefined;
-  /** Receives the messages without attempts left, also in later pulls. The default is the channel's name followed by `:dead`. */
+  /** Receives the messages without attempts left, also in later pulls. The default is the channel's name followed by `:dead`. Any other channel requires the role `write` or `publish`. */
   deadLetterChannel?: string | undefined;
 }
 
