@@ -9,7 +9,7 @@ import { describeBuild, describeMachine, uncommittedFiles } from './lib/environm
 import { format, median } from './lib/measure.mjs';
 import { renderReport } from './lib/report.mjs';
 import { checkAim, compare, describeComparison } from './lib/results.mjs';
-import { SCENARIOS } from './scenarios/index.mjs';
+import { PUBLISHED, SCENARIOS } from './scenarios/index.mjs';
 
 const RESULTS = 'bench/results.json';
 const ROUNDS = 3;
@@ -128,8 +128,8 @@ function checkFullRun() {
 
 /** Returns the results to add to: none for a complete run, and the existing ones if scenarios are named. */
 function startRecording(recorded) {
-  const manual = names.find((name) => SCENARIOS[name].manual);
-  if (manual) fail(`scenario ${manual} is not part of the recording; run it without --record`);
+  const unpublished = names.find((name) => !Object.hasOwn(PUBLISHED, name));
+  if (unpublished) fail(`scenario ${unpublished} is not part of the recording; run it without --record`);
   if (options.output === undefined) checkFullRun();
   const environment = describeMachine();
   if (names.length === 0 || recorded.environment === null) return { environment, scenarios: {} };
@@ -163,7 +163,7 @@ async function runAll() {
     results.scenarios[name] = { ...build, backgroundPercent, ...result };
     // The results are saved first, so that an error in the report cannot lose them.
     writeFiles({ [RESULTS]: `${JSON.stringify(results, null, 2)}\n` });
-    writeFiles(renderReport(SCENARIOS, results));
+    writeFiles(renderReport(PUBLISHED, results));
   }
   if (failed.length === 0) return;
   console.error(
@@ -174,7 +174,7 @@ async function runAll() {
 
 const { values: options, positionals: names } = readArguments();
 const root = options.output ?? fileURLToPath(new URL('..', import.meta.url));
-const selected = names.length > 0 ? names : Object.keys(SCENARIOS).filter((name) => !SCENARIOS[name].manual);
+const selected = names.length > 0 ? names : Object.keys(PUBLISHED);
 const unknown = names.find((name) => !Object.hasOwn(SCENARIOS, name));
 if (unknown) fail(`unknown scenario ${unknown}; use --list to see the names`);
 if (options.rounds !== undefined && !/^[1-9]\d*$/.test(options.rounds)) fail('--rounds must be a positive integer');
@@ -182,5 +182,5 @@ if (options.output !== undefined && !options.record && !options.report) fail('--
 
 if (options.list) for (const [name, { title }] of Object.entries(SCENARIOS)) console.log(`${name.padEnd(22)}${title}`);
 else if (options.child) process.send(await measure(SCENARIOS[names[0]]), () => process.exit());
-else if (options.report) writeFiles(renderReport(SCENARIOS, readResults()));
+else if (options.report) writeFiles(renderReport(PUBLISHED, readResults()));
 else await runAll();

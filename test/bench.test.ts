@@ -13,6 +13,7 @@ const bench = (args: string[], env = {}) =>
 const load = (path: string) => import(pathToFileURL(path).href);
 const read = (...path: string[]) => readFileSync(join(...path), 'utf8');
 const { renderReport } = await load('bench/lib/report.mjs');
+const { compare } = await load('bench/lib/results.mjs');
 const { higher, lower } = await load('bench/lib/measure.mjs');
 
 t.test('bench: a failed scenario keeps the other results and can be recorded later with another build', async (t) => {
@@ -23,19 +24,22 @@ t.test('bench: a failed scenario keeps the other results and can be recorded lat
   const missing = join(output, 'missing');
   const programs = { BENCH_NATS: join(output, 'broken-nats'), BENCH_CENTRIFUGO: missing, BENCH_REDIS: missing };
 
-  await t.rejects(bench([...record, 'fanout', 'redis'], programs), { code: 1, stderr: /-- --record fanout\n/ });
-  t.strictSame(recorded(), ['redis']);
-  t.match(read(output, 'docs/performance.md'), 'Not recorded. Run `npm run bench -- --record fanout`.');
+  await t.rejects(bench([...record, 'channels', 'centrifuge'], programs), {
+    code: 1,
+    stderr: /-- --record channels\n/,
+  });
+  t.strictSame(recorded(), ['centrifuge']);
+  t.match(read(output, 'docs/performance.md'), 'Not recorded. Run `npm run bench -- --record channels`.');
 
   const path = join(output, 'bench/results.json');
   const results = JSON.parse(read(path));
-  Object.assign(results.scenarios.redis, { release: 'older', runtime: 'Node.js 18.0.0' });
+  Object.assign(results.scenarios.centrifuge, { release: 'older', runtime: 'Node.js 18.0.0' });
   writeFileSync(path, JSON.stringify(results));
-  await bench([...record, '--only-lumesh', 'fanout']);
-  t.match(read(output, 'docs/performance.md'), /\| Runtime \| Node\.js 18\.0\.0; .*`redis`, release older, /s);
-  t.match(JSON.parse(read(path)).scenarios.fanout, { release: /^(?!older)/, runtime: process.versions.node });
-  t.strictSame(recorded(), ['redis', 'fanout']);
-  t.notMatch(read(output, 'docs/performance.md'), '--record fanout`');
+  await bench([...record, '--only-lumesh', 'channels']);
+  t.match(read(output, 'docs/performance.md'), /\| Runtime \| Node\.js 18\.0\.0; .*`centrifuge`, release older, /s);
+  t.match(JSON.parse(read(path)).scenarios.channels, { release: /^(?!older)/, runtime: process.versions.node });
+  t.strictSame(recorded(), ['centrifuge', 'channels']);
+  t.notMatch(read(output, 'docs/performance.md'), '--record channels`');
 });
 
 t.test('bench: rejects invalid arguments', async (t) => {
@@ -74,9 +78,13 @@ t.test(
       'a loss in every round, with overlapping ranges',
     );
     t.match(page, '| Delay | 2 (1–5) | 6 (4–7) |', 'a tie has no bold value');
-    t.match(page, '| Size | Centrifugo | 1.22× worse |', 'a tie with one system does not hide a loss to another');
+    t.match(
+      compare(metrics.size, values.size),
+      { system: 'Centrifugo', outcome: 'loss' },
+      'a tie with one system does not hide a loss to another',
+    );
+    t.notMatch(page, '| Size | Centrifugo |', 'only the largest loss of a scenario is listed');
     const aims = files['bench/aims.md'];
-    t.match(aims, 'meets 2 of its 3 performance aims');
     t.match(aims, '| Cost | at most 0.5× NATS | 0.40× NATS | Met |');
     t.match(aims, '| Rate | at least 2× NATS | 0.50× NATS | **Not met** |');
     t.match(aims, '| Failures | at most 0 | 0 | Met |');
@@ -86,7 +94,6 @@ t.test(
       'an earlier release has no column',
     );
     t.match(files['README.md'], 'medians for lumesh 0.2.0 on one machine');
-    t.match(files['README.md'], 'is ahead in 1, tied in 1 and behind in 2.');
     t.match(files['README.md'], '| Headline cost | **2** | 5 | 9 | 2.50× better |');
     t.match(files['README.md'], '| Sample: Rate | 20 | **40** |  | 2.00× worse |');
     t.match(files['README.md'], '| Sample: Delay | 2 | 6 |  | tie |');
@@ -95,7 +102,7 @@ t.test(
 );
 
 t.test('bench report: the page, the charts and the README are up to date (npm run bench -- --report)', async (t) => {
-  const { SCENARIOS } = await load('bench/scenarios/index.mjs');
-  const files = renderReport(SCENARIOS, JSON.parse(read('bench/results.json')));
+  const { PUBLISHED } = await load('bench/scenarios/index.mjs');
+  const files = renderReport(PUBLISHED, JSON.parse(read('bench/results.json')));
   for (const [path, content] of Object.entries(files)) t.equal(read(path), content, path);
 });

@@ -1,14 +1,13 @@
-/** Draws the SVG charts of the performance page. */
+/** Draws the SVG chart of the performance page. */
 import { format, median } from './measure.mjs';
-import { describeComparison, worstFirst } from './results.mjs';
 
 const WIDTH = 900;
 const ROW = 20;
 const BAR = 14;
 const STYLE = `text{font:12px system-ui,sans-serif;fill:#1f2328}.title{font-weight:600}.page{fill:#fff}
-.own{fill:#54aeff}.loss{fill:#ff8182}.other{fill:#afb8c1}path{stroke:#1f2328;fill:none}.grid{stroke:#d0d7de}
+.own{fill:#54aeff}.loss{fill:#ff8182}.other{fill:#afb8c1}path{stroke:#1f2328;fill:none}
 @media(prefers-color-scheme:dark){text{fill:#e6edf3}.page{fill:#0d1117}.own{fill:#1f6feb}.loss{fill:#da3633}
-.other{fill:#57606a}path{stroke:#e6edf3}.grid{stroke:#30363d}}`;
+.other{fill:#57606a}path{stroke:#e6edf3}}`;
 
 const escapeXml = (content) => content.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('`', '');
 const text = (x, y, content, attributes = '') =>
@@ -26,29 +25,6 @@ const svg = (title, height, parts) =>
 ${parts.join('\n')}
 </svg>
 `;
-
-/** Draws the ratios on a logarithmic axis, so that a loss is as long as a win by the same factor. Bars end at 16×. */
-export function ratioChart(rows) {
-  const [axis, pixelsPerDoubling, top] = [555, 32, 30];
-  const x = (ratio) => axis + Math.round(Math.max(-4, Math.min(4, Math.log2(ratio))) * pixelsPerDoubling);
-  const compared = worstFirst(rows);
-  const height = top + compared.length * ROW + 5;
-  const grid = [1 / 16, 1 / 4, 1, 4, 16].flatMap((ratio) => [
-    `<path class="grid" d="M${x(ratio)} ${top - 4}V${height - 5}"/>`,
-    text(x(ratio), 8, ratio === 1 ? 'equal' : `${Math.max(ratio, 1 / ratio)}×`, ' text-anchor="middle"'),
-  ]);
-  const bars = compared.flatMap(({ title, metric, comparison }, i) => {
-    const { system, advantage, outcome, rounds } = comparison;
-    const y = top + i * ROW;
-    return [
-      text(10, y, `${title}: ${metric.label}`),
-      bar({ loss: 'loss', tie: 'other', win: 'own' }[outcome], axis, x(advantage), y),
-      whisker(x(Math.min(...rounds)), x(Math.max(...rounds)), y),
-      text(x(16) + 10, y, `${describeComparison(comparison)}, ${system}`),
-    ];
-  });
-  return svg('lumesh relative to the best other system', height, [...grid, ...bars]);
-}
 
 function panel({ metric, samples, comparison }, left, top) {
   const [start, length] = [left + 130, 240];

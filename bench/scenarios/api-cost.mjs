@@ -153,7 +153,6 @@ export const API_COST = {
     description:
       'Versions 2 and 1 publish in turns to the same three nodes, over 64 HTTP connections and over one WebSocket connection.',
     systems: [LUMESH, VERSION_1],
-    manual: true,
     metrics: {
       http: lower('CPU µs per HTTP publish', aim(1.1, VERSION_1)),
       webSocket: lower('CPU µs per WebSocket publish', aim(1.2, VERSION_1)),
@@ -164,7 +163,6 @@ export const API_COST = {
     title: 'HTTP publish after a start',
     description: 'The workload of `http-publish` without a warm-up, so that it includes the work of the JIT compiler.',
     systems: [LUMESH, PREVIOUS, CENTRIFUGO],
-    manual: true,
     metrics: {
       first: lower('CPU µs per request, first 10,000', aim(1, PREVIOUS)),
       next: lower('CPU µs per request, next 20,000', aim(1, PREVIOUS)),

@@ -186,11 +186,9 @@ function full(size) {
   const subjects = Math.min(FULL_CHANNELS, MAX_JETSTREAM_MESSAGES / size);
   const startLimited = async () => Object.assign(await startJetStream(size, 1), { maxChannels: scaled(subjects) });
   const fewer = ` **JetStream has only ${withCommas(subjects)} subjects,** because filling it takes long.`;
-  const method =
-    size === 1 ? FULL_METHOD : 'The method is that of [Full inboxes of 1 message](#full-inboxes-of-1-message).';
   return {
     title: `Full inboxes of ${size} ${size === 1 ? 'message' : 'messages'}`,
-    description: `${withCommas(FULL_CHANNELS)} channels are filled to their limit. ${method}`,
+    description: `${withCommas(FULL_CHANNELS)} channels are filled to their limit. ${FULL_METHOD}`,
     caveat: `${FILLED} JetStream's limit is \`max_msgs_per_subject\`.${subjects < FULL_CHANNELS ? fewer : ''}`,
     systems: [stored(size), NOT_FULL, { ...NATS, start: startLimited }],
     rounds: 1,

@@ -1,13 +1,12 @@
 /**
- * All scenarios by name, in the order of docs/performance.md. A scenario has:
- * - `title`, `description` and an optional `caveat` about differences between the systems, which appear on that page;
+ * All scenarios by name. A scenario has:
+ * - `title`, `description` and an optional `caveat` about differences between the systems, which appear in docs/performance.md;
  * - `systems`, starting with lumesh;
  * - `run(start, name)`, which measures one system once and resolves with an object of numbers;
  * - or `runTogether(starts)`, which measures all systems in turns and resolves with such an object for each;
  * - or `runRounds(starts, rounds)`, which sets up the systems only once and resolves with such a list for each round;
  * - `metrics`, which selects and labels the numbers to record, and can set an aim for each (lib/measure.mjs);
- * - `rounds`, if the default is not 3;
- * - `manual`, if it runs only when it is named and is never recorded.
+ * - `rounds`, if the default is not 3.
  */
 import { API_COST } from './api-cost.mjs';
 import { backendClients } from './backend-clients.mjs';
@@ -59,3 +58,19 @@ export const SCENARIOS = {
   'scale-connections': scaleConnections,
   soak,
 };
+
+/** The scenarios that a user would choose a system by, in the order of docs/performance.md. The others run only when named. */
+export const PUBLISHED = Object.fromEntries(
+  [
+    'fanout-remote',
+    'channels',
+    'latency',
+    'connections',
+    'http-publish',
+    'centrifuge',
+    'durable',
+    'inboxes',
+    'inboxes-full-100',
+    'consumers',
+  ].map((name) => [name, SCENARIOS[name]]),
+);

@@ -57,7 +57,6 @@ export const soak = {
     'Two nodes handle 5,000 client messages per second for ten minutes, while 25% of the clients are replaced every 10 s.',
   systems: [LUMESH],
   rounds: 1,
-  manual: true,
   metrics: {
     'early resident': lower('Resident MB, minutes 2 to 4'),
     'late resident': lower('Resident MB, minutes 8 to 10'),
