@@ -35,6 +35,30 @@ interface ApiEnvelope {
 
 /** Calls the API and returns the result. Throws a CommandError if the call fails or the node is unreachable. */
 export async function call<Result>(options: ClientOptions, path: string, body?: unknown): Promise<Result> {
+  if (path.startsWith('/v2/')) return JSON.parse(await callMethod(options, path.slice(4), JSON.stringify(body ?? {})));
+  return request(options, path, JSON.stringify(body), (text) => parseEnvelope(text).r as Result);
+}
+
+/** Calls a version 2 method, and fails like `call`. The parameters and the result stay JSON text, so no number is rounded. */
+export function callMethod(options: ClientOptions, method: string, params: string | Buffer): Promise<string> {
+  return request(options, `/v2/${encodeURIComponent(method)}`, params, (text, isOk) => {
+    if (!text.startsWith('{')) throw new Error(`the response is not JSON: ${firstLine(text)}`);
+    if (isOk) return text;
+    const { error, E } = JSON.parse(text);
+    if (typeof error?.message === 'string')
+      throw new CommandError(EXIT.refused, `${firstLine(String(error.code))}: ${inCommandTerms(error.message)}`);
+    if (E) throw new CommandError(EXIT.refused, 'this node does not have version 2 of the API; upgrade it');
+    throw new Error(`the response is not from a lumesh API: ${firstLine(text)}`);
+  });
+}
+
+/** Sends a POST request, or a GET request if there is no body, and parses the response. */
+async function request<Result>(
+  options: ClientOptions,
+  path: string,
+  body: string | Buffer | undefined,
+  parse: (text: string, isOk: boolean) => Result,
+): Promise<Result> {
   const url = apiUrl(options, path);
   const dispatcher = dispatcherFor(options);
   const headers: Record<string, string> = { ...authHeaders(options) };
@@ -43,23 +67,14 @@ export async function call<Result>(options: ClientOptions, path: string, body?: 
     const response = await fetch(url, {
       method: body === undefined ? 'GET' : 'POST',
       headers,
-      body: body === undefined ? undefined : JSON.stringify(body),
+      body,
       dispatcher,
       signal: AbortSignal.timeout(timeoutSeconds(options) * 1000),
     });
-    const text = await response.text();
-    return (path.startsWith('/v2/') ? parseResult(text) : parseEnvelope(text).r) as Result;
+    return parse(await response.text(), response.ok);
   } catch (error) {
     throw unreachable(options, error);
   }
-}
-
-/** Like `parseEnvelope`, for a response of version 2. */
-function parseResult(text: string): unknown {
-  if (!text.startsWith('{')) throw new Error(`the response is not JSON: ${firstLine(text)}`);
-  const result = JSON.parse(text) as { readonly error?: { readonly message?: string } };
-  if (result.error) throw new CommandError(EXIT.refused, `error: ${inCommandTerms(String(result.error.message))}`);
-  return result;
 }
 
 /** Parses an API envelope. Throws a CommandError for an API error, and a plain Error if the text is not an envelope. */

@@ -214,6 +214,10 @@ function clients(root: Command): void {
     .argument('<channel>', 'channel name')
     .argument('<data>', 'the message, or - to read it from standard input')
     .action(async (name, data, options) => (await loadApiCommands()).publish(options, name, data, print));
+  client('call', 'call any method of the API and print its result as JSON')
+    .argument('<method>', 'method name, such as map.get')
+    .argument('[json]', 'the parameters as a JSON object, or - to read them from standard input', '{}')
+    .action(async (method, json, options) => print(await (await import('./call.js')).call(options, method, json)));
   client('trace', 'test the route to a channel: publish a test message and print each step with its time')
     .argument('<channel>', 'channel name')
     .action(async (name, options) => (await loadApiCommands()).trace(options, name, print));

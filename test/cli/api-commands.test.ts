@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { PassThrough, Readable } from 'node:stream';
 import t from 'tap';
 import { members, payloadOf, publish, trace } from '../../src/cli/api-commands.js';
+import { call } from '../../src/cli/call.js';
 import { channels, connections, events } from '../../src/cli/list-commands.js';
 import { subscribe } from '../../src/cli/subscribe.js';
 import { top } from '../../src/cli/top.js';
@@ -32,6 +33,17 @@ async function printed(command: (print: (text: string) => void) => Promise<void>
 t.test('publish: prints the position of a message only if the channel has history', async (t) => {
   t.match(await published('stored', 'a'), /^delivered 0, failed 0, stored at position \S+:1$/);
   t.equal(await published('not-stored', 'a'), 'delivered 0, failed 0');
+});
+
+t.test('call: passes JSON unchanged, and reports invalid calls', async (t) => {
+  const params = Readable.from(['{"channel":"stored","data":[12345678901234567890,"\u009b"]}']);
+  t.match(JSON.parse(await call(second, 'publish', '-', params)), { delivered: 0 });
+  t.match(await call(second, 'history', '{"channel":"stored","limit":1}'), '[12345678901234567890,\\"\\u009b\\"]');
+  await t.rejects(call(second, 'histroy', '{}'), { code: 1, message: /^no_such_method: .*did you mean "history"/ });
+  await t.rejects(call(second, 'history', '{}'), { code: 1, message: 'invalid_argument: channel is required' });
+  await t.rejects(call(second, '..', '{}'), { code: 2, message: 'expected a method name' });
+  for (const json of ['[]', '{channel}'])
+    await t.rejects(call(second, 'history', json), { code: 2, message: 'must be a JSON object' });
 });
 
 t.test('members: lists live and departed nodes as seen by the queried node', async (t) => {
