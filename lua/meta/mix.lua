@@ -3,6 +3,8 @@
 
 ---@class lumesh.mix
 mix = {}
+---@class lumesh.mix.api
+mix.api = {}
 ---@class lumesh.mix.http
 mix.http = {}
 ---@class lumesh.mix.map
@@ -337,6 +339,15 @@ function mix.mesh.presence(channel, options) end
 ---@return integer? n
 ---@return string? err
 function mix.queue.push(topic, v) end
+
+---Calls a method of the backend API, such as `tokens.revoke`, with the parameters and the result of version 2.
+---@async
+---@param method string
+---@param params? table
+---@return table? result
+---@return string? err
+---@return string? code
+function mix.api.call(method, params) end
 
 ---Returns all bytes in the buffer, regardless of the read position.
 ---@return string

@@ -28,6 +28,7 @@ import type { Queue } from './queue/queue.js';
 import { TlsContext } from './tls-context.js';
 import { routeVersion1 } from './v1/http.js';
 import { routeVersion2 } from './v2/http.js';
+import { createLocalCall, type LocalCall } from './v2/local.js';
 import { WebSocketApi } from './websocket/server.js';
 
 export interface ApiOptions {
@@ -77,6 +78,10 @@ export interface Api {
   readonly queue: Queue;
   /** Returns the number of open connections per transport, for the api_connections gauge. */
   connections(): ReadonlyMap<string, number>;
+  /** Returns true if `/readyz` succeeds. */
+  isReady(): boolean;
+  /** Calls a method for a script or a Lua test. It works without `listen`. */
+  readonly call: LocalCall;
   reloadAccess(access: AccessConfig): void;
   /** Reloads the certificate for new connections. If the files are invalid, logs the cause and returns false. */
   reloadTls(): boolean;
@@ -125,6 +130,8 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   return {
     hostFor,
     queue,
+    isReady: () => guard.notReadyReasons().length === 0,
+    call: createLocalCall(dispatcher, api),
     async listen(open = (_setting, listen) => listen()) {
       await listener.listen();
       if (api.grpcEnabled) await open('api.grpcPort', () => rpc.listen(options.sharePort ?? false));

@@ -116,7 +116,10 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
   const queue = new Queue(mesh.nodeId, config.lua.queue, clock, { log, meter: metrics });
   const publish = mesh.publish.bind(mesh);
   const revoked = new Revocations(() => config.clients.revocations.ttlSeconds * 1000);
+  // The API depends on the scripts, whose timers can fire before it exists.
+  let scriptApi: Api | undefined;
   const host = createScriptHost(mesh, subscribing, router, {
+    api: () => scriptApi,
     log,
     meter: metrics,
     unfinished,
@@ -154,6 +157,7 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
     api.hostFor(name),
   );
   const api: Api = await buildApi(adapterContext, unfinished, queue, options);
+  scriptApi = api;
   cleanup.add(() => logDiscardedValues(queue, log));
   cleanup.add(() => api.close());
   const openPort = createPortOpener(loaded, log);

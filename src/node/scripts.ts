@@ -46,7 +46,7 @@ export function entryFile(server: ServerConfig, folder: string): string {
 /** Members of the host that are passed through unchanged. */
 type PassThrough = Pick<
   ScriptHost,
-  'log' | 'meter' | 'unfinished' | 'publish' | 'connection' | 'queuePush' | 'revocations' | 'userConnections'
+  'api' | 'log' | 'meter' | 'unfinished' | 'publish' | 'connection' | 'queuePush' | 'revocations' | 'userConnections'
 >;
 
 export function createScriptHost(

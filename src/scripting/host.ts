@@ -8,6 +8,7 @@ import type { Mesh } from '../core/mesh/mesh.js';
 import type { ClientSubscribeOptions, PublishOptions, PublishResult, SubscribeOutcome } from '../core/message.js';
 import type { Log, Meter } from '../core/ports.js';
 import type { PublishRefusal } from '../core/publish-refusal.js';
+import type { MeshError } from '../errors.js';
 import type { InboundBudget } from '../flow-control/inbound-budget.js';
 
 /** The part of a client connection that scripts use. */
@@ -22,6 +23,16 @@ export type PushOutcome =
   | { readonly ok: true; readonly length: number }
   | { readonly ok: false; readonly error: string };
 
+export interface ScriptApi {
+  /** Calls a version 2 method. The parameters and the result are JSON text. */
+  call(
+    method: string,
+    params: string,
+    respond: (error: MeshError | null, result: string) => void,
+    isCancelled: () => boolean,
+  ): void;
+}
+
 export interface ScriptHost
   extends Pick<Mesh, 'prepareSubscribe' | 'positionOf' | 'history' | 'presence' | 'validatePresence'> {
   readonly log: Log;
@@ -32,6 +43,8 @@ export interface ScriptHost
   readonly acknowledge?: ConsumerSubscriptions['acknowledge'];
   /** A host without a cluster omits it. */
   readonly maps?: Pick<Mesh['maps'], 'read' | 'write' | 'writeAsClient'>;
+  /** Returns the node's API, or undefined until the node has created it. A host without a node omits it. */
+  api?(): ScriptApi | undefined;
   /** The node-wide limit on unprocessed client input. If absent, only per-connection limits apply. */
   readonly unfinished?: InboundBudget;
   /** The revoked users, sessions and tokens. A host without a node omits it. */

@@ -29,6 +29,9 @@ export type Transport = string;
 export const drainingError = (): MeshError =>
   new MeshError('not_ready', 'this node is shutting down; retry on another node', 1);
 
+/** The caller of `mix.api.call`, which has every role. It is compared by identity, so no login can produce it. */
+export const SCRIPT: Principal = { name: '', credentials: '' };
+
 export class RequestGuard {
   readonly access: Authenticator;
   /** While true, readiness checks fail and new long-lived connections are rejected. */
@@ -121,7 +124,7 @@ export class RequestGuard {
     method: Declaration,
     params: Fields,
   ): MeshError | null {
-    if (this.access.open) return null;
+    if (this.access.open || caller === SCRIPT) return null;
     const scope = method.channels?.(params) ?? null;
     const extraRoles = method.extraRoles?.(params) ?? null;
     return (

@@ -4,6 +4,7 @@ import type { ScriptHost } from '../host.js';
 import type { ScriptAccess } from '../script-access.js';
 import type { ScriptOptions } from '../script-options.js';
 import { access } from './access.js';
+import { api } from './api.js';
 import { connmix } from './connmix.js';
 import { http } from './http.js';
 import { json } from './json.js';
@@ -43,5 +44,6 @@ export function library(options: ScriptOptions, host: ScriptHost, scriptAccess: 
     map(host),
     presence(host),
     queue(host),
+    api(host),
   ];
 }

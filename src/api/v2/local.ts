@@ -1,0 +1,40 @@
+/** Version 2 for callers inside the process: `mix.api.call` in scripts, and `t:call` in Lua tests. */
+import type { ApiConfig } from '../../config/schema.js';
+import { MeshError } from '../../errors.js';
+import { SCRIPT } from '../auth/request-guard.js';
+import type { Dispatcher, Endpoint, Respond } from '../dispatcher.js';
+import { tooLarge } from '../http/exchange.js';
+import { invalid, parseObject } from '../json.js';
+import { EVENT_METHODS } from '../methods/events.js';
+import { NODE_METHODS } from '../methods/nodes.js';
+import { SCRIPT_METHODS } from '../methods/scripts.js';
+import { STORAGE_METHODS } from '../methods/storage.js';
+import { TRACE_METHODS } from '../methods/traces.js';
+import { ENDPOINTS, noSuchMethod } from './endpoints.js';
+
+/** The parameters and the result are JSON text. `respond` is called once, possibly synchronously. */
+export type LocalCall = (method: string, params: string, respond: Respond, isCancelled: () => boolean) => void;
+
+const CLUSTER_METHODS = { ...NODE_METHODS, ...SCRIPT_METHODS, ...EVENT_METHODS, ...STORAGE_METHODS, ...TRACE_METHODS };
+
+export function createLocalCall(dispatcher: Dispatcher, { maxBodyBytes }: ApiConfig): LocalCall {
+  return (name, json, respond, isCancelled) => {
+    const endpoint = findEndpoint(name);
+    if (endpoint instanceof MeshError) return respond(endpoint, '');
+    if (Buffer.byteLength(json) > maxBodyBytes) return respond(tooLarge(maxBodyBytes), '');
+    const params = parseObject(json);
+    if (params === null) return respond(invalid(`the parameters of ${name} must be a table with named fields`), '');
+    const call = { caller: SCRIPT, address: '', isCancelled, traceparent: () => undefined };
+    endpoint.run(dispatcher, { params, source: () => json }, call, respond);
+  };
+}
+
+function findEndpoint(name: string): Endpoint | MeshError {
+  const endpoint = ENDPOINTS.get(name);
+  if (endpoint === undefined) return noSuchMethod(name);
+  if (name in CLUSTER_METHODS)
+    return new MeshError('forbidden', `Lua cannot call ${name}, which administers the cluster; use the HTTP API`);
+  if (endpoint.method.needsConnection)
+    return new MeshError('no_such_method', `Lua cannot call ${name}, which needs a connection to the WebSocket API`);
+  return endpoint;
+}
