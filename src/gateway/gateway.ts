@@ -95,6 +95,8 @@ export class Gateway {
   readonly outflow: OutputThrottle;
   /** The node-wide limit of send buffers, which the API listeners share. */
   readonly outbound: OutboundBudget;
+  /** Decides the response to `/readyz` on the listeners. The node replaces it before it opens them. */
+  isReady = (): boolean => true;
   private readonly servers: Server[] = [];
   private readonly shared: Omit<ServerOptions<unknown>, 'config' | 'script'>;
 
@@ -131,6 +133,7 @@ export class Gateway {
       outboundBudget: this.outbound,
       waitingBytes,
       proxies,
+      isReady: () => this.isReady(),
     };
   }
 

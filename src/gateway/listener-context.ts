@@ -52,6 +52,7 @@ export interface ServerOptions<Script> {
   readonly waitingBytes: number;
   /** Proxies that are trusted to report the client's address. */
   readonly proxies: TrustedProxies;
+  readonly isReady: () => boolean;
   readonly newClientId: () => string;
   readonly random: Random;
   readonly subscribe: Subscribe;

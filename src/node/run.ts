@@ -28,6 +28,7 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   registerGauges(components);
   cleanup.add(guardDescriptors(components));
   cleanup.add(() => gateway.close());
+  gateway.isReady = components.api.isReady;
   mesh.onPresence(createPresenceSink(components, cleanup));
   addOccupancySinks(components, cleanup, options);
   mesh.onGap((channel, peer) => {

@@ -1,9 +1,10 @@
-/** Runs the proxy configurations in docs/proxies.md in front of two nodes, changing only their addresses. */
+/** Runs the proxy configurations in docs/proxies.md in front of two nodes with a secured API, changing only their addresses. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Centrifuge } from 'centrifuge';
 import t, { type Test } from 'tap';
 import { WebSocket } from 'ws';
+import { packagePath } from '../../src/runtime/package-path.js';
 import { missing } from '../missing.js';
 import { Client, startNode } from '../node/cluster.js';
 import { claimPorts } from '../ports.js';
@@ -13,6 +14,7 @@ import { until } from '../until.js';
 
 /** Both nodes use the same ports, as they would on separate hosts. */
 const NODES = ['127.0.0.1', '127.0.0.2'];
+const CERTIFICATE = packagePath('test/gateway/certificates/one');
 const HOLD = `
   function on_message(msg)
     mix.websocket():send(msg.data == "which node" and mix.server.option("address") or mix.websocket():remote_addr())
@@ -95,7 +97,8 @@ t.test('Documented proxies: preserve the client address and fail over when a nod
   const start = (i: number, seeds: string[]) =>
     startNode(`node-${i + 1}`, {
       cluster: { seeds },
-      api: { port: api, bind: NODES[i] },
+      api: { port: api, bind: NODES[i], tls: { cert: `${CERTIFICATE}.pem`, key: `${CERTIFICATE}.key` } },
+      access: { users: [{ username: 'backend', password: 'secret' }], metrics: 'users' },
       servers: [{ port, bind: NODES[i], entry, centrifuge: true, options: [{ name: 'address', value: NODES[i] }] }],
       trustedProxies: NODES,
     });

@@ -20,6 +20,7 @@ import { readCertificate } from '../../net/tls.js';
 import type { HandshakeOutcome, WebSocketHandler } from '../handlers.js';
 import { HttpStreamHandler, type Serve } from '../http/adapter-handler.js';
 import { readBody } from '../http/body.js';
+import { healthResponse } from '../http/health.js';
 import type { HeaderList } from '../http/response-headers.js';
 import type { StreamConnection } from '../http/stream-connection.js';
 import { maxIdleSeconds, SWEEPS, sweepIdle } from '../idle-timeout.js';
@@ -145,7 +146,7 @@ export class WebSocketListener {
       on('options', EVENTS_PATH, serveEvents);
     }
     for (const [path, serve] of this.adapterHttp?.routes ?? []) on('any', path, serve);
-    on('any', '/*', (_app, res, req) => this.refusePlain(res, req));
+    on('any', '/*', (_app, res, req) => this.servePlain(res, req));
     return app;
   }
 
@@ -248,13 +249,16 @@ export class WebSocketListener {
     for (const { connections } of this.others) yield* connections.values();
   }
 
-  private refusePlain(res: HttpResponse, req: HttpRequest): void {
+  /** Responds to an HTTP request that no route of the protocol matches. */
+  private servePlain(res: HttpResponse, req: HttpRequest): void {
     const url = req.getUrl();
     const isHead = req.getMethod() === 'head';
-    const refuse = (status: number, body: string, headers?: HeaderList): void =>
+    const respond = (status: number, body: string, headers?: HeaderList): void =>
       readBody(res, req, 0, () => this.shared.responder.refuse(res, status, isHead ? null : body, headers));
-    if (!this.servesWebSocket(url)) return refuse(404, this.notFoundMessage(url));
-    refuse(426, `${url} accepts only WebSocket connections; send an upgrade request.\n`, [['upgrade', 'websocket']]);
+    const health = this.paths.includes(url) ? null : healthResponse(req.getMethod(), url, this.options.isReady);
+    if (health !== null) return respond(...health, [['cache-control', 'no-store']]);
+    if (!this.servesWebSocket(url)) return respond(404, this.notFoundMessage(url));
+    respond(426, `${url} accepts only WebSocket connections; send an upgrade request.\n`, [['upgrade', 'websocket']]);
   }
 
   private notFoundMessage(url: string): string {
