@@ -90,6 +90,7 @@ const definition = lazy(() =>
     longs: Number,
     defaults: true,
     keepCase: true,
+    oneofs: true,
   }),
 );
 const SERVICE = 'lumesh.v1.Lumesh';
@@ -307,7 +308,7 @@ export class GrpcApi {
       const context = {
         ...callerOf(this.callers, metadata),
         isCancelled: () => call.cancelled,
-        traceparent: () => undefined,
+        traceparent: () => metadata.get('traceparent')[0],
       };
       this.deps.dispatcher.run(method, fields, context, presenter, (error, response) => {
         if (error !== null) this.refuse(callback, error);

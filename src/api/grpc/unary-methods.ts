@@ -1,5 +1,5 @@
 /** Translates the unary gRPC calls to methods of the table. `Publish` keeps its payload as bytes, and is in server.ts. */
-import type { MeshError } from '../../errors.js';
+import { ERRORS, type ErrorName, type MeshError } from '../../errors.js';
 import { isObject, RawJson } from '../json.js';
 import type { Fields } from '../methods/declaration.js';
 import { decodePayload, encodePayload, type Payload } from '../methods/payload.js';
@@ -14,14 +14,11 @@ export interface UnaryMethod {
   reply?(result: never, params: never): object;
 }
 
-/** Fields that are declared `optional`, so that their zero value differs from an absent field. */
-const EXPLICIT_FIELDS: readonly string[] = ['max_attempts', 'count_attempt'];
-
-/** Converts the names to camel case. A field with the default value of proto3 counts as omitted. */
+/** Converts the names to camel case. A field with the default value of proto3 counts as omitted, unless it is `optional`. */
 export function paramsOf(request: Fields): Fields {
+  // The decoder adds a field that begins with an underscore for each optional field that the caller has set.
   const isSet = ([name, value]: [string, unknown]): boolean =>
-    EXPLICIT_FIELDS.includes(name) || (Array.isArray(value) ? value.length > 0 : !!value);
-  // The decoder adds a field that begins with an underscore for each optional one.
+    `_${name}` in request || (Array.isArray(value) ? value.length > 0 : !!value);
   const fields = Object.entries(request).filter((field) => !field[0].startsWith('_') && isSet(field));
   return Object.fromEntries(fields.map(([name, value]) => [name.replace(/_(.)/g, (_, c) => c.toUpperCase()), value]));
 }
@@ -53,7 +50,29 @@ function withPositions(request: Fields): Fields {
   return params.position || params.leases ? params : { positions: [], ...params };
 }
 
+function withPayload({ data, binary, ...request }: Fields): Fields | MeshError {
+  const message = { data: data as Buffer, binary: binary as boolean };
+  return validatePayload(message) ?? { ...paramsOf(request), ...encodePayload(message) };
+}
+
+function broadcastResult(result: ResultOf<'broadcast'>['results'][number]): object {
+  if (!('error' in result)) return { ...result, success: result.delivered, fail: result.failed };
+  const { code, message, retry, retryAfterSeconds = retry ? 1 : 0 } = result.error;
+  const error = { code: ERRORS[code as ErrorName].code, message, retry_after_ms: Math.ceil(retryAfterSeconds * 1000) };
+  return { channel: result.channel, error };
+}
+
+const PAGED = {
+  params: ({ after, ...request }: Fields) => paramsOf({ ...request, cursor: after }),
+  reply: ({ nextCursor, ...page }: Fields) => replyOf({ ...page, next: nextCursor }),
+};
+
 export const UNARY_METHODS: Readonly<Record<string, UnaryMethod>> = {
+  Broadcast: {
+    method: 'broadcast',
+    params: ({ key, ...request }) => withPayload({ ...request, idempotency_key: key }),
+    reply: ({ results }: ResultOf<'broadcast'>) => ({ results: results.map(broadcastResult) }),
+  },
   Send: {
     method: 'connections.send',
     params(request) {
@@ -78,12 +97,24 @@ export const UNARY_METHODS: Readonly<Record<string, UnaryMethod>> = {
   Release: { method: 'consumers.release', params: withPositions },
   Extend: { method: 'consumers.extend', params: withPositions },
   IsAcknowledged: { method: 'consumers.acknowledged' },
-  ListConsumers: {
-    method: 'consumers.list',
-    params: ({ after, ...request }) => ({ ...paramsOf({ ...request, cursor: after }), user: request.user }),
-    reply: ({ nextCursor, ...page }: ResultOf<'consumers.list'>) => replyOf({ ...page, next: nextCursor }),
-  },
+  ListConsumers: { method: 'consumers.list', ...PAGED },
   RetryDeadLetters: { method: 'consumers.retry' },
   ResetConsumer: { method: 'consumers.reset' },
   DeleteConsumer: { method: 'consumers.delete' },
+  MapSet: { method: 'map.set', params: withPayload },
+  MapRemove: { method: 'map.remove' },
+  MapClear: { method: 'map.clear' },
+  MapGet: {
+    method: 'map.get',
+    reply: ({ entries, ...map }: ResultOf<'map.get'>) => ({
+      ...map,
+      entries: entries.map((entry) => ({ ...replyOf(entry), ...decodePayload(entry) })),
+    }),
+  },
+  RevokeTokens: {
+    method: 'tokens.revoke',
+    reply: (result: ResultOf<'tokens.revoke'>) => replyOf({ ...result, revocation: result }),
+  },
+  RestoreTokens: { method: 'tokens.restore' },
+  ListRevocations: { method: 'tokens.revocations', ...PAGED },
 };
