@@ -18,6 +18,12 @@
 ---@field headers? table<string, string>
 ---@field protocols? string[] WebSocket subprotocols to offer.
 
+---@class lumesh.CentrifugeOptions: lumesh.TokenOptions
+---@field node? integer The node's number, starting at 1.
+---@field token? string A token to send instead of a generated one.
+---@field headers? table<string, string>
+---@field data? any The data of the connect command.
+
 ---@class lumesh.Test
 local t = {}
 
@@ -25,6 +31,22 @@ local t = {}
 ---@param options? lumesh.ConnectOptions
 ---@return lumesh.TestClient
 function t:connect(options) end
+
+---Connects centrifuge-js, by default to the first listener that serves it.
+---@param options? lumesh.CentrifugeOptions
+---@return lumesh.CentrifugeClient? client
+---@return string? err
+---@return integer? code
+function t:centrifuge(options) end
+
+---Calls a method of the API, as `mix.api.call` does.
+---@param method string
+---@param params? table
+---@param options? { node?: integer }
+---@return table? result
+---@return string? err
+---@return string? code
+function t:call(method, params, options) end
 
 ---Asserts that a WebSocket upgrade is rejected, and returns the response body.
 ---@param options? lumesh.ConnectOptions
@@ -78,6 +100,53 @@ function client:expect_close(code) end
 
 ---Closes the connection and waits until `on_close` has run.
 function client:close() end
+
+---A centrifuge-js client. `expect` reads its events, such as `{ event = "publication", channel = …, data = … }`.
+---@class lumesh.CentrifugeClient: lumesh.TestClient
+---@field client_id string
+---@field data any The data of the connect reply.
+local centrifuge = {}
+
+---Sends a JSON value to `on_message`.
+---@param data any
+function centrifuge:send(data) end
+
+---Subscribes to a channel. For a map, `entries` in the result has the value of each key.
+---@param channel string
+---@param options? { data?: any, token?: string, map?: boolean, join_leave?: boolean }
+---@return { data: any, recovered: boolean, offset: integer?, entries: table<string, any>? }? result
+---@return string? err
+---@return integer? code
+function centrifuge:subscribe(channel, options) end
+
+---Ends a subscription.
+---@param channel string
+function centrifuge:unsubscribe(channel) end
+
+---Publishes a JSON value.
+---@param channel string
+---@param data any
+---@return table? result
+---@return string? err
+---@return integer? code
+function centrifuge:publish(channel, data) end
+
+---Sets a key of a map, or removes it if `data` is nil.
+---@param channel string
+---@param key string
+---@param data any
+---@return table? result
+---@return string? err
+---@return integer? code
+function centrifuge:set(channel, key, data) end
+
+---Calls `on_rpc` and returns its reply.
+---@param method string
+---@param data? any
+---@return any result
+---@return string? err
+---@return integer? code
+function centrifuge:rpc(method, data) end
 
 ---Declares a test.
 ---@param name string

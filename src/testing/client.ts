@@ -64,6 +64,18 @@ export abstract class TestClient {
   }
 }
 
+/** Resolves when the node has answered a ping, or the connection has closed. */
+export function pingPong(socket: WebSocket | undefined): Promise<void> {
+  if (socket?.readyState !== WebSocket.OPEN) return Promise.resolve();
+  return new Promise((resolve) => {
+    const done = (): void => {
+      socket.off('pong', done).off('close', done);
+      resolve();
+    };
+    socket.on('pong', done).on('close', done).ping();
+  });
+}
+
 export interface WebSocketOptions {
   readonly headers?: Record<string, string>;
   readonly protocols?: string[];
@@ -99,15 +111,7 @@ export class WebSocketClient extends TestClient {
   }
 
   flush(): Promise<void> {
-    const { socket } = this;
-    if (socket.readyState !== WebSocket.OPEN) return Promise.resolve();
-    return new Promise((resolve) => {
-      const done = (): void => {
-        socket.off('pong', done).off('close', done);
-        resolve();
-      };
-      socket.on('pong', done).on('close', done).ping();
-    });
+    return pingPong(this.socket);
   }
 
   close(): void {

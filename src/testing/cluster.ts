@@ -1,5 +1,10 @@
 /** Runs an application's configuration as a private cluster in this process, for the duration of one test. */
 import { randomBytes } from 'node:crypto';
+import { mkdtempSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { ConfigError } from '../config/errors.js';
 import { type Loaded, loadConfig, type Origins } from '../config/load.js';
 import type { Config, ServerConfig } from '../config/schema.js';
@@ -12,11 +17,13 @@ import type { NodeLog } from '../observability/log.js';
 
 export const LOOPBACK = '127.0.0.1';
 const ROUND_TRIP = 'test.round_trip';
+const GENERATED_SECRET = /^(clients\.token\.hmacSecret|cluster\.secret|access\.users\.\d+\.password)$/;
+const STORAGE_TIMEOUT_MS = 60_000;
 
 const randomSecret = (): string => randomBytes(32).toString('hex');
 
 /**
- * Loads the application's configuration. The token and cluster secrets may be missing, as in a fresh clone, because tests
+ * Loads the application's configuration. The token and cluster secrets and the API passwords may be missing, as in a fresh clone, because tests
  * generate their own. An application that uses an identity provider gets an additional HMAC secret to sign test tokens with.
  */
 export function loadTestConfig(origins: Origins): Loaded {
@@ -28,7 +35,7 @@ export function loadTestConfig(origins: Origins): Loaded {
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     const paths = error.problems.map(({ path }) => path.replace(/File$/, ''));
-    loaded = withSecrets(paths.filter((path) => path === 'clients.token.hmacSecret' || path === 'cluster.secret'));
+    loaded = withSecrets(paths.filter((path) => GENERATED_SECRET.test(path)));
   }
   const { token } = loaded.config.clients;
   if (token.jwksUrl || token.rsaPublicKey || token.ecdsaPublicKey) token.hmacSecret ??= randomSecret();
@@ -38,6 +45,8 @@ export function loadTestConfig(origins: Origins): Loaded {
 export class TestCluster {
   private readonly members: { readonly node: RunningNode; readonly components: NodeComponents }[] = [];
   private readonly secret = randomSecret();
+  /** The temporary parent of the data directories. It is empty if no rule is durable. */
+  private directory = '';
 
   constructor(
     private readonly loaded: Loaded,
@@ -52,11 +61,31 @@ export class TestCluster {
     return this.members.map(({ node }) => node);
   }
 
-  /** Starts one more node and waits until it is ready. */
-  async addNode(): Promise<void> {
+  apiOf(node: RunningNode): NodeComponents['api'] {
+    return this.members[this.nodes.indexOf(node)].components.api;
+  }
+
+  /** Starts the nodes, and waits until they accept clients and durable publishes. */
+  async start(size: number): Promise<void> {
+    if (this.config.history?.some(({ durable }) => durable))
+      this.directory = mkdtempSync(join(tmpdir(), 'lumesh-test-'));
+    for (let i = 0; i < size; i++) await this.addNode(size);
+    if (this.directory === '') return;
+    const deadline = performance.now() + STORAGE_TIMEOUT_MS;
+    while (this.nodes.some(({ mesh }) => mesh.storageStatus()?.state !== 'settled')) {
+      if (performance.now() > deadline)
+        throw new Error(`durable channels did not become available within ${STORAGE_TIMEOUT_MS / 1000} s`);
+      await delay(5);
+    }
+  }
+
+  private async addNode(bootstrap: number): Promise<void> {
     const id = `node-${this.members.length + 1}`;
     const seeds = this.nodes.map(({ addresses }) => addresses.peers);
-    const loaded = { ...this.loaded, config: isolate(this.config, id, seeds, this.secret) };
+    const storage = { ...this.config.storage, directory: this.directory && join(this.directory, id), bootstrap };
+    const config = { ...isolate(this.config, id, seeds, this.secret), storage };
+    // The file identifies a node's store, and a test node must not be mistaken for a real node with the same name.
+    const loaded = { ...this.loaded, file: undefined, config };
     const cleanup = new CleanupStack();
     const components = await build(loaded, { api: false, log: this.logFor(id) }, cleanup).catch(async (error) => {
       await cleanup.run();
@@ -86,6 +115,7 @@ export class TestCluster {
     // A graceful leave would wait to transfer state to nodes that are also stopping.
     for (const { mesh } of this.nodes) mesh.stop();
     await Promise.all(this.nodes.map((node) => node.close()));
+    if (this.directory !== '') await rm(this.directory, { recursive: true, force: true });
   }
 }
 
@@ -106,9 +136,6 @@ function isolate(config: Config, id: string, seeds: string[], secret: string): C
       tls: { ...tls, ca: '' },
     },
     api: { ...config.api, tls },
-    // Tests never restart a node, so durable channels keep their history in memory.
-    storage: { ...config.storage, directory: '' },
-    history: config.history?.map((policy) => ({ ...policy, durable: false })),
     servers: config.servers.map((server) => ({ ...server, port: 0, tls })),
     lua: { ...config.lua, reloadSeconds: 0, farewellSeconds: 0 },
     drainSeconds: 0,

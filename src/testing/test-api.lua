@@ -155,7 +155,66 @@ function client:close()
 end
 
 local Client = class("client", client)
+
+-- Returns the decoded result of a request, or nil, a message and a code if the node refused it.
+local function request(operation, arguments, data)
+  local outcome = call(operation, arguments, data)
+  if not outcome.json then return nil, outcome.message, outcome.code end
+  local result, err = decode(outcome.json)
+  if err then fail("cannot decode the result: %s", err) end
+  return result
+end
+
+local function checked(value, name)
+  if type(value) ~= "string" then fail("expected a string as the %s, got %s", name, type(value)) end
+  return value
+end
+
+local centrifuge = {}
+for name, method in pairs(client) do centrifuge[name] = method end
+
+function centrifuge:send(data)
+  client.send(self, to_json(data))
+end
+
+function centrifuge:subscribe(channel, options)
+  return request("subscribe", { id = self.id, channel = checked(channel, "channel"), options = options })
+end
+
+function centrifuge:unsubscribe(channel)
+  return request("unsubscribe", { id = self.id, channel = checked(channel, "channel") })
+end
+
+function centrifuge:publish(channel, data)
+  return request("client_publish", { id = self.id, channel = checked(channel, "channel"), value = data })
+end
+
+function centrifuge:set(channel, key, data)
+  return request("write", { id = self.id, channel = checked(channel, "channel"), key = checked(key, "key"), value = data })
+end
+
+function centrifuge:rpc(method, data)
+  return request("rpc", { id = self.id, method = checked(method, "method"), value = data })
+end
+
+local Centrifuge = class("client", centrifuge)
 local context = {}
+
+function context:centrifuge(options)
+  local connected, err, code = request("centrifuge", { options = options })
+  if not connected then return nil, err, code end
+  connected.context = self
+  return setmetatable(connected, Centrifuge)
+end
+
+function context:call(method, params, options)
+  local result, err, code = request("call", { method = checked(method, "method"), options = options }, to_json(params or {}))
+  if not result then return nil, err, code end
+  for name, value in pairs(result) do
+    if value == mix.null then result[name] = nil end
+  end
+  return result
+end
 
 function context:connect(options)
   local result = call("connect", { options = options })
@@ -177,8 +236,7 @@ function context:token(options)
 end
 
 function context:publish(channel, data, options)
-  if type(channel) ~= "string" then fail("expected a string as the channel, got %s", type(channel)) end
-  return call("publish", { channel = channel, options = options }, payload(data))
+  return call("publish", { channel = checked(channel, "channel"), options = options }, payload(data))
 end
 
 function context:equal(actual, expected)

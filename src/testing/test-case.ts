@@ -1,15 +1,18 @@
 /** One running test: its cluster, its clients and the operations that test-api.lua calls. */
 import { isUtf8 } from 'node:buffer';
 import { setTimeout as delay, setImmediate } from 'node:timers/promises';
-import * as z from 'zod';
+import type * as z from 'zod';
 import type { Loaded } from '../config/load.js';
+import type { ServerConfig } from '../config/schema.js';
 import { validateChannelName } from '../core/channel-name.js';
 import { signClientToken } from '../node/client-token.js';
 import type { RunningNode } from '../node/running-node.js';
 import type { NodeLog } from '../observability/log.js';
 import { withTimeout } from '../runtime/with-timeout.js';
+import { CentrifugeClient, type Refusal } from './centrifuge-client.js';
 import { TcpClient, type TestClient, WebSocketClient } from './client.js';
 import { LOOPBACK, TestCluster } from './cluster.js';
+import { CALL, CENTRIFUGE, CONNECT, PUBLISH, parseOptions, TOKEN } from './options.js';
 
 /**
  * The number of consecutive round trips without activity after which nothing is in flight. The longest path of a message is
@@ -19,29 +22,14 @@ const QUIET_ROUNDS = 6;
 const TOKEN_TTL_SECONDS = 3600;
 const MAX_LOG_LINES = 50;
 
-const position = z.number().int().min(1).default(1);
-const claims = z.record(z.string(), z.unknown()).optional();
-const TOKEN = z.strictObject({ user: z.string().optional(), claims, listener: position });
-const CONNECT = TOKEN.extend({
-  node: position,
-  token: z.string().optional(),
-  path: z.string().startsWith('/').optional(),
-  headers: z.record(z.string(), z.string()).optional(),
-  protocols: z.array(z.string()).optional(),
-});
-const PUBLISH = z.strictObject({ node: position, type: z.enum(['text', 'binary']).default('text') });
+/** The result of a request as JSON text, or the reason why the node refused it. */
+type Outcome = { readonly json: string } | { readonly message?: string; readonly code?: number | string };
 
-/** Validates the options table of a Lua call. */
-export function parseOptions<T extends z.ZodObject>(schema: T, given: unknown): z.output<T> {
-  const { data, error } = schema.safeParse(given ?? {});
-  if (error === undefined) return data;
-  const [issue] = error.issues;
-  if (issue.code === 'unrecognized_keys')
-    throw new Error(`unknown option "${issue.keys[0]}"; expected one of ${Object.keys(schema.shape).join(', ')}`);
-  throw new Error(
-    `invalid ${issue.path.length > 0 ? `option "${issue.path.join('.')}"` : 'options'}: ${issue.message}`,
-  );
-}
+const closeOf = ({ closed }: TestClient): Outcome | undefined =>
+  closed === null ? undefined : { message: closed.reason, code: closed.code };
+const pathOf = ({ options }: ServerConfig): string => String(options.find(({ name }) => name === 'path')?.value ?? '/');
+const centrifugePathOf = (server: ServerConfig): string => `${pathOf(server).replace(/\/$/, '')}/connection/websocket`;
+const servesCentrifuge = ({ protocol, centrifuge }: ServerConfig): boolean => protocol === 'centrifuge' || centrifuge;
 
 export class TestCase {
   /** The latest lines that the nodes logged while the test ran. */
@@ -62,7 +50,7 @@ export class TestCase {
   }
 
   async start(nodes: number): Promise<void> {
-    for (let i = 0; i < nodes; i++) await this.cluster.addNode();
+    await this.cluster.start(nodes);
     this.state = 'running';
   }
 
@@ -91,6 +79,56 @@ export class TestCase {
       client.isOpen ? { id, isTcp: client instanceof TcpClient } : (client.closed ?? undefined),
     );
     return outcome ?? { reason: `no response within ${this.timeoutSeconds} s` };
+  }
+
+  /** Connects centrifuge-js. The result has the new client's index. */
+  async connectCentrifuge(given: unknown): Promise<Outcome> {
+    const { servers } = this.cluster.config;
+    const {
+      node,
+      listener = servers.findIndex(servesCentrifuge) + 1 || 1,
+      ...options
+    } = parseOptions(CENTRIFUGE, given);
+    const [port, server] = [this.portOf(node, listener), servers[listener - 1]];
+    if (!servesCentrifuge(server))
+      throw new Error(`listener ${listener} does not serve centrifuge-js; set "centrifuge: true" on it`);
+    const token = await this.tokenFor({ ...options, listener });
+    const url = `ws://${LOOPBACK}:${port}${centrifugePathOf(server)}`;
+    const client = new CentrifugeClient(url, { ...options, token }, () => this.wake());
+    const id = this.clients.push(client) - 1;
+    return this.response(() =>
+      client.connected ? { json: JSON.stringify({ id, ...client.connected }) } : closeOf(client),
+    );
+  }
+
+  /** Runs a command of a centrifuge-js client, and waits for its reply. */
+  command(id: number, run: (client: CentrifugeClient) => Promise<unknown>): Promise<Outcome> {
+    const client = this.clients[id] as CentrifugeClient;
+    let outcome: Outcome | undefined;
+    const settle = (settled: Outcome): void => {
+      outcome = settled;
+      this.wake();
+    };
+    if (client.closed === null)
+      run(client).then(
+        (result) => settle({ json: JSON.stringify(result ?? {}) }),
+        // A command that closes the connection is reported with the close code, which follows.
+        ({ message, code }: Refusal) => client.isConnected && settle({ message, code }),
+      );
+    return this.response(() => outcome ?? closeOf(client));
+  }
+
+  /** Calls a method of the API, as `mix.api.call` does. */
+  call(method: string, params: Buffer, given: unknown): Promise<Outcome> {
+    const api = this.cluster.apiOf(this.node(parseOptions(CALL, given).node));
+    return new Promise((resolve) =>
+      api.call(
+        method,
+        params.toString(),
+        (error, json) => resolve(error === null ? { json } : { message: error.message, code: error.kind }),
+        () => this.state === 'stopped',
+      ),
+    );
   }
 
   /** Returns the number of subscribers that received the message. */
@@ -189,6 +227,12 @@ export class TestCase {
     }
   }
 
+  private async response(check: () => Outcome | undefined): Promise<Outcome> {
+    const outcome = await this.until(check);
+    if (outcome === undefined) throw new Error(`the node did not respond within ${this.timeoutSeconds} s`);
+    return outcome;
+  }
+
   private node(number: number): RunningNode {
     const node = this.cluster.nodes[number - 1];
     if (node === undefined)
@@ -196,29 +240,40 @@ export class TestCase {
     return node;
   }
 
-  private async createClient({ node, listener, ...options }: z.output<typeof CONNECT>): Promise<TestClient> {
+  private portOf(node: number, listener: number): number {
     const address = this.node(node).addresses.clients[listener - 1];
     if (address === undefined)
       throw new Error(
         `listener ${listener} is not open; set "listener" to the number of an entry in servers, counting from 1`,
       );
-    const port = Number(address.split(':').at(-1));
+    return Number(address.split(':').at(-1));
+  }
+
+  private async tokenFor({
+    user,
+    claims,
+    token,
+    listener,
+  }: z.output<typeof TOKEN> & { token?: string }): Promise<string | undefined> {
+    if (user === undefined && claims === undefined) return token;
+    if (token !== undefined) throw new Error('set either token, or user and claims');
+    return this.token({ user, claims, listener });
+  }
+
+  private async createClient({ node, listener, ...options }: z.output<typeof CONNECT>): Promise<TestClient> {
+    const port = this.portOf(node, listener);
     const server = this.cluster.config.servers[listener - 1];
     const onChange = () => this.wake();
-    const { user, claims } = options;
-    const needsToken = user !== undefined || claims !== undefined;
-    if (server.protocol !== 'websocket' && (needsToken || options.token !== undefined))
+    if (server.protocol !== 'websocket' && (options.user ?? options.claims ?? options.token) !== undefined)
       throw new Error(`listener ${listener} takes no token in the URL; send t:token { user = … } in its login message`);
-    if (needsToken && options.token !== undefined) throw new Error('set either token, or user and claims');
     if (server.protocol === 'socket') {
       const [other] = Object.keys(options);
       if (other !== undefined) throw new Error(`the option "${other}" does not apply to a TCP listener`);
       return new TcpClient(port, onChange);
     }
     const isCentrifugo = server.protocol === 'centrifuge';
-    const prefix = String(server.options.find(({ name }) => name === 'path')?.value ?? '/');
-    const path = options.path ?? (isCentrifugo ? `${prefix.replace(/\/$/, '')}/connection/websocket` : prefix);
-    const token = needsToken ? await this.token({ user, claims, listener }) : options.token;
+    const path = options.path ?? (isCentrifugo ? centrifugePathOf(server) : pathOf(server));
+    const token = await this.tokenFor({ ...options, listener });
     const query = token === undefined ? '' : `${path.includes('?') ? '&' : '?'}token=${encodeURIComponent(token)}`;
     const url = `ws://${LOOPBACK}:${port}${path}${query}`;
     return new WebSocketClient(url, { ...options, splitLines: isCentrifugo }, onChange);

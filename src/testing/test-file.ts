@@ -18,7 +18,8 @@ import { requireFunctions } from '../scripting/script-version.js';
 import { ScriptError } from '../scripting/vm/stack.js';
 import { pushJson } from '../scripting/vm/values.js';
 import { Vm } from '../scripting/vm/vm.js';
-import { parseOptions, type TestCase } from './test-case.js';
+import { parseOptions, SUBSCRIBE } from './options.js';
+import type { TestCase } from './test-case.js';
 
 const TEST_OPTIONS = z.strictObject({
   nodes: z.number().int().min(1).max(16).default(1),
@@ -38,6 +39,9 @@ export interface DeclaredTest extends z.output<typeof TEST_OPTIONS> {
 interface Call {
   readonly id: number;
   readonly channel: string;
+  readonly method: string;
+  readonly key: string;
+  readonly value?: unknown;
   readonly options?: unknown;
   readonly length?: number;
   readonly binary?: boolean;
@@ -47,6 +51,18 @@ const OPERATIONS: Readonly<Record<string, (test: TestCase, call: Call, data: Buf
   token: (test, { options }) => test.token(options),
   connect: (test, { options }) => test.connect(options),
   publish: (test, { channel, options }, data) => test.publish(channel, data, options),
+  call: (test, { method, options }, params) => test.call(method, params, options),
+  centrifuge: (test, { options }) => test.connectCentrifuge(options),
+  subscribe: (test, { id, channel, options }) =>
+    test.command(id, (client) => client.subscribe(channel, parseOptions(SUBSCRIBE, options))),
+  unsubscribe: (test, { id, channel }) =>
+    test.command(id, (client) => {
+      client.unsubscribe(channel);
+      return client.flush();
+    }),
+  client_publish: (test, { id, channel, value }) => test.command(id, (client) => client.publish(channel, value)),
+  write: (test, { id, channel, key, value }) => test.command(id, (client) => client.write(channel, key, value)),
+  rpc: (test, { id, method, value }) => test.command(id, (client) => client.rpc(method, value)),
   send: (test, { id, binary }, data) => test.send(id, data, binary === true),
   receive: (test, { id, length }) => test.receive(id, length),
   unread: (test, { id }) => test.unread(id),

@@ -1,5 +1,5 @@
 /** Runs `lumesh test` on the application in app/, whose Lua tests cover the test API. */
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { parse } from 'yaml';
@@ -13,6 +13,12 @@ t.test('lumesh test: prints TAP and exits with 0 if all tests pass', async (t) =
   t.equal(status, 0, 'exit code', { stdout });
   t.match(stdout, /^TAP version 14\n# test\/api_test.lua\nok 1 - expect_nothing/);
   t.match(stdout, 'ok 7 - a skipped test \\# does not run # SKIP not ready\n1..7\n# 6 passed, 0 failed, 1 skipped\n');
+});
+
+t.test('lumesh test: runs centrifuge-js clients, API calls and durable channels', async (t) => {
+  const directory = `${app}../centrifuge-app`;
+  t.match(lumesh(directory, 'test', '--timeout', '30'), { status: 0, stdout: '# 4 passed, 0 failed' });
+  t.notOk(existsSync(`${directory}/unused`), 'the configured data directory is not used');
 });
 
 t.test('lumesh test: reports each failure with its file and line, and exits with 1', async (t) => {
