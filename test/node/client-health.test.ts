@@ -1,5 +1,7 @@
 /** The health checks on client listeners. */
 import t from 'tap';
+import { temporaryDirectory } from '../storage/stores.js';
+import { until } from '../until.js';
 import { loadSettings, startNode } from './cluster.js';
 
 async function get(address: string, path: string, method = 'GET'): Promise<string> {
@@ -16,11 +18,13 @@ t.test('Client listeners: report health and readiness without details, unless th
     { ...local, protocol: 'pusher', apps: [{ id: '1', key: 'key', secret: 'secret' }] },
     { ...local, protocol: 'durable-streams', anonymous: true },
   ];
-  const node = await startNode('node-1', { servers, acceptWhileDrainingSeconds: 3600 });
+  const settings = { servers, storage: { directory: temporaryDirectory(t), bootstrap: 1 } };
+  const node = await startNode('node-1', { ...settings, acceptWhileDrainingSeconds: 3600 });
   t.teardown(() => {
-    node.reload(loadSettings('node-1', { servers, acceptWhileDrainingSeconds: 0 }));
+    node.reload(loadSettings('node-1', { ...settings, acceptWhileDrainingSeconds: 0 }));
     return node.close();
   });
+  await until(() => node.notReadyReasons().length === 0);
   const [custom, ...addresses] = node.addresses.clients;
   t.match(await get(custom, '/healthz'), /^426 /);
   for (const address of addresses) {
