@@ -24,9 +24,7 @@ const PAGES = [
   'nodes',
   'channels',
   'connections',
-  'queues',
   'lua',
-  'drops',
   'refusals',
   'trace',
   'events',
@@ -147,9 +145,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
       nodes: 'Round-trip times',
       channels: 'user:zoe',
       connections: 'zoe',
-      queues: 'none',
       lua: 'entry.lua:8: out of tea',
-      drops: 'No unexpected drops.',
       refusals: 'No client has been refused.',
       trace: 'Not tracing.',
       events: 'has joined the cluster',
@@ -158,6 +154,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
       consumers: 'Worker pools',
     };
     for (const [width, scheme] of [
+      [1200, 'light'],
       [1030, 'light'],
       [700, 'light'],
       [390, 'dark'],
@@ -179,6 +176,8 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
         if (process.env.SCREENSHOTS)
           await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-${width}-${scheme}.png`, fullPage: true });
       }
+      await page.goto(`http://${node.addresses.api}/#queues`);
+      await page.locator('#lua').getByText('login').waitFor();
       t.strictSame(browserErrors, []);
     }
   });
@@ -190,7 +189,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     );
     const { page, browserErrors } = await open(t, node.addresses.api);
     const rows = page.locator('#channels tbody tr');
-    await page.keyboard.press('3');
+    await page.keyboard.press('c');
     await page.getByText('node-1: 10,0').waitFor();
     await page.keyboard.press('/');
     await page.keyboard.type('many:0');
@@ -231,7 +230,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
 
   t.test('Live page: shows published messages as plain text and displays API errors', async (t) => {
     const { page, browserErrors } = await open(t, node.addresses.api);
-    await page.keyboard.press('9');
+    await page.keyboard.press('v');
     await page.fill('#listen-channels', 'news room.*');
     await page.check('#listen-patterns');
     await page.click('#listen-button');
@@ -289,7 +288,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
       await client.text();
     }
     const { page, browserErrors } = await open(t, `127.0.0.1:${api}`);
-    await page.keyboard.press('4');
+    await page.keyboard.press('u');
     await page.getByLabel('User').fill('bob');
     await page.getByRole('cell', { name: 'WebSocket' }).first().waitFor();
     await page.getByRole('button', { name: 'Close all 2' }).dblclick();
@@ -308,9 +307,8 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await client.text();
     const { page, browserErrors } = await open(t, `127.0.0.1:${api}`, { width: 700, height: 900 });
     await page.locator('#overview').getByText('only for <b>staff</b>').waitFor();
-    await page.keyboard.press('7');
-    await page.getByText('Refused client requests').waitFor();
     await page.keyboard.press('r');
+    await page.getByText('No unexpected drops.').waitFor();
     await page.locator('#refusals').getByLabel('User').fill('nobody');
     await page.getByText('No matching refusals.').waitFor();
     await page.locator('#refusals').getByLabel('User').fill('max');
@@ -339,7 +337,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
   t.test("Console: reports a dead node, warns on that node's own page, and recovers after a restart", async (t) => {
     const { page: mine } = await open(t, node.addresses.api);
     const { page: its } = await open(t, `127.0.0.1:${api}`);
-    await its.keyboard.press('9');
+    await its.keyboard.press('v');
     await its.fill('#listen-channels', 'after');
     await its.click('#listen-button');
     await its.getByText('Listening to after.').waitFor();
@@ -357,7 +355,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await its.getByText('Listening to after.').waitFor();
     await publishFrom(mine, 'after', 'Hello again');
     await its.locator('#messages').getByText('Hello again').waitFor();
-    await mine.keyboard.press('1');
+    await mine.keyboard.press('o');
     await mine.getByText(/^node-2 died/).waitFor({ state: 'hidden' });
     await mine.getByText('Problems in the last 10 minutes').waitFor();
     await mine.getByText(/^node-2 was declared dead \(.+\) and has rejoined\.$/).waitFor();
@@ -403,7 +401,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
 }
 
 async function publishFrom(page: Page, channel: string, text: string): Promise<void> {
-  await page.keyboard.press('9');
+  await page.keyboard.press('v');
   await page.fill('#publish-channel', channel);
   await page.fill('#publish-data', text);
   await page.getByRole('button', { name: 'Publish' }).click();

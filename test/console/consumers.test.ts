@@ -52,11 +52,11 @@ t.test(
     };
     const column = (type, title) => page.locator(`[data-type=${type}] td[data-label=${title}]`).allInnerTexts();
 
-    await open('drops', 'consumer missed');
+    await open('refusals', 'consumer missed');
     await open('overview', /^The pool resize on jobs gets no new jobs, because its workers hold 2 unacknowledged jobs/);
     t.notMatch(await page.locator('#overview .health').innerText(), /retention|unavailable/i, 'the banner is current');
     t.match(await page.locator('#overview .past').innerText(), /\d\d:\d\d:\d\d\s+node-1: .*retention/i);
-    await open('queues', '23 unacknowledged jobs in 2 worker pools.');
+    await open('channels', 'Job queue');
     await open('consumers', 'bob');
     t.strictSame(await column('pull', 'Consumer'), ['resize', 'slow'], 'the largest lag is first');
     t.strictSame(await column('pull', 'Missed'), ['0', '5']);

@@ -85,6 +85,7 @@ export const CHANNEL_METHODS = {
         .array(
           z.object({
             channel,
+            kind: text('`plain`, `history` (in memory), `durable` or `map`. Absent before release 0.7.0.').optional(),
             subscribers: count('Number of subscribers in the cluster, excluding pattern subscribers.'),
             nodes: count('Number of nodes with subscribers.'),
           }),
@@ -96,7 +97,7 @@ export const CHANNEL_METHODS = {
     example: {
       params: { prefix: 'user:', limit: 1 },
       result: {
-        channels: [{ channel: 'user:1001', subscribers: 3, nodes: 2 }],
+        channels: [{ channel: 'user:1001', kind: 'plain', subscribers: 3, nodes: 2 }],
         nextCursor: 'user:1001',
         matching: { 'node-1': 412, 'node-2': 398 },
       },

@@ -7,14 +7,12 @@ import { channels } from './channels.js';
 import { connections } from './connections.js';
 import { consumers } from './consumers.js';
 import { byId, draw, element } from './dom.js';
-import { drops } from './drops.js';
 import { events } from './events.js';
 import { time } from './format.js';
 import { live } from './live.js';
 import { lua } from './lua.js';
 import { nodes } from './nodes.js';
 import { overview } from './overview.js';
-import { queues } from './queues.js';
 import { refusals } from './refusals.js';
 import { storage } from './storage.js';
 import { mesh, POLL_INTERVAL_MS, poll } from './store.js';
@@ -29,9 +27,7 @@ const PAGES = {
   nodes,
   channels,
   connections,
-  queues,
   lua,
-  drops,
   refusals,
   trace,
   events,
@@ -40,6 +36,8 @@ const PAGES = {
   consumers,
 };
 const NAMES = Object.keys(PAGES);
+/** The current pages for bookmarks of earlier releases. */
+const FORMER_PAGES = { drops: 'refusals', queues: 'lua' };
 
 let node = '';
 let lostAt = null;
@@ -49,7 +47,8 @@ let hasNavigated = true;
 
 /** Splits a hash such as `#channels/user%3A1001` into the page name and its argument. */
 function currentRoute() {
-  const [name, ...rest] = location.hash.slice(1).split('/');
+  const [given, ...rest] = location.hash.slice(1).split('/');
+  const name = FORMER_PAGES[given] ?? given;
   return { name: NAMES.includes(name) ? name : 'overview', what: decoded(rest.join('/')) };
 }
 

@@ -1,11 +1,13 @@
 /** The Channels page: a paginated list of the cluster's channels, and the details of one channel. */
 import { call } from './api.js';
+import { listChannels } from './channel-list.js';
+import { listPools } from './consumers.js';
 import { card, draw, element, table } from './dom.js';
 import { age, count, day, plural, bytes as sizeText, time } from './format.js';
 import { channelLink, traceLink } from './links.js';
 import { Pager } from './pager.js';
 
-const PAGE = 100;
+const KINDS = { plain: 'No history', history: 'History in memory', durable: 'Durable', map: 'Map' };
 const MAP_KEYS = 100;
 const query = { text: '' };
 const pager = new Pager();
@@ -25,26 +27,28 @@ export async function channels(root, name) {
   if (name !== '') return details(root, name);
   const { text } = query;
   const { after } = pager;
-  const wanted = text.includes('*') ? { match: text } : { prefix: text };
-  const list = await call('channels.list', { ...wanted, cursor: after, limit: PAGE });
+  const [list, pools] = await Promise.all([listChannels(text, after), listPools()]);
   if (text !== query.text || after !== pager.after || root.dataset.at !== '') return;
   listen(root);
-  const rows = list.channels.map(({ channel, subscribers, nodes }) => [
+  const jobChannels = new Set(pools.map(({ channel }) => channel));
+  const rows = list.rows.map(({ channel, kind, subscribers, nodes, messages }) => [
     channelLink(channel),
+    kind === 'durable' && jobChannels.has(channel) ? 'Job queue' : (KINDS[kind] ?? '–'),
     count(subscribers),
     count(nodes),
+    count(messages),
   ]);
   draw(
     root,
     element('h1', {}, 'Channels'),
     search(),
     card(
-      'Channels with subscribers',
-      matching(list.matching),
+      'Subscribed or stored channels',
+      `With subscribers on ${matching(list.matching)}`,
       table(
-        ['Channel', ['Subscribers', 'number'], ['Nodes', 'number']],
+        ['Channel', 'Kind', ['Subscribers', 'number'], ['Nodes', 'number'], ['Messages on disk', 'number']],
         rows,
-        text === '' ? 'No channels have subscribers.' : 'No matching channels have subscribers.',
+        list.nextCursor === null ? 'No matching channels.' : 'No matching channels on this page. More may follow.',
       ),
       pager.draw(list.nextCursor),
     ),

@@ -125,7 +125,7 @@ export function filterForm(labels, values) {
 }
 
 /** Creates a node name. Short names stay on one line instead of breaking at a hyphen. */
-export const nodeName = (name) => element('b', { class: name.length <= 20 ? 'nowrap' : null }, name);
+export const nodeName = (name) => element('b', { class: name.length <= 20 ? 'nowrap' : 'name' }, name);
 
 export const dot = (tone) => element('i', { class: `dot ${tone}`, 'aria-hidden': 'true' });
 

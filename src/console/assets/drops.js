@@ -1,15 +1,14 @@
-/** The Drops page: dropped messages and connections by reason, with the suggested fix. */
-import { call, fetchJson } from './api.js';
-import { card, draw, element, prose, table } from './dom.js';
+/** Dropped messages and connections by reason, with the suggested fix. */
+import { fetchJson } from './api.js';
+import { card, element, prose, table } from './dom.js';
 import { count } from './format.js';
-import { refusalTotals } from './refusals.js';
 import { mesh } from './store.js';
 
 let reasons = null;
 
-export async function drops(root) {
+/** Resolves with the card of the unexpected drops, and that of the routine ones or null. */
+export async function dropCards() {
   reasons ??= await fetchJson('/console/drops.json');
-  const { totals } = await call('refusals.list', { limit: 1 });
   const sums = new Map();
   for (const { node: nodeId, stats } of mesh.living) {
     for (const [reason, number] of Object.entries(stats?.drops ?? {})) {
@@ -30,25 +29,10 @@ export async function drops(root) {
   const columns = ['Reason', ['Count', 'number'], 'Description', 'Suggested fix'];
   const byNumber = all.sort((a, b) => b.sum - a.sum);
   const isRoutine = ({ reason }) => reasons[reason]?.routine === true;
-  draw(
-    root,
-    element('h1', {}, 'Drops'),
-    card(
-      'Needs attention',
-      'Since each node started',
-      table(
-        columns,
-        byNumber.filter((one) => !isRoutine(one)).map(rowOf),
-        totals.length === 0
-          ? 'No unexpected drops.'
-          : 'Nothing was dropped unexpectedly, but client requests were refused.',
-      ),
-    ),
-    totals.length > 0
-      ? card('Refused client requests', element('a', { href: '#refusals' }, 'Details'), refusalTotals(totals))
-      : null,
-    byNumber.some(isRoutine)
-      ? card('Routine', 'Expected on a healthy node', table(columns, byNumber.filter(isRoutine).map(rowOf)))
-      : null,
-  );
+  const unexpected = byNumber.filter((one) => !isRoutine(one)).map(rowOf);
+  const routine = byNumber.filter(isRoutine).map(rowOf);
+  return [
+    card('Drops that need attention', 'Since each node started', table(columns, unexpected, 'No unexpected drops.')),
+    routine.length > 0 ? card('Routine drops', 'Expected on a healthy node', table(columns, routine)) : null,
+  ];
 }

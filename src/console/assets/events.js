@@ -5,6 +5,7 @@ import { time } from './format.js';
 
 const MAX_EVENTS = 500;
 const TONES = { info: 'off', warn: 'warn', error: 'bad' };
+const GOOD_EVENTS = ['joined', 'ready', 'cleared', 'storage_available', 'storage_freed'];
 const FIELD_LABELS = { why: 'cause', cure: 'hint' };
 let selected = '';
 
@@ -45,7 +46,7 @@ export function eventRows(list) {
     { class: 'events' },
     list.map(({ at, event, level, text, occurrences: times, nodes, fields }) => {
       const { member, ...others } = fields;
-      const tone = event === 'joined' || event === 'ready' || event === 'cleared' ? 'good' : TONES[level];
+      const tone = GOOD_EVENTS.includes(event) ? 'good' : TONES[level];
       const details = Object.entries(others)
         .filter(([, value]) => value !== null && value !== '')
         .map(([name, value]) =>

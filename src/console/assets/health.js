@@ -42,7 +42,7 @@ export function currentProblems(links, storage, pools) {
 /** Returns a card with the crashes and warnings of the last minutes, or null if there were none. */
 export function pastProblems(events) {
   const recent = events.filter(({ at }) => Date.parse(at) >= Date.now() - RECENT_MS);
-  const problems = [...crashes(recent), ...warnings(recent)];
+  const problems = [...endOfOutage(recent), ...crashes(recent), ...warnings(recent)];
   if (problems.length === 0) return null;
   const more = problems.length - MAX_PAST_PROBLEMS;
   return card(
@@ -58,6 +58,13 @@ export function pastProblems(events) {
         ),
     ),
   );
+}
+
+/** Announces that durable channels have recovered, unless they have become unavailable again since. */
+function endOfOutage(events) {
+  const latest = events.find(({ event }) => event === 'storage_waiting' || event === 'storage_available');
+  if (latest?.event !== 'storage_available' || isDuringStartup(latest)) return [];
+  return [{ at: latest.at, text: 'The outage has ended: all durable channels are available again.' }];
 }
 
 /** Describes each member that failed and is back. Its current state no longer shows the failure. */
@@ -83,7 +90,9 @@ function warnings(events) {
   return [...byText].map(([text, { at, nodes }]) => ({ at, text: `${nodes.join(', ')}: ${text.replace(/\.$/, '')}.` }));
 }
 
-function isStartupWait({ at, event, nodes }) {
+const isStartupWait = (one) => one.event === 'storage_waiting' && isDuringStartup(one);
+
+function isDuringStartup({ at, nodes }) {
   const uptime = mesh.living.find(({ node }) => node === nodes[0])?.stats?.uptimeSeconds;
-  return event === 'storage_waiting' && uptime - (Date.now() - Date.parse(at)) / 1000 < STARTUP_SECONDS;
+  return uptime - (Date.now() - Date.parse(at)) / 1000 < STARTUP_SECONDS;
 }

@@ -1,10 +1,11 @@
-/** The Lua page: each node's script versions, statistics and recent errors. */
+/** The Lua page: each node's script versions, statistics, recent errors and queues. */
 import { listAll } from './api.js';
 import { card, dot, draw, element, nodeName, table } from './dom.js';
 import { age, bytes, count, plural, time } from './format.js';
+import { queueCard } from './queues.js';
 
 export async function lua(root) {
-  const scripts = await listAll('scripts.list', 'scripts');
+  const [scripts, queues] = await Promise.all([listAll('scripts.list', 'scripts'), queueCard()]);
   const servers = new Map();
   for (const script of scripts) {
     const name = `${script.entry} (${script.protocol})`;
@@ -20,6 +21,7 @@ export async function lua(root) {
       ),
     ),
     servers.size === 0 ? element('p', { class: 'empty' }, 'No listener has a script.') : null,
+    queues,
   );
 }
 

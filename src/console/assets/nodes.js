@@ -1,21 +1,23 @@
 /** The Nodes page: each member's state, load and resource usage, and the round-trip times between members. */
+import { absentNodes } from './absent-nodes.js';
 import { listAll } from './api.js';
 import { card, dot, draw, element, nodeName, table } from './dom.js';
 import { age, bytes, count, duration, rate } from './format.js';
 import { mesh, shadeOf, stateOf, toneOf } from './store.js';
 
 export async function nodes(root) {
-  const links = await listAll('links.list', 'links');
+  const [links, storage] = await Promise.all([listAll('links.list', 'links'), listAll('storage.status', 'nodes')]);
   draw(
     root,
     element('h1', {}, 'Nodes'),
-    card('Members', `${mesh.living.length} alive`, nodeTable(mesh.nodes, false)),
+    card('Members', `${mesh.living.length} alive`, nodeTable(storage, false)),
     card('Round-trip times', 'Measured by the node in the first column', matrix(links)),
   );
 }
 
-/** `brief` omits the diagnostic columns. */
-export function nodeTable(list, brief) {
+/** `storage` has the items of `storage.status`. `brief` omits the diagnostic columns. */
+export function nodeTable(storage, brief) {
+  const list = mesh.nodes;
   const columns = [
     'Node',
     'State',
@@ -28,10 +30,17 @@ export function nodeTable(list, brief) {
     ...(brief ? [] : [['Loop delay', 'number'], ['Uptime', 'number'], 'Version', 'View']),
   ];
   const majority = commonDigest(list);
-  return table(
-    columns,
-    list.map((node) => ({ class: node.gone ? 'gone' : null, cells: cells(node, brief, majority) })),
-  );
+  const rows = list.map((node) => ({ class: node.gone ? 'gone' : null, cells: cells(node, brief, majority) }));
+  const absent = absentNodes(storage).filter((name) => !list.some(({ node }) => node === name));
+  return table(columns, [...rows, ...absent.map((name) => absentRow(name, columns))]);
+}
+
+function absentRow(name, columns) {
+  const state = element('span', { class: 'state' }, dot('bad'), 'down', element('small', {}, 'storage node'));
+  return {
+    class: 'gone',
+    cells: [element('span', { class: 'who' }, nodeName(name)), state, ...columns.slice(2).map(() => '–')],
+  };
 }
 
 function cells(node, brief, majority) {

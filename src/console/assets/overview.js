@@ -9,7 +9,6 @@ import { currentProblems, pastProblems, RECENT_MS } from './health.js';
 import { channelLink } from './links.js';
 import { nodeTable } from './nodes.js';
 import { refusalTable } from './refusals.js';
-import { mesh } from './store.js';
 import { topology } from './topology.js';
 
 export async function overview(root) {
@@ -41,7 +40,7 @@ export async function overview(root) {
       card('Links', 'Round-trip time between nodes', topology(links)),
       card('Busiest channels', 'Last 2 seconds', busiest(traffic)),
     ),
-    card('Nodes', element('a', { href: '#nodes' }, 'Details'), nodeTable(mesh.nodes, true)),
+    card('Nodes', element('a', { href: '#nodes' }, 'Details'), nodeTable(storage, true)),
     refused.length > 0
       ? card('Recent refusals', element('a', { href: '#refusals' }, 'All refusals'), refusalTable(refused))
       : null,

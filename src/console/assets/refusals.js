@@ -1,6 +1,7 @@
-/** The Refusals page: refused tokens, connections, subscribes and publishes of clients, with their reasons. */
+/** The page of refused client requests and of dropped messages and connections, with their reasons. */
 import { call } from './api.js';
 import { card, draw, element, filterForm, table } from './dom.js';
+import { dropCards } from './drops.js';
 import { count, time } from './format.js';
 import { channelLink, traceLink } from './links.js';
 
@@ -34,6 +35,7 @@ export async function refusals(root) {
   };
   const query = { ...filters };
   const list = await call('refusals.list', { ...query, limit: MAX_REFUSALS });
+  const [unexpectedDrops, routineDrops] = await dropCards();
   if (query.user !== filters.user || query.channel !== filters.channel) return;
   const empty =
     filters.user === ''
@@ -41,14 +43,16 @@ export async function refusals(root) {
       : 'No matching refusals. A token that is missing or has a wrong signature is listed without a user.';
   draw(
     root,
-    element('h1', {}, 'Refusals'),
+    element('h1', {}, 'Refusals and drops'),
+    unexpectedDrops,
+    card('Refused client requests', 'Since each node started', refusalTotals(list.totals)),
     filterForm({ user: 'User', channel: 'Channel' }, filters),
     card(
       'Recent refusals',
       list.unconfirmed.length > 0 ? `No data from ${list.unconfirmed.join(', ')}` : 'Newest first',
       refusalTable(list.refusals, empty),
     ),
-    card('Totals', 'Since each node started', refusalTotals(list.totals)),
+    routineDrops,
   );
 }
 
@@ -72,7 +76,7 @@ export function refusalTable(list, empty) {
   return table(['Time', 'Refused', 'User', 'Channel', 'Explanation', ['Times', 'number']], rows, empty);
 }
 
-export function refusalTotals(totals) {
+function refusalTotals(totals) {
   const rows = totals.map((total) => [
     kindOf(total),
     count(total.count),

@@ -1,4 +1,5 @@
 /** The Storage page: the state of durable history, disk use and sync time on each node. */
+import { absentNodes } from './absent-nodes.js';
 import { listAll } from './api.js';
 import { card, dot, draw, element, nodeName, prose, table } from './dom.js';
 import { bytes, count, duration, plural } from './format.js';
@@ -38,7 +39,7 @@ export async function storage(root) {
   }
   const channels = await storedChannels(root, () => storage(root));
   if (channels === null) return;
-  const rows = [...reports, ...missingNodes(reports)];
+  const rows = [...reports, ...absentNodes(reports).map((node) => ({ node, state: 'missing', storage: null }))];
   const term = Math.max(0, ...stores.map(({ storage }) => storage.term));
   draw(
     root,
@@ -51,13 +52,6 @@ export async function storage(root) {
     ),
     ...channels,
   );
-}
-
-/** Returns a row for each node that may hold messages but is no longer a member. */
-function missingNodes(reports) {
-  const names = new Set(reports.flatMap(({ storage }) => storage?.missing ?? []).map(({ node }) => node));
-  for (const { node } of reports) names.delete(node);
-  return [...names].map((node) => ({ node, self: false, state: 'missing', storage: null }));
 }
 
 /** Returns one sentence for each distinct problem that keeps durable channels from accepting publishes, or puts them at risk. */

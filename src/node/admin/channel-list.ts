@@ -43,9 +43,12 @@ export function listChannels(mesh: Mesh): Admin['channels.list'] {
         }
       }
       for (const row of sums) page.offer(row);
-      const channels = page
-        .items()
-        .map(([channel, subscribers]) => ({ channel, subscribers, nodes: nodesOf.get(channel) as number }));
+      const channels = page.items().map(([channel, subscribers]) => ({
+        channel,
+        subscribers,
+        nodes: nodesOf.get(channel) as number,
+        kind: kindOf(mesh, channel),
+      }));
       const more = page.truncated || [...responses.values()].some((response) => response?.more);
       done({
         channels,
@@ -53,6 +56,12 @@ export function listChannels(mesh: Mesh): Admin['channels.list'] {
         matching: Object.fromEntries([...responses].map(([nodeId, response]) => [nodeId, response?.matching ?? null])),
       });
     });
+}
+
+function kindOf(mesh: Mesh, channel: string): string {
+  if (mesh.maps.ruleOf(channel) !== null) return 'map';
+  if (mesh.isDurable(channel)) return 'durable';
+  return mesh.hasHistory(channel) ? 'history' : 'plain';
 }
 
 /** Computes one node's page of matching channels after the query's cursor. */

@@ -57,7 +57,7 @@ t.test('Channel list: pages contain every channel once, in order, with cluster-w
     t.strictSame([subscribers, nodes], shared ? [2, 2] : [1, 1], channel);
   }
   const matched = await get<ChannelList>('/v1/channels?match=*:a*');
-  t.strictSame(matched.channels, [{ channel: 'user:ann', subscribers: 2, nodes: 2 }]);
+  t.strictSame(matched.channels, [{ channel: 'user:ann', subscribers: 2, nodes: 2, kind: 'plain' }]);
   t.equal(matched.next, null);
 });
 
