@@ -31,6 +31,7 @@ export const EVENTS = {
   clock_differs:
     'A node’s clock differs from the other nodes’ clocks or reports a long downtime; no messages expire early as a result.',
   storage_waiting: 'Durable channels are unavailable; the message names the cause and the missing nodes.',
+  storage_available: 'All durable channels are available again.',
   storage_forgotten:
     'An operator declared a disk permanently lost. The event also reports a channel that lost its oldest messages with that disk, and a forgotten disk that returned and whose messages were saved in set-aside/.',
   consumer_missed: 'Retention removed messages before a backend consumer acknowledged them.',

@@ -3,13 +3,15 @@ import { once } from 'node:events';
 import { status } from '@grpc/grpc-js';
 import { Redis } from 'ioredis';
 import t, { type Test } from 'tap';
+import { createNodeFrom } from '../../src/node/index.js';
+import { createClock } from '../../src/runtime/clock.js';
 import { connect, next, scripted, shipped, urlOf } from '../adapters/centrifuge/servers.js';
 import { APP, backend, join, listener, pusherJs, statusOf } from '../adapters/pusher/harness.js';
 import { lumeshClient, publishStream } from '../api/grpc/lumesh-client.js';
 import { embeddedNode, failure } from '../library/embedded.js';
 import { temporaryDirectory } from '../storage/stores.js';
 import { until } from '../until.js';
-import { Client, post, startNode } from './cluster.js';
+import { Client, loadSettings, post, quietLog, startNode } from './cluster.js';
 
 const CHANNEL = 'orders.1';
 const history = [{ channels: ['orders.*'], size: 100, durable: true }];
@@ -138,6 +140,21 @@ t.test('Durable history: clients that never retry can subscribe while channels w
   for (const client of [redis, pusher]) client.disconnect();
   socket.close();
   await Promise.all([first.close(), second.close()]);
+});
+
+t.test('Durable history: a new cluster warns that it waits for nodes only after 10 seconds', async (t) => {
+  const lines: { level: string; message: string }[] = [];
+  const warnings = () => lines.filter(({ message }) => message.includes('a new cluster needs 3 nodes'));
+  let now = 0;
+  const settings = loadSettings('node-1', { history, storage: { directory: temporaryDirectory(t) } });
+  const node = await createNodeFrom(settings, { log: quietLog(lines), clock: { ...createClock(), now: () => now } });
+  t.teardown(() => node.close());
+  await node.ready;
+  await until(() => node.mesh.storageStatus()?.obstacle?.reason === 'bootstrap');
+  t.strictSame(warnings(), []);
+  now = 10_000;
+  await until(() => warnings().length > 0);
+  t.match(warnings(), [{ level: 'warn' }]);
 });
 
 t.test('Durable history: a client that returns while its channel waits keeps its position', async (t) => {

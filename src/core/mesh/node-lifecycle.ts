@@ -176,6 +176,7 @@ export class NodeLifecycle {
       this.notReadyLogger?.tick();
     }
     if (this.phase !== 'ready') this.parts.flusher.checkSoon();
+    this.parts.history?.durable.cluster.checkBootstrap();
     this.parts.peerLifecycle.checkLanes();
     this.parts.peerLifecycle.relayAround();
   }

@@ -8,6 +8,9 @@ import type { RosterObstacle } from '../model/status.js';
 import type { RosterUpdate } from './roster-coordinator.js';
 import { type StorageView, storageViewOf } from './storage-view.js';
 
+/** The nodes of a new cluster never start at exactly the same time, so a shorter wait for them is not logged. */
+const BOOTSTRAP_GRACE_MS = 10_000;
+
 export class ClusterState {
   view: StorageView;
   /** The placement of the active term, whether or not this node takes part in it, or null. */
@@ -25,6 +28,7 @@ export class ClusterState {
   private mayHaveMissed = false;
   /** The last reason to wait that was logged, or an empty string. */
   private logged = '';
+  private readonly startedAt: number;
 
   constructor(
     private readonly context: CoreContext,
@@ -32,6 +36,7 @@ export class ClusterState {
     private readonly silent: ReadonlySet<string>,
   ) {
     this.view = storageViewOf(owner.host, silent);
+    this.startedAt = context.clock.now();
   }
 
   /** Returns true if the nodes with data directories have changed. */
@@ -106,7 +111,13 @@ export class ClusterState {
     // Starting the first nodes of a cluster, or stopping the last ones, is not a fault.
     const { host, policies } = this.owner;
     if (host.phase !== 'ready' || (host.ports.store === undefined && !policies.hasDurableRules)) return;
+    if (obstacle.reason === 'bootstrap' && this.context.clock.now() - this.startedAt < BOOTSTRAP_GRACE_MS) return;
     this.logWaiting(`durable channels are unavailable: ${obstacle.text}`, obstacle.nodes);
+  }
+
+  /** Logs a wait for the first nodes once it has lasted too long. Call it periodically. */
+  checkBootstrap(): void {
+    if (this.obstacle?.reason === 'bootstrap') this.wait(this.obstacle);
   }
 
   logWaiting(message: string, nodes: readonly string[]): void {
@@ -117,7 +128,8 @@ export class ClusterState {
 
   logSettled({ number, roster }: Placement): void {
     const members = nodeIdsOf(storingMembers(roster));
-    this.context.log[this.logged === '' ? 'debug' : 'info']('durable history is available', { term: number, members });
+    if (this.logged === '') this.context.log.debug('durable history is available', { term: number, members });
+    else this.context.log.info('durable history is available', { event: 'storage_available', term: number, members });
     this.logged = '';
   }
 }
