@@ -7,6 +7,7 @@ import { createServer } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { Centrifuge } from 'centrifuge';
 import t, { type Test } from 'tap';
 import WebSocket from 'ws';
 import { createNode, type Settings } from '../../src/index.js';
@@ -48,6 +49,25 @@ t.test('Scripting guide: the documented test passes against the chat script', as
     env: {},
   });
   t.match(stdout, /^# pass 1$/m);
+});
+
+t.test('Scripting guide: the RPC example counts the connections of a user', async (t) => {
+  const script = `${example('on_rpc')} function on_connect(_, request) return { user = request.name } end`;
+  const { address } = await startNode(t, script, { protocol: 'centrifuge' });
+  for (const [name, online] of [
+    ['ann', 1],
+    ['bob', 1],
+    ['ann', 2],
+  ] as const) {
+    const client = new Centrifuge(`ws://${address}/connection/websocket`, {
+      name,
+      websocket: WebSocket,
+      timeout: 60_000,
+    });
+    t.teardown(() => client.disconnect());
+    client.connect();
+    t.strictSame((await client.rpc('devices', {})).data, { online });
+  }
 });
 
 t.test('Scripting guide: the access example enforces the subscribe rule', async (t) => {

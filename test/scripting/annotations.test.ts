@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import t from 'tap';
 import { callbacksOf } from '../../src/scripting/callback-names.js';
+import { DOCUMENTED } from './documented.js';
 
 const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
 const captures = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map(([, found]) => found);
@@ -9,14 +10,12 @@ const FUNCTION = /^function (.+\))/gm;
 
 t.test('Lua annotations: declare the functions of the reference, with their parameters and results', async (t) => {
   const annotations = read('lua/meta/mix.lua');
-  const entries = [
-    ...read('docs/reference/lua.md').matchAll(/^#### ((?:mix|bit|conn|buf|redis)[.:].+)\n\n`(.+?)`/gm),
-  ].filter(([, name]) => name !== 'mix.access');
+  const entries = DOCUMENTED.filter(({ name }) => /^(mix|bit|conn|buf|redis)[.:]/.test(name) && name !== 'mix.access');
   t.strictSame(
     captures(annotations, /^(?:function )?([\w.:]+)(?:\(| = nil)/gm).sort(),
-    entries.map(([, name]) => name).sort(),
+    entries.map(({ name }) => name).sort(),
   );
-  for (const [, name, signature] of entries.filter(([, , signature]) => signature.includes('('))) {
+  for (const { name, signature } of entries.filter(({ signature }) => signature.includes('('))) {
     const block = annotations.split('\n\n').find((text) => text.includes(`function ${name}(`)) ?? '';
     const [, results = '', parameters] = /^(?:([\w, ]+) = )?[\w.:]+\((.*)\)$/.exec(signature) ?? [];
     // Options that follow `...` are part of `...`, and a table literal stands for one parameter.

@@ -4,13 +4,13 @@
  */
 import { createHmac } from 'node:crypto';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t from 'tap';
 import { schema } from '../../src/config/schema.js';
 import { claimPort } from '../ports.js';
 import { until } from '../until.js';
+import { DOCUMENTED } from './documented.js';
 import { FakeHost } from './fake-host.js';
 import { loadScript } from './harness.js';
 import { hasRedis, RedisServer } from './lua-api/redis-server.js';
@@ -174,6 +174,7 @@ const CONNECTION: readonly Row[] = [
   ['return mix.map.get("c")', /^nil, "c is not a map/],
   ['return mix.queue.push("t", { id = 1 })', /^[1-9]$/],
   ['return mix.queue.push("full", 1)', 'nil, "queue full"'],
+  ['return mix.api.call("publish")', 'nil, "this node is still starting", "not_ready"'],
   ['return mix.redis.connection("none")', /^nil, "/],
   [
     'local id = mix.timer.after(60, print) return math.type(id), mix.timer.cancel(id), mix.timer.cancel(id)',
@@ -263,10 +264,9 @@ for (const protocol of ['websocket', 'socket'] as const) {
 }
 
 t.test('Lua API: the contract cases cover every function in the reference', async (t) => {
-  const reference = readFileSync(new URL('../../docs/reference/lua.md', import.meta.url), 'utf8');
   const rows =
     [...PURE, ...CONNECTION, ...REDIS, ...HTTP, ...WEBSOCKET].map(([code]) => code).join('\n') + CLOSE + ENTRY;
-  for (const [, name] of reference.matchAll(/^#### (\S+)/gm)) {
-    t.ok(rows.includes(name!.replace('buf:', 'b:')), name);
+  for (const { name } of DOCUMENTED) {
+    t.ok(rows.includes(name.replace('buf:', 'b:')), name);
   }
 });
