@@ -60,13 +60,24 @@ const { PERMISSION_DENIED, ABORTED } = grpc.status;
 t.test('gRPC: every call checks the roles and the channel of its method', async (t) => {
   const position = 'a-1:1';
   const request = { clientId: '6442450944000000001', consumer: 'w', data: Buffer.from('x') };
-  const fields = { Ack: { position }, IsAcknowledged: { position }, ResetConsumer: { position } };
+  const fields = {
+    Ack: { position },
+    IsAcknowledged: { position },
+    ResetConsumer: { position },
+    MapSet: { key: 'k' },
+    MapRemove: { key: 'k' },
+  };
   for (const [name, { method }] of Object.entries({ ...UNARY_METHODS, Publish: { method: 'publish' } })) {
     const isAllowed = async (user: string, channel: string) =>
-      (await unary(name, { ...request, ...fields[name], channel }, user)).code !== PERMISSION_DENIED;
+      (await unary(name, { ...request, ...fields[name], channel, channels: [channel] }, user)).code !==
+      PERMISSION_DENIED;
     for (const role of ['publish', 'consume', 'sessions'])
       t.equal(await isAllowed(role, 'other'), METHODS[method].roles.includes(role), `${name} as ${role}`);
-    t.strictSame([await isAllowed('shop', 'shop.1'), await isAllowed('shop', 'other')], [name !== 'Send', false], name);
+    t.strictSame(
+      [await isAllowed('shop', 'shop.1'), await isAllowed('shop', 'other')],
+      [!/^(connections|tokens)\./.test(method), false],
+      name,
+    );
   }
 
   const outcomeOf = (stream) =>

@@ -1063,6 +1063,8 @@ class QueuesListParams(Params[QueuesListResult]):
 class ChannelsListChannelsItem:
     channel: str
     """The channel name."""
+    kind: str | None = None
+    """`plain`, `history` (in memory), `durable` or `map`. Absent before release 0.7.0."""
     subscribers: int
     """Number of subscribers in the cluster, excluding pattern subscribers."""
     nodes: int

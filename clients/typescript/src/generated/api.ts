@@ -824,6 +824,8 @@ export interface QueuesListParams {
 export interface ChannelsListChannelsItem {
   /** The channel name. */
   channel: string;
+  /** `plain`, `history` (in memory), `durable` or `map`. Absent before release 0.7.0. */
+  kind?: string | undefined;
   /** Number of subscribers in the cluster, excluding pattern subscribers. */
   subscribers: number;
   /** Number of nodes with subscribers. */
