@@ -111,7 +111,7 @@ function viewOf(link, self, majority) {
 
 function matrix(links) {
   const names = mesh.living.map(({ node }) => node);
-  if (names.length < 2) return element('p', { class: 'empty' }, 'The cluster has only one node.');
+  if (names.length < 2) return element('p', { class: 'empty' }, 'No other node is running.');
   const found = new Map(links.map((link) => [`${link.from} ${link.to}`, link]));
   const cell = (from, to) => {
     const link = found.get(`${from} ${to}`);
