@@ -89,9 +89,9 @@ function access.refusal(conn, action, channel)
   if needs_token and not conn:context_value("logged_in") then
     return access.report(action, channel, "log in first", "unauthenticated"), "token_missing"
   end
-  local allowed = mix.access.allows(action, channel, conn:user())
+  local allowed, cause = mix.access.allows(action, channel, conn:user(), conn:client_id())
   if allowed == false or (allowed == nil and action == "publish" and not is_local) then
-    local text = "clients may not " .. action .. " to " .. channel .. " (docs/authentication.md)"
+    local text = "clients may not " .. action .. " to " .. channel .. (cause and ", because " .. cause or "") .. " (docs/authentication.md)"
     return access.report(action, channel, text, "rule"), "forbidden"
   end
   if action ~= "publish" then return end
@@ -102,8 +102,8 @@ function access.refusal(conn, action, channel)
   return rate_refusal(conn, channel)
 end
 
--- Returns the reason and an error code if the client may not write to a map now. The map's own `clients` setting takes the
--- place of the publish rule, and the as_client option of mix.map.set and mix.map.remove applies it.
+-- Returns the reason and an error code if the client may not write to a map now. The map's own `clients` setting and
+-- clients.mapWrite take the place of the publish rule. The as_client option of mix.map.set and mix.map.remove applies both.
 function access.map_refusal(conn, channel)
   local refusal, code = access.refusal(conn, "subscribe", channel)
   if refusal then return refusal, code end

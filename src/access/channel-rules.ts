@@ -1,6 +1,15 @@
-/** Matches channel names against patterns in which `*` is any text and `{user}` is the client's user ID. */
+/**
+ * Matches channel names against patterns. `*` is any text. The placeholder `{user}` is the client's user ID, and
+ * `{claims.NAME}` is a claim of its token.
+ */
+import { claimProblem, claimValues, type Subject } from './claims.js';
 
-export const USER = '{user}';
+const USER = '{user}';
+const CLAIM_PREFIX = '{claims.';
+export const PLACEHOLDERS = /\{(?:user|claims\.[^{}]+)\}/g;
+const VARIABLE_PART = new RegExp(`(\\*|${PLACEHOLDERS.source})`);
+/** Limits the combinations of several list claims in `ownPatterns`. */
+const MAX_OWN_PATTERNS = 1000;
 
 /**
  * Splits a rule into its patterns. Channel names may contain commas, as in `dialog#{user},*`, so a comma separates patterns only
@@ -10,44 +19,132 @@ export function patternsOf(text: string): string[] {
   return (text.match(/\S+/g) ?? []).flatMap((word) => {
     const pattern = word.replace(/^,+|,+$/g, '');
     const parts = pattern.split(',');
-    return pattern === '' ? [] : parts.every((part) => /^[^*{].*(\*|\{user\})/.test(part)) ? parts : pattern;
+    return pattern === '' ? [] : parts.every((part) => /^[^*{].*(\*|\{user\}|\{claims\.)/.test(part)) ? parts : pattern;
   });
 }
 
-export class ChannelRules {
-  /** Each pattern is split at its wildcards before the user ID is inserted, so the ID is always literal text. */
-  private readonly patterns: readonly { readonly parts: readonly string[]; readonly needsUser: boolean }[];
+/** One piece of a pattern. The `text` of a claim is its path. */
+export interface Part {
+  readonly kind: 'text' | 'wildcard' | 'user' | 'claim';
+  readonly text: string;
+}
 
-  constructor(text: string) {
-    this.patterns = patternsOf(text).map((pattern) => ({
-      parts: pattern.split('*'),
-      needsUser: pattern.includes(USER),
-    }));
+export function partsOf(pattern: string): Part[] {
+  return pattern.split(VARIABLE_PART).flatMap((text, i): Part | [] => {
+    if (i % 2 === 0) return text === '' ? [] : { kind: 'text', text };
+    if (text === '*') return { kind: 'wildcard', text };
+    return text === USER ? { kind: 'user', text } : { kind: 'claim', text: text.slice(CLAIM_PREFIX.length, -1) };
+  });
+}
+
+export const isClaim = ({ kind }: Part): boolean => kind === 'claim';
+export const isPlaceholder = ({ kind }: Part): boolean => kind === 'claim' || kind === 'user';
+
+/**
+ * Returns the characters that delimit the placeholder at `index`. A fixed prefix such as `org-` has no separator,
+ * because the value cannot begin anywhere else, and IDs often contain such characters.
+ */
+function separatorsAt(parts: readonly Part[], index: number): string[] {
+  const textAt = (i: number): string[] => (parts[i]?.kind === 'text' ? [...parts[i].text] : []);
+  const isPrefix = index === 1 && /[\w-]$/.test(parts[0].text);
+  return [...(isPrefix ? [] : textAt(index - 1).slice(-1)), ...textAt(index + 1).slice(0, 1)];
+}
+
+interface CompiledPart extends Part {
+  /** A value that contains one of these characters matches nothing. */
+  readonly separators: readonly string[];
+}
+type CompiledPattern = readonly CompiledPart[];
+
+export interface RuleContext {
+  /** The listener's other rules. A separator next to a claim in any of them applies to that claim everywhere. */
+  readonly related?: string;
+  /** Characters that no placeholder may contain. */
+  readonly separators?: readonly string[];
+}
+
+export class ChannelRules {
+  private readonly patterns: readonly CompiledPattern[];
+
+  constructor(
+    readonly text: string,
+    { related = '', separators = [] }: RuleContext = {},
+  ) {
+    const all = patternsOf(`${text} ${related}`).map(partsOf);
+    const ofClaim = (path: string): string[] =>
+      all.flatMap((parts) =>
+        parts.flatMap((part, i) => (isClaim(part) && part.text === path ? separatorsAt(parts, i) : [])),
+      );
+    const compile = (part: Part, i: number, parts: readonly Part[]): CompiledPart => {
+      // In `{user}:{claims.tenant}:*`, the user `bob:b` would otherwise reach the channels of `bob` in the tenant `b`.
+      const precedesClaim = part.kind === 'user' && parts.slice(i).some(isClaim);
+      const own = isClaim(part) ? ofClaim(part.text) : precedesClaim ? separatorsAt(parts, i) : [];
+      return { ...part, separators: [...new Set([...separators, ...own])] };
+    };
+    this.patterns = patternsOf(text).map((pattern) => partsOf(pattern).map(compile));
   }
 
-  /** An anonymous client has the user ID `''` and matches no pattern that contains `{user}`. */
-  allows(channel: string, user: string): boolean {
-    return this.patterns.some(({ parts, needsUser }) => {
-      if (!needsUser) return matches(parts, channel);
-      const literal = parts.map((part) => part.split(USER).join(user));
-      return user !== '' && matches(literal, channel);
-    });
+  allows(channel: string, subject: Subject): boolean {
+    return this.patterns.some((pattern) => matches(pattern, channel, subject));
+  }
+
+  /** Names the claim because of which a channel is denied. Returns null if no claim could allow the channel. */
+  explain(channel: string, subject: Subject): string | null {
+    for (const pattern of this.patterns) {
+      const withAny = (isFree: (part: Part) => boolean): boolean =>
+        matches(
+          pattern.map((part) => (isFree(part) ? { ...part, kind: 'wildcard' } : part)),
+          channel,
+          subject,
+        );
+      const claims = pattern.filter(isClaim);
+      if (claims.length === 0 || !withAny(isClaim)) continue;
+      const { text, separators } =
+        claims.find((claim) => !withAny((part) => isClaim(part) && part !== claim)) ?? claims[0];
+      return `the token's claim "${text}" ${claimProblem(subject.claims, text, separators) ?? 'does not match'}`;
+    }
+    return null;
+  }
+
+  /** Returns the patterns that have placeholders, with the subject's values in their place. */
+  ownPatterns(subject: Subject): string[] {
+    const extend = (heads: string[], part: CompiledPart): string[] => {
+      // A `*` in a value is literal, which a pattern cannot express.
+      const values = valuesOf(part, subject).filter((value) => !isPlaceholder(part) || !value.includes('*'));
+      return heads
+        .slice(0, Math.ceil(MAX_OWN_PATTERNS / values.length))
+        .flatMap((head) => values.map((value) => head + value));
+    };
+    return this.patterns
+      .filter((pattern) => pattern.some(isPlaceholder))
+      .flatMap((pattern) => pattern.reduce(extend, ['']));
   }
 }
 
-/**
- * Matches each part at its first occurrence in the channel name. Unlike a regular expression, this never backtracks.
- */
-function matches(parts: readonly string[], channel: string): boolean {
-  const first = parts[0];
-  const last = parts[parts.length - 1];
-  if (parts.length === 1) return channel === first;
-  if (!channel.startsWith(first)) return false;
-  let offset = first.length;
-  for (let i = 1; i < parts.length - 1; i++) {
-    const found = channel.indexOf(parts[i], offset);
-    if (found < 0) return false;
-    offset = found + parts[i].length;
+function valuesOf({ kind, text, separators }: CompiledPart, { user, claims }: Subject): string[] {
+  if (kind === 'claim') return claimValues(claims, text, separators);
+  if (kind !== 'user') return [text];
+  return user === '' || separators.some((one) => user.includes(one)) ? [] : [user];
+}
+
+/** Tracks every offset at which the parts so far can end. Unlike a regular expression, this never backtracks. */
+function matches(pattern: CompiledPattern, channel: string, subject: Subject): boolean {
+  let offsets = [0];
+  let followsWildcard = false;
+  for (const part of pattern) {
+    if (part.kind !== 'wildcard') {
+      const ends: number[] = [];
+      const first = offsets.reduce((a, b) => Math.min(a, b));
+      for (const value of valuesOf(part, subject)) {
+        if (followsWildcard)
+          for (let at = channel.indexOf(value, first); at >= 0; at = channel.indexOf(value, at + 1))
+            ends.push(at + value.length);
+        else for (const at of offsets) if (channel.startsWith(value, at)) ends.push(at + value.length);
+      }
+      if (ends.length === 0) return false;
+      offsets = ends.length === 1 ? ends : [...new Set(ends)];
+    }
+    followsWildcard = part.kind === 'wildcard';
   }
-  return channel.length - last.length >= offset && channel.endsWith(last);
+  return followsWildcard || offsets.includes(channel.length);
 }

@@ -2,21 +2,24 @@
  * The access policy of one client listener: token keys, channel rules and the publish rate limit. The Centrifugo listener calls it
  * directly, and the other listeners call it through lua/access.lua.
  */
+
 import { AMBIGUOUS_NUMBER, isAmbiguousNumber } from '../config/scalars.js';
+import type { Connection } from '../core/connection.js';
 import type { Log, Meter } from '../core/ports.js';
 import { MeshError } from '../errors.js';
 import { RemoteKeySet } from '../jwt/jwks.js';
 import { RejectionLog } from '../jwt/rejection-log.js';
 import { ChannelRules } from './channel-rules.js';
-import { invalidOption, KEY_OPTIONS, type ListenerOptions } from './listener-options.js';
+import type { Claims, Subject } from './claims.js';
+import { CHANNEL_RULES, invalidOption, KEY_OPTIONS, type ListenerOptions } from './listener-options.js';
+import { ruleError } from './rule-mistakes.js';
 import { TokenVerifier } from './token-verifier.js';
 
 export type ChannelAction = 'subscribe' | 'publish';
+export type RuleName = (typeof CHANNEL_RULES)[number];
 
-interface Policy {
+interface Policy extends Readonly<Record<RuleName, ChannelRules | null>> {
   readonly tokens: TokenVerifier;
-  readonly subscribe: ChannelRules | null;
-  readonly publish: ChannelRules | null;
   readonly publishesPerSecond: number | null;
 }
 
@@ -63,9 +66,50 @@ export class ClientAccess {
   }
 
   /** Returns null if no rule is configured for the action, in which case the listener's default applies. */
-  allows(action: ChannelAction, channel: string, user: string): boolean | null {
+  allows(action: RuleName, channel: string, subject: Subject): boolean | null {
     if (this.isSuspended()) return false;
-    return this.policy[action]?.allows(channel, user) ?? null;
+    return this.policy[action]?.allows(channel, subject) ?? null;
+  }
+
+  /** Explains why a rule denies the channel. */
+  explain(action: RuleName, channel: string, subject: Subject): string {
+    const claim = this.policy[action]?.explain(channel, subject);
+    const rule = action === 'map_write' ? this.options.get(action)?.label : `clients.${action}`;
+    return `${rule} does not allow the channel${claim ? `, because ${claim}` : ''}`;
+  }
+
+  /** Returns the reason if the listener's rule denies a client's write to a map, or null. */
+  mapWriteDenial(channel: string, subject: Subject): string | null {
+    if (!this.options.has('map_write') || this.allows('map_write', channel, subject)) return null;
+    return this.explain('map_write', channel, subject);
+  }
+
+  /** Null if there is no such rule, or if the script interprets the option itself. */
+  get subscribeRule(): ChannelRules | null {
+    return this.compiled?.subscribe ?? null;
+  }
+
+  /**
+   * Gives a connection the claims of its latest token. Returns those of its `channels` that only the previous claims
+   * allowed, whose subscriptions the caller must end.
+   */
+  renewClaims(
+    client: Pick<Connection, 'user' | 'claims' | 'refused'>,
+    claims: Claims,
+    channels: readonly string[],
+  ): string[] {
+    const before = { user: client.user, claims: client.claims };
+    client.claims = claims;
+    const rule = this.subscribeRule;
+    const lost = channels.filter((channel) => rule?.allows(channel, before) && !rule.allows(channel, client));
+    for (const channel of lost)
+      client.refused({
+        action: 'subscribe',
+        reason: 'rule',
+        channel,
+        text: this.explain('subscribe', channel, client),
+      });
+    return lost;
   }
 
   /** Counts one publish and returns whether it exceeds the limit for the current second. */
@@ -82,9 +126,13 @@ export class ClientAccess {
   }
 
   private compile(options: ListenerOptions): Policy {
-    const rules = (action: ChannelAction): ChannelRules | null => {
+    const related = CHANNEL_RULES.map((name) => options.get(name)?.value ?? '').join(' ');
+    const rules = (action: RuleName): ChannelRules | null => {
       const option = options.get(action);
-      return option === undefined ? null : new ChannelRules(String(option.value));
+      if (option === undefined) return null;
+      const error = ruleError(String(option.value));
+      if (error !== null) throw invalidOption(option, error);
+      return new ChannelRules(String(option.value), { related });
     };
     const rate = options.get('publishes_per_second');
     if (rate !== undefined && !(Number.parseFloat(String(rate.value)) >= 0 && Number(rate.value) >= 0))
@@ -94,6 +142,7 @@ export class ClientAccess {
       tokens: new TokenVerifier(options, (url) => this.keySetAt(url)),
       subscribe: rules('subscribe'),
       publish: rules('publish'),
+      map_write: rules('map_write'),
       publishesPerSecond: rate === undefined ? null : Number(rate.value),
     };
   }

@@ -7,6 +7,7 @@ import type { ServerConfig } from '../config/schema.js';
 import { patternsOf } from './channel-rules.js';
 import {
   ACCESS_OPTIONS,
+  CHANNEL_RULES,
   CLAIM_OPTIONS,
   KEY_OPTIONS,
   type ListenerOption,
@@ -54,6 +55,8 @@ export function checkEnforcement(
   for (const name of SECURITY_OPTIONS) {
     const option = options.get(name);
     if (option === undefined || (option.value === '' && !RULE_OPTIONS.includes(name))) continue;
+    // The node applies this rule to every write on behalf of a client, whichever script makes it.
+    if (name === 'map_write' && (option.inherited || !['pusher', 'durable-streams'].includes(protocol))) continue;
     if (protocol === 'pusher') {
       (option.inherited ? warnings : errors).push(describeForPusher(option));
       continue;
@@ -94,7 +97,7 @@ export function checkEnforcement(
 
 /** `news,chat` is one pattern. Centrifugo's user channels, such as `dialog#1,2`, need their comma. */
 function commaWarnings(options: ListenerOptions): string[] {
-  return ['subscribe', 'publish'].flatMap((name) => {
+  return CHANNEL_RULES.flatMap((name) => {
     const option = options.get(name);
     if (option === undefined || option.inherited) return [];
     return patternsOf(String(option.value))

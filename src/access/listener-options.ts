@@ -28,7 +28,8 @@ const CLAIM_SETTINGS: Readonly<Record<string, TokenSetting>> = {
 
 export const KEY_OPTIONS = Object.keys(KEY_SETTINGS);
 export const CLAIM_OPTIONS = Object.keys(CLAIM_SETTINGS);
-export const RULE_OPTIONS = ['subscribe', 'publish', 'publishes_per_second'];
+export const CHANNEL_RULES = ['subscribe', 'publish', 'map_write'] as const;
+export const RULE_OPTIONS = [...CHANNEL_RULES, 'publishes_per_second'];
 export const SUBSCRIPTION_SECRET = 'subscription_token_hmac_secret';
 export const SUBSCRIPTION_CLAIMS = ['subscription_token_issuer', 'subscription_token_audience'];
 /** The options that ClientAccess implements. They can change without a restart. */
@@ -58,6 +59,7 @@ export function mergeOptions(
       inherit(name, `token.${setting}`, clients.token[setting] || undefined);
     inherit('subscribe', 'subscribe', clients.subscribe?.join(' '));
     inherit('publish', 'publish', clients.publish?.join(' '));
+    inherit('map_write', 'mapWrite', clients.mapWrite?.join(' '));
     inherit('publishes_per_second', 'publishesPerSecond', clients.publishesPerSecond);
   }
   // A publish rule enables publishing on every kind of listener. The Centrifugo script allows publishing only if

@@ -1,10 +1,12 @@
 /** The contract between a node and its protocol adapters. Each adapter is a folder here and an entry in index.ts. */
 
+import type { ClientScope } from '../access/client-scope.js';
 import type { AdapterHost, AdapterListener } from '../api/adapter-host.js';
 import type { Backplane } from '../api/backplane.js';
 import type { HttpAdapter } from '../api/http/adapter.js';
 import type { WebhookBudget } from '../api/webhook-budget.js';
 import type { Config, ServerConfig } from '../config/schema.js';
+import type { Connection } from '../core/connection.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { GaugeName } from '../core/metrics.js';
 import type { Clock, Log, Meter } from '../core/ports.js';
@@ -22,6 +24,8 @@ export interface NodeContext {
   readonly backplane: Backplane;
   /** Changes the subscriptions of any connection, and lets the connection's adapter notify its client. */
   readonly subscribing: Pick<Mesh, 'subscribe' | 'unsubscribe' | 'unsubscribeAll'>;
+  /** Returns whether an API user with channel patterns may subscribe the client to these channels. */
+  admitsScope(scope: ClientScope, connection: Connection, channels: readonly string[]): boolean;
   /** Returns the API's authentication for a client listener. Calls are counted under the given transport name. */
   apiHost(transport: string): AdapterHost;
   readonly budgets: HeapBudgets;

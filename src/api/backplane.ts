@@ -1,4 +1,5 @@
 /** The interface through which the API uses the node. node/build.ts implements it. */
+import type { ClientScope } from '../access/client-scope.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { CallOutcome, PresenceOutcome } from '../core/message.js';
 import type { Cancel, Log, Meter } from '../core/ports.js';
@@ -53,7 +54,14 @@ export interface Backplane extends Pick<Mesh, MeshMethods> {
     began: (outcome: FollowOutcome) => void,
   ): Cancel;
   send(clientId: string, data: Uint8Array, binary: boolean, done: (outcome: CallOutcome) => void): void;
-  call(clientId: string, call: ConnectionCall, args: readonly unknown[], done: (outcome: CallOutcome) => void): void;
+  /** With `scope`, `args` are channels or patterns, and the call fails for a client outside that scope. */
+  call(
+    clientId: string,
+    call: ConnectionCall,
+    args: readonly unknown[],
+    done: (outcome: CallOutcome) => void,
+    scope?: ClientScope,
+  ): void;
   /** Returns the metrics in Prometheus text format. */
   metrics(): Promise<string>;
 }

@@ -2,8 +2,10 @@
  * Runs the calls of every transport and version: it validates the parameters, checks the caller's roles and channels,
  * and contains the bugs of handlers. It needs no socket, so tests call it directly.
  */
+
 import { MeshError } from '../errors.js';
 import type { RequestGuard } from './auth/request-guard.js';
+import { whileAuthorized } from './auth/waiting-call.js';
 import type { Backplane } from './backplane.js';
 import { clientHandlers } from './handlers/connections.js';
 import { mapHandlers } from './handlers/maps.js';
@@ -80,7 +82,11 @@ export class Dispatcher {
       const refused = this.guard.callRefusal(call, method, parsed);
       if (refused !== null) return fail(refused);
       const params = (presenter.overrides ? { ...parsed, ...presenter.overrides } : parsed) as never;
-      this.handlerOf(method, call)(params, (result) => settle(this.present(presenter, result, params)), fail, call);
+      const done = (result: unknown): void => settle(this.present(presenter, result, params));
+      const handler = this.handlerOf(method, call);
+      if (parsed.waitSeconds)
+        whileAuthorized(handler, () => this.guard.callRefusal(call, method, parsed))(params, done, fail, call);
+      else handler(params, done, fail, call);
     } catch (error) {
       fail(this.guard.bug(error));
     }

@@ -182,6 +182,9 @@ const user = z.strictObject({
   channels: z.array(z.string().regex(/^\S+$/, 'a channel pattern without white space')).default(['*']).meta({
     doc: 'Patterns for the channels and streams that this user may use, such as `orders.*`. Without `*` itself in the list, calls that cannot be limited to channels are refused.',
   }),
+  clientUsers: z.array(z.string().min(1)).default([]).meta({
+    doc: 'Patterns for the user IDs of further clients that a user with `channels` may subscribe, such as `acme-*`. By default, it may subscribe only clients whose subscriptions or channel rules already name one of its channels.',
+  }),
   host: text('Pattern for the addresses that this user may connect from, such as `172.16.*.*` or `2001:db8:*`.', '*'),
 });
 

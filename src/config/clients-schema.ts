@@ -51,10 +51,13 @@ export const clients = z
   .strictObject({
     token: token.prefault({}),
     subscribe: patterns(
-      'Channels that clients may subscribe to. `*` matches any characters and `{user}` is the user ID. Unset: all channels.',
+      'Channels that clients may subscribe to. `*` matches any characters, `{user}` is the user ID, and `{claims.NAME}` is a claim of the token. Unset: all channels.',
     ),
     publish: patterns(
       'Channels that clients may publish to, written like `subscribe`. Unset: none, except on a WebSocket or TCP listener that is bound to loopback.',
+    ),
+    mapWrite: patterns(
+      'Maps that clients may write to, written like `subscribe`. The client must also be subscribed, and `history[].map.clients` must allow the write. Unset: all such maps.',
     ),
     publishesPerSecond: z.number().int().min(0).max(1_000_000_000).optional().meta({
       doc: 'Maximum publish rate of one user, or of one anonymous connection, on one listener. Unset: no limit.',

@@ -147,7 +147,7 @@ function optionsOf(item: unknown): unknown[] {
 
 /** The built-in listener options whose values are text, even if they look like numbers. */
 const TEXT_OPTION =
-  /^(subscribe|publish|(subscription_)?token_(hmac_(previous_)?secret|issuer|audience|user_id_claim))$/;
+  /^(subscribe|publish|map_write|(subscription_)?token_(hmac_(previous_)?secret|issuer|audience|user_id_claim))$/;
 
 const spellingOf = (value: unknown): unknown => (value instanceof NumberLiteral ? value.source : value);
 
@@ -159,7 +159,7 @@ function keepText(option: unknown): unknown {
   if (!isTree(option)) return option;
   const { name } = option;
   const value = spellingOf(option.value);
-  if (Array.isArray(value) && (name === 'subscribe' || name === 'publish')) {
+  if (Array.isArray(value) && (name === 'subscribe' || name === 'publish' || name === 'map_write')) {
     const patterns = value.map(spellingOf);
     const isList = patterns.every((pattern) => typeof pattern === 'string' || typeof pattern === 'number');
     return isList ? { ...option, value: patterns.join(' ') } : option;

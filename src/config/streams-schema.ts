@@ -59,7 +59,7 @@ const patterns = (doc: string) =>
 
 export const streamListenerFields = {
   read: patterns(
-    'With protocol `durable-streams`, the streams that clients may read. `*` matches any characters and `{user}` is the user ID. Empty: none.',
+    'With protocol `durable-streams`, the streams that clients may read. `*` matches any characters, `{user}` is the user ID, and `{claims.NAME}` is a claim of the token. Empty: none.',
   ),
   write: patterns(
     'With protocol `durable-streams`, the streams that clients may create, append to and close, written like `read`. Empty: none.',

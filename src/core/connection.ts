@@ -24,6 +24,8 @@ export interface Connection extends Subscriber {
   readonly remoteAddress: string;
   /** The user ID set by authentication or by the script. Empty if none is set. */
   user: string;
+  /** The claims of the latest connection token that the listener has verified. Channel rules can refer to them. */
+  claims?: Readonly<Record<string, unknown>>;
   /** The client's presence info as JSON, or empty. */
   info: string;
   /** The time since the client connected. */

@@ -330,7 +330,8 @@ export type CallOutcome =
        * - `no_connection`: the connection does not exist.
        * - `unreachable`: the connection's node did not respond.
        * - `refused`: the connection rejected the call.
+       * - `forbidden`: the caller may not act on this connection.
        */
-      readonly reason: 'no_connection' | 'unreachable' | 'refused' | 'invalid';
+      readonly reason: 'no_connection' | 'unreachable' | 'refused' | 'invalid' | 'forbidden';
       readonly text: string;
     };

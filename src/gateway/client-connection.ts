@@ -13,6 +13,7 @@ export abstract class ClientConnection<Script extends ServerScript> extends Sess
   scriptState: unknown = null;
   adapter: AdapterSession | null = null;
   private userId = '';
+  claims: Readonly<Record<string, unknown>> | undefined = undefined;
   info = '';
   /** Number of the idle sweep in which the client was last active. */
   lastActivityTick: number;

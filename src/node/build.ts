@@ -44,6 +44,7 @@ import { createAdmin } from './admin/reports.js';
 import { advertised, hasMoved, isUnreachableLoopback, lacksIPv6, reachable } from './advertise.js';
 import { CertificateMonitor } from './certificate-monitor.js';
 import type { CleanupStack } from './cleanup-stack.js';
+import { ClientPermissions } from './client-permissions.js';
 import { ClientRouter } from './client-router.js';
 import { guardImplicitListener } from './implicit-listener.js';
 import { createLocalConnections } from './local-connections.js';
@@ -81,6 +82,7 @@ interface MeshComponents {
 
 export interface NodeComponents extends MeshComponents {
   readonly router: ClientRouter;
+  readonly permissions: ClientPermissions;
   /** One script per entry of `scriptSlots`, in the same order. */
   readonly scripts: readonly Script[];
   /**
@@ -112,7 +114,8 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
   const { config, mesh, gateway, clock, metrics, events, log, unfinished, limits } = meshComponents;
   const connection = gateway.connection.bind(gateway);
   const subscribing = createSubscriptionDispatch(mesh);
-  const router = new ClientRouter(mesh, createLocalConnections({ mesh: subscribing, connection }));
+  const permissions: ClientPermissions = new ClientPermissions(mesh, () => scripts);
+  const router = new ClientRouter(mesh, createLocalConnections({ mesh: subscribing, connection, permissions }));
   const queue = new Queue(mesh.nodeId, config.lua.queue, clock, { log, meter: metrics });
   const publish = mesh.publish.bind(mesh);
   const revoked = new Revocations(() => config.clients.revocations.ttlSeconds * 1000);
@@ -146,6 +149,7 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
     ...meshComponents,
     certificates,
     router,
+    permissions,
     scripts,
     implicitBypass,
     revocations,
@@ -153,9 +157,7 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
     state: { open: false, leaving: false },
   };
   const backplane = buildBackplane(components, queue, options);
-  const adapterContext = createAdapterContext(meshComponents, backplane, subscribing, cleanup, (name) =>
-    api.hostFor(name),
-  );
+  const adapterContext = createAdapterContext(components, backplane, subscribing, cleanup, (name) => api.hostFor(name));
   const api: Api = await buildApi(adapterContext, unfinished, queue, options);
   scriptApi = api;
   cleanup.add(() => logDiscardedValues(queue, log));
@@ -169,7 +171,17 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
 }
 
 function createAdapterContext(
-  { config, mesh, gateway, clock, log, metrics, limits, budgets }: MeshComponents,
+  {
+    config,
+    mesh,
+    gateway,
+    clock,
+    log,
+    metrics,
+    limits,
+    budgets,
+    permissions,
+  }: MeshComponents & Pick<NodeComponents, 'permissions'>,
   backplane: Backplane,
   subscribing: NodeContext['subscribing'],
   cleanup: CleanupStack,
@@ -183,6 +195,7 @@ function createAdapterContext(
     gateway,
     backplane,
     subscribing,
+    admitsScope: permissions.admitsScope,
     apiHost,
     budgets,
     clock,

@@ -129,6 +129,7 @@ const NULL_HOST: ScriptHost = {
   positionOf: () => null,
   validatePresence: () => null,
   history: (_channel, _question, done) => done({ ok: false, reason: 'not_ready' }),
+  channelsOf: () => [],
   unsubscribe: noop,
   unsubscribeAll: noop,
   publish: () => ({ reason: 'not_ready', text: NO_NODE }),

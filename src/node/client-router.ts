@@ -2,6 +2,7 @@
  * Routes a send or call to a connection by client ID. The ID identifies the node process that holds the connection
  * (core/client-id.ts).
  */
+import type { ClientScope } from '../access/client-scope.js';
 import { bootOfClientId } from '../core/client-id.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { CallOutcome, RpcOutcome } from '../core/message.js';
@@ -13,12 +14,23 @@ export interface LocalConnections {
   /** Sends a payload. Returns null if this node has no such connection. */
   send(clientId: string, payload: Uint8Array, binary: boolean): CallOutcome | null;
   /** Runs an API call on a connection and calls `done` once. Returns false if this node has no such connection. */
-  call(clientId: string, name: string, args: readonly unknown[], done: (outcome: CallOutcome) => void): boolean;
+  call(
+    clientId: string,
+    name: string,
+    args: readonly unknown[],
+    done: (outcome: CallOutcome) => void,
+    scope?: ClientScope,
+  ): boolean;
 }
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
-const CALL = jsonCodec<{ readonly id: string; readonly name: string; readonly args: readonly unknown[] }>();
+const CALL = jsonCodec<{
+  readonly id: string;
+  readonly name: string;
+  readonly args: readonly unknown[];
+  readonly scope?: ClientScope;
+}>();
 const OUTCOME = jsonCodec<CallOutcome>();
 
 /** Header size of a `send` request: one byte of flags and one byte for the length of the ID. */
@@ -41,7 +53,7 @@ export class ClientRouter {
     mesh.handle('call', (body, reply) => {
       const call = CALL.decode(body);
       if (!call) throw new MalformedRequest('its body is malformed');
-      this.callLocal(call.id, call.name, call.args, (outcome) => reply(true, OUTCOME.encode(outcome)));
+      this.callLocal(call.id, call.name, call.args, (outcome) => reply(true, OUTCOME.encode(outcome)), call.scope);
     });
   }
 
@@ -60,11 +72,17 @@ export class ClientRouter {
   }
 
   /** Runs a call on a connection on any node. `args` must be JSON values. */
-  call(clientId: string, name: string, args: readonly unknown[], done: (outcome: CallOutcome) => void): void {
+  call(
+    clientId: string,
+    name: string,
+    args: readonly unknown[],
+    done: (outcome: CallOutcome) => void,
+    scope?: ClientScope,
+  ): void {
     const boot = bootOfClientId(clientId);
     if (boot === null) return done(invalidId(clientId));
-    if (boot === this.mesh.boot) return this.callLocal(clientId, name, args, done);
-    this.mesh.request(boot, 'call', CALL.encode({ id: clientId, name, args }), (response) =>
+    if (boot === this.mesh.boot) return this.callLocal(clientId, name, args, done, scope);
+    this.mesh.request(boot, 'call', CALL.encode({ id: clientId, name, args, scope }), (response) =>
       done(outcomeOf(response, clientId)),
     );
   }
@@ -78,8 +96,9 @@ export class ClientRouter {
     name: string,
     args: readonly unknown[],
     done: (outcome: CallOutcome) => void,
+    scope: ClientScope | undefined,
   ): void {
-    if (!this.local.call(clientId, name, args, done)) done(noConnection(clientId));
+    if (!this.local.call(clientId, name, args, done, scope)) done(noConnection(clientId));
   }
 }
 

@@ -3,19 +3,20 @@
  * one decides who can read a channel.
  */
 import { isIPv6 } from 'node:net';
-import { ChannelRules, patternsOf, USER } from '../access/channel-rules.js';
-import { KEY_OPTIONS } from '../access/listener-options.js';
+import { ChannelRules, isPlaceholder, PLACEHOLDERS, partsOf, patternsOf } from '../access/channel-rules.js';
+import { KEY_OPTIONS, type ListenerOptions } from '../access/listener-options.js';
 import type { AccessMode } from '../adapters/adapter.js';
 import { clientProtocol } from '../adapters/index.js';
 import { isLoopback } from '../config/cross-validation.js';
 import type { ServerConfig } from '../config/schema.js';
 import type { Script } from '../scripting/script.js';
-import { isCustomScript } from './implicit-listener.js';
+import { isBundledCentrifugeScript, isCustomScript } from './implicit-listener.js';
 
 export interface ListenerAccess {
   readonly server: ServerConfig;
   readonly address: string;
   readonly access: AccessMode;
+  readonly options: ListenerOptions;
   /** True if the script is not one of the bundled ones, so that it may have its own checks. */
   readonly isCustom: boolean;
   /** The patterns of the `subscribe` rule, or null without a rule. */
@@ -32,6 +33,7 @@ export interface Exposure {
 
 /** The beginnings of the Pusher channels that need a signature. */
 const SIGNED_CHANNELS = ['private-', 'presence-', '#server-to-user-'];
+const DECIDING_CALLBACKS = ['on_connect', 'on_subscribe', 'on_publish'];
 
 export function describeAccess(server: ServerConfig, script: Script, port = server.port): ListenerAccess {
   const { options } = script.access.listener;
@@ -40,8 +42,12 @@ export function describeAccess(server: ServerConfig, script: Script, port = serv
   const rule = subscribe === undefined ? null : patternsOf(String(subscribe.value));
   const isDecidedElsewhere = ['script', 'app signature'].includes(access) || options.get('subscribe_proxy')?.value;
   const address = `${isIPv6(server.bind) ? `[${server.bind}]` : server.bind}:${port}`;
-  const isCustom = isCustomScript(script.access.usage);
-  return { server, address, access, isCustom, rule, readable: isDecidedElsewhere ? [] : (rule ?? ['*']) };
+  const { usage } = script.access;
+  const isCustom =
+    server.protocol === 'centrifuge'
+      ? !isBundledCentrifugeScript(usage) && DECIDING_CALLBACKS.some((name) => script.defines(name))
+      : isCustomScript(usage);
+  return { server, address, access, options, isCustom, rule, readable: isDecidedElsewhere ? [] : (rule ?? ['*']) };
 }
 
 function scriptAccessMode({ access: { listener, usage } }: Script): AccessMode {
@@ -61,9 +67,8 @@ export function findExposures(all: readonly ListenerAccess[]): Exposure[] {
 
 function exposure(open: ListenerAccess, other: ListenerAccess): string | null {
   if (open.access === 'app signature') return other.access === 'app signature' ? null : throughApp(open, other);
-  const isAnonymous = ({ access }: ListenerAccess): boolean => access.endsWith('anonymous');
-  if (bypassesScript(open, other) && isAnonymous(open))
-    return `anyone can connect to ${open.address} as a Centrifugo client, without the checks of your script; set clients.token, define on_connect in a centrifugeEntry script, or remove centrifuge: true`;
+  const bypass = scriptBypass(open, other);
+  if (bypass !== null) return bypass;
   const isProtected = (!isAnonymous(other) && other.access !== 'script') || other.rule?.includes('*') === false;
   if (isAnonymous(open) && open.readable.includes('*') && !isLoopback(open.server.bind) && isProtected)
     return `anyone can subscribe to any channel on ${open.address}, including channels that ${other.address} protects; set clients.token or clients.subscribe to protect every listener`;
@@ -74,16 +79,21 @@ function exposure(open: ListenerAccess, other: ListenerAccess): string | null {
   return `clients of ${open.address} can subscribe to ${exposed} channels, which ${other.address} protects; exclude them with the subscribe rule of ${open.address}`;
 }
 
-/** With `centrifuge: true`, the Centrifugo clients of a port never reach the script that serves its other clients. */
-function bypassesScript(open: ListenerAccess, other: ListenerAccess): boolean {
-  const isSecond = open.server.centrifuge && open.server.protocol === 'centrifuge';
-  return (
-    isSecond &&
-    other.server.centrifuge &&
-    other.server.protocol !== 'centrifuge' &&
-    open.address === other.address &&
-    other.isCustom
-  );
+const isAnonymous = ({ access }: ListenerAccess): boolean => access.endsWith('anonymous');
+
+/** With `centrifuge: true`, a port has a script for each protocol, and a client chooses which of them it reaches. */
+function scriptBypass(open: ListenerAccess, other: ListenerAccess): string | null {
+  const { server, address } = open;
+  const isSamePort = server.centrifuge && other.server.centrifuge && address === other.address;
+  if (!isSamePort || server.protocol === other.server.protocol || !other.isCustom) return null;
+  if (server.protocol !== 'centrifuge')
+    return open.isCustom
+      ? null
+      : `plain WebSocket and SSE clients of ${address} bypass the checks of your centrifugeEntry script; express the checks as channel rules, repeat them in an entry script, or use protocol: centrifuge`;
+  if (isAnonymous(open))
+    return `anyone can connect to ${address} as a Centrifugo client, without the checks of your script; set clients.token, define on_connect in a centrifugeEntry script, or remove centrifuge: true`;
+  if (open.isCustom || server.centrifugeEntry !== '') return null;
+  return `Centrifugo clients of ${address} bypass any checks in your entry script; repeat them in a centrifugeEntry script, or set centrifugeEntry to lua/entry.centrifuge.lua if the channel rules are sufficient`;
 }
 
 /** Anyone who has an app's public key can subscribe to the channels under its prefix, except those that need a signature. */
@@ -92,7 +102,8 @@ function throughApp(open: ListenerAccess, other: ListenerAccess): string | null 
   for (const { id, channelPrefix } of open.server.apps) {
     const isPublic = (pattern: string): boolean =>
       !SIGNED_CHANNELS.some((kind) => pattern.startsWith(channelPrefix + kind)) &&
-      (channelPrefix === '' || (headOf(pattern) !== '' && reaches(pattern.replaceAll(USER, '*'), channelPrefix)));
+      (channelPrefix === '' ||
+        (headOf(pattern) !== '' && reaches(pattern.replaceAll(PLACEHOLDERS, '*'), channelPrefix)));
     const pattern = (needsLogin ? (other.rule ?? []) : perUserPatterns(other)).find(isPublic);
     const exposesAll = channelPrefix === '' && (needsLogin || other.rule?.includes('*') === false);
     if (pattern !== undefined || exposesAll)
@@ -101,21 +112,29 @@ function throughApp(open: ListenerAccess, other: ListenerAccess): string | null 
   return null;
 }
 
-/** Returns the patterns whose channels the listener reserves for one user each. */
+/** Returns the patterns whose channels the listener reserves for one user or tenant each. */
 function perUserPatterns(listener: ListenerAccess): string[] {
-  return (listener.rule ?? []).filter((pattern) => pattern.includes(USER) && !sharesWithAll(listener, pattern));
+  return (listener.rule ?? []).filter(
+    (pattern) => partsOf(pattern).some(isPlaceholder) && !sharesWithAll(listener, pattern),
+  );
 }
 
 /** Returns true if the listener lets a client subscribe to another user's channel of the pattern. */
 function sharesWithAll({ readable }: ListenerAccess, pattern: string): boolean {
-  return new ChannelRules(readable.join(' ')).allows(pattern.replaceAll(USER, '\0'), '');
+  return new ChannelRules(readable.join(' ')).allows(pattern.replaceAll(PLACEHOLDERS, '\0'), { user: '' });
 }
 
-/** Returns the text before the first wildcard or user ID. */
-const headOf = (pattern: string): string => pattern.split(/\*|\{user\}/, 1)[0];
+/** Returns the text before the first wildcard or placeholder. */
+const headOf = (pattern: string): string => pattern.replaceAll(PLACEHOLDERS, '*').split('*', 1)[0];
 
-/** Returns true if the pattern matches a channel that begins with `prefix`. A client cannot choose its user ID. */
+/** Returns true if the pattern matches a channel that begins with `prefix`. A client cannot choose its user ID or claims. */
 function reaches(pattern: string, prefix: string): boolean {
   const head = headOf(pattern);
   return head.startsWith(prefix) || (prefix.startsWith(head) && pattern[head.length] === '*');
+}
+
+/** Returns false if the fixed beginnings of two patterns show that they have no channel in common. */
+export function mayOverlap(one: string, other: string): boolean {
+  const covers = (a: string, b: string): boolean => headOf(a) !== a && headOf(b).startsWith(headOf(a));
+  return one === other || covers(one, other) || covers(other, one);
 }

@@ -28,7 +28,8 @@ export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   '17c99f8b1bc94ab2', // entry.websocket.lua, 0.6.0
   '4e2eae11cc7e46de', // entry.websocket.lua
   '32109434f8eac75e', // access.lua, 0.5.0
-  'efff479765e58e1f', // access.lua
+  'efff479765e58e1f', // access.lua, 0.6.0
+  'fd987f0714b32d08', // access.lua
   'fbcb70cfab2083b5', // rate.lua
 ]);
 
@@ -40,6 +41,12 @@ export function fingerprint(lua: string): string {
 /** Returns true if the script or one of its modules differs from the bundled ones. */
 export const isCustomScript = ({ sources }: ScriptUsage): boolean =>
   [...sources.values()].some((text) => !RELEASED_SCRIPTS.has(fingerprint(text)));
+
+export function isBundledCentrifugeScript({ sources }: ScriptUsage): boolean {
+  const [entry] = sources.values();
+  const bundled = fingerprint(readFileSync(packagePath('lua/entry.centrifuge.lua'), 'utf8'));
+  return fingerprint(entry) === bundled || RELEASED_SCRIPTS.has(fingerprint(entry));
+}
 
 const IMPLICIT_INDEX = 1;
 const RESTRICTING_OPTIONS = [...KEY_OPTIONS, 'subscribe'];
@@ -56,10 +63,8 @@ export function guardImplicitListener(
   const isConfigured = [...sources.keys()].some((path) => /^servers($|\.1($|\.))/.test(path));
   if (isConfigured || scripts.length <= IMPLICIT_INDEX) return () => null;
   const [main, implicit] = scripts;
-  const [entry] = implicit.access.usage.sources.values();
-  const bundled = fingerprint(readFileSync(packagePath('lua/entry.centrifuge.lua'), 'utf8'));
   // A user who wrote a script for this listener has decided who may use it.
-  if (fingerprint(entry) !== bundled && !RELEASED_SCRIPTS.has(fingerprint(entry))) return () => null;
+  if (!isBundledCentrifugeScript(implicit.access.usage)) return () => null;
 
   let checked: ScriptUsage | null = null;
   let isCustom = false;

@@ -5,7 +5,7 @@ import { scriptSlots } from '../config/script-slots.js';
 import type { Log } from '../core/ports.js';
 import type { Script } from '../scripting/script.js';
 import { describeAccess, findExposures } from './exposure.js';
-import { mapWriteWarnings } from './map-write-warnings.js';
+import { listenerRuleWarnings } from './rule-warnings.js';
 
 export interface OpenListener {
   readonly server: ServerConfig;
@@ -26,11 +26,7 @@ export function logListeners(listeners: readonly OpenListener[], { history }: Co
     for (const warning of clientProtocol(server).warnings?.(server) ?? []) log.warn(warning, { address });
   }
   for (const { address, message } of findExposures(described)) log.warn(message, { address });
-  for (const warning of mapWriteWarnings(
-    history,
-    listeners.map(({ script }) => script),
-  ))
-    log.warn(warning);
+  for (const warning of listenerRuleWarnings(described, history)) log.warn(warning);
   return [...new Set(described.map(({ address }) => address))];
 }
 
@@ -46,6 +42,6 @@ export function listenerWarnings(
   return [
     ...open.flatMap(({ server }) => clientProtocol(server).warnings?.(server) ?? []),
     ...findExposures(open).map(({ message }) => message),
-    ...mapWriteWarnings(config.history, scripts),
+    ...listenerRuleWarnings(open, config.history),
   ];
 }

@@ -1,10 +1,12 @@
 /** Implements sends and calls on this node's connections, for the API and for other nodes. */
 
+import { OUT_OF_SCOPE } from '../access/client-scope.js';
 import type { ConnectionCall } from '../api/backplane.js';
 import type { Connection, SendOutcome } from '../core/connection.js';
 import type { CallOutcome } from '../core/message.js';
 import { MalformedRequest } from '../core/peers/rpc.js';
 import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../core/subscription-kind.js';
+import type { ClientPermissions } from './client-permissions.js';
 import type { LocalConnections } from './client-router.js';
 import type { SubscriptionDispatch } from './subscription-dispatch.js';
 
@@ -19,6 +21,7 @@ const OK: CallOutcome = { ok: true };
 
 export interface LocalConnectionDeps {
   readonly mesh: SubscriptionDispatch;
+  readonly permissions: Pick<ClientPermissions, 'admitsScope'>;
   connection(clientId: string): Connection | undefined;
 }
 
@@ -32,11 +35,13 @@ export function createLocalConnections(deps: LocalConnectionDeps): LocalConnecti
         ? OK
         : { ok: false, reason: 'refused', text: `connection ${clientId}: ${SEND_ERRORS[outcome]}` };
     },
-    call(clientId, name, args, done) {
+    call(clientId, name, args, done, scope) {
       const connection = deps.connection(clientId);
       if (!connection) return false;
       if (!Object.hasOwn(CALLS, name)) throw new MalformedRequest(`this release has no call "${name}"`);
-      CALLS[name as ConnectionCall](connection, args, deps, done);
+      if (scope !== undefined && !deps.permissions.admitsScope(scope, connection, args.map(String)))
+        done({ ok: false, reason: 'forbidden', text: OUT_OF_SCOPE });
+      else CALLS[name as ConnectionCall](connection, args, deps, done);
       return true;
     },
   };

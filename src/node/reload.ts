@@ -20,9 +20,11 @@ export function applyConfig(components: NodeComponents, requested: Config): void
   const before = structuredClone(config);
   const warnings = (): string[] => listenerWarnings(config, components.scripts, components.implicitBypass);
   const warned = warnings();
+  const rules = components.permissions.rules();
   const after = reloadAccess(components, requested) ? requested : { ...requested, clients: config.clients };
   for (const { path, text } of applyReloadable(config, after))
     log.error('cannot apply a changed setting', { event: 'settings_refused', setting: path, reason: text });
+  components.permissions.disconnectForbidden(rules, () => gateway.connections());
   reloadApps(components, before);
   for (const warning of warnings()) if (!warned.includes(warning)) log.warn(warning);
   log.change(config.logging);

@@ -12,6 +12,7 @@ import type { ScriptConnection, ScriptHost } from '../scripting/host.js';
 import { initialMessages } from '../scripting/map-state.js';
 import { createScript, type Script } from '../scripting/script.js';
 import type { CleanupStack } from './cleanup-stack.js';
+import { namedChannelsOf } from './client-permissions.js';
 import type { ClientRouter } from './client-router.js';
 import type { SubscriptionDispatch } from './subscription-dispatch.js';
 
@@ -64,6 +65,7 @@ export function createScriptHost(
       subscribeClient(subscriptions, connection, channel, done, options, !options?.positions && !options?.since);
     },
     prepareSubscribe: mesh.prepareSubscribe.bind(mesh),
+    channelsOf: (connection) => namedChannelsOf(mesh, connection),
     maps: mesh.maps,
     isDurable: mesh.isDurable.bind(mesh),
     positionOf: mesh.positionOf.bind(mesh),

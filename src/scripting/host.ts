@@ -68,6 +68,7 @@ export interface ScriptHost
   shown(connection: ScriptConnection): void;
   unsubscribe(connection: ScriptConnection, channel: string): void;
   /** Unsubscribes the connection from all its channels or all its patterns. */
+  channelsOf(connection: ScriptConnection): string[];
   unsubscribeAll(connection: ScriptConnection, kind: 'channel' | 'pattern'): void;
   /**
    * Publishes a message and takes ownership of `data`. Pass null for `done` if the delivery counts are not needed.

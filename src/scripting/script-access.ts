@@ -14,6 +14,8 @@ export class ScriptAccess {
   usage: ScriptUsage = { sources: new Map(), optionsRead: new Set(), usesAccessModule: false };
   /** Collects the access settings that a version uses while it loads. Null at all other times. */
   loading: { readonly optionsRead: Set<string>; usesAccessModule: boolean } | null = null;
+  /** Tells the script that a subscription has ended because a renewed token does not allow its channel. */
+  onForbidden: (clientId: string, channel: string) => void = () => {};
 
   constructor(
     readonly listener: ClientAccess,

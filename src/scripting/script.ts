@@ -78,6 +78,7 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
     { timers, modules, methods, access },
   );
   connections.onConsumerEvent = (...args) => script.consumerEvent(...args);
+  access.onForbidden = (clientId, channel) => script.consumerEvent(clientId, channel, 'forbidden');
   const problem = reloader.start();
   if (problem !== null) throw new MeshError('invalid_argument', `script ${options.entry} does not load: ${problem}`);
   return script;
@@ -115,6 +116,11 @@ export class Script extends Callbacks {
 
   get access(): ScriptAccess {
     return this.components.access;
+  }
+
+  /** Returns true if the connection is a client of this script's listener and protocol. */
+  serves({ scriptState }: ScriptConnection): boolean {
+    return scriptState !== null && this.deps.connections.has(scriptState as ConnectionState);
   }
 
   /** Loads the script again, so that its top level reads changed options. */

@@ -29,7 +29,7 @@ export function queuedChannels({ queue, connection }: ConnectionState, access: P
     if (event.kind !== 'message' || event.isInspected) continue;
     event.isInspected = true;
     const channel = requestedChannel(event.payload);
-    if (channel !== null && access.allows('subscribe', channel, connection.user) !== false) channels.push(channel);
+    if (channel !== null && access.allows('subscribe', channel, connection) !== false) channels.push(channel);
   }
   return channels;
 }

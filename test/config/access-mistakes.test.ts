@@ -176,3 +176,30 @@ t.test('Blank settings: a blank map, a blank user list and an empty variable for
   t.match(loadConfig({ env }).warnings, [/^LUMESH_CLIENTS_SUBSCRIBE is empty/]);
   t.strictSame(loadConfig({ env, settings: { clients: { subscribe: ['a'] } } }).warnings, []);
 });
+
+t.test('Config check: reports rules and scripts that do not protect what they appear to', async (t) => {
+  writeFileSync(join(folder, 'guard.lua'), 'function on_subscribe() return false end');
+  writeFileSync(
+    join(folder, 'plain.lua'),
+    'local access = require "access"\nfunction on_sse(...) return access.sse(...) end',
+  );
+  const token = 'clients: { token: { hmacSecret: a } }\n';
+  const board = 'history: [{ channels: ["board:*"], map: { clients: [remove] } }]\n';
+  for (const [yaml, warning] of [
+    ['servers: [{ options: { subscribe: "orders:{tenant}" } }]', /unknown placeholder \{tenant\}/],
+    [
+      `${token}servers: [{ centrifuge: true, centrifugeEntry: guard.lua }]`,
+      /plain WebSocket and SSE clients .* bypass/,
+    ],
+    [`${token}servers: [{ centrifuge: true, entry: plain.lua }]`, /Centrifugo clients .* bypass/],
+    [`${token}servers: [{ centrifuge: true, entry: plain.lua, centrifugeEntry: guard.lua }]`, /^$/],
+    [
+      `${board}servers: [{ options: { publish: [] } }]`,
+      /lets them write to the maps board:\*; set the option map_write/,
+    ],
+    [`${board}servers: [{ options: { publish: [], map_write: [] } }]`, /^$/],
+    [`${board}servers: [{ options: { publish: [], subscribe: "news:*" } }]`, /^$/],
+  ])
+    t.match(await check(yaml), { errors: /^$/, warnings: warning }, yaml);
+  t.match((await check(`${token}servers: [{ options: { subscribe: "{claims.t}*" } }]`)).errors, /put a separator/);
+});

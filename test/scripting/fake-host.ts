@@ -163,6 +163,9 @@ export class FakeHost implements ScriptHost {
   unsubscribe(connection: ScriptConnection, channel: string): void {
     this.subscriptions.push(`${connection.id} - ${channel}`);
   }
+  channelsOf(): string[] {
+    return [];
+  }
   unsubscribeAll(connection: ScriptConnection, kind: 'channel' | 'pattern'): void {
     this.subscriptions.push(`${connection.id} - every ${kind}`);
   }

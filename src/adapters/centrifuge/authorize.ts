@@ -1,5 +1,5 @@
 /** Authorizes subscriptions: first the subscription token, then the channel rules, then `on_subscribe`. */
-import type { ChannelAction } from '../../access/client-access.js';
+import type { ChannelAction, RuleName } from '../../access/client-access.js';
 import { booleanOption } from '../../access/listener-options.js';
 import { Rejected } from '../../jwt/verification-key.js';
 import type { Client } from './client.js';
@@ -55,10 +55,8 @@ export function authorizeChannels(
 /** Returns the error for a publish that the listener's rules deny, or null if the script may decide. */
 export function publishError(context: AdapterContext, { user, socket }: Client, channel: string): ErrorCode | null {
   const { tokens, mesh } = context;
-  // On a map, the history rule's `map.clients` applies instead of `clients.publish`.
-  const allowed =
-    mesh.maps.ruleOf(channel) === null ? tokens.allows('publish', channel, user) : tokens.admits('publish', user);
-  if (allowed === false) return refuse(socket, 'publish', channel, tokens.explainDenial('publish', user));
+  const rule = mesh.maps.ruleOf(channel) === null ? 'publish' : 'map_write';
+  if (tokens.allows(rule, channel, socket) === false) return refuseByRule(tokens, rule, channel, socket);
   if (!tokens.access.exceedsRate(user, socket.id)) return null;
   socket.refused({ action: 'publish', reason: 'rate_limit', channel, text: 'clients.publishesPerSecond is exceeded' });
   return ERRORS.tooManyRequests;
@@ -73,6 +71,14 @@ export function needsPublishHook({ access: { options } }: AdapterContext['tokens
 export function refuse(socket: Socket, action: ChannelAction, channel: string, text: string): ErrorCode {
   socket.refused({ action, reason: 'rule', channel, text });
   return ERRORS.permissionDenied;
+}
+
+/** Like `refuse`, for a channel rule. The client learns which claim of its token is the cause. */
+function refuseByRule(tokens: AdapterContext['tokens'], rule: RuleName, channel: string, socket: Socket): ErrorCode {
+  const text = tokens.explainDenial(rule, channel, socket);
+  const error = refuse(socket, rule === 'subscribe' ? rule : 'publish', channel, text);
+  const claim = tokens.access.policy[rule]?.explain(channel, socket);
+  return claim ? { ...error, message: `${error.message}: ${claim}` } : error;
 }
 
 /** Calls `done` once, possibly synchronously. */
@@ -101,12 +107,20 @@ function runSubscribeHook(
   done: Done,
 ): void {
   // A subscription token is an explicit grant from the backend, so the channel rules do not apply to it.
-  const allowed =
-    granted === null ? tokens.allows('subscribe', channel, client.identity.user) : !tokens.access.isSuspended();
-  const denied = (text: string): Deny => deny(refuse(client.socket, 'subscribe', channel, text));
-  if (allowed === false) return done(denied(tokens.explainDenial('subscribe', client.identity.user)));
+  const { socket } = client;
+  const isAllowed = () =>
+    granted === null ? tokens.allows('subscribe', channel, socket) : !tokens.access.isSuspended();
+  const denied = (text: string): Deny => deny(refuse(socket, 'subscribe', channel, text));
+  const denyByRule = (): void => {
+    const error = refuseByRule(tokens, 'subscribe', channel, socket);
+    done(deny(error, error.message));
+  };
+  if (isAllowed() === false) return denyByRule();
   const event = { ...client.identity, channel, token, data: data?.data, granted: granted !== null };
   client.callHook('on_subscribe', { args: [event], decides: { action: 'subscribe', channel } }, (decision) => {
+    // The token or the rules may have changed while the script was deciding.
+    const allowed = isAllowed();
+    if (allowed === false) return denyByRule();
     if (decision === null) return done(granted ?? (open || allowed ? PLAIN : denied(NO_RULE)));
     if (!decision.yes) return done(decision);
     const { info, data, expireAt } = granted ?? PLAIN;

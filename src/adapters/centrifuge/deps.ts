@@ -16,6 +16,7 @@ type ConnectionMembers =
   | 'remoteAddress'
   | 'isOpen'
   | 'user'
+  | 'claims'
   | 'info'
   | 'write'
   | 'writeMissed'

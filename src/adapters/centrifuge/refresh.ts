@@ -76,6 +76,8 @@ export class RefreshHandler {
         term.expireAt = until;
         if (term !== client) client.hasExpiring = true;
         term.refreshes = true;
+        // The members of a lost channel must not see the new token's info.
+        if (claims !== null) this.endLostSubscriptions(client, claims);
         setInfo(this.context.mesh, client, term, info);
         if (claims !== null) this.applyChannels(client, claims);
         const connectionFields =
@@ -85,6 +87,13 @@ export class RefreshHandler {
         release();
       });
     });
+  }
+
+  /** Ends the subscriptions that a claim of the previous token allowed and that the new token does not allow. */
+  private endLostSubscriptions(client: Client, { all, subs }: ConnectClaims): void {
+    const channels = [...client.subscriptions.keys()].filter((channel) => !subs.has(channel));
+    for (const channel of this.context.tokens.access.renewClaims(client.socket, all, channels))
+      client.unsubscribe(channel);
   }
 
   /** Applies the new `info` and `expire_at` of the subscriptions that come from the connection token. */

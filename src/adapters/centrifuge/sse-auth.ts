@@ -101,6 +101,7 @@ export class SseAuthorizer {
   ): void {
     const { socket } = client;
     socket.user = claims?.user ?? '';
+    socket.claims = claims?.all;
     const connection = {
       name: 'sse',
       transport: 'event_source',

@@ -2,7 +2,7 @@
  * Interprets the claims of Centrifugo's connection and subscription tokens (https://centrifugal.dev/docs/server/authentication). The
  * listener's ClientAccess verifies the tokens and holds the channel rules.
  */
-import type { ChannelAction, ClientAccess } from '../../access/client-access.js';
+import type { ChannelAction, ClientAccess, RuleName } from '../../access/client-access.js';
 import { booleanOption } from '../../access/listener-options.js';
 import type { VerifiedToken } from '../../access/token-verifier.js';
 import { Rejected } from '../../jwt/verification-key.js';
@@ -10,6 +10,8 @@ import type { Logins, Socket } from './deps.js';
 import { type Claims, type Grant, grantOf, grantsOf } from './grant.js';
 
 const OTHER_USER = 'the token is for another user';
+
+const actionOf = (rule: RuleName): ChannelAction => (rule === 'map_write' ? 'publish' : rule);
 
 export interface ConnectClaims extends Grant {
   readonly user: string;
@@ -44,22 +46,18 @@ export class Tokens {
   }
 
   /** Applies the channel rules and the restriction on anonymous users. Returns null if neither decides. */
-  allows(action: ChannelAction, channel: string, user: string): boolean | null {
-    return this.admits(action, user) && this.access.allows(action, channel, user);
-  }
-
-  /** Returns false if the user is denied the action on every channel. */
-  admits(action: ChannelAction, user: string): boolean {
-    return (user !== '' || this.allowsAnonymous[action]) && !this.access.isSuspended();
+  allows(rule: RuleName, channel: string, socket: Socket): boolean | null {
+    return (socket.user !== '' || this.allowsAnonymous[actionOf(rule)]) && this.access.allows(rule, channel, socket);
   }
 
   /** Explains to operators why `allows` returned false. */
-  explainDenial(action: ChannelAction, user: string): string {
+  explainDenial(rule: RuleName, channel: string, socket: Socket): string {
+    const action = actionOf(rule);
     if (this.access.isSuspended())
       return 'this default listener is disabled, because it would bypass the script or access settings of servers.0';
-    if (user === '' && !this.allowsAnonymous[action])
+    if (socket.user === '' && !this.allowsAnonymous[action])
       return `the client is anonymous, and allow_${action}_for_anonymous is off`;
-    return `clients.${action} does not allow the channel`;
+    return this.access.explain(rule, channel, socket);
   }
 
   reportMissing(socket: Socket): Rejected {

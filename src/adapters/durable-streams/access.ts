@@ -2,13 +2,15 @@
  * Decides who may use a stream. Backends log in as API users. Clients present a token, or are anonymous, and need a
  * pattern in the listener's `read` or `write` setting. No decision depends on whether the stream exists.
  */
+
 import { ChannelRules } from '../../access/channel-rules.js';
+import { ruleError } from '../../access/rule-mistakes.js';
 import type { VerifiedToken } from '../../access/token-verifier.js';
 import type { AdapterHost } from '../../api/adapter-host.js';
 import { type Principal, PUBLISHERS, READERS, type Roles } from '../../api/auth/authenticator.js';
 import type { ServerConfig } from '../../config/schema.js';
 import type { Refusal } from '../../core/client-refusal.js';
-import type { MeshError } from '../../errors.js';
+import { MeshError } from '../../errors.js';
 import type { Exchange } from '../../gateway/exchange.js';
 import { Rejected } from '../../jwt/verification-key.js';
 import type { ScriptAccess } from '../../scripting/script-access.js';
@@ -31,6 +33,17 @@ type Done = (caller: Caller | Refused) => void;
 const unauthorized = (text: string): Refused => new Refused(401, text, [['www-authenticate', 'Bearer']]);
 const sentence = (text: string): string => `${text[0].toUpperCase()}${text.slice(1)}.`;
 
+/** Throws a MeshError if a pattern is unsafe. */
+export function streamRules(server: ServerConfig): Record<'read' | 'write', ChannelRules> {
+  const [read, write] = [server.read.join(' '), server.write.join(' ')];
+  // The user `a/b` must not reach the streams of the user `a` through a pattern such as `chat/{user}/*`.
+  const context = { related: `${read} ${write}`, separators: ['/'] };
+  const error = ruleError(context.related);
+  if (error !== null)
+    throw new MeshError('invalid_argument', `the read or write setting of port ${server.port}: ${error}`);
+  return { read: new ChannelRules(read, context), write: new ChannelRules(write, context) };
+}
+
 export class StreamAccess {
   private readonly rules: Readonly<Record<'read' | 'write', ChannelRules>>;
 
@@ -39,7 +52,7 @@ export class StreamAccess {
     private readonly clients: Pick<ScriptAccess, 'listener' | 'logins'>,
     readonly backends: AdapterHost,
   ) {
-    this.rules = { read: new ChannelRules(server.read.join(' ')), write: new ChannelRules(server.write.join(' ')) };
+    this.rules = streamRules(server);
   }
 
   /** Calls `done` once, possibly synchronously. `queryToken` is the `token` parameter. */
@@ -99,9 +112,14 @@ export class StreamAccess {
     if (wanted === 'delete') return deny('rule', 'Only a backend can delete a stream.');
     if (user === '' && !this.server.anonymous)
       return deny('unauthenticated', 'The token has no user ID; add a sub claim.');
-    // The user `a/b` must not reach the streams of the user `a` through a pattern such as `chat/{user}/*`.
-    if (!this.rules[wanted].allows(name, user.includes('/') ? '' : user))
-      return deny('rule', `The listener's ${wanted} setting does not allow this stream.`);
+    const subject = token ?? { user };
+    if (!this.rules[wanted].allows(name, subject)) {
+      const claim = this.rules[wanted].explain(name, subject);
+      return deny(
+        'rule',
+        `The listener's ${wanted} setting does not allow this stream${claim ? `, because ${claim}` : ''}.`,
+      );
+    }
     if (wanted === 'write' && this.clients.listener.exceedsRate(user, exchange.ip))
       return deny('rate_limit', 'Too many writes (clients.publishesPerSecond).');
     return { backend: null, token };

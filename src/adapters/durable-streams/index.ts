@@ -1,9 +1,11 @@
 /** Connects the Durable Streams protocol to a node. See docs/compatibility/durable-streams.md. */
+
 import type { ServerConfig } from '../../config/schema.js';
 import type { ExchangeRoute } from '../../gateway/exchange.js';
 import type { WebSocketHandler } from '../../gateway/handlers.js';
 import type { Script } from '../../scripting/script.js';
 import type { Adapter, NodeContext } from '../adapter.js';
+import { streamRules } from './access.js';
 import { METHODS, StreamService } from './service.js';
 
 const DEFAULT_PATH = '/v1/stream';
@@ -24,8 +26,11 @@ export const durableStreams: Adapter = {
         return node.gateway.listenWebSocket(server, createHandler(node, server, script));
       },
       accessMode: () => 'stream rules',
-      // Reading the policy parses the keys.
-      validate: (_server, script) => void script.access.listener.policy,
+      validate(server, script) {
+        // Reading the policy parses the keys.
+        void script.access.listener.policy;
+        streamRules(server);
+      },
     },
   },
 };

@@ -6,7 +6,9 @@
  * Successful logins are cached per address as a keyed hash, because scrypt is slow and an attacker's guesses must not
  * delay a client that knows the password.
  */
+
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
+import type { ClientScope } from '../../access/client-scope.js';
 import type { AccessConfig } from '../../config/schema.js';
 import { Pattern } from '../../core/pattern.js';
 import { setBounded } from '../../core/util/bounded-map.js';
@@ -32,8 +34,15 @@ export const NO_CHANNELS: ChannelScope = [];
 /** An authenticated caller. If no users are configured, `name` is empty and every caller has full access. */
 export interface Principal {
   readonly name: string;
-  /** Changes with the user's password, host pattern or channel patterns, which invalidates existing logins. */
+  /** Changes with the user's password or any of its patterns, which invalidates existing logins. */
   readonly credentials: string;
+  /** Limits the clients that a user with channel patterns may subscribe. */
+  readonly clientScope?: ClientScope;
+}
+
+/** Counts a caller's request, and returns an error if the caller lacks the roles or channels or exceeds its rate limit. */
+export interface Authorize extends Pick<Principal, 'clientScope'> {
+  (roles: Roles, scope: ChannelScope): MeshError | null;
 }
 
 export type LoginDone = (error: MeshError | null, caller: Principal) => void;
@@ -104,11 +113,30 @@ export class Authenticator {
     this.cachedLogins.clear();
     this.rejected = new Map();
     this.users = new Map();
-    for (const { username: name, roles, host, channels: patterns, password, passwordHash } of config.users) {
+    for (const {
+      username: name,
+      roles,
+      host,
+      channels: patterns,
+      clientUsers,
+      password,
+      passwordHash,
+    } of config.users) {
       const digest = passwordHash === '' ? this.digest(password) : null;
-      const credentials = `${digest?.toString('base64') ?? passwordHash} ${host} ${patterns.toSorted().join(' ')}`;
+      const limits = { channels: patterns.toSorted(), users: clientUsers.toSorted() };
+      const credentials = `${digest?.toString('base64') ?? passwordHash} ${host} ${JSON.stringify(limits)}`;
       const channels = patterns.includes('*') ? null : patterns.map((text) => new Pattern(text));
-      this.users.set(name, { name, credentials, roles, channels, host: hostPattern(host), digest, passwordHash });
+      const clientScope = channels === null ? undefined : limits;
+      this.users.set(name, {
+        name,
+        credentials,
+        clientScope,
+        roles,
+        channels,
+        host: hostPattern(host),
+        digest,
+        passwordHash,
+      });
     }
   }
 

@@ -257,6 +257,7 @@ export class GrpcApi {
         if (call.request instanceof MeshError) return this.refuse(callback, call.request);
         try {
           const authorize = (roles: Roles, scope: ChannelScope) => this.refusal(call, roles, scope);
+          authorize.clientScope = callerOf(this.callers, call.metadata).caller.clientScope;
           adapter.call(name, call.request as object, authorize, (response) => callback(null, response));
         } catch (error) {
           this.refuse(callback, this.deps.guard.bug(error));

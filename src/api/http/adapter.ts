@@ -1,6 +1,6 @@
 /** A compatibility HTTP API on the API port. It shares the API's authentication, roles and limits. */
 import type { MeshError } from '../../errors.js';
-import type { ChannelScope, Principal, Roles } from '../auth/authenticator.js';
+import type { Authorize, ChannelScope, Principal, Roles } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
 import type { GrpcAdapter } from '../grpc/adapter.js';
 import type { Exchange } from './exchange.js';
@@ -15,12 +15,7 @@ export interface HttpAdapter {
    * Handles a request and calls `respond` once; the status defaults to 200. `authorize` counts the request and returns
    * an error if it is not allowed.
    */
-  serve(
-    path: string,
-    body: string,
-    authorize: (roles: Roles, scope: ChannelScope) => MeshError | null,
-    respond: (json: string, status?: number) => void,
-  ): void;
+  serve(path: string, body: string, authorize: Authorize, respond: (json: string, status?: number) => void): void;
   /** The gRPC version of the same API. */
   readonly grpc?: GrpcAdapter;
 }
@@ -36,6 +31,7 @@ function post(guard: RequestGuard, maxBodyBytes: number, adapter: HttpAdapter, e
   exchange.receive(maxBodyBytes, identify, (caller, body) => {
     const authorize = (roles: Roles, scope: ChannelScope): MeshError | null =>
       guard.refusal('http', caller, exchange.address, roles, scope);
+    authorize.clientScope = caller.clientScope;
     try {
       adapter.serve(exchange.request.path, body, authorize, (json, status = 200) =>
         exchange.respond({ status, type: 'application/json', body: json }),

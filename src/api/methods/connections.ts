@@ -69,6 +69,7 @@ const subscribing = {
   ...change,
   details: 'The call returns when the cluster has confirmed the subscriptions. If one fails, the others remain.',
   errors: {
+    forbidden: 'The caller is limited to certain channels, and the client is not one of its own.',
     call_failed:
       'The client has disconnected, a subscription timed out, or the call would exceed `servers[].maxSubscriptions`.',
   },

@@ -66,6 +66,8 @@ export type EventOf<Name extends EventName> = Infer<(typeof EVENTS)[Name]['param
 
 /** The details of a call that a handler receives in addition to its parameters. */
 export interface CallContext {
+  /** Absent if the node itself makes the call. */
+  readonly caller?: Principal;
   /** Returns true once the caller has disconnected. */
   isCancelled(): boolean;
   /** Returns the caller's W3C trace context, if it sent one. */

@@ -1,9 +1,10 @@
 /** `mix.access`: the listener's access policy, as lua/access.lua uses it. */
 
+import type { Claims, Subject } from '../../access/claims.js';
 import { REFUSAL_REASONS } from '../../core/client-refusal.js';
 import { MeshError } from '../../errors.js';
 import { Rejected } from '../../jwt/verification-key.js';
-import type { ScriptConnection } from '../host.js';
+import type { ScriptConnection, ScriptHost } from '../host.js';
 import type { ScriptAccess } from '../script-access.js';
 import { ScriptError, type Stack } from '../vm/stack.js';
 import type { ModuleFactory } from './module.js';
@@ -23,6 +24,12 @@ function validateUser(user: string, currentUser: string | undefined): Rejected |
 /** Returns the error code that a client of the default protocol receives. */
 const codeOf = ({ reason }: Rejected): string => (reason === 'keys_unavailable' ? 'unavailable' : `token_${reason}`);
 
+function pushFlag(stack: Stack, L: number, flag: boolean | null): 1 {
+  if (flag === null) stack.pushNil(L);
+  else stack.pushBoolean(L, flag ? 1 : 0);
+  return 1;
+}
+
 /** report(action, channel, reason, text) reports a refused subscribe or publish of the current connection. */
 function report(stack: Stack, L: number, client: ScriptConnection | null): 0 {
   const action = stack.checkText(L, 1) === 'publish' ? 'publish' : 'subscribe';
@@ -32,14 +39,26 @@ function report(stack: Stack, L: number, client: ScriptConnection | null): 0 {
   return 0;
 }
 
-export function access(script: ScriptAccess): ModuleFactory {
+/** Returns the client that the arguments of `allows` describe. Without a client ID, it is the current connection. */
+function subjectOf(stack: Stack, L: number, host: ScriptHost, current: ScriptConnection | null): Subject {
+  const user = stack.optText(L, 3) ?? '';
+  const id = stack.optText(L, 4);
+  const client = id === undefined || id === current?.id ? current : host.connection(id);
+  return { user, claims: client?.user === user ? client.claims : undefined };
+}
+
+/** Stores the claims of a connection's token, and ends the subscriptions that only its previous claims allowed. */
+function applyClaims(script: ScriptAccess, host: ScriptHost, client: ScriptConnection, claims: Claims): void {
+  const channels = client.claims === undefined ? [] : host.channelsOf(client);
+  for (const channel of script.listener.renewClaims(client, claims, channels)) {
+    host.unsubscribe(client, channel);
+    script.onForbidden(client.id, channel);
+  }
+}
+
+export function access(script: ScriptAccess, host: ScriptHost): ModuleFactory {
   const { listener, logins } = script;
   return ({ stack, wait, connection }) => {
-    const pushFlag = (L: number, flag: boolean | null): 1 => {
-      if (flag === null) stack.pushNil(L);
-      else stack.pushBoolean(L, flag ? 1 : 0);
-      return 1;
-    };
     const reject = (L: number, rejected: Rejected, client: ScriptConnection | null): number => {
       listener.rejections.record(rejected, client);
       return stack.pushFailure(L, rejected.error) + stack.pushTextOrNil(L, codeOf(rejected));
@@ -51,7 +70,7 @@ export function access(script: ScriptAccess): ModuleFactory {
           if (script.loading !== null) script.loading.usesAccessModule = true;
           try {
             const { tokens, publish } = listener.policy;
-            return pushFlag(L, tokens.enabled) + pushFlag(L, publish !== null);
+            return pushFlag(stack, L, tokens.enabled) + pushFlag(stack, L, publish !== null);
           } catch (error) {
             throw error instanceof MeshError ? new ScriptError(error.message) : error;
           }
@@ -74,6 +93,7 @@ export function access(script: ScriptAccess): ModuleFactory {
                 if (rejected !== null) return reject(L, rejected, client);
                 const refusal = client && logins.admit(client, user);
                 if (refusal) return stack.pushFailure(L, refusal) + stack.pushTextOrNil(L, 'too_many_connections');
+                if (client !== null) applyClaims(script, host, client, claims);
                 stack.pushText(L, user);
                 if (typeof claims.exp === 'number') stack.pushNumber(L, claims.exp);
                 else stack.pushNil(L);
@@ -83,13 +103,16 @@ export function access(script: ScriptAccess): ModuleFactory {
           });
         },
         /**
-         * allows(action, channel, user) returns whether the rules allow the action, or nil if the action has no rules.
-         * `user` may be nil.
+         * allows(action, channel, user, client_id) returns whether the rules allow the action, or nil if the action has no rules.
+         * If a claim is the cause of a denial, the second result says so. `user` and `client_id` may be nil.
          */
         'mix.access.allows'(L) {
           const action = stack.checkText(L, 1);
-          if (action !== 'subscribe' && action !== 'publish') return pushFlag(L, null);
-          return pushFlag(L, listener.allows(action, stack.checkText(L, 2), stack.optText(L, 3) ?? ''));
+          if (action !== 'subscribe' && action !== 'publish') return pushFlag(stack, L, null);
+          const [channel, subject] = [stack.checkText(L, 2), subjectOf(stack, L, host, connection())];
+          const allowed = listener.allows(action, channel, subject);
+          const cause = allowed === false && listener.policy[action]?.explain(channel, subject);
+          return pushFlag(stack, L, allowed) + (cause ? stack.pushTextOrNil(L, cause) : 0);
         },
         'mix.access.report': (L) => report(stack, L, connection()),
         /** exceeded_rate(user or nil, client_id) returns the rate limit if this publish exceeds it, or nil. */

@@ -1,5 +1,6 @@
 /** `mix.map`: reading and writing maps. */
 
+import type { ClientAccess } from '../../access/client-access.js';
 import { NOT_UTF8 as NOT_UTF8_CHANNEL, validateChannelName } from '../../core/channel-name.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import { type MapFailure, type MapState, type MapWrite, type MapWriteOutcome, notAMap } from '../../core/map.js';
@@ -15,13 +16,13 @@ type WriteArguments = readonly [MapWrite, Options] | string;
 
 const KEY_NOT_UTF8 = 'a key must be UTF-8';
 
-export function map(host: ScriptHost): ModuleFactory {
+export function map(host: ScriptHost, access: ClientAccess): ModuleFactory {
   return (module) => {
     const { stack, wait } = module;
     return {
       functions: {
-        'mix.map.set': writing(module, host, readSet),
-        'mix.map.remove': writing(module, host, (stack, L) => {
+        'mix.map.set': writing(module, host, access, readSet),
+        'mix.map.remove': writing(module, host, access, (stack, L) => {
           const options = new Options(stack, L, 3, 'mix.map.remove').only('idempotency_key', 'as_client');
           if (!isText(stack.checkBytes(L, 2))) return KEY_NOT_UTF8;
           return [
@@ -29,7 +30,7 @@ export function map(host: ScriptHost): ModuleFactory {
             options,
           ];
         }),
-        'mix.map.clear': writing(module, host, (stack, L) => {
+        'mix.map.clear': writing(module, host, access, (stack, L) => {
           const options = new Options(stack, L, 2, 'mix.map.clear').only('idempotency_key');
           return [{ op: 'clear', idempotencyKey: options.utf8('idempotency_key') }, options];
         }),
@@ -57,6 +58,7 @@ const channelProblem = (stack: Stack, L: number): string | null =>
 function writing(
   { stack, wait, connection }: ModuleHost,
   host: ScriptHost,
+  access: ClientAccess,
   read: (stack: Stack, L: number) => WriteArguments,
 ): HostFunction {
   return (L) => {
@@ -75,7 +77,9 @@ function writing(
           client?.refused({ action: 'publish', reason: 'rule', channel, text: outcome.problem });
         resume((L) => pushOutcome(stack, L, outcome));
       };
-      if (client === undefined || write.op === 'clear') maps.write(channel, write, done);
+      const denial = client && access.mapWriteDenial(channel, client);
+      if (denial) done({ ok: false, reason: 'forbidden', problem: denial });
+      else if (client === undefined || write.op === 'clear') maps.write(channel, write, done);
       else maps.writeAsClient(client, client.user, channel, write, done);
     });
   };

@@ -2,6 +2,7 @@
  * Server API commands that act on a user's connections. Each node applies a command to its own connections. Connections
  * of other protocols are also subscribed, unsubscribed and closed, but ignore Centrifugo-specific details.
  */
+import type { ClientScope } from '../../../access/client-scope.js';
 import type { SubscribeOutcome } from '../../../core/message.js';
 import { SUBSCRIBE_ERRORS } from '../../../core/subscription-kind.js';
 import { Client } from '../client.js';
@@ -21,6 +22,8 @@ export type ControlCommand = Target &
         readonly act: 'subscribe';
         readonly channel: string;
         readonly grant: SerializedGrant;
+        /** Present if the caller is limited to certain channels. */
+        readonly scope?: ClientScope;
       }
     /** An empty channel means all channels. */
     | { readonly act: 'unsubscribe'; readonly channel: string }

@@ -1,6 +1,6 @@
 /** Authorizes, validates and runs server API calls and batches, independently of their wire format. */
 
-import { type ChannelScope, NO_CHANNELS, type Roles } from '../../../api/auth/authenticator.js';
+import { type Authorize, NO_CHANNELS } from '../../../api/auth/authenticator.js';
 import type { MeshError } from '../../../errors.js';
 import { heapBytesOf, REQUESTS_FULL, SMALL_REQUEST_BYTES } from '../../../flow-control/heap-budget.js';
 import { forEachBatched } from '../../../runtime/for-each-batched.js';
@@ -9,12 +9,6 @@ import { type Fields, Malformed, type Shape } from '../wire/frames.js';
 import type { ServerDeps } from './deps.js';
 import { BATCH_SIZE, SERVER_METHODS } from './methods.js';
 import { type Done, type Request, unsupportedField } from './request.js';
-
-/**
- * Returns an error if the caller lacks the role or a channel, or exceeds its rate limit, or null. Every call in a batch is checked
- * and counted.
- */
-export type Authorize = (roles: Roles, scope: ChannelScope) => MeshError | null;
 
 export interface Call {
   readonly method: string;
@@ -44,7 +38,7 @@ export class MethodDispatcher {
     if (isMalformed) return done(badRequest(request.text), {});
     const unsupported = unsupportedField(definition, request);
     if (unsupported !== null) return done(notAvailable(unsupported), {});
-    definition.run(this.mesh, request, done);
+    definition.run(this.mesh, request, done, authorize.clientScope);
   }
 
   /** Runs the calls in order unless `parallel` is set, so that a call can rely on an earlier subscribe. */

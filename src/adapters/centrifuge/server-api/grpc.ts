@@ -1,10 +1,12 @@
 /** Centrifugo's server API over gRPC (proto/centrifugo-api.proto). */
+
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
+import type { Authorize } from '../../../api/auth/authenticator.js';
 import { lazy } from '../../../runtime/lazy.js';
 import { packagePath } from '../../../runtime/package-path.js';
 import { plain, readMessage } from '../wire/protobuf.js';
-import type { Authorize, Call, CallResult, MethodDispatcher } from './dispatcher.js';
+import type { Call, CallResult, MethodDispatcher } from './dispatcher.js';
 import { errorFields, SERVER_METHODS } from './methods.js';
 
 const definitions = lazy(() =>

@@ -3,12 +3,13 @@
  * lines of `{"method":…,"params":…}`. Responses have status 200 and either `result` or `error`. A body that is empty or
  * cannot be decoded gets status 400, and none of its commands run.
  */
+import type { Authorize } from '../../../api/auth/authenticator.js';
 import { InvalidJson, parseJsonInput } from '../../../wire/json-input.js';
 import { itemTexts, memberText } from '../../../wire/raw-json.js';
 import { badRequest, type ErrorCode } from '../codes.js';
 import { type Fields, Malformed } from '../wire/frames.js';
 import { readFields, writeJson } from '../wire/json.js';
-import { type Authorize, type Call, MAX_BATCH, type MethodDispatcher } from './dispatcher.js';
+import { type Call, MAX_BATCH, type MethodDispatcher } from './dispatcher.js';
 import type { ServerGrpc } from './grpc.js';
 import { errorFields, SERVER_METHODS } from './methods.js';
 

@@ -15,7 +15,15 @@ interface ControlResult {
   readonly problem: string | null;
 }
 
-export function createServerApi({ config, budgets, mesh, backplane, gateway, subscribing }: NodeContext): ServerApi {
+export function createServerApi({
+  config,
+  budgets,
+  mesh,
+  backplane,
+  gateway,
+  subscribing,
+  admitsScope,
+}: NodeContext): ServerApi {
   const commands = mesh.defineRequest<ControlCommand, ControlResult>({ op: 'centrifuge' }, (order, respond) => {
     let problem: string | null = null;
     let remaining = 1;
@@ -25,6 +33,8 @@ export function createServerApi({ config, budgets, mesh, backplane, gateway, sub
     };
     const apply = (connection: Connection): void => {
       if (!matchesTarget(order, connection)) return;
+      // Another tenant's client counts as absent, because an error would reveal that its user is online.
+      if (order.act === 'subscribe' && order.scope && !admitsScope(order.scope, connection, [order.channel])) return;
       remaining++;
       applyCommand<Connection>(order, connection, subscribing, done);
     };

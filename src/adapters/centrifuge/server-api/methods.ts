@@ -1,5 +1,6 @@
 /** The methods of Centrifugo's server API (https://centrifugal.dev/docs/server/server_api). */
 
+import type { ClientScope } from '../../../access/client-scope.js';
 import { PUBLISHERS, READERS } from '../../../api/auth/authenticator.js';
 import { validateChannelName } from '../../../core/channel-name.js';
 import { isAMap } from '../../../core/map.js';
@@ -177,7 +178,7 @@ function sendControl(mesh: ServerDeps, command: ControlCommand, session: string,
   });
 }
 
-function subscribe(mesh: ServerDeps, request: Request, done: Done): void {
+function subscribe(mesh: ServerDeps, request: Request, done: Done, scope?: ClientScope): void {
   const { user, client, session, channel, info, b64info, data, b64data, expire_at } = request;
   const problem = validateChannelName(channel);
   if (problem !== null) return done(badRequest(problem), {});
@@ -194,7 +195,7 @@ function subscribe(mesh: ServerDeps, request: Request, done: Done): void {
     );
   if (!isBase64(b64info) || !isBase64(b64data)) return done(badRequest('b64info and b64data must be valid base64'), {});
   const grant = { info: info?.json ?? '', b64info, data: data?.json ?? '', b64data, expire_at, override };
-  sendControl(mesh, { act: 'subscribe', user, client, channel, grant }, session, done);
+  sendControl(mesh, { act: 'subscribe', user, client, channel, grant, scope }, session, done);
 }
 
 function disconnect(mesh: ServerDeps, request: Request, done: Done): void {

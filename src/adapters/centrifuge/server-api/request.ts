@@ -1,4 +1,5 @@
 /** The requests of the server API's methods. Unsupported request fields are refused, never ignored. */
+import type { ClientScope } from '../../../access/client-scope.js';
 import type { Role } from '../../../api/auth/authenticator.js';
 import { validateKey } from '../../../core/history/client/query.js';
 import { isBase64 } from '../../../wire/text-encoding.js';
@@ -18,7 +19,7 @@ export interface ServerMethod {
   readonly shape: Shape;
   /** The fields that are refused with error 108, if they differ from UNSUPPORTED. */
   readonly unsupported?: readonly string[];
-  run(mesh: ServerDeps, request: Request, done: Done): void;
+  run(mesh: ServerDeps, request: Request, done: Done, scope?: ClientScope): void;
 }
 
 /** The fields of all requests. A decoded request has only those in its method's shape. */

@@ -1,0 +1,52 @@
+/** Reads the token claims that channel rules name. */
+
+export type Claims = Readonly<Record<string, unknown>>;
+
+/** The client that a channel rule is applied to. */
+export interface Subject {
+  /** Empty for an anonymous client. */
+  readonly user: string;
+  /** The claims of the connection token that the listener has verified, if there is one. */
+  readonly claims?: Claims;
+}
+
+/**
+ * Returns the claim at a path such as `app_metadata.tenant`. A name may itself contain dots, as
+ * `https://example.com/tenant` does, so the longest name that exists at each level is used.
+ */
+function claimAt(claims: unknown, path: string): unknown {
+  if (typeof claims !== 'object' || claims === null || Array.isArray(claims)) return undefined;
+  for (let end = path.length; end > 0; end = path.lastIndexOf('.', end - 1)) {
+    const name = path.slice(0, end);
+    if (!Object.hasOwn(claims, name)) continue;
+    const value = (claims as Claims)[name];
+    return end === path.length ? value : claimAt(value, path.slice(end + 1));
+  }
+  return undefined;
+}
+
+const itemsOf = (claim: unknown): readonly unknown[] => (Array.isArray(claim) ? claim : [claim]);
+
+function itemProblem(item: unknown, separators: readonly string[]): string | null {
+  if (item === '') return 'is empty';
+  const isUsable =
+    typeof item === 'string' ? item.isWellFormed() : typeof item === 'bigint' || Number.isSafeInteger(item);
+  if (!isUsable) return 'is not a string, an integer or a list of them';
+  const separator = separators.find((one) => String(item).includes(one));
+  return separator === undefined ? null : `contains "${separator}", which the rule uses as a separator`;
+}
+
+/** Returns the values of a claim that may appear in a channel name. */
+export function claimValues(claims: Claims | undefined, path: string, separators: readonly string[]): string[] {
+  return itemsOf(claimAt(claims, path))
+    .filter((item) => itemProblem(item, separators) === null)
+    .map(String);
+}
+
+/** Completes a sentence about a claim that `claimValues` omits in whole or in part. Returns null for any other claim. */
+export function claimProblem(claims: Claims | undefined, path: string, separators: readonly string[]): string | null {
+  const claim = claimAt(claims, path);
+  if (claim === undefined || claim === null) return 'is missing';
+  const problems = itemsOf(claim).map((item) => itemProblem(item, separators));
+  return problems.length === 0 ? 'is empty' : (problems.find((problem) => problem !== null) ?? null);
+}

@@ -1,0 +1,42 @@
+/**
+ * Decides which clients an API user with channel patterns may subscribe. Subscribing a client lets the API user send it
+ * messages and read its presence info, so the client must already belong to that user's tenant.
+ */
+import { Pattern } from '../core/pattern.js';
+import { type ChannelRules, patternsOf } from './channel-rules.js';
+import type { Subject } from './claims.js';
+
+/** The limits of an API user. They travel as JSON to the client's node, and releases before 0.7.0 ignore them. */
+export interface ClientScope {
+  /** The patterns of `access.users[].channels`. */
+  readonly channels: readonly string[];
+  /** The patterns of `access.users[].clientUsers`. */
+  readonly users: readonly string[];
+}
+
+export interface ScopedClient extends Subject {
+  /** The client's current channels and patterns. */
+  readonly subscriptions: readonly string[];
+  /** The subscribe rule of the client's listener. */
+  readonly rule: ChannelRules | null;
+}
+
+export const OUT_OF_SCOPE =
+  'the API user is limited to certain channels, and neither a subscription nor a channel rule of this client names one of them; to allow the call, add its user ID to access.users[].clientUsers';
+
+function matcherOf(texts: readonly string[]): (name: string) => boolean {
+  const patterns = texts.map((text) => new Pattern(text));
+  return (name) => patterns.some((pattern) => pattern.matches(name));
+}
+
+/** `requested` has the channels or patterns of the call, which are known to be within `scope.channels`. */
+export function isInScope(scope: ClientScope, client: ScopedClient, requested: readonly string[]): boolean {
+  const isCovered = matcherOf(scope.channels);
+  if (matcherOf(scope.users)(client.user) || client.subscriptions.some(isCovered)) return true;
+  if (client.rule === null) return false;
+  const own = client.rule.ownPatterns(client);
+  if (own.some(isCovered) || requested.every(matcherOf(own))) return true;
+  // A pattern without a placeholder applies to all clients, so it shows a tenant only if the listener serves no other.
+  const all = patternsOf(client.rule.text);
+  return all.length > 0 && all.every(isCovered);
+}

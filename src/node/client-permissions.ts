@@ -1,0 +1,66 @@
+/** Applies access decisions that depend on both a connection's listener and its current subscriptions. */
+import type { ChannelRules } from '../access/channel-rules.js';
+import { type ClientScope, isInScope, OUT_OF_SCOPE } from '../access/client-scope.js';
+import { validateChannelName } from '../core/channel-name.js';
+import type { Connection } from '../core/connection.js';
+import type { Mesh } from '../core/mesh/mesh.js';
+import { patternOf } from '../core/pattern.js';
+import type { Subscriber } from '../core/ports.js';
+import { forEachBatched } from '../runtime/for-each-batched.js';
+import type { Script } from '../scripting/script.js';
+
+type Subscriptions = Pick<Mesh, 'channelsOf'>;
+
+/** The close codes after which clients reconnect. */
+const TRY_AGAIN_LATER = 1013;
+const CENTRIFUGE_RECONNECT = 3011;
+const CONNECTIONS_PER_BATCH = 200;
+
+/** Returns a subscriber's channels, without its patterns and internal channels. */
+export const namedChannelsOf = (mesh: Subscriptions, subscriber: Subscriber): string[] =>
+  mesh.channelsOf(subscriber).filter((name) => validateChannelName(name) === null);
+
+export class ClientPermissions {
+  constructor(
+    private readonly mesh: Subscriptions,
+    private readonly scripts: () => readonly Script[],
+  ) {}
+
+  /** Returns whether an API user with channel patterns may subscribe the client, and reports a refusal. */
+  readonly admitsScope = (scope: ClientScope, connection: Connection, requested: readonly string[]): boolean => {
+    const { user, claims } = connection;
+    const subscriptions = this.mesh.channelsOf(connection).map((name) => patternOf(name)?.text ?? name);
+    const rule = this.scripts().find((script) => script.serves(connection))?.access.listener.subscribeRule ?? null;
+    if (isInScope(scope, { user, claims, subscriptions, rule }, requested)) return true;
+    connection.refused({ action: 'subscribe', reason: 'rule', channel: requested[0], text: OUT_OF_SCOPE });
+    return false;
+  };
+
+  /** Returns the subscribe rule of each script. */
+  rules(): (ChannelRules | null)[] {
+    return this.scripts().map(({ access }) => access.listener.subscribeRule);
+  }
+
+  /**
+   * Disconnects the clients with a subscription that only the `previous` rules allowed. A reconnect authorizes every
+   * channel again, so it also restores those that a script or a subscription token allows.
+   */
+  disconnectForbidden(previous: readonly (ChannelRules | null)[], connections: () => Iterable<Connection>): void {
+    for (const [i, rule] of this.rules().entries()) {
+      if (rule === null || rule === previous[i]) continue;
+      const script = this.scripts()[i];
+      const check = (connection: Connection): void => {
+        if (!script.serves(connection)) return;
+        const channel = namedChannelsOf(this.mesh, connection).find(
+          (name) => !rule.allows(name, connection) && (previous[i]?.allows(name, connection) ?? true),
+        );
+        if (channel === undefined) return;
+        const text = script.access.listener.explain('subscribe', channel, connection);
+        connection.refused({ action: 'subscribe', reason: 'rule', channel, text });
+        const code = connection.adapter?.protocol === 'centrifuge' ? CENTRIFUGE_RECONNECT : TRY_AGAIN_LATER;
+        connection.close(code, 'the channel rules have changed');
+      };
+      forEachBatched(connections(), check, undefined, CONNECTIONS_PER_BATCH);
+    }
+  }
+}
