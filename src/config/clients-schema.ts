@@ -45,6 +45,9 @@ const revocations = z.strictObject({
     1000000,
     'users',
   ),
+  onDisk: z.boolean().optional().meta({
+    doc: 'For nodes without a data directory: whether other nodes have one. If true, a starting node accepts no clients until it has received the saved revocations. Unset: true if this node has seeds and durable channels or streams, and `cluster.bootstrap` is not `always`.',
+  }),
 });
 
 export const clients = z

@@ -378,16 +378,19 @@ function buildApi(
 export function notReadyReasons({
   mesh,
   state,
+  revocations,
 }: {
   readonly mesh: Pick<NodeComponents['mesh'], 'notReadyReasons' | 'phase' | 'isCatchingUp'>;
   readonly state: NodeState;
+  readonly revocations?: Pick<RevocationService, 'waitReason'>;
 }): string[] {
   const reasons = mesh.notReadyReasons();
   // The mesh reports this reason itself once it starts leaving.
   if (state.leaving && mesh.phase !== 'leaving') reasons.push('this node is leaving');
   // Check the reasons rather than the mesh's phase, because a bootstrapping mesh stops reporting reasons shortly before
   // its phase becomes ready.
-  else if (!state.open && reasons.length === 0) reasons.push('client listeners are not open yet');
+  else if (!state.open && reasons.length === 0)
+    reasons.push(revocations?.waitReason ?? 'client listeners are not open yet');
   else if (reasons.length === 0 && mesh.isCatchingUp)
     reasons.push('this node is receiving its copies of durable channels; do not stop another node yet');
   return reasons;

@@ -3,7 +3,7 @@
  * starts while its seeds are down, it must wait for a node that has one.
  */
 import type { Config } from '../../config/schema.js';
-import { SESSION_REVOCATIONS } from '../../core/features.js';
+import { DURABLE, SESSION_REVOCATIONS } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { ofFeature, type PeerRequest } from '../../core/peers/request.js';
 
@@ -18,20 +18,38 @@ export class FirstList {
     /** Fetches a peer's lists, and resolves with false if that fails. */
     private readonly fetch: (nodeId: string) => Promise<boolean>,
   ) {
-    const { seeds, beginAlone } = config.cluster;
-    this.isKnown = config.storage.directory !== '' || seeds.length === 0 || beginAlone === 'always';
+    this.isKnown = config.storage.directory !== '' || (this.startsAlone && !this.isSavedElsewhere);
     this.request = mesh.defineRequest(ofFeature(SESSION_REVOCATIONS, 'known'), (_, respond) => respond(this.isKnown));
+  }
+
+  private get startsAlone(): boolean {
+    const { seeds, beginAlone } = this.config.cluster;
+    return seeds.length === 0 || beginAlone === 'always';
+  }
+
+  /** Without the setting, durable channels and streams show that other nodes have data directories. */
+  private get isSavedElsewhere(): boolean {
+    const { clients, history, servers } = this.config;
+    const needsDisks =
+      history?.some(({ durable }) => durable) || servers.some(({ protocol }) => protocol === 'durable-streams');
+    return clients.revocations.onDisk ?? (needsDisks && !this.startsAlone);
+  }
+
+  /** Returns a member with a data directory if this node's settings imply that there is none. */
+  unexpectedDisk(): string | undefined {
+    const { storage, clients } = this.config;
+    if (storage.directory !== '' || clients.revocations.onDisk !== undefined || this.isSavedElsewhere) return undefined;
+    const diskless = new Set(this.mesh.membersLacking(DURABLE));
+    return this.mesh
+      .members()
+      .find(({ nodeId, connected, state }) => connected && state === 'alive' && !diskless.has(nodeId))?.nodeId;
   }
 
   /** Tries once to get the list. Returns `isKnown`. */
   async tryToGet(): Promise<boolean> {
-    const { mesh } = this;
-    // Durable channels and streams show that the cluster has nodes with data directories, which have saved the list.
-    const isSavedElsewhere =
-      this.config.history?.some(({ durable }) => durable) ||
-      this.config.servers.some(({ protocol }) => protocol === 'durable-streams');
+    const { mesh, isSavedElsewhere } = this;
     // In a cluster without data directories, the list was lost with the last node, and the seeds begin a new one.
-    if (!isSavedElsewhere && mesh.isOwnSeed()) this.isKnown = true;
+    if (!isSavedElsewhere && (this.startsAlone || mesh.isOwnSeed())) this.isKnown = true;
     for (const { nodeId, connected } of mesh.members()) {
       if (this.isKnown) break;
       const isSource = connected && (!isSavedElsewhere || (await this.isKnownBy(nodeId)));

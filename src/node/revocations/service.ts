@@ -62,9 +62,12 @@ const verifiesTokens = ({ access: { listener, usage } }: Script): boolean =>
 
 export class RevocationService {
   readonly methods: RevocationMethods;
+  /** Set while the client listeners wait for the revocations. */
+  waitReason: string | null = null;
   private readonly firstList: FirstList;
   private isCaughtUp = false;
   private hasWarned = false;
+  private hasMetDisk = false;
 
   constructor(
     private readonly deps: RevocationDeps,
@@ -84,6 +87,7 @@ export class RevocationService {
       log.warn('some nodes did not send their token revocations; until they do, this node may accept revoked tokens', {
         nodes,
       });
+    this.waitReason = null;
     this.isCaughtUp = true;
   }
 
@@ -96,19 +100,31 @@ export class RevocationService {
         this.deps.scripts.some(verifiesTokens)
       ) {
         loggedAt = performance.now();
-        log.warn(
-          'the client listeners stay closed until another node has sent the token revocations; start a seed node, or set cluster.bootstrap to always to start without the revocations',
-          { seeds: config.cluster.seeds },
-        );
+        const remedy = config.clients.revocations.onDisk
+          ? 'start a node that has a data directory (clients.revocations.onDisk)'
+          : 'start a seed node, or set cluster.bootstrap to always to start without the revocations';
+        this.waitReason = `the client listeners stay closed until another node has sent the token revocations; ${remedy}`;
+        log.warn(this.waitReason, { seeds: config.cluster.seeds });
       }
       await delay(RETRY_MS, undefined, { ref: false });
     }
+  }
+
+  private warnAboutDisk(): void {
+    const peer = this.firstList.unexpectedDisk();
+    this.hasMetDisk = peer !== undefined;
+    if (this.hasMetDisk && this.deps.scripts.some(verifiesTokens))
+      this.deps.log.warn(
+        'this node could accept revoked tokens if it restarts while the nodes with data directories are down; set clients.revocations.onDisk to true',
+        { peer },
+      );
   }
 
   /** Runs once per second. */
   tick(): void {
     const { revoked, log } = this.deps;
     this.cluster.repair();
+    if (!this.hasMetDisk) this.warnAboutDisk();
     if (this.hasWarned || revoked.longestLifetimeMs <= revoked.ttlMs()) return;
     this.hasWarned = true;
     log.warn(
