@@ -7,8 +7,12 @@ api:
   bind: 0.0.0.0
   tls: { cert: /run/secrets/lumesh/cert.pem, key: /run/secrets/lumesh/key.pem }
 access:
+  metrics: users
+  health: open
   users:
-    - { username: back-end, passwordFile: /run/secrets/lumesh/api, roles: [read, write] }
+    - { username: back-end, passwordFile: /run/secrets/lumesh/api, roles: [publish, consume, sessions] }
+    - { username: admin, passwordFile: /run/secrets/lumesh/admin, roles: [read, write] }
+    - { username: metrics, passwordFile: /run/secrets/lumesh/metrics, roles: [metrics] }
 # Durable channels need a data directory on every host (docs/durability.md).
 # storage: { directory: /var/lib/lumesh }
 # These rules apply to every listener below. Clients need a token, and may subscribe to news and to their own channel.

@@ -1,6 +1,7 @@
 # Runs one node per host with TLS and authentication. Create the secrets in this folder, once for the whole cluster:
 #
 #   mkdir -pm 700 secrets && openssl rand -hex 32 > secrets/cluster && openssl rand -hex 32 > secrets/api && touch secrets/previous
+#   openssl rand -hex 32 > secrets/admin && openssl rand -hex 32 > secrets/metrics
 #   openssl rand -hex 32 > secrets/tokens   # your backend signs client tokens with this secret
 #   openssl req -x509 -newkey rsa:2048 -nodes -days 365 -subj /CN=localhost -addext subjectAltName=DNS:localhost \
 #     -keyout secrets/key.pem -out secrets/cert.pem   # or use your own certificate
@@ -11,7 +12,8 @@
 #   LUMESH_CLUSTER_SEEDS=10.0.0.1:6788,10.0.0.2:6788 LUMESH_CLUSTER_ADVERTISE=10.0.0.1:6788 \
 #     docker compose -f deploy/compose/secure.yml up --build
 #
-# Backends call https://HOST:6789 as the user `back-end`, with the password in secrets/api.
+# Backends call https://HOST:6789 as the user `back-end`, with the password in secrets/api. The console and the command
+# line log in as `admin`, and Prometheus as `metrics`.
 services:
   node:
     image: lumesh

@@ -1,5 +1,6 @@
 # helm install lumesh deploy/helm --set image.repository=registry.example/lumesh \
 #   --set secrets.cluster=$(openssl rand -hex 32) --set secrets.api=$(openssl rand -hex 32) \
+#   --set secrets.admin=$(openssl rand -hex 32) --set secrets.metrics=$(openssl rand -hex 32) \
 #   --set secrets.clientToken=$(openssl rand -hex 32)
 
 # Number of nodes. Each node uses one CPU core.
@@ -24,12 +25,18 @@ secrets:
   cluster: ""
   previousCluster: ""
   api: ""
+  # The password of the user `admin`, for the console and the command line. If it is set, `back-end` has only the roles
+  # publish, consume and sessions instead of read and write.
+  admin: ""
+  # The password of the user `metrics`. If it is set, /metrics requires a login. Leave it empty for an image older than 0.7.0.
+  metrics: ""
   # The HMAC secret of client tokens, for every listener. To use another kind of key, or a key in an existing Secret, set
   # `config.clients.token` instead, for example { hmacSecretFile: /etc/lumesh-secret/client-token-secret }.
   clientToken: ""
   # The name of an existing Secret to use instead. It must have the keys cluster-secret, previous-cluster-secret and
   # api-password. Every key is mounted as /etc/lumesh-secret/KEY, so you can refer to additional keys in `tls` or in the
-  # `valueFile` of a listener option.
+  # `valueFile` of a listener option. To use its keys admin-password, or metrics-username and metrics-password, set `admin` or
+  # `metrics` to any text.
   existing: ""
 
 # The chart refuses to install a listener that has no token key, no connect proxy and no custom script. Set this to true to accept
@@ -37,7 +44,7 @@ secrets:
 allowAnonymousClients: false
 
 # Node settings (docs/reference/configuration.md). The chart adds the seeds, the secrets and the user `back-end`. Only
-# the ports in `servers` can be changed. `access.metrics` must stay open, because probes do not authenticate. Changing a
+# the ports in `servers` can be changed. To protect /metrics, use `secrets.metrics` and not `access.metrics`. Changing a
 # setting restarts the nodes one at a time, and their clients reconnect.
 config:
   # Rules for every listener, for example { subscribe: ["news.*", "user:{user}"], publish: ["room.*"] }.

@@ -1,6 +1,6 @@
 # A three-node cluster. The Helm chart in ../helm creates the same resources.
 #
-# Push the image built from the repository's Dockerfile to your registry, replace the two secrets, and run `kubectl
+# Push the image built from the repository's Dockerfile to your registry, replace every `change-me`, and run `kubectl
 # apply -f lumesh.yaml`.
 #
 # The nodes run in a StatefulSet so that they keep their IDs across restarts. They have no persistent volumes. For
@@ -13,6 +13,9 @@ stringData:
   cluster-secret: change-me
   previous-cluster-secret: ""
   api-password: change-me
+  admin-password: change-me-admin
+  metrics-password: change-me-metrics
+  metrics-username: metrics # A ServiceMonitor reads the name from a Secret too.
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -29,10 +32,18 @@ data:
     api:
       bind: 0.0.0.0
     access:
+      metrics: users
+      health: open # Probes do not authenticate.
       users:
         - username: back-end
           passwordFile: /etc/lumesh-secret/api-password
+          roles: [publish, consume, sessions]
+        - username: admin # for the console and the command line
+          passwordFile: /etc/lumesh-secret/admin-password
           roles: [read, write]
+        - username: metrics # for the basic_auth setting of Prometheus
+          passwordFile: /etc/lumesh-secret/metrics-password
+          roles: [metrics]
     # Anyone who reaches these listeners can subscribe to every channel until you set clients.token (docs/authentication.md).
     servers:
       - port: 6790

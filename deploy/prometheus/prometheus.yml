@@ -2,7 +2,7 @@
 #
 #   prometheus --config.file=deploy/prometheus/prometheus.yml --storage.tsdb.path=/tmp/prometheus
 #
-# If access.metrics is "users", add basic_auth with a user that has the "read" role.
+# If access.metrics is "users", add basic_auth with a user that has the "metrics" role.
 global:
   scrape_interval: 15s
 

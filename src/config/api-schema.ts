@@ -174,10 +174,10 @@ const user = z.strictObject({
     .meta({ doc: 'scrypt hash of the password, as printed by `lumesh config hash`.', secret: true }),
   passwordHashFile: file(SECRET_FILE),
   roles: z
-    .array(z.enum(['read', 'write', 'publish', 'consume', 'sessions']))
+    .array(z.enum(['read', 'write', 'publish', 'consume', 'sessions', 'metrics']))
     .default(['read', 'write'])
     .meta({
-      doc: '`read` allows inspecting and subscribing, and `write` allows every change. The narrower `publish`, `consume` and `sessions` allow publishing, reading channels, and managing connections and tokens.',
+      doc: '`read` allows inspecting and subscribing, and `write` allows every change. The narrower `publish`, `consume`, `sessions` and `metrics` allow publishing, reading channels, managing connections and tokens, and reading metrics.',
     }),
   channels: z.array(z.string().regex(/^\S+$/, 'a channel pattern without white space')).default(['*']).meta({
     doc: 'Patterns for the channels and streams that this user may use, such as `orders.*`. Without `*` itself in the list, calls that cannot be limited to channels are refused.',
@@ -194,7 +194,11 @@ export const access = z.strictObject({
     .default([])
     .meta({ doc: 'Users who may call the API. If empty, the API requires no authentication.', live: true }),
   metrics: z.enum(['open', 'users']).default('open').meta({
-    doc: 'Whether `/metrics` and the health endpoints are public (`open`) or require authentication (`users`).',
+    doc: 'Whether `/metrics` is public (`open`) or requires the role `metrics` or `read` (`users`). Metrics contain the names of channels that have consumers.',
+    live: true,
+  }),
+  health: z.enum(['open', 'users']).optional().meta({
+    doc: 'The same choice for `/healthz`, `/readyz` and the gRPC health service. Unset: the value of `metrics`.',
     live: true,
   }),
 });

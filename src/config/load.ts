@@ -12,6 +12,7 @@ import { PREFIX, pathOfVariable, unknownVariable } from './environment.js';
 import { ConfigError, fromZod, type Problem, safeKey, unknownKey } from './errors.js';
 import { type Stamps, stampOf } from './file-poller.js';
 import { defaultItems, isArray, metaOf, schemaAt, schemaPath } from './introspection.js';
+import { metricsWarnings } from './metrics-warning.js';
 import { fromText, isTree, type NormalizeContext, normalize, type Tree } from './normalize.js';
 import { isSecretName } from './redact.js';
 import type { Settings } from './renamed.js';
@@ -38,7 +39,7 @@ export interface Loaded {
   readonly file?: string;
   /** Paths of the settings that a variable may have put a secret into: its name suggests one, or the setting is a URL. */
   readonly secretPaths: ReadonlySet<string>;
-  /** Describes the blank values that were accepted but are probably mistakes. */
+  /** Describes the settings that were accepted but are probably mistakes. */
   readonly warnings: readonly string[];
 }
 
@@ -106,7 +107,8 @@ export function loadConfig(origins: Origins): Loaded {
   problems.push(...found.filter(({ path }) => !reported.has(path)));
   if (!parsed.success || problems.length > 0) throw new ConfigError(problems, files);
   certificateFiles(parsed.data).forEach(watch);
-  return { config: parsed.data, sources, folder, files, file, secretPaths, warnings: layers.warnings };
+  const warnings = [...layers.warnings, ...metricsWarnings(parsed.data, sources)];
+  return { config: parsed.data, sources, folder, files, file, secretPaths, warnings };
 }
 
 /** Merges the sources of a configuration. A later source overrides an earlier one. */

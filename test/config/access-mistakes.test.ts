@@ -203,3 +203,11 @@ t.test('Config check: reports rules and scripts that do not protect what they ap
     t.match(await check(yaml), { errors: /^$/, warnings: warning }, yaml);
   t.match((await check(`${token}servers: [{ options: { subscribe: "{claims.t}*" } }]`)).errors, /put a separator/);
 });
+
+t.test('Metrics: the default gets a warning if other machines or tenants can reach them', async (t) => {
+  const access = 'access:\n  users: [{ username: a, password: b }]\n';
+  for (const yaml of [`${access}api: { bind: 0.0.0.0 }`, access.replace('b }', 'b, channels: [a] }')])
+    t.match(load(yaml).warnings, [/can read \/metrics/]);
+  for (const yaml of [access, `${access}  metrics: open\napi: { bind: 0.0.0.0 }`])
+    t.strictSame(load(yaml).warnings, []);
+});

@@ -147,7 +147,14 @@ t.test('Kubernetes manifest: the resources are consistent and the node configura
     for (const { port } of service.spec.ports) t.ok(ports.has(port), `${service.metadata.name}: ${port}`);
   }
 
-  const files = { 'cluster-secret': 'a', 'previous-cluster-secret': '', 'api-password': 'b' };
+  const files = {
+    'cluster-secret': 'a',
+    'previous-cluster-secret': '',
+    'api-password': 'b',
+    'admin-password': 'c',
+    'metrics-password': 'd',
+    'metrics-username': 'metrics',
+  };
   t.strictSame(Object.keys(find('Secret', 'lumesh').stringData).sort(), Object.keys(files).sort());
   const folder = t.testdir(files);
   const text = find('ConfigMap', 'lumesh').data['lumesh.yaml'].replaceAll('/etc/lumesh-secret', folder);

@@ -45,7 +45,8 @@ else rendered();
 
 function rendered(): void {
   t.test('Helm chart: renders the plain manifest if anonymous clients are allowed', async (t) => {
-    const { ok, out } = helm('template', 'lumesh', chart, ...REQUIRED, ...ANONYMOUS, '--set', 'image.tag=latest');
+    const values = 'image.tag=latest,secrets.admin=change-me-admin,secrets.metrics=change-me-metrics';
+    const { ok, out } = helm('template', 'lumesh', chart, ...REQUIRED, ...ANONYMOUS, '--set', values);
     t.ok(ok, out);
     const made = parseAllDocuments(out, { version: '1.1' }).map((document) => plain(document.toJS()));
     const byName = (a: Tree, b: Tree) => nameOf(a).localeCompare(nameOf(b));
@@ -231,6 +232,7 @@ function rendered(): void {
     const find = objectsOf(...values, 'gateways.resources.limits.memory=4Gi,gateways.pod.priorityClassName=low');
     const { storage, ...shared } = parse(find('ConfigMap x').data['lumesh.yaml']);
     t.match(storage, { bootstrap: 3 });
+    shared.clients.revocations = { onDisk: true };
     t.strictSame(parse(find('ConfigMap x-gateway').data['lumesh.yaml']), shared);
     const { replicas, template } = find('Deployment x-gateway').spec;
     t.equal(replicas, 9);

@@ -18,6 +18,7 @@ const settings = parse(/^```yaml.*?\n(.*?)^```/ms.exec(guide)![1]);
 const readOnly = { inherit_clients: false, subscribe: 'open:*', publish: [], map_write: [] };
 settings.storage.directory = t.testdir();
 settings.access.users.push({ username: 'admin', password: 'admin-password' });
+settings.access.users.push({ username: 'scraper', password: 'scraper-password', roles: ['metrics'] });
 settings.servers = [...settings.servers, { protocol: 'tcp' }, { centrifuge: true, options: readOnly }].map(
   (server) => ({ ...server, port: 0, bind: '127.0.0.1' }),
 );
@@ -96,7 +97,7 @@ function reload(t: Test, changes: object): void {
 
 t.test('Tenants: the configuration causes no warning about access', async (t) => {
   t.strictSame(
-    logged.filter(({ level, message }) => level === 'warn' && /subscribe|bypass|claim|map/.test(message)),
+    logged.filter(({ level, message }) => level === 'warn' && /subscribe|bypass|claim|map|metrics/.test(message)),
     [],
   );
 });
@@ -201,6 +202,21 @@ t.test('Tenants: a backend uses only the channels of its tenant', async (t) => {
   t.equal(await redis('AUTH globex globex-password\r'), '+OK');
   for (const command of ['SUBSCRIBE acme:all:chat', 'PSUBSCRIBE *', 'PUBLISH acme:all:chat x'])
     t.match(await redis(`${command}\r`), /^-NOPERM/, command);
+});
+
+t.test('Tenants: metrics need their own role, while health checks need no login', async (t) => {
+  for (const [user, path, status] of [
+    ['', '/healthz', 200],
+    ['', '/metrics', 401],
+    ['acme', '/metrics', 403],
+    ['scraper', '/metrics', 200],
+    ['scraper', '/v2/channels.list', 403],
+  ]) {
+    const headers = user ? { authorization: `Bearer ${loginOf(user)}` } : {};
+    const response = await fetch(`http://${node.addresses.api}${path}`, { headers });
+    await response.body.cancel();
+    t.equal(response.status, status, `${user} ${path}`);
+  }
 });
 
 function subscribeOverGrpc(t: Test, user: string, request: object) {

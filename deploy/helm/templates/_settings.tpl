@@ -5,9 +5,19 @@
   "seeds" (list (printf "%s-nodes:6788" .Release.Name))
   "secretFile" "/etc/lumesh-secret/cluster-secret"
   "previousSecretFile" "/etc/lumesh-secret/previous-cluster-secret" }}
-{{- $backend := dict "username" "back-end" "passwordFile" "/etc/lumesh-secret/api-password" "roles" (list "read" "write") }}
-{{- $users := concat (list $backend) (include "lumesh.items" (dig "access" "users" list .Values.config) | fromJsonArray) }}
+{{- /* Without an administrator, `back-end` is also the user of the console and the command line. */}}
+{{- $roles := ternary (list "read" "write") (list "publish" "consume" "sessions") (empty .Values.secrets.admin) }}
+{{- $users := list (dict "username" "back-end" "passwordFile" "/etc/lumesh-secret/api-password" "roles" $roles) }}
+{{- range $name, $roles := dict "admin" (list "read" "write") "metrics" (list "metrics") }}
+{{- if get $.Values.secrets $name }}
+{{- $users = append $users (dict "username" $name "passwordFile" (printf "/etc/lumesh-secret/%s-password" $name) "roles" $roles) }}
+{{- end }}
+{{- end }}
+{{- $users = concat $users (include "lumesh.items" (dig "access" "users" list .Values.config) | fromJsonArray) }}
 {{- $defaults := dict "cluster" $cluster "api" (dict "bind" "0.0.0.0") }}
+{{- if .Values.secrets.metrics }}
+{{- $_ := set $defaults "access" (dict "metrics" "users" "health" "open") }}
+{{- end }}
 {{- if .Values.secrets.clientToken }}
 {{- if .Values.secrets.existing }}
 {{- fail "secrets.clientToken cannot be combined with secrets.existing: put the key into that Secret and set config.clients.token.hmacSecretFile" }}
@@ -34,7 +44,12 @@
 
 {{/* The settings of a gateway, which are those of a node without `storage`. */}}
 {{- define "lumesh.gatewaySettings" -}}
-{{- omit (include "lumesh.settings" . | fromYaml) "storage" | toYaml }}
+{{- $settings := include "lumesh.settings" . | fromYaml }}
+{{- /* Images before 0.7.0 reject clients.revocations.onDisk. */}}
+{{- if and (dig "storage" "directory" "" $settings) (not (regexMatch "^v?0\\.[0-6]\\." .Values.image.tag)) }}
+{{- $settings = mustMergeOverwrite (dict "clients" (dict "revocations" (dict "onDisk" true))) $settings }}
+{{- end }}
+{{- omit $settings "storage" | toYaml }}
 {{- end }}
 
 {{/* The checksum that restarts the nodes. It leaves out storage.bootstrap, so that scaling does not restart them. */}}

@@ -15,6 +15,11 @@ spec:
     - port: api
       path: /metrics
       interval: {{ .Values.serviceMonitor.interval | quote }}
+      {{- if .Values.secrets.metrics }}
+      basicAuth:
+        username: { name: {{ include "lumesh.secret" . }}, key: metrics-username }
+        password: { name: {{ include "lumesh.secret" . }}, key: metrics-password }
+      {{- end }}
       {{- if dig "api" "tls" "cert" "" .Values.config }}
       scheme: https
       {{- with .Values.serviceMonitor.tlsConfig }}

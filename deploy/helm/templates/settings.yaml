@@ -7,6 +7,15 @@ stringData:
   cluster-secret: {{ required "set secrets.cluster: openssl rand -hex 32" .Values.secrets.cluster | quote }}
   previous-cluster-secret: {{ .Values.secrets.previousCluster | quote }}
   api-password: {{ required "set secrets.api: openssl rand -hex 32" .Values.secrets.api | quote }}
+  {{- with .Values.secrets.admin }}
+  admin-password: {{ . | quote }}
+  {{- end }}
+  {{- with .Values.secrets.metrics }}
+  metrics-password: {{ . | quote }}
+  {{- end }}
+  {{- if .Values.secrets.metrics }}
+  metrics-username: metrics
+  {{- end }}
   {{- with .Values.secrets.clientToken }}
   client-token-secret: {{ . | quote }}
   {{- end }}

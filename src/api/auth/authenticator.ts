@@ -84,6 +84,7 @@ const MAX_CHECKS_PER_ADDRESS = 16;
 export class Authenticator {
   private users = new Map<string, User>();
   private metricsNeedLogin = false;
+  private healthNeedsLogin = false;
   /** Successful logins, keyed by address, name and password hash. */
   private readonly cachedLogins = new Map<string, User>();
   /**
@@ -110,6 +111,7 @@ export class Authenticator {
   /** Applies new user settings. Open connections are affected from their next request. */
   reload(config: AccessConfig): void {
     this.metricsNeedLogin = config.metrics === 'users';
+    this.healthNeedsLogin = (config.health ?? config.metrics) === 'users';
     this.cachedLogins.clear();
     this.rejected = new Map();
     this.users = new Map();
@@ -145,7 +147,12 @@ export class Authenticator {
     return this.users.size === 0;
   }
 
-  /** True if the metrics and health endpoints need no authentication. */
+  /** True if the health endpoints need no authentication. */
+  get healthOpen(): boolean {
+    return this.open || !this.healthNeedsLogin;
+  }
+
+  /** True if `/metrics` needs no authentication. */
   get metricsOpen(): boolean {
     return this.open || !this.metricsNeedLogin;
   }

@@ -34,7 +34,7 @@ export function loginInterceptor(guard: RequestGuard, callers: Callers, beforeHe
               xForwardedFor: metadata.get('x-forwarded-for').join(', '),
               forwarded: metadata.get('forwarded').join(', '),
             }));
-            if (isHealth && guard.access.metricsOpen) return proceed(metadata);
+            if (isHealth && guard.access.healthOpen) return proceed(metadata);
             const authorization = String(metadata.get('authorization')[0] ?? '');
             guard.access.login(authorization, address, (error, caller) => {
               const reads = isHealth || method.path.startsWith(REFLECTION_PATH);

@@ -18,8 +18,8 @@ const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 export function routePages(routes: Routes, guard: RequestGuard, backplane: Backplane): void {
   const open = (path: string, serve: Serve): void =>
     routes.add(path, 'GET', (exchange) => {
-      if (guard.access.metricsOpen) serve(exchange);
-      else exchange.admit('read', () => serve(exchange));
+      if (path === '/metrics' ? guard.access.metricsOpen : guard.access.healthOpen) serve(exchange);
+      else exchange.admit(['read', 'metrics'], () => serve(exchange));
     });
   open('/healthz', (exchange) => exchange.json('{"alive":true}'));
   open('/readyz', (exchange) => {
