@@ -156,7 +156,15 @@ tests:
       - { series: 'lumesh_consumer_oldest_age_seconds{instance="a",consumer="jobs/stopped"}', values: "0+15x120" }
       - { series: 'lumesh_consumer_missed_total{instance="a"}', values: "0x60 590x60" }
       - { series: 'lumesh_consumer_dead_letters_total{instance="b"}', values: "2x60 3x60" }
+      - { series: 'lumesh_forward_overdue_seconds{instance="a",target="push"}', values: "0+15x120" }
+      - { series: 'lumesh_forward_missed_total{instance="a"}', values: "0x60 1x60" }
     alert_rule_test:
+      - alertname: LumeshForwardingMissed
+        eval_time: 20m
+        exp_alerts: [{ exp_annotations: { summary: Retention removed messages before they were forwarded } }]
+      - alertname: LumeshForwardingBehind
+        eval_time: 12m
+        exp_alerts: [{ exp_labels: { target: push }, exp_annotations: { summary: Messages for push are forwarded over a minute late } }]
       - { alertname: LumeshConsumerBehind, eval_time: 12m }
       - { alertname: LumeshConsumerMissed, eval_time: 12m }
       - { alertname: LumeshDeadLetters, eval_time: 12m }

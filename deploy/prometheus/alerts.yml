@@ -104,6 +104,15 @@ groups:
         expr: sum(increase(lumesh_consumer_missed_total[10m])) > 0
         annotations:
           summary: "Retention removed messages that a backend consumer had not acknowledged"
+      - alert: LumeshForwardingBehind
+        expr: max by (target) (lumesh_forward_overdue_seconds) > 60
+        for: 5m
+        annotations:
+          summary: "Messages for {{ $labels.target }} are forwarded over a minute late"
+      - alert: LumeshForwardingMissed
+        expr: sum(increase(lumesh_forward_missed_total[10m])) > 0
+        annotations:
+          summary: "Retention removed messages before they were forwarded"
       - alert: LumeshDeadLetters
         expr: sum(increase(lumesh_consumer_dead_letters_total[10m])) > 0
         annotations:

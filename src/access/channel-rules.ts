@@ -2,26 +2,16 @@
  * Matches channel names against patterns. `*` is any text. The placeholder `{user}` is the client's user ID, and
  * `{claims.NAME}` is a claim of its token.
  */
+import { PLACEHOLDERS, patternsOf } from '../config/channel-patterns.js';
 import { claimProblem, claimValues, type Subject } from './claims.js';
+
+export { PLACEHOLDERS, patternsOf };
 
 const USER = '{user}';
 const CLAIM_PREFIX = '{claims.';
-export const PLACEHOLDERS = /\{(?:user|claims\.[^{}]+)\}/g;
 const VARIABLE_PART = new RegExp(`(\\*|${PLACEHOLDERS.source})`);
 /** Limits the combinations of several list claims in `ownPatterns`. */
 const MAX_OWN_PATTERNS = 1000;
-
-/**
- * Splits a rule into its patterns. Channel names may contain commas, as in `dialog#{user},*`, so a comma separates patterns only
- * next to white space, or if each part is a pattern with a fixed beginning, as in `news.*,chat.*`.
- */
-export function patternsOf(text: string): string[] {
-  return (text.match(/\S+/g) ?? []).flatMap((word) => {
-    const pattern = word.replace(/^,+|,+$/g, '');
-    const parts = pattern.split(',');
-    return pattern === '' ? [] : parts.every((part) => /^[^*{].*(\*|\{user\}|\{claims\.)/.test(part)) ? parts : pattern;
-  });
-}
 
 /** One piece of a pattern. The `text` of a claim is its path. */
 export interface Part {

@@ -112,6 +112,7 @@ function program(): Command {
     .option('--maps', 'add maps to every run, in memory or with --durable')
     .option('--zones', 'assign random zones, and mix in nodes that do not support them')
     .addOption(new Option('--consumers', 'add named consumers to every run of --durable').implies({ durable: true }))
+    .addOption(new Option('--forwarding', 'add forwarding rules to every run of --durable').implies({ durable: true }))
     .addOption(new Option('--streams', 'add Durable Streams to every run of --durable').implies({ durable: true }))
     .addOption(
       new Option('--durable', 'test durable history with power losses and disk faults').conflicts([

@@ -1,8 +1,10 @@
 /** Validation rules that involve more than one setting. Each error names the setting to change. */
 
 import { validateProxy } from '../net/trusted-proxies.js';
+import { covers } from './channel-patterns.js';
 import { nearest } from './errors.js';
 import { COMPRESSION_MIN_BYTES, HOST_PORT } from './fields.js';
+import { validateForwarding } from './forward-validation.js';
 import { MAX_MEMORY_SIZE } from './history-schema.js';
 import { validateMaps } from './map-validation.js';
 import { pusherHistory, validatePusherApps } from './pusher-schema.js';
@@ -27,6 +29,7 @@ export function crossValidate(config: Config, isSet: (path: string) => boolean =
   histories(config, report);
   durability(config, report);
   validateMaps(config, isSet, report);
+  validateForwarding(config, report);
   if (config.occupancy.webhooks.length > 0 && config.occupancy.channels.length === 0)
     report('occupancy.channels', 'must list at least one pattern, or occupancy.webhooks receive no events');
   proxies(config, report);
@@ -69,12 +72,6 @@ function durability({ history = [], storage, cluster }: Config, report: Reporter
   for (const name of storageSchema.keyof().options)
     if (storage[name] !== defaults[name])
       report(`storage.${name}`, 'has no effect without a data directory; set storage.directory');
-}
-
-/** Returns true if `pattern` matches every channel that `other` matches. */
-function covers(pattern: string, other: string): boolean {
-  const parts = pattern.split(/\*+/).map((part) => part.replace(/[\\^$.+?()[\]{}|/]/g, String.raw`\$&`));
-  return new RegExp(`^${parts.join('.*')}$`, 'u').test(other);
 }
 
 type Reporter = (path: string, text: string) => void;

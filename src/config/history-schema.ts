@@ -6,6 +6,17 @@ export const channelPattern = z
   .string()
   .regex(/^[^\s\p{Cc}]{1,255}$/u, 'a channel pattern such as room.*, without white space or control characters');
 
+export const channelName = z
+  .string()
+  .refine(
+    (name) => /^[^\s\p{Cc}*]+$/u.test(name) && Buffer.byteLength(name) <= 255,
+    'the name of one channel, without * or white space',
+  );
+
+export const consumerName = z
+  .string()
+  .regex(/^[\w.:@-]{1,64}$/, '1 to 64 ASCII letters, digits and the characters _ . : @ -');
+
 export const MAX_MEMORY_SIZE = 100_000;
 
 const MAX_MAP_BYTES = 4_194_304;
@@ -36,6 +47,17 @@ const map = z.strictObject({
   ),
 });
 
+const forward = z.strictObject({
+  to: channelName.meta({ doc: 'The durable channel that receives the copies. Clients must have no access to it.' }),
+  unacknowledgedSeconds: z.number().min(0.1).max(31_536_000).optional().meta({
+    doc: "Copy a message only if no client's consumer has acknowledged it within this time. Unset: copy every message at once.",
+    unit: 's',
+  }),
+  consumers: z.array(consumerName).min(1).max(16).optional().meta({
+    doc: 'Names of the consumers whose acknowledgements prevent the copy. Unset: all consumers of clients.',
+  }),
+});
+
 const rule = z.strictObject({
   channels: z
     .array(channelPattern)
@@ -63,6 +85,9 @@ const rule = z.strictObject({
   }),
   whenFull: z.enum(['drop', 'refuse']).default('drop').meta({
     doc: 'Action when a publish finds `size` messages in the channel. `drop` removes the oldest message. `refuse` fails with a retryable error instead while a backend consumer has not acknowledged that message, and requires a durable rule.',
+  }),
+  forward: z.array(forward).max(4).optional().meta({
+    doc: 'Forwarding rules, which copy the messages of these durable channels to a job channel.',
   }),
   map: map.optional().meta({
     doc: 'Makes the channels maps, which keep the latest value of each key. `size` is then the number of changes that are kept for reconnecting clients. Use `{}` for the defaults.',

@@ -19,8 +19,9 @@ export function recordDrop(
   { log, meter }: { readonly log: Log; readonly meter: Pick<Meter, 'count'> },
   reason: string,
   fields: LogFields,
+  count = 1,
 ): void {
-  meter.count('drops_total', 1, reason);
+  meter.count('drops_total', count, reason);
   const { what, cure, routine } = DROPS[reason];
   if (!routine) log.warn(what, { event: 'limit', reason, ...fields, cure });
 }
@@ -227,6 +228,14 @@ export const DROPS: Readonly<Record<string, Drop>> = {
   consumer_missed: {
     what: 'Retention removed a message before a backend consumer acknowledged it.',
     cure: 'Add workers, raise `size` or `ttlSeconds`, or set `whenFull: refuse` in the history rule.',
+  },
+  forward_missed: {
+    what: 'Retention removed a message before a forwarding rule had copied it.',
+    cure: 'Check that the target accepts messages. Raise `size` or `ttlSeconds` of the source, or set `whenFull: refuse`.',
+  },
+  forward_cancelled: {
+    what: 'A message was still waiting to be forwarded when its rule was removed.',
+    cure: 'Remove a forwarding rule only when `lumesh_forward_backlog` is 0, if its messages matter.',
   },
   channel_full: {
     what: 'A publish was refused because a channel with `whenFull: refuse` is full of unacknowledged messages.',

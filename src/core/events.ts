@@ -37,6 +37,7 @@ export const EVENTS = {
   consumer_missed: 'Retention removed messages before a backend consumer acknowledged them.',
   consumer_blocked:
     'A worker pool hands out no new messages because it has reached `consumers.maxPending` or `consumers.maxDelayed`.',
+  forward_blocked: 'The target of a forwarding rule accepts no messages, or a member is too old to forward them.',
   scripts_reloaded: 'Changed scripts were loaded.',
   scripts_refused: 'Changed scripts failed to load, and the previous version keeps running.',
   certificate_replaced: 'New certificates were loaded for new connections.',

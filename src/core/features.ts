@@ -15,6 +15,7 @@ export const DURABLE_AWAY = 'durable-away';
 export const DURABLE_DISPLACE = 'durable-displace';
 export const DURABLE_INCREMENTAL = 'durable-incremental';
 export const EXCLUDE = 'exclude';
+export const FORWARD = 'forward';
 export const IDEMPOTENCY = 'idempotency';
 export const JOINT_LEAVE = 'joint-leave';
 export const MAPS = 'maps';
@@ -47,6 +48,7 @@ export const FEATURES: readonly string[] = [
   DURABLE_DISPLACE, // An uncommitted append can remove the entry that it displaces, and a takeover that loses it keeps the entry.
   DURABLE_INCREMENTAL, // Durable channels are taken over on demand and copied in pages, and members may lack a data directory.
   EXCLUDE, // The headers of a message can name a connection that must not receive it.
+  FORWARD, // The leader of a durable channel applies the `forward` entries of its history rule.
   IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.
   JOINT_LEAVE, // The request with which a leaving node waits for the history transfer of another.
   MAPS, // The request that reads a map, an `Append` that writes to one, and the outcomes of such a write.

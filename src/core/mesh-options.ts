@@ -202,6 +202,8 @@ export interface Tuning {
   readonly clientConsumersPerChannel: number;
   readonly consumersPerUserAndChannel: number;
   readonly consumersPerUser: number;
+  /** The number of channels with messages to forward that a node remembers. A scan finds any others. */
+  readonly forwardChannels: number;
 
   /**
    * How long a disconnected client with a user ID stays listed, in case that user reconnects. 0 disables the grace
@@ -289,6 +291,7 @@ export const DEFAULTS: Tuning = {
   consumersPerChannel: 32,
   clientConsumersPerChannel: 1000,
   consumersPerUserAndChannel: 16,
+  forwardChannels: 100_000,
   consumersPerUser: 1000,
   presenceGraceMs: 0,
   presenceChangesUpTo: 1000,
@@ -311,8 +314,18 @@ export interface HistoryRule {
   readonly durable?: boolean;
   /** Refuses a publish that would push out a message which a backend consumer has not acknowledged. */
   readonly whenFull?: 'refuse';
+  readonly forward?: readonly ForwardRule[];
   /** Makes the channels maps. `size` and `ttlMs` are then unlimited, so that no replica trims the log, in any release. */
   readonly map?: MapRule;
+}
+
+/** Copies the messages of a durable channel to another one. */
+export interface ForwardRule {
+  readonly to: string;
+  /** Copies a message only if no client's consumer has acknowledged it within this time. */
+  readonly unacknowledgedMs?: number;
+  /** The names of the consumers whose acknowledgements count. The default is all. */
+  readonly consumers?: readonly string[];
 }
 
 export interface StorageOptions {

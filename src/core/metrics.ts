@@ -112,6 +112,18 @@ export const METRICS = {
     help: 'Messages that retention removed before a backend consumer acknowledged them.',
   },
   consumers_expired_total: { type: 'counter', help: 'Consumers that were deleted because they were idle.' },
+  forwarded_total: { type: 'counter', help: 'Messages that forwarding rules have copied.', label: 'target' },
+  forward_missed_total: { type: 'counter', help: 'Messages that retention removed before they were forwarded.' },
+  forward_backlog: {
+    type: 'gauge',
+    help: 'Messages that wait to be forwarded from the channels that this node leads.',
+    label: 'target',
+  },
+  forward_overdue_seconds: {
+    type: 'gauge',
+    help: 'Time for which the oldest of those messages has been due.',
+    label: 'target',
+  },
   history_streams: { type: 'gauge', help: 'Channels for which this node stores a history replica.' },
   history_entries: { type: 'gauge', help: 'Messages in the history replicas on this node.' },
   history_bytes: {

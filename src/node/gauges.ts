@@ -67,6 +67,10 @@ function registerStorageGauges({ metrics, mesh }: NodeComponents, store: NonNull
   metrics.gauge('consumer_pending', () => byConsumer('pending'));
   metrics.gauge('consumer_delayed', () => byConsumer('delayed'));
   metrics.gauge('consumer_oldest_age_seconds', () => byConsumer('oldestAgeMs', 1000));
+  const byTarget = (figure: 'messages' | 'overdueMs', divisor = 1) =>
+    new Map(mesh.consumers.forwarding.backlog().map((one) => [one.to, one[figure] / divisor]));
+  metrics.gauge('forward_backlog', () => byTarget('messages'));
+  metrics.gauge('forward_overdue_seconds', () => byTarget('overdueMs', 1000));
   metrics.gauge('storage_disk_bytes', () => store.bytesOnDisk);
   metrics.gauge('storage_free_bytes', () => store.freeBytes);
   metrics.gauge('storage_waiting', () => Number(['waiting', 'degraded'].includes(status().state)));

@@ -63,15 +63,26 @@ export function historySettings({ history, servers }: Config): HistorySettings {
   return { history: history?.map(toRule), appRules: pusherHistory(servers).map(toRule) };
 }
 
-type ConfiguredRule = Omit<HistoryRule, 'ttlMs' | 'whenFull' | 'map'> & {
+type ConfiguredRule = Omit<HistoryRule, 'ttlMs' | 'whenFull' | 'map' | 'forward'> & {
   readonly ttlSeconds: number;
   readonly whenFull?: string;
+  readonly forward?: NonNullable<Config['history']>[number]['forward'];
   readonly map?: NonNullable<Config['history']>[number]['map'];
 };
 
 /** Nodes compare their rules as JSON, so the default of `whenFull` is left out, as in earlier releases. */
-function toRule({ ttlSeconds, whenFull, map, ...rule }: ConfiguredRule): HistoryRule {
-  if (map === undefined) return { ...rule, ttlMs: ttlSeconds * 1000, ...(whenFull === 'refuse' && { whenFull }) };
+function toRule({ ttlSeconds, whenFull, map, forward: targets = [], ...rule }: ConfiguredRule): HistoryRule {
+  const forward = targets.map(({ unacknowledgedSeconds: seconds, ...target }) => ({
+    ...target,
+    unacknowledgedMs: seconds && seconds * 1000,
+  }));
+  if (map === undefined)
+    return {
+      ...rule,
+      ttlMs: ttlSeconds * 1000,
+      ...(whenFull === 'refuse' && { whenFull }),
+      ...(forward.length > 0 && { forward }),
+    };
   const { keyTtlSeconds, clientKey, ...others } = map;
   return {
     ...rule,

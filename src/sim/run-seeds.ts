@@ -23,6 +23,7 @@ export interface SimOptions {
   readonly zones?: boolean;
   readonly durable?: boolean;
   readonly consumers?: boolean;
+  readonly forwarding?: boolean;
   readonly streams?: boolean;
   readonly maps?: boolean;
   readonly without?: string;
@@ -112,6 +113,7 @@ export function flagsOf(options: Omit<SimOptions, 'seeds'>): string {
   return [
     durable ? ' --durable' : '',
     options.consumers ? ' --consumers' : '',
+    options.forwarding ? ' --forwarding' : '',
     options.streams ? ' --streams' : '',
     options.maps ? ' --maps' : '',
     nodes === undefined ? '' : ` --nodes ${nodes}`,

@@ -25,7 +25,7 @@ import { RecoveryCoordinator } from './client/recovery.js';
 import { type ConsumerHost, Consumers } from './consumers/consumers.js';
 import { DurableGroup } from './durable/durable-group.js';
 import { LogService } from './durable/service/log-service.js';
-import type { GroupOwner, ReplicationGroup } from './leader/group.js';
+import type { GroupOwner, LogObserver, ReplicationGroup } from './leader/group.js';
 import type { MapWriter } from './leader/led-log.js';
 import type { ReadReply, ReadRequest } from './leader/read-handler.js';
 import { ClusterRules } from './log/cluster-rules.js';
@@ -72,6 +72,9 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     this.maps = new Maps(context, this, this.service);
   }
 
+  get logObserver(): LogObserver {
+    return this.consumers.forwarding;
+  }
   get mapWriter(): MapWriter {
     return this.maps.leader;
   }
@@ -132,11 +135,12 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     return this.groupFor(channel, rule).refusal(channel) ?? this.producer.publish(message, rule, key, done);
   }
 
-  /** Publishes a dead letter of a consumer. */
+  /** Publishes a dead letter or a forwarded message. */
   readonly publishDurable: ConsumerHost['publishDurable'] = (channel, { data, binary, headers }, key, done) => {
     const rule = this.policies.of(channel);
     if (!rule?.durable) return done({ problem: `${channel} is not durable; set durable: true in its history rule` });
-    if (rule.map) return done({ problem: isAMap(channel, 'dead letters need an ordinary durable channel') });
+    if (rule.map)
+      return done({ problem: isAMap(channel, 'dead letters and forwarded messages need an ordinary durable channel') });
     const refusal = this.publish({ channel, data, binary, headers }, rule, key, done);
     if (refusal !== null) done({ problem: refusal.text });
   };

@@ -21,11 +21,11 @@ export class ConsumerClients {
   isDraining = false;
   /** A restore ends the work in progress, because its positions may no longer exist. */
   restores = 0;
-  readonly random: SeededRandom;
 
-  constructor(readonly stage: ConsumerStage) {
-    this.random = new SeededRandom(stage.scenario.seed, 'consumer workload');
-  }
+  constructor(
+    readonly stage: ConsumerStage,
+    readonly random = new SeededRandom(stage.scenario.seed, 'consumer workload'),
+  ) {}
 
   get now(): number {
     return this.stage.cluster.world.time.elapsed;

@@ -167,6 +167,7 @@ export interface DurableScenario {
   /** These add the workloads of named consumers and of streams. */
   readonly hasConsumers?: boolean;
   readonly hasStreams?: boolean;
+  readonly hasForwarding?: boolean;
   readonly maps?: MapShape;
 }
 
@@ -176,6 +177,7 @@ export interface DurableChoice {
   readonly profile?: DurableProfile;
   readonly consumers?: boolean;
   readonly streams?: boolean;
+  readonly forwarding?: boolean;
   readonly maps?: boolean;
 }
 
@@ -214,6 +216,11 @@ export function drawDurableScenario(seed: number, choice: DurableChoice = {}): D
     hasConsumers: choice.consumers ?? drawn.hasConsumers,
     hasStreams: choice.streams ?? drawn.hasStreams,
     ...(choice.maps && { maps: mapsFor(drawn) }),
+    // With room for one channel, the nodes must find the others with a scan.
+    ...(choice.forwarding && {
+      hasForwarding: true,
+      tuning: { ...drawn.tuning, forwardChannels: seed % 4 === 0 ? 1 : 100 },
+    }),
   };
   return scenario.hasConsumers && !scenario.startsOlder ? withJobQueues(random, scenario) : scenario;
 }

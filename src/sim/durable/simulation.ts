@@ -24,6 +24,7 @@ import { checkDisks, placementBlocker, rosterBlocker } from './convergence.js';
 import { DEAD_LETTER_RULE, DEAD_LETTERS } from './dead-letters.js';
 import { DurableCluster, type DurableSite } from './durable-cluster.js';
 import { durableMaps } from './durable-maps.js';
+import { ForwardWorkload, forwardRulesOf, isForwardChannel } from './forward-workload.js';
 import { LogModel, type Publication } from './log-model.js';
 import { DurableNemesis } from './nemesis.js';
 import { RevertedDisk } from './reverted-disk.js';
@@ -61,6 +62,7 @@ export class DurableSimulation {
   readonly streams: StreamWorkload;
   readonly maps: MapWorkload | null;
   private readonly consumers: ConsumerWorkload;
+  private readonly forwarding: ForwardWorkload | null;
   private readonly nemesis: DurableNemesis;
   private readonly random: SeededRandom;
   /** The number of failed purges at the previous poll, or 0 if the cluster was not calm then. */
@@ -93,6 +95,8 @@ export class DurableSimulation {
     this.maps = scenario.maps ? durableMaps(scenario.maps, this) : null;
     this.nemesis = new DurableNemesis(scenario, cluster, this.workload, this.report);
     this.nemesis.backups.models.push(...this.models, this.consumers, this.streams, ...(this.maps ? [this.maps] : []));
+    this.forwarding = scenario.hasForwarding ? new ForwardWorkload(this) : null;
+    if (this.forwarding) this.nemesis.backups.models.push(this.forwarding);
     this.connect();
   }
 
@@ -113,7 +117,12 @@ export class DurableSimulation {
       zones: { names: zones, olderShare: 0 },
       network: new Network(time, new SeededRandom(seed, 'network'), latency, LANE_BATCHES),
       names: new NameService(time, new SeededRandom(seed, 'names'), false),
-      history: [...rulesOf(channels), ...mapRulesOf(maps), ...(this.scenario.hasConsumers ? [DEAD_LETTER_RULE] : [])],
+      history: [
+        ...rulesOf(channels),
+        ...mapRulesOf(maps),
+        ...(this.scenario.hasConsumers ? [DEAD_LETTER_RULE] : []),
+        ...forwardRulesOf(this.scenario),
+      ],
       hooks: false,
       events: {
         delivered: (_node, message, subscribers) => this.workload.deliver(message, subscribers),
@@ -135,7 +144,10 @@ export class DurableSimulation {
 
   private connect(): void {
     const { cluster, trace, time } = this;
-    cluster.onStart = (node) => this.maps?.started(node);
+    cluster.onStart = (node) => {
+      this.maps?.started(node);
+      this.forwarding?.started(node);
+    };
     cluster.onEnd = (node) => {
       this.checkResets(node);
       this.workload.end(node);
@@ -143,6 +155,7 @@ export class DurableSimulation {
       if (node.site.disk === undefined) return;
       cluster.closeDisk(node.site as DurableSite);
       this.maps?.ended(node);
+      this.forwarding?.ended(node.site as DurableSite);
       this.nemesis.onEnd(node.site as DurableSite);
     };
     time.afterTurn = (host) => trace.mix((Math.floor(time.now * 1000) | 0) + (host as SimNode).index);
@@ -152,7 +165,7 @@ export class DurableSimulation {
         if (trace.recording) cluster.note(site.nodeId, 'has synced');
         for (const { channel, data } of addedEntries(batch))
           if (channel === DEAD_LETTERS) this.consumers.deadLetters.onSynced(data);
-          else if (!this.maps?.has(channel)) this.workload.onSynced(site.nodeId, data);
+          else if (!this.maps?.has(channel) && !isForwardChannel(channel)) this.workload.onSynced(site.nodeId, data);
       };
     }
     if (!trace.recording) return;
@@ -167,6 +180,7 @@ export class DurableSimulation {
     this.cluster.rosters.observe(batch);
     for (const model of this.models) model.observe(batch);
     this.consumers.observe(site, batch);
+    this.forwarding?.observe(site, batch);
     this.nemesis.onWrite(site, batch);
   }
 
@@ -200,6 +214,7 @@ export class DurableSimulation {
     if (this.scenario.hasConsumers) this.consumers.begin();
     if (this.scenario.hasStreams) this.streams.begin();
     this.maps?.begin();
+    this.forwarding?.begin();
     this.nemesis.begin();
     while (!this.nemesis.isDone && this.runFor(POLL_MS)) this.closeFailedPurges();
     // After a disaster, the clients keep trying for longer than the cluster waits for the lost nodes.
@@ -246,6 +261,7 @@ export class DurableSimulation {
     workload.isStopped = true;
     this.maps?.stop();
     this.consumers.clients.isDraining = true;
+    if (this.forwarding) this.forwarding.clients.isDraining = true;
     for (const { site } of cluster.nodes) if (site.lacks !== undefined) cluster.crash(site, false);
     for (const site of cluster.sites) if (site.node !== null && this.random.chance(0.5)) cluster.boot(site);
     let operatorAt = this.time.now + this.scenario.coldStartMs + OPERATOR_MS;
@@ -266,6 +282,7 @@ export class DurableSimulation {
     if (!this.waitFor(() => clusterBlocker() ?? workload.convergenceBlocker())) return;
     for (const model of models.slice(0, CHECKED_CHANNELS)) if (!this.checkChannel(model, clusterBlocker)) return;
     if (!this.waitFor(() => workload.convergenceBlocker() ?? this.consumers.convergenceBlocker())) return;
+    if (!this.waitFor(() => this.forwarding?.convergenceBlocker() ?? null)) return;
     if (!this.streams.finish() || this.maps?.finish() === false) return;
     for (const { node } of cluster.gateways) if (node !== null && !this.checkGateway(node)) return;
     for (const node of cluster.nodes) this.checkResets(node);

@@ -12,6 +12,7 @@ import { ConsumerChannel } from './consumer-channel.js';
 import { deadLetterChannelOf, maxAttemptsOf } from './dead-letter.js';
 import { storeProgress } from './dead-letter-retry.js';
 import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
+import type { Forwarding } from './forwarding/forwarding.js';
 import { Inventory, usedAtPrecision } from './inventory.js';
 import { Losses } from './losses.js';
 import type { Monitor } from './monitor.js';
@@ -36,6 +37,7 @@ export interface LeaderDeps extends Pick<DispatcherDeps, 'publish'> {
   /** Tells the node of a subscription that the subscription no longer holds its consumer. */
   endSubscription(holder: string, why: ConsumerEnd): void;
   readonly monitor: Monitor;
+  readonly forwarding: Forwarding;
   /** Tells the channel's other replicas about a new backend consumer, so that their monitors know it if they take over. */
   announce(id: ConsumerId): void;
 }
@@ -68,7 +70,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     readonly channels: LedChannels,
     private readonly deps: LeaderDeps,
   ) {
-    this.inventory = new Inventory(channels, deps.monitor, (id) => this.expire(id));
+    this.inventory = new Inventory(channels, deps.monitor, deps.forwarding, (id) => this.expire(id));
     this.losses = new Losses(channels.context);
   }
 
@@ -83,7 +85,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
   }
 
   admits(log: LedChannel): boolean {
-    return this.admission.admits(log);
+    return this.admission.admits(log) && this.deps.forwarding.admits(log);
   }
 
   handle(request: Request, respond: Respond): void {
@@ -144,6 +146,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     if (!outcome.ok) return outcome;
     keepResult(record, stamp, channel.now, outcome);
     this.saveUsed(channel, id, record);
+    if (request.op === 'advance') this.deps.forwarding.acknowledged(channel.log, id, record);
     // The next publish must not push out the messages that a reset has made unacknowledged.
     if (request.op === 'reset') channel.sendHeld();
     return outcome;

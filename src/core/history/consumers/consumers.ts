@@ -14,6 +14,7 @@ import { ConsumerClient } from './consumer-client.js';
 import { ConsumerLeader, type LeaderDeps } from './consumer-leader.js';
 import { DeadLetterRetry, type RetryCall, type RetryHost } from './dead-letter-retry.js';
 import type { ConsumerInfo } from './figures.js';
+import { Forwarding } from './forwarding/forwarding.js';
 import { type ConsumerList, type ListQuery, listLed, mergePages, type NodePage } from './listing.js';
 import { Monitor } from './monitor.js';
 import { OUTCOME_CODEC } from './outcome-codec.js';
@@ -37,6 +38,7 @@ const NOT_READY = failure('unavailable', READ_ERRORS.not_ready);
 
 export class Consumers {
   readonly subscriptions: ConsumerSubscriptions;
+  readonly forwarding: Forwarding;
   private readonly monitor: Monitor;
   private readonly registration: Registration<Request, Outcome, ConsumerLeader>;
   private readonly client: ConsumerClient;
@@ -50,6 +52,7 @@ export class Consumers {
     private readonly service: LogService,
   ) {
     const { host } = history;
+    this.forwarding = new Forwarding(context, history, service, history.publishDurable);
     this.monitor = new Monitor(context.clock);
     const created = new PeerRequest<ConsumerId, null>(
       host.rpc,
@@ -64,6 +67,7 @@ export class Consumers {
         for (const nodeId of service.replicasOf(id.channel).slice(1)) created.send(nodeId, id, () => {});
       },
       monitor: this.monitor,
+      forwarding: this.forwarding,
       publish: history.publishDurable,
       endSubscription: (holder, why) => this.endSubscription(holder, why),
     };

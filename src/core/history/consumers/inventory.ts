@@ -1,9 +1,10 @@
 /**
  * Finds the consumers in this node's store, including those of channels outside the cache. A scan expires idle consumers,
- * counts each user's consumers and tells the monitor about those of backends.
+ * counts each user's consumers, tells the monitor about those of backends, and finds the cursors of forwarding rules.
  */
 
 import type { LedChannels } from '../durable/service/led-channels.js';
+import type { LogObserver } from '../leader/group.js';
 import { compareCursors } from './listing.js';
 import type { Monitor } from './monitor.js';
 import type { ConsumerId } from './protocol.js';
@@ -22,6 +23,7 @@ export class Inventory {
   constructor(
     private readonly channels: LedChannels,
     private readonly monitor: Monitor,
+    private readonly forwarding: LogObserver,
     /** Deletes the consumer if it is still idle once its channel is ready. */
     private readonly expire: (id: ConsumerId) => void,
   ) {
@@ -76,6 +78,7 @@ export class Inventory {
   private visit(channel: string, counts: UserCounts): ConsumerId[] {
     const { clock, tuning } = this.channels.context;
     const { attachments = new Map() } = this.channels.peek(channel) ?? {};
+    this.forwarding.attachmentsChanged(channel, attachments);
     const ids = consumersIn(channel, attachments);
     const isLed = this.channels.leads(channel);
     for (const id of ids) this.monitor.watch(id, isLed);

@@ -77,10 +77,15 @@ export class Term extends TermScope {
       },
       append: (replica: ChannelReplica, entry) => {
         this.expiry.makeRoom(replica);
-        return replica.append(entry);
+        const offset = replica.append(entry);
+        this.owner.logObserver.appended(replica.name);
+        return offset;
       },
       trim: (replica: ChannelReplica) => this.expiry.trim(replica),
-      remove: (replica: ChannelReplica, upTo) => replica.remove(upTo),
+      remove: (replica: ChannelReplica, upTo) => {
+        replica.remove(upTo);
+        this.owner.logObserver.purged(replica.name, upTo);
+      },
     };
   }
 

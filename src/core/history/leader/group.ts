@@ -55,11 +55,21 @@ export interface ReplicationGroup {
   stop(): void;
 }
 
+/** Follows the changes of durable channels. An attachment that it sets on the leader is stored in the same write. */
+export interface LogObserver {
+  /** These two are called on the leader. */
+  appended(channel: string): void;
+  purged(channel: string, upTo: number): void;
+  /** Called when a replica has received attachments from its leader or in a takeover. */
+  attachmentsChanged(channel: string, attachments: ReadonlyMap<string, Uint8Array>): void;
+}
+
 /** The `History` that a group belongs to. */
 export interface GroupOwner {
   readonly host: HistoryHost;
   readonly policies: ClusterRules;
   readonly mapWriter: MapWriter;
+  readonly logObserver: LogObserver;
   /** Returns the history rule of a channel or internal stream, or null if it has none. */
   ruleFor(channel: string): HistoryRule | null;
   /** Called once all replicas have the log that this node inherited as the stream's leader. */

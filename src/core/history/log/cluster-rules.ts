@@ -80,6 +80,10 @@ export class ClusterRules {
     return { ...rule, durable: false };
   }
 
+  get forwardTargets(): readonly string[] {
+    return this.policies.forwardTargets;
+  }
+
   get hasDurableRules(): boolean {
     return this.sets.some(hasDurableRule);
   }

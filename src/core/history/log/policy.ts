@@ -3,7 +3,7 @@
 import { validateChannelName } from '../../channel-name.js';
 import { isResumableChannel } from '../../internal-names.js';
 import type { MapRule } from '../../map.js';
-import type { HistoryRule } from '../../mesh-options.js';
+import type { ForwardRule, HistoryRule } from '../../mesh-options.js';
 import { Pattern } from '../../pattern.js';
 
 /** The rules of one node, in the order in which they apply. */
@@ -25,6 +25,8 @@ export function areRuleSets(value: unknown): value is RuleSet[] {
     rule.channels.every((channel) => typeof channel === 'string') &&
     typeof rule.size === 'number' &&
     typeof rule.ttlMs === 'number' &&
+    (rule.forward === undefined ||
+      (Array.isArray(rule.forward) && rule.forward.every((one) => typeof one?.to === 'string'))) &&
     (rule.map === undefined || Array.isArray(rule.map?.clients));
   return Array.isArray(value) && value.every((rules) => Array.isArray(rules) && rules.every(isRule));
 }
@@ -37,8 +39,11 @@ export const hasDurableRule = (rules: RuleSet): boolean => rules.some(({ durable
  */
 export class HistoryPolicies {
   private readonly sets: readonly Patterns[];
+  /** The targets of all forwarding rules. */
+  readonly forwardTargets: readonly string[];
 
   constructor(...sets: readonly RuleSet[]) {
+    this.forwardTargets = [...new Set(sets.flat().flatMap(({ forward = [] }) => forward.map(({ to }) => to)))];
     this.sets = distinctSets(sets).map((rules) =>
       rules.flatMap((rule) => rule.channels.map((text) => ({ pattern: new Pattern(text), rule }))),
     );
@@ -86,8 +91,23 @@ function mostGenerous(a: HistoryRule, b: HistoryRule): HistoryRule {
     presence: a.presence || b.presence,
     durable,
     ...((a.whenFull ?? b.whenFull) && { whenFull: 'refuse' }),
+    ...((a.forward ?? b.forward) && !map && { forward: mergeForwards(a.forward, b.forward) }),
     ...(map && { map: durable ? { ...map, keyTtlMs: 0, removeOnLeave: false } : map }),
   };
+}
+
+/** Copies every message that either rule copies. */
+function mergeForwards(a: readonly ForwardRule[] = [], b: readonly ForwardRule[] = []): ForwardRule[] {
+  const merge = ({ to, unacknowledgedMs, consumers }: ForwardRule, other: ForwardRule): ForwardRule =>
+    unacknowledgedMs === undefined || other.unacknowledgedMs === undefined
+      ? { to }
+      : {
+          to,
+          unacknowledgedMs: Math.min(unacknowledgedMs, other.unacknowledgedMs),
+          consumers: consumers?.filter((name) => other.consumers?.includes(name) ?? true) ?? other.consumers,
+        };
+  const merged = a.map((rule) => merge(rule, b.find(({ to }) => to === rule.to) ?? rule));
+  return [...merged, ...b.filter((rule) => !a.some(({ to }) => to === rule.to))];
 }
 
 /** Keeps the data that either rule keeps, and allows clients only the writes that both rules allow. */

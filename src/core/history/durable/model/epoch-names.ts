@@ -13,7 +13,7 @@ export function epochName(boot: number, term: number, counter: number): string {
   return `${boot.toString(36)}-${term.toString(36)}${counter.toString(36).padStart(7, '0')}`;
 }
 
-function untagged(epoch: string): string {
+export function untagged(epoch: string): string {
   const dash = epoch.indexOf('-');
   return dash <= INSTANCE_DIGITS ? epoch : epoch.slice(dash - INSTANCE_DIGITS).replace(/^0+/, '');
 }

@@ -64,6 +64,7 @@ export class SegmentHandler {
     replica.remove(segment.firstOffset - 1);
     if (segment.attachments.length === 0) return true;
     replica.attach(segment.attachments, segment.revision, false);
+    this.term.owner.logObserver.attachmentsChanged(replica.name, replica.attachments);
     replica.touchedAt = this.term.context.clock.now();
     return true;
   }
@@ -80,6 +81,7 @@ export class SegmentHandler {
     invariant(mayDrop || kept >= replica.committed, 'a replica never drops a committed entry');
     replica.replace(number, segment, kept);
     if (isIncremental && revision + replica.revision > 0) replica.attach(segment.attachments, revision, true);
+    this.term.owner.logObserver.attachmentsChanged(replica.name, replica.attachments);
     return true;
   }
 

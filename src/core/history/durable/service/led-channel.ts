@@ -5,6 +5,7 @@ import type { Position } from '../../../message.js';
 import type { Entry } from '../../log/entry-log.js';
 import { epochIndex, positionAt } from '../../log/position.js';
 import type { ChannelReplica } from '../disk/channel-replica.js';
+import { untagged } from '../model/epoch-names.js';
 import type { DurableLeaderState } from '../replication/durable-leader-state.js';
 import type { Term } from '../term.js';
 import { type Found, findEarlierAttempt } from './retry-finder.js';
@@ -67,6 +68,11 @@ export class LedChannel {
 
   positionAt(offset: number): Position {
     return positionAt(this.replica.epochHistory, offset);
+  }
+
+  /** Identifies an entry even after a reset, which changes its position. */
+  lastingIdOf(offset: number): string {
+    return `${untagged(this.positionAt(offset).epoch)}:${offset}`;
   }
 
   /** Returns true if the log has these offsets in this epoch. Epochs before the last removed entry may be forgotten. */

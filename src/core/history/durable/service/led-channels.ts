@@ -25,6 +25,8 @@ export interface ScanVisitor {
   readonly prefix: string;
   /** Receives the stored channels in the order of their names. */
   visit(page: readonly ChannelSummary[]): void;
+  /** The scan pauses while this returns true. */
+  isBusy?(): boolean;
   /** Not called if the term ends first. */
   end(): void;
 }
@@ -42,6 +44,10 @@ export class LedChannels {
   /** The cluster's running time in whole milliseconds, which continues through a change of the leader. */
   get runningTime(): number {
     return this.term.retention.runningMs ?? 0;
+  }
+
+  get hasEnded(): boolean {
+    return this.term.hasEnded;
   }
 
   get wallTime(): number {
@@ -153,6 +159,11 @@ export class LedChannels {
     this.term.deps.store.list(after, SCAN_PAGE, (page) => done(page, page.length < SCAN_PAGE));
   }
 
+  /** Like `scan`, but also covers the channels whose creation is not on disk yet. */
+  scanSynced(visitor: ScanVisitor): void {
+    this.term.journal.afterSync(() => this.scan(visitor));
+  }
+
   /** Visits the stored channels in the background. Each page waits until the changes of the previous one are on disk. */
   scan(visitor: ScanVisitor): void {
     const { term } = this;
@@ -165,7 +176,9 @@ export class LedChannels {
         visitor.visit(page);
         if (page.length < limit) return visitor.end();
         const pauseMs = Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * (clock.now() - startedAt));
-        const next = (): unknown => term.hasEnded || continueAfter(page.at(-1)!.channel, SCAN_PAGE);
+        const next = (): unknown =>
+          term.hasEnded ||
+          (visitor.isBusy?.() ? clock.after(pauseMs, next) : continueAfter(page.at(-1)!.channel, SCAN_PAGE));
         term.journal.afterSync(() => clock.after(pauseMs, next));
       });
     // The first page is small, because most stores have no channel with the prefix.

@@ -68,7 +68,7 @@ export class LogService {
   }
 
   /** Returns a getter that calls `create` on its first use in each term. It returns null while this node leads no channels. */
-  private perTerm<Value>(create: (channels: LedChannels) => Value): () => Value | null {
+  perTerm<Value>(create: (channels: LedChannels) => Value): () => Value | null {
     let current: { readonly channels: LedChannels; readonly value: Value } | null = null;
     return () => {
       const { channels } = this;

@@ -1,0 +1,21 @@
+/** Reads and compares the channel patterns of the configuration. */
+
+export const PLACEHOLDERS = /\{(?:user|claims\.[^{}]+)\}/g;
+
+/**
+ * Splits a rule into its patterns. Channel names may contain commas, as in `dialog#{user},*`, so a comma separates patterns only
+ * next to white space, or if each part is a pattern with a fixed beginning, as in `news.*,chat.*`.
+ */
+export function patternsOf(text: string): string[] {
+  return (text.match(/\S+/g) ?? []).flatMap((word) => {
+    const pattern = word.replace(/^,+|,+$/g, '');
+    const parts = pattern.split(',');
+    return pattern === '' ? [] : parts.every((part) => /^[^*{].*(\*|\{user\}|\{claims\.)/.test(part)) ? parts : pattern;
+  });
+}
+
+/** Returns true if `pattern` matches every channel that `other` matches. */
+export function covers(pattern: string, other: string): boolean {
+  const parts = pattern.split(/\*+/).map((part) => part.replace(/[\\^$.+?()[\]{}|/]/g, String.raw`\$&`));
+  return new RegExp(`^${parts.join('.*')}$`, 'u').test(other);
+}

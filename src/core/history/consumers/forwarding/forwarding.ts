@@ -1,0 +1,102 @@
+/** Forwarding rules on one node. It passes the changes of durable channels to the forwarder of the current term. */
+
+import type { CoreContext } from '../../../context.js';
+import { FORWARD } from '../../../features.js';
+import type { LedChannel } from '../../durable/service/led-channel.js';
+import type { LogService } from '../../durable/service/log-service.js';
+import type { GroupOwner, LogObserver } from '../../leader/group.js';
+import type { PublishDurable } from '../dead-letter-mover.js';
+import type { ConsumerId } from '../protocol.js';
+import type { ConsumerRecord } from '../record.js';
+import { OpenChannels } from './backlog.js';
+import { cursorsIn, hasCursors } from './cursors.js';
+import { Forwarder } from './forwarder.js';
+
+export interface TargetBacklog {
+  readonly to: string;
+  readonly messages: number;
+  /** The time for which the oldest waiting message has been due, or 0. */
+  readonly overdueMs: number;
+}
+
+export class Forwarding implements LogObserver {
+  private readonly open: OpenChannels;
+  private readonly forwarder: () => Forwarder | null;
+  /** The members without forwarding that the last warning named. */
+  private outdated = '';
+
+  constructor(
+    private readonly context: CoreContext,
+    private readonly owner: GroupOwner,
+    service: LogService,
+    publish: PublishDurable,
+  ) {
+    this.open = new OpenChannels(context.tuning.forwardChannels);
+    this.forwarder = service.perTerm((channels) =>
+      owner.host.supports(FORWARD) ? new Forwarder(channels, this.open, publish) : null,
+    );
+    service.eachTerm(() => () => {
+      this.forwarder()?.tick();
+      this.warnOfOlderMembers();
+    });
+  }
+
+  appended(name: string): void {
+    const { policies } = this.owner;
+    const rule = policies.forwardTargets.length > 0 ? policies.of(name) : null;
+    if (rule?.forward === undefined) return;
+    const forwarder = this.forwarder();
+    forwarder?.appended(forwarder.channels.find(name)!, rule.forward);
+  }
+
+  purged(name: string, upTo: number): void {
+    const log = this.forwarder()?.channels.find(name);
+    if (log && hasCursors(log.attachments)) this.forwarder()!.purged(log, upTo);
+  }
+
+  /** The scan of consumers also calls this for each stored channel, which finds the cursors after a start. */
+  attachmentsChanged(name: string, attachments: ReadonlyMap<string, Uint8Array>): void {
+    const isOpen = hasCursors(attachments);
+    this.open.set(name, isOpen);
+    const forwarder = isOpen ? this.forwarder() : null;
+    if (forwarder?.channels.leads(name)) forwarder.backlog.load(name);
+  }
+
+  /** Call it in the tick in which the record is saved, so that the cursor moves in the same write. */
+  acknowledged(log: LedChannel, id: ConsumerId, record: ConsumerRecord): void {
+    if (hasCursors(log.attachments)) this.forwarder()?.acknowledged(log, id, record);
+  }
+
+  /** Returns false if the next publish would push out a waiting message. */
+  admits(log: LedChannel): boolean {
+    const pushedOut = log.lastOffset + 1 - log.size;
+    return pushedOut < log.firstOffset || cursorsIn(log.attachments).every(({ offset }) => pushedOut <= offset);
+  }
+
+  /** Returns the waiting messages of the channels that this node leads. */
+  backlog(): TargetBacklog[] {
+    const forwarder = this.forwarder();
+    if (forwarder === null) return [];
+    const now = forwarder.channels.runningTime;
+    const totals = forwarder.backlog.totals();
+    return [...new Set([...this.owner.policies.forwardTargets, ...totals.keys()])].map((to) => {
+      const { messages = 0, dueAt = now } = totals.get(to) ?? {};
+      return { to, messages, overdueMs: Math.max(0, now - dueAt) };
+    });
+  }
+
+  private warnOfOlderMembers(): void {
+    const { policies, host } = this.owner;
+    if (policies.forwardTargets.length === 0) return;
+    const outdated = host.peers
+      .lacking(FORWARD)
+      .map(({ nodeId }) => nodeId)
+      .join(', ');
+    if (outdated !== '' && outdated !== this.outdated)
+      this.context.log.warn(
+        `nodes before lumesh 0.7.0 do not forward the messages of the channels that they lead; upgrade ${outdated}`,
+        { event: 'forward_blocked' },
+      );
+    this.outdated = outdated;
+  }
+}

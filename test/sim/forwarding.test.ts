@@ -1,0 +1,170 @@
+/** Tests forwarding rules in the simulator: random seeds, scripted faults, and the exceptions of the oracle. */
+import t from 'tap';
+import { HistoryPolicies } from '../../src/core/history/log/policy.js';
+import { provenanceOf } from '../../src/core/provenance.js';
+import { ForwardModel } from '../../src/sim/durable/forward-model.js';
+import { runDurableSeed } from '../../src/sim/durable/run-seeds.js';
+import { quietScenario } from '../../src/sim/durable/scenario.js';
+import { ConsumerStage } from './consumer-stage.js';
+
+const RULE = { size: 1000, ttlMs: 3_600_000, durable: true };
+const UNREAD = { to: 'push', unacknowledgedMs: 20_000 };
+const POOL = { channel: 'push', user: '', name: 'workers' };
+
+function setUp(source, { target = {}, nodes = 1, tuning = {} } = {}) {
+  const stage = new ConsumerStage({ nodes, tuning: { ...quietScenario().tuning, ...tuning } });
+  const { sites } = stage.cluster;
+  const call = (act) => stage.result(sites[0], (done) => act(sites[0].node.mesh, done));
+  const restart = (rule = source) => {
+    for (const site of sites)
+      site.history = [
+        { ...RULE, channels: ['user:*'], ...rule },
+        { ...RULE, channels: ['*'], ...target },
+      ];
+    stage
+      .crash(...sites)
+      .boot(...sites)
+      .settle();
+  };
+  restart();
+  return {
+    stage,
+    sites,
+    call,
+    restart,
+    publish: (channel) => call((mesh, done) => mesh.publish(channel, new Uint8Array(1), true, done)),
+    /** Returns the sources of the copies, as channel and offset. */
+    copies: () =>
+      call((mesh, done) => mesh.history('push', { limit: 1000 }, done))
+        .messages.map((message) => provenanceOf(message).source)
+        .map(({ channel, position }) => `${channel}@${position.split(':')[1]}`)
+        .sort(),
+    /** Creates a consumer, and returns the function that acknowledges for it. */
+    open(channel, consumer) {
+      const subscriber = { id: JSON.stringify(consumer), onMessage: () => true, replay() {} };
+      call((mesh, done) => mesh.subscribe(subscriber, channel, done, { consumer: { ...consumer, notify() {} } }));
+      return ({ position }) => stage.request(sites[0], { op: 'advance', id: { channel, ...consumer }, position });
+    },
+    backlog: () => sites[0].node.mesh.consumers.forwarding.backlog()[0],
+    drops: (reason) => sites[0].node.counters.get(`drops_total ${reason}`) ?? 0,
+  };
+}
+
+t.test('Forwarding: no invariant is violated under faults', async (t) => {
+  for (const [i, profile] of ['power', 'splits', 'mistakes', 'disks'].entries()) {
+    const { violations, coverage } = runDurableSeed(i + 1, { profile, nodes: 3, forwarding: true });
+    t.strictSame(violations, [], profile);
+    t.ok([...coverage.keys()].some((name) => /^pulls of .*forward/.test(name)));
+  }
+});
+
+t.test('Forwarding: only a purge or a listed device that had the message prevents the copy', async (t) => {
+  const { stage, publish, open, call, copies, backlog, drops } = setUp({
+    forward: [{ ...UNREAD, consumers: ['phone'] }],
+  });
+  open('user:read', { user: 'ann', name: 'phone' })(publish('user:read'));
+  t.equal(backlog().messages, 0, 'the acknowledgement closes the cursor');
+  open('user:laptop', { user: 'ann', name: 'laptop' })(publish('user:laptop'));
+  open('user:backend', { user: '', name: 'phone' })(publish('user:backend'));
+  publish('user:late');
+  open('user:late', { user: 'ann', name: 'phone', start: 'new' })(publish('user:late'));
+  publish('user:purged');
+  call((mesh, done) => mesh.removeHistory('user:purged', done));
+  publish('user:purged');
+  stage.run(15_000);
+  publish('user:laptop');
+  t.strictSame(copies(), []);
+  stage.run(7000);
+  t.strictSame(copies(), ['user:backend@1', 'user:laptop@1', 'user:late@1', 'user:purged@2']);
+  t.strictSame([backlog(), drops('forward_missed')], [{ to: 'push', messages: 1, overdueMs: 0 }, 0]);
+});
+
+t.test(
+  'Forwarding: a full target holds the cursor, and the source refuses publishes or counts its losses',
+  async (t) => {
+    for (const whenFull of ['refuse', undefined]) {
+      const options = { target: { size: 2, whenFull: 'refuse' }, tuning: { historyRecent: 1 } };
+      const { stage, sites, publish, copies, backlog, drops } = setUp(
+        { size: 2, whenFull, forward: [{ to: 'push' }] },
+        options,
+      );
+      stage.pull(sites[0], {}, POOL);
+      const refused = Array.from({ length: 7 }, () => stage.run(10_000) && publish('user:a')).filter(
+        ({ isFull }) => isFull,
+      );
+      stage.run(10_000);
+      t.strictSame([refused.length, drops('forward_missed'), backlog().messages], whenFull ? [3, 0, 2] : [0, 3, 2]);
+      t.ok(backlog().overdueMs >= 20_000);
+      stage.request(sites[0], { op: 'reset', id: POOL, to: 'new' });
+      stage.run(3000);
+      t.strictSame(copies(), whenFull ? ['user:a@3', 'user:a@4'] : ['user:a@6', 'user:a@7']);
+    }
+  },
+);
+
+t.test('Forwarding: cursors survive a restart and a failover, also if they do not fit in memory', async (t) => {
+  for (const forwardChannels of [3, 1000]) {
+    const tuning = { forwardChannels, durableCacheChannels: 2 };
+    const { stage, sites, publish, copies, restart } = setUp({ forward: [UNREAD] }, { nodes: 3, tuning });
+    const channels = Array.from({ length: 20 }, (_, i) => `user:${10 + i}`);
+    channels.slice(0, 10).forEach(publish);
+    restart();
+    channels.slice(10).forEach(publish);
+    stage.crash(sites[2]).run(25_000);
+    t.strictSame(
+      copies(),
+      channels.map((channel) => `${channel}@1`),
+    );
+  }
+});
+
+t.test('Forwarding: a new rule copies no old messages, and a removed one leaves no cursor', async (t) => {
+  const { stage, sites, publish, copies, restart, drops } = setUp({});
+  publish('user:a');
+  restart({ forward: [UNREAD] });
+  publish('user:a');
+  stage.run(22_000);
+  publish('user:a');
+  restart();
+  stage.run(3000);
+  t.strictSame(
+    [copies(), drops('forward_cancelled'), sites[0].disk.logs.get('user:a').attachments.size],
+    [['user:a@2'], 1, 0],
+  );
+});
+
+t.test('Forwarding: differing rules copy every message that one of them copies', async (t) => {
+  const merge = (...lists) =>
+    new HistoryPolicies(...lists.map((forward) => [{ ...RULE, channels: ['a'], forward }])).of('a').forward;
+  t.strictSame(merge([UNREAD], undefined, [{ to: 'archive' }, { to: 'push' }]), [{ to: 'push' }, { to: 'archive' }]);
+  t.strictSame(
+    merge(
+      [{ ...UNREAD, consumers: ['a', 'b'] }],
+      [{ ...UNREAD, unacknowledgedMs: 5 }],
+      [{ ...UNREAD, consumers: ['b'] }],
+    ),
+    [{ to: 'push', unacknowledgedMs: 5, consumers: ['b'] }],
+  );
+});
+
+t.test(
+  'Forwarding oracle: reports missing, repeated and cancelled copies, but not those after a late acknowledgement',
+  async (t) => {
+    let now = 0;
+    const violations = [];
+    const deps = { now: () => now, report: (name) => violations.push(name), mayHaveLost: () => false };
+    const model = new ForwardModel(new Map([['push', { size: 5, delayMs: 100 }]]), deps);
+    const see = (id, offset) => model.seeCopy(id, 'push', offset, { channel: 'a', position: `x-1:${id}` });
+    for (const offset of [1, 2, 3]) model.publish('a', ['push']).stored(offset);
+    model.acknowledge(1, 1)();
+    now = 101;
+    model.acknowledge(2, 2)();
+    t.strictSame(model.missing(), [{ id: 3, channel: 'a', target: 'push' }]);
+    see(2, 1);
+    see(2, 6);
+    t.strictSame(violations, []);
+    see(2, 7);
+    see(1, 8);
+    t.strictSame(violations, ['a message is forwarded once', 'only unacknowledged messages are forwarded']);
+  },
+);
