@@ -7,17 +7,18 @@ import { randomUUID } from 'node:crypto';
 import type { WebhookConfig } from '../config/presence-schema.js';
 import { recordDrop } from '../core/drop-reasons.js';
 import { Pattern } from '../core/pattern.js';
-import type { Log, Meter } from '../core/ports.js';
+import type { Clock, Log, Meter } from '../core/ports.js';
 import { stringifyBigIntJson } from '../core/util/bigint-json.js';
 import { Fifo } from '../core/util/fifo.js';
-import { connectionErrorText, HttpConnections, takeBasicCredentials } from '../net/http-connections.js';
 import type { WebhookBacklog, WebhookBudget } from './webhook-budget.js';
+import { type DeliveryFailure, originOf, pause, WebhookEndpoint } from './webhook-endpoint.js';
 import { standardFormat, type WebhookFormat } from './webhook-format.js';
 
 export type WebhookSettings = Omit<WebhookConfig, 'secretFile'>;
 
 export interface WebhookDeps {
   readonly mesh: { readonly nodeId: string };
+  readonly clock: Clock;
   readonly log: Log;
   readonly meter: Meter;
   readonly webhookBudget: WebhookBudget;
@@ -31,16 +32,10 @@ interface PendingEvent {
   readonly done: (() => void) | null;
 }
 
-interface DeliveryFailure {
-  readonly problem: string;
-  readonly status?: number;
-}
-
 /** Maximum number of events that are combined into one request. */
 const MAX_BATCH_EVENTS = 500;
 const INITIAL_BACKOFF_MS = 250;
 const MAX_BACKOFF_MS = 30_000;
-const MAX_RETRY_AFTER_MS = 3_600_000;
 const GONE = 410;
 const TOO_LARGE = 413;
 /** The memory that the sender retains until `done` is called, such as the notifier's record of a channel. */
@@ -55,12 +50,7 @@ export class Webhook implements WebhookBacklog {
   private isRemoved = false;
   private posting = false;
   private readonly stopped = new AbortController();
-  /**
-   * Aborts the request in flight. Each request has its own controller, because `AbortSignal.any` leaks memory in a
-   * long-lived signal.
-   */
-  private inFlight = new AbortController();
-  private readonly connections = new HttpConnections(1);
+  private readonly endpoint: WebhookEndpoint;
   /** The earliest time for the next request, from the endpoint's last `Retry-After`. It also applies to later batches. */
   private notBefore = 0;
   /** The endpoint responded with 410, so it receives no more requests. */
@@ -71,6 +61,7 @@ export class Webhook implements WebhookBacklog {
     private readonly deps: WebhookDeps,
     private readonly format: WebhookFormat = standardFormat(deps.mesh.nodeId),
   ) {
+    this.endpoint = new WebhookEndpoint(deps.clock, format, 1);
     this.configure(config);
     deps.webhookBudget.backlogs.add(this);
   }
@@ -103,15 +94,14 @@ export class Webhook implements WebhookBacklog {
   }
 
   dropOldest(): void {
-    recordDrop(this.deps, 'webhook_memory_full', { address: this.origin });
+    recordDrop(this.deps, 'webhook_memory_full', { address: originOf(this.config) });
     this.take().done?.();
   }
 
   /** Stops at shutdown. Undelivered events are not reported as done, so the next leader sends them. */
   stop(): void {
     this.stopped.abort();
-    this.inFlight.abort();
-    this.connections.close();
+    this.endpoint.close();
   }
 
   /** Stops a webhook that is no longer configured, and discards its events. */
@@ -120,11 +110,6 @@ export class Webhook implements WebhookBacklog {
     this.stop();
     while (this.pending.length > 0) this.take().done?.();
     this.deps.webhookBudget.backlogs.delete(this);
-  }
-
-  /** Only the origin is logged, because the credentials, path and query may be secret. */
-  private get origin(): string {
-    return new URL(this.config.url).origin;
   }
 
   private charge(bytes: number): void {
@@ -170,8 +155,8 @@ export class Webhook implements WebhookBacklog {
 
   /** Posts a body with retries. `finished` means that it was delivered or dropped, and `split` that it is too large. */
   private async deliver(body: string, canSplit: boolean): Promise<'finished' | 'split' | 'stopped'> {
-    const { meter } = this.deps;
-    const deadline = performance.now() + this.config.giveUpSeconds * 1000;
+    const { meter, clock } = this.deps;
+    const deadline = clock.now() + this.config.giveUpSeconds * 1000;
     if (this.disabled || this.notBefore > deadline) {
       meter.count('webhook_requests_total', 1, 'given_up');
       return 'finished';
@@ -179,20 +164,21 @@ export class Webhook implements WebhookBacklog {
     const id = `msg_${randomUUID()}`;
     let nextAt = this.notBefore;
     for (let backoffMs = INITIAL_BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS)) {
-      if (nextAt > performance.now()) await this.pause(nextAt - performance.now());
+      if (nextAt > clock.now()) await pause(clock, nextAt - clock.now(), this.stopped.signal);
       if (this.stopped.signal.aborted) return 'stopped';
-      const failure = await this.request(id, body);
+      const failure = await this.endpoint.post(this.config, id, body);
       if (this.stopped.signal.aborted) return 'stopped';
       if (failure === null) {
         meter.count('webhook_requests_total', 1, 'delivered');
         return 'finished';
       }
+      if (failure.retryAfterMs !== undefined) this.notBefore = clock.now() + failure.retryAfterMs;
       if (failure.status === TOO_LARGE && canSplit) {
         this.report(failure, 'failed', 'sending its events in smaller requests (maxBodyBytes)');
         return 'split';
       }
       this.disabled = failure.status === GONE;
-      nextAt = Math.max(performance.now() + backoffMs * (0.5 + Math.random() / 2), this.notBefore);
+      nextAt = Math.max(clock.now() + backoffMs * (0.5 + Math.random() / 2), this.notBefore);
       const final = this.finalAction(failure, nextAt > deadline);
       this.report(failure, final === null ? 'failed' : 'given_up', final ?? 'retrying');
       if (final !== null) return 'finished';
@@ -204,65 +190,17 @@ export class Webhook implements WebhookBacklog {
     if (status === GONE)
       return 'the endpoint responded with 410 Gone, so it receives no more events until this node restarts';
     // Retry-After marks a 413 as temporary (RFC 9110, section 15.5.14).
-    if (status === TOO_LARGE && this.notBefore <= performance.now())
+    if (status === TOO_LARGE && this.notBefore <= this.deps.clock.now())
       return 'dropping an event that is too large for the endpoint';
     return isOverdue ? 'dropping its events, because they have been retried for maxRetrySeconds' : null;
   }
 
   private report({ problem }: DeliveryFailure, outcome: 'failed' | 'given_up', action: string): void {
     this.deps.meter.count('webhook_requests_total', 1, outcome);
-    this.deps.log.warn(`webhook request failed; ${action}`, { event: 'webhook_failed', url: this.origin, problem });
-  }
-
-  /** Sends one request. Returns the failure, or null for a 2xx response. */
-  private async request(id: string, body: string): Promise<DeliveryFailure | null> {
-    const { secret, timeoutSeconds } = this.config;
-    const url = new URL(this.config.url);
-    const authorization = takeBasicCredentials(url);
-    const headers = {
-      'content-type': 'application/json',
-      'user-agent': 'lumesh',
-      ...(authorization === null ? {} : { authorization }),
-      ...Object.fromEntries(this.config.headers.map(({ name, value }) => [name, value])),
-      ...this.format.headers(secret, id, body),
-    };
-    this.inFlight = new AbortController();
-    const { signal } = this.inFlight;
-    const timeout = setTimeout(() => this.inFlight.abort(), timeoutSeconds * 1000);
-    try {
-      const response = await this.connections.send({ method: 'POST', url, headers, body: Buffer.from(body), signal });
-      // Only the status matters. The connection is reused if the whole body has already arrived.
-      response.on('error', () => undefined).resume();
-      setImmediate(() => response.complete || response.destroy());
-      const status = response.statusCode ?? 0;
-      if (status >= 200 && status < 300) return null;
-      const delayMs = retryAfterMs(response.headers['retry-after'], Date.now());
-      if (delayMs === 0) return { status, problem: `status ${status}` };
-      this.notBefore = performance.now() + delayMs;
-      return { status, problem: `status ${status}; no requests for ${Math.ceil(delayMs / 1000)} s (Retry-After)` };
-    } catch (error) {
-      return { problem: signal.aborted ? `timed out after ${timeoutSeconds} s` : connectionErrorText(error as Error) };
-    } finally {
-      clearTimeout(timeout);
-    }
-  }
-
-  private pause(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      const end = (): void => {
-        clearTimeout(timer);
-        this.stopped.signal.removeEventListener('abort', end);
-        resolve();
-      };
-      const timer = setTimeout(end, ms);
-      this.stopped.signal.addEventListener('abort', end);
+    this.deps.log.warn(`webhook request failed; ${action}`, {
+      event: 'webhook_failed',
+      url: originOf(this.config),
+      problem,
     });
   }
-}
-
-/** Parses `Retry-After`, which holds seconds or an HTTP date. Returns 0 if the header is missing or invalid. */
-function retryAfterMs(header: string | undefined, now: number): number {
-  if (header === undefined) return 0;
-  const ms = /^\d+$/.test(header) ? Number(header) * 1000 : Date.parse(header) - now;
-  return ms > 0 ? Math.min(ms, MAX_RETRY_AFTER_MS) : 0;
 }

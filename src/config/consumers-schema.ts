@@ -1,8 +1,28 @@
 /** The settings of named consumers (docs/consumers.md). */
 import * as z from 'zod';
-import { integer } from './fields.js';
+import { integer, secret } from './fields.js';
+import { channelName, consumerName } from './history-schema.js';
+import { webhook as eventWebhook } from './presence-schema.js';
 
 export const MAX_ATTEMPTS = 1_000_000;
+
+const { url, secretFile, headers, timeoutSeconds } = eventWebhook.shape;
+
+const webhook = z.strictObject({
+  channel: channelName.meta({ doc: 'The durable channel whose messages are delivered.' }),
+  consumer: consumerName.meta({ doc: 'Name of the worker pool. All nodes with this entry share its messages.' }),
+  url,
+  secret: secret('Secret for signing the requests. It is required.', true),
+  secretFile,
+  headers,
+  timeoutSeconds,
+  concurrency: integer('Maximum number of requests that this node has in flight.', 8, 1, 256, 'requests'),
+  maxAttempts: z.number().int().min(0).max(MAX_ATTEMPTS).optional().meta({
+    doc: 'Number of failed attempts after which a message becomes a dead letter. 0 means no limit. Unset: `consumers.maxAttempts`.',
+  }),
+});
+
+export type ConsumerWebhookConfig = z.infer<typeof webhook> & { readonly maxAttempts: number };
 
 /** The maximums keep the consumers of one channel within one frame between nodes. */
 export const consumers = z.strictObject({
@@ -47,4 +67,15 @@ export const consumers = z.strictObject({
     1,
     1_000_000,
   ),
+  webhooks: z.array(webhook).max(32).default([]).meta({
+    doc: 'Webhook consumers, which deliver each message of a durable channel in a signed POST request.',
+    live: true,
+  }),
 });
+
+/** Fills in `maxAttempts`, because a consumer would otherwise keep a value that was removed from its entry. */
+export const webhooksOf = ({ webhooks, maxAttempts }: z.infer<typeof consumers>): ConsumerWebhookConfig[] =>
+  webhooks.map((one) => ({
+    ...one,
+    maxAttempts: one.maxAttempts ?? (one.channel.endsWith(':dead') ? 0 : maxAttempts),
+  }));

@@ -1,5 +1,6 @@
-/** Validates forwarding rules (docs/consumers.md). */
+/** Validates forwarding rules and webhook consumers (docs/consumers.md). */
 import { covers, PLACEHOLDERS, patternsOf } from './channel-patterns.js';
+import { webhooksOf } from './consumers-schema.js';
 import type { Config, ServerConfig } from './schema.js';
 
 type Reporter = (path: string, text: string) => void;
@@ -34,6 +35,21 @@ export function validateForwarding(config: Config, report: Reporter): void {
       if (consumers !== undefined && unacknowledgedSeconds === undefined)
         refuse('consumers', 'has no effect without unacknowledgedSeconds');
     });
+  });
+}
+
+export function validateWebhookConsumers({ consumers, history, cluster }: Config, report: Reporter): void {
+  webhooksOf(consumers).forEach(({ channel, consumer, secret, secretFile, maxAttempts }, i, all) => {
+    const refuse = (name: string, text: string): void => report(`consumers.webhooks.${i}.${name}`, text);
+    if (!secret && !secretFile)
+      refuse('secret', 'is required, so that the endpoint can verify requests; set it or secretFile');
+    if (all.findIndex((other) => other.channel === channel && other.consumer === consumer) < i)
+      refuse('consumer', `"${consumer}" already has a webhook on ${channel}; give each URL its own consumer`);
+    // A node without rules takes them from the cluster.
+    if (history === undefined && cluster.seeds.length > 0) return;
+    const [own, dead] = [channel, `${channel}:dead`].map((name) => whyNoJobChannel(history ?? [], name));
+    if (own !== null) refuse('channel', own);
+    else if (maxAttempts > 0 && dead !== null) refuse('maxAttempts', `the dead-letter channel ${dead}`);
   });
 }
 

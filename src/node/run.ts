@@ -21,26 +21,19 @@ import { createPresenceSink } from './presence-hooks.js';
 import { applyConfig } from './reload.js';
 import { type Addresses, type NodeOptions, type RunningNode, StartError } from './running-node.js';
 import { leave } from './shutdown.js';
+import { WebhookConsumers } from './webhook-consumers.js';
 
 /** Starts joining the cluster and returns the node's handle. */
 export function run(components: NodeComponents, cleanup: CleanupStack, options: NodeOptions = {}): RunningNode {
-  const { config, log, mesh, gateway, scripts, router, store } = components;
+  const { config, log, mesh, gateway, router, store } = components;
   registerGauges(components);
   cleanup.add(guardDescriptors(components));
   cleanup.add(() => gateway.close());
   gateway.isReady = components.api.isReady;
   mesh.onPresence(createPresenceSink(components, cleanup));
   addOccupancySinks(components, cleanup, options);
-  mesh.onGap((channel, peer) => {
-    // Presence watchers and stream readers recover from gaps on their own.
-    if (channel !== null && isInternalChannel(channel)) return;
-    // A gap without a peer means that the messages are no longer in history. Other gaps on channels with history are
-    // filled by replaying from history.
-    const inHistory = channel !== null && peer === '';
-    const isFinal = inHistory || (channel !== null && !mesh.hasHistory(channel));
-    for (const script of scripts) script.gap(channel, isFinal);
-    if (inHistory) gateway.missed(channel);
-  });
+  reportGaps(components);
+  const webhooks = new WebhookConsumers(config, components.adapterContext);
 
   let resolveClosed: (() => void) | undefined;
   const closed = new Promise<void>((resolve) => {
@@ -50,7 +43,7 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   const closedEarly = (): Error =>
     store?.failure ?? new MeshError('not_ready', 'the node was closed before it was ready');
   const end = async (): Promise<void> => {
-    await leave(components);
+    await leave(components, webhooks.stop());
     await cleanup.run();
     log.info('left the cluster');
     resolveClosed?.();
@@ -85,11 +78,25 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   const reload: RunningNode['reload'] = (changed) => {
     for (const warning of [...changed.warnings, ...retentionWarnings(changed)]) log.warn(warning);
     applyConfig(components, changed.config);
+    webhooks.update();
   };
   const addresses = addressesOf(components, clients);
   const reasons = (): string[] => notReadyReasons(components);
   const crashed = guardCrashes(components);
   return { log, mesh, router, store, addresses, ready, closed, notReadyReasons: reasons, crashed, reload, close };
+}
+
+function reportGaps({ mesh, scripts, gateway }: NodeComponents): void {
+  mesh.onGap((channel, peer) => {
+    // Presence watchers and stream readers recover from gaps on their own.
+    if (channel !== null && isInternalChannel(channel)) return;
+    // A gap without a peer means that the messages are no longer in history. Other gaps on channels with history are
+    // filled by replaying from history.
+    const inHistory = channel !== null && peer === '';
+    const isFinal = inHistory || (channel !== null && !mesh.hasHistory(channel));
+    for (const script of scripts) script.gap(channel, isFinal);
+    if (inHistory) gateway.missed(channel);
+  });
 }
 
 function guardCrashes({ mesh, clock, log, metrics, store }: NodeComponents): RunningNode['crashed'] {

@@ -7,7 +7,8 @@ import type { NodeComponents } from './build.js';
 
 const POLL_INTERVAL_MS = 50;
 
-export async function leave(components: NodeComponents): Promise<void> {
+/** `workersStopped` resolves when the webhook consumers no longer need the cluster. */
+export async function leave(components: NodeComponents, workersStopped: Promise<unknown>): Promise<void> {
   const { config, log, mesh, api, gateway, state } = components;
   state.leaving = true;
   const { drainSeconds, acceptWhileDrainingSeconds } = config;
@@ -23,7 +24,7 @@ export async function leave(components: NodeComponents): Promise<void> {
   if (state.open) await waitUntil(() => config.acceptWhileDrainingSeconds, isDone);
   api.drain();
   const closeClients = async (seconds: number): Promise<void> => {
-    await gateway.drain(seconds, api.stopAdapters());
+    await Promise.all([gateway.drain(seconds, api.stopAdapters()), workersStopped]);
     await waitForCloseCallbacks(components);
   };
   if (isDone()) await closeClients(0);

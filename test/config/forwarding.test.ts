@@ -45,3 +45,14 @@ t.test('Forwarding rules: clients must have no access to the target or its dead 
   t.strictSame(problems(pusher('app:')), []);
   t.strictSame(problems({ clients: {}, servers: [{ entry: 'own.lua' }] }), []);
 });
+
+t.test('Webhook consumers: need a secret, their own consumer and durable channels', async (t) => {
+  const entry = { channel: 'push', consumer: 'notifier', url: 'http://127.0.0.1/', secret: 's' };
+  const check = (...entries) => problems({ consumers: { webhooks: entries.map((one) => ({ ...entry, ...one })) } });
+  t.strictSame(check({}, { consumer: 'other' }), []);
+  t.match(check({ secret: '' }), [/^consumers.webhooks.0.secret: is required/]);
+  t.match(check({}, {}), [/^consumers.webhooks.1.consumer/]);
+  t.match(check({ channel: 'news' }), [/"news" is not durable/]);
+  t.match(check({ maxAttempts: 3 }), [/"push:dead" is not durable/]);
+  t.throws(() => check({ channel: 'user:*' }), /the name of one channel/);
+});

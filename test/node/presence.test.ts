@@ -6,6 +6,7 @@ import t from 'tap';
 import { Webhook } from '../../src/api/webhook.js';
 import { WebhookBudget } from '../../src/api/webhook-budget.js';
 import { schema } from '../../src/config/schema.js';
+import { TestClock } from '../gateway/harness.js';
 import { until } from '../until.js';
 import { Client, startNode } from './cluster.js';
 
@@ -41,10 +42,12 @@ t.test('Webhook: leaks no abort listeners and logs a request timeout', async (t)
   const url = `http://127.0.0.1:${(outside.address() as AddressInfo).port}/`;
   const problems: unknown[] = [];
   const log = { debug() {}, info() {}, warn: (_: string, more?: object) => void problems.push(more), error() {} };
+  const clock = new TestClock();
   const createWebhook = (timeoutSeconds: number) => {
     const { webhooks } = schema.parse({ presence: { webhooks: [{ url, timeoutSeconds, giveUpSeconds: 0 }] } }).presence;
     const webhook = new Webhook(webhooks[0], {
       mesh: { nodeId: 'n1' },
+      clock,
       log,
       meter: { count() {}, observe() {} },
       webhookBudget: new WebhookBudget(),
@@ -60,6 +63,6 @@ t.test('Webhook: leaks no abort listeners and logs a request timeout', async (t)
   const full = Object.getOwnPropertySymbols(signal).filter((name) => (signalFields[name]?.size ?? 0) > 0);
   t.strictSame([problems, full], [[], []]);
   answers = false;
-  await createWebhook(0.1).send();
+  await Promise.all([createWebhook(0.1).send(), clock.advance(100)]);
   t.strictSame(problems, [{ event: 'webhook_failed', url: url.slice(0, -1), problem: 'timed out after 0.1 s' }]);
 });

@@ -8,6 +8,8 @@ import t, { type Test } from 'tap';
 import { Webhook } from '../../src/api/webhook.js';
 import { WebhookBudget } from '../../src/api/webhook-budget.js';
 import { schema } from '../../src/config/schema.js';
+import { TestClock } from '../gateway/harness.js';
+import { until } from '../until.js';
 
 type Respond = (response: ServerResponse, attempt: number, body: string) => void;
 
@@ -25,9 +27,27 @@ async function setUp(t: Test, respond: Respond, settings: object = {}, credentia
   const log = { debug: note, info: note, warn: note, error: note };
   const meter = { count: (_: string, __?: number, outcome = '') => void outcomes.push(outcome), observe() {} };
   const [config] = schema.parse({ presence: { webhooks: [{ url, ...settings }] } }).presence.webhooks;
-  const webhook = new Webhook(config, { mesh: { nodeId: 'n1' }, log, meter, webhookBudget: new WebhookBudget() });
+  const clock = new TestClock();
+  const webhook = new Webhook(config, {
+    clock,
+    mesh: { nodeId: 'n1' },
+    log,
+    meter,
+    webhookBudget: new WebhookBudget(),
+  });
   t.teardown(() => webhook.stop());
-  const send = (events = [{ channel: 'Zoë' }]) => new Promise<void>((done) => webhook.send(events, done));
+  /** The clock advances only after a failure, by enough for its backoff, so no request times out. */
+  const send = async (events = [{ channel: 'Zoë' }]) => {
+    let isDone = false;
+    let seen = lines.length;
+    webhook.send(events, () => {
+      isDone = true;
+    });
+    await until(async () => {
+      if (lines.length > seen && /retrying/.test(lines[seen++])) await clock.advance(1000);
+      return isDone;
+    });
+  };
   return { requests, lines, outcomes, send };
 }
 
