@@ -57,6 +57,10 @@ export function provenanceHeaders(provenance: Provenance): string | undefined {
   return headers === '{}' ? undefined : headers;
 }
 
+/** A faster form of `provenanceHeaders` for client publishes. A client ID consists of digits. */
+export const senderHeaders = (user: string, client: string): string =>
+  `{"info":{"user":${JSON.stringify(user)},"client":"${client}"}}`;
+
 /** Records a failure in headers, which are empty or a JSON object. It replaces an earlier failure. */
 export function withFailure(headers: string | undefined, { deadLetter, retryOf }: Provenance): string {
   return JSON.stringify({ ...(parseJsonOrNull(headers || '{}') as object | null), deadLetter, retryOf });

@@ -6,7 +6,7 @@ import { type HistoryQuery, parseHistoryQuery, validateKey } from '../../core/hi
 import { validateCondition } from '../../core/history/log/condition.js';
 import { formatPosition, parsePosition } from '../../core/history/log/position.js';
 import type { HistoryOutcome, PublishResult } from '../../core/message.js';
-import { provenanceHeaders } from '../../core/provenance.js';
+import { senderHeaders } from '../../core/provenance.js';
 import type { PublishRefusal } from '../../core/publish-refusal.js';
 import type { ConnectionState } from '../connection-state.js';
 import type { ScriptConnection, ScriptHost } from '../host.js';
@@ -160,7 +160,7 @@ function readPublish(
   const ifPosition = condition === undefined ? undefined : parsePosition(condition)!;
   const sender = options.flag('as_client') ? current : undefined;
   if (sender === null) return 'as_client needs a current connection, which this callback does not have';
-  const headers = sender && provenanceHeaders({ sender: { user: sender.user, client: sender.id } });
+  const headers = sender && senderHeaders(sender.user, sender.id);
   return {
     ...args,
     key,
