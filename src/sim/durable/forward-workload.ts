@@ -28,6 +28,7 @@ const SOURCES = [INBOX, PURGED, SHORT];
 const DELAY_MS = 1500;
 const LARGE = 10_000;
 const PUSH_SIZE = 8;
+const DEVICE = { user: 'u1', name: 'phone' };
 const POOL = { channel: PUSH, user: '', name: 'notifier' };
 
 export const isForwardChannel = (channel: string): boolean => channel.startsWith(PREFIX);
@@ -126,11 +127,14 @@ export class ForwardWorkload {
     const onMessage = ({ data, position }: Message): boolean => {
       if (!clients.random.chance(share)) return true;
       const confirmed = model.acknowledge(idOf(data), position!.offset);
-      mesh.consumers.subscriptions.acknowledge(subscriber, channel, position!, ({ ok }) => ok && confirmed());
+      mesh.consumers.request(
+        { op: 'advance', id: { channel, ...DEVICE }, position: position! },
+        ({ ok }) => ok && confirmed(),
+      );
       return true;
     };
     const subscriber = { id: `${channel} ${clients.now}`, onMessage, replay: () => {} };
-    mesh.subscribe(subscriber, channel, () => {}, { consumer: { name: 'phone', user: 'u1', notify: () => {} } });
+    mesh.subscribe(subscriber, channel, () => {}, { consumer: { ...DEVICE, notify: () => {} } });
   }
 
   private purge({ mesh }: SimNode): void {

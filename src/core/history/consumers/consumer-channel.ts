@@ -10,6 +10,11 @@ import { attachmentName, type ConsumerRecord, decodeRecord, encodeRecord } from 
 /** A takeover sends all attachments of a channel in one frame, so delayed messages must not make them much larger. */
 const LARGE_BYTES = 4_194_304;
 
+export interface RecordObserver {
+  /** Receives changed records by attachment name. An attachment that it sets is stored in the same write. */
+  recordsSent(log: LedChannel, records: ReadonlyMap<string, ConsumerRecord>): void;
+}
+
 export class ConsumerChannel {
   readonly context: CoreContext;
   /** The decoded records of worker pools, by attachment name. Those of subscriptions are small and numerous. */
@@ -24,6 +29,7 @@ export class ConsumerChannel {
   constructor(
     private readonly channels: LedChannels,
     readonly log: LedChannel,
+    private readonly observer: RecordObserver,
   ) {
     this.context = channels.context;
   }
@@ -132,6 +138,7 @@ export class ConsumerChannel {
   sendHeld(): void {
     if (this.held.size === 0) return;
     if (this.log.isLed) for (const [name, record] of this.held) this.log.attach(name, encodeRecord(record));
+    if (this.log.isLed) this.observer.recordsSent(this.log, this.held);
     this.held.clear();
     for (const done of this.heldResponses.splice(0)) this.confirmSent(done);
   }

@@ -116,7 +116,10 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
   }
 
   private servedOf(log: LedChannel): Served {
-    const served = this.served.get(log) ?? { channel: new ConsumerChannel(this.channels, log), dispatchers: new Map() };
+    const served = this.served.get(log) ?? {
+      channel: new ConsumerChannel(this.channels, log, this.deps.forwarding),
+      dispatchers: new Map(),
+    };
     this.served.set(log, served);
     return served;
   }
@@ -146,7 +149,6 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     if (!outcome.ok) return outcome;
     keepResult(record, stamp, channel.now, outcome);
     this.saveUsed(channel, id, record);
-    if (request.op === 'advance') this.deps.forwarding.acknowledged(channel.log, id, record);
     // The next publish must not push out the messages that a reset has made unacknowledged.
     if (request.op === 'reset') channel.sendHeld();
     return outcome;

@@ -49,7 +49,7 @@ const decoder = new TextDecoder();
 export const attachmentName = ({ user, name }: ConsumerId): string => `${PREFIX}${name}/${user}`;
 
 /** Returns the consumers among a channel's attachments. */
-export function consumersIn(channel: string, attachments: ReadonlyMap<string, Uint8Array>): ConsumerId[] {
+export function consumersIn(channel: string, attachments: ReadonlyMap<string, unknown>): ConsumerId[] {
   return [...attachments.keys()]
     .filter((key) => key.startsWith(PREFIX))
     .map((key) => {

@@ -5,9 +5,9 @@ import { FORWARD } from '../../../features.js';
 import type { LedChannel } from '../../durable/service/led-channel.js';
 import type { LogService } from '../../durable/service/log-service.js';
 import type { GroupOwner, LogObserver } from '../../leader/group.js';
+import type { RecordObserver } from '../consumer-channel.js';
 import type { PublishDurable } from '../dead-letter-mover.js';
-import type { ConsumerId } from '../protocol.js';
-import type { ConsumerRecord } from '../record.js';
+import { attachmentName, type ConsumerRecord, consumersIn } from '../record.js';
 import { OpenChannels } from './backlog.js';
 import { cursorsIn, hasCursors } from './cursors.js';
 import { Forwarder } from './forwarder.js';
@@ -19,7 +19,7 @@ export interface TargetBacklog {
   readonly overdueMs: number;
 }
 
-export class Forwarding implements LogObserver {
+export class Forwarding implements LogObserver, RecordObserver {
   private readonly open: OpenChannels;
   private readonly forwarder: () => Forwarder | null;
   /** The members without forwarding that the last warning named. */
@@ -62,9 +62,10 @@ export class Forwarding implements LogObserver {
     if (forwarder?.channels.leads(name)) forwarder.backlog.load(name);
   }
 
-  /** Call it in the tick in which the record is saved, so that the cursor moves in the same write. */
-  acknowledged(log: LedChannel, id: ConsumerId, record: ConsumerRecord): void {
-    if (hasCursors(log.attachments)) this.forwarder()?.acknowledged(log, id, record);
+  recordsSent(log: LedChannel, records: ReadonlyMap<string, ConsumerRecord>): void {
+    if (!hasCursors(log.attachments)) return;
+    for (const id of consumersIn(log.name, records))
+      this.forwarder()?.acknowledged(log, id, records.get(attachmentName(id))!);
   }
 
   /** Returns false if the next publish would push out a waiting message. */
