@@ -33,7 +33,7 @@ const write = (store, node, changes) => new Promise((resolve) => store.write({ n
 /**
  * `channels` yields `[name, number of messages]`. `rule` has the `size` and `ttlSeconds` of their history rule, and can
  * set `separateMessages`, the number of each channel's oldest messages that have a record each. With `compacts`, the
- * database ends up as it is after an erasure.
+ * database ends up as it is after an erasure. `attachmentOf(name)` returns the `name` and `value` of an attachment.
  */
 export async function fillStores(directories, channels, rule) {
   if (directories.length > REPLICAS) return fillShares(directories, [...channels], rule);
@@ -79,7 +79,7 @@ async function fillShares(directories, channels, rule) {
     });
 }
 
-async function fill(store, channels, { size, ttlSeconds, separateMessages = 0 }) {
+async function fill(store, channels, { size, ttlSeconds, separateMessages = 0, attachmentOf }) {
   const { rosters, clock } = store.node;
   if (rosters.unsettled.length > 0) throw new Error('cannot fill the stores, because their roster has not settled');
   const { time } = clock;
@@ -99,7 +99,7 @@ async function fill(store, channels, { size, ttlSeconds, separateMessages = 0 })
     lastTime: time,
     touchedAt: time,
     publishers: [{ by: 1, seq: lastOffset, offset: lastOffset }],
-    revision: 0,
+    revision: attachmentOf ? 1 : 0,
   });
   let changes = [];
   let room = MESSAGES_PER_BATCH;
@@ -107,7 +107,7 @@ async function fill(store, channels, { size, ttlSeconds, separateMessages = 0 })
     const stored = store.open(channel);
     for (let last = 0; last < messages; ) {
       const count = Math.min(room, messages - last);
-      const operations = [];
+      const operations = attachmentOf ? [{ kind: 'attach', ...attachmentOf(channel) }] : [];
       for (let done = 0, length = 0; done < count; done += length) {
         length = last + done < separateMessages ? 1 : Math.min(MESSAGES_PER_RECORD, count - done);
         const entries = [];

@@ -18,6 +18,7 @@ import { consumers } from './consumers.mjs';
 import { DELIVERY } from './delivery.mjs';
 import { DURABLE } from './durable.mjs';
 import { DURABLE_PUBLISHES } from './durable-publishes.mjs';
+import { FORWARDING } from './forwarding.mjs';
 import { handover } from './handover.mjs';
 import { history } from './history.mjs';
 import { httpPublish } from './http-publish.mjs';
@@ -49,6 +50,7 @@ export const SCENARIOS = {
   ...INBOXES,
   ...DURABLE,
   consumers,
+  ...FORWARDING,
   ...STORED,
   ...RESTARTS,
   replay,
