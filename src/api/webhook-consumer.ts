@@ -85,10 +85,16 @@ export class WebhookConsumer {
 
   private async pull(max: number): Promise<void> {
     const { mesh, clock } = this.deps;
-    const { timeoutSeconds, maxAttempts } = this.config;
+    const { timeoutSeconds, maxAttempts, deadLetterChannel } = this.config;
     const { signal } = this.stopping;
     const { notBefore } = this.health;
-    const options = { max, waitMs: WAIT_MS, leaseMs: Math.ceil(timeoutSeconds * 1000) + LEASE_MARGIN_MS, maxAttempts };
+    const options = {
+      max,
+      waitMs: WAIT_MS,
+      leaseMs: Math.ceil(timeoutSeconds * 1000) + LEASE_MARGIN_MS,
+      maxAttempts,
+      deadLetterChannel,
+    };
     const isCancelled = (): boolean => signal.aborted || this.health.notBefore !== notBefore;
     const outcome = await new Promise<PullOutcome>((done) => mesh.consumers.pull(this.id, options, done, isCancelled));
     if (outcome.ok) {

@@ -17,12 +17,18 @@ const webhook = z.strictObject({
   headers,
   timeoutSeconds,
   concurrency: integer('Maximum number of requests that this node has in flight.', 8, 1, 256, 'requests'),
+  deadLetterChannel: channelName
+    .optional()
+    .meta({ doc: "Receives the dead letters. Unset: the channel's name followed by `:dead`." }),
   maxAttempts: z.number().int().min(0).max(MAX_ATTEMPTS).optional().meta({
     doc: 'Number of failed attempts after which a message becomes a dead letter. 0 means no limit. Unset: `consumers.maxAttempts`.',
   }),
 });
 
-export type ConsumerWebhookConfig = z.infer<typeof webhook> & { readonly maxAttempts: number };
+export type ConsumerWebhookConfig = z.infer<typeof webhook> & {
+  readonly maxAttempts: number;
+  readonly deadLetterChannel: string;
+};
 
 /** The maximums keep the consumers of one channel within one frame between nodes. */
 export const consumers = z.strictObject({
@@ -73,9 +79,10 @@ export const consumers = z.strictObject({
   }),
 });
 
-/** Fills in `maxAttempts`, because a consumer would otherwise keep a value that was removed from its entry. */
+/** Fills in the defaults, because a consumer would otherwise keep a value that was removed from its entry. */
 export const webhooksOf = ({ webhooks, maxAttempts }: z.infer<typeof consumers>): ConsumerWebhookConfig[] =>
   webhooks.map((one) => ({
     ...one,
+    deadLetterChannel: one.deadLetterChannel ?? `${one.channel}:dead`,
     maxAttempts: one.maxAttempts ?? (one.channel.endsWith(':dead') ? 0 : maxAttempts),
   }));

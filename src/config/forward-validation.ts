@@ -22,7 +22,7 @@ export function validateForwarding(config: Config, report: Reporter): void {
       return report(`history.${i}.forward`, 'requires a rule with durable: true and without map');
     forward.forEach(({ to, unacknowledgedSeconds, consumers }, j) => {
       const refuse = (name: string, text: string): void => report(`history.${i}.forward.${j}.${name}`, text);
-      const problem = whyNoJobChannel(history, to) ?? exposureOf(config, to) ?? exposureOf(config, `${to}:dead`);
+      const problem = whyNoJobChannel(history, to) ?? exposureOf(config, to);
       if (problem !== null) refuse('to', problem);
       else if (ruleOf(history, to)!.forward?.length)
         refuse('to', `a target cannot forward; give "${to}" an earlier history rule without forward`);
@@ -39,26 +39,30 @@ export function validateForwarding(config: Config, report: Reporter): void {
 }
 
 export function validateWebhookConsumers({ consumers, history, cluster }: Config, report: Reporter): void {
-  webhooksOf(consumers).forEach(({ channel, consumer, secret, secretFile, maxAttempts }, i, all) => {
+  webhooksOf(consumers).forEach(({ channel, consumer, secret, secretFile, maxAttempts, deadLetterChannel }, i, all) => {
     const refuse = (name: string, text: string): void => report(`consumers.webhooks.${i}.${name}`, text);
     if (!secret && !secretFile)
       refuse('secret', 'is required, so that the endpoint can verify requests; set it or secretFile');
     if (all.findIndex((other) => other.channel === channel && other.consumer === consumer) < i)
       refuse('consumer', `"${consumer}" already has a webhook on ${channel}; give each URL its own consumer`);
+    if (deadLetterChannel === channel) refuse('deadLetterChannel', 'must differ from channel');
     // A node without rules takes them from the cluster.
     if (history === undefined && cluster.seeds.length > 0) return;
-    const [own, dead] = [channel, `${channel}:dead`].map((name) => whyNoJobChannel(history ?? [], name));
+    const [own, dead] = [channel, deadLetterChannel].map((name) => whyNoJobChannel(history ?? [], name));
     if (own !== null) refuse('channel', own);
     else if (maxAttempts > 0 && dead !== null) refuse('maxAttempts', `the dead-letter channel ${dead}`);
   });
 }
 
-function exposureOf({ servers, clients }: Config, channel: string): string | null {
-  for (const [i, server] of servers.entries()) {
-    const cause = accessThrough(server, clients, channel);
-    if (cause !== null)
-      return `"${channel}" would hold the messages of all users, but clients of servers.${i} ${cause}`;
-  }
+/** Returns how clients can reach a target or its dead letters, or null. */
+function exposureOf({ servers, clients, consumers, history = [] }: Config, to: string): string | null {
+  const ofWebhooks = webhooksOf(consumers).flatMap((one) => (one.channel === to ? one.deadLetterChannel : []));
+  for (const channel of [to, `${to}:dead`, ...ofWebhooks].filter((name) => ruleOf(history, name)?.durable))
+    for (const [i, server] of servers.entries()) {
+      const cause = accessThrough(server, clients, channel);
+      if (cause !== null)
+        return `"${channel}" would hold the messages of all users, but clients of servers.${i} ${cause}`;
+    }
   return null;
 }
 

@@ -35,7 +35,7 @@ t.test('Forwarding rules: clients must have no access to the target or its dead 
   for (const settings of [
     { clients: {} },
     { clients: { subscribe: ['{user}'] } },
-    { clients: { subscribe: ['*:{user}'] } },
+    { clients: { subscribe: ['{claims.tenant}:*'] }, target: { channels: ['push*'] } },
     { clients: { subscribe: [], publish: ['p*'] } },
     { servers: [{ options: [{ name: 'subscribe', value: 'news.*,pu*' }] }] },
     { servers: [{ options: [{ name: 'inherit_clients', value: false }] }] },
@@ -43,6 +43,7 @@ t.test('Forwarding rules: clients must have no access to the target or its dead 
   ])
     t.match(problems(settings), [/would hold the messages of all users/], JSON.stringify(settings));
   t.strictSame(problems(pusher('app:')), []);
+  t.strictSame(problems({ clients: { subscribe: ['{claims.tenant}:*'] } }), []);
   t.strictSame(problems({ clients: {}, servers: [{ entry: 'own.lua' }] }), []);
 });
 
