@@ -226,7 +226,8 @@ const CORE_FOLDERS: Readonly<Record<string, readonly string[]>> = {
   history: ['membership', 'peers', 'routing'],
   presence: ['membership', 'peers', 'routing', 'history'],
   idempotency: ['membership', 'peers'],
-  mesh: ['membership', 'peers', 'routing', 'history', 'presence', 'idempotency'],
+  subscriptions: ['routing', 'history'],
+  mesh: ['subscriptions', 'membership', 'peers', 'routing', 'history', 'presence', 'idempotency'],
 };
 
 t.test('Core: folders import only from lower layers, counting type imports', async (t) => {

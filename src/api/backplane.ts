@@ -23,6 +23,7 @@ type MeshMethods =
   | 'nodeId'
   | 'publish'
   | 'subscribe'
+  | 'checkSubscribe'
   | 'unsubscribe'
   | 'isDurable'
   | 'positionOf'

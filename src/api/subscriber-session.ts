@@ -3,12 +3,12 @@ import { validateConsumerOptions } from '../core/history/consumers/protocol.js';
 import { parsePosition } from '../core/history/log/position.js';
 import { isAMap, notAMap } from '../core/map.js';
 import type {
-  ConsumerEnd,
   ConsumerOptions,
   Message,
   RecoveryResult,
   SubscribeOptions,
   SubscribeOutcome,
+  SubscriptionEnd,
 } from '../core/message.js';
 import type { ReplaySubscriber, Subscriber } from '../core/ports.js';
 import { SUBSCRIBE_ERRORS, type SubscriptionKind } from '../core/subscription-kind.js';
@@ -32,8 +32,8 @@ export interface MessageSink {
   gap(channel: string | null, pattern: string | null): void;
   /** Returns false while the send buffer is too full for a replay to continue. */
   hasRoom(maxBytes?: number): boolean;
-  /** Reports that the cluster has ended the subscription of a named consumer. */
-  consumerEnded(channel: string, reason: ConsumerEnd): void;
+  /** Reports that the cluster has ended the subscription of a channel. */
+  subscriptionEnded(channel: string, reason: SubscriptionEnd): void;
 }
 
 /** The parameters of a subscribe that select its first message, not yet validated. */
@@ -80,6 +80,7 @@ export class SubscriberSession {
       id: this.backplane.newClientId(),
       onMessage: (message) => outlet.take(message, pattern, false),
       gap: (channel) => outlet.gap(channel, pattern),
+      unsubscribed: (channel, why) => this.ended(channel, why),
       hasRoom: (maxBytes) => outlet.hasRoom(maxBytes),
       replay: (messages) => {
         for (const message of messages) outlet.take(message, pattern, true);
@@ -108,35 +109,36 @@ export class SubscriberSession {
     const added = named.filter((text) => !this.subscriptions.has(type.name(text)));
     const full = this.checkLimits(type, added.length);
     if (full !== null) return done(new MeshError('overloaded', full), NONE);
-    // A consumer replaces the channel's subscription, so a failure must not leave the earlier calls counted.
-    if (consumer) this.unsubscribe(type, named);
+    const positions = (since ?? {}) as Record<string, string>;
+    const optionsFor = (text: string): SubscribeOptions => ({
+      since: Object.hasOwn(positions, text) ? parsePosition(positions[text])! : undefined,
+      consumer: consumer ? this.consumerOf(text, consumer as string, from) : undefined,
+    });
+    // A consumer replaces existing subscriptions, which the refusal of a later channel could not undo.
+    for (const text of consumer ? named : []) {
+      const refusal = this.backplane.checkSubscribe(type.name(text), optionsFor(text));
+      if (refusal !== null) return done(notSubscribed(text, refusal), NONE);
+    }
     // Count the subscriptions before they are confirmed, so that concurrent calls cannot exceed the limit.
     const wanted = named.map((text) => this.retain(type, text));
-    const positions = (since ?? {}) as Record<string, string>;
-    const optionsFor = (subscription: SharedSubscription): SubscribeOptions => {
-      const { text } = subscription;
-      return {
-        since: Object.hasOwn(positions, text) ? parsePosition(positions[text])! : undefined,
-        consumer: consumer ? this.consumerOf(subscription, consumer as string, from) : undefined,
-      };
-    };
     this.subscribeAll(wanted, optionsFor, (failed, began) => {
       if (failed !== null) for (const subscription of wanted) this.release(subscription);
       done(failed, failed === null ? began : NONE);
     });
   }
 
-  private consumerOf(
-    subscription: SharedSubscription,
-    name: string,
-    { start, shared }: StartingPoint,
-  ): ConsumerOptions {
+  private consumerOf(channel: string, name: string, { start, shared }: StartingPoint): ConsumerOptions {
     const notify: ConsumerOptions['notify'] = (event) => {
-      if (event === 'gap') return this.sink.gap(subscription.text, null);
-      this.end(subscription);
-      this.sink.consumerEnded(subscription.text, event);
+      if (event === 'gap') this.sink.gap(channel, null);
+      else this.ended(channel, event);
     };
     return { name, user: '', start: (start ?? undefined) as ConsumerOptions['start'], shared, notify };
+  }
+
+  private ended(channel: string, why: SubscriptionEnd): void {
+    const subscription = this.subscriptions.get(channel);
+    if (subscription !== undefined) this.end(subscription);
+    this.sink.subscriptionEnded(channel, why);
   }
 
   /** Returns an error message if `added` additional subscriptions would exceed a limit, or null. */
@@ -163,7 +165,7 @@ export class SubscriberSession {
   /** Subscribes in the mesh. Calls `done` when all subscriptions are confirmed, or on the first failure. */
   private subscribeAll(
     wanted: readonly SharedSubscription[],
-    optionsFor: (subscription: SharedSubscription) => SubscribeOptions,
+    optionsFor: (text: string) => SubscribeOptions,
     done: (failed: MeshError | null, began: SubscribePositions) => void,
   ): void {
     let waiting = wanted.length;
@@ -174,14 +176,15 @@ export class SubscriberSession {
       if (failed) return;
       const ended = (outcome: SubscribeOutcome): void => {
         waiting--;
+        // A subscription that another call also requested remains after a failure, so it needs its replay.
+        if (outcome.ok) for (const message of outcome.history?.replay ?? []) this.sink.take(message, null, true);
         if (failed) return;
         failed = !outcome.ok;
         if (!outcome.ok) return done(notSubscribed(text, outcome), NONE);
         if (outcome.history !== undefined) began.set(text, outcome.history);
-        for (const message of outcome.history?.replay ?? []) this.sink.take(message, null, true);
         if (waiting === 0) done(null, this.withCurrentPositions(began));
       };
-      this.backplane.subscribe(subscriber, name, ended, optionsFor(subscription));
+      this.backplane.subscribe(subscriber, name, ended, optionsFor(text));
     }
   }
 

@@ -67,6 +67,8 @@ const SUBSCRIBE_REFUSALS: Partial<Record<keyof typeof SUBSCRIBE_ERRORS, Refusal[
   is_map: 'bad_request',
   not_a_map: 'bad_request',
   consumer_refused: 'bad_request',
+  map_not_sent: 'script',
+  not_sent: 'script',
 };
 
 /** Wraps the callback of a subscribe, so that a failure is reported as a refusal. */

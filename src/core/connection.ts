@@ -1,7 +1,7 @@
 /** The interface through which scripts, adapters and the API use a client connection. The gateway implements it. */
 import type { Transport } from './client-observer.js';
 import type { Refusal } from './client-refusal.js';
-import type { Message, SubscribeOutcome } from './message.js';
+import type { Message, SubscribeOutcome, SubscriptionEnd } from './message.js';
 import type { Subscriber } from './ports.js';
 
 /**
@@ -40,11 +40,7 @@ export interface Connection extends Subscriber {
   scriptState: unknown;
   /** The protocol adapter that tracks this connection's subscriptions, or null if there is none. */
   readonly adapter: AdapterSession | null;
-  /**
-   * Sets whether the channel's messages pass through the script's `on_publish`. Call this method before subscribing.
-   * Unsubscribing clears the setting.
-   */
-  setPublishHook(channel: string, yes: boolean): void;
+  /** Returns true if the channel's messages pass through the script's `on_publish`. */
   usesPublishHook(channel: string): boolean;
   /**
    * Sends missed messages in order. The send buffer limit does not apply, because a slow client could otherwise never
@@ -83,23 +79,13 @@ export interface AdapterSession {
   /** Returns false if the client was not subscribed to the channel. */
   unsubscribe(channel: string): boolean;
   unsubscribeAll(): void;
-}
-
-/** Filters or encodes the messages of one channel for one connection. */
-export interface ChannelView {
-  /** Returns false to filter the message out. A filtered message counts neither as delivered nor as failed. */
-  wants(message: Message): boolean;
-  /** Returns the frame to send, or null to send nothing. It is called once per message, in order. */
-  published(message: Message): Message | null;
-  /** Called if the frame that `published` last returned could not be sent. */
-  dropped?(): void;
+  /** Tells the client that the node has ended a subscription. An adapter whose clients never subscribe omits it. */
+  unsubscribed?(channel: string, why: SubscriptionEnd): void;
 }
 
 /** A WebSocket connection with the additional methods that adapters need. */
 export interface FramedConnection extends Connection {
   adapter: AdapterSession | null;
-  /** Sets the view of a channel. Call this method before subscribing, and again with null after unsubscribing. */
-  setView(channel: string, view: ChannelView | null): void;
   /** Writes a frame unchanged, whereas `send` applies the adapter's codec. `data` may be borrowed. */
   write(data: Uint8Array, binary: boolean): SendOutcome;
   /** Like `write`, but for replayed messages, so it ignores the send buffer limit. */

@@ -1,6 +1,7 @@
 /** The types of messages, and the options and results of publishing and subscribing. */
 import type { MapChange, MapState, MapSubscribeOptions, MapVerdict } from './map.js';
 import type { PublishRefusal } from './publish-refusal.js';
+import type { Format } from './subscription-record.js';
 
 /** A published message. It owns `data`, so the creator must copy borrowed bytes. */
 export interface Message {
@@ -98,10 +99,19 @@ export interface SubscribeOptions {
   readonly consumer?: ConsumerOptions;
   /** Required for a map, and refused for any other channel. It replaces any earlier subscription. */
   readonly map?: MapSubscribeOptions;
+  /** The format of the messages. If it is omitted, an existing subscription keeps its format. */
+  readonly format?: Format;
+  /**
+   * Returns the messages for the result of a replay, which the mesh then passes to `ReplaySubscriber.replay`. Use it
+   * instead of sending `RecoveryResult.replay` if sending can fail.
+   */
+  readonly firstMessages?: (channel: string, outcome: SubscribeSuccess) => readonly Message[];
 }
 
 /** Why the subscription of a consumer has ended. After `interrupted`, the subscriber should subscribe again. */
 export type ConsumerEnd = 'replaced' | 'reset' | 'deleted' | 'interrupted';
+/** `kind_changed` means that the channel's new history rule does not allow the subscription. */
+export type SubscriptionEnd = ConsumerEnd | 'kind_changed';
 
 export interface ConsumerOptions {
   readonly name: string;
@@ -112,7 +122,7 @@ export interface ConsumerOptions {
   /** Joins the consumer's other shared subscriptions instead of replacing them. */
   readonly shared?: boolean;
   /** Reports that retention has removed unacknowledged messages, or that the cluster has ended the subscription. */
-  notify(event: 'gap' | ConsumerEnd): void;
+  notify(event: 'gap' | SubscriptionEnd): void;
   /** Reports that an acknowledgement has moved the consumer's position. */
   onAdvance?(position: Position): void;
 }
@@ -217,10 +227,14 @@ export type SubscribeOutcome =
         | 'not_a_map'
         | 'unrecoverable'
         | 'map_not_sent'
+        | 'not_sent'
         | 'closed';
       /** Why a durable channel is waiting, if that is the cause. */
       readonly problem?: string;
     };
+
+export type SubscribeSuccess = Extract<SubscribeOutcome, { ok: true }>;
+export type SubscribeFailure = Extract<SubscribeOutcome, { ok: false }>;
 
 /** The starting state of a subscription to a channel with history. */
 export interface RecoveryResult {
@@ -243,7 +257,7 @@ export interface RecoveryResult {
    */
   readonly streamed?: number;
   /**
-   * True if `replay` is only the first page and the subscriber is not subscribed. The caller must subscribe again from
+   * True if `replay` is only the first page and live delivery has not started. The caller must subscribe again from
    * `position`. Set only for a subscribe with `hold`.
    */
   readonly partial?: boolean;
@@ -259,6 +273,7 @@ export interface RecoveryResult {
  * - `held_too_much`: the subscriber stopped reading its replay.
  * - `unavailable`: no leader responded in time.
  * - `subscribed`: the subscriber was already subscribed.
+ * - `not_sent`: the script failed to format a replayed message.
  */
 export type RecoveryFailure =
   | 'no_history'
@@ -268,7 +283,8 @@ export type RecoveryFailure =
   | 'rules_differ'
   | 'held_too_much'
   | 'unavailable'
-  | 'subscribed';
+  | 'subscribed'
+  | 'not_sent';
 
 /** Why a history request failed. */
 export type NotAnswered = 'no_history' | 'not_ready' | 'unavailable';

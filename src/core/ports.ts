@@ -6,8 +6,9 @@ import type { Refusal } from './client-refusal.js';
 import type { EventName } from './events.js';
 import type { Frame } from './frames/index.js';
 import type { Store } from './history/durable/model/store.js';
-import type { Message, PresenceIdentity } from './message.js';
+import type { Message, PresenceIdentity, SubscriptionEnd } from './message.js';
 import type { CounterName, HistogramName } from './metrics.js';
+import type { SubscriptionRecord } from './subscription-record.js';
 
 /** The core's only source of time and timers. */
 export interface Clock {
@@ -88,6 +89,8 @@ export interface Subscriber {
   readonly maxPatterns?: number;
   /** True if messages are dropped while the subscriber is lagging. Such a subscriber cannot use a named consumer. */
   readonly dropsMessages?: boolean;
+  /** The records of the subscriptions that are not plain, by channel. Only subscriptions/records.ts sets this field. */
+  records?: ReadonlyMap<string, SubscriptionRecord>;
   /** Filters messages. Rejected messages count neither as delivered nor as failed. */
   wants?(message: Message): boolean;
   /** Called instead of `onMessage` for a message that excludes this subscriber. It is not called for WebSocket topics. */
@@ -104,6 +107,8 @@ export interface Subscriber {
    * channels with history are reported individually.
    */
   gap?(channel: string | null): void;
+  /** Reports that the node has ended a subscription without a consumer. A consumer has `ConsumerOptions.notify`. */
+  unsubscribed?(channel: string, why: SubscriptionEnd): void;
   /** Reports a refusal to operators. Only client connections have this method. */
   refused?(refusal: Refusal): void;
 }
@@ -112,9 +117,10 @@ export interface Subscriber {
 export interface ReplaySubscriber extends Subscriber {
   /**
    * Receives a large replay page by page before the subscribe completes. The next page is read when `hasRoom` is true. Without this
-   * method the whole replay is buffered, up to `historyHeld` messages and `historyHeldBytes`.
+   * method the whole replay is buffered, up to `historyHeld` messages and `historyHeldBytes`. Returns false if it failed
+   * to send a message.
    */
-  replay?(messages: readonly Message[]): void;
+  replay?(messages: readonly Message[]): unknown;
 }
 
 /** The local subscribers of one channel, except those whose messages are held. routing/subscription-registry.ts maintains them. */

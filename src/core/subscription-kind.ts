@@ -32,5 +32,7 @@ export const SUBSCRIBE_ERRORS: Readonly<Record<Extract<SubscribeOutcome, { ok: f
   unrecoverable: 'the changes after that position are no longer available; subscribe without a position',
   map_not_sent:
     "the map was not sent, because the script's on_publish or protocol_encode failed or returned nothing for it; fix the script",
+  not_sent:
+    "a message of the consumer was not sent, because the script's on_publish or protocol_encode failed or returned nothing for it; fix the script",
   closed: 'connection closed',
 };

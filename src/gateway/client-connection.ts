@@ -2,8 +2,9 @@
 import type { Transport } from '../core/client-observer.js';
 import type { Refusal } from '../core/client-refusal.js';
 import type { AdapterSession, ContextStore, SendOutcome } from '../core/connection.js';
-import type { Message } from '../core/message.js';
+import type { Message, SubscriptionEnd } from '../core/message.js';
 import type { PresenceIdentity } from '../core/ports.js';
+import { type ChannelView, PLAIN, type SubscriptionRecord } from '../core/subscription-record.js';
 import { type SendLimit, Session } from '../flow-control/session.js';
 import { type CloseReason, requestedClose, SLOW_CONSUMER } from './close-reasons.js';
 import type { ServerScript } from './handlers.js';
@@ -19,8 +20,7 @@ export abstract class ClientConnection<Script extends ServerScript> extends Sess
   lastActivityTick: number;
   protected closeReason: CloseReason | null = null;
   private readonly connectedAt: number;
-  /** Channels whose messages pass through `on_publish`. Most connections have none, so the set is created on demand. */
-  private hookedChannels: Set<string> | null = null;
+  records: ReadonlyMap<string, SubscriptionRecord> | undefined = undefined;
 
   constructor(
     readonly id: string,
@@ -35,6 +35,7 @@ export abstract class ClientConnection<Script extends ServerScript> extends Sess
 
   abstract readonly transport: Transport;
   abstract readonly isOpen: boolean;
+  abstract send(data: Uint8Array, binary: boolean): SendOutcome;
   abstract onMessage(message: Message, name?: string): boolean;
 
   get user(): string {
@@ -72,13 +73,37 @@ export abstract class ClientConnection<Script extends ServerScript> extends Sess
     this.end(requestedClose(code, reason));
   }
 
-  setPublishHook(channel: string, enabled: boolean): void {
-    if (enabled) this.hookedChannels = (this.hookedChannels ?? new Set<string>()).add(channel);
-    else this.hookedChannels?.delete(channel);
+  protected recordOf(name: string): SubscriptionRecord {
+    return this.records?.get(name) ?? PLAIN;
   }
 
-  usesPublishHook(channel: string): boolean {
-    return this.hookedChannels?.has(channel) ?? false;
+  usesPublishHook(name: string): boolean {
+    return this.recordOf(name).format === 'script';
+  }
+
+  viewOf(name: string): ChannelView | null {
+    const { format } = this.recordOf(name);
+    return typeof format === 'string' ? null : format;
+  }
+
+  wants(message: Message): boolean {
+    return this.viewOf(message.channel)?.wants(message) ?? true;
+  }
+
+  /**
+   * Handles a live message that the script failed to format. The subscription of a consumer ends, because its next
+   * acknowledgement would cover the message. Any other client that tracks its position is told of a gap.
+   */
+  notFormatted(message: Message, name: string): void {
+    const record = this.recordOf(name);
+    if (record.start === 'consumer') record.interruptAfterDelivery!();
+    else if (record.format === 'script' && message.position !== undefined)
+      this.shared.script.gapNotice?.(message, (notice) => this.isOpen && this.send(notice, false));
+  }
+
+  unsubscribed(channel: string, why: SubscriptionEnd): void {
+    if (this.adapter !== null) this.adapter.unsubscribed?.(channel, why);
+    else this.shared.script.consumerEvent?.(this.id, channel, why);
   }
 
   refused(refusal: Refusal): void {

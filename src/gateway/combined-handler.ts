@@ -13,6 +13,8 @@ export function combineHandlers(path: string, script: WebSocketHandler, adapter:
     http: adapter.http?.bind(adapter),
     missed: adapter.missed?.bind(adapter),
     events: script.events?.bind(script),
+    gapNotice: script.gapNotice?.bind(script),
+    consumerEvent: script.consumerEvent?.bind(script),
     publication: (message) => script.publication(message),
     handshake: (connection, request, done) =>
       (request.requestUri.split('?', 1)[0] === path ? script : adapter).handshake(connection, request, done),

@@ -7,9 +7,7 @@ import type { ClientObserver, Miss } from '../core/client-observer.js';
 import type { Message } from '../core/message.js';
 import type { ChannelSubscribers, Delivered, LocalDelivery, Meter, Subscriber } from '../core/ports.js';
 import { ClientConnection } from './client-connection.js';
-import { TcpConnection } from './tcp/connection.js';
 import { deliverEach, TopicFanout } from './topic-fanout.js';
-import { WebSocketConnection } from './websocket/connection.js';
 import type { WriteBatcher } from './write-batcher.js';
 
 /**
@@ -63,8 +61,6 @@ export class Fanout implements LocalDelivery {
   left(local: ChannelSubscribers, subscriber: Subscriber): void {
     this.remove(local, subscriber);
     if (subscriber instanceof ClientConnection) this.observer.tracer?.unsubscribed(subscriber, local.channel);
-    if (subscriber instanceof WebSocketConnection || subscriber instanceof TcpConnection)
-      subscriber.setPublishHook(local.channel, false);
   }
 
   private remove(local: ChannelSubscribers, subscriber: Subscriber): void {

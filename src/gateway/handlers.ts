@@ -60,6 +60,10 @@ export type HandshakeOutcome =
 export interface ServerScript extends ContextStore {
   /** Runs `on_publish` for a message. Returns null if the script fails or returns nothing. */
   publication(message: Message): Message | null;
+  /** Passes the result of `on_gap` to `send`, for a subscriber that did not get the message. */
+  gapNotice?(message: Message, send: (notice: Uint8Array) => void): void;
+  /** Runs `on_consumer_event`, which tells a client that its subscription has ended. */
+  consumerEvent?(clientId: string, channel: string, event: string): void;
 }
 
 /** An HTTP endpoint on a WebSocket listener's port. The listener applies its origin and header limits first. */

@@ -125,7 +125,10 @@ class NativeTopic {
     const { shared, encoder: wording } = this;
     const sent = wording === null ? message : wording.published(message);
     if (sent === null) {
-      if (misses !== undefined) for (const member of this.members) misses.set(member, 'failed');
+      for (const member of this.members) {
+        misses?.set(member, 'failed');
+        if (member !== excluded) member.notFormatted(message, this.channel);
+      }
       return 0;
     }
     if (sent.data.length >= LARGE) return deliverEach(this.members, message, this.channel, misses).success;
@@ -199,7 +202,7 @@ export class TopicFanout {
   }
 
   private join(subscriber: Subscriber): void {
-    if (!(subscriber instanceof WebSocketConnection) || subscriber.views?.has(this.local.channel)) {
+    if (!(subscriber instanceof WebSocketConnection) || subscriber.viewOf(this.local.channel) !== null) {
       this.others.add(subscriber);
       return;
     }
@@ -221,7 +224,7 @@ export class TopicFanout {
     // A departing subscriber must receive the messages that were already counted.
     this.batcher.flush();
     if (!this.others.delete(subscriber) && subscriber instanceof WebSocketConnection) {
-      const topic = this.topicOf(subscriber);
+      const topic = this.topics.find((one) => one.has(subscriber));
       if (topic?.remove(subscriber) === false) this.topics = this.topics.filter((one) => one !== topic);
     }
   }

@@ -9,11 +9,11 @@ import { validateConsumerOptions } from '../core/history/consumers/protocol.js';
 import { formatPosition, parsePosition, validatePosition } from '../core/history/log/position.js';
 import { isAMap } from '../core/map.js';
 import type {
-  ConsumerEnd,
   Message as MeshMessage,
   PresenceOutcome,
   RecoveryResult,
   SubscribeOutcome,
+  SubscriptionEnd,
 } from '../core/message.js';
 import { READ_ERRORS } from '../core/message.js';
 import { infoOf } from '../core/presence/entry-codec.js';
@@ -134,6 +134,7 @@ function subscribe(
         for (const message of messages) subscriber.onMessage(message);
       },
       gap: (channel: string | null) => invokeUserCallback(() => onGap?.(channel)),
+      unsubscribed: (_channel: string, why: SubscriptionEnd) => notify(why),
     };
     const done = (outcome: SubscribeOutcome): void => {
       if (outcome.ok) {
@@ -147,7 +148,7 @@ function subscribe(
       if (outcome.reason.startsWith('consumer_')) return reject(notSubscribed(text, outcome));
       reject(new MeshError('not_ready', outcome.problem ?? `cannot subscribe: ${SUBSCRIBE_ERRORS[outcome.reason]}`));
     };
-    const notify = (event: 'gap' | ConsumerEnd): void =>
+    const notify = (event: 'gap' | SubscriptionEnd): void =>
       event === 'gap' ? subscriber.gap(name) : invokeUserCallback(() => onEnd?.(event));
     mesh.subscribe(subscriber, name, done, {
       since: since === undefined ? undefined : parsePosition(since)!,

@@ -169,8 +169,8 @@ export interface SubscribeOptions extends SinceOption, GapOption {
   readonly start?: 'oldest' | 'new';
   /** Joins the consumer's other shared subscriptions instead of replacing them. Each receives every message. */
   readonly shared?: boolean;
-  /** Called if the cluster ends the subscription of a consumer. After `reset` or `interrupted`, subscribe again. */
-  readonly onEnd?: (reason: 'replaced' | 'reset' | 'deleted' | 'interrupted') => void;
+  /** Called if the cluster ends the subscription. After `reset` or `interrupted`, subscribe again. */
+  readonly onEnd?: (reason: 'replaced' | 'reset' | 'deleted' | 'interrupted' | 'kind_changed') => void;
   /** @deprecated Use {@link SubscribeOptions.presence}. */
   readonly as?: PresenceIdentity;
 }

@@ -411,6 +411,7 @@ function createBackplane(mesh: Mesh, router: ClientRouter, passThrough: PassThro
     subscribe: mesh.subscribe.bind(mesh),
     unsubscribe: mesh.unsubscribe.bind(mesh),
     isDurable: mesh.isDurable.bind(mesh),
+    checkSubscribe: mesh.checkSubscribe.bind(mesh),
     positionOf: mesh.positionOf.bind(mesh),
     history: mesh.history.bind(mesh),
     presence: mesh.presence.bind(mesh),

@@ -11,7 +11,6 @@ import { Framing } from './framing.js';
 import { type HandshakeDecision, pushUpgrade, REJECTED_BY_ERROR, readDecision } from './handshake.js';
 import { type HookCall, HookResultReader, pushHookCall } from './hook-call.js';
 import type { ScriptConnection, ScriptHost } from './host.js';
-import { isLiveChange } from './map-state.js';
 import { OutboundHooks } from './outbound-hooks.js';
 import type { Reloader } from './reloader.js';
 import type { Outcome, Scheduler, Thread } from './scheduler.js';
@@ -28,6 +27,8 @@ import type { Vm } from './vm/vm.js';
 type FinishedCallback = Pick<Thread<ConnectionState>, 'owner' | 'name' | 'L'>;
 /** Runs after a callback has finished and its error, if any, has been reported. */
 type OnFinished = (finished: FinishedCallback, outcome: Outcome) => void;
+
+type SendNotice = (notice: Uint8Array) => void;
 
 export interface CallbackDeps {
   readonly vm: Vm;
@@ -47,6 +48,8 @@ export class Callbacks {
   private readonly queue: CallbackQueue;
   private readonly outbound: OutboundHooks;
   private readonly hookResults: HookResultReader;
+  /** The result of `on_gap` for each message that was not sent, or the recipients that wait for that result. */
+  private readonly gapNotices = new WeakMap<Message, Buffer | null | SendNotice[]>();
 
   constructor(protected readonly deps: CallbackDeps) {
     this.hookResults = new HookResultReader(deps.vm.stack);
@@ -227,12 +230,24 @@ export class Callbacks {
 
   /**
    * Returns the message as `on_publish` formats it for subscribers that requested positions, or null if the script
-   * failed. A map's subscribers cannot skip a change, so a failure on one is a gap.
+   * failed.
    */
   publication(message: Message): Message | null {
-    const formatted = this.outbound.publication(message);
-    if (formatted === null && isLiveChange(message)) this.gap(message.channel, true);
-    return formatted;
+    return this.outbound.publication(message);
+  }
+
+  /** Runs `on_gap` once for a message that could not be formatted, and passes its result to each caller. */
+  gapNotice(message: Message, send: SendNotice): void {
+    const known = this.gapNotices.get(message);
+    if (Array.isArray(known)) known.push(send);
+    else if (known) send(known);
+    if (known !== undefined) return;
+    const recipients = [send];
+    this.gapNotices.set(message, recipients);
+    this.runGap(message.channel, (notice) => {
+      this.gapNotices.set(message, notice);
+      if (notice !== null) for (const recipient of recipients) recipient(notice);
+    });
   }
 
   closed(connection: ScriptConnection, error: string | null): void {
@@ -250,18 +265,21 @@ export class Callbacks {
    * requested positions.
    */
   gap(channel: string | null, isFinal: boolean): void {
-    const { scheduler, vm, connections } = this.deps;
+    this.runGap(channel, (notice) => {
+      if (notice !== null && channel !== null && isFinal) this.deps.connections.notify(channel, notice);
+    });
+  }
+
+  private runGap(channel: string | null, done: (notice: Buffer | null) => void): void {
+    const { scheduler, vm } = this.deps;
     scheduler.later(() => {
-      if (!this.defines('on_gap')) return;
-      const after: OnFinished = (finished, { results }) => {
-        const notice = this.outbound.bytesAt(finished.L, results, 0);
-        if (notice !== null && channel !== null && isFinal) connections.notify(channel, notice);
-      };
+      if (!this.defines('on_gap')) return done(null);
+      const after: OnFinished = (finished, { results }) => done(this.outbound.bytesAt(finished.L, results, 0));
       this.start(null, 'gap', after, (L) => vm.stack.pushTextOrNil(L, channel));
     });
   }
 
-  /** Calls `on_consumer_event` for a gap of a client's consumer, or for the end of its subscription. */
+  /** Calls `on_consumer_event` for a gap of a client's consumer, or for the end of any subscription. */
   consumerEvent(clientId: string, channel: string, event: string): void {
     const { scheduler, vm } = this.deps;
     const push = (L: number): number =>

@@ -3,7 +3,6 @@
 import type { Revocations } from '../access/revocations.js';
 import type { UserConnections } from '../access/user-connections.js';
 import type { Connection } from '../core/connection.js';
-import type { ConsumerSubscriptions } from '../core/history/consumers/subscriptions.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { ClientSubscribeOptions, PublishOptions, PublishResult, SubscribeOutcome } from '../core/message.js';
 import type { Log, Meter } from '../core/ports.js';
@@ -40,7 +39,7 @@ export interface ScriptHost
   /** Returns true if the channel's history is stored on disk. A host without a cluster omits it. */
   isDurable?(channel: string): boolean;
   /** Acknowledges messages for a connection's named consumer. A host without a cluster omits it. */
-  readonly acknowledge?: ConsumerSubscriptions['acknowledge'];
+  readonly acknowledge?: Mesh['acknowledge'];
   /** A host without a cluster omits it. */
   readonly maps?: Pick<Mesh['maps'], 'read' | 'write' | 'writeAsClient'>;
   /** Returns the node's API, or undefined until the node has created it. A host without a node omits it. */

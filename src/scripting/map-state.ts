@@ -1,21 +1,15 @@
 /** The messages that give a script's client the whole map and its missed changes. They pass through `on_publish`. */
 import type { MapEntry, MapState } from '../core/map.js';
-import type { Message } from '../core/message.js';
+import type { Message, SubscribeSuccess } from '../core/message.js';
 
 /** Subscribers that share a read also share its message, so `on_publish` formats it once. */
 const messages = new WeakMap<MapState, Message>();
 const stateMessages = new WeakSet<Message>();
-const replayedChanges = new WeakSet<Message>();
 
-/** Returns the messages that start a subscription. `state` is undefined if the subscriber has recovered. */
-export function initialMessages(channel: string, state: MapState | undefined, changes: readonly Message[]): Message[] {
-  for (const change of changes) replayedChanges.add(change);
-  return state === undefined ? [...changes] : [stateMessage(channel, state), ...changes];
-}
-
-/** Returns true for a change that goes to all current subscribers, unlike one that is replayed during a subscribe. */
-export function isLiveChange(message: Message): boolean {
-  return message.change !== undefined && !replayedChanges.has(message);
+/** Returns the messages that start a subscription: the whole map, if the outcome has one, and then the replay. */
+export function firstMessages(channel: string, { map, history }: SubscribeSuccess): readonly Message[] {
+  const { replay } = history!;
+  return map === undefined ? replay : [stateMessage(channel, map), ...replay];
 }
 
 /** Returns a message whose payload is the JSON list of the map's entries. */

@@ -26,7 +26,7 @@ export class LocalMesh {
         want: ({ name }) => isSlow(name) && this.pending.add(name),
         unwant: ({ name }) => this.pending.delete(name),
         acknowledged: ({ name }) => !this.pending.has(name),
-        recovering: () => 0,
+        reserved: () => 0,
         isListed: () => true,
         joined: ignore,
         left: ignore,
@@ -46,7 +46,9 @@ export class LocalMesh {
     this.registry.subscribe(subscriber, name, options, (outcome) => done(this.outcome ?? outcome));
   readonly release: Mesh['release'] = (subscriber, name) => this.registry.release(subscriber, name);
   readonly unsubscribe: Mesh['unsubscribe'] = (subscriber, name) => this.registry.unsubscribe(subscriber, name);
-  readonly unsubscribeAll: Mesh['unsubscribeAll'] = (subscriber) => this.registry.unsubscribeAll(subscriber);
+  readonly unsubscribeAll: Mesh['unsubscribeAll'] = (subscriber) => {
+    for (const name of this.registry.channelsOf(subscriber)) this.registry.unsubscribe(subscriber, name);
+  };
 
   confirm(name: string, outcome?: SubscribeOutcome): void {
     this.pending.delete(name);

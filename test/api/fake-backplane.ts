@@ -149,6 +149,9 @@ export class FakeBackplane implements Backplane {
     return this.subscribers.get(channel)?.delete(subscriber) ?? false;
   }
 
+  checkSubscribe(): null {
+    return null;
+  }
   positionOf(): Position | null {
     return null;
   }

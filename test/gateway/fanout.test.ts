@@ -266,13 +266,14 @@ for (const size of [NARROW, WIDE]) {
     for (let i = 0; i < 2 * size; i++) clients.push(await Client.open(port));
     const connections = script.handshakes.all.map(({ connection }) => connection);
     for (const [i, connection] of connections.entries()) {
-      if (i >= size) connection.setPublishHook('news', true);
+      if (i >= size) connection.records = new Map([['news', { start: 'now', format: 'script' }]]);
       localSubscribers.join(connection);
     }
     t.strictSame(localSubscribers.publish('one'), { success: 2 * size, fail: 0 });
     t.strictSame(localSubscribers.publish('unpresentable'), { success: size, fail: size });
     t.equal(script.presented, 2, 'on_publish runs once per message');
     t.equal(counts.get('drops_total:on_publish_failed') > 0, true);
+    connections[size].records = undefined;
     localSubscribers.leave(connections[size]);
     localSubscribers.join(connections[size]);
     localSubscribers.publish('two');

@@ -134,7 +134,7 @@ t.test('A consumer receives positions after retention has overtaken its replay',
   const { send } = requests;
   requests.send = (request, done) => {
     requests.send = send;
-    requests.send(request, async (outcome) => {
+    return requests.send(request, async (outcome) => {
       for (const data of ['2', '3']) await library.publish(channel, data);
       done(outcome);
     });

@@ -60,7 +60,6 @@ export class FakeConnection implements ScriptConnection {
   }
   /** Channels that this connection subscribed to with positions. */
   readonly positionChannels = new Set<string>();
-  setPublishHook(): void {}
   usesPublishHook(channel: string): boolean {
     return this.positionChannels.has(channel);
   }

@@ -10,7 +10,7 @@ import { MeshError } from '../../errors.js';
 import { heapBytesOf, REQUESTS_FULL, SMALL_REQUEST_BYTES } from '../../flow-control/heap-budget.js';
 import { readChannelOptions } from './channel-options.js';
 import { Client, type ClientDeps } from './client.js';
-import { DISCONNECTS, ERRORS, UNSUBSCRIBES } from './codes.js';
+import { ERRORS } from './codes.js';
 import { Commands } from './commands.js';
 import { ConnectHandler } from './connect.js';
 import type { AdapterContext } from './context.js';
@@ -126,10 +126,8 @@ export class CentrifugeAdapter {
     for (const socket of [...subscribers]) {
       const client = 'adapter' in socket ? socket.adapter : null;
       if (!(client instanceof Client)) continue;
-      const subscription = client.subscriptions.get(channel);
-      if (subscription?.isPositioned === false) continue;
-      if (subscription?.isClientSide === false) client.end(DISCONNECTS.insufficientState);
-      else this.clientDeps.subscriptions.take(client, channel, UNSUBSCRIBES.insufficientState);
+      if (client.subscriptions.get(channel)?.isPositioned !== false)
+        this.clientDeps.subscriptions.interrupt(client, channel);
     }
   }
 

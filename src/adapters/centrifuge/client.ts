@@ -58,6 +58,7 @@ export interface ClientDeps {
   readonly subscriptions: {
     add(client: Client, channel: string, done: (outcome: SubscribeOutcome) => void, params: SubscribeParams): void;
     take(client: Client, channel: string, end?: DisconnectCode): boolean;
+    interrupt(client: Client, channel: string): void;
     takeAll(client: Client): void;
   };
 }
@@ -360,6 +361,9 @@ export class Client implements Expirable, TimerEntry {
     if (this.phase !== 'in') return;
     this.expireAt = expireAt;
     this.deps.renewed(this);
+  }
+  unsubscribed(channel: string): void {
+    this.deps.subscriptions.interrupt(this, channel);
   }
   unsubscribeAll(): void {
     this.deps.subscriptions.takeAll(this);

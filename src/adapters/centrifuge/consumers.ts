@@ -4,7 +4,7 @@
  */
 
 import { validateConsumerOptions } from '../../core/history/consumers/protocol.js';
-import type { ConsumerEnd, ConsumerOptions } from '../../core/message.js';
+import type { ConsumerOptions, SubscriptionEnd } from '../../core/message.js';
 import { parseJsonObject } from '../../wire/json-input.js';
 import { ACK_METHOD, type Client } from './client.js';
 import { badRequest, type DisconnectCode, ERRORS, type ErrorCode, UNSUBSCRIBES } from './codes.js';
@@ -16,10 +16,11 @@ const START_FIELD = 'lumesh.start';
 const SHARED_FIELD = 'lumesh.shared';
 
 /** Clients subscribe again after a code of 2500 or more. */
-const END_CODES: Readonly<Record<ConsumerEnd, DisconnectCode>> = {
+const END_CODES: Readonly<Record<SubscriptionEnd, DisconnectCode>> = {
   replaced: { code: 2100, reason: 'consumer replaced' },
   deleted: { code: 2101, reason: 'consumer deleted' },
   reset: UNSUBSCRIBES.insufficientState,
+  kind_changed: UNSUBSCRIBES.insufficientState,
   interrupted: UNSUBSCRIBES.insufficientState,
 };
 
@@ -56,7 +57,7 @@ export function acknowledge(mesh: Mesh, client: Client, id: number, data: Payloa
   if (typeof channel !== 'string' || typeof offset !== 'number' || !Number.isSafeInteger(offset) || offset < 0)
     return client.fail(id, badRequest(`${ACK_METHOD} takes the channel and the offset of a publication`));
   const release = client.overlapAck();
-  mesh.consumers.subscriptions.acknowledge(client.socket, channel, { epoch: '', offset }, (outcome) => {
+  mesh.acknowledge(client.socket, channel, { epoch: '', offset }, (outcome) => {
     if (outcome.ok) client.reply(id, 'rpc', {});
     else client.fail(id, outcome.reason === 'unavailable' ? ERRORS.internal : badRequest(outcome.text));
     release();

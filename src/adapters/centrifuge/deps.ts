@@ -21,7 +21,6 @@ type ConnectionMembers =
   | 'write'
   | 'writeMissed'
   | 'replay'
-  | 'setView'
   | 'close'
   | 'refused'
   | 'pause'
@@ -39,7 +38,7 @@ export type Mesh = Pick<
   | 'presence'
   | 'hasHistory'
   | 'history'
-  | 'consumers'
+  | 'acknowledge'
 > & { readonly maps: Pick<FullMesh['maps'], 'ruleOf' | 'clientDenial' | 'writeAsClient'> };
 
 /**

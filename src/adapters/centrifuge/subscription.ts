@@ -45,6 +45,8 @@ export class Subscription implements Expirable {
   receivesJoinLeave = false;
   /** False if the subscription continues after an unrecoverable gap. */
   isPositioned = true;
+  /** The server-side subscribes that wait for this one. Undefined while none waits, and null once the mesh has answered. */
+  waiting: (() => void)[] | null | undefined;
   /** The memory of the tags filter. */
   reservation: Reservation | null = null;
 

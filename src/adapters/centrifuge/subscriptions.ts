@@ -52,8 +52,12 @@ const SUBSCRIBE_ERRORS: Readonly<Record<Refused, ErrorCode>> = {
   not_a_map: permissionDenied(REASONS.not_a_map),
   unrecoverable: ERRORS.unrecoverablePosition,
   map_not_sent: ERRORS.internal,
+  not_sent: ERRORS.internal,
   closed: ERRORS.internal,
 };
+
+/** The maximum number of server-side subscribes that wait for one pending subscribe. */
+const MAX_WAITING = 64;
 
 export class Subscriptions {
   constructor(
@@ -99,8 +103,10 @@ export class Subscriptions {
     const { mesh } = this.context;
     const begin = (startJoinLeave: () => void): void => {
       const onOutcome = (outcome: SubscribeOutcome): void => {
-        const report = (): void =>
+        const report = (): void => {
           confirmed(() => this.enter(client, subscription, grant, delivery, outcome, startJoinLeave), outcome);
+          resumeWaiting(subscription);
+        };
         // The gateway ends a socket's subscriptions before it reports the close, which discards the queued commands.
         if (outcome.ok || client.socket.isOpen) report();
         else this.context.clock.defer(report);
@@ -111,14 +117,17 @@ export class Subscriptions {
         map: delivery.isMap ? { recoverOnly: true } : undefined,
         consumer,
         hold,
+        format: delivery.view ?? undefined,
         presence: identityOf(client, grant),
       });
     };
     if (!delivery.joinLeave || !mesh.hasPresence(channel)) return begin(NOTHING);
     mesh.presence(channel, { limit: 0 }, (outcome) => {
       const hasLeft = client.isClosing || client.subscriptions.get(channel) !== subscription;
-      if (hasLeft) confirmed(() => LEFT, JOINED);
-      else begin(() => this.subscribeJoinLeave(client, subscription, outcome.ok ? outcome.position : undefined));
+      if (!hasLeft)
+        return begin(() => this.subscribeJoinLeave(client, subscription, outcome.ok ? outcome.position : undefined));
+      confirmed(() => LEFT, JOINED);
+      resumeWaiting(subscription);
     });
   }
 
@@ -134,12 +143,11 @@ export class Subscriptions {
     const { channel } = subscription;
     // The client unsubscribed while the subscribe was pending. The channel may now belong to a newer subscription.
     if (client.subscriptions.get(channel) !== subscription) return LEFT;
-    client.socket.setView(channel, delivery.view);
     if (confirmed.ok && confirmed.history?.partial) {
       const since = confirmed.history.position!;
       const after = (): void => {
         if (subscription.expireAt > 0) this.context.schedule(client);
-        this.replayRest(client, subscription, { since, presence: identityOf(client, grant) }, startJoinLeave);
+        this.replayRest(client, subscription, { since }, startJoinLeave);
       };
       return { joined: this.joined(client, subscription, grant, delivery, confirmed), after };
     }
@@ -166,8 +174,7 @@ export class Subscriptions {
       if (outcome.ok && outcome.history?.recovered) {
         client.socket.replay(outcome.history.replay);
         done();
-      } else if (subscription.isClientSide) this.take(client, channel, UNSUBSCRIBES.insufficientState);
-      else client.end(DISCONNECTS.insufficientState);
+      } else this.interrupt(client, channel);
     };
     if (isCurrent()) this.context.mesh.subscribe(client.socket, channel, finished, options);
   }
@@ -185,7 +192,6 @@ export class Subscriptions {
       return { result: { ...this.expiryFields(subscription), ...position, data: grant.data ?? undefined } };
     }
     client.subscriptions.delete(channel);
-    client.socket.setView(channel, null);
     const error = SUBSCRIBE_ERRORS[outcome.reason];
     const message = outcome.reason.startsWith('consumer_') ? `${error.message}: ${outcome.problem}` : error.message;
     return { error: { ...error, message }, reason: outcome.reason };
@@ -200,6 +206,10 @@ export class Subscriptions {
     if (client.subscriptions.get(channel) !== subscription) return;
     subscription.receivesJoinLeave = true;
     const onSubscribed = (outcome: SubscribeOutcome): void => {
+      // A client that subscribed again immediately would reach the node's limit again.
+      if (!outcome.ok && outcome.reason === 'node_limit')
+        return void this.take(client, channel, { ...UNSUBSCRIBES.server, reason: REASONS.node_limit });
+      if (!outcome.ok && outcome.reason !== 'closed') return this.interrupt(client, channel);
       for (const message of (outcome.ok && outcome.history?.replay) || []) {
         const push = presencePush(message);
         if (push !== null) client.write(push, true);
@@ -221,7 +231,6 @@ export class Subscriptions {
       mesh.unsubscribe(client.socket, presenceStreamOf(channel));
     client.subscriptions.delete(channel);
     mesh.unsubscribe(client.socket, channel);
-    client.socket.setView(channel, null);
   }
 
   // Server-side subscriptions
@@ -231,7 +240,14 @@ export class Subscriptions {
    * instead.
    */
   add(client: Client, channel: string, done: (outcome: SubscribeOutcome) => void, params: SubscribeParams): void {
-    if (client.subscriptions.has(channel)) return done(JOINED);
+    const existing = client.subscriptions.get(channel);
+    if (existing?.waiting === null) return done(JOINED);
+    if (existing !== undefined) {
+      // The earlier subscribe can still be refused.
+      existing.waiting ??= [];
+      if (existing.waiting.length >= MAX_WAITING) return done({ ok: false, reason: 'timeout' });
+      return void existing.waiting.push(() => this.add(client, channel, done, params));
+    }
     // The protocol has no pattern subscriptions.
     if (validateChannelName(channel) !== null) return done({ ok: false, reason: 'pattern_limit' });
     this.join(client, new Subscription(channel, false), params, (enter, outcome) => {
@@ -262,9 +278,21 @@ export class Subscriptions {
     return true;
   }
 
+  /** Makes the client subscribe again. It restores a server-side subscription only by reconnecting. */
+  interrupt(client: Client, channel: string): void {
+    if (client.subscriptions.get(channel)?.isClientSide === false) client.end(DISCONNECTS.insufficientState);
+    else this.take(client, channel, UNSUBSCRIBES.insufficientState);
+  }
+
   takeAll(client: Client): void {
     for (const channel of [...client.subscriptions.keys()]) this.take(client, channel);
   }
+}
+
+function resumeWaiting(subscription: Subscription): void {
+  const { waiting } = subscription;
+  subscription.waiting = null;
+  for (const resume of waiting ?? []) resume();
 }
 
 /** Returns how the client is shown on a channel whose subscription has its own info. */

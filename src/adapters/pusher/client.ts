@@ -21,7 +21,7 @@ import {
   type SubscriptionError,
 } from './frames.js';
 import { socketIdOf } from './socket-id.js';
-import { Subscription } from './subscription.js';
+import { errorOf, Subscription } from './subscription.js';
 
 const PONG = frame('pusher:pong');
 const REFUSED: SubscribeOutcome = { ok: false, reason: 'closed' };
@@ -234,6 +234,12 @@ export class Client implements AdapterSession, AppClient {
   unsubscribe(channel: string): boolean {
     const name = this.service.app.nameOf(channel);
     return name !== null && this.leave(name);
+  }
+
+  /** The node ends a Pusher client's subscription only if its channel has become a map. */
+  unsubscribed(channel: string): void {
+    const name = this.service.app.nameOf(channel);
+    if (name !== null) this.subscriptions.get(name)?.fail(errorOf('is_map'));
   }
 
   unsubscribeAll(): void {

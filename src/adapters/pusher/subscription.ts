@@ -25,7 +25,7 @@ export class Subscription implements Participant {
     readonly connection: FramedConnection,
     private readonly name: string,
     readonly member: PresenceIdentity | null,
-    /** Called once, unless the subscription is ended before its reply. */
+    /** Called with the result unless the client has left, and again with an error if the node ends the subscription. */
     private readonly done: (error: SubscriptionError | null) => void,
   ) {
     this.channel = service.app.toMesh(name);
@@ -89,7 +89,7 @@ export class Subscription implements Participant {
   }
 }
 
-function errorOf(reason: Extract<SubscribeOutcome, { ok: false }>['reason']): SubscriptionError {
+export function errorOf(reason: Extract<SubscribeOutcome, { ok: false }>['reason']): SubscriptionError {
   if (reason === 'is_map')
     return { type: 'InvalidChannel', error: 'the channel is a map, which Pusher clients cannot use', status: 400 };
   if (reason === 'limit') return limitReached('the connection has too many subscriptions (maxSubscriptions)');

@@ -48,7 +48,7 @@ class Subscription implements Subscriber {
     /** The name in the mesh. */
     readonly name: string,
     glob: Glob | null,
-    listener: Listener,
+    private readonly listener: Listener,
   ) {
     this.output = listener.output;
     this.pushes = listener.pushes;
@@ -63,6 +63,11 @@ class Subscription implements Subscriber {
   /** Stops matching messages immediately, because the mesh removes the subscriptions of a closed client gradually. */
   end(): void {
     this.wants = NOTHING;
+  }
+
+  /** Redis clients expect no unsubscribe from the server. They reconnect, and their next subscribe gets the error. */
+  unsubscribed(): void {
+    this.listener.close();
   }
 
   onMessage(message: Message): boolean {

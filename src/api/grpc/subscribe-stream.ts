@@ -1,6 +1,6 @@
 /** A Subscribe stream, which subscribes a backend to channels and patterns. A slow consumer is disconnected. */
 import grpc from '@grpc/grpc-js';
-import type { ConsumerEnd, Message } from '../../core/message.js';
+import type { Message, SubscriptionEnd } from '../../core/message.js';
 import { CHANNELS, PATTERNS, type SubscriptionKind } from '../../core/subscription-kind.js';
 import { MeshError } from '../../errors.js';
 import {
@@ -88,8 +88,8 @@ export class GrpcSubscription extends StreamSession implements MessageSink {
     if (!this.finished && this.admit(0) === 'sent') this.writer.add(encodeGap(channel, pattern));
   }
 
-  consumerEnded(channel: string, reason: ConsumerEnd): void {
-    this.close(new MeshError('consumer_ended', `the subscription of the consumer on ${channel} has ended: ${reason}`));
+  subscriptionEnded(channel: string, reason: SubscriptionEnd): void {
+    this.close(new MeshError('consumer_ended', `the subscription to ${channel} has ended: ${reason}`));
   }
 
   protected abort(): void {

@@ -157,7 +157,7 @@ export const SUBSCRIPTION_EVENTS = {
     }),
   },
   unsubscribed: {
-    summary: 'The cluster [ended the subscription](../consumers.md#when-a-subscription-ends) of a consumer.',
+    summary: 'The cluster [ended a subscription](../consumers.md#when-a-subscription-ends).',
     params: z.object({ channel, reason: text('Why the subscription ended.') }),
   },
   'presence.change': {

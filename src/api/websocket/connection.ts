@@ -7,7 +7,7 @@ import { isUtf8 } from 'node:buffer';
 import type { ApiConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import { formatPosition } from '../../core/history/log/position.js';
-import type { ConsumerEnd, Message, PublishResult } from '../../core/message.js';
+import type { Message, PublishResult, SubscriptionEnd } from '../../core/message.js';
 import { provenanceOf } from '../../core/provenance.js';
 import type { TokenBucket } from '../../core/util/token-bucket.js';
 import { MeshError } from '../../errors.js';
@@ -387,7 +387,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     this.writeEvent(this.protocol.event('gap', { channel: channel ?? undefined, pattern: pattern ?? undefined }));
   }
 
-  consumerEnded(channel: string, reason: ConsumerEnd): void {
+  subscriptionEnded(channel: string, reason: SubscriptionEnd): void {
     this.writeEvent(this.protocol.event('unsubscribed', { channel, reason }));
   }
 

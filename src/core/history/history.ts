@@ -12,9 +12,8 @@ import { WHEN_FULL } from '../features.js';
 import type { Append, HistoryDataFrame, Read, StreamPosition } from '../frames/history.js';
 import { isAMap } from '../map.js';
 import type { HistoryRule } from '../mesh-options.js';
-import type { HistoryOutcome, Message, PublishResult, SubscribeOptions, SubscribeOutcome } from '../message.js';
+import type { HistoryOutcome, Message, PublishResult } from '../message.js';
 import type { Peer } from '../peers/peer.js';
-import type { Subscriber } from '../ports.js';
 import { notReady, type PublishRefusal } from '../publish-refusal.js';
 import type { ClientParts } from './client/parts.js';
 import { Producer } from './client/producer.js';
@@ -114,7 +113,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
   }
 
   /** True if the ring has a node or will have one soon. False if all members are leaving and none is joining. */
-  private get hasReplicas(): boolean {
+  get hasReplicas(): boolean {
     const { inView, view } = this.host.peers;
     return !view.ring.isEmpty || inView.some(({ isJoining }) => isJoining);
   }
@@ -144,27 +143,6 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     const refusal = this.publish({ channel, data, binary, headers }, rule, key, done);
     if (refusal !== null) done({ problem: refusal.text });
   };
-
-  /** `rule` is the result of `ruleFor(channel)`. */
-  subscribe(
-    subscriber: Subscriber,
-    channel: string,
-    rule: HistoryRule | null,
-    options: SubscribeOptions,
-    done: (outcome: SubscribeOutcome) => void,
-  ): void {
-    if (!this.hasReplicas) return done({ ok: false, reason: 'leaving' });
-    const map = rule?.map;
-    if (map && (!options.map || options.consumer)) return done({ ok: false, reason: 'is_map' });
-    if (map) return this.maps.subscribe(subscriber, channel, map, options, done);
-    if (options.consumer) return this.consumers.subscriptions.subscribe(subscriber, channel, options, done);
-    const { logConsumer } = this.host;
-    if (!logConsumer.owns(channel)) return this.recoveries.subscribe(subscriber, channel, options, done);
-    this.recoveries.subscribe(subscriber, channel, options, (outcome) => {
-      logConsumer.subscribed(channel, subscriber, outcome);
-      done(outcome);
-    });
-  }
 
   /** Reads the messages after a position, or the newest ones. `done` is called once. */
   read(channel: string, query: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
@@ -322,7 +300,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     this.consumers.stop();
     this.service.stop();
     this.maps.stop();
-    for (const part of [this.producer, this.reader, this.recoveries, this.receivers, ...this.groups]) part.stop();
+    for (const part of [this.producer, this.reader, this.receivers, ...this.groups]) part.stop();
   }
 
   explain(channel: string): StreamReport {

@@ -25,7 +25,7 @@ export interface HistoryHost {
   readonly peers: PeerTable;
   readonly rpc: PeerRpc;
   readonly channels: ChannelTable;
-  readonly subscribers: SubscriptionRegistry;
+  readonly subscribers: Pick<SubscriptionRegistry, 'deliver' | 'deliverToChannel' | 'deliverToPatterns'>;
   readonly router: Pick<Router, 'publish'>;
   readonly flusher: {
     /** Schedules a call of `History.check` at the end of the tick. */
@@ -41,6 +41,8 @@ export interface HistoryHost {
   rulesChanged(before: HistoryPolicies): void;
   /** Tells the channel's local subscribers that they have permanently missed messages. */
   raiseGap(channel: string, why: string): void;
+  /** Called after a message of the channel has failed to reach some of its local subscribers. */
+  deliveryFailed(channel: string): void;
   /** Tells a map's local subscribers to subscribe again. They see a gap, but the node does not report one. */
   mapCleared(channel: string): void;
 }

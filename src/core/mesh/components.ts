@@ -2,6 +2,7 @@
  * Constructs and connects the components of one node. peer-lifecycle.ts, frame-dispatcher.ts and flush-scheduler.ts coordinate them.
  */
 
+import { kindOf } from '../channel-kind.js';
 import type { CoreContext } from '../context.js';
 import { DURABLE, FEATURES, ZONES } from '../features.js';
 import type { MembershipFrame } from '../frames/index.js';
@@ -41,6 +42,8 @@ import { Lookups } from '../routing/lookup.js';
 import { Owners } from '../routing/owners.js';
 import { Router } from '../routing/router.js';
 import { SubscriptionRegistry } from '../routing/subscription-registry.js';
+import { recordsOf } from '../subscriptions/records.js';
+import { Subscriptions } from '../subscriptions/subscriptions.js';
 import { FlushScheduler } from './flush-scheduler.js';
 import { FrameDispatcher } from './frame-dispatcher.js';
 import type { Mesh } from './mesh.js';
@@ -67,6 +70,7 @@ export class MeshComponents implements HistoryHost {
   readonly leases: LeaseGrants;
   readonly interests: Interests;
   readonly subscribers: SubscriptionRegistry;
+  readonly subscriptions: Subscriptions;
   readonly directory: Directory;
   readonly router: Router;
   readonly lookups: Lookups;
@@ -126,6 +130,7 @@ export class MeshComponents implements HistoryHost {
     this.leases = new LeaseGrants(this.channels, this.peers, clock, tuning);
     this.interests = this.createInterests();
     this.subscribers = this.createSubscriptionRegistry();
+    this.subscriptions = new Subscriptions(this, this.subscribers);
     this.directory = this.createDirectory();
     this.router = new Router(this.channels, this.peers, this.owners, this, ports, tuning);
     this.lookups = new Lookups(this.channels, this.peers, this.owners, this.router, ports, tuning);
@@ -261,7 +266,7 @@ export class MeshComponents implements HistoryHost {
           this.history?.receivers.remove(channel.name);
         },
         acknowledged: (channel) => this.isAcknowledged(channel),
-        recovering: (subscriber) => this.history?.recoveries.channelsOf(subscriber).size ?? 0,
+        reserved: (subscriber) => recordsOf(subscriber)?.reserved ?? 0,
         joined: ({ name }, subscriber, identity) => {
           if (this.presenceEnabled) this.presence!.joined(name, subscriber, identity);
           if (this.occupancyEnabled) this.presence!.occupancy.joined(name);
@@ -271,7 +276,7 @@ export class MeshComponents implements HistoryHost {
           if (this.occupancyEnabled) this.presence!.occupancy.left(name);
           if (this.history?.receivers.find(name)?.isMap) this.mesh.maps.left(name, subscriber);
         },
-        otherBytes: () => this.presence?.localPresence.bytes ?? 0,
+        otherBytes: () => this.subscriptions.requestBytes + (this.presence?.localPresence.bytes ?? 0),
         isListed: ({ name }, subscriber) => !this.presenceEnabled || this.presence!.isListed(name, subscriber),
       },
       ports.sockets,
@@ -306,6 +311,10 @@ export class MeshComponents implements HistoryHost {
     this.mesh.raiseGap(channel, null, why);
   }
 
+  deliveryFailed(channel: string): void {
+    this.subscriptions.deliveryFailed(channel);
+  }
+
   mapCleared(channel: string): void {
     this.mesh.mapCleared(channel);
   }
@@ -337,11 +346,9 @@ export class MeshComponents implements HistoryHost {
         subscriptions: {
           channelsOf: (subscriber) => subscribers.channelsOf(subscriber),
           isSubscribed: (subscriber, name) => subscribers.isSubscribed(subscriber, name),
-          subscribe: (subscriber, name, since, done) =>
-            history.subscribe(subscriber, name, history.ruleFor(name), { since }, done),
-          unsubscribe: (subscriber, name) => {
-            if (!history.recoveries.cancel(subscriber, name)) subscribers.unsubscribe(subscriber, name);
-          },
+          hasJoined: (subscriber, name) => subscribers.hasJoined(subscriber, name),
+          subscribe: (subscriber, name, since, done) => this.subscriptions.subscribe(subscriber, name, { since }, done),
+          unsubscribe: (subscriber, name) => this.subscriptions.unsubscribe(subscriber, name),
         },
         newClientId: () => this.mesh.newClientId(),
         rpc: this.rpc,
@@ -359,12 +366,13 @@ export class MeshComponents implements HistoryHost {
     return history;
   }
 
-  /** Lists the current subscribers of the channels on which a changed rule has enabled presence. */
+  /** Applies changed rules to the subscriptions, and lists the subscribers of the channels that now have presence. */
   rulesChanged(before: HistoryPolicies): void {
+    this.subscriptions.rulesChanged((name) => kindOf(before.of(name)));
     this.presenceEnabled ||= this.history!.policies.sets.some((rules) => rules.some(({ presence }) => presence));
     for (const name of this.presenceEnabled ? this.channels.subscribed() : []) {
       if (before.match(name)?.presence || !this.hasPresence(name)) continue;
-      for (const subscriber of this.channels.find(name)!.localSubscribers!.all())
+      for (const subscriber of this.channels.find(name)!.localSubscribers!.members())
         this.presence!.joined(name, subscriber);
     }
   }
@@ -375,7 +383,7 @@ export class MeshComponents implements HistoryHost {
     const { occupancy } = this.presence!;
     occupancy.setPatterns(patterns);
     for (const name of this.channels.subscribed())
-      occupancy.adopt(name, this.channels.find(name)!.localSubscribers!.size);
+      occupancy.adopt(name, [...this.channels.find(name)!.localSubscribers!.members()].length);
   }
 
   hasPresence(channel: string): boolean {

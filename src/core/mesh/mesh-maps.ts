@@ -94,10 +94,9 @@ export class MeshMaps {
   /** Applies `removeOnLeave` when a subscription has ended. If the removal fails, the key expires later. */
   left(channel: string, subscriber: Subscriber): void {
     if (!this.ruleOf(channel)?.removeOnLeave) return;
-    const { ports, subscribers, history } = this.parts;
+    const { ports, subscriptions, history } = this.parts;
     ports.clock.defer(() => {
-      const isBack =
-        subscribers.isSubscribed(subscriber, channel) || history!.recoveries.channelsOf(subscriber).has(channel);
+      const isBack = subscriptions.has(subscriber, channel);
       if (!isBack && this.parts.phase !== 'left' && history!.maps.refusal(channel) === null)
         this.send(channel, { op: 'remove', key: subscriber.id }, () => {});
     });

@@ -1,14 +1,16 @@
 /**
  * The interface of one cluster node, as used by the process (src/node/) and the simulator. It passes each call to a
  * component (components.ts). To follow a publish, start at publish.ts; for a subscribe, start at
- * routing/subscription-registry.ts; for joining and leaving, start at node-lifecycle.ts.
+ * subscriptions/subscriptions.ts; for joining and leaving, start at node-lifecycle.ts.
  */
 
+import { allows, type ChannelOperation } from '../channel-kind.js';
 import { ClientIds } from '../client-id.js';
 import { reportingFailure } from '../client-observer.js';
 import type { Frame, MemberRecord } from '../frames/index.js';
 import type { HistoryQuery } from '../history/client/query.js';
 import type { Consumers } from '../history/consumers/consumers.js';
+import type { Outcome } from '../history/consumers/protocol.js';
 import type { StorageStatus, StoredChannelInfo } from '../history/durable/model/status.js';
 import type { HistoryCounts, StreamReport } from '../history/status.js';
 import type { Streams } from '../history/streams/streams.js';
@@ -24,8 +26,8 @@ import type {
   PresenceOutcome,
   PublishOptions,
   PublishResult,
-  RecoveryResult,
   RpcOutcome,
+  SubscribeFailure,
   SubscribeOptions,
   SubscribeOutcome,
 } from '../message.js';
@@ -41,12 +43,11 @@ import type { GracePolicy, PresenceCounts } from '../presence/presence.js';
 import type { PublishRefusal } from '../publish-refusal.js';
 import type { ChannelTraffic } from '../routing/channel-stats.js';
 import { explain } from '../routing/explain.js';
+import { kindRefusal } from '../subscriptions/decision.js';
 import { MeshComponents } from './components.js';
 import { MeshMaps } from './mesh-maps.js';
 import { publish } from './publish.js';
 import { countsOf, departedMembers, membersOf } from './status.js';
-
-const NO_HISTORY: RecoveryResult = { position: null, recovered: false, reason: 'no_history', replay: [] };
 
 export class Mesh implements LinkEvents {
   /** Observes the publishes that enter the cluster at this node. It is set only while a trace is running. */
@@ -134,22 +135,32 @@ export class Mesh implements LinkEvents {
     if (!this.parts.lifecycle.acceptsSubscribes()) {
       return done({ ok: false, reason: this.phase === 'joining' ? 'not_ready' : 'leaving' });
     }
-    const { subscribers } = this.parts;
-    const rule = this.parts.ruleFor(channel);
-    if (options.map && !rule?.map) return done({ ok: false, reason: 'not_a_map' });
-    if (rule !== null || options.consumer)
-      return this.parts.needHistory().subscribe(subscriber, channel, rule, options, done);
-    if (options.since === undefined) return subscribers.subscribe(subscriber, channel, options, done);
-    subscribers.subscribe(subscriber, channel, options, (outcome) =>
-      done(outcome.ok ? { ...outcome, history: NO_HISTORY } : outcome),
-    );
+    this.parts.subscriptions.subscribe(subscriber, channel, options, done);
+  }
+  /** Returns true if the channel's kind allows the operation. */
+  allows(channel: string, operation: ChannelOperation): boolean {
+    return allows(this.parts.subscriptions.kindOf(channel), operation);
+  }
+  /** Returns the failure with which the channel's kind refuses a subscribe, or null. It changes nothing. */
+  checkSubscribe(channel: string, options: SubscribeOptions): SubscribeFailure | null {
+    if (!this.parts.lifecycle.acceptsSubscribes()) return null;
+    return kindRefusal(channel, this.parts.subscriptions.kindOf(channel), options);
+  }
+  /** Acknowledges all messages up to the position for the subscriber's consumer. The epoch may be empty. */
+  acknowledge(
+    subscriber: Subscriber,
+    channel: string,
+    position: Position,
+    done: (outcome: Outcome<'advance'>) => void,
+  ): void {
+    this.parts.subscriptions.acknowledge(subscriber, channel, position, done);
   }
   /**
    * Starts live delivery for a subscription that was made with `hold`. Returns the held messages, which the caller must
    * send after its reply and before it returns. Returns null if the subscription has ended or the subscriber is closing.
    */
   release(subscriber: Subscriber, channel: string): readonly Message[] | null {
-    return this.parts.subscribers.release(subscriber, channel);
+    return this.parts.subscriptions.release(subscriber, channel);
   }
   /**
    * Registers this node's interest in a channel that is about to get a subscriber, so that the subscribe needs no round
@@ -165,22 +176,15 @@ export class Mesh implements LinkEvents {
   }
   /** Returns false if the subscriber was not subscribed. A pending subscribe fails with `closed`. */
   unsubscribe(subscriber: Subscriber, channel: string): boolean {
-    this.parts.history?.consumers.subscriptions.remove(subscriber, channel);
-    if (this.parts.history?.recoveries.cancel(subscriber, channel)) return true;
-    return this.parts.subscribers.unsubscribe(subscriber, channel);
+    return this.parts.subscriptions.unsubscribe(subscriber, channel);
   }
   /** Unsubscribes from all channels, all patterns, or both if `kind` is omitted. */
   unsubscribeAll(subscriber: Subscriber, kind?: 'channel' | 'pattern'): void {
-    if (kind !== 'pattern') this.parts.history?.consumers.subscriptions.removeAll(subscriber);
-    if (kind !== 'pattern') for (const name of this.recovering(subscriber)) this.unsubscribe(subscriber, name);
-    this.parts.subscribers.unsubscribeAll(subscriber, kind);
+    this.parts.subscriptions.unsubscribeAll(subscriber, kind);
   }
   /** Returns the subscriber's channels and pattern names (`patternName`). */
   channelsOf(subscriber: Subscriber): string[] {
-    return [...this.parts.subscribers.channelsOf(subscriber), ...this.recovering(subscriber)];
-  }
-  private recovering(subscriber: Subscriber): string[] {
-    return [...(this.parts.history?.recoveries.channelsOf(subscriber) ?? [])];
+    return this.parts.subscriptions.channelsOf(subscriber);
   }
 
   /** Returns each channel and pattern name that has local subscribers, with its subscriber count. */
@@ -248,8 +252,7 @@ export class Mesh implements LinkEvents {
    */
   removeHistory(channel: string, done: (problem: NotAnswered | null) => void): void {
     if (!this.parts.lifecycle.isServing()) return done('not_ready');
-    const rule = this.parts.ruleFor(channel);
-    if (rule === null || rule.map) return done('no_history');
+    if (!this.allows(channel, 'history')) return done('no_history');
     this.parts.history!.remove(channel, (isGone) => done(isGone ? null : 'unavailable'));
   }
   /**
@@ -432,7 +435,7 @@ export class Mesh implements LinkEvents {
       // No local subscriber is affected.
       if (channel !== null && this.subscribersTo(channel).size === 0) return;
     }
-    if (peer === null && channel !== null) this.parts.history?.consumers.subscriptions.interrupt(channel);
+    if (peer === null && channel !== null) this.parts.subscriptions.missed(channel);
     const nodeId = peer?.nodeId ?? '';
     this.ports.log.warn('messages may have been missed', { event: 'gap', peer: nodeId, channel, why });
     this.ports.meter.count('gaps_total');
@@ -476,7 +479,7 @@ export class Mesh implements LinkEvents {
     const channel = this.parts.channels.find(name);
     const leased = channel ? this.parts.lookups.leased(channel) : null;
     // Pattern subscribers do not receive the changes of a map.
-    const patterns = this.parts.ruleFor(name)?.map ? [] : this.parts.channels.matching(name);
+    const patterns = this.allows(name, 'subscribe') ? this.parts.channels.matching(name) : [];
     return explain(name, channel, patterns, this.parts.peers, leased);
   }
   /**

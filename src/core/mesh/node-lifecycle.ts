@@ -76,7 +76,7 @@ export class NodeLifecycle {
       router,
       canaries,
       lookups,
-      subscribers,
+      subscriptions,
       traffic,
       flusher: turn,
       sessions,
@@ -84,8 +84,9 @@ export class NodeLifecycle {
     } = this.parts;
     this.parts.deduplicator.stop();
     this.parts.keyReplicas.stop();
+    subscriptions.stop();
     history?.stop();
-    for (const part of [seeds, dialer, membership, router, canaries, lookups, subscribers, traffic]) part.stop();
+    for (const part of [seeds, dialer, membership, router, canaries, lookups, traffic]) part.stop();
     turn.last();
     sessions.stop();
   }

@@ -85,29 +85,15 @@ export class LocalPresence {
   /** Identities that were set after the subscriber was created. */
   private readonly identities = new WeakMap<Subscriber, PresenceIdentity | null>();
 
-  /**
-   * The number of subscriptions, by channel and client ID. It can exceed 1 because a recovery briefly
-   * overlaps with the client's own subscription.
-   */
-  private readonly holders = new Map<string, Map<string, number>>();
-
   constructor(private readonly deps: LocalPresenceDeps) {}
 
   /** Called when the subscriber joins the channel. `channelIdentity` applies to this channel only. */
   joined(channel: string, client: Subscriber, channelIdentity?: PresenceIdentity): void {
-    const holders = this.holders.get(channel) ?? new Map<string, number>();
-    this.holders.set(channel, holders.set(client.id, (holders.get(client.id) ?? 0) + 1));
     const override = this.identities.get(client);
     const identity = override === undefined ? (client.presence ?? null) : override;
     this.setIdentityOn(client, channelIdentity ?? identity, [channel]);
   }
   left(channel: string, { id }: Subscriber): void {
-    const holders = this.holders.get(channel);
-    const count = holders?.get(id);
-    if (holders === undefined || count === undefined) return;
-    if (count > 1) return void holders.set(id, count - 1);
-    holders.delete(id);
-    if (holders.size === 0) this.holders.delete(channel);
     this.remove(channel, id);
   }
 

@@ -66,9 +66,11 @@ export interface PresenceDeps {
   ): void;
 }
 
-/** Access to local subscriptions (routing/subscription-registry.ts) and recoveries (history/client/recovery.ts). */
+/** Access to local subscriptions (subscriptions/subscriptions.ts). */
 export interface PresenceSubscriptions {
   channelsOf(subscriber: Subscriber): string[];
+  /** Unlike `isSubscribed`, this is also true during a replay. */
+  hasJoined(subscriber: Subscriber, name: string): boolean;
   isSubscribed(subscriber: Subscriber, name: string): boolean;
   subscribe(subscriber: Subscriber, name: string, since: Position, done: (outcome: SubscribeOutcome) => void): void;
   unsubscribe(subscriber: Subscriber, name: string): void;
@@ -239,7 +241,7 @@ export class Presence {
   set(subscriber: Subscriber, identity: PresenceIdentity | null, channel?: string): void {
     const { subscriptions, has } = this.deps;
     const channels = channel === undefined ? subscriptions.channelsOf(subscriber) : [channel];
-    const shown = channels.filter((name) => has(name) && subscriptions.isSubscribed(subscriber, name));
+    const shown = channels.filter((name) => has(name) && subscriptions.hasJoined(subscriber, name));
     if (channel === undefined) this.localPresence.setIdentity(subscriber, identity, shown);
     else this.localPresence.setIdentityOn(subscriber, identity, shown);
   }

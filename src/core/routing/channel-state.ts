@@ -62,10 +62,8 @@ export class LocalSubscribers implements ChannelSubscribers {
    * create tens of thousands.
    */
   waits: Map<Subscriber, PendingSubscribe[]> | null = null;
-  /**
-   * The number of recoveries, which hold the interest but do not receive messages yet (history/client/recovery.ts).
-   */
-  guests = 0;
+  /** The subscribers that keep the node's interest but receive no live messages, or null if there are none. */
+  paused: Set<Subscriber> | null = null;
 
   constructor(readonly channel: string) {}
 
@@ -79,6 +77,11 @@ export class LocalSubscribers implements ChannelSubscribers {
   *all(): Iterable<Subscriber> {
     yield* this.subscribers;
     yield* this.held?.subscribers() ?? [];
+  }
+  /** Like `all`, but includes the paused subscribers. */
+  *members(): Iterable<Subscriber> {
+    yield* this.all();
+    yield* this.paused ?? [];
   }
 }
 

@@ -4,9 +4,10 @@ import { nameBytes } from '../channel-name.js';
 import { recordDrop } from '../drop-reasons.js';
 import { decodeExclusion } from '../exclusion.js';
 import type { Tuning } from '../mesh-options.js';
-import type { Message, SubscribeOptions, SubscribeOutcome } from '../message.js';
+import type { HoldOptions, Message, SubscribeOptions, SubscribeOutcome } from '../message.js';
 import { isPatternName } from '../pattern.js';
-import type { Cancel, Clock, Delivered, LocalDelivery, Log, Meter, PresenceIdentity, Subscriber } from '../ports.js';
+import type { Clock, Delivered, LocalDelivery, Log, Meter, PresenceIdentity, Subscriber } from '../ports.js';
+import { channelOfPresenceStream } from '../presence-stream-name.js';
 import { SmallSet } from '../util/small-set.js';
 import { timeoutAfterIo } from '../util/timeout.js';
 import { CHANNEL_BYTES, type ChannelState, LocalSubscribers, type PendingSubscribe } from './channel-state.js';
@@ -19,8 +20,8 @@ export interface Registrar {
   unwant(channel: ChannelState): void;
   /** Returns true if a subscribe to the channel can be confirmed now. */
   acknowledged(channel: ChannelState): boolean;
-  /** Returns the number of channels that the subscriber is recovering, which count toward its limit. */
-  recovering(subscriber: Subscriber): number;
+  /** Returns the number of channels that the subscriber is about to join, which count toward its limit. */
+  reserved(subscriber: Subscriber): number;
   /** Called when the subscriber joins or leaves the channel. */
   joined(channel: ChannelState, subscriber: Subscriber, identity?: PresenceIdentity): void;
   left(channel: ChannelState, subscriber: Subscriber): void;
@@ -32,6 +33,8 @@ export interface Registrar {
 
 /** The approximate memory use of a subscription, and of a subscribe that waits for confirmation. */
 const SUBSCRIPTION_BYTES = 250;
+
+type Done = (outcome: SubscribeOutcome) => void;
 
 const NOBODY: Delivered = { success: 0, fail: 0 };
 const KNOWN: SubscribeOutcome = { ok: true, degraded: false };
@@ -68,15 +71,22 @@ export class SubscriptionRegistry {
     return this.waits.size;
   }
 
-  subscribe(
-    subscriber: Subscriber,
-    name: string,
-    options: SubscribeOptions,
-    done: (outcome: SubscribeOutcome) => void,
-  ): void {
+  subscribe(subscriber: Subscriber, name: string, options: SubscribeOptions, done: Done): void {
+    this.join(subscriber, name, options, false, done);
+  }
+
+  /**
+   * Like `subscribe`, but a new subscriber receives no messages until `resume`, and stays in the channel if the
+   * confirmation fails.
+   */
+  joinPaused(subscriber: Subscriber, name: string, options: SubscribeOptions, done: Done): void {
+    this.join(subscriber, name, options, true, done);
+  }
+
+  private join(subscriber: Subscriber, name: string, options: SubscribeOptions, isPaused: boolean, done: Done): void {
     const known = this.channels.find(name);
-    const fresh = !known?.localSubscribers?.has(subscriber);
-    if (fresh && !this.mayHaveMore(subscriber, done)) return;
+    const fresh = !known?.localSubscribers?.has(subscriber) && !known?.localSubscribers?.paused?.has(subscriber);
+    if (fresh && !this.mayHaveMore(subscriber, name, done)) return;
     if (
       fresh &&
       isPatternName(name) &&
@@ -87,10 +97,46 @@ export class SubscriptionRegistry {
     if (!known?.localSubscribers && isPatternName(name) && this.patternCount >= this.limits.maxPatterns)
       return this.refuse(subscriber, 'too_many_patterns', 'node_limit', done);
     const isRepeatedWait = known?.localSubscribers?.waits?.has(subscriber) ?? false;
-    if ((fresh || isRepeatedWait) && this.isFull)
-      return this.refuse(subscriber, 'too_many_channels', 'node_limit', done);
+    if ((fresh || isRepeatedWait) && !this.hasRoom(subscriber, done)) return;
     const channel = known ?? this.channels.get(name);
-    this.wait(subscriber, channel, this.add(subscriber, channel, options), fresh, options, done);
+    const localSubscribers = this.localSubscribersOf(channel);
+    if (fresh) this.add(subscriber, channel, options, isPaused);
+    this.wait(subscriber, channel, localSubscribers, fresh && !isPaused, options, done);
+  }
+
+  /** Stops delivery to a subscriber, which stays in the channel and in its presence list. */
+  pause(subscriber: Subscriber, name: string): void {
+    const localSubscribers = this.channels.find(name)?.localSubscribers;
+    if (!localSubscribers?.has(subscriber)) return;
+    this.detach(subscriber, localSubscribers);
+    this.attach(subscriber, localSubscribers, true);
+  }
+
+  resume(subscriber: Subscriber, name: string, hold?: HoldOptions): void {
+    const localSubscribers = this.channels.find(name)?.localSubscribers;
+    if (!localSubscribers?.paused?.has(subscriber)) return;
+    this.detach(subscriber, localSubscribers);
+    this.attach(subscriber, localSubscribers, false, hold);
+  }
+
+  private attach(
+    subscriber: Subscriber,
+    localSubscribers: LocalSubscribers,
+    isPaused: boolean,
+    hold?: HoldOptions,
+  ): void {
+    if (isPaused) localSubscribers.paused = (localSubscribers.paused ?? new Set()).add(subscriber);
+    else if (hold === undefined) this.goLive(subscriber, localSubscribers);
+    else {
+      localSubscribers.held ??= new HeldSubscriptions(this.heldUsage);
+      localSubscribers.held.add(subscriber, hold);
+    }
+  }
+
+  private detach(subscriber: Subscriber, localSubscribers: LocalSubscribers): void {
+    if (localSubscribers.subscribers.delete(subscriber)) this.sockets.left(localSubscribers, subscriber);
+    else if (!localSubscribers.paused?.delete(subscriber)) this.takeHeld(subscriber, localSubscribers);
+    else if (localSubscribers.paused.size === 0) localSubscribers.paused = null;
   }
 
   /**
@@ -125,7 +171,7 @@ export class SubscriptionRegistry {
     localSubscribers: LocalSubscribers,
     fresh: boolean,
     { allowDegraded = false }: SubscribeOptions,
-    done: (outcome: SubscribeOutcome) => void,
+    done: Done,
   ): void {
     if (this.registrar.acknowledged(channel) && this.registrar.isListed(channel, subscriber)) return done(KNOWN);
     const deadline = this.clock.now() + this.limits.subscribeTimeoutMs;
@@ -142,18 +188,31 @@ export class SubscriptionRegistry {
     { id, presence }: Subscriber,
     drop: string,
     reason: 'limit' | 'pattern_limit' | 'node_limit',
-    done: (outcome: SubscribeOutcome) => void,
+    done: Done,
   ): void {
     const limit = drop === 'too_many_patterns' && reason === 'node_limit' ? 'cluster.maxPatterns' : undefined;
     recordDrop(this.ports, drop, { client: id, user: presence?.user, limit });
     done({ ok: false, reason });
   }
 
-  /** Returns false, and calls `done` with the failure, if the subscriber has reached `maxSubscriptions`. */
-  mayHaveMore(subscriber: Subscriber, done: (outcome: SubscribeOutcome) => void): boolean {
+  /** Returns false, and calls `done` with the failure, if subscriptions have used up the node's memory for them. */
+  hasRoom(subscriber: Subscriber, done: Done): boolean {
+    if (!this.isFull) return true;
+    this.refuse(subscriber, 'too_many_channels', 'node_limit', done);
+    return false;
+  }
+
+  /**
+   * Returns false, and calls `done` with the failure, if the subscriber has reached `maxSubscriptions`. The join and
+   * leave events of a channel are part of the subscription to that channel, so they do not count.
+   */
+  mayHaveMore(subscriber: Subscriber, name: string, done: Done): boolean {
     const { maxSubscriptions = Number.POSITIVE_INFINITY } = subscriber;
-    const mine = (this.joined.get(subscriber)?.size ?? 0) + this.registrar.recovering(subscriber);
-    if (mine < maxSubscriptions) return true;
+    const joined = this.joined.get(subscriber);
+    let mine = (joined?.size ?? 0) + this.registrar.reserved(subscriber);
+    if (mine < maxSubscriptions || channelOfPresenceStream(name) !== null) return true;
+    for (const channel of joined ?? [])
+      if (channelOfPresenceStream(channel.name) !== null && --mine < maxSubscriptions) return true;
     this.refuse(subscriber, 'too_many_subscriptions', 'limit', done);
     return false;
   }
@@ -162,42 +221,6 @@ export class SubscriptionRegistry {
     let patterns = 0;
     for (const { pattern } of this.joined.get(subscriber) ?? []) if (pattern !== null) patterns++;
     return patterns;
-  }
-
-  /**
-   * Holds interest in the channel for a subscriber that does not receive messages yet, until the returned function is
-   * called. `done` behaves as in `subscribe`.
-   */
-  holdInterest(
-    subscriber: Subscriber,
-    name: string,
-    options: SubscribeOptions,
-    done: (outcome: SubscribeOutcome) => void,
-  ): Cancel {
-    if (!this.channels.find(name)?.localSubscribers && this.isFull) {
-      this.refuse(subscriber, 'too_many_channels', 'node_limit', done);
-      return () => {};
-    }
-    // This wait needs its own key, because the subscriber itself subscribes before the interest is released.
-    const guest: Subscriber = { id: subscriber.id, onMessage: () => false };
-    const channel = this.channels.get(name);
-    const localSubscribers = this.localSubscribersOf(channel);
-    localSubscribers.guests++;
-    this.registrar.joined(channel, subscriber, options.presence);
-    this.wait(guest, channel, localSubscribers, false, options, done);
-    let here = true;
-    return () => {
-      if (!here) return;
-      here = false;
-      this.registrar.left(channel, subscriber);
-      this.leave(guest, channel, localSubscribers);
-    };
-  }
-
-  private leave(guest: Subscriber, channel: ChannelState, localSubscribers: LocalSubscribers): void {
-    localSubscribers.guests--;
-    this.endWaitsOf(guest, localSubscribers, CLOSED);
-    this.endIfEmpty(channel, localSubscribers);
   }
 
   /**
@@ -225,6 +248,18 @@ export class SubscriptionRegistry {
     return this.channels.find(name)?.localSubscribers?.has(subscriber) ?? false;
   }
 
+  /** Like `isSubscribed`, but also true for a paused subscriber. */
+  hasJoined(subscriber: Subscriber, name: string): boolean {
+    const channel = this.channels.find(name);
+    return channel !== undefined && this.joined.get(subscriber)?.has(channel) === true;
+  }
+
+  /** Returns null if the subscriber is paused or not subscribed. */
+  deliveryOf(subscriber: Subscriber, name: string): 'live' | 'held' | null {
+    const localSubscribers = this.channels.find(name)?.localSubscribers;
+    return localSubscribers?.held?.has(subscriber) ? 'held' : localSubscribers?.has(subscriber) ? 'live' : null;
+  }
+
   private get isFull(): boolean {
     const bytes = this.channelCount * CHANNEL_BYTES + (this.subscriptionCount + this.waits.size) * SUBSCRIPTION_BYTES;
     return bytes + this.namesBytes + (this.registrar.otherBytes?.() ?? 0) >= this.limits.subscriptionBytes;
@@ -236,9 +271,12 @@ export class SubscriptionRegistry {
     else this.patternCount += by;
   }
 
-  private add(subscriber: Subscriber, channel: ChannelState, { hold, presence }: SubscribeOptions): LocalSubscribers {
-    const localSubscribers = this.localSubscribersOf(channel);
-    if (localSubscribers.has(subscriber)) return localSubscribers;
+  private add(
+    subscriber: Subscriber,
+    channel: ChannelState,
+    { hold, presence }: SubscribeOptions,
+    isPaused: boolean,
+  ): void {
     this.subscriptionCount++;
     this.namesBytes += nameBytes(channel.name);
     let channels = this.joined.get(subscriber);
@@ -248,13 +286,8 @@ export class SubscriptionRegistry {
     }
     channels.add(channel);
     if (subscriber.gap !== undefined) this.gapListeners.add(subscriber);
-    if (hold === undefined) this.goLive(subscriber, localSubscribers);
-    else {
-      localSubscribers.held ??= new HeldSubscriptions(this.heldUsage);
-      localSubscribers.held.add(subscriber, hold);
-    }
+    this.attach(subscriber, channel.localSubscribers!, isPaused, hold);
     this.registrar.joined(channel, subscriber, presence);
-    return localSubscribers;
   }
 
   private localSubscribersOf(channel: ChannelState): LocalSubscribers {
@@ -282,12 +315,6 @@ export class SubscriptionRegistry {
     return true;
   }
 
-  unsubscribeAll(subscriber: Subscriber, kind?: 'channel' | 'pattern'): void {
-    for (const { name, pattern } of [...(this.joined.get(subscriber) ?? [])]) {
-      if (kind === undefined || (kind === 'pattern') === (pattern !== null)) this.unsubscribe(subscriber, name);
-    }
-  }
-
   channelsOf(subscriber: Subscriber): string[] {
     return [...(this.joined.get(subscriber) ?? [])].map((channel) => channel.name);
   }
@@ -296,15 +323,14 @@ export class SubscriptionRegistry {
     const localSubscribers = channel.localSubscribers!;
     this.subscriptionCount--;
     this.namesBytes -= nameBytes(channel.name);
-    if (localSubscribers.subscribers.delete(subscriber)) this.sockets.left(localSubscribers, subscriber);
-    else this.takeHeld(subscriber, localSubscribers);
+    this.detach(subscriber, localSubscribers);
     this.registrar.left(channel, subscriber);
     this.endIfEmpty(channel, localSubscribers);
     this.endWaitsOf(subscriber, localSubscribers, why);
   }
 
   private endIfEmpty(channel: ChannelState, localSubscribers: LocalSubscribers): void {
-    if (localSubscribers.size > 0 || localSubscribers.guests > 0 || channel.localSubscribers !== localSubscribers)
+    if (localSubscribers.size > 0 || localSubscribers.paused !== null || channel.localSubscribers !== localSubscribers)
       return;
     channel.localSubscribers = null;
     this.countAudience(channel, -1);

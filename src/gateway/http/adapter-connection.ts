@@ -28,7 +28,7 @@ export class HttpStreamConnection extends StreamConnection {
 
   protected writeMessage(message: Message, bounded: boolean): boolean {
     if (!this.isOpen) return this.refuseClosed() === 'sent';
-    const view = this.views?.get(message.channel);
+    const view = this.viewOf(message.channel);
     const sent = (view ?? this.codec).published(message);
     if (sent === null) return false;
     if (this.enqueue(bufferOf(sent.data), bounded) === 'sent') return true;

@@ -3,9 +3,8 @@
  * `slowConsumerPolicy`, because it can reconnect and recover the missed messages.
  */
 import type { HttpResponse, TemplatedApp } from 'uWebSockets.js';
-import type { ChannelView, FramedConnection, SendOutcome } from '../../core/connection.js';
+import type { FramedConnection, SendOutcome } from '../../core/connection.js';
 import type { Message } from '../../core/message.js';
-import { ChannelViews } from '../channel-views.js';
 import { ClientConnection } from '../client-connection.js';
 import { type CloseReason, SLOW_CONSUMER } from '../close-reasons.js';
 import type { WebSocketHandler } from '../handlers.js';
@@ -13,8 +12,6 @@ import type { ListenerContext } from '../listener-context.js';
 import { StreamingResponse } from './streaming-response.js';
 
 export abstract class StreamConnection extends ClientConnection<WebSocketHandler> implements FramedConnection {
-  protected views: ChannelViews | undefined;
-  wants: ((message: Message) => boolean) | undefined;
   readonly bytesSinceActivity = 0;
   protected readonly response: StreamingResponse;
   /** `asked`: waiting for the handler's decision. `joining`: accepted, but the response has not started. */
@@ -45,7 +42,6 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
 
   /** Writes a message and returns false on failure. The send buffer limit applies only if `bounded` is true. */
   protected abstract writeMessage(message: Message, bounded: boolean): boolean;
-  abstract send(data: Uint8Array, binary: boolean): SendOutcome;
   abstract write(data: Uint8Array, binary: boolean): SendOutcome;
   abstract writeMissed(data: Uint8Array, binary: boolean): void;
   abstract ping(): void;
@@ -68,11 +64,6 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   }
   get isPending(): boolean {
     return this.phase === 'asked';
-  }
-
-  setView(channel: string, view: ChannelView | null): void {
-    this.views = ChannelViews.update(this.views, channel, view);
-    this.wants = this.views?.wants;
   }
 
   onMessage(message: Message): boolean {
@@ -99,8 +90,10 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     return 'sent';
   }
 
-  /** Does nothing, because the stream's request or codec determines the message format. */
-  override setPublishHook(): void {}
+  /** Returns false, because the stream's request or codec determines the message format. */
+  override usesPublishHook(): boolean {
+    return false;
+  }
 
   /** Aborts a stream whose authorization or subscriptions did not complete within the idle timeout. */
   expire(): void {

@@ -5,7 +5,7 @@
 import type { HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import type { SendOutcome } from '../../core/connection.js';
 import { recordDrop } from '../../core/drop-reasons.js';
-import type { Message, Position } from '../../core/message.js';
+import type { Message, Position, SubscriptionEnd } from '../../core/message.js';
 import type { CloseReason } from '../close-reasons.js';
 import type { WebSocketHandler } from '../handlers.js';
 import { StreamConnection } from '../http/stream-connection.js';
@@ -96,7 +96,10 @@ export class SseConnection extends StreamConnection {
     const sent = this.request.positions ? this.shared.publishHook.published(message) : message;
     const at = this.request.channels.indexOf(message.channel);
     if (at >= 0 && message.position !== undefined) this.positions[at] = message.position;
-    if (sent === null) return false;
+    if (sent === null) {
+      if (message.position !== undefined) this.sendControl('reset', message.channel, 'not_sent');
+      return false;
+    }
     if (!sent.binary) return this.enqueue(this.events.make(sent, this.lastId), bounded) === 'sent';
     recordDrop(this.shared, 'binary_event', { channel: message.channel });
     this.sendControl('refused', message.channel, 'binary');
@@ -122,6 +125,11 @@ export class SseConnection extends StreamConnection {
 
   writeMissed(data: Uint8Array): void {
     this.enqueue(eventText({ data: Buffer.from(data).toString() }), false);
+  }
+
+  /** A stream cannot change its channels. The client reconnects, and learns the cause from the response. */
+  override unsubscribed(_channel: string, why: SubscriptionEnd): void {
+    this.close(1000, why);
   }
 
   /** Sends a keep-alive comment, which prevents proxy timeouts. */

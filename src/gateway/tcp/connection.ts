@@ -85,12 +85,12 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
 
   onMessage(message: Message, name = message.channel): boolean {
     const sent = this.usesPublishHook(name) ? this.shared.publishHook.published(message) : message;
-    if (sent === null) return false;
-    const outcome = this.deliver(sent.data);
+    const outcome = sent === null ? 'refused' : this.deliver(sent.data);
+    if (outcome !== 'refused' || this.replaying) return outcome === 'sent';
     // The client would not notice the missing change. The subscribers must not change during a delivery.
-    if (outcome === 'refused' && message.change !== undefined && !this.replaying)
-      this.shared.batcher.atEnd(() => this.end(CHANGE_NOT_ENCODED));
-    return outcome === 'sent';
+    if (sent !== null && message.change !== undefined) this.shared.batcher.atEnd(() => this.end(CHANGE_NOT_ENCODED));
+    else this.notFormatted(message, name);
+    return false;
   }
 
   replay(messages: readonly Message[]): boolean {

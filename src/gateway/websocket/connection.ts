@@ -6,11 +6,10 @@
  * closed with code 1008.
  */
 import type { TemplatedApp, WebSocket } from 'uWebSockets.js';
-import type { ChannelView, FramedConnection, SendOutcome } from '../../core/connection.js';
+import type { FramedConnection, SendOutcome } from '../../core/connection.js';
 import type { Message } from '../../core/message.js';
 import type { Schedulable } from '../../flow-control/fair-scheduler.js';
 import type { InboundSource } from '../../flow-control/inbound-budget.js';
-import { ChannelViews } from '../channel-views.js';
 import { ClientConnection } from '../client-connection.js';
 import {
   BUDGET_EXCEEDED,
@@ -75,8 +74,6 @@ export class WebSocketConnection
   wellBehaved = false;
   /** Number of subscribed native topics. If nonzero, direct sends must be ordered relative to topic messages. */
   topics = 0;
-  views: ChannelViews | undefined;
-  wants: ((message: Message) => boolean) | undefined;
   /** Null before the upgrade and after the close. */
   private ws: WebSocket<SocketData> | null = null;
   private inbound: InboundBuffer | null = null;
@@ -160,9 +157,12 @@ export class WebSocketConnection
 
   onMessage(message: Message, name = message.channel): boolean {
     const sent = this.encode(message, name);
-    if (sent === null) return false;
+    if (sent === null) {
+      this.notFormatted(message, name);
+      return false;
+    }
     if (this.admitIfOpen(sent.data.length) !== 'sent') {
-      this.views?.get(name)?.dropped?.();
+      this.viewOf(name)?.dropped?.();
       return false;
     }
     this.bytesSinceActivity += sent.data.length;
@@ -174,8 +174,8 @@ export class WebSocketConnection
     let isComplete = true;
     for (const message of messages) {
       const sent = this.encode(message, message.channel);
-      if (sent === null) isComplete = false;
-      else this.writeMissed(sent.data, sent.binary);
+      if (sent !== null) this.writeMissed(sent.data, sent.binary);
+      else if (this.wants(message)) isComplete = false;
     }
     return isComplete;
   }
@@ -192,13 +192,8 @@ export class WebSocketConnection
     return this.codec ?? (this.usesPublishHook(channel) ? this.shared.publishHook : null);
   }
 
-  setView(channel: string, view: ChannelView | null): void {
-    this.views = ChannelViews.update(this.views, channel, view);
-    this.wants = this.views?.wants;
-  }
-
   private encode(message: Message, name: string): Message | null {
-    const encoder = this.views?.get(name) ?? this.encoderFor(name);
+    const encoder = this.viewOf(name) ?? this.encoderFor(name);
     return encoder === null ? message : encoder.published(message);
   }
 

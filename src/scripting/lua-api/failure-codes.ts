@@ -32,6 +32,7 @@ const CODES: Readonly<Record<FailureReason, string | null>> = {
   not_a_map: null,
   unrecoverable: null,
   map_not_sent: null,
+  not_sent: 'unavailable',
   no_history: 'no_history',
   no_presence: 'no_presence',
 };

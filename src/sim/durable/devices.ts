@@ -43,7 +43,7 @@ export class Device {
     const acknowledge = (position: Position): void => {
       const offsets = Array.from({ length: position.offset }, (_, i) => i + 1);
       const confirm = model.acknowledge(position, offsets);
-      mesh.consumers.subscriptions.acknowledge(subscriber, channel, position, (outcome) => {
+      mesh.acknowledge(subscriber, channel, position, (outcome) => {
         clients.note(node, model, () => `acknowledges up to ${position.offset}: ${JSON.stringify(outcome)}`);
         if (!outcome.ok) return;
         confirm();

@@ -9,8 +9,11 @@ import type { MapWorkload } from './workload.js';
 
 interface Connection extends Subscriber {
   readonly node: SimNode;
-  /** `outdated` means that the subscriber has been notified of a gap, and has yet to subscribe again. */
-  state: 'subscribing' | 'live' | 'outdated';
+  /**
+   * `outdated` means that the subscriber has been notified of a gap, and has yet to subscribe again. While it is
+   * `replacing`, its earlier subscription can still deliver changes.
+   */
+  state: 'subscribing' | 'replacing' | 'live' | 'outdated';
 }
 
 export class Follower {
@@ -41,6 +44,7 @@ export class Follower {
       node,
       state: 'subscribing',
       onMessage: (message) => {
+        if (connection.state === 'replacing') return true;
         if (connection.state === 'subscribing') this.model.fail('the map precedes its changes', this.name);
         if (connection.state === 'live') this.apply(node, message);
         workload.react(node);
@@ -62,7 +66,7 @@ export class Follower {
     const since = workload.random.chance(0.8) ? (this.position ?? undefined) : undefined;
     const map = { recoverOnly: workload.random.chance(0.3) };
     const baseline = model.baseline();
-    connection.state = 'subscribing';
+    if (connection.state === 'outdated') connection.state = 'replacing';
     const done = (outcome: SubscribeOutcome): void => {
       if (this.connection === connection) this.subscribed(connection, outcome, baseline);
     };

@@ -183,7 +183,7 @@ const OVERRIDES: Readonly<Record<Exclude<SafetyRule, DurableRule | MapSafetyRule
   },
   'hold-while-reading': ({ history, subscribers }) => {
     override(history?.recoveries, 'startReading', (startReading) => (recovery) => {
-      subscribers.subscribe(recovery.subscriber, recovery.name, { allowDegraded: true }, () => {});
+      subscribers.resume(recovery.subscriber, recovery.name);
       startReading(recovery);
     });
     override(

@@ -42,7 +42,6 @@ export class FakeSocket implements Socket {
     this.frames.push(Buffer.from(JSON.stringify({ push: { channel, pub: { data: String(data) } } })));
     return true;
   }
-  setView(): void {}
   replay(messages: readonly Message[]): void {
     for (const message of messages) this.onMessage(message);
   }

@@ -151,7 +151,7 @@ t.test('History: fails all pending operations when the node stops', async (t) =>
   stage.run(100);
   t.match(mesh.historyCounts(), { publishesWaiting: 1, readsWaiting: 1, recoveriesWaiting: 1 });
   mesh.stop();
-  t.strictSame(events, ['published: a problem, 1 open', 'read: unavailable', 'subscribed: closed']);
+  t.strictSame(events, ['subscribed: closed', 'published: a problem, 1 open', 'read: unavailable']);
 });
 
 t.test('History: a leaving node transfers its streams before it exits', async (t) => {

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { encodeExclusion } from '../../../src/core/exclusion.js';
 import type { Message, SubscribeOutcome } from '../../../src/core/message.js';
-import { patternName } from '../../../src/core/pattern.js';
+import { isPatternName, patternName } from '../../../src/core/pattern.js';
 import type { ChannelSubscribers, Log, Subscriber } from '../../../src/core/ports.js';
 import type { ChannelState } from '../../../src/core/routing/channel-state.js';
 import { ChannelTable } from '../../../src/core/routing/channel-table.js';
@@ -17,7 +17,7 @@ const limits = { subscribeTimeoutMs: 5000, subscriptionBytes: 9700, maxPatterns:
 /** Creates a registry whose subscribes are confirmed while `known.is` is true. */
 function subscribers() {
   const { clock, pass: run } = testClock();
-  const known = { is: true, recovering: 0 };
+  const known = { is: true, reserved: 0 };
   const counted: string[] = [];
   const named: unknown[] = [];
   const nothing = () => {};
@@ -28,7 +28,7 @@ function subscribers() {
     unwant: ({ name }: ChannelState) => void events.push(`${name} unwanted`),
     acknowledged: () => known.is,
     isListed: () => true,
-    recovering: () => known.recovering,
+    reserved: () => known.reserved,
     joined: ({ name }: ChannelState, { id }: Subscriber) => void events.push(`${name} has ${id}`),
     left: ({ name }: ChannelState, { id }: Subscriber) => void events.push(`${name} lost ${id}`),
   };
@@ -53,6 +53,18 @@ function subscribers() {
   };
   const takeEvents = (): string[] => events.splice(0);
   return { all, channels, run, known, counted, named, subscribe, takeEvents };
+}
+
+/** Adds a paused subscriber, and returns a function that removes it. */
+function joinPaused(
+  all: SubscriptionRegistry,
+  name: string,
+  options: object,
+  done: (outcome: SubscribeOutcome) => void,
+) {
+  const subscriber = one();
+  all.joinPaused(subscriber, name, options, done);
+  return () => all.unsubscribe(subscriber, name);
 }
 
 t.test('SubscriptionRegistry: a subscribe that times out leaves no subscription', (t) => {
@@ -93,21 +105,21 @@ t.test('SubscriptionRegistry: enforces maxSubscriptions and counts a repeated su
 });
 
 t.test(
-  "SubscriptionRegistry: recoveries count toward the subscriber's limit and held interest toward the node's",
+  "SubscriptionRegistry: reserved channels count toward the subscriber's limit and paused subscribers toward the node's",
   (t) => {
     const { all, known, counted, subscribe } = subscribers();
     const outcomes: SubscribeOutcome[] = [];
-    const holdInterest = (channel: string) => all.holdInterest(one(), channel, {}, (outcome) => outcomes.push(outcome));
+    const join = (channel: string) => joinPaused(all, channel, {}, (outcome) => outcomes.push(outcome));
     const subscriber = one(2);
     subscribe(subscriber, 'a');
-    known.recovering = 1;
+    known.reserved = 1;
     t.strictSame(subscribe(subscriber, 'b'), [{ ok: false, reason: 'limit' }]);
     t.strictSame(subscribe(subscriber, 'a'), [{ ok: true, degraded: false }], 'an existing subscription is accepted');
-    const leave = holdInterest('b');
+    const leave = join('b');
     for (let i = 0; i < 8; i++) subscribe(one(), `more-${i}`);
-    holdInterest('one too many');
+    join('one too many');
     leave();
-    holdInterest('one too many');
+    join('one too many');
     t.strictSame(outcomes, [
       { ok: true, degraded: false },
       { ok: false, reason: 'node_limit' },
@@ -161,11 +173,11 @@ t.test('SubscriptionRegistry: a pending subscribe fails with closed on unsubscri
   t.ok(all.unsubscribe(a, 'c'));
   t.notOk(all.unsubscribe(a, 'c'));
   t.strictSame(outcomes, [[{ ok: false, reason: 'closed' }], [], []]);
-  const guests: SubscribeOutcome[] = [];
-  const leave = all.holdInterest(one(), 'c', {}, (outcome) => guests.push(outcome));
+  const paused: SubscribeOutcome[] = [];
+  const leave = joinPaused(all, 'c', {}, (outcome) => paused.push(outcome));
   t.equal(all.waiting, 3);
   leave();
-  t.strictSame([guests, all.waiting], [[{ ok: false, reason: 'closed' }], 2]);
+  t.strictSame([paused, all.waiting], [[{ ok: false, reason: 'closed' }], 2]);
   run(1000);
   all.stop();
   t.strictSame(outcomes.slice(1), [[{ ok: false, reason: 'closed' }], [{ ok: false, reason: 'closed' }]]);
@@ -247,9 +259,9 @@ t.test("SubscriptionRegistry: reports each join and leave, and each channel's fi
   subscribe(a);
   subscribe(b);
   t.strictSame(takeEvents(), ['c wanted', 'socket a on c', 'c has a', 'socket b on c', 'c has b']);
-  const first = all.holdInterest(one(), 'c', {}, () => {});
+  const first = joinPaused(all, 'c', {}, () => {});
   for (let i = 0; i < 2; i++) first();
-  const leave = all.holdInterest(one(), 'c', {}, () => {});
+  const leave = joinPaused(all, 'c', {}, () => {});
   all.unsubscribe(a, 'c');
   all.unsubscribe(b, 'c');
   t.strictSame(takeEvents(), [
@@ -296,12 +308,12 @@ t.test('SubscriptionRegistry: delivers to a channel and all matching patterns, a
   t.strictSame([gapListenerIds('news.1'), gapListenerIds(news)], [['b'], ['b', 'c']], 'a has no gap callback');
   t.ok(all.isSubscribed(a, 'news.1'));
   t.notOk(all.isSubscribed(c, 'news.1'));
-  all.unsubscribeAll(b, 'pattern');
+  for (const name of all.channelsOf(b).filter(isPatternName)) all.unsubscribe(b, name);
   t.strictSame(all.channelsOf(b), ['news.1', 'other']);
   subscribe(b, news);
-  all.unsubscribeAll(b, 'channel');
+  for (const name of all.channelsOf(b)) if (!isPatternName(name)) all.unsubscribe(b, name);
   t.strictSame(all.channelsOf(b), [news]);
-  all.unsubscribeAll(b);
+  for (const name of all.channelsOf(b)) all.unsubscribe(b, name);
   t.strictSame([all.channelsOf(b), gapListenerIds(news)], [[], ['c']]);
   t.end();
 });

@@ -265,7 +265,7 @@ t.test('TcpListener: frames replayed messages and applies on_publish to them', a
   const { script, port } = await listening(t);
   const socket = await dial(port);
   const [connection] = await script.connections.first(1);
-  connection.setPublishHook('c', true);
+  connection.records = new Map([['c', { start: 'now', format: 'script' }]]);
   const missed = [7, 8].map((offset) => ({
     channel: 'c',
     data: Buffer.from('x'),

@@ -1,7 +1,7 @@
 /** Encodes the publications of one subscription as Fossil deltas, each against the publication that the client received before it. */
 import { isUtf8 } from 'node:buffer';
-import type { ChannelView } from '../../../core/connection.js';
 import type { Message } from '../../../core/message.js';
+import type { ChannelView } from '../../../core/subscription-record.js';
 import type { ProtocolCodec } from './codec.js';
 import { DeltaBases, MAX_DELTA_BYTES } from './delta-bases.js';
 import { createDelta } from './fossil.js';

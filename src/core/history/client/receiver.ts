@@ -107,6 +107,7 @@ export class StreamReceiver {
     if (this.isInternal) logConsumer.delivering(message);
     const visible = this.isMap ? changeOf(message) : message;
     const delivered = visible ? subscribers.deliverToChannel(channels.find(this.name), visible) : NOT_DELIVERED;
+    if (delivered.fail > 0) this.history.host.deliveryFailed(this.name);
     if (this.isMap && isClear(message)) this.history.host.mapCleared(this.name);
     this.history.recoveries.positionChanged(this.name);
     return delivered;

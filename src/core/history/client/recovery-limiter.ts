@@ -88,8 +88,4 @@ export class RecoveryLimiter {
     if (at >= 0) entries.splice(at, 1)[0].cancel();
     return at >= 0;
   }
-
-  stop(): void {
-    for (const { entries } of this.queues.values()) for (const entry of entries.splice(0)) entry.cancel();
-  }
 }

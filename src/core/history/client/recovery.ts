@@ -14,17 +14,20 @@ import {
   type Since,
   type SubscribeOptions,
   type SubscribeOutcome,
+  type SubscribeSuccess,
 } from '../../message.js';
-import type { Cancel, ReplaySubscriber, Subscriber } from '../../ports.js';
-import type { SubscriptionRegistry } from '../../routing/subscription-registry.js';
+import type { Cancel, ReplaySubscriber } from '../../ports.js';
 import { exceedsSize, messagesOf, type ReadReply } from '../leader/read-handler.js';
 import { isClear } from '../log/map-headers.js';
 import { type EpochHistory, type LogRange, positionAt, positionIn } from '../log/position.js';
 import type { ClientParts } from './parts.js';
 import { RecoveryLimiter } from './recovery-limiter.js';
 import { MIN_PAGE_BYTES, ReplayBudget } from './replay-budget.js';
+import type { ReplayTarget } from './replay-target.js';
 
 type Done = (outcome: SubscribeOutcome) => void;
+
+const CLOSED: SubscribeOutcome = { ok: false, reason: 'closed' };
 
 /** Provides the map from which a subscription to a map starts. Its later changes are then recovered like messages. */
 export interface SnapshotSource {
@@ -35,6 +38,7 @@ export interface SnapshotSource {
 }
 
 interface Recovery {
+  readonly target: ReplayTarget;
   readonly subscriber: ReplaySubscriber;
   readonly name: string;
   since: Since;
@@ -60,16 +64,12 @@ interface Recovery {
   /** The offset at which the replay ends, or null while it is still being read. */
   lastOffset: number | null;
   epochHistory: EpochHistory;
-  /** Releases the interest that this recovery holds. */
-  releaseInterest: Cancel;
+  cancelRead: Cancel;
   finished: boolean;
 }
 
 export class RecoveryCoordinator {
   private readonly active = new Map<string, Set<Recovery>>();
-  /** The channels on which each subscriber has a running or queued recovery. */
-  private readonly names = new Map<Subscriber, Set<string>>();
-  private readonly subscribers: SubscriptionRegistry;
   private readonly queue: RecoveryLimiter;
   readonly budget: ReplayBudget;
 
@@ -77,7 +77,6 @@ export class RecoveryCoordinator {
     private readonly context: CoreContext,
     private readonly history: ClientParts,
   ) {
-    this.subscribers = history.host.subscribers;
     this.queue = new RecoveryLimiter(context.clock);
     this.budget = new ReplayBudget(context.clock);
   }
@@ -89,67 +88,37 @@ export class RecoveryCoordinator {
   }
 
   /**
-   * Subscribes to a history channel. `done` receives the channel's position and, if `since` is given, the result of the
-   * recovery.
+   * Replays the messages after `since`. With `source`, the replay includes the entries of the map's snapshots. Calls
+   * `done` once. If the outcome is a success, live delivery must start before `done` returns.
    */
-  subscribe(subscriber: Subscriber, name: string, options: SubscribeOptions, done: Done): void {
-    const { since } = options;
-    this.cancel(subscriber, name);
-    if (since === undefined) return this.subscribeLive(subscriber, name, options, done);
-    if (this.subscribers.isSubscribed(subscriber, name)) return this.resubscribe(subscriber, name, options, done);
-    this.start(subscriber, name, null, options, done);
-  }
-
-  /** Subscribes to a map, and replaces an existing subscription. The replay includes the entries of snapshots. */
-  subscribeToMap(
-    subscriber: Subscriber,
-    name: string,
-    options: SubscribeOptions,
-    source: SnapshotSource,
-    done: Done,
-  ): void {
-    this.cancel(subscriber, name);
-    this.subscribers.unsubscribe(subscriber, name);
-    this.start(subscriber, name, source, options, done);
-  }
-
-  private start(
-    subscriber: Subscriber,
-    name: string,
-    source: Recovery['source'],
-    options: SubscribeOptions,
-    done: Done,
-  ): void {
-    if (!this.subscribers.mayHaveMore(subscriber, done)) return;
-    const names = this.names.get(subscriber);
-    if (names) names.add(name);
-    else this.names.set(subscriber, new Set([name]));
-    if (subscriber.hasRoom === undefined) return this.begin(subscriber, name, source, options, done);
+  start(target: ReplayTarget, since: Since | undefined, source: Recovery['source'], done: Done): void {
+    const { subscriber, name } = target;
+    if (subscriber.hasRoom === undefined) return this.begin(target, since, source, done);
     const ended: Done = (outcome) => {
       done(outcome);
       this.queue.release(subscriber);
     };
+    let isQueued = true;
     this.queue.enqueue(subscriber, {
       name,
-      begin: () => this.begin(subscriber, name, source, options, ended),
-      cancel: () => {
-        this.untrack(subscriber, name);
-        done({ ok: false, reason: 'closed' });
+      begin: () => {
+        isQueued = false;
+        if (target.isOver) ended(CLOSED);
+        else this.begin(target, since, source, ended);
       },
+      cancel: () => done(CLOSED),
     });
+    if (isQueued) target.onEnd(() => isQueued && this.queue.cancel(subscriber, name));
   }
 
-  private begin(
-    subscriber: Subscriber,
-    name: string,
-    source: Recovery['source'],
-    options: SubscribeOptions,
-    done: Done,
-  ): void {
+  private begin(target: ReplayTarget, since: Since | undefined, source: Recovery['source'], done: Done): void {
+    const { subscriber, name } = target;
+    const options = since === target.options.since ? target.options : { ...target.options, since };
     const recovery: Recovery = {
+      target,
       subscriber,
       name,
-      since: options.since ?? { epoch: '', offset: 0 },
+      since: since ?? { epoch: '', offset: 0 },
       source,
       options,
       done,
@@ -163,12 +132,13 @@ export class RecoveryCoordinator {
       cancelTimer: () => {},
       lastOffset: null,
       epochHistory: [],
-      releaseInterest: () => {},
+      cancelRead: () => {},
       finished: false,
     };
     const existing = this.active.get(name);
     if (existing) existing.add(recovery);
     else this.active.set(name, new Set([recovery]));
+    target.onEnd(() => recovery.finished || this.end(recovery, CLOSED));
     this.registerInterest(recovery);
   }
 
@@ -177,12 +147,8 @@ export class RecoveryCoordinator {
    * is missed between the replay and live delivery.
    */
   registerInterest(recovery: Recovery): void {
-    const { subscriber, name, options } = recovery;
-    const acknowledged: Done = (outcome) => this.acknowledged(recovery, outcome);
-    const releaseInterest = this.subscribers.holdInterest(subscriber, name, options, acknowledged);
-    if (recovery.finished) return releaseInterest();
-    recovery.releaseInterest = releaseInterest;
-    this.startTimeout(recovery);
+    recovery.target.join((outcome) => this.acknowledged(recovery, outcome));
+    if (!recovery.finished) this.startTimeout(recovery);
   }
 
   private startTimeout(recovery: Recovery): void {
@@ -194,44 +160,29 @@ export class RecoveryCoordinator {
     recovery.cancelTimer = this.context.clock.after(ms, fn);
   }
 
-  /** Subscribes without recovery and reports the channel's current position. */
-  private subscribeLive(subscriber: Subscriber, name: string, options: SubscribeOptions, done: Done): void {
-    const fresh = !this.subscribers.isSubscribed(subscriber, name);
-    this.subscribers.subscribe(subscriber, name, options, (outcome) => {
-      if (!outcome.ok) return done(outcome);
-      this.currentPosition(name, (position) => {
-        if (!this.subscribers.isSubscribed(subscriber, name)) return done({ ok: false, reason: 'closed' });
-        if (position === null && !options.allowDegraded && !options.isPositionOptional) {
-          if (fresh) this.subscribers.unsubscribe(subscriber, name);
-          return done(this.timeout(name));
-        }
-        const degraded = outcome.degraded || position === null;
-        done({ ok: true, degraded, history: { position, recovered: null, reason: null, replay: [] } });
-      });
+  /** Adds the channel's current position to the outcome of a subscribe without a replay. */
+  locate(target: ReplayTarget, outcome: SubscribeSuccess, done: Done): void {
+    const { name, options } = target;
+    const known = this.history.receivers.find(name)?.position ?? null;
+    if (options.since !== undefined)
+      return done({ ...outcome, history: { position: known, recovered: false, reason: 'subscribed', replay: [] } });
+    const located = (position: Position | null): void => {
+      if (position === null && !options.allowDegraded && !options.isPositionOptional) return done(this.timeout(name));
+      const degraded = outcome.degraded || position === null;
+      done({ ok: true, degraded, history: { position, recovered: null, reason: null, replay: [] } });
+    };
+    if (known !== null) return located(known);
+    const cancel = this.read(name, null, 0, (response) => {
+      const receiver = this.history.receivers.find(name);
+      if (response?.outcome === 'ok') receiver?.begin(response.epochHistory, response.lastOffset);
+      located(receiver?.position ?? null);
     });
+    target.onEnd(cancel);
   }
 
   private timeout(name: string): SubscribeOutcome {
     const problem = this.history.reader.whyWaiting(name);
     return { ok: false, reason: 'timeout', ...(problem === undefined ? {} : { problem }) };
-  }
-
-  private resubscribe(subscriber: Subscriber, name: string, options: SubscribeOptions, done: Done): void {
-    this.subscribers.subscribe(subscriber, name, options, (outcome) => {
-      if (!outcome.ok) return done(outcome);
-      const position = this.history.receivers.find(name)?.position ?? null;
-      done({ ...outcome, history: { position, recovered: false, reason: 'subscribed', replay: [] } });
-    });
-  }
-
-  private currentPosition(name: string, done: (position: Position | null) => void): void {
-    const known = this.history.receivers.find(name)?.position;
-    if (known) return done(known);
-    this.read(name, null, 0, (response) => {
-      const receiver = this.history.receivers.find(name);
-      if (response?.outcome === 'ok') receiver?.begin(response.epochHistory, response.lastOffset);
-      done(receiver?.position ?? null);
-    });
   }
 
   private acknowledged(recovery: Recovery, outcome: SubscribeOutcome): void {
@@ -266,13 +217,16 @@ export class RecoveryCoordinator {
     after: Position | null,
     maxBytes: number,
     done: (response: ReadReply | null) => void,
-  ): void {
+  ): Cancel {
     const request = this.history.reader.requestFor(name, after);
     // A durable channel can wait indefinitely. Fail at once, because centrifuge-js drops its whole connection when a
     // subscribe takes longer than its own timeout.
-    if (this.history.reader.whyWaiting(name) !== undefined) return void this.context.clock.defer(() => done(null));
+    if (this.history.reader.whyWaiting(name) !== undefined) {
+      this.context.clock.defer(() => done(null));
+      return () => {};
+    }
     const limit = request.what === 'after' ? this.context.tuning.historyHeld : request.limit;
-    this.history.reader.read({ ...request, limit, maxBytes }, done);
+    return this.history.reader.read({ ...request, limit, maxBytes }, done);
   }
 
   private readMore(recovery: Recovery, after: Since): void {
@@ -281,11 +235,11 @@ export class RecoveryCoordinator {
     const isInternal = this.history.host.logConsumer.owns(name);
     // A caller that asked for the newest messages may select among them, so it cannot use a partial replay.
     const isHeld = recovery.options.hold !== undefined;
-    const isPaged =
-      !isInternal && recovery.source === null && (isHeld ? since.offset >= 0 : subscriber.replay !== undefined);
+    const takesPages = since.offset >= 0 || recovery.options.consumer !== undefined;
+    const isPaged = !isInternal && recovery.source === null && (isHeld ? takesPages : subscriber.replay !== undefined);
     this.budget.release(recovery.reservedBytes);
     recovery.reservedBytes = isPaged ? this.budget.reserve() : 0;
-    this.read(name, after, recovery.reservedBytes, (response) => {
+    recovery.cancelRead = this.read(name, after, recovery.reservedBytes, (response) => {
       if (recovery.finished) return;
       if (response === null) return this.fail(recovery, 'unavailable');
       const resolved = response.outcome === 'unknown_epoch' && after.anyEpoch ? positionIn(response, after) : null;
@@ -331,7 +285,7 @@ export class RecoveryCoordinator {
     recovery.bytes = 0;
     recovery.streamed += replay.length;
     recovery.streamedTo = position;
-    subscriber.replay!(replay);
+    recovery.target.send(replay);
     if (recovery.finished) return;
     recovery.cancelTimer();
     recovery.isWaiting = true;
@@ -346,7 +300,7 @@ export class RecoveryCoordinator {
     });
   }
 
-  /** Answers with the first page and does not subscribe. The caller subscribes again from the end of that page. */
+  /** Answers with the first page only. The caller subscribes again from the end of that page. */
   private endPartial(recovery: Recovery): void {
     const position = recovery.replay.at(-1)!.position!;
     const history = { position, recovered: true, reason: null, replay: replayOf(recovery), partial: true };
@@ -381,11 +335,11 @@ export class RecoveryCoordinator {
     this.complete(recovery, receiver.position, [...replayOf(recovery), ...live]);
   }
 
-  /** Subscribes to live messages and reports a successful recovery with the messages up to `position`. */
+  /** Reports a successful recovery with the messages up to `position`. */
   complete(recovery: Recovery, position: Position, replay: Message[]): void {
-    const { name, subscriber, done, degraded, source, options, since } = recovery;
+    const { done, degraded, source, options, since } = recovery;
     if (source !== null && replay.some(isClear)) return this.fail(recovery, 'too_old');
-    this.goLive(recovery, subscriber, name);
+    this.remove(recovery);
     if (since === options.since) this.context.meter.count('history_recoveries_total', 1, 'recovered');
     done({
       ok: true,
@@ -394,9 +348,9 @@ export class RecoveryCoordinator {
     });
   }
 
-  /** Reports a failed recovery and subscribes from the channel's current position. */
+  /** Reports a failed recovery, after which the subscription continues from the channel's current position. */
   private fail(recovery: Recovery, reason: RecoveryFailure, response?: ReadReply): void {
-    const { name, subscriber, done, degraded } = recovery;
+    const { name, done, degraded } = recovery;
     if (recovery.source !== null) return this.failOnMap(recovery, reason);
     const mayContinue = reason === 'unavailable' && recovery.options.isPositionOptional;
     // A durable channel that cannot be read still has its messages, so the subscriber must keep its position and retry.
@@ -410,7 +364,7 @@ export class RecoveryCoordinator {
     const received = recovery.streamedTo ?? (reason === 'unavailable' ? recovery.since : null);
     if (!mayContinue && (position === null || (received !== null && isBefore(position, received))))
       return this.end(recovery, this.timeout(name));
-    this.goLive(recovery, subscriber, name);
+    this.remove(recovery);
     this.context.meter.count('history_recoveries_total', 1, reason);
     done({ ok: true, degraded, history: { position, recovered: false, reason, replay: [], ...streamedOf(recovery) } });
   }
@@ -424,19 +378,8 @@ export class RecoveryCoordinator {
     else this.readMap(recovery, reason);
   }
 
-  /**
-   * Switches to live messages. The recovery is removed first to free its subscription slot, and its interest is
-   * released last so that the channel stays registered throughout.
-   */
-  private goLive(recovery: Recovery, subscriber: Subscriber, name: string): void {
-    this.remove(recovery);
-    this.subscribers.subscribe(subscriber, name, { ...recovery.options, allowDegraded: true }, () => {});
-    recovery.releaseInterest();
-  }
-
   private end(recovery: Recovery, outcome: SubscribeOutcome): void {
     this.remove(recovery);
-    recovery.releaseInterest();
     recovery.done(outcome);
   }
 
@@ -448,43 +391,13 @@ export class RecoveryCoordinator {
     const release = (): void => this.budget.release(reservedBytes);
     if (reservedBytes > 0 && recovery.bytes > MIN_PAGE_BYTES) this.budget.whenDrained(subscriber, release);
     else release();
-    this.untrack(subscriber, name);
+    recovery.cancelRead();
     const others = this.active.get(name)!;
     others.delete(recovery);
     if (others.size === 0) this.active.delete(name);
     if (everyWaiting(others)) this.history.receivers.find(name)?.endRecent();
   }
-
-  private untrack(subscriber: Subscriber, name: string): void {
-    const names = this.names.get(subscriber)!;
-    names.delete(name);
-    if (names.size === 0) this.names.delete(subscriber);
-  }
-
-  /** Cancels the subscriber's recovery of that channel. Returns false if there is none. */
-  cancel(subscriber: Subscriber, name: string): boolean {
-    if (!this.channelsOf(subscriber).has(name)) return false;
-    if (this.queue.cancel(subscriber, name)) return true;
-    for (const recovery of this.active.get(name) ?? []) {
-      if (recovery.subscriber !== subscriber) continue;
-      this.end(recovery, { ok: false, reason: 'closed' });
-      return true;
-    }
-    return false;
-  }
-
-  channelsOf(subscriber: Subscriber): ReadonlySet<string> {
-    return this.names.get(subscriber) ?? NO_NAMES;
-  }
-
-  stop(): void {
-    this.queue.stop();
-    for (const recoveries of [...this.active.values()])
-      for (const recovery of [...recoveries]) this.end(recovery, { ok: false, reason: 'closed' });
-  }
 }
-
-const NO_NAMES: ReadonlySet<string> = new Set();
 
 /**
  * Returns the replay without the messages that exclude the subscriber. A request for the newest messages is a history

@@ -1,5 +1,6 @@
 /** Sends the requests of consumers to the leaders of their channels. */
 
+import { allows, kindOf, notDurable } from '../../channel-kind.js';
 import type { CoreContext } from '../../context.js';
 import { CONSUMERS } from '../../features.js';
 import { isAMap } from '../../map.js';
@@ -102,8 +103,7 @@ export class ConsumerClient {
 
   /** Returns true if the channel is durable and is not a map. */
   isDurable(channel: string): boolean {
-    const rule = this.ruleOf(channel);
-    return rule?.durable === true && rule.map === undefined;
+    return allows(kindOf(this.ruleOf(channel)), 'consume');
   }
 
   /** Returns the failure for a channel that is not an ordinary durable channel. */
@@ -112,7 +112,7 @@ export class ConsumerClient {
       'invalid',
       this.ruleOf(channel)?.map
         ? isAMap(channel, 'consumers require an ordinary durable channel')
-        : `consumers require a durable channel, but ${channel} is not durable; add it to a history rule with durable: true`,
+        : notDurable(channel),
     );
   }
 }

@@ -2,17 +2,12 @@
 import type { CoreContext } from '../../context.js';
 import { MAPS } from '../../features.js';
 import { type MapFailure, type MapQuery, type MapRule, type MapState, notAMap } from '../../map.js';
-import {
-  bytesOf,
-  READ_ERRORS,
-  type RecoveryFailure,
-  type SubscribeOptions,
-  type SubscribeOutcome,
-} from '../../message.js';
+import { bytesOf, READ_ERRORS, type RecoveryFailure, type SubscribeOutcome } from '../../message.js';
 import { PeerRequest } from '../../peers/request.js';
-import type { Cancel, Subscriber } from '../../ports.js';
+import type { Cancel } from '../../ports.js';
 import type { SnapshotSource } from '../client/recovery.js';
 import { MIN_PAGE_BYTES } from '../client/replay-budget.js';
+import type { ReplayTarget } from '../client/replay-target.js';
 import { LeaderClient } from '../durable/service/leader-client.js';
 import type { LogService } from '../durable/service/log-service.js';
 import { changeOf } from '../log/map-headers.js';
@@ -123,19 +118,13 @@ export class Maps {
     return unavailable(`cannot read ${channel}; retry`);
   }
 
-  /** Subscribes to a map. An existing subscription is replaced, so that the subscriber gets the map again after a gap. */
-  subscribe(
-    subscriber: Subscriber,
-    channel: string,
-    rule: MapRule,
-    options: SubscribeOptions,
-    done: (outcome: SubscribeOutcome) => void,
-  ): void {
+  /** Supplies a subscribe with the whole map, or with the changes after the subscriber's position. */
+  replay(target: ReplayTarget, rule: MapRule, done: (outcome: SubscribeOutcome) => void): void {
+    const { subscriber, name: channel, options } = target;
     const refusal = this.refusal(channel);
     if (refusal !== null) return done({ ok: false, reason: 'timeout', problem: refusal.problem });
     // A position relative to the end does not identify a state of the map.
-    if (options.since !== undefined && options.since.offset < 0)
-      return this.subscribe(subscriber, channel, rule, { ...options, since: undefined }, done);
+    const since = options.since !== undefined && options.since.offset >= 0 ? options.since : undefined;
     const { recoveries } = this.history;
     const estimate = this.knownStates.sizeOf(channel) ?? rule.maxBytes;
     let state: MapState | undefined;
@@ -166,7 +155,7 @@ export class Maps {
       const bytes = outcome.ok ? replay.reduce((sum, message) => sum + bytesOf(message), state?.bytes ?? 0) : 0;
       // The admission charged only an estimate.
       recoveries.budget.charge(bytes - charged);
-      const recovered = options.since === undefined ? null : state === undefined;
+      const recovered = since === undefined ? null : state === undefined;
       done(
         outcome.ok ? { ...outcome, history: { ...outcome.history!, recovered, reason, replay }, map: state } : outcome,
       );
@@ -175,7 +164,7 @@ export class Maps {
       if (bytes > MIN_PAGE_BYTES) recoveries.budget.whenDrained(subscriber, () => this.admission.release(bytes));
       else this.admission.release(bytes);
     };
-    recoveries.subscribeToMap(subscriber, channel, options, source, finished);
+    recoveries.start(target, since, source, finished);
   }
 
   stop(): void {

@@ -5,6 +5,7 @@ import { RecoveryCoordinator } from '../../../../src/core/history/client/recover
 import type { ReadReply } from '../../../../src/core/history/leader/read-handler.js';
 import type { Message, Position, Since, SubscribeOutcome } from '../../../../src/core/message.js';
 import type { ReplaySubscriber, Subscriber } from '../../../../src/core/ports.js';
+import { Subscriptions } from '../../../../src/core/subscriptions/subscriptions.js';
 import { testClock } from '../../test-clock.js';
 import { entry, epoch, recordingClock, requestFor, stub, testContext } from '../fixtures.js';
 
@@ -28,7 +29,7 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
   const reads: { after: Position | null; done: (respond: ReadReply | null) => void }[] = [];
   const backfills: ((respond: ReadReply | null) => void)[] = [];
   const counted: string[] = [];
-  let released = 0;
+  let cancelled = 0;
   const receiver: StreamReceiver = new StreamReceiver(
     'c',
     testContext({ tuning: { historyHeld: 100, historyHeldBytes: 1e6 } }),
@@ -55,34 +56,46 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
       groupFor: () => stub({ isDurable: false, refusal: () => null }),
       host: {
         logConsumer: { owns: () => false },
-        subscribers: {
-          subscribe: (subscriber, _name, _options, done) => {
-            subscribed.add(subscriber);
-            done({ ok: true, degraded: false });
-          },
-          unsubscribe: (subscriber) => subscribed.delete(subscriber),
-          isSubscribed: (subscriber) => subscribed.has(subscriber),
-          mayHaveMore: () => true,
-          holdInterest: (_subscriber, _name, _options, done) => {
-            pendingAcks.push(done);
-            return () => void released++;
-          },
-        },
       },
       receivers: { find: () => receiver },
       reader: {
         requestFor,
         whyWaiting: () => undefined,
-        read: ({ what, epoch, offset }, done) =>
-          void reads.push({ after: what === 'head' ? null : { epoch, offset }, done }),
+        read: ({ what, epoch, offset }, done) => {
+          reads.push({ after: what === 'head' ? null : { epoch, offset }, done });
+          return () => void cancelled++;
+        },
       },
       ruleFor: () => ({ channels: ['c'], size: 100, ttlMs: 1000 }),
+    }),
+  );
+  const subscriptions = new Subscriptions(
+    stub({
+      context: testContext({ clock, tuning: { subscribeTimeoutMs: 1000 } }),
+      logConsumer: { owns: () => false },
+      ruleFor: () => ({ channels: ['c'], size: 100, ttlMs: 1000 }),
+      needHistory: () => stub({ recoveries, hasReplicas: true }),
+    }),
+    stub({
+      subscribe: (subscriber, _name, _options, done) => {
+        subscribed.add(subscriber);
+        done({ ok: true, degraded: false });
+      },
+      joinPaused: (_subscriber, _name, _options, done) => void pendingAcks.push(done),
+      resume: (subscriber) => void subscribed.add(subscriber),
+      pause: (subscriber) => void subscribed.delete(subscriber),
+      unsubscribe: (subscriber) => subscribed.delete(subscriber),
+      isSubscribed: (subscriber) => subscribed.has(subscriber),
+      deliveryOf: (subscriber) => (subscribed.has(subscriber) ? 'live' : null),
+      mayHaveMore: () => true,
+      hasRoom: () => true,
+      stop: () => {},
     }),
   );
   const outcomes: SubscribeOutcome[] = [];
   const subscriber: ReplaySubscriber = { id: '1', onMessage: () => true };
   const subscribe = (since: Since | null, degraded = false): void =>
-    recoveries.subscribe(subscriber, 'c', { since: since ?? undefined, allowDegraded: degraded }, (outcome) =>
+    subscriptions.subscribe(subscriber, 'c', { since: since ?? undefined, allowDegraded: degraded }, (outcome) =>
       outcomes.push(outcome),
     );
   const acknowledge = (outcome: SubscribeOutcome = { ok: true, degraded: false }): void =>
@@ -119,12 +132,13 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
     live,
     results,
     run,
-    released: () => released,
+    subscriptions,
+    cancelled: () => cancelled,
   };
 }
 
 t.test('RecoveryCoordinator: reads all missed messages in pages after the interest is acknowledged', async (t) => {
-  const { recoveries, subscribed, reads, counted, subscribe, acknowledge, respond, results, released } = setup();
+  const { recoveries, subscribed, reads, counted, subscribe, acknowledge, respond, results } = setup();
   subscribe(at(3));
   t.strictSame([reads.length, recoveries.waiting], [0, 1]);
   acknowledge();
@@ -134,7 +148,7 @@ t.test('RecoveryCoordinator: reads all missed messages in pages after the intere
   t.strictSame([results(), subscribed.size], [[], 0]);
   respond(6, 2, 7);
   t.strictSame(results(), [[7, true, null, [4, 5, 6, 7]]]);
-  t.strictSame([subscribed.size, counted, released(), recoveries.waiting], [1, ['recovered'], 1, 0]);
+  t.strictSame([subscribed.size, counted, recoveries.waiting], [1, ['recovered'], 0]);
 });
 
 t.test(
@@ -282,19 +296,33 @@ t.test('RecoveryCoordinator: reports the current position to a subscriber withou
   t.equal(results().length, 1);
 });
 
-t.test('RecoveryCoordinator: closes recoveries when the node stops or the subscriber subscribes again', async (t) => {
-  const { recoveries, subscribe, acknowledge, respond, reads, results } = setup();
+t.test('RecoveryCoordinator: cancels its read when the subscriber leaves or the node stops', async (t) => {
+  for (const end of ['unsubscribe', 'stop'] as const) {
+    const { recoveries, subscriptions, subscriber, subscribe, acknowledge, cancelled, results } = setup();
+    subscribe(at(3));
+    subscribe(null);
+    acknowledge();
+    subscriptions[end](subscriber, 'c');
+    t.strictSame([results(), cancelled(), recoveries.waiting], [['closed', 'closed'], 1, 0]);
+    t.strictSame([subscriber.records, subscriptions.requestBytes], [undefined, 0]);
+  }
+});
+
+t.test('RecoveryCoordinator: a later subscribe waits for the replay, but not for two timeouts', async (t) => {
+  const { subscribe, acknowledge, respond, results, run } = setup();
   subscribe(at(3));
+  subscribe(at(3));
+  run(2000);
+  t.strictSame(results(), ['timeout', 'timeout']);
   acknowledge();
-  t.notOk(recoveries.cancel({ id: '2', onMessage: () => true }, 'c'));
-  recoveries.stop();
-  t.strictSame(results(), ['closed']);
-  respond(4, 1, 4);
-  t.strictSame(results(), []);
   subscribe(at(3));
-  subscribe(at(4));
-  t.strictSame([results(), recoveries.waiting], [['closed'], 1], 'the later subscribe replaces the earlier one');
-  t.equal(reads.length, 0);
+  subscribe(null);
+  acknowledge();
+  respond(4, 1, 4);
+  t.strictSame(results(), [
+    [4, true, null, [4]],
+    [4, null, null, []],
+  ]);
 });
 
 t.test('RecoveryCoordinator: accepts another epoch of the same history if anyEpoch is set', async (t) => {
@@ -316,9 +344,9 @@ t.test('RecoveryCoordinator: accepts another epoch of the same history if anyEpo
 
 t.test('RecoveryCoordinator: starts no recovery for a subscriber whose send buffer is full', async (t) => {
   const countStarted = (more: Partial<Subscriber>): number => {
-    const { recoveries, pendingAcks } = setup();
+    const { subscriptions, pendingAcks } = setup();
     const subscriber = { id: '1', onMessage: () => true, ...more };
-    for (const name of ['c', 'd', 'e']) recoveries.subscribe(subscriber, name, { since: at(3) }, () => {});
+    for (const name of ['c', 'd', 'e']) subscriptions.subscribe(subscriber, name, { since: at(3) }, () => {});
     return pendingAcks.length;
   };
   t.strictSame(

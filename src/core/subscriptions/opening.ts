@@ -1,0 +1,157 @@
+/** One subscribe request in progress. It obtains the first messages from a recovery, a consumer or a map. */
+import type { ReplayTarget } from '../history/client/replay-target.js';
+import type { ConsumerSubscription } from '../history/consumers/subscriptions.js';
+import type { Message, RecoveryResult, SubscribeOptions, SubscribeOutcome, SubscribeSuccess } from '../message.js';
+import type { Cancel, ReplaySubscriber } from '../ports.js';
+import { channelOfPresenceStream } from '../presence-stream-name.js';
+import { kindRefusal, type Plan } from './decision.js';
+import { recordsOf } from './records.js';
+import type { Subscription } from './subscription.js';
+
+export interface Request {
+  readonly options: SubscribeOptions;
+  readonly done: (outcome: SubscribeOutcome) => void;
+}
+
+const NO_HISTORY: RecoveryResult = { position: null, recovered: false, reason: 'no_history', replay: [] };
+
+export class Opening implements ReplayTarget {
+  readonly subscriber: ReplaySubscriber;
+  readonly name: string;
+  readonly options: SubscribeOptions;
+  /** True once the request has changed the subscription. A failure then ends the subscription. */
+  isAccepted = false;
+  isOver = false;
+  private isReserved = false;
+  /** True if the subscriber could not send a replayed message. */
+  private hasSkipped = false;
+  private consumer: ConsumerSubscription | null = null;
+  private readonly cleanUps: Cancel[] = [];
+
+  constructor(
+    private readonly subscription: Subscription,
+    readonly request: Request,
+    readonly plan: Plan,
+  ) {
+    this.subscriber = subscription.subscriber;
+    this.name = subscription.name;
+    this.options = request.options;
+  }
+
+  private get replays(): boolean {
+    return this.plan.action !== 'keep' && this.plan.start !== 'now';
+  }
+
+  run(): void {
+    const { subscription, subscriber, name, options, plan } = this;
+    const { owner } = subscription;
+    const rule = owner.host.ruleFor(name);
+    owner.openings.add(this);
+    if (rule !== null && !owner.history.hasReplicas) return this.finish({ ok: false, reason: 'leaving' });
+    if (!this.replays) return this.subscribeLive(rule !== null);
+    const replayed: Request['done'] = (outcome) => (outcome.ok ? this.endReplay(outcome) : this.finish(outcome));
+    if (plan.action === 'create') {
+      if (!owner.registry.mayHaveMore(subscriber, name, replayed)) return;
+      this.setReserved(channelOfPresenceStream(name) === null);
+    }
+    if (plan.action === 'resume' || plan.start === 'position')
+      return owner.history.recoveries.start(this, options.since, null, replayed);
+    if (plan.start === 'map') return owner.history.maps.replay(this, rule!.map!, replayed);
+    this.consumer = owner.consumers.create(name, options.consumer!, subscription);
+    owner.consumers.open(this.consumer, this, replayed);
+  }
+
+  private setReserved(isReserved: boolean): void {
+    if (isReserved !== this.isReserved) recordsOf(this.subscriber)!.reserved += isReserved ? 1 : -1;
+    this.isReserved = isReserved;
+  }
+
+  // ── without a replay ──
+
+  private subscribeLive(hasHistory: boolean): void {
+    const { subscription, subscriber, name, options } = this;
+    const { owner } = subscription;
+    if (this.plan.action === 'create') {
+      this.isAccepted = true;
+      subscription.restart(options.hold ? 'held' : 'live', 'now', options.format ?? 'default', null);
+    }
+    owner.registry.subscribe(subscriber, name, options, (outcome) => {
+      if (!outcome.ok || this.isOver) this.finish(outcome);
+      else if (hasHistory) owner.history.recoveries.locate(this, outcome, (located) => this.finish(located));
+      else this.finish(options.since === undefined ? outcome : { ...outcome, history: NO_HISTORY });
+    });
+  }
+
+  // ── with a replay ──
+
+  join(done: Request['done']): void {
+    this.setReserved(false);
+    this.subscription.owner.registry.joinPaused(this.subscriber, this.name, this.options, done);
+  }
+
+  accept(): void {
+    if (this.isAccepted || this.isOver) return;
+    const { subscription, plan, options } = this;
+    this.isAccepted = true;
+    const consumer = plan.action === 'resume' ? subscription.consumer : this.consumer;
+    subscription.restart('replaying', plan.start, options.format ?? subscription.format, consumer);
+  }
+
+  send(messages: readonly Message[]): void {
+    this.accept();
+    const { subscriber, plan } = this;
+    if (plan.start === 'position') {
+      if (subscriber.replay!(messages) === false) this.hasSkipped = true;
+      return;
+    }
+    // A later message would hide the missing one: its acknowledgement covers it, and a map's copy moves past it.
+    if (messages.every((message) => !this.isOver && subscriber.replay!([message]) !== false)) return;
+    const reason = plan.start === 'map' ? 'map_not_sent' : 'not_sent';
+    this.finish({ ok: false, reason: subscriber.isOpen === false ? 'closed' : reason });
+  }
+
+  private endReplay(outcome: SubscribeSuccess): void {
+    if (this.isOver) return;
+    const { hold, firstMessages } = this.options;
+    const history = outcome.history!;
+    this.accept();
+    if (!history.partial) this.subscription.endReplay(hold);
+    if (firstMessages) this.send(firstMessages(this.name, outcome));
+    this.finish(
+      this.hasSkipped ? { ...outcome, history: { ...history, recovered: false, reason: 'not_sent' } } : outcome,
+    );
+  }
+
+  // ── ending ──
+
+  /** Fails the request if the channel's new rule does not allow it. */
+  ruleChanged(): void {
+    const { name } = this;
+    const kind = this.subscription.owner.kindOf(name);
+    const refusal = kindRefusal(name, kind, this.options);
+    if (refusal !== null) this.finish(refusal);
+    else if (kind === 'plain' && this.replays)
+      this.finish({ ok: false, reason: 'timeout', problem: `${name} lost its history rule during the replay; retry` });
+  }
+
+  private finish(outcome: SubscribeOutcome): void {
+    if (this.isOver) return;
+    if (outcome.ok && this.options.format !== undefined) this.subscription.setFormat(this.options.format);
+    this.subscription.finish(outcome);
+  }
+
+  onEnd(cleanUp: Cancel): void {
+    if (this.isOver) cleanUp();
+    else this.cleanUps.push(cleanUp);
+  }
+
+  /** Releases what the request holds, and cancels its requests to the channel's leader. */
+  stop(): void {
+    const { owner } = this.subscription;
+    this.isOver = true;
+    owner.openings.delete(this);
+    this.setReserved(false);
+    if (this.consumer !== null && !this.isAccepted) owner.consumers.close(this.consumer);
+    for (const cleanUp of this.cleanUps) cleanUp();
+  }
+}
