@@ -81,7 +81,10 @@ export class RawClient {
     this.#missingBytes = Number.POSITIVE_INFINITY;
     if (head < 0) return from;
     const status = bytes.toString('latin1', from, from + 12);
-    if (!status.endsWith('101')) throw new Error(`upgrade refused: ${bytes.toString('latin1', from, end)}`);
+    if (!status.endsWith('101')) {
+      this.#socket.destroy(new Error(`upgrade refused: ${bytes.toString('latin1', from, end)}`));
+      return end;
+    }
     this.#upgraded();
     this.#upgraded = null;
     return this.#frames(bytes, head + 4, end);

@@ -126,17 +126,19 @@ export function temporaryFolder() {
   return folder;
 }
 
-/** Returns a port that is currently free. */
+/** Ports start below Linux's range for outgoing connections, so that no client takes the port of a node while it restarts. */
+let nextPort = 12_000 + Math.floor(Math.random() * 16_000);
+
+/** Returns a port that is currently free, and a different one each time. */
 export function freePort() {
-  return new Promise((resolve) => {
-    const server = createServer().listen(0, '127.0.0.1', () => {
-      const { port } = server.address();
-      server.close(() => resolve(port));
-    });
+  const port = nextPort++;
+  return new Promise((resolve, reject) => {
+    const server = createServer().listen(port, '127.0.0.1', () => server.close(() => resolve(port)));
+    server.once('error', (error) => (error.code === 'EADDRINUSE' ? resolve(freePort()) : reject(error)));
   });
 }
 
-/** Returns `kinds` lists of `count` free ports. The ports are all different, because they are open at the same time. */
+/** Returns `kinds` lists of `count` free ports. */
 export const freePorts = (kinds, count) =>
   Promise.all(Array.from({ length: kinds }, () => Promise.all(Array.from({ length: count }, freePort))));
 

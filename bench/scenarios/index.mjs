@@ -16,6 +16,7 @@ import { compression } from './compression.mjs';
 import { CONNECTIONS } from './connections.mjs';
 import { consumers } from './consumers.mjs';
 import { DELIVERY } from './delivery.mjs';
+import { DEVICE_SCENARIOS } from './devices.mjs';
 import { DURABLE } from './durable.mjs';
 import { DURABLE_PUBLISHES } from './durable-publishes.mjs';
 import { FORWARDING } from './forwarding.mjs';
@@ -48,6 +49,7 @@ export const SCENARIOS = {
   maps,
   ...DURABLE_PUBLISHES,
   ...INBOXES,
+  ...DEVICE_SCENARIOS,
   ...DURABLE,
   consumers,
   ...FORWARDING,

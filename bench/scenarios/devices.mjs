@@ -1,0 +1,206 @@
+/** Failures, overload and CPU time in a cluster that is full of users. lib/device-workload.mjs has the workload. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { atRate, DEVICES, DeviceWorkload, userOf } from '../lib/device-workload.mjs';
+import { higher, lower, quick } from '../lib/measure.mjs';
+import { cpuOf } from '../lib/process.mjs';
+import { NODES, startCentrifugoCluster, startLumeshCluster } from '../systems/device-clusters.mjs';
+import { CENTRIFUGO } from '../systems/index.mjs';
+import { buildRelease } from '../systems/release.mjs';
+
+const PHASE_MS = quick ? 2000 : 10_000;
+const SOAK_SECONDS = Number(process.env.BENCH_SOAK_SECONDS ?? (quick ? 1 : 1800));
+const SOAK_PAUSE_SECONDS = quick ? 2 : 60;
+const BATCH_SIZE = 100;
+const NORMAL_LATENCY_MS = 250;
+const PREVIOUS = 'lumesh 0.6.0';
+const SYSTEMS = [
+  { name: 'lumesh', start: startLumeshCluster },
+  { name: PREVIOUS, start: async (variant) => startLumeshCluster(variant, await buildRelease('0.6.0')) },
+  { ...CENTRIFUGO, start: startCentrifugoCluster },
+];
+
+async function kill(workload) {
+  const seconds = await workload.withTraffic(() => sleep(PHASE_MS / 2).then(() => workload.stopNode(0, 'SIGKILL')));
+  return { seconds, ...(await workload.failures()) };
+}
+
+async function restart(workload) {
+  let seconds = 0;
+  await workload.withTraffic(async () => {
+    for (const node of NODES) {
+      seconds = Math.max(seconds, await workload.stopNode(node, 'SIGTERM'));
+      if (workload.fleet.out > 0) return;
+      await workload.startNode(node);
+    }
+  });
+  return { seconds, ...(await workload.failures()) };
+}
+
+/** Resolves with the confirmed messages per second while each node has two batches in flight. */
+async function measureCapacity(workload, ms) {
+  const began = performance.now();
+  const write = async (node) => {
+    let confirmed = 0;
+    while (performance.now() - began < ms) confirmed += await workload.batch(node, BATCH_SIZE);
+    return confirmed;
+  };
+  const counts = await Promise.all([...NODES, ...NODES].map(write));
+  return (counts.reduce((sum, count) => sum + count) * 1000) / (performance.now() - began);
+}
+
+/** Offers `rate` messages per second. Confirmations count only after the queues have had time to fill. */
+async function flood(workload, rate) {
+  let confirmed = 0;
+  const stop = atRate(rate / BATCH_SIZE, async (i) => {
+    const count = await workload.batch(i % NODES.length, BATCH_SIZE);
+    confirmed += count;
+  });
+  await sleep(PHASE_MS / 2);
+  confirmed = 0;
+  await sleep(PHASE_MS);
+  const useful = (confirmed * 1000) / PHASE_MS;
+  const [seconds] = await Promise.all([untilNormalLatency(workload), stop()]);
+  return { useful, seconds };
+}
+
+/** Resolves with the seconds until every node confirms a small batch in the normal time, or with 60. */
+async function untilNormalLatency(workload) {
+  for (const began = performance.now(); performance.now() - began < 60_000; await sleep(100)) {
+    const sentAt = performance.now();
+    const counts = await Promise.all(NODES.map((node) => workload.batch(node, 3)));
+    if (counts.every((count) => count === 3) && performance.now() - sentAt < NORMAL_LATENCY_MS)
+      return (sentAt - began) / 1000;
+  }
+  return 60;
+}
+
+async function overload(workload) {
+  await measureCapacity(workload, PHASE_MS);
+  const capacity = await measureCapacity(workload, PHASE_MS / 2);
+  const result = { capacity };
+  for (const factor of [2, 5]) {
+    const { useful, seconds } = await flood(workload, factor * capacity);
+    Object.assign(result, { [`useful ${factor}`]: useful / capacity, [`normal ${factor}`]: seconds });
+  }
+  if (workload.cluster.deaths) result.deaths = await workload.cluster.deaths();
+  return { ...result, undelivered: (await workload.failures()).undelivered };
+}
+
+async function cost(workload) {
+  const { cluster, fleet } = workload;
+  /** Runs the action twice, and measures the second run. The action resolves with its number of operations. */
+  const cpuPer = async (action) => {
+    await action();
+    const before = cpuOf(cluster.servers);
+    const count = await action();
+    return (cpuOf(cluster.servers) - before) / count;
+  };
+  const message = await cpuPer(async () => {
+    const before = workload.published;
+    await workload.withTraffic(() => sleep(PHASE_MS));
+    return workload.published - before;
+  });
+  const count = Math.min(DEVICES, 2000);
+  const reconnect = await cpuPer(() => fleet.connect(count).then(() => count));
+  let reads = 0;
+  const read = await cpuPer(async () => {
+    for (let i = 0; i < count; i++) {
+      const { error } = await cluster.read(i % NODES.length, `user:${userOf(reads++)}`);
+      if (error) throw new Error(`a read failed: ${error.message}`);
+    }
+    return count;
+  });
+  return { message, reconnect, read };
+}
+
+/** Resolves with the smallest heap size during a pause, in MB, which is close to the size after a garbage collection. */
+async function lowestHeap(api) {
+  let lowest = Number.POSITIVE_INFINITY;
+  for (let second = 0; second < SOAK_PAUSE_SECONDS; second++) {
+    const text = await (await fetch(`http://127.0.0.1:${api}/metrics`)).text();
+    lowest = Math.min(lowest, Number(/^nodejs_heap_size_used_bytes\S* (\d+)$/m.exec(text)[1]) / 1e6);
+    await sleep(1000);
+  }
+  return lowest;
+}
+
+/** The first node is never killed, so that a leak accumulates in it. */
+async function soak(workload) {
+  const { cluster, fleet } = workload;
+  const heaps = [];
+  let seconds = 0;
+  await workload.withTraffic(async () => {
+    for (const end = performance.now() + SOAK_SECONDS * 1000; performance.now() < end; ) {
+      const node = 1 + (heaps.length % 2);
+      seconds = Math.max(seconds, await workload.stopNode(node, 'SIGKILL'));
+      await workload.startNode(node);
+      for (const { pid } of cluster.servers) process.kill(pid, 'SIGHUP');
+      // Without this, all devices would end up on the first node.
+      await fleet.connect(DEVICES);
+      heaps.push(await lowestHeap(cluster.apis[0]));
+      console.log(`  heap after kill ${heaps.length}: ${heaps.at(-1).toFixed(0)} MB`);
+    }
+  });
+  const third = Math.ceil(heaps.length / 3);
+  const growth = Math.min(...heaps.slice(-third)) / Math.min(...heaps.slice(-2 * third).slice(0, third));
+  const failures = await workload.failures();
+  return { growth, seconds, ...failures, timeouts: failures.timeouts / heaps.length };
+}
+
+const aim = (limit, of) => ({ aim: { limit, of } });
+const RECOVERY = {
+  seconds: lower('Seconds until all devices are back (the wait ends after 70)', aim(30)),
+  out: lower('Devices that did not return', aim(0)),
+  timeouts: lower('Timeouts per device', aim(0.5)),
+  failed: lower('Failed backend calls', aim(0)),
+  undelivered: lower('Confirmed messages that were not delivered', aim(0)),
+};
+const OVERLOAD = {
+  capacity: higher('Capacity, in messages/s'),
+  'useful 2': higher('Share of the capacity that is confirmed at twice the load', aim(0.7)),
+  'useful 5': higher('Share of the capacity that is confirmed at five times the load', aim(0.7)),
+  'normal 2': lower('Seconds until latency is below 250 ms, after twice the load', aim(5)),
+  'normal 5': lower('Seconds until latency is below 250 ms, after five times the load', aim(5)),
+  deaths: lower('Nodes declared dead', aim(0)),
+  undelivered: RECOVERY.undelivered,
+};
+const COST = {
+  message: lower('CPU µs per message', aim(0.85, PREVIOUS)),
+  reconnect: lower('CPU µs per reconnect', aim(0.85, PREVIOUS)),
+  read: lower('CPU µs per read', aim(0.85, PREVIOUS)),
+};
+const SOAK = { growth: lower('Heap in the last third, relative to the second', aim(1.1)), ...RECOVERY };
+
+/** Only this checkout runs a scenario with a `variant`. */
+const scenario = (title, measure, metrics, variant) => ({
+  title,
+  description:
+    'Three nodes serve 20,000 devices. Each has a JWT, a durable inbox and a shared consumer, and uses the timeout and backoff of centrifuge-js. One in ten joins a presence room. A backend sends 200 publishes per second over HTTP with idempotency keys, or batches of 100 for an overload.',
+  caveat:
+    'Centrifugo keeps the inboxes in the memory of one Redis server, which never fails here, and its devices send no acknowledgements.',
+  systems: variant ? SYSTEMS.slice(0, 1) : SYSTEMS,
+  rounds: 1,
+  metrics,
+  run: (start) => DeviceWorkload.run(start, variant, measure),
+});
+const killWith = (what, variant) => scenario(`A killed node with ${what}`, kill, RECOVERY, variant);
+
+export const DEVICE_SCENARIOS = {
+  'devices-kill': killWith('20,000 devices'),
+  'devices-restart': scenario('A rolling restart with 20,000 devices', restart, RECOVERY),
+  'devices-overload': scenario('Overload with 20,000 devices', overload, OVERLOAD),
+  'devices-cost': scenario('CPU time with 20,000 devices', cost, COST),
+  'devices-soak': scenario('30 minutes of kills and reloads with 20,000 devices', soak, SOAK, {}),
+  'devices-maps': killWith('a map on every device', { hasMaps: true }),
+  'devices-presence': killWith('half of the devices in rooms', { presenceEvery: 2 }),
+  'devices-sse': killWith('SSE clients', { protocols: ['sse'] }),
+  'devices-pusher': killWith('Pusher clients', { protocols: ['pusher'] }),
+  'devices-revocations': killWith('token revocations', { hasRevocations: true }),
+  'devices-forwarding': killWith('a forwarding rule', { hasForwarding: true }),
+  'devices-mixed': killWith('three protocols, maps, revocations and forwarding', {
+    protocols: ['centrifuge', 'sse', 'pusher'],
+    hasMaps: true,
+    hasRevocations: true,
+    hasForwarding: true,
+  }),
+};

@@ -1,0 +1,138 @@
+/** Starts three nodes of lumesh or Centrifugo with the configuration of the offline inbox guide, behind one interface. */
+import { writeFileSync } from 'node:fs';
+import { Agent, request } from 'node:http';
+import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { PUSHER_KEY, SECRET } from '../clients/device.mjs';
+import { accepts, freePorts, startProgram, temporaryFolder } from '../lib/process.mjs';
+import { CENTRIFUGO_SERVER } from '../lib/programs.mjs';
+import { waitFor } from '../lib/wait.mjs';
+import { launch, ready } from './lumesh.mjs';
+import { startRedis } from './redis.mjs';
+
+export const NODES = [0, 1, 2];
+const INBOX = { size: 1000, ttlSeconds: 604_800 };
+/** The time limits of lumesh-client for one attempt and for a call. */
+const [ATTEMPT_MS, CALL_MS] = [10_000, 30_000];
+const agent = new Agent({ keepAlive: true, timeout: 2 * ATTEMPT_MS });
+
+/** Sends one request without retries. A network error or timeout resolves with `{ error }`, like an error response. */
+function post(port, path, body) {
+  const options = { host: '127.0.0.1', port, path, method: 'POST', agent, signal: AbortSignal.timeout(ATTEMPT_MS) };
+  return new Promise((resolve, reject) => request(options, resolve).on('error', reject).end(JSON.stringify(body)))
+    .then(json)
+    .catch((error) => ({ error }));
+}
+
+function historyRules({ hasMaps, hasForwarding }) {
+  const forward = hasForwarding ? [{ to: 'push', unacknowledgedSeconds: 2 }] : undefined;
+  return [
+    { channels: ['user:*'], durable: true, ...INBOX, forward },
+    { channels: ['room:*'], presence: true },
+    ...(hasMaps ? [{ channels: ['board:*'], map: {} }] : []),
+    ...(hasForwarding ? [{ channels: ['push'], durable: true, size: 100_000 }] : []),
+  ];
+}
+
+/** `main` selects another build. */
+export async function startLumeshCluster(variant, main) {
+  const { Lumesh } = await import('lumesh-client');
+  const [peers, apis, grpcs, redis, ports, pusherPorts] = await freePorts(6, NODES.length);
+  const folder = temporaryFolder();
+  const pusher = { protocol: 'pusher', apps: [{ id: '1', key: PUSHER_KEY, secret: SECRET }] };
+  const configOf = (node) => ({
+    node: { id: `bench-${node + 1}` },
+    cluster: { port: peers[node], seeds: peers.map((port) => `127.0.0.1:${port}`) },
+    api: { port: apis[node], grpcPort: grpcs[node], redisPort: redis[node] },
+    servers: [
+      { port: ports[node], bind: '127.0.0.1', centrifuge: true },
+      ...(variant.protocols.includes('pusher') ? [{ port: pusherPorts[node], bind: '127.0.0.1', ...pusher }] : []),
+    ],
+    clients: { token: { hmacSecret: SECRET }, subscribe: ['user:{user}', 'room:*', 'board:*'] },
+    storage: { directory: join(folder, String(node)), bootstrap: NODES.length },
+    history: historyRules(variant),
+    logging: { level: 'warn' },
+  });
+  const servers = [];
+  const startNode = async (node) => {
+    const file = join(folder, `${node}.yaml`);
+    writeFileSync(file, JSON.stringify(configOf(node)));
+    servers[node] = await launch({ main }, ['--config', file]);
+    await ready(apis[node], NODES.length);
+  };
+  await Promise.all(NODES.map(startNode));
+  const client = new Lumesh({ url: apis.map((port) => `http://127.0.0.1:${port}`) });
+  await waitFor('the storage to settle', async () =>
+    (await client.call('storage.status', {})).nodes.every(({ state }) => state === 'settled'),
+  );
+  return {
+    servers,
+    apis,
+    client,
+    startNode,
+    hasConsumers: true,
+    addresses: NODES.map((node) => ({ port: ports[node], pusherPort: pusherPorts[node] })),
+    publish: ({ channel, data }) => client.publish(channel, data),
+    /** Resolves with a list that is true for each confirmed message. */
+    async batch(node, messages) {
+      const publishes = messages.map((message) => ({ ...message, idempotencyKey: `key-${message.data.id}` }));
+      const { results = [] } = await post(apis[node], '/v2/batch', { publishes });
+      return results.map(({ error }) => !error);
+    },
+    read: (node, channel) => post(apis[node], '/v2/history', { channel, limit: 20 }),
+    deaths: async () => (await client.call('events.list', {})).events.filter(({ event }) => event === 'dead').length,
+  };
+}
+
+export async function startCentrifugoCluster() {
+  const redis = await startRedis();
+  const [ports] = await freePorts(1, NODES.length);
+  const folder = temporaryFolder();
+  const namespaces = [
+    { name: 'user', history_size: INBOX.size, history_ttl: `${INBOX.ttlSeconds}s`, force_recovery: true },
+    { name: 'room', presence: true, join_leave: true, force_push_join_leave: true },
+  ];
+  const configOf = (node) => ({
+    http_server: { address: '127.0.0.1', port: ports[node] },
+    websocket: { use_write_buffer_pool: true },
+    http_api: { insecure: true },
+    engine: { type: 'redis', redis: { address: `redis://127.0.0.1:${redis.address().port}` } },
+    client: { token: { hmac_secret_key: SECRET } },
+    channel: { namespaces: namespaces.map((one) => ({ ...one, allow_subscribe_for_client: true })) },
+    usage_stats: { disabled: true },
+    log: { level: 'warn' },
+  });
+  const servers = [...NODES.map(() => null), ...redis.servers];
+  const startNode = async (node) => {
+    const file = join(folder, `${node}.json`);
+    writeFileSync(file, JSON.stringify(configOf(node)));
+    servers[node] = await startProgram(CENTRIFUGO_SERVER, ['-c', file], null, { cwd: folder });
+    await accepts(ports[node]);
+  };
+  await Promise.all(NODES.map(startNode));
+  const withKey = (message) => ({ ...message, idempotency_key: `key-${message.data.id}` });
+  let current = 0;
+  return {
+    servers,
+    startNode,
+    hasConsumers: false,
+    addresses: ports.map((port) => ({ port })),
+    /** Uses one node until it fails, and then retries on the next, as lumesh-client does. */
+    async publish(message) {
+      for (const deadline = performance.now() + CALL_MS; ; await sleep(100)) {
+        const node = current;
+        const { error } = await post(ports[node], '/api/publish', withKey(message));
+        if (!error) return;
+        if (performance.now() > deadline) throw new Error(error.message);
+        if (current === node) current = (node + 1) % NODES.length;
+      }
+    },
+    async batch(node, messages) {
+      const commands = messages.map((message) => ({ publish: withKey(message) }));
+      const { replies = [] } = await post(ports[node], '/api/batch', { commands, parallel: true });
+      return replies.map(({ error }) => !error);
+    },
+    read: (node, channel) => post(ports[node], '/api/history', { channel, limit: 20, reverse: true }),
+  };
+}
