@@ -36,6 +36,16 @@ tests:
       - { alertname: LumeshCallsRefused, eval_time: 10m }
       - { alertname: LumeshCertificateEnds, eval_time: 10m }
 
+  - name: a lasting overload fires, but the reconnects after a failover do not
+    interval: 15s
+    input_series:
+      - { series: 'lumesh_drops_total{instance="a", reason="login_overload"}', values: "0x36 1000 2000 3000x20" }
+      - { series: 'lumesh_drops_total{instance="b", reason="request_overload"}', values: "0+5x60" }
+    alert_rule_test:
+      - alertname: LumeshOverloaded
+        eval_time: 10m
+        exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: b is overloaded and refuses new work } }]
+
   - name: every alert fires on its condition
     interval: 15s
     input_series:

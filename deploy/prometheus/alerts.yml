@@ -25,6 +25,12 @@ groups:
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} is dropping messages or connections: {{ $labels.reason }}"
+      - alert: LumeshOverloaded
+        # The reconnects after a node has failed end sooner than this.
+        expr: sum by (instance) (rate(lumesh_drops_total{reason=~"login_overload|request_overload"}[1m])) > 0
+        for: 3m
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded and refuses new work"
       - alert: LumeshPublishSlow
         expr: histogram_quantile(0.99, sum by (le) (rate(lumesh_publish_seconds_bucket[5m]))) > 0.25
         for: 5m

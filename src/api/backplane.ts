@@ -4,6 +4,7 @@ import type { Mesh } from '../core/mesh/mesh.js';
 import type { CallOutcome, PresenceOutcome } from '../core/message.js';
 import type { Cancel, Log, Meter } from '../core/ports.js';
 import type { PresenceChangeEntry } from '../core/presence/entry-codec.js';
+import type { Admission } from '../flow-control/admission.js';
 import type { Admin } from './methods/table.js';
 
 /** The connection methods that the API can invoke, by the names that travel between nodes. */
@@ -36,6 +37,8 @@ export type FollowOutcome = PresenceOutcome | { readonly ok: false; readonly rea
 
 export interface Backplane extends Pick<Mesh, MeshMethods> {
   readonly admin: Admin;
+  /** Without it, every request starts at once. */
+  readonly admission?: Admission;
   readonly maps: Pick<Mesh['maps'], 'read' | 'write'>;
   readonly version: string;
   readonly log: Log;

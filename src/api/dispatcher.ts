@@ -4,6 +4,8 @@
  */
 
 import { MeshError } from '../errors.js';
+import { admitRequest } from '../flow-control/admission.js';
+import { channelsOf } from './auth/authenticator.js';
 import type { RequestGuard } from './auth/request-guard.js';
 import { whileAuthorized } from './auth/waiting-call.js';
 import type { Backplane } from './backplane.js';
@@ -47,17 +49,16 @@ type AnyHandlers = Readonly<Record<string, Handler<never> | undefined>>;
 
 export class Dispatcher {
   private readonly handlers: MessagingHandlers;
+  /** The methods that pass through admission control. Consumers reduce a backlog, and operators must be able to inspect it. */
+  private readonly admitted: ReadonlySet<string>;
 
   constructor(
     private readonly backplane: Backplane,
     private readonly guard: RequestGuard,
   ) {
-    this.handlers = {
-      ...publishHandlers(backplane),
-      ...readHandlers(backplane),
-      ...mapHandlers(backplane),
-      ...clientHandlers(backplane),
-    };
+    const channelHandlers = { ...publishHandlers(backplane), ...readHandlers(backplane), ...mapHandlers(backplane) };
+    this.admitted = new Set(Object.keys(channelHandlers));
+    this.handlers = { ...channelHandlers, ...clientHandlers(backplane) };
   }
 
   /** Calls `respond` exactly once, possibly synchronously. */
@@ -83,10 +84,28 @@ export class Dispatcher {
       if (refused !== null) return fail(refused);
       const params = (presenter.overrides ? { ...parsed, ...presenter.overrides } : parsed) as never;
       const done = (result: unknown): void => settle(this.present(presenter, result, params));
-      const handler = this.handlerOf(method, call);
-      if (parsed.waitSeconds)
-        whileAuthorized(handler, () => this.guard.callRefusal(call, method, parsed))(params, done, fail, call);
-      else handler(params, done, fail, call);
+      const recheck = (): MeshError | null => this.guard.callRefusal(call, method, parsed);
+      let hasWaited = false;
+      const start = (): void => {
+        try {
+          const handler = this.handlerOf(method, call);
+          const revoked = hasWaited ? recheck() : null;
+          if (revoked !== null) fail(revoked);
+          else (parsed.waitSeconds ? whileAuthorized(handler, recheck) : handler)(params, done, fail, call);
+        } catch (error) {
+          fail(this.guard.bug(error));
+        }
+      };
+      // A WebSocket connection gets backpressure from the scheduler instead, which keeps its calls in order.
+      if (call.session !== undefined || !this.admitted.has(method.name)) return start();
+      admitRequest(this.backplane.admission, {
+        params,
+        channels: () => channelsOf(method.channels?.(parsed)),
+        isCancelled: () => call.isCancelled(),
+        start,
+        refuse: fail,
+      });
+      hasWaited = true;
     } catch (error) {
       fail(this.guard.bug(error));
     }

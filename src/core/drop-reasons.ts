@@ -58,6 +58,14 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     what: 'Partial requests and unprocessed messages together exceeded `maxBufferedBytes`, so the oldest were rejected.',
     cure: 'Find stalled senders or slow Lua callbacks, or add memory.',
   },
+  login_overload: {
+    what: 'A new connection was refused because clients arrive faster than the cluster can subscribe them.',
+    cure: 'This is normal for a short time after a node fails. If it lasts, add nodes.',
+  },
+  request_overload: {
+    what: 'A backend request was refused because requests arrive faster than the cluster can complete them.',
+    cure: 'Lower the rate, look for a slow disk or node, or add nodes.',
+  },
   filter_memory: {
     what: 'A subscription was rejected because tags filters, Redis patterns and presence watches already fill 1/16 of the V8 heap.',
     cure: 'Use smaller filters, or add memory or nodes.',

@@ -282,6 +282,11 @@ export const METRICS = {
     help: 'Time until a certificate in use expires, in seconds; negative after expiry.',
     label: 'cert',
   },
+  admission_waiting: {
+    type: 'gauge',
+    help: 'New connections and backend requests that wait because the node has too much unfinished work.',
+    label: 'queue',
+  },
   budget_bytes: {
     type: 'gauge',
     help: 'Estimated heap memory of subscription filters and of waiting requests, in bytes.',

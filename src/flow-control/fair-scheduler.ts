@@ -7,10 +7,13 @@
  * budget if no others were active. All connections wait while the output throttle is full.
  */
 import { ENDLESS, type OutputThrottle } from '../core/ports.js';
+import type { AdmissionQueue } from './admission-queue.js';
 import { InboundBudget, type InboundSource } from './inbound-budget.js';
 
 /** A connection with input to process. */
 export interface Schedulable {
+  /** True for a stream of requests. While the admission queue is closed, a stream that adds to its load is not read. */
+  readonly isStream?: true;
   /** Processes a few microseconds of input. Returns true if more remains. */
   runSlice(): boolean;
   /** Flushes pending output at the end of the time slice. */
@@ -30,6 +33,8 @@ export class FairScheduler {
   private readonly deferred = new Set<Schedulable>();
   /** Connections that used their time slice and have work left, in service order. */
   private readonly runQueue = new Set<Schedulable>();
+  /** Streams that wait in the admission queue, each with the function that leaves it. */
+  private readonly paused = new Map<Schedulable, () => void>();
   /** Time spent outside the run queue in this tick. */
   private spentMs = 0;
   /** The part of `spentMs` used by connections that are not in the run queue. */
@@ -45,6 +50,7 @@ export class FairScheduler {
     private readonly now: () => number,
     private readonly throttle: OutputThrottle = ENDLESS,
     private readonly inboundBudget = new InboundBudget(),
+    private readonly admission?: AdmissionQueue,
   ) {}
 
   /**
@@ -52,7 +58,7 @@ export class FairScheduler {
    * position.
    */
   wake(task: Schedulable): void {
-    if (task === this.current || this.deferred.has(task) || this.runQueue.has(task)) return;
+    if (task === this.current || this.deferred.has(task) || this.runQueue.has(task) || this.paused.has(task)) return;
     if (this.spentMs >= TICK_BUDGET_MS || this.throttle.isFull || this.current !== null) this.deferred.add(task);
     else this.serveNow(task);
     this.scheduleTick();
@@ -60,7 +66,7 @@ export class FairScheduler {
 
   /** Like `wake`, but never serves the connection before the call returns. */
   enqueue(task: Schedulable): void {
-    if (!this.runQueue.has(task)) this.deferred.add(task);
+    if (!this.runQueue.has(task) && !this.paused.has(task)) this.deferred.add(task);
     this.scheduleTick();
   }
 
@@ -80,6 +86,8 @@ export class FairScheduler {
     if (task === this.lastServed) this.lastServed = null;
     this.deferred.delete(task);
     this.runQueue.delete(task);
+    this.paused.get(task)?.();
+    this.paused.delete(task);
   }
 
   /**
@@ -97,13 +105,27 @@ export class FairScheduler {
   private runFor(task: Schedulable, ms: number): number {
     const start = this.now();
     let more: boolean;
+    let mustPause: boolean;
+    const admission = task.isStream && this.admission;
+    const begun = admission?.begun;
     this.current = task;
-    do more = task.runSlice();
-    while (more && !this.throttle.isFull && this.now() - start < ms);
+    do {
+      more = task.runSlice();
+      mustPause = admission !== undefined && admission.begun !== begun && !admission.isOpen;
+    } while (more && !mustPause && !this.throttle.isFull && this.now() - start < ms);
     this.current = null;
+    if (mustPause) this.pause(task, admission!);
     task.endSlice();
-    if (more && !this.deferred.has(task)) this.runQueue.add(task);
+    if (more && !mustPause && !this.deferred.has(task)) this.runQueue.add(task);
     return this.now() - start;
+  }
+
+  private pause(task: Schedulable, admission: AdmissionQueue): void {
+    const resume = (): void => {
+      this.paused.delete(task);
+      this.wake(task);
+    };
+    this.paused.set(task, admission.pause(resume));
   }
 
   private scheduleTick(): void {

@@ -23,8 +23,8 @@ export interface ExchangeRoute {
    * to a call of `respond` or `hold`, which ends the charge.
    */
   authorize(exchange: Exchange, admit: (serve: (body: Buffer) => void) => void): void;
-  /** Responds to an admitted request that does not fit in the budget for waiting requests. */
-  overloaded(exchange: Exchange): void;
+  /** Responds to an authorized request for which the node has no capacity. */
+  overloaded(exchange: Exchange, cause: string): void;
 }
 
 /** `body` is null if the response must not have one. Responses with the same Buffer are charged for it once. */

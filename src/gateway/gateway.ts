@@ -4,6 +4,7 @@ import type { ServerConfig } from '../config/schema.js';
 import { type ClientObserver, NO_OBSERVER } from '../core/client-observer.js';
 import type { Connection } from '../core/connection.js';
 import type { Clock, LocalDelivery, Log, Meter, OutputThrottle, Random, Subscriber } from '../core/ports.js';
+import type { Admission } from '../flow-control/admission.js';
 import { createHeapBudgets, type HeapBudget } from '../flow-control/heap-budget.js';
 import { InboundBudget } from '../flow-control/inbound-budget.js';
 import { type BufferedConnection, OutboundBudget } from '../flow-control/outbound-budget.js';
@@ -51,6 +52,8 @@ export interface GatewayOptions {
   readonly unfinished?: InboundBudget;
   /** Limits the memory of HTTP requests that an adapter has not answered yet. Unlimited by default. */
   readonly requests?: HeapBudget;
+  /** Without it, every handshake starts at once. */
+  readonly admission?: Admission;
 }
 
 /** The connections of one transport. */

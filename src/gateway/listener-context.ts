@@ -7,7 +7,9 @@ import { clientFields, recordDrop } from '../core/drop-reasons.js';
 import type { Message } from '../core/message.js';
 import type { Clock, Log, Meter, Random, Subscriber } from '../core/ports.js';
 import { TokenBucket } from '../core/util/token-bucket.js';
-import type { HeapBudget } from '../flow-control/heap-budget.js';
+import type { Admission } from '../flow-control/admission.js';
+import { WAIT_MS, type Waiter } from '../flow-control/admission-queue.js';
+import { type HeapBudget, heapBytesOf } from '../flow-control/heap-budget.js';
 import type { InboundBudget } from '../flow-control/inbound-budget.js';
 import type { OutboundBudget } from '../flow-control/outbound-budget.js';
 import type { SendLimit } from '../flow-control/session.js';
@@ -27,6 +29,8 @@ const REFUSAL_LOG_BURST = 10;
 const REFUSALS_PER_SECOND = 0.2;
 /** Maximum length of a rejection reason in the log. */
 const REASON_CHARACTERS = 200;
+/** How long a handshake waits for admission if the protocol's clients have no known timeout. */
+const HANDSHAKE_WAIT_MS = 20_000;
 
 /** The refusal reason for each drop reason of a rejected request. Any other rejected request is a `bad_request`. */
 const REFUSAL_REASONS: Readonly<Record<string, Refusal['reason']>> = { origin: 'origin', connection_limit: 'limit' };
@@ -48,6 +52,7 @@ export interface ServerOptions<Script> {
   readonly outputPacer: OutputPacer;
   readonly unfinished: InboundBudget;
   readonly requests: HeapBudget;
+  readonly admission?: Admission;
   /** The node-wide buffer limit, which also limits how much of an oversized message uWebSockets.js buffers. */
   readonly waitingBytes: number;
   /** Proxies that are trusted to report the client's address. */
@@ -96,6 +101,7 @@ export class ListenerContext<Script extends ServerScript> {
   /** The connection whose message is being handled. */
   dispatching: unknown = null;
   private readonly clock: Clock;
+  readonly admission: Admission | undefined;
   readonly meter: Meter;
   readonly log: Log;
   readonly observer: ClientObserver;
@@ -123,6 +129,7 @@ export class ListenerContext<Script extends ServerScript> {
       outputPacer,
       unfinished,
       requests,
+      admission,
       unsubscribe,
     }: ServerOptions<Script>,
     private readonly protocol: 'websocket' | 'socket',
@@ -147,6 +154,7 @@ export class ListenerContext<Script extends ServerScript> {
     this.outputPacer = outputPacer;
     this.unfinished = unfinished;
     this.requests = requests;
+    this.admission = admission;
     this.unsubscribe = unsubscribe;
   }
 
@@ -158,6 +166,15 @@ export class ListenerContext<Script extends ServerScript> {
   callHandler(call: () => void, own = 0): void {
     if (this.pendingHandshakes.size === own) call();
     else this.batcher.atEnd(call);
+  }
+
+  /** Starts or refuses a handshake, possibly before it returns. `request` is the data that is retained in the meantime. */
+  admit(request: unknown, { isCancelled, start, refuse }: Omit<Waiter, 'bytes'>): void {
+    const { admission, config } = this;
+    if (admission === undefined) return start();
+    const bytes = admission.logins.queue.isOpen ? 0 : heapBytesOf(request);
+    const maxWaitMs = config.protocol === 'centrifuge' || config.centrifuge ? WAIT_MS : HANDSHAKE_WAIT_MS;
+    admission.logins.admit({ bytes, maxWaitMs, isCancelled, start, refuse });
   }
 
   /** The current time in whole seconds. Connections store it as a small integer, which needs no allocation. */

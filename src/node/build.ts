@@ -18,8 +18,9 @@ import { WebhookBudget } from '../api/webhook-budget.js';
 import type { Loaded } from '../config/load.js';
 import type { Config } from '../config/schema.js';
 import { consoleAsset } from '../console/static-files.js';
-import { Mesh } from '../core/mesh/mesh.js';
+import type { Mesh } from '../core/mesh/mesh.js';
 import type { Clock } from '../core/ports.js';
+import { Admission } from '../flow-control/admission.js';
 import { createHeapBudgets, type HeapBudgets } from '../flow-control/heap-budget.js';
 import { InboundBudget } from '../flow-control/inbound-budget.js';
 import { Gateway } from '../gateway/gateway.js';
@@ -49,6 +50,7 @@ import { ClientRouter } from './client-router.js';
 import { guardImplicitListener } from './implicit-listener.js';
 import { createLocalConnections } from './local-connections.js';
 import { heapBytes, type MemoryLimits, memoryLimits, meshSettings, unfinishedBytes } from './mesh-settings.js';
+import { MeteredMesh } from './metered-mesh.js';
 import { createPortOpener, type PortOpener } from './optional-ports.js';
 import { budgetedPresenceWatch } from './presence-watch-budget.js';
 import { type RevocationService, startRevocations } from './revocations/service.js';
@@ -70,6 +72,7 @@ interface MeshComponents {
   readonly clock: Clock;
   readonly unfinished: InboundBudget;
   readonly budgets: HeapBudgets;
+  readonly admission: Admission;
   readonly limits: MemoryLimits;
   readonly links: GrpcTransport;
   readonly gateway: Gateway;
@@ -229,6 +232,8 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   const random = createRandom();
   const unfinished = new InboundBudget(unfinishedBytes(config, limits), { log, meter: metrics });
   const budgets = createHeapBudgets(heapBytes(), { log, meter: metrics });
+  const hasHistory = (channel: string): boolean => mesh.hasHistory(channel);
+  const admission = new Admission({ clock, log, meter: metrics, heapBytes: heapBytes(), hasHistory });
   const observer = new NodeObserver(metrics);
   const gateway = new Gateway({
     observer,
@@ -245,6 +250,7 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
     waitingBytes: limits.waitingBytes,
     unfinished,
     requests: budgets.requests,
+    admission,
   });
   // The listeners open only after the node has joined, so fail now if their library cannot load.
   if (config.servers.some(({ protocol }) => protocol !== 'socket')) uws();
@@ -261,15 +267,16 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   const address = advertiseAddress(config, links.address(), log, cleanup);
   const zone = config.node.zone || defaultZone();
   const names = options.names ?? createResolver();
-  const mesh: Mesh = new Mesh(
+  const mesh: Mesh = new MeteredMesh(
     { node: { nodeId, address, api: '', version, zone }, ...meshSettings(config, limits) },
     { clock, random, links, names, sockets: gateway.sockets, log, meter: metrics, store },
+    admission,
   );
   links.attach(mesh);
   cleanup.add(() => mesh.stop());
   const traces = new LocalTraces(mesh, gateway, observer);
   cleanup.add(() => traces.close());
-  const resources = { clock, unfinished, budgets, limits, store };
+  const resources = { clock, unfinished, budgets, admission, limits, store };
   return { config, log, events, metrics, ...resources, links, gateway, observer, traces, mesh };
 }
 
@@ -322,7 +329,7 @@ function buildBackplane(
   queue: Queue,
   { siblings }: NodeOptions,
 ): Backplane {
-  const { mesh, gateway, router, log, metrics: meter, figures, state } = components;
+  const { mesh, gateway, router, log, metrics: meter, figures, state, admission } = components;
   const reasons = (): string[] => notReadyReasons(components);
   const self = (): SelfReport => {
     const { channels, subscriptions } = mesh.counts();
@@ -331,7 +338,7 @@ function buildBackplane(
       channels,
       subscriptions,
       reasons: reasons(),
-      figures: figures.read(),
+      figures: { ...figures.read(), overloaded: admission.isOverloaded },
       joining: mesh.phase === 'joining',
     };
   };
@@ -341,7 +348,7 @@ function buildBackplane(
   }
   const followPresence = budgetedPresenceWatch(mesh, components.budgets.filters);
   const passThrough = { followPresence, log, meter, version, notReadyReasons: reasons, metrics: () => meter.text() };
-  return createBackplane(mesh, router, { admin: createAdmin(components, queue, self), ...passThrough });
+  return createBackplane(mesh, router, { admin: createAdmin(components, queue, self), admission, ...passThrough });
 }
 
 function buildApi(
@@ -399,7 +406,7 @@ export function notReadyReasons({
 /** Members of the backplane that are passed through unchanged. */
 type PassThrough = Pick<
   Backplane,
-  'admin' | 'followPresence' | 'log' | 'meter' | 'version' | 'notReadyReasons' | 'metrics'
+  'admin' | 'admission' | 'followPresence' | 'log' | 'meter' | 'version' | 'notReadyReasons' | 'metrics'
 >;
 
 function createBackplane(mesh: Mesh, router: ClientRouter, passThrough: PassThrough): Backplane {

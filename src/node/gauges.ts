@@ -43,6 +43,7 @@ export function registerGauges(components: NodeComponents): void {
   metrics.gauge('presence_clients', () => mesh.presenceCounts()?.clients ?? 0);
   metrics.gauge('presence_channels', () => mesh.presenceCounts()?.recorded ?? 0);
   metrics.gauge('webhook_bytes', () => components.adapterContext.webhookBudget.bytes);
+  metrics.gauge('admission_waiting', () => components.admission.waiting());
   metrics.gauge('subscribes_waiting', () => mesh.counts().subscribesWaiting);
   metrics.gauge(
     'budget_bytes',

@@ -32,6 +32,7 @@ const FAILURE_METRICS = [
   'presence_withheld_total',
   'presence_recalls_total',
   'presence_untold_total',
+  'admission_waiting',
   'budget_bytes',
   'internal_errors_total',
   'restart_needed',

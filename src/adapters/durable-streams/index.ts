@@ -52,7 +52,7 @@ function createHandler(node: NodeContext, server: ServerConfig, script: Script):
       maxBodyBytes: node.config.streams.maxBodyBytes,
       maxBodySource: 'streams.maxBodyBytes',
       authorize: (exchange, admit) => service.authorize(exchange, admit),
-      overloaded: (exchange) => service.overloaded(exchange),
+      overloaded: (exchange, cause) => service.overloaded(exchange, cause),
     };
   };
   return {

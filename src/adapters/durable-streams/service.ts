@@ -1,7 +1,6 @@
 /** Serves the requests of one Durable Streams listener: it authorizes and parses them, and passes them to the core. */
 import type { ServerConfig } from '../../config/schema.js';
 import type { Write, Written } from '../../core/history/streams/requests.js';
-import { REQUESTS_FULL } from '../../flow-control/heap-budget.js';
 import type { Exchange, Reply } from '../../gateway/exchange.js';
 import type { Script } from '../../scripting/script.js';
 import type { NodeContext } from '../adapter.js';
@@ -23,7 +22,6 @@ const PERMISSIONS: ReadonlyMap<string, Permission> = new Map([
   ['delete', 'delete'],
 ]);
 const NO_QUERY = new URLSearchParams();
-const NO_MEMORY = new Refused(429, `Cannot accept the request: ${REQUESTS_FULL}.`);
 const RETRY_READ = new Refused(503, 'The listener is busy; send the request again.');
 const NEWLINE = Buffer.from('\n');
 
@@ -76,8 +74,8 @@ export class StreamService {
     });
   }
 
-  overloaded(exchange: Exchange): void {
-    this.respond(exchange, NO_MEMORY);
+  overloaded(exchange: Exchange, cause: string): void {
+    this.respond(exchange, new Refused(429, `Cannot accept the request: ${cause}.`));
   }
 
   /** `done` is not called if the request becomes a live read. */

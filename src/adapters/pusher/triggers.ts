@@ -1,8 +1,10 @@
 /** The HTTP API's requests that publish events. A request is validated completely before anything is sent. */
+
 import { isUtf8 } from 'node:buffer';
 import { isDeepStrictEqual } from 'node:util';
 import * as z from 'zod';
 import { depthProblem } from '../../core/util/bigint-json.js';
+import { admitRequest } from '../../flow-control/admission.js';
 import type { App } from './app.js';
 import type { AppService } from './app-service.js';
 import { isCache } from './channels.js';
@@ -61,7 +63,7 @@ function withQuery(fields: JsonObject, query: URLSearchParams): JsonObject {
 
 async function triggerOne(service: AppService, fields: JsonObject): Promise<object> {
   const trigger = validate(service.app, parse(singleEvent, fields));
-  await Promise.all(trigger.channels.map((name) => publish(service, trigger, name)));
+  await publishAll(service, [trigger]);
   if (trigger.info.length === 0) return {};
   const entries = trigger.channels.map(async (name) => [name, await attributesAfter(service, trigger, name)]);
   return { channels: Object.fromEntries(await Promise.all(entries)) };
@@ -73,7 +75,7 @@ export async function triggerBatch(service: AppService, body: Uint8Array): Promi
   if (batch.length > maxBatchSize)
     throw new HttpError(400, `a batch may have at most ${maxBatchSize} events (maxBatchSize)`);
   const triggers = batch.map((event) => validate(service.app, event));
-  await Promise.all(triggers.map((trigger) => publish(service, trigger, trigger.channels[0])));
+  await publishAll(service, triggers);
   if (triggers.every(({ info }) => info.length === 0)) return {};
   return {
     batch: await Promise.all(triggers.map((trigger) => attributesAfter(service, trigger, trigger.channels[0]))),
@@ -113,6 +115,19 @@ function validate(app: App, { name, data, channel, channels, socket_id, info }: 
   for (const one of names) check(app.validateChannel(one));
   const exclude = socket_id ? clientIdOf(socket_id) : undefined;
   return { name, data: Buffer.from(data), channels: [...new Set(names)], exclude, info: parseInfo(info) };
+}
+
+/** An overloaded node refuses all events of a request or none. */
+function publishAll(service: AppService, triggers: readonly Trigger[]): Promise<unknown> {
+  const send = (trigger: Trigger): Promise<void>[] => trigger.channels.map((name) => publish(service, trigger, name));
+  return new Promise((resolve, reject) =>
+    admitRequest(service.node.backplane.admission, {
+      params: triggers,
+      channels: () => triggers.flatMap(({ channels }) => channels.map((name) => service.app.toMesh(name))),
+      start: () => resolve(Promise.all(triggers.flatMap(send))),
+      refuse: ({ message }) => reject(new HttpError(503, message)),
+    }),
+  );
 }
 
 /** Resolves when the event has been delivered and, on a cache channel, stored. */

@@ -52,6 +52,7 @@ const MIN_BYTES_PER_MS = 16;
 const UNAUTHENTICATED_LIMITS: RequestLimits = { maxArguments: 10, maxBulk: 16 * 1024, maxRequest: 64 * 1024 };
 
 export class Client implements CommandClient, Schedulable, InboundSource {
+  readonly isStream = true;
   name = '';
   caller: Principal | null;
   replies: 'on' | 'off' | 'skip' = 'on';

@@ -30,6 +30,9 @@ export const PUBLISHERS: readonly Role[] = ['write', 'publish'];
 export type ChannelScope = readonly string[] | null | (() => readonly string[] | null);
 /** The scope of a request that reveals nothing about channels, or whose channels are checked later. */
 export const NO_CHANNELS: ChannelScope = [];
+/** Returns the channels that a scope names. */
+export const channelsOf = (scope?: ChannelScope): readonly string[] =>
+  (typeof scope === 'function' ? scope() : scope) ?? [];
 
 /** An authenticated caller. If no users are configured, `name` is empty and every caller has full access. */
 export interface Principal {

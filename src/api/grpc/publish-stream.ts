@@ -44,6 +44,7 @@ interface Slot {
 }
 
 export class PublishStream implements Schedulable, InboundSource {
+  readonly isStream = true;
   private readonly slots = new Fifo<Slot>();
   private readonly writer: FramedWriter;
   private ended = false;

@@ -9,6 +9,7 @@ import { recordDrop } from '../../core/drop-reasons.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { LogFields } from '../../core/ports.js';
 import { MeshError } from '../../errors.js';
+import { admitRequest } from '../../flow-control/admission.js';
 import type { FairScheduler } from '../../flow-control/fair-scheduler.js';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
 import type { Session } from '../../flow-control/session.js';
@@ -341,15 +342,20 @@ export class GrpcApi {
         });
     };
     const traceparent = (): unknown => request.traceparent || call.metadata.get('traceparent')[0];
-    try {
-      const refused =
-        this.refusal(call, roles, [request.channel]) ??
-        validatePayload(request) ??
-        publish(tracedBackplane(this.deps.backplane, { traceparent }), request, options, published);
-      if (refused !== null) this.refuse(callback, refused);
-    } catch (error) {
-      this.refuse(callback, this.deps.guard.bug(error));
-    }
+    const { backplane, guard } = this.deps;
+    const refuse = (error: MeshError): void => this.refuse(callback, error);
+    const denied = this.refusal(call, roles, [request.channel]) ?? validatePayload(request);
+    if (denied !== null) return refuse(denied);
+    const start = (): void => {
+      try {
+        const refused = publish(tracedBackplane(backplane, { traceparent }), request, options, published);
+        if (refused !== null) refuse(refused);
+      } catch (error) {
+        refuse(guard.bug(error));
+      }
+    };
+    const channels = (): string[] => [request.channel];
+    admitRequest(backplane.admission, { params: request, channels, isCancelled: () => call.cancelled, start, refuse });
   }
 
   private publishStream(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {

@@ -12,6 +12,9 @@ const stats = z.object({
   cpuSeconds: number('CPU time used by the process.'),
   memoryBytes: count('Resident memory of the process.'),
   loopDelayMs: number('Maximum event-loop delay in the last second.'),
+  overloaded: flag(
+    'The node has refused connections or requests in the last 2 seconds because of overload. Absent before 0.7.0.',
+  ).optional(),
   limits: z
     .object({
       historyBytes: count('Memory limit for history, either configured or derived from the available memory.'),

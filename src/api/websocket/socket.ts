@@ -120,6 +120,7 @@ export function createWebSocketServer(maxPayload: number): WebSocketServer {
 }
 
 export class ServerWebSocket implements Schedulable, InboundSource {
+  readonly isStream = true;
   /** Null before the handshake, and once input is no longer parsed. */
   private webSocket: WebSocket | null = null;
   private stream: FrameStream | null = null;

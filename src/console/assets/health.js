@@ -24,6 +24,9 @@ export function currentProblems(links, storage, pools) {
       (node) => `${node.node} is ${stateOf(node)}${node.reasons?.length ? `: ${node.reasons.join(', ')}` : ''}.`,
     ),
     ...died.map(({ node, gone }) => `${node} died ${age(gone.ageSeconds)} ago: ${gone.reason}.`),
+    ...mesh.living
+      .filter(({ stats }) => stats?.overloaded)
+      .map(({ node }) => `${node} is overloaded, and refuses some new connections or backend requests.`),
     ...storageProblems(storage),
     ...(copying.length > 0 ? ['Durable channels are being copied, so some may have fewer copies than usual.'] : []),
     ...poolProblems(pools),

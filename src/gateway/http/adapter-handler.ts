@@ -13,7 +13,7 @@ import { HttpStreamConnection } from './adapter-connection.js';
 import { readBody, whenAdmitted } from './body.js';
 import { serveExchange } from './exchange-handler.js';
 import type { ExchangeHost } from './http-exchange.js';
-import { corsHeaders, type HeaderList, preflightHeaders, STREAM_HEADERS } from './response-headers.js';
+import { corsHeaders, type HeaderList, preflightHeaders, RETRY_AFTER, STREAM_HEADERS } from './response-headers.js';
 import { remover, type StreamConnection } from './stream-connection.js';
 
 /** An HTTP request handler. */
@@ -84,7 +84,9 @@ export class HttpStreamHandler implements ExchangeHost {
       const id = this.options.newClientId();
       const stream = new HttpStreamConnection(id, remoteAddress, app, res, this.shared, remover(this.connections, id));
       this.connections.set(id, stream);
-      this.shared.script.handshake(stream, request, (decision) => this.decide(stream, decision, res, head, body));
+      stream.whenAdmitted([request, body], () =>
+        this.shared.script.handshake(stream, request, (decision) => this.decide(stream, decision, res, head, body)),
+      );
     };
     if (request.method === 'GET') begin(null);
     // The listener can fill up or start draining while the body arrives.
@@ -127,7 +129,8 @@ export class HttpStreamHandler implements ExchangeHost {
       });
       route.serve(request, body, (status, json) => {
         reservation.release();
-        if (!aborted) this.shared.responder.respond(res, status, head, json);
+        if (!aborted)
+          this.shared.responder.respond(res, status, status === 503 ? [...head, ...RETRY_AFTER] : head, json);
       });
     });
   }

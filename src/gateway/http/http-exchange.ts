@@ -4,7 +4,8 @@
  */
 import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import type { Refusal } from '../../core/client-refusal.js';
-import type { Reservation } from '../../flow-control/heap-budget.js';
+import { TOO_MANY_REQUESTS } from '../../flow-control/admission.js';
+import { REQUESTS_FULL, type Reservation } from '../../flow-control/heap-budget.js';
 import type { InboundSource } from '../../flow-control/inbound-budget.js';
 import { endpointText, ipOfBytes } from '../../net/address.js';
 import type { Exchange, ExchangeRoute, HeldExchangeEvents, Reply } from '../exchange.js';
@@ -78,12 +79,20 @@ export class HttpExchange implements Exchange, InboundSource {
     });
     shared.countReceived();
     shared.unfinished.update(this, bytes);
-    const admit = (serve: (body: Buffer) => void): void =>
-      this.throttled(this.body.length, () => {
+    const refuse = (): void => route.overloaded(this, TOO_MANY_REQUESTS);
+    const admit = (serve: (body: Buffer) => void): void => {
+      const start = (): void => {
         this.reservation = shared.requests.reserve(bytes);
-        if (this.reservation === null) route.overloaded(this);
+        if (this.reservation === null) route.overloaded(this, REQUESTS_FULL);
         else serve(this.takeBody());
+      };
+      this.throttled(this.body.length, () => {
+        const queue = shared.admission?.requests;
+        // Readers are connected clients, so only writes wait.
+        if (queue === undefined || queue.isOpen || this.method === 'get' || this.method === 'head') start();
+        else queue.wait({ bytes, isCancelled: () => this.isOver, start, refuse });
       });
+    };
     this.throttled(0, () => route.authorize(this, admit));
   }
 

@@ -1,6 +1,8 @@
 /** Headers of plain HTTP responses. */
+
 import type { HttpRequest } from 'uWebSockets.js';
 import type { ServerConfig } from '../../config/schema.js';
+import { RETRY_AFTER_SECONDS } from '../../flow-control/admission.js';
 
 export type HeaderList = readonly (readonly [string, string])[];
 
@@ -33,3 +35,5 @@ export function preflightHeaders(req: HttpRequest, config: ServerConfig, methods
     ['access-control-max-age', '300'],
   ];
 }
+
+export const RETRY_AFTER: HeaderList = [['retry-after', String(RETRY_AFTER_SECONDS)]];

@@ -77,6 +77,15 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     return this.send(data, binary);
   }
 
+  /** Calls the listener's handler unless the node is overloaded or the client leaves first. */
+  whenAdmitted(request: unknown, callHandler: () => void): void {
+    this.shared.admit(request, {
+      isCancelled: () => !this.isPending,
+      start: () => this.shared.callHandler(() => this.isPending && callHandler()),
+      refuse: () => this.cut(),
+    });
+  }
+
   /** A write counts as activity, so the next keep-alive follows half an idle timeout later. */
   protected written(): void {
     this.lastActivityTick = this.shared.tick;

@@ -69,9 +69,7 @@ export class SseHandler {
     );
     this.connections.set(id, stream);
     const decide = (decision: HandshakeOutcome): void => this.decide(stream, decision, cors, res);
-    this.shared.callHandler(
-      () => stream.isPending && this.shared.script.events?.(stream, request, eventRequest.channels, decide),
-    );
+    stream.whenAdmitted(request, () => this.shared.script.events?.(stream, request, eventRequest.channels, decide));
   }
 
   private decide(stream: SseConnection, decision: HandshakeOutcome, cors: HeaderList, res: HttpResponse): void {

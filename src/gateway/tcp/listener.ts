@@ -33,7 +33,7 @@ export class TcpListener {
   private readonly server: Server;
   /** The certificate for new connections, or null without TLS. */
   private certificate: PortCertificate | null;
-  /** Sockets that are waiting for a PROXY header or TLS handshake. */
+  /** Sockets that are waiting for a PROXY header, a TLS handshake or admission. */
   private readonly pending = new Set<Socket>();
   private readonly stopSweep: Cancel;
   private paused = false;
@@ -93,12 +93,12 @@ export class TcpListener {
 
   /** Performs the TLS handshake, if configured, and accepts the client. */
   private begin(socket: Socket, client: Endpoint): void {
-    if (this.certificate === null) return this.accept(socket, client);
+    if (this.certificate === null) return this.admit(socket, client);
     const secure = wrapTls(socket, this.certificate.context);
     const settle = this.trackPending(secure);
     secure.once('secure', () => {
       settle();
-      this.accept(secure, client);
+      this.admit(secure, client);
     });
   }
 
@@ -117,6 +117,18 @@ export class TcpListener {
   private refuse(socket: Socket, reason: 'no_descriptors' | 'connection_limit'): void {
     recordDrop(this.options, reason, { address: endpointText(remoteEndpoint(socket)), port: this.port });
     socket.destroy();
+  }
+
+  private admit(socket: Socket, client: Endpoint): void {
+    const settle = this.trackPending(socket);
+    this.shared.admit(null, {
+      isCancelled: () => socket.destroyed || socket.readableEnded,
+      start: () => {
+        settle();
+        this.accept(socket, client);
+      },
+      refuse: () => socket.destroy(),
+    });
   }
 
   private accept(socket: Socket, client: Endpoint): void {

@@ -7,6 +7,7 @@ import { type Endpoint, ipOfBytes } from '../../net/address.js';
 import { matchesOrigin } from '../../net/origins.js';
 import type { TrustedProxies } from '../../net/trusted-proxies.js';
 import type { HandshakeOutcome } from '../handlers.js';
+import { RETRY_AFTER } from '../http/response-headers.js';
 import { selectOffer } from './compression.js';
 import type { SocketData, WebSocketConnection } from './connection.js';
 
@@ -189,6 +190,12 @@ export class Handshake {
     this.callbacks.opened();
     this.connection.shared.script.opened?.(this.connection);
     if (first !== undefined) this.connection.shared.script.message(this.connection, first, false);
+  }
+
+  refuseOverloaded(): void {
+    if (!this.finish()) return;
+    const body = 'This node is overloaded with new connections; retry later.\n';
+    this.connection.shared.responder.refuse(this.res, 503, body, RETRY_AFTER);
   }
 
   /** Marks the handshake as finished. Returns false if it already was. */

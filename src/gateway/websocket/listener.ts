@@ -214,7 +214,13 @@ export class WebSocketListener {
     });
     this.handshakes.add(handshake);
     const decide = (decision: HandshakeOutcome): void => handshake.decide(decision);
-    this.shared.callHandler(() => handshake.isFinished || this.shared.script.handshake(connection, request, decide), 1);
+    const { shared } = this;
+    shared.admit(request, {
+      isCancelled: () => handshake.isFinished,
+      start: () =>
+        shared.callHandler(() => handshake.isFinished || shared.script.handshake(connection, request, decide), 1),
+      refuse: () => handshake.refuseOverloaded(),
+    });
   }
 
   private servesWebSocket(url: string): boolean {

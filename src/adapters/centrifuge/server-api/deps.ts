@@ -3,6 +3,7 @@
 import type { Mesh } from '../../../core/mesh/mesh.js';
 import type { PublishResult } from '../../../core/message.js';
 import type { PublishRefusal } from '../../../core/publish-refusal.js';
+import type { Admission } from '../../../flow-control/admission.js';
 import type { HeapBudget } from '../../../flow-control/heap-budget.js';
 import type { ControlCommand } from './control-commands.js';
 
@@ -25,6 +26,7 @@ interface ChannelPage {
 export interface ServerDeps
   extends Pick<Mesh, 'hasPresence' | 'hasHistory' | 'membersLacking' | 'presence' | 'history' | 'removeHistory'> {
   readonly maps: Pick<Mesh['maps'], 'ruleOf' | 'read' | 'write'>;
+  readonly admission?: Admission;
   readonly requestBudget: HeapBudget;
   /** The value of `api.centrifugoBroadcastChannels`. */
   readonly maxBroadcastChannels: number;

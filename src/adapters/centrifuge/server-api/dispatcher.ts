@@ -1,7 +1,8 @@
 /** Authorizes, validates and runs server API calls and batches, independently of their wire format. */
 
-import { type Authorize, NO_CHANNELS } from '../../../api/auth/authenticator.js';
+import { type Authorize, channelsOf, NO_CHANNELS } from '../../../api/auth/authenticator.js';
 import type { MeshError } from '../../../errors.js';
+import { admitRequest } from '../../../flow-control/admission.js';
 import { heapBytesOf, REQUESTS_FULL, SMALL_REQUEST_BYTES } from '../../../flow-control/heap-budget.js';
 import { forEachBatched } from '../../../runtime/for-each-batched.js';
 import { badRequest, ERRORS, type ErrorCode, limitExceeded, notAvailable } from '../codes.js';
@@ -28,7 +29,7 @@ const CALL_BYTES = 1024;
 export class MethodDispatcher {
   constructor(private readonly mesh: ServerDeps) {}
 
-  run({ method, read }: Call, authorize: Authorize, done: Done): void {
+  run({ method, read }: Call, authorize: Authorize, done: Done, { isAdmitted = false } = {}): void {
     const definition = Object.hasOwn(SERVER_METHODS, method) ? SERVER_METHODS[method] : undefined;
     if (definition === undefined) return done(ERRORS.methodNotFound, {});
     const request = decode(read, definition.shape);
@@ -38,7 +39,12 @@ export class MethodDispatcher {
     if (isMalformed) return done(badRequest(request.text), {});
     const unsupported = unsupportedField(definition, request);
     if (unsupported !== null) return done(notAvailable(unsupported), {});
-    definition.run(this.mesh, request, done, authorize.clientScope);
+    admitRequest(isAdmitted ? undefined : this.mesh.admission, {
+      params: request,
+      channels: () => channelsOf(definition.channels?.(request)),
+      start: () => definition.run(this.mesh, request, done, authorize.clientScope),
+      refuse: (error) => done(refusalOf(error), {}),
+    });
   }
 
   /** Runs the calls in order unless `parallel` is set, so that a call can rely on an earlier subscribe. */
@@ -81,8 +87,10 @@ export class MethodDispatcher {
         const soon = (at + 1) % BATCH_SIZE === 0 ? setImmediate : queueMicrotask;
         soon(() => run(at + 1));
       };
+      // A sequential batch runs one call at a time, so it does not queue again after a success.
+      const isAdmitted = !parallel && at > 0 && outcomes[at - 1][0] === null;
       if (isRead && overflow !== null) finish(overflow, {});
-      else this.run(calls[at], authorize, finish);
+      else this.run(calls[at], authorize, finish, { isAdmitted });
     };
     if (parallel) forEachBatched(calls.keys(), run, undefined, BATCH_SIZE);
     else run(0);

@@ -44,6 +44,7 @@ export function createServerApi({
   });
   const calls = new MethodDispatcher({
     maps: mesh.maps,
+    admission: backplane.admission,
     requestBudget: budgets.requests,
     maxBroadcastChannels: config.api.centrifugoBroadcastChannels,
     publish: (channel, data, binary, done, options) => backplane.publish(channel, data, binary, done, options),

@@ -1,0 +1,89 @@
+/**
+ * A node's admission control, which all listeners and backend protocols share. Only new connections and backend requests pass
+ * through it, so failure detection, replication and connected clients come first. See docs/sizing.md#overload.
+ */
+import { recordDrop } from '../core/drop-reasons.js';
+import type { Clock, Log, Meter } from '../core/ports.js';
+import { MeshError } from '../errors.js';
+import { AdmissionQueue, WAIT_MS } from './admission-queue.js';
+import { heapBytesOf } from './heap-budget.js';
+import { LoginAdmission } from './login-admission.js';
+
+/** Refusing a login early would only lengthen the client's backoff. */
+const LOGIN_LIMITS = { minActive: 128, burstWaitMs: 2 * WAIT_MS, overloadWaitMs: WAIT_MS };
+const REQUEST_LIMITS = { minActive: 256, burstWaitMs: 2000, overloadWaitMs: 250 };
+/** The share of the V8 heap that each queue may retain. */
+const HEAP_SHARE = 1 / 32;
+
+export const RETRY_AFTER_SECONDS = 1;
+export const TOO_MANY_REQUESTS = 'this node receives more requests than the cluster can complete';
+const OVERLOADED = new MeshError(
+  'overloaded',
+  `overloaded: ${TOO_MANY_REQUESTS}, so the request was not executed; retry later`,
+  RETRY_AFTER_SECONDS,
+);
+
+export interface AdmissionOptions {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly meter: Pick<Meter, 'count'>;
+  readonly heapBytes: number;
+  hasHistory(channel: string): boolean;
+}
+
+export interface BackendRequest {
+  /** The decoded request, whose memory is counted while it waits. */
+  readonly params: unknown;
+  /** Returns the channels that the request reads or writes. */
+  channels(): readonly string[];
+  isCancelled?(): boolean;
+  start(): void;
+  refuse(error: MeshError): void;
+}
+
+export class Admission {
+  readonly logins: LoginAdmission;
+  /** Counts the reads and writes of channels with history, maps and resumable streams. */
+  readonly requests: AdmissionQueue;
+
+  constructor(private readonly options: AdmissionOptions) {
+    const { clock, heapBytes } = options;
+    const createQueue = (limits: typeof LOGIN_LIMITS, dropReason: string): AdmissionQueue =>
+      new AdmissionQueue(clock, { ...limits, maxBytes: heapBytes * HEAP_SHARE }, () =>
+        recordDrop(options, dropReason, {}),
+      );
+    this.logins = new LoginAdmission(clock, createQueue(LOGIN_LIMITS, 'login_overload'));
+    this.requests = createQueue(REQUEST_LIMITS, 'request_overload');
+  }
+
+  get isOverloaded(): boolean {
+    return this.logins.queue.isOverloaded || this.requests.isOverloaded;
+  }
+
+  /** Returns the length of each queue. */
+  waiting(): Map<string, number> {
+    return new Map([
+      ['logins', this.logins.queue.waiting],
+      ['requests', this.requests.waiting],
+    ]);
+  }
+
+  /** Starts or refuses a request, possibly before it returns. Channels without history never wait for those with history. */
+  admit(request: BackendRequest): void {
+    const { requests } = this;
+    if (requests.isOpen || !request.channels().some(this.options.hasHistory)) return request.start();
+    requests.wait({
+      bytes: heapBytesOf(request.params),
+      // Some backends disconnect without reading the response, and a burst must not lose their publishes.
+      isCancelled: () => requests.isOverloaded && request.isCancelled?.() === true,
+      start: request.start,
+      refuse: () => request.refuse(OVERLOADED),
+    });
+  }
+}
+
+/** Admits a request to a component that may run without admission control. */
+export function admitRequest(admission: Admission | undefined, request: BackendRequest): void {
+  if (admission === undefined) request.start();
+  else admission.admit(request);
+}

@@ -1,0 +1,79 @@
+/** A mesh that reports its unfinished operations to admission control, whichever protocol or script has started them. */
+import type { MeshComponents } from '../core/mesh/components.js';
+import { Mesh } from '../core/mesh/mesh.js';
+import { MeshMaps } from '../core/mesh/mesh-maps.js';
+import type { MeshOptions } from '../core/mesh-options.js';
+import type { PublishOptions, PublishResult } from '../core/message.js';
+import type { Ports } from '../core/ports.js';
+import type { PublishRefusal } from '../core/publish-refusal.js';
+import type { Admission } from '../flow-control/admission.js';
+import type { AdmissionQueue } from '../flow-control/admission-queue.js';
+
+export class MeteredMesh extends Mesh {
+  override readonly maps: MeshMaps;
+
+  constructor(
+    options: MeshOptions,
+    ports: Ports,
+    private readonly admission: Admission,
+  ) {
+    super(options, ports);
+    this.maps = new MeteredMaps(this.parts, admission.requests);
+  }
+
+  override subscribe(...[subscriber, channel, done, options]: Parameters<Mesh['subscribe']>): void {
+    super.subscribe(subscriber, channel, this.admission.logins.countSubscribe(subscriber, done), options);
+  }
+
+  override publish(
+    channel: string,
+    data: Uint8Array,
+    binary: boolean,
+    done: ((result: PublishResult) => void) | null,
+    options?: PublishOptions,
+  ): PublishRefusal | null {
+    if (options?.skipHistory || !this.hasHistory(channel)) return super.publish(channel, data, binary, done, options);
+    const { requests } = this.admission;
+    const slot = requests.begin();
+    const refusal = super.publish(channel, data, binary, counted(requests, done, slot), options);
+    if (refusal !== null) requests.discard(slot);
+    return refusal;
+  }
+
+  override history(...[channel, query, done]: Parameters<Mesh['history']>): void {
+    super.history(channel, query, counted(this.admission.requests, done));
+  }
+
+  override get streams(): Mesh['streams'] {
+    const { streams } = this.parts.needHistory();
+    return {
+      read: (name, from, done) => streams.read(name, from, done),
+      write: (name, write, data, done) => streams.write(name, write, data, counted(this.admission.requests, done)),
+    };
+  }
+}
+
+class MeteredMaps extends MeshMaps {
+  constructor(
+    parts: MeshComponents,
+    private readonly requests: AdmissionQueue,
+  ) {
+    super(parts);
+  }
+
+  override read(...[channel, query, done]: Parameters<MeshMaps['read']>): void {
+    super.read(channel, query, counted(this.requests, done));
+  }
+
+  override write(...[channel, write, done]: Parameters<MeshMaps['write']>): void {
+    super.write(channel, write, counted(this.requests, done));
+  }
+}
+
+/** Counts an operation until the returned function is called in place of `done`. */
+function counted<Result>(queue: AdmissionQueue, done: ((result: Result) => void) | null, slot = queue.begin()) {
+  return (result: Result): void => {
+    queue.end(slot);
+    done?.(result);
+  };
+}

@@ -1,0 +1,129 @@
+/** Tests admission control on a virtual clock, with a model of a cluster that has a fixed capacity. */
+import t from 'tap';
+import { Admission } from '../../src/flow-control/admission.js';
+import { testClock } from '../core/test-clock.js';
+
+const ignore = () => {};
+
+/** The cluster completes `perSecond` operations in the order of their start. */
+function setup(perSecond: number, heapBytes = 2 ** 32) {
+  const { clock, pass, stall } = testClock();
+  const counts = { started: 0, completed: 0, refused: 0, drops: 0, slowestMs: 0 };
+  const log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
+  const meter = { count: () => counts.drops++ };
+  const admission = new Admission({ clock, log, meter, heapBytes, hasHistory: (channel) => channel === 'inbox' });
+  let busyUntil = 0;
+  const work = (done: () => void) => {
+    busyUntil = Math.max(busyUntil, clock.now()) + 1000 / perSecond;
+    counts.slowestMs = Math.max(counts.slowestMs, busyUntil - clock.now());
+    clock.after(busyUntil - clock.now(), () => {
+      counts.completed++;
+      done();
+    });
+  };
+  const refuse = () => counts.refused++;
+  const request = (count: number, options = {}) => {
+    const start = () => {
+      counts.started++;
+      const slot = admission.requests.begin();
+      work(() => admission.requests.end(slot));
+    };
+    for (let i = 0; i < count; i++)
+      admission.admit({ params: '', channels: () => ['inbox'], start, refuse, ...options });
+  };
+  const subscribe = (client = {}) => work(admission.logins.countSubscribe<void>({ ageSeconds: 0, ...client }, ignore));
+  const connect = (count: number, opened: () => void, options = {}) => {
+    const start = () => {
+      counts.started++;
+      opened();
+    };
+    for (let i = 0; i < count; i++) admission.logins.admit({ bytes: 0, start, refuse, ...options });
+  };
+  return { admission, counts, clock, pass, stall, request, connect, subscribe };
+}
+
+for (const capacity of [300, 2000])
+  t.test(
+    `Admission: five times a capacity of ${capacity} per second keeps the throughput, and ends quickly`,
+    async (t) => {
+      const { admission, counts, pass, request } = setup(capacity);
+      for (let ms = 0; ms < 10_000; ms += 20) {
+        request(capacity / 10);
+        pass(20);
+      }
+      t.ok(counts.completed > 9 * capacity, `${counts.completed} completed`);
+      t.ok(counts.slowestMs < 1000, 'no started request comes near the publish timeout');
+      t.equal(admission.isOverloaded, true);
+      pass(4500);
+      t.equal(counts.completed + counts.refused, 50 * capacity);
+      t.equal(counts.drops, counts.refused);
+      t.strictSame([admission.isOverloaded, admission.requests.isOpen], [false, true]);
+    },
+  );
+
+t.test('Admission: a burst with four seconds of work succeeds, even if its callers have disconnected', async (t) => {
+  const { counts, pass, request } = setup(1000);
+  for (let i = 0; i < 10; i++) {
+    request(400, { isCancelled: () => true });
+    pass(150);
+  }
+  pass(3000);
+  t.match(counts, { completed: 4000, refused: 0 });
+});
+
+t.test('Admission: a paused process does not refuse its queue', async (t) => {
+  const { counts, pass, stall, request } = setup(1000);
+  request(1000);
+  stall(30_000, () => request(10));
+  pass(2000);
+  t.match(counts, { completed: 1010, refused: 0 });
+});
+
+t.test('Admission: operations that never end block only channels with history, for two seconds', async (t) => {
+  const { counts, pass, request } = setup(0.001);
+  request(257);
+  t.equal(counts.started, 256);
+  request(1, { channels: () => ['plain'] });
+  t.equal(counts.started, 257);
+  pass(2100);
+  t.equal(counts.started, 258);
+});
+
+t.test('Admission: the queue has a memory limit, and an overload drops abandoned requests', async (t) => {
+  const { counts, pass, request } = setup(1000, 32 * 100_000);
+  request(256);
+  request(1, { params: Buffer.alloc(100_000), isCancelled: () => true });
+  request(1);
+  t.match(counts, { refused: 1, drops: 1 });
+  pass(1000);
+  t.match(counts, { started: 256, refused: 2, drops: 1 });
+});
+
+for (const roundTripMs of [1, 250])
+  t.test(
+    `Admission: in a storm, every accepted login ends in time (subscribes arrive after ${roundTripMs} ms)`,
+    async (t) => {
+      const { counts, clock, pass, connect, subscribe } = setup(200);
+      connect(5000, () => clock.after(roundTripMs, subscribe));
+      pass(4100);
+      t.equal(counts.started + counts.refused, 5000);
+      t.ok(counts.completed > 700, `${counts.completed} completed`);
+      t.ok(counts.slowestMs < 4000, `the slowest took ${counts.slowestMs} ms`);
+    },
+  );
+
+t.test('Admission: silent clients, clients that do not read, and old connections hold no login slots', async (t) => {
+  for (const client of [null, { hasRoom: () => false }, { ageSeconds: 60 }]) {
+    const { counts, pass, connect, subscribe } = setup(0.001);
+    connect(5000, () => client && subscribe(client));
+    pass(1000);
+    t.match(counts, { started: 5000, refused: 0 });
+  }
+});
+
+t.test('Admission: a handshake whose client has gone is not started and is not an overload', async (t) => {
+  const { counts, pass, connect } = setup(1);
+  connect(130, ignore, { isCancelled: () => true });
+  pass(1000);
+  t.match(counts, { started: 128, refused: 2, drops: 0 });
+});
