@@ -21,6 +21,7 @@ const FOR_NO_TIMER = [
   'clients.revocations.ttlSeconds',
   'servers.0.idleCloseSeconds',
   'history.0.ttlSeconds',
+  'history.0.forward.0.unacknowledgedSeconds',
   'history.0.map.keyTtlSeconds',
   'historyMetaTtlSeconds',
   'streams.defaultTtlSeconds',
