@@ -21,7 +21,8 @@ export class FullDuplex extends Duplex {
     socket.on('data', (bytes: Buffer) => {
       if (!this.push(bytes)) socket.pause();
     });
-    socket.on('end', () => this.push(null));
+    // The socket closes itself after 'end', which must not be forwarded. Node.js would respond by shutting this stream
+    // down without telling HTTP/2, and a write during that shutdown fails an assertion in Node.js.
     socket.on('error', (error) => this.destroy(error));
     socket.on('close', () => this.destroy());
   }
