@@ -107,6 +107,8 @@ const ADDRESS_CHECK_INTERVAL_MS = 30_000;
 
 /** Process state that affects readiness but is unknown to the mesh. */
 export interface NodeState {
+  /** True once an internal error has suspended the writes to the data directory. */
+  hasStoppedWriting?: boolean;
   /** True once the client listeners are open. A node is not ready before that, even if the mesh is. */
   open: boolean;
   leaving: boolean;
@@ -400,6 +402,10 @@ export function notReadyReasons({
     reasons.push(revocations?.waitReason ?? 'client listeners are not open yet');
   else if (reasons.length === 0 && mesh.isCatchingUp)
     reasons.push('this node is receiving its copies of durable channels; do not stop another node yet');
+  if (state.hasStoppedWriting)
+    reasons.push(
+      'this node stopped writing to its data directory after an internal error; restart it before any other',
+    );
   return reasons;
 }
 

@@ -99,9 +99,13 @@ function reportGaps({ mesh, scripts, gateway }: NodeComponents): void {
   });
 }
 
-function guardCrashes({ mesh, clock, log, metrics, store }: NodeComponents): RunningNode['crashed'] {
+function guardCrashes({ mesh, clock, log, metrics, store, state }: NodeComponents): RunningNode['crashed'] {
   const ports = { clock, log, meter: metrics, random: createRandom() };
-  const guard = new CrashGuard(mesh, ports, () => store?.suspendWrites());
+  const guard = new CrashGuard(mesh, ports, () => {
+    if (store === undefined) return;
+    store.suspendWrites();
+    state.hasStoppedWriting = true;
+  });
   metrics.gauge('restart_needed', () => Number(guard.hasFailed));
   return (error, exit) => guard.failed(error, exit);
 }

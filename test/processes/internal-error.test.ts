@@ -22,6 +22,9 @@ t.test('Internal error: the first node exits, the second keeps running, and no m
   await until(() => second.lines.some((line) => line.includes('keeps running')));
   const metrics = await (await fetch(`http://${second.addresses.api}/metrics`)).text();
   t.match(metrics, /^lumesh_restart_needed\S* 1$/m);
+  const readiness = await fetch(`http://${second.addresses.api}/readyz`);
+  t.equal(readiness.status, 503);
+  t.match(await readiness.text(), /stopped writing to its data directory/);
   await until(async () => (await cluster.publish(second.addresses.api)).status === 200, 'the other disks take over');
   await cluster.underLoad(20, () => cluster.kill([second]));
   await cluster.check(third);
