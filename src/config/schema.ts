@@ -288,7 +288,7 @@ const lua = z.strictObject({
   dialect: z.enum(['connmix', 'lua54']).default('connmix').meta({
     doc: '`connmix` runs CONNMIX scripts unchanged: JSON null is `nil`, integral floats print without ".0", "%d" truncates fractions, and Lua 5.1 names are available. `lua54` is standard Lua 5.4, with JSON null in tables as `mix.null`.',
   }),
-  cpuLimitMs: integer('Abort a callback that runs for this long without yielding.', 1000, 1, 600000, 'ms'),
+  cpuLimitMs: integer('Abort a callback that uses this much CPU time without yielding.', 1000, 1, 600000, 'ms'),
   memoryLimitMb: integer('Memory limit for one Lua VM. A callback that exceeds it is aborted.', 256, 4, 2048, 'MB'),
   reloadSeconds: z
     .number()

@@ -3,6 +3,7 @@
  * address. Specification: https://www.haproxy.org/download/2.9/doc/proxy-protocol.txt
  */
 import type { Socket } from 'node:net';
+import { setIoTimeout } from '../runtime/timers.js';
 import { type Endpoint, ipOfBytes, plainIp } from './address.js';
 
 export type ProxyHeader =
@@ -32,7 +33,7 @@ export function awaitProxyHeader(
 ): void {
   let bytes: Buffer = Buffer.alloc(0);
   const stop = (): void => {
-    clearTimeout(timer);
+    cancelTimeout();
     socket.off('data', onData).off('end', onEnd).off('close', stop).pause();
   };
   const finish = (client: Endpoint | null, length: number): void => {
@@ -51,7 +52,7 @@ export function awaitProxyHeader(
     }
   };
   const onEnd = (): void => void socket.destroy();
-  const timer = setTimeout(() => finish(null, 0), HEADER_TIMEOUT_MS);
+  const cancelTimeout = setIoTimeout(HEADER_TIMEOUT_MS, () => finish(null, 0));
   socket.on('data', onData).on('end', onEnd).on('close', stop);
 }
 

@@ -7,6 +7,7 @@ import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { createSecureContext, type SecureContext, type SecureContextOptions, TLSSocket } from 'node:tls';
 import { MeshError } from '../errors.js';
+import { setIoTimeout } from '../runtime/timers.js';
 
 /** Timeout for the TLS handshake. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
@@ -24,16 +25,16 @@ export function wrapTls(raw: Socket, secureContext: SecureContext, protocols?: r
   raw.on('error', () => undefined);
   const options = { isServer: true, secureContext, ALPNProtocols: protocols, allowHalfOpen: true };
   const socket = new TLSSocket(raw, options as object);
-  const timer = setTimeout(() => socket.destroy(), HANDSHAKE_TIMEOUT_MS).unref();
+  const cancelTimeout = setIoTimeout(HANDSHAKE_TIMEOUT_MS, () => socket.destroy());
   // Without a tls.Server, Node.js reports TLS errors only through this event, and would leave the connection open but
   // unread.
   socket.on('_tlsError', (error: NodeJS.ErrnoException) => {
     if (error.code === 'ERR_SSL_HTTP_REQUEST') raw.write(NO_TLS_RESPONSE);
     socket.destroy(error);
   });
-  socket.once('close', () => clearTimeout(timer));
+  socket.once('close', cancelTimeout);
   return socket.once('secure', () => {
-    clearTimeout(timer);
+    cancelTimeout();
     // node:http2 does not write to a socket while this flag is set.
     Object.assign(socket, { secureConnecting: false });
   });

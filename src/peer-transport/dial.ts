@@ -5,6 +5,7 @@
 import { connect, type Socket } from 'node:net';
 import { Client, status as Status } from '@grpc/grpc-js';
 import type { LinkEnd } from '../core/ports.js';
+import { setIoTimeout } from '../runtime/timers.js';
 import { readBatch } from '../wire/batch.js';
 import type { LinkFrame } from '../wire/frame-registry.js';
 import { MalformedBatch } from '../wire/protobuf.js';
@@ -56,7 +57,7 @@ export class Dial {
   private readonly names = new ChannelInterner();
   private readonly nonce = newNonce();
   private readonly keys: Keys;
-  private readonly timer: NodeJS.Timeout;
+  private readonly cancelTimeout: () => void;
   private transcript: Transcript | null = null;
   /** The key that the listener has proved it knows, or null before the proof. */
   private key: Uint8Array | null = null;
@@ -76,8 +77,9 @@ export class Dial {
     this.keys = self.keys;
     this.target = new AbortableTarget(address);
     this.credentials = new DialCredentials(certificates?.context ?? null);
-    this.timer = setTimeout(() => this.fail('unreachable', `no response within ${limits.openMs} ms`), limits.openMs);
-    this.timer.unref();
+    this.cancelTimeout = setIoTimeout(limits.openMs, () =>
+      this.fail('unreachable', `no response within ${limits.openMs} ms`),
+    );
     if (ADDRESS.test(address)) this.begin();
     else setImmediate(() => this.fail('unreachable', 'invalid address; expected host:port'));
   }
@@ -85,7 +87,7 @@ export class Dial {
   /** Aborts the dial without calling either outcome callback. */
   cancel(): void {
     this.finished = true;
-    clearTimeout(this.timer);
+    this.cancelTimeout();
     this.destroy();
   }
 
@@ -178,7 +180,7 @@ export class Dial {
 
   private opened(): void {
     this.finished = true;
-    clearTimeout(this.timer);
+    this.cancelTimeout();
     const socket = this.credentials.sockets[0];
     const carrier: Carrier = {
       remote: `${socket.remoteAddress}:${socket.remotePort}`,

@@ -79,16 +79,18 @@ export class HandshakeLimiter {
   /** Enforces the time and byte limits. gRPC would otherwise buffer a whole message from an unauthenticated client. */
   private watch(socket: Socket, remote: string): NodeJS.Timeout {
     const { openMs } = this.limits;
-    const until = performance.now() + openMs;
+    const intervalMs = Math.min(CHECK_INTERVAL_MS, openMs);
+    // The time is counted in checks, so that a stall of this process does not count against the client.
+    let checks = 0;
     const check = () => {
       let why: string | null = null;
       if (socket.bytesRead > MAX_HANDSHAKE_BYTES) why = `sent ${socket.bytesRead} bytes without authenticating`;
-      else if (performance.now() >= until) why = `not authenticated within ${openMs} ms`;
+      else if (++checks * intervalMs >= openMs) why = `not authenticated within ${openMs} ms`;
       if (why === null) return;
       recordDrop(this, 'peer_silent', { address: remote, why });
       socket.destroy();
     };
-    return setInterval(check, Math.min(CHECK_INTERVAL_MS, openMs));
+    return setInterval(check, intervalMs);
   }
 }
 

@@ -53,3 +53,21 @@ export function setLongTimeout(ms: number, run: () => void): () => void {
   wait();
   return () => clearTimeout(timer);
 }
+
+/** A timer that fires later than this indicates that the process was stalled. */
+const LATE_MS = 5;
+
+/**
+ * Starts a timeout for input from the network, and returns a function that cancels it. Timers run before I/O, so after
+ * a stall of this process, the input may be waiting unread. A late timer is therefore extended once by its delay, up to
+ * `ms`. The timer does not keep the process alive.
+ */
+export function setIoTimeout(ms: number, run: () => void): () => void {
+  const due = performance.now() + ms;
+  let timer = setTimeout(() => {
+    const lateMs = performance.now() - due;
+    if (lateMs < LATE_MS) run();
+    else timer = setTimeout(run, Math.min(lateMs, ms)).unref();
+  }, ms).unref();
+  return () => clearTimeout(timer);
+}

@@ -2,6 +2,7 @@
 import { PUSHER, PUSHER_CONNECTIONS } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { ofFeature, type PeerRequest, TEXT } from '../../core/peers/request.js';
+import { timeoutAfterIo } from '../../core/util/timeout.js';
 import type { NodeContext } from '../adapter.js';
 
 /** How long a count waits for a node. A connecting client waits for the count. */
@@ -55,7 +56,7 @@ export class ConnectionCounter {
       this.isCounting = false;
       if (this.waiting.length > 0) this.round();
     };
-    const cancelTimeout = clock.after(TIMEOUT_MS, finish);
+    const cancelTimeout = timeoutAfterIo(clock, TIMEOUT_MS, finish);
     if (asked.length === 0) return finish();
     for (const nodeId of asked)
       this.request.send(nodeId, this.appId, (count, failure) => {

@@ -5,6 +5,7 @@
 import type { FramedConnection } from '../../core/connection.js';
 import type { Cancel, PresenceIdentity } from '../../core/ports.js';
 import type { PresenceChangeEntry, PresenceMember } from '../../core/presence/entry-codec.js';
+import { timeoutAfterIo } from '../../core/util/timeout.js';
 import { isJson } from '../../wire/json-input.js';
 import type { NodeContext } from '../adapter.js';
 import type { App } from './app.js';
@@ -48,7 +49,7 @@ export class PresenceChannel {
   ) {}
 
   add(participant: Participant): void {
-    const timeout = this.node.clock.after(JOIN_TIMEOUT_MS, () => participant.fail(unavailable('timeout')));
+    const timeout = timeoutAfterIo(this.node.clock, JOIN_TIMEOUT_MS, () => participant.fail(unavailable('timeout')));
     this.participants.set(participant.connection.id, participant);
     this.joining.set(participant, timeout);
     if (this.isLoaded) this.admit(participant);

@@ -58,7 +58,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
   replies: 'on' | 'off' | 'skip' = 'on';
   transaction: Transaction | null = null;
   lastCommand = 'NULL';
-  readonly since = performance.now();
+  private readonly since: number;
   readonly subscriptions: Subscriptions;
 
   private parser = new RespParser();
@@ -98,6 +98,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     readonly context: ClientContext,
     private readonly socket: Socket,
   ) {
+    this.since = context.clock.now();
     this.caller = context.host.open ? ANONYMOUS : null;
     this.output = new OutputBuffer(context.outputs, socket, context.sendLimit, this);
     const reportDrop = (reason: string): void => this.reportDrop(reason);
@@ -111,6 +112,10 @@ export class Client implements CommandClient, Schedulable, InboundSource {
 
   set protocol(protocol: Protocol) {
     this.output.protocol = protocol;
+  }
+
+  get ageMs(): number {
+    return this.context.clock.now() - this.since;
   }
 
   get isSubscribed(): boolean {
@@ -179,7 +184,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
     this.socket.end();
     // Discard further input. Closing with unread data would reset the connection and lose the last replies.
     this.socket.resume();
-    this.abortAt = performance.now() + LINGER_MS + this.output.socketBufferedBytes / MIN_BYTES_PER_MS;
+    this.abortAt = this.context.clock.now() + LINGER_MS + this.output.socketBufferedBytes / MIN_BYTES_PER_MS;
   }
 
   /**

@@ -2,7 +2,7 @@
 
 import type { AdapterHost } from '../../api/adapter-host.js';
 import type { Mesh as FullMesh } from '../../core/mesh/mesh.js';
-import type { Log, Meter } from '../../core/ports.js';
+import type { Clock, Log, Meter } from '../../core/ports.js';
 import type { HeapBudgets } from '../../flow-control/heap-budget.js';
 
 /** The Mesh members that the adapter uses unchanged. */
@@ -29,6 +29,7 @@ export interface RedisDeps {
   readonly mesh: Mesh;
   readonly host: AdapterHost;
   readonly budgets: HeapBudgets;
+  readonly clock: Clock;
   readonly log: Log;
   readonly meter: Meter;
 }

@@ -7,7 +7,10 @@ import { RedisListener } from './listener.js';
 
 export const redis: Adapter = { apiListener: (node, host) => createListener(node, host('redis')) };
 
-function createListener({ config: { api }, mesh, budgets, log, meter }: NodeContext, host: AdapterHost): RedisListener {
+function createListener(
+  { config: { api }, mesh, budgets, clock, log, meter }: NodeContext,
+  host: AdapterHost,
+): RedisListener {
   const publishOptions = { allNodes: api.redisPublishToAllNodes };
   return new RedisListener(
     {
@@ -20,6 +23,7 @@ function createListener({ config: { api }, mesh, budgets, log, meter }: NodeCont
     {
       host,
       budgets,
+      clock,
       log,
       meter,
       mesh: {

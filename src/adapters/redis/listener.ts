@@ -9,7 +9,6 @@ import { recordDrop } from '../../core/drop-reasons.js';
 import { apiSendLimit } from '../../flow-control/session.js';
 import { type Endpoint, endpointText } from '../../net/address.js';
 import { KEEP_ALIVE_MS, portError, settingError } from '../../net/listen.js';
-import { setSharedInterval } from '../../runtime/timers.js';
 import { Client, type ClientContext } from './client.js';
 import { COMMANDS } from './commands/index.js';
 import type { RedisDeps } from './deps.js';
@@ -54,7 +53,7 @@ export class RedisListener {
   private readonly server: Server;
   private readonly clients = new Map<number, Client>();
   private readonly context: ClientContext;
-  private readonly stopSweep: () => void;
+  private stopSweep = (): void => {};
   private lastId = 0;
 
   constructor(
@@ -89,7 +88,7 @@ export class RedisListener {
       deps.host.accept(raw, (socket, client) => this.accept(socket, client));
     });
     deps.host.outbound.track(() => Array.from(this.clients.values(), ({ output }) => output));
-    this.stopSweep = setSharedInterval(SWEEP_MS, () => this.sweep());
+    this.sweepLater();
   }
 
   get isEnabled(): boolean {
@@ -136,8 +135,9 @@ export class RedisListener {
     this.stopSweep();
     this.server.close();
     for (const client of this.clients.values()) client.end();
-    const deadline = performance.now() + graceMs;
-    while (this.clients.size > 0 && performance.now() < deadline)
+    const deadline = this.deps.clock.now() + graceMs;
+    while (this.clients.size > 0 && this.deps.clock.now() < deadline)
+      // Unlike the clock's timers, this one keeps the process alive.
       await new Promise((resolve) => setTimeout(resolve, CLOSE_POLL_MS));
     for (const client of this.clients.values()) {
       if (client.output.socketBufferedBytes > 0) client.output.markSlow();
@@ -150,10 +150,10 @@ export class RedisListener {
     if (!this.server.listening) return void socket.destroy();
     if (this.clients.size >= this.settings.maxConnections) return this.refuse(socket, from);
     const client = new Client(++this.lastId, endpointText(from), from.ip, this.context, socket);
-    client.lastInputAt = performance.now();
+    client.lastInputAt = this.deps.clock.now();
     this.clients.set(client.id, client);
     this.context.totals.connections++;
-    socket.on('data', (bytes) => client.received(bytes, performance.now()));
+    socket.on('data', (bytes) => client.received(bytes, this.deps.clock.now()));
     // A 'close' event follows.
     socket.on('error', () => undefined);
     socket.on('end', () => client.endInput());
@@ -168,13 +168,22 @@ export class RedisListener {
   /** Replies with an error, then discards input until the client disconnects or the timeout expires. */
   private refuse(socket: Socket, from: Endpoint): void {
     recordDrop(this.deps, 'too_many_connections', { address: from.ip, port: this.port });
-    const late = setTimeout(() => socket.destroy(), REFUSED_LINGER_MS).unref();
-    socket.on('error', () => undefined).once('close', () => clearTimeout(late));
+    const cancelTimeout = this.deps.clock.after(REFUSED_LINGER_MS, () => socket.destroy());
+    socket.on('error', () => undefined).once('close', cancelTimeout);
     socket.resume().end('-ERR max number of clients reached\r\n');
   }
 
-  private sweep(): void {
-    const now = performance.now();
+  private sweepLater(): void {
+    const { clock } = this.deps;
+    this.stopSweep = clock.after(SWEEP_MS, () => {
+      const now = clock.now();
+      this.sweepLater();
+      // Timers run before I/O, so the sweep waits until the input that arrived during a stall has been read.
+      clock.defer(() => this.sweep(now));
+    });
+  }
+
+  private sweep(now: number): void {
     const cutoff = now - this.settings.requestTimeoutMs;
     for (const client of this.clients.values()) {
       if (client.abortAt < now) client.close();

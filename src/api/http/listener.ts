@@ -113,8 +113,11 @@ export class HttpListener {
 
   private tick(): void {
     const now = this.options.now();
-    for (const connection of this.connections) connection.tick(now);
-    for (const other of this.ticking) other.tick(now);
+    // Timers run before I/O, so the check waits until the input that arrived during a stall has been read.
+    setImmediate(() => {
+      for (const connection of this.connections) connection.tick(now);
+      for (const other of this.ticking) other.tick(now);
+    });
   }
 
   private finished(connection: HttpConnection): void {

@@ -10,6 +10,7 @@ import type { HttpClientConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import type { Log, Meter } from '../../core/ports.js';
 import { connectionErrorText, HttpConnections, takeBasicCredentials } from '../../net/http-connections.js';
+import { setIoTimeout } from '../../runtime/timers.js';
 import { LuaApiError } from './module.js';
 import { percentEncode } from './text.js';
 
@@ -81,9 +82,11 @@ export class HttpClient {
     if (this.pendingBytes + size > MAX_PENDING_BYTES) {
       return this.rejectOverLimit(first, `in-flight request bodies exceed ${MAX_PENDING_BYTES} bytes`);
     }
-    // AbortSignal.timeout requires an integer, and 2.01 * 1000 is slightly less than 2010.
+    // The timeout is rounded up, because 2.01 * 1000 is slightly less than 2010.
     const timeoutMs = Math.min(Math.ceil(request.timeoutMs ?? DEFAULT_TIMEOUT_MS), MAX_TIMEOUT_MS);
-    const signal = AbortSignal.timeout(timeoutMs);
+    const timeout = new AbortController();
+    const { signal } = timeout;
+    const cancelTimeout = setIoTimeout(timeoutMs, () => timeout.abort());
     this.pending++;
     this.pendingBytes += size;
     try {
@@ -93,6 +96,7 @@ export class HttpClient {
         return new LuaApiError(`timeout: ${request.method} ${first.url.origin} took over ${timeoutMs} ms`);
       return new LuaApiError(`${request.method} ${first.url.origin}: ${connectionErrorText(error as Error)}`);
     } finally {
+      cancelTimeout();
       this.pending--;
       this.pendingBytes -= size;
     }

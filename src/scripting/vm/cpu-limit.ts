@@ -1,5 +1,5 @@
 /**
- * Limits how long Lua may run without suspending. Lua calls a count hook at regular intervals. After the deadline,
+ * Limits the CPU time that Lua may use without suspending. Lua calls a count hook at regular intervals. After the deadline,
  * every instruction raises an error, so a script cannot keep running by catching the error with pcall. A single
  * instruction can be slow, such as comparing two huge strings, so the hook runs more often when the VM holds more large
  * memory blocks.
@@ -25,6 +25,14 @@ const MIN_PERIOD = 20;
 const LEVELS = 5;
 /** Approximate number of bytes that instructions may process between clock checks. */
 const BYTES_PER_CHECK = 200_000_000;
+/** Reading the CPU time is a system call, so the measurement starts only when a callback has run for this long. */
+const UNMEASURED_MS = 1;
+
+/** Returns the CPU time of this thread, or that of the process before Node.js 22.19. */
+function cpuTimeMs(): number {
+  const { user, system } = (process as { threadCpuUsage?(): NodeJS.CpuUsage }).threadCpuUsage?.() ?? process.cpuUsage();
+  return (user + system) / 1000;
+}
 
 export class CpuLimit {
   /** The running thread: either the callback's own, or a coroutine that its script resumed. */
@@ -36,7 +44,9 @@ export class CpuLimit {
    * pcall.
    */
   private reason = '';
+  /** The earliest time at which the callback can reach the limit, and the CPU time at which it does. 0 means unknown. */
   private deadline = 0;
+  private cpuDeadline = 0;
   private largeBytes = 0;
   private entered = 0;
   private period = PERIOD;
@@ -56,6 +66,7 @@ export class CpuLimit {
   /** Starts a time slice. The clock is first read when the hook first runs, so short callbacks never read it. */
   begin(L: number): void {
     this.deadline = 0;
+    this.cpuDeadline = 0;
     this.stopping = false;
     this.running = L;
   }
@@ -121,13 +132,18 @@ export class CpuLimit {
   }
 
   /**
-   * Returns true if the deadline has passed. Outside a callback, only the runtime's own code runs, and it has no limit.
+   * Returns true if the callback has used up its CPU time. A pause of the process does not count. Outside a callback,
+   * only the runtime's own code runs, and it has no limit.
    */
   private isExpired(): boolean {
     if (this.running === 0) return false;
     const now = performance.now();
-    if (this.deadline === 0) this.deadline = now + this.limitMs;
-    return now >= this.deadline;
+    if (this.deadline === 0) this.deadline = now + UNMEASURED_MS;
+    if (now < this.deadline) return false;
+    const usedMs = cpuTimeMs();
+    this.cpuDeadline ||= usedMs + this.limitMs;
+    this.deadline = now + Math.max(0, this.cpuDeadline - usedMs);
+    return usedMs >= this.cpuDeadline;
   }
 
   /** Makes the running thread's next instruction raise an error. */

@@ -7,6 +7,7 @@ import t from 'tap';
 import type { RunningNode } from '../../../src/node/running-node.js';
 import { startNode } from '../../node/cluster.js';
 import { until } from '../../until.js';
+import { startListener } from './harness.js';
 import { Raw } from './raw.js';
 
 /** Returns the node's drop count for a reason. */
@@ -41,29 +42,31 @@ t.test('Redis listener: accepts a PROXY protocol header from a trusted proxy, fo
   }
 });
 
-t.test(
-  'Redis listener: times out partial requests and silent unauthenticated clients, but not a throttled login',
-  async (t) => {
-    const node = await startNode('patient', {
-      api: { http: { requestSeconds: 1 } },
-      access: { users: ['default', 'late'].map((username) => ({ username, password: 'p', roles: ['read', 'write'] })) },
-    });
-    t.teardown(() => node.close());
-    const [half, silent, idle, late] = [0, 1, 2, 3].map(() => Raw.open(t, node.addresses.redis));
-    await (await half).expectReply('AUTH p\r\n*2\r\n$4\r\nECHO\r\n$3\r\nab', '+OK\r\n');
-    await (await idle).expectReply('AUTH p\r\n', '+OK\r\n');
-    const wrong = '-WRONGPASS invalid username-password pair or user is disabled.\r\n';
-    // The login throttle delays the seventh attempt by one second and the eighth by two more.
-    const login = (await late).expectReply(
-      `${'AUTH late guess\r\n'.repeat(7)}AUTH late p\r\n`,
-      `${wrong.repeat(7)}+OK\r\n`,
-    );
-    await Promise.all([(await half).closed, (await silent).closed]);
-    await (await idle).expectReply('PING\r\n', '+PONG\r\n');
-    await login;
-    t.equal(await dropped(node, 'silent_back_end'), 2);
-  },
-);
+t.test('Redis listener: times out partial requests and unauthenticated clients, but not a pending login', async (t) => {
+  const pending: (() => void)[] = [];
+  const login = (name, _password, _address, done) =>
+    name === 'late' ? pending.push(() => done(null, { name })) : done(null, { name });
+  const { client: silent, open, clock, meter } = await startListener(t, { open: false, login });
+  const [half, idle, late] = [await open(), await open(), await open()];
+  await half.expectReply('AUTH p\r\n*2\r\n$4\r\nECHO\r\n$3\r\nab', '+OK\r\n');
+  await idle.expectReply('AUTH p\r\n', '+OK\r\n');
+  late.socket.write('AUTH late p\r\n');
+  await until(() => pending.length === 1);
+  await clock.advance(61_000);
+  await Promise.all([half.closed, silent.closed]);
+  await idle.expectReply('PING\r\n', '+PONG\r\n');
+  pending[0]();
+  await late.expect('+OK\r\n');
+  t.equal(meter.get('drops_total:silent_back_end'), 2);
+});
+
+t.test('Redis listener: reads the input that arrived during a stall before it times a client out', async (t) => {
+  const { client, clock, meter } = await startListener(t);
+  await client.expectReply('PING\r\n*2\r\n$4\r\nECHO\r\n$3\r\nab', '+PONG\r\n');
+  await clock.advance(60_000);
+  await Promise.all([client.expectReply('c\r\n', '$3\r\nabc\r\n'), clock.advance(1000)]);
+  t.equal(meter.get('drops_total:silent_back_end'), 0);
+});
 
 t.test('Redis listener: a slow subscriber receives all its messages during shutdown', async (t) => {
   const node = await startNode('slowly-read');

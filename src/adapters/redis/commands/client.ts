@@ -76,12 +76,12 @@ function reply(client: CommandClient, mode: string, respond: Respond): void {
 
 /** Formats one line of CLIENT LIST. */
 function describeClient(client: CommandClient): string {
-  const { subscriptions, since } = client;
+  const { subscriptions, ageMs } = client;
   const fields = {
     id: client.id,
     addr: client.address,
     name: client.name,
-    age: Math.floor((performance.now() - since) / 1000),
+    age: Math.floor(ageMs / 1000),
     flags: client.isSubscribed ? 'P' : 'N',
     db: 0,
     sub: subscriptions.count('channel'),
@@ -158,7 +158,7 @@ const FILTERS: Readonly<Record<string, (value: string) => Filter | string>> = {
   laddr: (value) => (client) => endpointText(client.localEndpoint) === value,
   user: (value) => (client) => (client.caller?.name || 'default') === value,
   type: (value) => TYPES.get(value.toLowerCase()) ?? `ERR Unknown client type '${value.slice(0, 128)}'`,
-  maxage: (value) => (client) => performance.now() - client.since >= Number(value) * 1000,
+  maxage: (value) => (client) => client.ageMs >= Number(value) * 1000,
   skipme: (value) => (/^(yes|no)$/i.test(value) ? () => true : 'ERR syntax error'),
 };
 

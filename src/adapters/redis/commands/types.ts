@@ -75,8 +75,8 @@ export interface CommandClient {
   readonly subscriptions: Subscriptions;
   /** In RESP2, a subscribed client may send only a few commands. */
   readonly isSubscribed: boolean;
-  /** The monotonic time of the connect, in milliseconds. */
-  readonly since: number;
+  /** The time since the client connected. */
+  readonly ageMs: number;
   readonly lastCommand: string;
   protocol: Protocol;
   /** As set by CLIENT SETNAME. */
