@@ -1,5 +1,6 @@
 /** Verifies JSON Web Tokens (RFC 7519) with jose: the signature, validity period, issuer and audience. */
 import { base64url, errors, type JWTClaimVerificationOptions, jwtVerify, UnsecuredJWT } from 'jose';
+import { payloadIfSigned } from './hmac.js';
 import { KeysUnavailable } from './jwks.js';
 import { type FoundKeys, importKey, Rejected, type VerificationKey } from './verification-key.js';
 
@@ -35,7 +36,7 @@ export async function verifyWith(
     clockTolerance: options.clockTolerance ?? 0,
   };
   try {
-    const verifying = 'find' in key ? jwtVerify(token, key.find, checks) : jwtVerify(token, key.key, checks);
+    const verifying = 'find' in key ? jwtVerify(token, key.find, checks) : verifyWithKey(token, key, checks);
     await verifying.catch((error) => allowNullTimes(error, checks));
     return Buffer.from(token.split('.')[1] ?? '', 'base64url');
   } catch (error) {
@@ -49,6 +50,22 @@ export async function verifyWith(
   }
 }
 
+async function verifyWithKey(
+  token: string,
+  { key }: VerificationKey,
+  checks: JWTClaimVerificationOptions & { algorithms: string[] },
+): Promise<unknown> {
+  const payload = payloadIfSigned(token, key, checks.algorithms);
+  return payload === null ? jwtVerify(token, key, checks) : checkClaims(payload, checks);
+}
+
+const UNSECURED_HEADER = base64url.encode('{"alg":"none"}');
+
+/** Checks the claims of a payload whose signature has been verified. Throws the same errors as `jwtVerify`. */
+function checkClaims(payload: string, checks: JWTClaimVerificationOptions): void {
+  UnsecuredJWT.decode(`${UNSECURED_HEADER}.${payload}.`, checks);
+}
+
 /**
  * Many libraries write `exp: null` for a token without an expiry, which jose refuses. jose checks claims only after the signature, so
  * the claims in its error are authentic. They are checked again without the null values. Any other error is rethrown.
@@ -57,8 +74,7 @@ function allowNullTimes(error: unknown, checks: JWTClaimVerificationOptions): vo
   if (!(error instanceof errors.JWTClaimValidationFailed) || error.payload[error.claim] !== null) throw error;
   const { iss, aud, exp, nbf, iat } = error.payload;
   const claims = { iss, aud, exp: exp ?? undefined, nbf: nbf ?? undefined, iat: iat ?? undefined };
-  const [header, payload] = [{ alg: 'none' }, claims].map((part) => base64url.encode(JSON.stringify(part)));
-  UnsecuredJWT.decode(`${header}.${payload}.`, checks);
+  checkClaims(base64url.encode(JSON.stringify(claims)), checks);
 }
 
 function explain(error: Error): string {
