@@ -4,7 +4,7 @@ import type { JoinGate } from '../membership/join-gate.js';
 import type { Membership } from '../membership/membership.js';
 import type { HistoryRule, MeshOptions } from '../mesh-options.js';
 import type { Phase } from '../mesh-status.js';
-import type { Message, SubscribeOutcome } from '../message.js';
+import type { Message, Position, SubscribeOutcome } from '../message.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import type { PeerRpc } from '../peers/rpc.js';
 import type { Ports, Subscriber } from '../ports.js';
@@ -27,6 +27,7 @@ export interface HistoryHost {
   readonly channels: ChannelTable;
   readonly subscribers: Pick<SubscriptionRegistry, 'deliver' | 'deliverToChannel' | 'deliverToPatterns'>;
   readonly router: Pick<Router, 'publish'>;
+  readonly leaderKeys: RememberedKeys;
   readonly flusher: {
     /** Schedules a call of `History.check` at the end of the tick. */
     checkSoon(): void;
@@ -45,6 +46,19 @@ export interface HistoryHost {
   deliveryFailed(channel: string): void;
   /** Tells a map's local subscribers to subscribe again. They see a gap, but the node does not report one. */
   mapCleared(channel: string): void;
+}
+
+type KeyedPublish = { readonly channel: string; readonly key: string };
+
+/** The idempotency keys whose window has not ended, including those whose messages have left the log. */
+export interface RememberedKeys {
+  /** Returns true if the publish must wait for `lookUp` before `find` can answer. */
+  mustLookUp(publish: KeyedPublish): boolean;
+  /** Asks other nodes for the key. The channel's latest `resume` is called later, once for all its waiting publishes. */
+  lookUp(publish: KeyedPublish, resume: (hasSucceeded: boolean) => void): void;
+  /** Returns the earlier publish with this key. Its position is null if it bypassed the history. */
+  find(publish: KeyedPublish): { readonly position: Position | null } | undefined;
+  committed(channel: string, key: string, position: Position): void;
 }
 
 /** Selects at most `limit` entries, starting at offset `from`. The page ends once its payloads exceed `maxBytes`. */

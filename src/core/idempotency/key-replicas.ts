@@ -15,6 +15,8 @@ import { type Claimant, type ClaimResult, KeyStore, type StoredKey, type UsedKey
 export interface Claim extends Claimant {
   readonly channel: string;
   readonly keys: readonly string[];
+  /** True if the keys are only looked up. It requires the feature `leader-keys`. */
+  readonly isLookup?: boolean;
 }
 
 type Commit = readonly (UsedKey & { readonly ttlMs: number })[];
@@ -23,19 +25,27 @@ type Commit = readonly (UsedKey & { readonly ttlMs: number })[];
 const STRAGGLER_MS = 250;
 /** The number of keys examined in one step of a transfer. */
 const TRANSFER_KEYS = 1000;
+/** The time for which the commits of keys that are also in a history are batched. */
+const COMMIT_DELAY_MS = 250;
 const TRANSFER_RETRY_MS = 250;
 const WARN_EVERY_MS = 60_000;
 
+const NO_REPLICAS: readonly number[] = [];
+
+const resultOf = (used: UsedKey | undefined): ClaimResult => (used ? { position: used.position } : 'granted');
 const ignore = (): void => {};
 
 export class KeyReplicas {
   readonly store: KeyStore;
+  /** Increases whenever the replicas may have changed, or a commit may have been lost. */
+  generation = 0;
   private readonly reserveRequest: PeerRequest<Claim, ClaimResult[]>;
   private readonly releaseRequest: PeerRequest<Claim, true>;
   private readonly commitRequest: PeerRequest<Commit, true>;
-  /** The commits batched in this event-loop iteration, by node ID. */
+  /** The commits that have not been sent, by node ID. */
   private readonly commits = new Map<string, Commit[number][]>();
   private readonly bootLists = new WeakMap<readonly string[], { digest: string; boots: readonly number[] }>();
+  private isFlushDeferred = false;
   private transferring = false;
   /** True if the replicas may have changed or a transfer failed, so the stored keys must be scanned again. */
   private stale = false;
@@ -53,8 +63,10 @@ export class KeyReplicas {
     const store = new KeyStore(ports.clock, tuning, isAlive, (count) => this.evicted(count));
     this.store = store;
     this.reserveRequest = new PeerRequest(rpc, ofFeature(IDEMPOTENCY, 'reserve'), (claim, respond) => {
-      const { channel, keys, ...claimant } = claim;
-      respond(keys.map((key) => store.reserve(channel, key, claimant)));
+      const { channel, keys, isLookup, ...claimant } = claim;
+      respond(
+        keys.map((key) => (isLookup ? resultOf(store.find(channel, key)) : store.reserve(channel, key, claimant))),
+      );
     });
     this.releaseRequest = new PeerRequest(rpc, ofFeature(IDEMPOTENCY, 'release'), (claim, respond) => {
       for (const key of claim.keys) store.release(claim.channel, key, claim);
@@ -126,29 +138,64 @@ export class KeyReplicas {
 
   /**
    * Records a key on the replicas that reserved it and on the channel's current replicas. Remote commits are batched
-   * until `flush`.
+   * until the end of the event-loop iteration.
    */
   commit(reservedOn: readonly string[], used: UsedKey): void {
+    this.queueCommit(new Set([...reservedOn, ...this.of(used.channel)]), used);
+    if (this.commits.size === 0 || this.isFlushDeferred) return;
+    this.isFlushDeferred = true;
+    this.ports.clock.defer(() => this.flush());
+  }
+
+  /** Like `commit`, for a key that the channel's leader already has. The commits are batched for longer. */
+  commitLater(used: UsedKey): void {
+    const wasEmpty = this.commits.size === 0;
+    this.queueCommit(this.of(used.channel), used);
+    if (wasEmpty && this.commits.size > 0) this.ports.clock.after(COMMIT_DELAY_MS, () => this.flush());
+  }
+
+  /** Stores a key on this node only. The next `rebalance` copies it to the replicas. */
+  keep(used: UsedKey): void {
+    this.store.commit(used, this.tuning.idempotencyWindowMs, NO_REPLICAS);
+  }
+
+  private queueCommit(nodeIds: Iterable<string>, used: UsedKey): void {
+    let isFull = false;
     const entry = { ...used, ttlMs: this.tuning.idempotencyWindowMs };
-    for (const nodeId of new Set([...reservedOn, ...this.of(used.channel)])) {
+    for (const nodeId of nodeIds) {
       if (nodeId === this.peers.selfId) {
         this.commitRequest.send(nodeId, [entry], ignore);
         continue;
       }
-      if (this.commits.size === 0) this.ports.clock.defer(() => this.flush());
       const batch = this.commits.get(nodeId) ?? [];
       this.commits.set(nodeId, batch);
-      if (batch.push(entry) >= TRANSFER_KEYS) this.flush();
+      if (batch.push(entry) >= TRANSFER_KEYS) isFull = true;
     }
+    if (isFull) this.flush();
   }
 
   flush(): void {
-    for (const [nodeId, batch] of this.commits) this.commitRequest.send(nodeId, batch, ignore);
+    this.isFlushDeferred = false;
+    for (const [nodeId, batch] of this.commits)
+      this.commitRequest.send(nodeId, batch, (response) => response ?? this.keepUnconfirmed(batch));
     this.commits.clear();
+  }
+
+  /** Makes the next transfer send these keys to all replicas. */
+  private keepUnconfirmed(batch: Commit): void {
+    for (const used of batch) {
+      const stored = this.store.find(used.channel, used.key);
+      if (stored === undefined) this.keep(used);
+      else stored.replicas = NO_REPLICAS;
+    }
   }
 
   /** Copies the stored keys to replicas that may lack them. Called when the view or the features of a member change. */
   rebalance(): void {
+    this.generation++;
+    // The unsent commits are addressed to the earlier replicas.
+    for (const batch of this.commits.values()) this.keepUnconfirmed(batch);
+    this.flush();
     if (this.store.size === 0) return;
     this.stale = true;
     if (this.transferring) return;

@@ -68,11 +68,16 @@ export class KeyStore {
     return this.used.values();
   }
 
+  find(channel: string, key: string): StoredKey | undefined {
+    const used = this.used.get(idOf(channel, key));
+    return used !== undefined && used.expiresAt > this.clock.now() ? used : undefined;
+  }
+
   reserve(channel: string, key: string, claimant: Claimant): ClaimResult {
     const id = idOf(channel, key);
     const now = this.clock.now();
-    const used = this.used.get(id);
-    if (used !== undefined && used.expiresAt > now) return { position: used.position };
+    const used = this.find(channel, key);
+    if (used !== undefined) return { position: used.position };
     const held = this.reserved.get(id);
     if (held !== undefined && held.expiresAt > now && this.isAlive(held.boot)) return 'busy';
     this.reserved.delete(id);

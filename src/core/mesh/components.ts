@@ -4,13 +4,14 @@
 
 import { kindOf } from '../channel-kind.js';
 import type { CoreContext } from '../context.js';
-import { DURABLE, FEATURES, ZONES } from '../features.js';
+import { DURABLE, FEATURES, LEADER_KEYS, ZONES } from '../features.js';
 import type { MembershipFrame } from '../frames/index.js';
 import { History } from '../history/history.js';
 import type { HistoryPolicies } from '../history/log/policy.js';
 import type { HistoryHost, LogConsumer } from '../history/ports.js';
 import { Deduplicator } from '../idempotency/deduplicator.js';
 import { KeyReplicas } from '../idempotency/key-replicas.js';
+import { LeaderKeys } from '../idempotency/leader-keys.js';
 import { JoinGate } from '../membership/join-gate.js';
 import { Membership } from '../membership/membership.js';
 import { Seeds } from '../membership/seeds.js';
@@ -77,6 +78,7 @@ export class MeshComponents implements HistoryHost {
   readonly traffic: ChannelStats;
   readonly rpc: PeerRpc;
   readonly keyReplicas: KeyReplicas;
+  readonly leaderKeys: LeaderKeys;
   readonly deduplicator: Deduplicator;
   readonly canaries: Canaries;
   readonly peerLifecycle: PeerLifecycle;
@@ -137,6 +139,7 @@ export class MeshComponents implements HistoryHost {
     this.traffic = new ChannelStats(clock);
     this.rpc = new PeerRpc(this.peers, ports, tuning);
     this.keyReplicas = new KeyReplicas(mesh.boot, this.peers, this.rpc, ports, tuning);
+    this.leaderKeys = new LeaderKeys(this.keyReplicas, this.peers, this.rpc, ports, this.supports(LEADER_KEYS));
     this.deduplicator = new Deduplicator(mesh.boot, this.keyReplicas, ports, tuning);
     this.canaries = new Canaries(this.peers, clock, tuning.canaryEveryMs);
     this.peerLifecycle = new PeerLifecycle(this, { ...ports, links: this.relays }, tuning, (channel, peer, why) =>

@@ -38,8 +38,14 @@ export function publish(
   const message = { channel, data, binary, headers };
   const needsDeduplicator = options.key !== undefined || deduplicator.isBlocked(channel);
   if (!needsDeduplicator || !parts.supports(IDEMPOTENCY) || rule?.map) return send(parts, message, rule, options, done);
+  const { key } = options;
+  if (key !== undefined && stored && !deduplicator.isBlocked(channel) && parts.leaderKeys.isEnabled)
+    return send(parts, message, rule, options, (result) => {
+      parts.leaderKeys.published({ channel, key }, result, parts.phase !== 'ready');
+      done?.(result);
+    });
   return deduplicator.publish(message, {
-    key: options.key,
+    key,
     stored,
     // The rule can change while the publish waits for its idempotency key.
     send: (finished) => send(parts, message, parts.ruleFor(channel), options, finished),

@@ -136,3 +136,62 @@ t.test('Idempotency: upgraded nodes deduplicate without sending requests to olde
   t.equal(publish(1, 'again', { key: 'k' }).known, true);
   t.strictSame(got, ['first']);
 });
+
+const leaderOf = (stage: HistoryStage, channel: string, asked = 0): number =>
+  stage.sim.cluster.sites.findIndex(
+    ({ nodeId }) => nodeId === stage.node(asked).mesh.explainHistory(channel)!.keepers[0],
+  );
+const purge = (stage: HistoryStage, index: number): unknown =>
+  stage.call(index, (mesh, done) => mesh.components.needHistory().remove('h1', done));
+
+t.test('Idempotency: publishes to a history reserve no keys, and share their commits', async (t) => {
+  const { stage, publish } = setUp('h1', { nodes: 3 });
+  publish(1, 'first', { key: 'k' });
+  const requests = stage.run(1000).frames('rpcRequest');
+  for (const key of ['a', 'b', 'c']) publish(1, 'text', { key });
+  stage.run(1000);
+  t.equal(requests.length, 2);
+});
+
+t.test('Idempotency: a key counts whether or not either publish bypasses the history', async (t) => {
+  const { got, publish } = setUp('h1');
+  for (const skipHistory of [true, false]) {
+    publish(1, 'first', { key: `${skipHistory}`, skipHistory });
+    t.equal(publish(2, 'again', { key: `${skipHistory}`, skipHistory: !skipHistory }).known, true);
+  }
+  t.strictSame(got, ['first', 'first']);
+});
+
+for (const crashed of ['leader', 'publisher'])
+  t.test(`Idempotency: a key outlasts a purge and an immediate crash of the ${crashed}`, async (t) => {
+    const { stage, publish } = setUp('h1');
+    const leader = leaderOf(stage, 'h1');
+    const [publisher, other] = [1, 2].map((step) => (leader + step) % 4);
+    const { position } = publish(publisher, 'first', { key: 'k' });
+    purge(stage, other);
+    stage.sim.cluster.crash(stage.site(crashed === 'leader' ? leader : publisher), false);
+    stage.run(20_000);
+    t.has(publish(other, 'again', { key: 'k' }), { known: true, position });
+  });
+
+/** Restarts the leader, and repeats a purged publish before the keys have been copied to it. */
+function repeatOnNewLeader(looksUp: boolean): PublishResult {
+  const { stage, publish } = setUp('h1', { nodes: 3 });
+  const { cluster } = stage.sim;
+  const leader = leaderOf(stage, 'h1');
+  const other = (leader + 1) % 3;
+  publish(other, 'first', { key: 'k' });
+  purge(stage, other);
+  stage.run(1000).left(leader);
+  for (const { mesh } of cluster.nodes) Object.assign(mesh.components.keyReplicas, { transfer() {} });
+  const { mesh } = cluster.start(stage.site(leader), [stage.site(other)]);
+  if (!looksUp) mesh.components.leaderKeys.hasAllKeys = () => true;
+  stage.until('the leader is ready', () => mesh.phase === 'ready').run(1000);
+  publish(other, 'second', { key: 'other' });
+  return publish(other, 'again', { key: 'k' });
+}
+
+t.test('Idempotency: a new leader looks keys up on the replicas until they have been copied to it', async (t) => {
+  t.equal(repeatOnNewLeader(true).known, true);
+  t.equal(repeatOnNewLeader(false).known, undefined, 'without the lookup, the message is published twice');
+});

@@ -198,6 +198,9 @@ export class Producer {
       const problem = `the message was not published because ${queue.channel} is full of messages that a consumer has not acknowledged (whenFull: refuse); retry later`;
       return this.finish(item, { success, fail: 1, unconfirmed, problem, isFull: true });
     }
+    // The key belongs to a publish that bypassed the history.
+    if (epoch === '' && attempts === 1 && item.key !== '' && !queue.rule.map)
+      return this.finish(item, { success, fail, unconfirmed, known: true });
     if (epoch === '') {
       const problem = queue.rule.map
         ? `the result of a write to ${queue.channel} is unknown because the leader's response was lost; the write may have been applied, so read the key or retry with the same idempotency key`

@@ -7,6 +7,7 @@
 import { invariant } from '../../../errors.js';
 import type { CoreContext } from '../../context.js';
 import type { Append, StoredEntry } from '../../frames/history.js';
+import { isInternalChannel } from '../../internal-names.js';
 import { bytesOf, type PublishResult } from '../../message.js';
 import type { Peer } from '../../peers/peer.js';
 import { decodeCondition, endsAt } from '../log/condition.js';
@@ -115,6 +116,7 @@ export class Leader {
     const by = peer?.record.boot ?? this.context.boot;
     const { seq, after, key } = request;
     if (this.protocol.mustLookUp?.(stream, { key, by, seq })) return this.appendLater(stream, peer, request, respond);
+    if (this.awaitsKeyLookup(stream, request)) return this.appendLater(stream, peer, request, respond);
     leaderState.lastSeqs ??= stream.log.lastSeqByPublisher();
     const known = leaderState.lastSeqs.get(by);
     const last = known ?? 0;
@@ -137,6 +139,8 @@ export class Leader {
     const offset = key === '' && !isSame ? undefined : stream.log.find(entry);
     if (offset === undefined) {
       if (map !== null) return this.writeToMap(map, entry, last - seq, respond);
+      const earlier = key === '' ? undefined : this.owner.host.leaderKeys.find(request);
+      if (earlier !== undefined) return respond({ ...APPEND_REFUSED, outcome: 'known', ...earlier.position });
       // This is a retry of a publish whose entry has already been trimmed from the log. A conditional publish can only have
       // been stored right after its position, so if that entry is retained, it was a conflict.
       if (isSame && stream.firstOffset > (condition?.position?.offset ?? -1) + 1)
@@ -153,6 +157,14 @@ export class Leader {
     // inherited log is fully replicated.
     else if (!leaderState.ready) this.appendLater(stream, peer, request, respond);
     else respond({ ...APPEND_REFUSED, outcome: 'known', ...positionAt(stream.epochHistory, offset) });
+  }
+
+  /** A write to a map needs no lookup, because its publisher has reserved the key. */
+  private awaitsKeyLookup(stream: AnyStream, request: AppendRequest): boolean {
+    const { leaderKeys } = this.owner.host;
+    if (!leaderKeys.mustLookUp(request) || isMapWrite(request.headers)) return false;
+    leaderKeys.lookUp(request, (hasSucceeded) => (hasSucceeded ? this.unpark(stream) : this.refuseParked(stream)));
+    return true;
   }
 
   private loadMap(map: LedLog, peer: Peer | null, request: AppendRequest, respond: AppendCallback): boolean {
@@ -294,6 +306,8 @@ export class Leader {
     leaderState.committed = offset;
     const position = positionAt(stream.epochHistory, offset);
     const { epoch } = position;
+    if (entry.key !== '' && !isInternalChannel(stream.name) && !this.owner.ruleFor(stream.name)?.map)
+      this.owner.host.leaderKeys.committed(stream.name, entry.key, position);
     const respond = ({ success, fail, unconfirmed }: PublishResult): void =>
       pending.respondToPublisher({ outcome: 'accepted', epoch, offset, success, fail, unconfirmed });
     if (pending.isShared) pending.respondToDuplicates({ ...APPEND_REFUSED, outcome: 'known', epoch, offset });

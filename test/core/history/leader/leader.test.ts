@@ -24,9 +24,11 @@ function setup(historyQueueBytes = 1e9) {
             return null;
           },
         },
+        leaderKeys: { mustLookUp: () => false, find: () => undefined, committed: () => {} },
         logConsumer: { committed: () => true },
         peers: { view: { members: [{ boot: 1 }, { boot: 2 }] } },
       },
+      ruleFor: () => null,
       leadershipBegan: () => void delivered.push('began'),
     }),
     stub({

@@ -1,0 +1,119 @@
+/**
+ * Lets a channel's leader check idempotency keys, so that a publish to a history needs no reservation. The leader finds a
+ * key in its log, and otherwise asks this class. The local key store suffices if this node is a replica of the channel's
+ * keys and all members have finished copying keys to it. Otherwise the key is looked up on the replicas.
+ */
+import { LEADER_KEYS } from '../features.js';
+import type { Position, PublishResult } from '../message.js';
+import type { PeerTable } from '../peers/peer-table.js';
+import { ofFeature, PeerRequest } from '../peers/request.js';
+import type { PeerRpc } from '../peers/rpc.js';
+import type { Ports } from '../ports.js';
+import type { KeyReplicas } from './key-replicas.js';
+import type { ClaimResult } from './key-store.js';
+
+interface KeyedPublish {
+  readonly channel: string;
+  readonly key: string;
+}
+
+/** The publishes of one channel that wait for a lookup, and the function that retries or refuses them. */
+interface Lookup {
+  readonly publishes: Set<KeyedPublish>;
+  resume: (hasSucceeded: boolean) => void;
+}
+
+/** The minimum interval at which the members are asked whether they have finished copying keys. */
+const POLL_MS = 500;
+/** The maximum number of keys in one lookup. Further publishes join the next one when they are retried. */
+const MAX_KEYS = 1000;
+
+export class LeaderKeys {
+  private readonly copied: PeerRequest<string, boolean>;
+  private readonly lookups = new Map<string, Lookup>();
+  private readonly results = new WeakMap<KeyedPublish, ClaimResult>();
+  /** The last `KeyReplicas.generation` for which all members had finished copying keys. */
+  private completeGeneration = -1;
+  private nextPollAt = Number.NEGATIVE_INFINITY;
+
+  constructor(
+    private readonly replicas: KeyReplicas,
+    private readonly peers: PeerTable,
+    rpc: PeerRpc,
+    private readonly ports: Pick<Ports, 'clock' | 'meter'>,
+    private readonly isSupported: boolean,
+  ) {
+    this.copied = new PeerRequest(rpc, ofFeature(LEADER_KEYS, 'copied'), (digest, respond) => {
+      replicas.flush();
+      respond(digest === peers.digest && replicas.idle);
+    });
+  }
+
+  /** False while a member runs a release before 0.7.0. All publishers then reserve their keys. */
+  get isEnabled(): boolean {
+    return this.isSupported && this.peers.lacking(LEADER_KEYS).length === 0;
+  }
+
+  /** Called on the publishing node with the leader's result. Records a new key on its replicas. */
+  published({ channel, key }: KeyedPublish, result: PublishResult, isLeaving: boolean): void {
+    if (result.problem !== undefined) return;
+    this.ports.meter.count('idempotency_keys_total', 1, result.known ? 'duplicate' : 'new');
+    if (result.known) return;
+    const used = { channel, key, position: result.position ?? null };
+    if (isLeaving) this.replicas.commit([], used);
+    else this.replicas.commitLater(used);
+  }
+
+  committed(channel: string, key: string, position: Position): void {
+    if (this.isSupported) this.replicas.keep({ channel, key, position });
+  }
+
+  find(publish: KeyedPublish): { readonly position: Position | null } | undefined {
+    const result =
+      this.isSupported && (this.replicas.store.find(publish.channel, publish.key) ?? this.results.get(publish));
+    return typeof result === 'object' ? result : undefined;
+  }
+
+  mustLookUp(publish: KeyedPublish): boolean {
+    // A publish also waits for the lookups of earlier ones, which preserves their order.
+    if (this.lookups.size > 0 && this.lookups.has(publish.channel)) return true;
+    return publish.key !== '' && !this.results.has(publish) && !this.hasAllKeys(publish.channel) && this.isEnabled;
+  }
+
+  lookUp(publish: KeyedPublish, resume: Lookup['resume']): void {
+    const { channel, key } = publish;
+    const lookup = this.lookups.get(channel) ?? { publishes: new Set(), resume };
+    if (!this.lookups.has(channel)) this.ports.clock.defer(() => this.send(channel, lookup));
+    this.lookups.set(channel, lookup);
+    lookup.resume = resume;
+    if (key !== '' && lookup.publishes.size < MAX_KEYS) lookup.publishes.add(publish);
+  }
+
+  /** Returns true if the local store has every key of the channel that an earlier leader has accepted. */
+  hasAllKeys(channel: string): boolean {
+    const { replicas, peers } = this;
+    if (peers.inView.length === 0) return true;
+    return this.completeGeneration === replicas.generation && replicas.of(channel).includes(peers.selfId);
+  }
+
+  private send(channel: string, lookup: Lookup): void {
+    const publishes = [...lookup.publishes];
+    const claim = { boot: 0, attempt: 0, channel, keys: publishes.map(({ key }) => key), isLookup: true };
+    this.pollMembers();
+    this.replicas.reserve(this.replicas.of(channel), claim, (results) => {
+      for (const [i, result] of results?.entries() ?? []) this.results.set(publishes[i], result);
+      this.lookups.delete(channel);
+      lookup.resume(results !== null);
+    });
+  }
+
+  private pollMembers(): void {
+    const { clock } = this.ports;
+    const { generation } = this.replicas;
+    if (generation === this.completeGeneration || clock.now() < this.nextPollAt) return;
+    this.nextPollAt = clock.now() + POLL_MS;
+    this.copied.sendToAll(this.peers.digest, (responses) => {
+      if ([...responses.values()].every(Boolean)) this.completeGeneration = generation;
+    });
+  }
+}
