@@ -74,7 +74,7 @@ export class ConsumerChannel {
   find(id: ConsumerId): ConsumerRecord | undefined {
     if (!this.log.isLed) return undefined;
     const key = attachmentName(id);
-    const known = this.decoded.get(key);
+    const known = this.decoded.get(key) ?? this.held.get(key);
     const value = this.log.attachments.get(key);
     if (known !== undefined || value === undefined) return known;
     const record = decodeRecord(value);
@@ -96,6 +96,13 @@ export class ConsumerChannel {
     this.held.set(name, record);
     if (!canWait) this.sendHeld();
     else if (this.confirming === 0) this.sendSoon();
+  }
+
+  /** Like `save`, but waits briefly for a publish whose sync the change can share. */
+  saveLater(id: ConsumerId, record: ConsumerRecord): void {
+    record.epoch = this.positionAt(record.offset).epoch;
+    this.held.set(attachmentName(id), record);
+    this.log.withNextPublish(() => this.sendHeld());
   }
 
   remove(id: ConsumerId): void {

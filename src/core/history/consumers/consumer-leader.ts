@@ -13,7 +13,7 @@ import { deadLetterChannelOf, maxAttemptsOf } from './dead-letter.js';
 import { storeProgress } from './dead-letter-retry.js';
 import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
 import type { Forwarding } from './forwarding/forwarding.js';
-import { Inventory, usedAtPrecision } from './inventory.js';
+import { Inventory, sharedUsedAtPrecision, usedAtPrecision } from './inventory.js';
 import { Losses } from './losses.js';
 import type { Monitor } from './monitor.js';
 import { Pending } from './pending.js';
@@ -52,6 +52,8 @@ const OK = { ok: true } as const;
 /** A result is kept for this many times the timeout of its request, in case the sender's clock is slow. */
 const RESULT_TIMEOUTS = 4;
 const MAX_OPEN_RESULTS = 8;
+/** The acknowledgement of a subscription that was unused for this long may wait for another write. */
+const QUIET_MS = 1000;
 
 const notAPattern = (channel: string): Failure =>
   failure(
@@ -148,7 +150,9 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     const outcome = this.change(channel, record, request);
     if (!outcome.ok) return outcome;
     keepResult(record, stamp, channel.now, outcome);
-    this.saveUsed(channel, id, record);
+    // A client that has further messages or acknowledges often may be waiting for the response before it continues.
+    const isQuiet = record.offset === channel.log.lastOffset && channel.now - record.usedAt >= QUIET_MS;
+    this.saveUsed(channel, id, record, request.op === 'advance' && isQuiet);
     // The next publish must not push out the messages that a reset has made unacknowledged.
     if (request.op === 'reset') channel.sendHeld();
     return outcome;
@@ -169,9 +173,10 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     forgetResults(record, now - RESULT_TIMEOUTS * context.tuning.subscribeTimeoutMs, stamp);
   }
 
-  private saveUsed(channel: ConsumerChannel, id: ConsumerId, record: ConsumerRecord): void {
+  private saveUsed(channel: ConsumerChannel, id: ConsumerId, record: ConsumerRecord, mayWait = false): void {
     record.usedAt = channel.now;
-    channel.save(id, record);
+    if (mayWait) channel.saveLater(id, record);
+    else channel.save(id, record);
     this.deps.monitor.watch(id, true);
   }
 
@@ -274,7 +279,10 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     const { id, stamp, shared } = request;
     const joins = shared && isSharedHolder(record.holder);
     const holder = joins ? record.holder : shared ? sharedHolderOf(request.holder) : request.holder;
-    if (earlierResult(record, stamp) === undefined) {
+    // Joining changes nothing, so it needs no stored result, and it is written only to postpone the expiry.
+    const isUnchanged =
+      joins && channel.now - record.usedAt < sharedUsedAtPrecision(channel.context.tuning.consumerIdleMs);
+    if (!isUnchanged && earlierResult(record, stamp) === undefined) {
       this.forgetResults(channel, record, request);
       // Each subscribe adds a result, so the oldest ones go if a client subscribes again and again.
       record.results = record.results?.slice(1 - MAX_OPEN_RESULTS);
@@ -283,7 +291,8 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
       return failure('unavailable', `${describe(id)} was reset or taken over while this subscribe was in progress`);
     this.setHolder(channel, record, holder, 'replaced');
     this.losses.count(channel, id, record);
-    this.saveUsed(channel, id, record);
+    if (isUnchanged) this.deps.monitor.watch(id, true);
+    else this.saveUsed(channel, id, record);
     const offset = Math.max(record.offset, channel.log.beforeOldest);
     const gap = offset > record.offset || record.gapAt !== undefined;
     return { ok: true, since: channel.positionAt(offset), gap, holder };

@@ -7,12 +7,14 @@ import type { LedChannels } from '../durable/service/led-channels.js';
 import type { LogObserver } from '../leader/group.js';
 import { compareCursors } from './listing.js';
 import type { Monitor } from './monitor.js';
-import type { ConsumerId } from './protocol.js';
+import { type ConsumerId, isSharedHolder } from './protocol.js';
 import { attachmentName, type ConsumerRecord, consumersIn, decodeRecord } from './record.js';
 import { UserCounts } from './user-counts.js';
 
 /** The last use of a consumer is recorded only if the stored one is older than this. */
 export const usedAtPrecision = (idleMs: number): number => Math.min(60_000, idleMs / 10);
+/** The same for a shared subscription, which its devices join without a write. */
+export const sharedUsedAtPrecision = (idleMs: number): number => Math.min(86_400_000, idleMs / 10);
 
 export class Inventory {
   private counts = new UserCounts();
@@ -42,9 +44,10 @@ export class Inventory {
   }
 
   /** Returns the time until the consumer expires. */
-  expiresIn({ usedAt }: ConsumerRecord): number {
+  expiresIn({ usedAt, holder }: ConsumerRecord): number {
     const { consumerIdleMs } = this.channels.context.tuning;
-    return usedAt + consumerIdleMs + usedAtPrecision(consumerIdleMs) - this.channels.runningTime;
+    const precision = isSharedHolder(holder) ? sharedUsedAtPrecision : usedAtPrecision;
+    return usedAt + consumerIdleMs + precision(consumerIdleMs) - this.channels.runningTime;
   }
 
   /** Runs about once per second. Only the first scan of a process competes with a transfer, for the sake of the metrics. */

@@ -16,6 +16,7 @@ import type { LogReader } from '../ports.js';
 import type { ChannelReplica } from './disk/channel-replica.js';
 import { Expiry } from './expiry.js';
 import type { TermDefinition } from './model/placement.js';
+import { DelayedWrites } from './replication/delayed-writes.js';
 import { DuplicateFinder } from './replication/duplicate-finder.js';
 import { DurableReplicator } from './replication/durable-replicator.js';
 import { LeaderCheck } from './replication/leader-check.js';
@@ -28,6 +29,9 @@ import { DurableLeadership } from './takeover/durable-leadership.js';
 /** The other outcomes of a publish describe the current state of its channel. */
 const UNCONDITIONAL: readonly string[] = ['accepted', 'known', 'refused', 'full'];
 
+/** The sender of a request or a response does not wait for a sync. */
+const isChange = ({ action }: LogSegment): boolean => action !== 'findKey' && action !== 'read' && action !== 'page';
+
 export class Term extends TermScope {
   readonly leadership: DurableLeadership;
   readonly replicator: DurableReplicator;
@@ -38,10 +42,12 @@ export class Term extends TermScope {
   readonly expiry: Expiry;
   readonly pages: PageLoader;
   readonly reader: ReplicaReader;
+  readonly delayed: DelayedWrites;
 
   constructor(definition: TermDefinition, context: CoreContext, owner: GroupOwner, deps: TermDeps) {
     super(definition, context, owner, deps);
     this.reader = new ReplicaReader(this);
+    this.delayed = new DelayedWrites(context.clock);
     this.handler = new SegmentHandler(this);
     this.replicator = new DurableReplicator(this);
     this.leadership = new DurableLeadership(this, this.reader, this.handler, this.replicator, (stored) =>
@@ -102,6 +108,7 @@ export class Term extends TermScope {
   }
 
   append(peer: Peer | null, request: AppendRequest, respond: AppendCallback): void {
+    this.delayed.release();
     // A condition travels in the headers.
     if (request.headers === '') return this.leader.append(peer, request, respond);
     this.leader.append(peer, request, (result) => {
@@ -140,6 +147,7 @@ export class Term extends TermScope {
     this.replicator.end();
     this.leadership.end();
     this.reader.end();
+    this.delayed.release();
   }
 
   flush(): void {
@@ -161,7 +169,7 @@ export class Term extends TermScope {
         );
     }
     if (this.hasEnded) return;
-    if (batch.id !== 0) this.journal.afterSync(() => link.acknowledge(batch.id));
+    if (batch.id !== 0) this.journal.afterSync(() => link.acknowledge(batch.id, batch.segments.some(isChange)));
     const { review, matcher, reporter } = this.leadership;
     for (const channel of batch.queries) link.answer(reporter.summaryOf(channel));
     for (const summary of batch.answers) this.leadership.onAnswer(nodeId, summary);

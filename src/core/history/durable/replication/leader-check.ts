@@ -1,7 +1,8 @@
 /**
  * Rule D11: confirms that no later term has replaced this node as a channel's leader, for example while it was paused.
- * A later term needs one of the channel's replicas as a witness (rule D3), and a replica responds only within its current
- * term. The check therefore asks all other replicas. It writes nothing, and one request to a node serves all channels.
+ * A node responds only within its current term. A later term needs a majority of the voters (rule D2) and one of the
+ * channel's replicas (rule D3), so either a majority or all replicas suffice. The check reads and writes nothing, and one
+ * request to a node serves all channels.
  */
 
 import type { ChannelReplica } from '../disk/channel-replica.js';
@@ -10,8 +11,6 @@ import type { DurableReplicator } from './durable-replicator.js';
 import type { ReplicaReader } from './replica-reader.js';
 import type { TermScope } from './term-scope.js';
 
-/** Any key serves, because the response to its lookup is ignored. */
-const PROBE_KEY = 'probe';
 /** Further checks fail while this many wait for a response. */
 const MAX_WAITING = 65_536;
 
@@ -38,7 +37,7 @@ export class LeaderCheck {
   confirm(replica: ChannelReplica, done: (isLeader: boolean) => void): void {
     const { term } = this;
     if (!term.isActive || term.hasEnded || this.waiting >= MAX_WAITING) return done(false);
-    const followers = term.followersOf(replica.name);
+    const followers = this.nodesToAsk(replica.name);
     if (followers.length === 0) return done(true);
     if (!term.isIncremental) return this.confirmByWrite(replica, done);
     let remaining = followers.length;
@@ -51,6 +50,13 @@ export class LeaderCheck {
     for (const nodeId of followers) this.ask(nodeId, replica, responded);
   }
 
+  /** Every replica is a voter. Choosing them in a fixed order lets more channels share a request. */
+  nodesToAsk(channel: string): readonly string[] {
+    const followers = this.term.followersOf(channel);
+    const needed = Math.floor(this.term.roster.voters.length / 2);
+    return needed < followers.length ? followers.toSorted().slice(-needed) : followers;
+  }
+
   /** A request that is in flight was sent before this check began, so its response proves nothing about it. */
   private ask(nodeId: string, replica: ChannelReplica, responded: () => void): void {
     const next = this.next.get(nodeId);
@@ -61,7 +67,7 @@ export class LeaderCheck {
 
   private send(nodeId: string, { replica, callbacks }: NextProbe): void {
     this.next.set(nodeId, null);
-    this.reader.findKey(nodeId, replica, PROBE_KEY, () => {
+    this.reader.confirmTerm(nodeId, replica, () => {
       const next = this.next.get(nodeId);
       if (next) this.send(nodeId, next);
       else this.next.delete(nodeId);

@@ -64,6 +64,11 @@ export class ReplicaReader {
     );
   }
 
+  /** Calls `done` when the node has responded in this term, or the term has ended. It looks up the empty key. */
+  confirmTerm(nodeId: string, replica: ChannelReplica, done: () => void): void {
+    this.findKey(nodeId, replica, '', done);
+  }
+
   private readOwn(
     replica: ChannelReplica,
     { from, to }: OffsetRange,

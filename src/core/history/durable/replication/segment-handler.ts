@@ -88,13 +88,15 @@ export class SegmentHandler {
   private answer(link: TermLink, request: Request): void {
     const { term } = this;
     const { channel } = request;
-    const replica = term.cache.get(channel);
-    if (request.action === 'fetch') return this.sendRest(link, replica, request.from, []);
+    if (request.action === 'fetch') return this.sendRest(link, term.cache.get(channel), request.from, []);
     const { requestId } = request;
     const respond = (fields: Partial<Page>): void => {
       if (!term.hasEnded)
         link.send({ action: 'page', channel, requestId, from: 0, entries: [], attachments: [], ...fields });
     };
+    // A leader that only confirms its term asks for the empty key, which no entry has.
+    if (request.action === 'findKey' && request.key === '') return respond({});
+    const replica = term.cache.get(channel);
     if (request.action === 'findKey') return respond({ from: replica.log.findKey(request.key) });
     if (request.action === 'readAttachments') return respond({ attachments: attachmentsOf(replica) });
     const { from, to, maxBytes } = request;

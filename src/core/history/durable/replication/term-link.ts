@@ -109,11 +109,11 @@ export class TermLink {
     this.markDirty();
   }
 
-  /** Tells the peer that its batches up to `id` are on disk. */
-  acknowledge(id: number): void {
+  /** Tells the peer that its batches up to `id` are on disk. Unless the peer is waiting, that goes with the next batch. */
+  acknowledge(id: number, isAwaited = true): void {
     invariant(id > this.lastSynced, 'batches are acknowledged in order');
     this.lastSynced = id;
-    this.markDirty();
+    if (isAwaited) this.markDirty();
   }
 
   private queue(segment: LogSegment): void {

@@ -151,6 +151,15 @@ export class LedChannel {
     else this.term.replicator.afterSync(this.replica, this.state, done);
   }
 
+  /** Calls `write` once: before this node's next publish, after a short delay, or when the term ends. */
+  withNextPublish(write: () => void): void {
+    this.pin();
+    this.term.delayed.add(() => {
+      write();
+      this.unpin();
+    });
+  }
+
   // ── use ──
 
   get idleMs(): number {

@@ -1,0 +1,30 @@
+/**
+ * Holds writes that no delivery waits for until the leader's next publish on any channel, so that they share its frames and
+ * syncs. At low rates, those cost much more than the writes themselves.
+ */
+
+import type { Cancel, Clock } from '../../../ports.js';
+
+const MAX_DELAY_MS = 50;
+/** This many writes are worth a sync of their own, and more would slow down the publish that they join. */
+const MAX_WRITES = 16;
+
+export class DelayedWrites {
+  private readonly writes: (() => void)[] = [];
+  private cancelTimer: Cancel = () => {};
+
+  constructor(private readonly clock: Clock) {}
+
+  /** Calls `write` once, possibly before it returns. */
+  add(write: () => void): void {
+    const count = this.writes.push(write);
+    if (count === 1) this.cancelTimer = this.clock.after(MAX_DELAY_MS, () => this.release());
+    else if (count === MAX_WRITES) this.release();
+  }
+
+  release(): void {
+    if (this.writes.length === 0) return;
+    this.cancelTimer();
+    for (const write of this.writes.splice(0)) write();
+  }
+}
