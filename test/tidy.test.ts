@@ -49,7 +49,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   wire: ['core', 'errors', 'runtime'],
   config: ['errors', 'net', 'runtime'],
   errors: [],
-  net: ['errors'],
+  net: ['errors', 'runtime'],
   jwt: ['core', 'net'],
   access: ['core', 'config', 'errors', 'jwt', 'net'],
   runtime: ['core'],

@@ -4,8 +4,8 @@ import { bytesOfLog } from '../../src/sim/world/sim-log.js';
 import { DurableStage } from './durable-stage.js';
 
 const ROOM_BYTES = 300_000;
-/** The copies that can be on their way when the disk becomes nearly full. */
-const IN_FLIGHT_BYTES = 200_000;
+/** The copies that can be on their way when the disk becomes nearly full: two from each of three leaders. */
+const IN_FLIGHT_BYTES = 6 * 40_000;
 const SHAPES = { 'one large channel': [1, 50], 'many small channels': [50, 1] };
 
 const bytesOn = ({ disk }) => [...disk.logs.values()].reduce((sum, log) => sum + bytesOfLog(log), 0);
