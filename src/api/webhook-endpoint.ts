@@ -1,6 +1,7 @@
 /** Sends single signed requests to a webhook's URL. It follows no redirects and does not retry. */
 import type { WebhookConfig } from '../config/presence-schema.js';
 import type { Clock } from '../core/ports.js';
+import { timeoutAfterIo } from '../core/util/timeout.js';
 import { connectionErrorText, HttpConnections, takeBasicCredentials } from '../net/http-connections.js';
 import type { WebhookFormat } from './webhook-format.js';
 
@@ -45,7 +46,7 @@ export class WebhookEndpoint {
     };
     const request = new AbortController();
     const { signal } = request;
-    const cancelTimeout = this.clock.after(timeoutSeconds * 1000, () => request.abort());
+    const cancelTimeout = timeoutAfterIo(this.clock, timeoutSeconds * 1000, () => request.abort());
     this.inFlight.add(request);
     try {
       const response = await this.connections.send({ method: 'POST', url, headers, body: Buffer.from(body), signal });
