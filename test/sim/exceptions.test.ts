@@ -269,6 +269,24 @@ t.test('Simulator: clusters that started separately are partitioned until they m
   );
 });
 
+t.test('Simulator: a partition outlasts the processes of one side only if a node has joined them', async (t) => {
+  const partitionedAt = (hasSuccessor: boolean): boolean[] => {
+    const history = { ...HISTORY, channels: 1 };
+    const stage = new HistoryStage({ nodes: 2, history, tuning: { profile: 'local' } }).ready();
+    const { cluster, oracle, views } = stage.sim;
+    const successor = cluster.addSite();
+    stage.partition([0], [1, 2]).until('n2 is alone', () => stage.node(1).mesh.members().length === 0);
+    if (hasSuccessor) cluster.start(successor, [stage.site(1)]);
+    stage.run(1000).left(1);
+    const moments = [oracle.moment()];
+    cluster.start(stage.heal().site(1), [stage.site(0), successor]);
+    moments.push(stage.run(10_000).sim.oracle.moment());
+    return moments.map((moment) => views.splits.wasSplit('h0', moment, moment));
+  };
+  t.strictSame(partitionedAt(true), [true, false]);
+  t.strictSame(partitionedAt(false), [false, false]);
+});
+
 t.test('Simulator: only a channel that was evicted may lack messages or a replica', async (t) => {
   const scene = new Scene({ historyBytes: 20_000 });
   const [large, small] = [scene.channel('history', true), scene.channel('history')];

@@ -12,8 +12,9 @@ const REACHED = [
 ];
 
 // Seeds 26 in memory and 24 on disk retry a suppressed write after a later write of its node.
+// Seed 2 in memory has a pattern that matches the names of the maps.
 for (const [kind, run, seeds] of [
-  ['in memory', runSeed, [26, 4745]],
+  ['in memory', runSeed, [2, 26, 4745]],
   ['on disk', runDurableSeed, [2, 24]],
 ] as const)
   t.test(`Maps ${kind}: keep their guarantees under faults`, async (t) => {
@@ -25,6 +26,10 @@ for (const [kind, run, seeds] of [
     }
     for (const name of REACHED) t.ok(reached.has(name), name);
   });
+
+t.test('Maps in memory: diverge in a partition during which all processes of one side are replaced', async (t) => {
+  t.strictSame(runSeed(77000060, { maps: true, patterns: false }).violations, []);
+});
 
 t.test('Trace: records a frame with a short payload, so that a seed with maps can be replayed', async (t) => {
   const trace = new Trace(true);

@@ -61,7 +61,9 @@ function directories(cluster: Cluster, oracle: DeliveryModel, workload: Workload
   let expectedEntries = 0;
   for (const channel of oracle.channels) {
     const subscribed = nodesWith((name) => name === channel);
-    const interested = nodesWith((name) => covers(name, channel));
+    // Patterns do not match maps.
+    const isMap = cluster.nodes[0].mesh.maps.ruleOf(channel) !== null;
+    const interested = isMap ? subscribed : nodesWith((name) => covers(name, channel));
     const owners = cluster.nodes[0].mesh.explain(channel).owners;
     for (const owner of owners) expectedEntries += subscribed.filter((nodeId) => nodeId !== owner).length;
     for (const node of cluster.nodes) {

@@ -49,6 +49,20 @@ export class Splits {
     for (const [node, replicas] of this.replicas) if (node.alive) addStreams(removal, replicas);
   }
 
+  /**
+   * Continues the partitions of a process that has exited. `successor` was on its side, and has `view`. It may have joined
+   * during the partition, in which case it never had the other side's nodes in its view and has not removed them itself.
+   */
+  inherit(exited: SimNode, successor: SimNode, view: ReadonlySet<SimNode>): void {
+    const lostBy = (node: SimNode): SimNode[] =>
+      [...this.unsynced].flatMap(({ by, lost }) => (by === node ? [lost] : []));
+    for (const lost of lostBy(exited)) {
+      if (!lost.alive || view.has(lost) || lostBy(successor).includes(lost)) continue;
+      const now = this.oracle.moment();
+      this.removed(successor, lost, { from: now, to: now });
+    }
+  }
+
   viewChanged(node: SimNode): void {
     const replicas = new Map(this.streams.map((stream) => [stream, node.mesh.replicasOf(stream)]));
     this.replicas.set(node, replicas);
