@@ -28,6 +28,7 @@ export type {
 export { createNode } from './library/create-node.js';
 export type {
   MapChange,
+  MapKeyOptions,
   MapListener,
   MapSetOptions,
   MapState,

@@ -293,7 +293,7 @@ function mix.mesh.history(channel, options) end
 ---@param key string
 ---@param data string
 ---@param type? lumesh.MessageType
----@param options? { only?: "new"|"exists", version?: integer, version_epoch?: string, idempotency_key?: string, as_client?: boolean }
+---@param options? { only?: "new"|"exists", version?: integer, version_epoch?: string, if_unchanged_since?: string, idempotency_key?: string, as_client?: boolean }
 ---@return lumesh.MapWriteResult? result
 ---@return string? err
 ---@return string? code
@@ -302,11 +302,21 @@ function mix.map.set(channel, key, data, type, options) end
 ---Removes a key from a map. Yields.
 ---@param channel string
 ---@param key string
----@param options? { idempotency_key?: string, as_client?: boolean }
+---@param options? { if_unchanged_since?: string, idempotency_key?: string, as_client?: boolean }
 ---@return lumesh.MapWriteResult? result
 ---@return string? err
 ---@return string? code
 function mix.map.remove(channel, key, options) end
+
+---Changes a key atomically. `fn` returns the new value, false to remove the key, or nil to change nothing. It runs again
+---after a conflict. Yields.
+---@param channel string
+---@param key string
+---@param fn fun(data: string?, type: lumesh.MessageType?): string|number|false|nil, lumesh.MessageType?
+---@return lumesh.MapWriteResult? result
+---@return string? err
+---@return string? code
+function mix.map.update(channel, key, fn) end
 
 ---Removes all keys from a map. Yields.
 ---@param channel string

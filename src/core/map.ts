@@ -18,9 +18,15 @@ export interface MapRule {
   readonly removeOnLeave: boolean;
 }
 
-export interface MapSet {
-  readonly op: 'set';
+interface KeyWrite {
   readonly key: string;
+  /** Writes only if the key exists and has not been written after this position of the map. */
+  readonly ifUnchangedSince?: string;
+  readonly idempotencyKey?: string;
+}
+
+export interface MapSet extends KeyWrite {
+  readonly op: 'set';
   readonly data: Uint8Array;
   readonly binary: boolean;
   /** See `Message.headers`. */
@@ -30,16 +36,15 @@ export interface MapSet {
   /** Writes only if this exceeds the key's version, or if `versionEpoch` is set and differs from the key's. */
   readonly version?: bigint;
   readonly versionEpoch?: string;
-  readonly idempotencyKey?: string;
 }
 
 export type MapWrite =
   | MapSet
-  | { readonly op: 'remove'; readonly key: string; readonly idempotencyKey?: string }
+  | (KeyWrite & { readonly op: 'remove' })
   | { readonly op: 'clear'; readonly idempotencyKey?: string };
 
 /** Why a write changed nothing. `duplicate` means that an earlier write had the same idempotency key. */
-export type MapSuppression = 'key_exists' | 'key_not_found' | 'version' | 'duplicate';
+export type MapSuppression = 'key_exists' | 'key_not_found' | 'key_changed' | 'version' | 'duplicate';
 
 /** Why a leader did not store a write. `maps_full` means that its maps in memory have reached their limit. */
 export type MapVerdict = Exclude<MapSuppression, 'duplicate'> | 'too_many_keys' | 'map_too_large' | 'maps_full';

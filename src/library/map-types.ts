@@ -5,7 +5,7 @@ export interface Maps {
   /** Sets the value of a key. Rejects with `map_full` if the map would exceed a limit. */
   set(channel: string, key: string, value: string | Uint8Array, options?: MapSetOptions): Promise<MapWriteResult>;
   /** Removes a key. */
-  remove(channel: string, key: string, options?: MapWriteOptions): Promise<MapWriteResult>;
+  remove(channel: string, key: string, options?: MapKeyOptions): Promise<MapWriteResult>;
   /** Removes all keys. */
   clear(channel: string, options?: MapWriteOptions): Promise<MapWriteResult>;
   /** Reads the whole map, or only `key`. */
@@ -20,8 +20,14 @@ export interface MapWriteOptions {
   readonly idempotencyKey?: string;
 }
 
+/** Options of a write to one key. */
+export interface MapKeyOptions extends MapWriteOptions {
+  /** Writes only if the key exists and has not been written after this position, which a read, write or change reported. */
+  readonly ifUnchangedSince?: string;
+}
+
 /** Options of {@link Maps.set}. */
-export interface MapSetOptions extends MapWriteOptions {
+export interface MapSetOptions extends MapKeyOptions {
   /** Writes only if the key is new, or only if it exists. */
   readonly only?: 'new' | 'exists';
   /** Writes only if this is higher than the key's version. Pass a decimal string if it is 2^53 or more. */
@@ -34,7 +40,7 @@ export interface MapSetOptions extends MapWriteOptions {
 export interface MapWriteResult {
   /** False if the write changed nothing. */
   readonly applied: boolean;
-  /** Why the write changed nothing: `key_exists`, `key_not_found` or `version`. */
+  /** Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`. */
   readonly reason?: string;
   /** True if an earlier call with this idempotency key has applied the write. */
   readonly duplicate: boolean;

@@ -1,6 +1,6 @@
 /** Implements the promise-based LumeshNode interface on top of the mesh's callbacks. */
 
-import { presenceError } from '../api/handlers/reading.js';
+import { presenceError, purgeHistory } from '../api/handlers/reading.js';
 import { type Published, type PublisherOptions, publish } from '../api/publisher.js';
 import { notSubscribed } from '../api/subscriber-session.js';
 import { validateChannelName } from '../core/channel-name.js';
@@ -76,6 +76,7 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
       }),
     subscribe: (channel, onMessage, options) => subscribe(running, CHANNELS, channel, onMessage, options),
     history: (channel, options) => history(running, channel, options),
+    purgeHistory: (channel) => purge(running, channel),
     consumers: createConsumers(mesh, toMessage),
     map: createMaps(mesh, maxBytes),
     presence: (channel, options) => presence(running, channel, options),
@@ -198,6 +199,14 @@ function history({ mesh }: RunningNode, channel: string, options: HistoryQuery =
           ),
         );
     });
+  });
+}
+
+function purge({ mesh }: RunningNode, channel: string): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const problem = validateChannelName(channel);
+    if (problem === null) purgeHistory(mesh, channel, resolve, reject);
+    else reject(new MeshError('invalid_argument', problem));
   });
 }
 

@@ -24,6 +24,8 @@ export interface LumeshNode {
   psubscribe(pattern: string, onMessage: (message: Message) => void, options?: GapOption): Promise<Subscription>;
   /** Reads the most recent messages of a channel with history, or the messages after a position. */
   history(channel: string, options?: HistoryQuery): Promise<HistoryResult>;
+  /** Deletes the stored messages of a channel from all nodes. Offsets continue, and subscriptions remain. */
+  purgeHistory(channel: string): Promise<void>;
   /** The named consumers of durable channels, which store what has been processed. */
   readonly consumers: Consumers;
   /** Reads, writes and subscribes to maps, which keep the latest value of each key. */

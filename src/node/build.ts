@@ -427,6 +427,7 @@ function createBackplane(mesh: Mesh, router: ClientRouter, passThrough: PassThro
     checkSubscribe: mesh.checkSubscribe.bind(mesh),
     positionOf: mesh.positionOf.bind(mesh),
     history: mesh.history.bind(mesh),
+    removeHistory: mesh.removeHistory.bind(mesh),
     presence: mesh.presence.bind(mesh),
     newClientId: mesh.newClientId.bind(mesh),
     send: router.send.bind(router),

@@ -24,6 +24,7 @@ const OUTCOMES = [
   'too_many_keys',
   'map_too_large',
   'maps_full',
+  'key_changed',
 ] as const;
 const EMPTY: Uint8Array = new Uint8Array(0);
 

@@ -178,6 +178,10 @@ export class FakeBackplane implements Backplane {
     return String(2 ** 33 + ++this.ids);
   }
 
+  removeHistory(_channel: string, done: (problem: null) => void): void {
+    done(null);
+  }
+
   isDurable(): boolean {
     return false;
   }

@@ -12,10 +12,12 @@ t.test('Library: writes and reads a map, and refuses other calls on it', async (
   const node = await embeddedNode(t, { history });
   t.match(await node.map.set('board', 'a', 'one', { version: 2 }), { applied: true, duplicate: false });
   t.match(await node.map.set('board', 'a', 'old', { version: 1 }), { applied: false, reason: 'version' });
+  const { position: ifUnchangedSince } = await node.map.get('board');
   await node.map.set('board', 'b', Uint8Array.of(0, 255));
   const { data, binary } = (await node.map.get('board', { key: 'b' })).entries.get('b');
   t.strictSame([...data, binary], [0, 255, true]);
   await t.rejects(node.map.set('board', 'c', 'x'), { kind: 'map_full', retryAfter: undefined });
+  t.match(await node.map.remove('board', 'b', { ifUnchangedSince }), { reason: 'key_changed' });
   await node.map.remove('board', 'b');
   t.strictSame(textsOf(await node.map.get('board')), { a: 'one' });
 
@@ -25,6 +27,7 @@ t.test('Library: writes and reads a map, and refuses other calls on it', async (
   await refuses(node.map.subscribe('board'), /onState must be a function/);
   await refuses(node.map.subscribe('other', { onState() {}, onChange() {} }), /other is not a map/);
   await refuses(node.publish('board', 'x'), /is a map/);
+  await refuses(node.purgeHistory('board'), /is a map/);
   await refuses(node.history('board'), /is a map/);
   await refuses(node.subscribe('board', String), /use map\.subscribe/);
 });

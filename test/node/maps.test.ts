@@ -15,8 +15,15 @@ import { until } from '../until.js';
 import { Client, luaFolder, post, startMesh } from './cluster.js';
 
 const SCRIPT = `
+local updates = {
+  increment = function(count) return (tonumber(count) or 0) + 1 end,
+  cancel = function(status) if status == "open" then return "cancelled" end end,
+  remove = function() return false end,
+  interfere = function() mix.map.set("board.update", "busy", "other") return "mine" end,
+}
 function on_message(msg)
   local call = mix.json_decode(msg.data)
+  if call.name == "update" then call.args[3] = updates[call.args[3]] end
   local result, err, code = mix.map[call.name](table.unpack(call.args))
   mix.websocket():send(mix.json_encode({ result = result, err = err, code = code }))
 end`;
@@ -136,6 +143,53 @@ t.test('Lua: mix.map writes and reads a map', async (t) => {
   t.match(await lua('clear', channel), { result: { applied: true } });
   t.equal((await api('map.get', { channel })).keys, 0);
   t.match(await lua('get', 'room.1'), { err: /not a map/ });
+});
+
+t.test('Lua: simultaneous calls of mix.map.update on two nodes lose no update', async (t) => {
+  const channel = 'board.update';
+  const clients = await Promise.all(
+    Array.from({ length: 10 }, (_, i) => Client.open(nodes[i % 2].addresses.clients[2], '/')),
+  );
+  t.teardown(() => Promise.all(clients.map((client) => client.close())));
+  const update = (key: string, fn: string, client = clients[0]) =>
+    client.request({ name: 'update', args: [channel, key, fn] });
+  const reasons = async (key: string, fn: string) =>
+    (await Promise.all(clients.map((client) => update(key, fn, client))))
+      .map(({ result }) => result.reason ?? 'applied')
+      .sort();
+  t.strictSame(await reasons('count', 'increment'), Array(10).fill('applied'));
+  await set(channel, 'order', 'open');
+  t.strictSame(await reasons('order', 'cancel'), ['applied', ...Array(9).fill('declined')]);
+  t.strictSame(await reasons('order', 'remove'), ['applied', ...Array(9).fill('key_not_found')]);
+  t.strictSame((await api('map.get', { channel })).entries, [{ key: 'count', data: '10' }]);
+  t.match(await update('busy', 'interfere'), { err: /each of 100 attempts/, code: 'conflict' });
+});
+
+t.test('Map API: ifUnchangedSince depends only on the key that is written', async (t) => {
+  const channel = 'board.compare';
+  await set(channel, 'k', 1);
+  const read = { ifUnchangedSince: (await api('map.get', { channel, key: 'k' })).position };
+  await set(channel, 'other', 1);
+  const { position } = await set(channel, 'k', 2, { ...read, idempotencyKey: 'once' });
+  t.match(await set(channel, 'k', 2, { ...read, idempotencyKey: 'once' }), { applied: true, duplicate: true });
+  t.match(await set(channel, 'k', 3, read), { applied: false, reason: 'key_changed' });
+  t.match(await set(channel, 'k', 3, { ifUnchangedSince: position.replace(/.*:/, 'other-1:') }), {
+    reason: 'key_changed',
+  });
+  t.match(await api('map.remove', { channel, key: 'k', ...read }), { reason: 'key_changed' });
+  t.match(await api('map.remove', { channel, key: 'k', ifUnchangedSince: position }), { applied: true });
+  t.match(await set(channel, 'k', 3, read), { reason: 'key_not_found' });
+  t.match(await set(channel, 'k', 3, { ifUnchangedSince: '0' }), { error: { field: 'ifUnchangedSince' } });
+  t.match(await set(channel, 'k', 3, { ...read, only: 'new' }), { error: { message: /both a new key/ } });
+});
+
+t.test('history.purge: deletes the messages of a channel, and refuses maps and channels without history', async (t) => {
+  const channel = 'room.purged';
+  const { position } = await api('publish', { channel, data: 'secret' });
+  t.strictSame(await api('history.purge', { channel }), {});
+  t.strictSame(await api('history', { channel }), { position, recovered: true, messages: [] });
+  t.match(await api('history.purge', { channel: 'board.1' }), { error: { message: /is a map; use map.clear/ } });
+  t.match(await api('history.purge', { channel: 'plain' }), { error: { message: /no rule/, retry: false } });
 });
 
 t.test('WebSocket protocol: a subscriber gets the state, the changes, and a gap after a clear', async (t) => {

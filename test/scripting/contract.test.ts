@@ -170,6 +170,7 @@ const CONNECTION: readonly Row[] = [
   ['return mix.mesh.history("c")', /^nil, "the channel has no history/],
   ['return mix.map.set("c", "k", "v")', /^nil, "c is not a map/],
   ['return mix.map.remove("c", "\\255")', 'nil, "a key must be UTF-8"'],
+  ['return mix.map.update("c", "k", print)', /^nil, "c is not a map/],
   ['return mix.map.clear("c")', /^nil, "c is not a map/],
   ['return mix.map.get("c")', /^nil, "c is not a map/],
   ['return mix.queue.push("t", { id = 1 })', /^[1-9]$/],

@@ -1,7 +1,7 @@
 /** Maps in memory, in scripted scenarios. */
 
 import t from 'tap';
-import { MAPS } from '../../src/core/features.js';
+import { MAP_WRITE_OPTIONS, MAPS } from '../../src/core/features.js';
 import type { MapWriteOutcome } from '../../src/core/map.js';
 import type { Position } from '../../src/core/message.js';
 import { patternName } from '../../src/core/pattern.js';
@@ -219,6 +219,16 @@ t.test('Maps: requests fail while a member lacks the feature, and the error name
   t.match(stage.write(0, setOf('k', '1')), { reason: 'unavailable', ...expected });
   t.match(stage.read(0), { reason: 'unavailable', ...expected });
   t.match(stage.follow(0, stage.follower(0)), { ok: false, ...expected });
+});
+
+t.test('Maps: compare-and-set fails while a member lacks the feature, and other writes pass', async (t) => {
+  const stage = new MapStage();
+  const site = stage.left(2).site(2);
+  site.lacks = [MAP_WRITE_OPTIONS];
+  stage.sim.cluster.start(site, [stage.site(0)]);
+  const { epoch, offset } = positionOf(stage.ready().write(0, setOf('k', '1')));
+  const outcome = stage.write(0, setOf('k', '2', { ifUnchangedSince: `${epoch}:${offset}` }));
+  t.match(outcome, { reason: 'unavailable', problem: /0\.7\.0 or later on all nodes; upgrade n3$/ });
 });
 
 t.test('Maps: the counted memory follows a large log as it grows', async (t) => {

@@ -32,16 +32,22 @@ export function mapHandlers(backplane: Pick<Backplane, 'maps'>): Handlers<keyof 
         done({ applied: reason === null, ...(reason && { reason }), duplicate, position });
       });
   return {
-    'map.set': writing(({ key, only, version, versionEpoch, idempotencyKey, ...payload }) => ({
+    'map.set': writing(({ key, only, version, versionEpoch, ifUnchangedSince, idempotencyKey, ...payload }) => ({
       op: 'set',
       key,
       ...decodePayload(payload),
       only,
       version: version === undefined ? undefined : BigInt(version),
       versionEpoch,
+      ifUnchangedSince,
       idempotencyKey,
     })),
-    'map.remove': writing(({ key, idempotencyKey }) => ({ op: 'remove', key, idempotencyKey })),
+    'map.remove': writing(({ key, ifUnchangedSince, idempotencyKey }) => ({
+      op: 'remove',
+      key,
+      ifUnchangedSince,
+      idempotencyKey,
+    })),
     'map.clear': writing(({ idempotencyKey }) => ({ op: 'clear', idempotencyKey })),
     'map.get': ({ channel, key, limit }, done, fail, context) =>
       backplane.maps.read(channel, limit === 0 ? { countOnly: true } : { key }, (outcome) => {

@@ -1,6 +1,7 @@
 /** Implements the methods that methods/reading.ts declares. */
 
 import { formatPosition, parsePosition } from '../../core/history/log/position.js';
+import { isAMap } from '../../core/map.js';
 import { type HistoryOutcome, type PresenceOutcome, READ_ERRORS } from '../../core/message.js';
 import { infoOf, type PresenceMember } from '../../core/presence/entry-codec.js';
 import { provenanceOf } from '../../core/provenance.js';
@@ -34,12 +35,29 @@ export function readHandlers(backplane: Backplane): Handlers<keyof typeof READ_M
         fail(new MeshError('not_ready', text, 1));
       });
     },
+    'history.purge': ({ channel }, done, fail) => purgeHistory(backplane, channel, () => done({}), fail),
     presence: ({ channel, limit }, done, fail) =>
       backplane.presence(channel, { limit }, (outcome) => {
         if (outcome.ok) done(memberListOf(outcome));
         else fail(presenceError(channel, outcome.reason));
       }),
   };
+}
+
+export function purgeHistory(
+  backplane: Pick<Backplane, 'removeHistory' | 'maps'>,
+  channel: string,
+  done: () => void,
+  fail: (error: MeshError) => void,
+): void {
+  backplane.removeHistory(channel, (problem) => {
+    if (problem === null) return done();
+    if (problem !== 'no_history')
+      return fail(new MeshError('not_ready', `the purge of ${channel} was not confirmed: ${READ_ERRORS[problem]}`, 1));
+    const isMap = backplane.maps.ruleOf(channel) !== null;
+    const text = isMap ? isAMap(channel, 'use map.clear') : `${channel} matches no rule in the history setting`;
+    fail(new MeshError('invalid_argument', text));
+  });
 }
 
 function historyOf({

@@ -1,6 +1,7 @@
 /** The methods that read and write maps. */
 import * as z from 'zod';
 import { validateKey } from '../../core/history/client/query.js';
+import { validateMapCondition } from '../../core/history/log/condition.js';
 import { validateMapKey } from '../../core/map.js';
 import { PUBLISHERS, READERS } from '../auth/authenticator.js';
 import { excerpt } from '../json.js';
@@ -17,6 +18,13 @@ const idempotencyKey = checked<string>((value) => validateKey(value, 'an idempot
   ...SHORT_TEXT,
   description:
     'Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`.',
+}).optional();
+
+const ifUnchangedSince = checked<string>(validateMapCondition, {
+  type: 'string',
+  pattern: '^[0-9a-z]{1,16}-[0-9a-z]{1,16}:[0-9]{1,15}$',
+  description:
+    'Writes only if the key exists and has not been written after this `position`, which a read or a write returned.',
 }).optional();
 
 function validateVersion(value: unknown): string | null {
@@ -48,7 +56,9 @@ const writing = {
   channels,
   result: z.object({
     applied: flag('False if the write changed nothing, which is not an error.'),
-    reason: text('Why the write changed nothing: `key_exists`, `key_not_found` or `version`.').optional(),
+    reason: text(
+      'Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`.',
+    ).optional(),
     duplicate: flag('True if an earlier call with this idempotency key has applied the write.'),
     position: text('The position of the change, or that of the map if nothing changed.'),
   }),
@@ -83,6 +93,7 @@ export const MAP_METHODS = {
           ...SHORT_TEXT,
           description: "If this differs from the epoch of the key's version, any `version` is accepted.",
         }).optional(),
+        ifUnchangedSince,
         idempotencyKey,
       })
       .check(onePayload),
@@ -93,7 +104,7 @@ export const MAP_METHODS = {
   'map.remove': method({
     ...writing,
     summary: 'Removes a key from a map.',
-    params: z.strictObject({ channel: channelName, key, idempotencyKey }),
+    params: z.strictObject({ channel: channelName, key, ifUnchangedSince, idempotencyKey }),
     example: { params: { channel: 'orders:1001', key: '17' }, result: applied },
   }),
   'map.clear': method({

@@ -1,10 +1,10 @@
-/** The methods that read the history and the presence of a channel. */
+/** The methods that read and purge the history of a channel, and that read its presence. */
 import * as z from 'zod';
 import { MAX_READ } from '../../core/history/client/query.js';
 import { validatePosition } from '../../core/history/log/position.js';
 import { READERS } from '../auth/authenticator.js';
 import { stringifyWithRaw } from '../json.js';
-import { count, EXAMPLE_CLIENT, EXAMPLE_POSITION, flag, method, text, time } from './declaration.js';
+import { count, EXAMPLE_CLIENT, EXAMPLE_POSITION, flag, method, noResult, text, time } from './declaration.js';
 import { channelName, checked, expected, integer, option } from './params.js';
 import { payloadFields, position, provenanceFields } from './payload.js';
 
@@ -88,6 +88,22 @@ export const READ_METHODS = {
         messages: [{ data: 'hello', position: EXAMPLE_POSITION }],
       },
     },
+  }),
+  'history.purge': method({
+    summary: 'Deletes the stored messages of a channel from all nodes.',
+    details:
+      'Offsets continue, and subscriptions and consumers remain. A consumer that had not acknowledged the messages gets a gap.',
+    roles: ['write'],
+    channels: ({ channel }) => [channel],
+    kind: 'write',
+    effect: 'change',
+    params: z.strictObject({ channel: channelName }),
+    result: noResult,
+    errors: {
+      invalid_argument: 'The channel has no history, or it is a map.',
+      not_ready: 'The purge was not confirmed, and may still take effect. A retry also deletes newer messages.',
+    },
+    example: { params: { channel: 'room.1' }, result: {} },
   }),
   presence: method({
     ...memberList,

@@ -1,6 +1,9 @@
 /** Reads and writes maps on behalf of backends, scripts and subscribers. To subscribe, use `SubscribeOptions.map`. */
+import { MAP_WRITE_OPTIONS } from '../features.js';
 import { validateKey } from '../history/client/query.js';
+import { validateMapCondition } from '../history/log/condition.js';
 import { encodeMapWrite, type MapMark } from '../history/log/map-headers.js';
+import { parsePosition } from '../history/log/position.js';
 import {
   type MapFailure,
   type MapQuery,
@@ -50,7 +53,8 @@ export class MeshMaps {
   /** Takes ownership of the payload. Calls `done` once, possibly before it returns. Writes of one node stay in order. */
   write(channel: string, write: MapWrite, done: Written): void {
     const problem = validateWrite(write);
-    const refusal = problem === null ? this.refusal(channel) : failure('invalid', problem);
+    const refusal =
+      problem === null ? (this.refusal(channel) ?? this.conditionRefusal(write)) : failure('invalid', problem);
     if (refusal !== null) return done(refusal);
     // A value that can never fit might not fit in a frame to the leader either.
     if (write.op !== 'set' || write.data.length <= this.ruleOf(channel)!.maxBytes)
@@ -107,6 +111,16 @@ export class MeshMaps {
     return this.parts.history === null ? notAMap(channel) : this.parts.history.maps.refusal(channel);
   }
 
+  private conditionRefusal(write: MapWrite): MapFailure | null {
+    if (write.op === 'clear' || write.ifUnchangedSince === undefined) return null;
+    const older = this.parts.peers.lacking(MAP_WRITE_OPTIONS).map(({ nodeId }) => nodeId);
+    if (older.length === 0) return null;
+    return failure(
+      'unavailable',
+      `compare-and-set requires lumesh 0.7.0 or later on all nodes; upgrade ${older.join(', ')}`,
+    );
+  }
+
   private send(channel: string, write: MapWrite, done: Written): void {
     const { deduplicator, traffic, mesh, ports } = this.parts;
     const message = messageOf(channel, write);
@@ -160,8 +174,11 @@ export class MeshMaps {
 function validateWrite(write: MapWrite): string | null {
   const problem = validateKey(write.idempotencyKey, 'the idempotency key');
   if (problem !== null || write.op === 'clear') return problem;
-  if (write.op === 'remove') return validateMapKey(write.key);
-  const { key, version, versionEpoch } = write;
+  const isConditional = write.ifUnchangedSince !== undefined;
+  const conditionProblem = isConditional ? validateMapCondition(write.ifUnchangedSince) : null;
+  if (conditionProblem !== null || write.op === 'remove') return conditionProblem ?? validateMapKey(write.key);
+  const { key, only, version, versionEpoch } = write;
+  if (isConditional && only === 'new') return 'a write cannot require both a new key and an unchanged one';
   if (version !== undefined && (version < 1n || version > MAX_VERSION))
     return `version must be from 1 to ${MAX_VERSION}, not ${version}`;
   if (!versionEpoch) return validateMapKey(key);
@@ -170,11 +187,13 @@ function validateWrite(write: MapWrite): string | null {
 }
 
 function messageOf(channel: string, write: MapWrite): Message {
+  const since = write.op === 'clear' ? undefined : write.ifUnchangedSince;
+  const options = since === undefined ? undefined : { ifUnchangedSince: parsePosition(since)! };
   if (write.op !== 'set') {
     const mark: MapMark = write.op === 'clear' ? ['clear'] : ['remove', write.key, 0];
-    return { channel, data: NO_DATA, binary: false, headers: encodeMapWrite('always', mark) };
+    return { channel, data: NO_DATA, binary: false, headers: encodeMapWrite('always', mark, '', options) };
   }
   const { key, data, binary, headers, only = 'always', version, versionEpoch = '' } = write;
   const mark: MapMark = version === undefined ? ['set', key] : ['set', key, String(version), versionEpoch];
-  return { channel, data, binary, headers: encodeMapWrite(only, mark, headers) };
+  return { channel, data, binary, headers: encodeMapWrite(only, mark, headers, options) };
 }

@@ -20,16 +20,10 @@ export function map(host: ScriptHost, access: ClientAccess): ModuleFactory {
   return (module) => {
     const { stack, wait } = module;
     return {
+      lua: 'map',
       functions: {
         'mix.map.set': writing(module, host, access, readSet),
-        'mix.map.remove': writing(module, host, access, (stack, L) => {
-          const options = new Options(stack, L, 3, 'mix.map.remove').only('idempotency_key', 'as_client');
-          if (!isText(stack.checkBytes(L, 2))) return KEY_NOT_UTF8;
-          return [
-            { op: 'remove', key: stack.checkText(L, 2), idempotencyKey: options.utf8('idempotency_key') },
-            options,
-          ];
-        }),
+        'mix.map.remove': writing(module, host, access, readRemove),
         'mix.map.clear': writing(module, host, access, (stack, L) => {
           const options = new Options(stack, L, 2, 'mix.map.clear').only('idempotency_key');
           return [{ op: 'clear', idempotencyKey: options.utf8('idempotency_key') }, options];
@@ -88,7 +82,7 @@ function writing(
 /** Reads the arguments (channel, key, data [, type [, options]]). */
 function readSet(stack: Stack, L: number): WriteArguments {
   const options = new Options(stack, L, 5, 'mix.map.set');
-  options.only('only', 'version', 'version_epoch', 'idempotency_key', 'as_client');
+  options.only('only', 'version', 'version_epoch', 'if_unchanged_since', 'idempotency_key', 'as_client');
   const binary = isBinary(stack, L, 4);
   const data = stack.copyBytes(L, 3);
   const only = options.text('only');
@@ -101,9 +95,19 @@ function readSet(stack: Stack, L: number): WriteArguments {
     only,
     version: version === undefined ? undefined : BigInt(version),
     versionEpoch: options.utf8('version_epoch'),
+    ifUnchangedSince: options.utf8('if_unchanged_since'),
     idempotencyKey: options.utf8('idempotency_key'),
   } as const;
   return [{ op: 'set', key: stack.checkText(L, 2), data, binary, ...conditions }, options];
+}
+
+/** Reads the arguments (channel, key [, options]). */
+function readRemove(stack: Stack, L: number): WriteArguments {
+  const options = new Options(stack, L, 3, 'mix.map.remove').only('if_unchanged_since', 'idempotency_key', 'as_client');
+  if (!isText(stack.checkBytes(L, 2))) return KEY_NOT_UTF8;
+  const ifUnchangedSince = options.utf8('if_unchanged_since');
+  const idempotencyKey = options.utf8('idempotency_key');
+  return [{ op: 'remove', key: stack.checkText(L, 2), ifUnchangedSince, idempotencyKey }, options];
 }
 
 const pushFailure = (stack: Stack, L: number, { reason, problem }: MapFailure): number =>

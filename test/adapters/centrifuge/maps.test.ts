@@ -216,6 +216,11 @@ t.test('Map API: conditions, versions and idempotency keys suppress writes', asy
     suppress_reason: 'idempotency',
   });
   t.match(await remove(channel, 'absent'), { suppressed: true, suppress_reason: 'key_not_found' });
+  const unchanged = { if_unchanged_since: first };
+  t.equal(await reason('b', unchanged), undefined);
+  t.equal(await reason('b', unchanged), differs('key_changed', undefined));
+  const removal = await call('map_remove', { channel, key: 'b', ...unchanged });
+  t.equal(removal.result.suppress_reason, differs('key_changed', undefined));
   const large = async (version: string) =>
     (await call('map_publish', `{"channel":"${channel}","key":"c","data":1,"version":${version}}`)).result
       .suppress_reason;

@@ -1,6 +1,7 @@
 /** The map methods of Centrifugo's server API. */
 import { PUBLISHERS, READERS } from '../../../api/auth/authenticator.js';
 import { validateChannelName } from '../../../core/channel-name.js';
+import { formatPosition } from '../../../core/history/log/position.js';
 import type { MapEntry, MapQuery, MapSet, MapState, MapWrite } from '../../../core/map.js';
 import { badRequest, notAvailable } from '../codes.js';
 import { mapError } from '../maps.js';
@@ -35,6 +36,7 @@ export const MAP_METHODS: Readonly<Record<string, ServerMethod>> = {
       version: 'uint64',
       version_epoch: 'text',
       key_mode: 'text',
+      if_unchanged_since: 'position',
       score: 'number',
       stream_data: 'payload',
       b64stream_data: 'text',
@@ -44,9 +46,8 @@ export const MAP_METHODS: Readonly<Record<string, ServerMethod>> = {
   },
   map_remove: {
     ...writing,
-    shape: { channel: 'text', key: 'text', idempotency_key: 'text' },
-    run: (mesh, { channel, key, idempotency_key }, done) =>
-      write(mesh, channel, { op: 'remove', key, idempotencyKey: idempotency_key || undefined }, done),
+    shape: { channel: 'text', key: 'text', idempotency_key: 'text', if_unchanged_since: 'position' },
+    run: (mesh, request, done) => write(mesh, request.channel, { op: 'remove', ...keyFields(request) }, done),
   },
   map_clear: {
     ...writing,
@@ -84,20 +85,29 @@ export const MAP_METHODS: Readonly<Record<string, ServerMethod>> = {
   },
 };
 
+const keyFields = ({
+  key,
+  idempotency_key,
+  if_unchanged_since,
+}: Request): Pick<MapSet, 'key' | 'idempotencyKey' | 'ifUnchangedSince'> => ({
+  key,
+  idempotencyKey: idempotency_key || undefined,
+  ifUnchangedSince: if_unchanged_since ? formatPosition(if_unchanged_since) : undefined,
+});
+
 function publish(mesh: ServerDeps, request: Request, done: Done): void {
   const payload = payloadOf(request);
   if (!(payload instanceof Payload)) return done(payload, {});
   if (!KEY_MODES.has(request.key_mode)) return done(badRequest('key_mode must be if_new, if_exists or empty'), {});
   const set: MapSet = {
     op: 'set',
-    key: request.key,
+    ...keyFields(request),
     data: payload.data,
     binary: payload.binary,
     headers: tagsOf(request.tags),
     only: KEY_MODES.get(request.key_mode),
     version: request.version || undefined,
     versionEpoch: request.version_epoch,
-    idempotencyKey: request.idempotency_key || undefined,
   };
   write(mesh, request.channel, set, done);
 }

@@ -52,6 +52,7 @@ export interface Request {
   readonly all_users: boolean;
   readonly key: string;
   readonly key_mode: string;
+  readonly if_unchanged_since: Request['since'];
   readonly cursor: string;
 }
 

@@ -15,6 +15,12 @@ export function validateCondition(value: unknown): string | null {
   return `ifPosition must be the position of the channel's last message (such as "1k2f9x-3:57"), or "0" if it never had one`;
 }
 
+/** Returns an error message unless the value is a position that can be the condition of a write to a map. */
+export function validateMapCondition(value: unknown): string | null {
+  if (typeof value === 'string' && parsePosition(value)?.epoch) return null;
+  return 'the condition must be a position from a read, write or change of the map, such as "1k2f9x-3:57"';
+}
+
 export function encodeCondition(position: Position, headers = ''): string {
   return `${PREFIX}${formatPosition(position)} ${headers}`;
 }

@@ -2,7 +2,7 @@
  * The headers of a map's entries. The map's mark is the first property of the JSON object, and the writer's own headers
  * follow it. Durable maps store these headers, so the format must not change.
  */
-import type { Message } from '../../message.js';
+import type { Message, Position } from '../../message.js';
 import { parseJsonOrNull } from '../../util/json.js';
 
 /** `keys` is the number of keys that the map has after the entry. */
@@ -66,14 +66,27 @@ const WRITE_PREFIX = 'map ';
 
 export type KeyCondition = 'always' | 'new' | 'exists';
 
-export const isMapWrite = (headers: string): boolean => headers.startsWith(WRITE_PREFIX);
-
-export function encodeMapWrite(only: KeyCondition, mark: MapMark, headers?: string): string {
-  return `${WRITE_PREFIX}${only} ${encodeMapHeaders(mark, headers)}`;
+/** The parts of a write that need the feature `map-write-options`. */
+export interface WriteOptions {
+  readonly ifUnchangedSince?: Position;
 }
 
-export function decodeMapWrite(text: string): (MapHeaders & { readonly only: KeyCondition }) | null {
-  const end = text.indexOf(' ', WRITE_PREFIX.length);
-  const decoded = decodeMapHeaders(text.slice(end + 1));
-  return decoded && { ...decoded, only: text.slice(WRITE_PREFIX.length, end) as KeyCondition };
+export interface DecodedWrite extends MapHeaders, WriteOptions {
+  readonly only: KeyCondition;
+}
+
+export const isMapWrite = (headers: string): boolean => headers.startsWith(WRITE_PREFIX);
+
+/** The options are a line of JSON before the mark. A leader of release 0.6.0 then finds no mark, and refuses the write. */
+export function encodeMapWrite(only: KeyCondition, mark: MapMark, headers?: string, options?: WriteOptions): string {
+  const line = options === undefined ? '' : `${JSON.stringify(options)}\n`;
+  return `${WRITE_PREFIX}${only} ${line}${encodeMapHeaders(mark, headers)}`;
+}
+
+export function decodeMapWrite(text: string): DecodedWrite | null {
+  const optionsAt = text.indexOf(' ', WRITE_PREFIX.length) + 1;
+  const markAt = text.startsWith(PREFIX, optionsAt) ? optionsAt : text.indexOf('\n', optionsAt) + 1;
+  const options = markAt === optionsAt ? {} : (parseJsonOrNull(text.slice(optionsAt, markAt)) as WriteOptions | null);
+  const decoded = options && decodeMapHeaders(text.slice(markAt));
+  return decoded && { ...options, ...decoded, only: text.slice(WRITE_PREFIX.length, optionsAt - 1) as KeyCondition };
 }

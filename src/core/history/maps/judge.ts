@@ -1,21 +1,26 @@
 /** Decides whether a write changes a map. */
 import type { StoredEntry } from '../../frames/history.js';
-import type { MapRule } from '../../map.js';
 import type { Unstored } from '../leader/led-log.js';
-import type { KeyCondition, MapHeaders } from '../log/map-headers.js';
+import type { DecodedWrite, MapHeaders } from '../log/map-headers.js';
+import { containsPosition } from '../log/position.js';
 import type { MapIndex, Value } from './map-index.js';
+import type { LedMap } from './map-log.js';
 import { sizeOf } from './snapshot.js';
 
 /** Returns the headers of the entry to append, or why nothing is stored. `hasRoom` is false if maps must not grow. */
 export function judge(
-  index: MapIndex,
-  rule: MapRule,
-  { mark, headers, only }: MapHeaders & { readonly only: KeyCondition },
+  { index, rule, stream }: LedMap,
+  { mark, headers, only, ifUnchangedSince: since }: DecodedWrite,
   { data, binary }: Pick<StoredEntry, 'data' | 'binary'>,
   hasRoom: boolean,
 ): MapHeaders | Unstored {
   if (mark[0] !== 'set' && mark[0] !== 'remove') return { mark: ['clear'], headers: '' };
   const old = index.get(mark[1]);
+  if (since) {
+    if (old === undefined) return 'key_not_found';
+    // After a reset or a restore, the same offset can belong to another value.
+    if (old.offset > since.offset || !containsPosition(stream, since)) return 'key_changed';
+  }
   if (mark[0] === 'remove') return old === undefined ? 'key_not_found' : removalOf(index, old);
   // A write without a version keeps the key's version, so that an outdated write cannot follow it.
   const [, key, version = old?.version ?? '', versionEpoch = old?.versionEpoch ?? ''] = mark;

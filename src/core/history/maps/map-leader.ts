@@ -97,10 +97,10 @@ export class MapLeader implements MapWriter {
     const rule = this.ruleOf(stream.name);
     const write = decodeMapWrite(entry.headers);
     if (index === undefined || rule === undefined || write === null) return 'refused';
-    const change = judge(index, rule, write, entry, isDurable || this.history.mapMemoryShare < 1);
+    const map = { ...log, index, rule };
+    const change = judge(map, write, entry, isDurable || this.history.mapMemoryShare < 1);
     if (typeof change === 'string') return change;
     if (isOvertaken) return 'known';
-    const map = { ...log, index, rule };
     this.log.append(map, change, entry, respond);
     this.upkeep.schedule(map);
     return null;
