@@ -14,6 +14,7 @@ import type { Peer, Session } from '../../peers/peer.js';
 import { LeaderState } from '../log/leader-state.js';
 import { continued, isPrefix, type LogRange } from '../log/position.js';
 import { laterNotifyOffset, type Stream } from '../log/stream.js';
+import { BranchChoice, epochPrefixOf, isUnusedBeside } from './branch-choice.js';
 import { DiscardedLogs } from './discarded-logs.js';
 import type { MemoryGroup } from './memory-group.js';
 import type { StreamStore } from './stream-store.js';
@@ -61,9 +62,6 @@ const MAX_FETCHES = 1000;
 const IDLE_FETCHES = 128;
 const IDLE_FETCH_ENTRIES = 2048;
 
-/** Returns the prefix shared by all epochs of the process with that instance ID. */
-const epochPrefixOf = (boot: number): string => `${boot.toString(36)}-`;
-
 export class Leadership {
   private readonly streams: StreamStore;
   /** The number of streams that this node leads. */
@@ -76,6 +74,7 @@ export class Leadership {
   private unchecked: string[] | null = [];
   private uncheckedActive: Stream[] = [];
   private readonly discarded = new DiscardedLogs();
+  private readonly branches: BranchChoice;
   private lastEpoch = 0;
   private readonly othersOf = new WeakMap<readonly string[], readonly string[]>();
 
@@ -84,6 +83,7 @@ export class Leadership {
     private readonly group: MemoryGroup,
   ) {
     this.streams = group.streams;
+    this.branches = new BranchChoice(context, group.host);
   }
 
   // ── taking over ──
@@ -134,19 +134,12 @@ export class Leadership {
     if (!this.mayStart(stream)) return;
     // No node has a log, and no request is waiting.
     if (stream.epochHistory.length === 0 && stream.replicaReports === null && stream.waitingForLeader === null) return;
-    let best: Stream | ReplicaStateEntry = stream;
-    let from: Peer | null = null;
     const reports = [...(stream.replicaReports ?? [])].filter(([, report]) => !this.discarded.includes(stream, report));
-    for (const [peer, report] of reports) {
-      if (!isPrefix(best, report) || (isPrefix(report, best) && best.firstOffset <= report.firstOffset)) continue;
-      best = report;
-      from = peer;
-    }
-    const all = [stream, ...reports.map(([, report]) => report)];
-    const divergedOffset = all.every((range) => isPrefix(range, best))
-      ? null
-      : Math.max(...all.map((range) => range.lastOffset));
-    // If the logs have diverged, `best` is the longest one on this node's branch, and its entries are retained.
+    const logs = reports.map(([, report]) => report);
+    const { best, hasDiverged } = this.branches.choose(stream, logs);
+    const from = reports.find(([, report]) => report === best)?.[0] ?? null;
+    const divergedOffset = hasDiverged ? Math.max(stream.lastOffset, ...logs.map((log) => log.lastOffset)) : null;
+    // If the logs have diverged, the entries of `best` are retained.
     if (divergedOffset !== null && (from === null || stream.isInternal))
       return this.begin(stream, { reset: 'diverged', lastOffset: divergedOffset });
     const delivered = this.deliveredOf(stream, best);
@@ -276,6 +269,7 @@ export class Leadership {
     const { meter, log, boot } = this.context;
     const isNew = stream.epochHistory.length === 0 && reset === undefined;
     const reason = reset ?? (!isNew && stream.epochHistory.at(-1)!.unverified !== unverified ? 'rules' : null);
+    this.branches.observe(this.lastEpoch);
     const own: Epoch = {
       epoch: `${epochPrefixOf(boot)}${(++this.lastEpoch).toString(36)}`,
       from: lastOffset + 1,
@@ -374,7 +368,8 @@ export class Leadership {
    * from it in a partition.
    */
   private reconcileReport(stream: Stream, leaderState: LeaderState, peer: Peer, report: ReplicaStateEntry): void {
-    if (isPrefix(report, stream) || this.discarded.includes(stream, report)) {
+    const isUnused = !stream.isInternal && isUnusedBeside(report, stream);
+    if (isPrefix(report, stream) || isUnused || this.discarded.includes(stream, report)) {
       stream.notifyOffset = laterNotifyOffset(stream.notifyOffset, report.notifyOffset);
       if (report.purgedOffset > stream.purgedOffset && !this.streams.maps.has(stream.name))
         this.group.leader.remove(stream, leaderState, report.purgedOffset);
@@ -445,6 +440,7 @@ export class Leadership {
    * checked on access.
    */
   viewChanged(): void {
+    this.branches.observe(this.lastEpoch);
     this.group.replicator.viewChanged();
     this.cancelFetches(null);
     this.recheckAll();
