@@ -44,6 +44,8 @@ export interface Since extends Position {
    * epoch while offsets advance, but cannot distinguish two sides of a partition that both wrote.
    */
   readonly anyEpoch?: boolean;
+  /** The run (history/log/runs.ts) in which such a client subscribed. The default is the run of `epoch`. */
+  readonly run?: string;
 }
 
 /** The result of a publish (rule 13 in docs/internals/routing.md). */

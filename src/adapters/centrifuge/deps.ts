@@ -37,6 +37,7 @@ export type Mesh = Pick<
   | 'validatePresence'
   | 'presence'
   | 'hasHistory'
+  | 'currentRun'
   | 'history'
   | 'acknowledge'
 > & { readonly maps: Pick<FullMesh['maps'], 'ruleOf' | 'clientDenial' | 'writeAsClient'> };

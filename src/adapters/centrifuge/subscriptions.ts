@@ -36,6 +36,7 @@ import {
   Subscription,
 } from './subscription.js';
 import type { Fields } from './wire/frames.js';
+import { withCurrentRun } from './wire/publication.js';
 
 const SUBSCRIBE_ERRORS: Readonly<Record<Refused, ErrorCode>> = {
   // Clients retry after an internal error.
@@ -188,7 +189,7 @@ export class Subscriptions {
   ): Joined {
     const { channel } = subscription;
     if (outcome.ok) {
-      const position = delivery.result(outcome);
+      const position = withCurrentRun(delivery.result(outcome), this.context.mesh.currentRun(channel));
       return { result: { ...this.expiryFields(subscription), ...position, data: grant.data ?? undefined } };
     }
     client.subscriptions.delete(channel);

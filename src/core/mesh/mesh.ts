@@ -278,6 +278,10 @@ export class Mesh implements LinkEvents {
   isDurable(channel: string): boolean {
     return this.parts.history?.groupFor(channel).isDurable ?? false;
   }
+  /** Returns the run (history/log/runs.ts) to which the channel's next epoch will belong. */
+  currentRun(channel: string): string {
+    return (this.isDurable(channel) && this.parts.history!.durable.cluster.lastPlacement?.definition.run) || '';
+  }
   /** Describes this node's replica of the channel. Returns null if history is not in use. */
   explainHistory(channel: string): StreamReport | null {
     return this.parts.history?.explain(channel) ?? null;

@@ -3,10 +3,11 @@
  * offsets advance, so any epoch of the same history is accepted from them.
  */
 
+import { runOf } from '../../../core/history/log/runs.js';
 import type { Message, RecoveryResult, Since } from '../../../core/message.js';
 import { parseJsonObject } from '../../../wire/json-input.js';
 import { memberText } from '../../../wire/raw-json.js';
-import type { Fields } from './frames.js';
+import { type Fields, MAP_TYPE } from './frames.js';
 import { writeJson } from './json.js';
 import { Payload } from './payload.js';
 
@@ -18,7 +19,20 @@ export function publicationOf({ data, binary, position, headers, change }: Messa
 }
 
 export function sinceOf({ epoch, offset }: { readonly epoch: string; readonly offset: number }): Since {
-  return { epoch, offset, anyEpoch: true };
+  const [name, run] = epoch.split('.', 2);
+  return { epoch: name, offset, anyEpoch: true, ...(run !== undefined && { run }) };
+}
+
+/**
+ * Adds the current run to the epoch of a subscribe result if an earlier run wrote that epoch. This tells a client that has
+ * followed the channel into this run from one that has the same offsets from before a restore.
+ */
+export function withCurrentRun(result: Fields, run: string): Fields {
+  const { epoch, type, recovered } = result;
+  // The recovery of a map must return the epoch that the client sent.
+  if (run === '' || typeof epoch !== 'string' || runOf(epoch) === run || (type === MAP_TYPE && recovered))
+    return result;
+  return { ...result, epoch: `${epoch}.${run}` };
 }
 
 /**

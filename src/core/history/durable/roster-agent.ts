@@ -157,6 +157,7 @@ export class RosterAgent implements RosterParticipant {
       overdue: this.absences.overdue,
       uptimeMs: clock.now() - this.startedAt,
       wasActive: this.wasActive,
+      run: this.cluster.lastPlacement?.definition.run,
       hasSettled: this.hasSettled,
       role: membership.self().role === 'full' ? 'member' : phase === 'joining' ? 'joining' : 'leaving',
       isFull: disk.health.isFull,
@@ -193,8 +194,8 @@ export class RosterAgent implements RosterParticipant {
       isRestored: isRestored || isBehind || isDiverged,
       wasBypassed: false,
     });
-    const { participants, ruleSets, isIncremental } = proposal;
-    this.term = this.deps.createTerm({ log, participants, ruleSets, isIncremental });
+    const { participants, ruleSets, isIncremental, run } = proposal;
+    this.term = this.deps.createTerm({ log, participants, ruleSets, isIncremental, run });
     this.cluster.obstacle = null;
     this.cluster.missing = missingDisks(log, participants);
     this.forgetting.clear();

@@ -10,7 +10,7 @@ import type { Message } from '../../message.js';
 import { NO_DEDUP_KEY } from '../log/entry-log.js';
 import type { LeaderState } from '../log/leader-state.js';
 import { withoutSnapshotData } from '../log/map-headers.js';
-import { endOf, epochIndex, positionAt, positionIn } from '../log/position.js';
+import { endOf, epochIndex, positionAt } from '../log/position.js';
 import type { AnyStream } from '../log/stream.js';
 import { CHUNK_BYTES, chunks, toWireEntries } from '../log/wire-entries.js';
 import type { HistoryHost } from '../ports.js';
@@ -104,7 +104,7 @@ export class ReadHandler {
     { what, epoch, offset }: ReadRequest,
   ): boolean {
     if (what !== 'after' || epoch === '' || leaderState.replicaIds.length === 0) return false;
-    return positionIn({ epochHistory, lastOffset: leaderState.committed }, { epoch, offset }) === null;
+    return epochIndex(epochHistory, epoch) < 0 || offset > leaderState.committed;
   }
 
   /**

@@ -5,7 +5,8 @@
  */
 
 import type { Epoch } from '../../frames/history.js';
-import type { Position } from '../../message.js';
+import type { Position, Since } from '../../message.js';
+import { runOf } from './runs.js';
 
 export type EpochHistory = readonly Epoch[];
 /** The part of an epoch history that maps offsets to epochs. */
@@ -73,11 +74,15 @@ export function containsPosition(range: LogRange, { epoch, offset }: Position): 
 }
 
 /**
- * Resolves a position that may name any epoch of this history (`Since.anyEpoch`). Returns null if the epoch is unknown
- * or the offset is beyond the end.
+ * Resolves a position that may name any epoch of this history (`Since.anyEpoch`). Returns null if the epoch is unknown, the
+ * offset is beyond the end, or the client cannot have received that entry because another run wrote it later.
  */
-export function positionIn({ epochHistory, lastOffset }: LogRange, { epoch, offset }: Position): Position | null {
-  return epochIndex(epochHistory, epoch) >= 0 && offset <= lastOffset ? positionAt(epochHistory, offset) : null;
+export function positionIn({ epochHistory, lastOffset }: LogRange, { epoch, offset, run }: Since): Position | null {
+  const named = epochIndex(epochHistory, epoch);
+  if (named < 0 || offset > lastOffset) return null;
+  const position = positionAt(epochHistory, offset);
+  const isOtherRun = !['', run ?? runOf(epoch)].includes(runOf(position.epoch));
+  return isOtherRun && epochIndexAt(epochHistory, offset) > named ? null : position;
 }
 
 /** Returns true if log `a` is a prefix of log `b`. Epochs without entries are ignored. */

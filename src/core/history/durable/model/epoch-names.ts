@@ -5,12 +5,13 @@
 
 import type { Epoch } from '../../../frames/history.js';
 import { type EpochHistory, endOf, type LogRange } from '../../log/position.js';
+import { withRun } from '../../log/runs.js';
 
 /** An instance ID has at most this many digits in base 36. A tag precedes them. */
 const INSTANCE_DIGITS = 6;
 
-export function epochName(boot: number, term: number, counter: number): string {
-  return `${boot.toString(36)}-${term.toString(36)}${counter.toString(36).padStart(7, '0')}`;
+export function epochName(boot: number, term: number, counter: number, run = ''): string {
+  return `${boot.toString(36)}-${withRun(term.toString(36) + counter.toString(36).padStart(7, '0'), run)}`;
 }
 
 export function untagged(epoch: string): string {

@@ -35,6 +35,8 @@ export interface TermDefinition {
    * before it resumes, and each member applies only its own rules.
    */
   readonly isIncremental?: boolean;
+  /** The ID of the run (log/runs.ts). A coordinator of a release before 0.7.0 omits it. */
+  readonly run?: string;
 }
 
 export class Placement {

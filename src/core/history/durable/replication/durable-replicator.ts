@@ -67,7 +67,7 @@ export class DurableReplicator implements ChannelReplicator {
 
   newEpoch(channel: string, from: number): Epoch {
     const { term } = this;
-    const epoch = epochName(term.context.boot, term.number, ++this.lastEpoch);
+    const epoch = epochName(term.context.boot, term.number, ++this.lastEpoch, term.definition.run);
     return { epoch, from, unverified: !term.isVerified(channel) };
   }
 

@@ -24,6 +24,7 @@ import {
 } from '../model/roster.js';
 import type { RosterObstacle } from '../model/status.js';
 import { Witnesses } from '../model/witnesses.js';
+import { nextRun } from './next-run.js';
 import { mayBeAway, type NodeState, obstacleOf, type RosterPlan, type RosterPlanner } from './roster-plan.js';
 import type { StorageView } from './storage-view.js';
 
@@ -231,6 +232,7 @@ export class RosterCoordinator {
       })),
       ruleSets: ruleSetsOf(log.unsettled.at(-1)!) ?? distinctSets(states.map(({ rules }) => rules)),
       isIncremental,
+      run: nextRun(states, this.context.boot),
     };
     const clock = agreeOnTime(clocksOf(states), states.length);
     this.proposed = definition;

@@ -47,6 +47,8 @@ export interface NodeState extends RosterMember, Omit<StorageOptions, 'restartGr
   readonly uptimeMs: number;
   /** True once this process has had an active roster. */
   readonly wasActive: boolean;
+  /** The run of the last term that this process has used. */
+  readonly run?: string;
   /** True once a roster has settled with this process. Until then, its disk may be a reverted one. */
   readonly hasSettled?: boolean;
   /** A leaving node takes part in a roster to hand over its replicas. A joining node does not take part yet. */
