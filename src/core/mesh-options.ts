@@ -157,6 +157,8 @@ export interface Tuning {
   readonly historyRecent: number;
   /** How long the position of a channel without messages is retained. Higher values use memory for unused channels. */
   readonly historyMetaTtlMs: number;
+  /** How long a stored map stays on disk after it has lost its durable rule. */
+  readonly abandonedMapMs: number;
   /** The lifetime of an unused resumable stream that was created without an expiry, or 0 for no limit. */
   readonly streamTtlMs: number;
   /** The size limits of one resumable stream, and of all those in this node's store. */
@@ -268,6 +270,7 @@ export const DEFAULTS: Tuning = {
   leaveStepMs: 5000,
   historyBytes: 268_435_456,
   historyRecent: 100,
+  abandonedMapMs: 604_800_000,
   historyMetaTtlMs: 3_600_000,
   streamTtlMs: 86_400_000,
   streamBytes: 16_777_216,

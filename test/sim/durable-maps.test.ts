@@ -20,14 +20,18 @@ const LARGE = 'x'.repeat(100_000);
 class DurableMapStage extends DurableStage {
   constructor(tuning: Partial<Tuning> = {}) {
     super({ tuning: { ...quietScenario().tuning, ...tuning } });
-    const history = [{ ...mapRule({ changes: 1 }, true), channels: [MAP] }];
+    this.setDurable(true);
+  }
+
+  setDurable(isDurable: boolean): this {
+    const history = [{ ...mapRule({ changes: 1 }, isDurable), channels: [MAP] }];
     for (const site of this.cluster.sites) {
       site.history = history;
       // The oracle for ordinary channels must not see the map's entries.
       Object.assign(site.disk, { onWrite: () => {}, onSynced: () => {} });
       this.turn(site, () => site.node!.mesh.setHistoryRules({ history }));
     }
-    this.run(1000).settle();
+    return this.run(1000).settle();
   }
 
   /** Starts a request, and returns an array that receives its result. */
@@ -126,6 +130,20 @@ for (const restarts of [false, true])
     t.strictSame(stage.content(leader), {});
     t.strictSame(stage.sim.violations, []);
   });
+
+t.test(
+  'Durable maps: a map without its durable rule stays whole for a grace period, and then leaves every disk',
+  async (t) => {
+    const stage = new DurableMapStage({ historyMetaTtlMs: 5000, abandonedMapMs: 30_000 });
+    const [leader] = stage.replicas;
+    stage.write(leader, setOf('a', '1'));
+    stage.run(40_000).write(leader, setOf('b', '2'));
+    stage.run(40_000).setDurable(false).run(20_000).setDurable(true).run(40_000);
+    t.strictSame(stage.content(leader), { a: '1', b: '2' });
+    t.strictSame(stage.setDurable(false).run(20_000).restartAll().storedEntries(), [3, 3, 3]);
+    t.strictSame(stage.run(20_000).storedEntries(), [null, null, null]);
+  },
+);
 
 t.test('Durable maps: a replaced leader serves neither reads nor suppressions from its old state', async (t) => {
   const stage = new DurableMapStage();

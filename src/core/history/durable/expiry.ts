@@ -6,7 +6,9 @@
 
 import { DURABLE_DISPLACE } from '../../features.js';
 import { isInternalChannel } from '../../internal-names.js';
+import { ABANDONED_SIZE, hasMapLimits } from '../log/abandoned-map.js';
 import { UNLIMITED_RULE } from '../log/policy.js';
+import type { RetentionRule } from '../log/stream.js';
 import type { ChannelReplica } from './disk/channel-replica.js';
 import type { ChannelSummary, Head } from './model/store.js';
 import { type DurableLeaderState, stateOf } from './replication/durable-leader-state.js';
@@ -42,6 +44,7 @@ export class Expiry {
   private dueAt = Number.POSITIVE_INFINITY;
   private restUntil = Number.NEGATIVE_INFINITY;
   private isScanning = false;
+  private hasWarnedOfMaps = false;
   private readonly trims = new TrimSchedule();
   /** The number of empty channels that remained after the unused ones were last removed. */
   private usedEmptyChannels = 0;
@@ -107,6 +110,7 @@ export class Expiry {
   evicting(replica: ChannelReplica): void {
     const { tuning } = this.term.context;
     if (replica.leaderState === null) return;
+    if (this.hasLostRule(replica.name, { size: replica.maxEntries, ttlMs: replica.ttlMs })) this.rescan();
     this.schedule(replica.name, replica, replica.maxEntries, replica.ttlMs, replica.idleMs);
     const isOutdated = replica.touchedAt - replica.savedTouchedAt > tuning.historyMetaTtlMs / 4;
     const isRead = isInternalChannel(replica.name) && replica.touchedAt > replica.savedTouchedAt;
@@ -137,6 +141,7 @@ export class Expiry {
   private isDue({ channel, head }: ChannelSummary): boolean {
     const { term } = this;
     if (term.replicasOf(channel)[0] !== term.context.selfId || term.cache.find(channel)?.leaderState) return false;
+    if (this.hasLostRule(channel, head)) return true;
     const { size, ttlMs } = term.ruleFor(channel, head);
     const idleMs = term.retention.ageOf(head.touchedAt);
     if (this.timeUntilDue(head, size, ttlMs, idleMs) <= 0 || size !== head.size || ttlMs !== head.ttlMs) return true;
@@ -164,6 +169,7 @@ export class Expiry {
     const { firstOffset, lastOffset } = log;
     const lastAgeMs = retention.ageOf(log.lastTime);
     if (firstOffset <= lastOffset) {
+      if (size === ABANDONED_SIZE) return ttlMs - lastAgeMs;
       const excessIn = lastOffset - firstOffset >= size ? this.timeUntilTrim(lastAgeMs) : Number.POSITIVE_INFINITY;
       return Math.min(excessIn, ttlMs - retention.ageOf(log.firstTime));
     }
@@ -192,6 +198,7 @@ export class Expiry {
     const state = this.leadership.leaderStateOf(replica);
     if (state === null || !state.ready || state.isExpiring) return done();
     this.applyRule(replica, state);
+    this.limitAbandonedMap(replica, state);
     this.trimExcess(replica, state);
     if (this.dueIn(replica) > 0) return done();
     state.isExpiring = true;
@@ -255,6 +262,27 @@ export class Expiry {
     this.replicator.appended(replica, state);
   }
 
+  private hasLostRule(channel: string, limits: RetentionRule): boolean {
+    return hasMapLimits(channel, limits) && !this.term.owner.policies.of(channel)?.durable;
+  }
+
+  private limitAbandonedMap(replica: ChannelReplica, state: DurableLeaderState): void {
+    const { name: channel, maxEntries: size, ttlMs, lastTime } = replica;
+    if (!this.hasLostRule(channel, { size, ttlMs })) return;
+    const { retention, context } = this.term;
+    const graceMs = context.tuning.abandonedMapMs;
+    const ageMs = replica.lastOffset === 0 ? 0 : Math.ceil(retention.ageOf(lastTime));
+    replica.setRule({ size: ABANDONED_SIZE, ttlMs: ageMs + graceMs });
+    replica.save();
+    this.replicator.appended(replica, state);
+    if (this.hasWarnedOfMaps) return;
+    this.hasWarnedOfMaps = true;
+    context.log.warn('stored maps no longer have a durable rule and will be deleted; restore the rule to keep them', {
+      firstChannel: channel,
+      afterSeconds: graceMs / 1000,
+    });
+  }
+
   /** Removes all committed entries if the newest one has expired. It needs no read, so it runs before every request. */
   trim(replica: ChannelReplica): void {
     if (replica.log.first !== undefined && this.term.retention.ageOf(replica.lastTime) >= replica.ttlMs)
@@ -263,7 +291,8 @@ export class Expiry {
 
   /** Removes the expired entries among those that were read from `from` on. Returns how many have expired. */
   trimPage(replica: ChannelReplica, from: number, page: readonly { readonly ageMs: number }[]): number {
-    const unexpired = page.findIndex(({ ageMs }) => ageMs < replica.ttlMs);
+    const isKeptWhole = replica.maxEntries === ABANDONED_SIZE;
+    const unexpired = page.findIndex(({ ageMs }) => isKeptWhole || ageMs < replica.ttlMs);
     const expired = unexpired < 0 ? page.length : unexpired;
     if (expired > 0) this.remove(replica, from + expired - 1);
     if (unexpired >= 0 && from + expired === replica.firstOffset)

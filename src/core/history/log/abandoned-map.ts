@@ -1,0 +1,14 @@
+/**
+ * A stored map is abandoned if no member has a durable rule for it. An ordinary channel then expires under its last TTL, but
+ * a map has none. Its leader therefore gives it a TTL that ends after a grace period, in which the rule can be restored.
+ */
+import { isInternalChannel } from '../../internal-names.js';
+import { UNLIMITED_RULE } from './policy.js';
+import type { RetentionRule } from './stream.js';
+
+/** Returns true if the limits are those of a map that has, or until now had, a durable rule. */
+export const hasMapLimits = (channel: string, { size, ttlMs }: RetentionRule): boolean =>
+  size === UNLIMITED_RULE.size && ttlMs === UNLIMITED_RULE.ttlMs && !isInternalChannel(channel);
+
+/** A size that no rule can have marks the stored map. It expires whole, because a part of its log is useless. */
+export const ABANDONED_SIZE = 2 ** 32 - 1;
