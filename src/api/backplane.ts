@@ -40,7 +40,7 @@ export interface Backplane extends Pick<Mesh, MeshMethods> {
   readonly admin: Admin;
   /** Without it, every request starts at once. */
   readonly admission?: Admission;
-  readonly maps: Pick<Mesh['maps'], 'read' | 'write' | 'ruleOf'>;
+  readonly maps: Pick<Mesh['maps'], 'read' | 'write' | 'compact' | 'ruleOf'>;
   readonly version: string;
   readonly log: Log;
   readonly meter: Meter;

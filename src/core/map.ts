@@ -46,8 +46,14 @@ export type MapWrite =
 /** Why a write changed nothing. `duplicate` means that an earlier write had the same idempotency key. */
 export type MapSuppression = 'key_exists' | 'key_not_found' | 'key_changed' | 'version' | 'duplicate';
 
-/** Why a leader did not store a write. `maps_full` means that its maps in memory have reached their limit. */
-export type MapVerdict = Exclude<MapSuppression, 'duplicate'> | 'too_many_keys' | 'map_too_large' | 'maps_full';
+/** Why a leader did not store a write. The last three are the memory limits of all maps, all clients and one client. */
+export type MapVerdict =
+  | Exclude<MapSuppression, 'duplicate'>
+  | 'too_many_keys'
+  | 'map_too_large'
+  | 'maps_full'
+  | 'client_maps_full'
+  | 'client_limit';
 
 export interface MapFailure {
   readonly ok: false;

@@ -25,6 +25,8 @@ const OUTCOMES = [
   'map_too_large',
   'maps_full',
   'key_changed',
+  'client_maps_full',
+  'client_limit',
 ] as const;
 const EMPTY: Uint8Array = new Uint8Array(0);
 

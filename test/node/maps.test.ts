@@ -183,6 +183,21 @@ t.test('Map API: ifUnchangedSince depends only on the key that is written', asyn
   t.match(await set(channel, 'k', 3, { ...read, only: 'new' }), { error: { message: /both a new key/ } });
 });
 
+t.test('map.list: returns each map once, in pages', async (t) => {
+  for (const name of ['c', 'a', 'b']) await set(`board.listed.${name}`, 'k', 'x'.repeat(2000));
+  const page = await api('map.list', { prefix: 'board.listed.', limit: 2 });
+  const rest = await api('map.list', { prefix: 'board.listed.', cursor: page.nextCursor });
+  t.strictSame(
+    [...page.maps, ...rest.maps].map(({ channel, bytes }) => [channel.at(-1), bytes > 2000]),
+    [
+      ['a', true],
+      ['b', true],
+      ['c', true],
+    ],
+  );
+  t.strictSame([rest.nextCursor, rest.matching], [null, { 'node-1': 3, 'node-2': 3 }]);
+});
+
 t.test('history.purge: deletes the messages of a channel, and refuses maps and channels without history', async (t) => {
   const channel = 'room.purged';
   const { position } = await api('publish', { channel, data: 'secret' });

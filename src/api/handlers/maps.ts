@@ -49,15 +49,29 @@ export function mapHandlers(backplane: Pick<Backplane, 'maps'>): Handlers<keyof 
       idempotencyKey,
     })),
     'map.clear': writing(({ idempotencyKey }) => ({ op: 'clear', idempotencyKey })),
+    'map.compact': ({ channel }, done, fail) =>
+      backplane.maps.compact(channel, (failure) => (failure === null ? done({}) : fail(mapError(failure)))),
     'map.get': ({ channel, key, limit }, done, fail, context) =>
       backplane.maps.read(channel, limit === 0 ? { countOnly: true } : { key }, (outcome) => {
         if (!outcome.ok) return fail(mapError(outcome));
         const { position, keys, bytes, entries } = outcome.state;
         // Thousands of pipelined calls can share one read, so skip the encoding once their connection has closed.
-        const newest = context?.isCancelled() ? [] : entries.slice(-(limit ?? entries.length));
-        done({ position: formatPosition(position), keys, bytes, entries: newest.map(entryOf) });
+        const newest = context?.isCancelled()
+          ? []
+          : limit === undefined
+            ? encodeAll(entries)
+            : entries.slice(-limit).map(entryOf);
+        done({ position: formatPosition(position), keys, bytes, entries: newest });
       }),
   };
+}
+
+/** Calls that share a read also share its encoded entries. */
+const encoded = new WeakMap<readonly MapEntry[], ResultOf<'map.get'>['entries']>();
+
+function encodeAll(entries: readonly MapEntry[]): ResultOf<'map.get'>['entries'] {
+  if (!encoded.has(entries)) encoded.set(entries, entries.map(entryOf));
+  return encoded.get(entries)!;
 }
 
 const entryOf = (entry: MapEntry): ResultOf<'map.get'>['entries'][number] => ({

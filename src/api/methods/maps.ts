@@ -5,8 +5,8 @@ import { validateMapCondition } from '../../core/history/log/condition.js';
 import { validateMapKey } from '../../core/map.js';
 import { PUBLISHERS, READERS } from '../auth/authenticator.js';
 import { excerpt } from '../json.js';
-import { count, EXAMPLE_POSITION, flag, method, text } from './declaration.js';
-import { channelName, checked, expected, integer } from './params.js';
+import { count, countByNode, EXAMPLE_POSITION, flag, method, nextCursor, noResult, text } from './declaration.js';
+import { channelName, checked, expected, integer, pageByName, patternFilter, textFilter } from './params.js';
 import { onePayload, payloadFields, payloadParams, withDataAsText } from './payload.js';
 
 const MAX_LIMIT = 1_000_000;
@@ -113,6 +113,18 @@ export const MAP_METHODS = {
     params: z.strictObject({ channel: channelName, idempotencyKey }),
     example: { params: { channel: 'orders:1001' }, result: applied },
   }),
+  'map.compact': method({
+    summary: 'Deletes the replaced and removed values of a map from all nodes, and keeps its current ones.',
+    details: 'A subscriber that reconnects with an earlier position receives the whole map.',
+    roles: ['write'],
+    channels,
+    kind: 'idempotent',
+    effect: 'change',
+    params: z.strictObject({ channel: channelName }),
+    result: noResult,
+    errors: { invalid_argument: NOT_A_MAP, not_ready: 'The map is temporarily unavailable.' },
+    example: { params: { channel: 'orders:1001' }, result: {} },
+  }),
   'map.get': method({
     summary: 'Reads a whole map, or one of its keys, at one position.',
     roles: READERS,
@@ -140,6 +152,39 @@ export const MAP_METHODS = {
         bytes: 54,
         entries: [{ key: '17', data: '{"status":"shipped"}' }],
       },
+    },
+  }),
+};
+
+/** The methods that ask every node. */
+export const MAP_ADMIN_METHODS = {
+  'map.list': method({
+    summary: 'Lists the maps in memory, with or without subscribers.',
+    details:
+      '`storage.channels` lists durable maps. A user with `channels` patterns must pass a `prefix` or `match` that lies within them.',
+    roles: ['read'],
+    channels: ({ prefix, match }) => [match === '' ? `${prefix}*` : match],
+    kind: 'read',
+    params: z.strictObject({
+      prefix: textFilter('Matches names that begin with this text, such as `board:`.'),
+      match: patternFilter('Matches names by a pattern, such as `*1001*`.'),
+      ...pageByName,
+    }),
+    result: z.object({
+      maps: z
+        .array(
+          z.object({
+            channel: text('The name of the map.'),
+            bytes: count('Memory of one replica, including old changes.'),
+          }),
+        )
+        .describe('Sorted by name.'),
+      nextCursor,
+      matching: countByNode('Number of matching maps per node, including replicas, across all pages.'),
+    }),
+    example: {
+      params: { prefix: 'board:' },
+      result: { maps: [{ channel: 'board:1', bytes: 20_468 }], nextCursor: null, matching: { 'node-1': 1 } },
     },
   }),
 };

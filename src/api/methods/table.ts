@@ -12,7 +12,7 @@ import { CLIENT_METHODS, CONNECTION_METHODS } from './connections.js';
 import { CONSUMER_METHODS } from './consumers.js';
 import type { Declaration, Infer } from './declaration.js';
 import { EVENT_METHODS } from './events.js';
-import { MAP_METHODS } from './maps.js';
+import { MAP_ADMIN_METHODS, MAP_METHODS } from './maps.js';
 import { NODE_METHODS } from './nodes.js';
 import { PUBLISH_METHODS } from './publishing.js';
 import { QUEUE_EVENTS, QUEUE_METHODS, QUEUE_READER_METHODS } from './queues.js';
@@ -37,6 +37,7 @@ const ADMIN = {
   ...CONSUMER_METHODS,
   ...QUEUE_METHODS,
   ...CHANNEL_METHODS,
+  ...MAP_ADMIN_METHODS,
   ...REFUSAL_METHODS,
   ...TRACE_METHODS,
   ...NODE_METHODS,

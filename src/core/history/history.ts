@@ -77,8 +77,8 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
   get mapWriter(): MapWriter {
     return this.maps.leader;
   }
-  get mapMemoryShare(): number {
-    return this.memory.streams.maps.share;
+  get mapMemory(): MapHost['mapMemory'] {
+    return this.memory.streams.maps;
   }
 
   // ── rules and groups ──
@@ -107,6 +107,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     for (const name of maps.names())
       if (this.ruleFor(name)?.map) this.maps.leader.upkeep.visitSoon(name);
       else maps.forget(name);
+    for (const name of maps.names()) maps.classify(name);
     this.memory.leadership.rulesChanged();
     this.durable.storage?.agent.rulesChanged();
     this.host.rulesChanged(before);

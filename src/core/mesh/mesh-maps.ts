@@ -22,6 +22,7 @@ import type { MeshComponents } from './components.js';
 type Written = (outcome: MapWriteOutcome) => void;
 
 const NO_DATA = new Uint8Array(0);
+const MAX_USER_LENGTH = 255;
 const MAX_VERSION = 2n ** 64n - 1n;
 
 const failure = (reason: MapFailure['reason'], problem: string): MapFailure => ({ ok: false, reason, problem });
@@ -40,6 +41,18 @@ export class MeshMaps {
     return this.parts.history?.memory.streams.maps.bytes ?? 0;
   }
 
+  /** Returns the name and the memory of each in-memory map on this node, including replicas. */
+  sizes(): Iterable<readonly [channel: string, bytes: number]> {
+    return this.parts.history?.memory.streams.maps.entries() ?? [];
+  }
+
+  /** Deletes the replaced and removed values from all replicas. Calls `done` once, with null if that has succeeded. */
+  compact(channel: string, done: (failure: MapFailure | null) => void): void {
+    const refusal = this.refusal(channel);
+    if (refusal === null) this.parts.history!.maps.compact(channel, done);
+    else done(refusal);
+  }
+
   /** Calls `done` once, possibly before it returns. */
   read(channel: string, query: MapQuery, done: (outcome: MapReadOutcome) => void): void {
     const problem = query.key === undefined ? null : validateMapKey(query.key);
@@ -52,13 +65,18 @@ export class MeshMaps {
 
   /** Takes ownership of the payload. Calls `done` once, possibly before it returns. Writes of one node stay in order. */
   write(channel: string, write: MapWrite, done: Written): void {
+    this.writeAs(undefined, channel, write, done);
+  }
+
+  /** `writer` identifies a client, whose share of the memory then applies. */
+  private writeAs(writer: string | undefined, channel: string, write: MapWrite, done: Written): void {
     const problem = validateWrite(write);
     const refusal =
       problem === null ? (this.refusal(channel) ?? this.conditionRefusal(write)) : failure('invalid', problem);
     if (refusal !== null) return done(refusal);
     // A value that can never fit might not fit in a frame to the leader either.
     if (write.op !== 'set' || write.data.length <= this.ruleOf(channel)!.maxBytes)
-      return this.send(channel, write, done);
+      return this.send(channel, write, done, writer);
     this.parts.ports.meter.count('map_writes_total', 1, 'limit');
     done(this.outcomeOf(channel, { success: 0, fail: 0, unconfirmed: [], unstored: 'map_too_large' }));
   }
@@ -76,7 +94,9 @@ export class MeshMaps {
     const denial = this.clientDenial(subscriber, user, channel, rule, write.op);
     if (denial !== null) return done(failure('forbidden', denial));
     const key = rule.clientKey === undefined ? write.key : rule.clientKey === 'user' ? user : subscriber.id;
-    this.write(channel, { ...write, key }, done);
+    const isLimited = write.op === 'set' && this.parts.peers.lacking(MAP_WRITE_OPTIONS).length === 0;
+    const writer = user === '' ? subscriber.id : `user ${user.slice(0, MAX_USER_LENGTH)}`;
+    this.writeAs(isLimited ? writer : undefined, channel, { ...write, key }, done);
   }
 
   /** Returns why the map's rule does not let the client make a write, or null. */
@@ -113,17 +133,12 @@ export class MeshMaps {
 
   private conditionRefusal(write: MapWrite): MapFailure | null {
     if (write.op === 'clear' || write.ifUnchangedSince === undefined) return null;
-    const older = this.parts.peers.lacking(MAP_WRITE_OPTIONS).map(({ nodeId }) => nodeId);
-    if (older.length === 0) return null;
-    return failure(
-      'unavailable',
-      `compare-and-set requires lumesh 0.7.0 or later on all nodes; upgrade ${older.join(', ')}`,
-    );
+    return this.parts.history!.maps.olderNodes(MAP_WRITE_OPTIONS, 'compare-and-set');
   }
 
-  private send(channel: string, write: MapWrite, done: Written): void {
+  private send(channel: string, write: MapWrite, done: Written, writer?: string): void {
     const { deduplicator, traffic, mesh, ports } = this.parts;
-    const message = messageOf(channel, write);
+    const message = messageOf(channel, write, writer);
     const { idempotencyKey: key } = write;
     const finished = (result: PublishResult): void => {
       const outcome = this.outcomeOf(channel, result);
@@ -160,6 +175,16 @@ export class MeshMaps {
           'limit',
           `${channel} would exceed ${rule?.maxBytes} bytes, which is its limit; remove keys or raise map.maxBytes`,
         );
+      case 'client_limit':
+        return failure(
+          'limit',
+          `${channel} cannot grow because this client's keys use its share of the memory for maps (historyBytes); remove some of them`,
+        );
+      case 'client_maps_full':
+        return failure(
+          'limit',
+          `${channel} cannot grow because the maps that clients may write use 25% of historyBytes on its leader; remove keys, set map.keyTtlSeconds or raise historyBytes`,
+        );
       case 'maps_full':
         return failure(
           'limit',
@@ -186,9 +211,10 @@ function validateWrite(write: MapWrite): string | null {
   return validateMapKey(key) ?? validateMapKey(versionEpoch, 'the version epoch');
 }
 
-function messageOf(channel: string, write: MapWrite): Message {
+function messageOf(channel: string, write: MapWrite, writer: string | undefined): Message {
   const since = write.op === 'clear' ? undefined : write.ifUnchangedSince;
-  const options = since === undefined ? undefined : { ifUnchangedSince: parsePosition(since)! };
+  const ifUnchangedSince = since === undefined ? undefined : parsePosition(since)!;
+  const options = ifUnchangedSince || writer ? { ifUnchangedSince, writer } : undefined;
   if (write.op !== 'set') {
     const mark: MapMark = write.op === 'clear' ? ['clear'] : ['remove', write.key, 0];
     return { channel, data: NO_DATA, binary: false, headers: encodeMapWrite('always', mark, '', options) };

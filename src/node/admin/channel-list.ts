@@ -10,14 +10,14 @@ import { TopK } from './top-k.js';
 
 type Row = readonly [channel: string, subscribers: number];
 
-interface ChannelQuery {
+export interface ChannelQuery {
   readonly prefix: string;
   readonly match: string;
   readonly after: string;
   readonly limit: number;
 }
 
-interface ChannelPage {
+export interface ChannelPage {
   readonly rows: readonly Row[];
   /** Number of channels on this node that match the query, across all pages. */
   readonly matching: number;

@@ -18,6 +18,7 @@ import { reportChannel } from './channel-report.js';
 import { traceMethods } from './cluster-traces.js';
 import { type Clients, closeConnections, listConnections } from './connection-list.js';
 import { type EventLog, listEvents } from './event-log.js';
+import { listMaps } from './map-list.js';
 import { listLinks, listNodes, type SelfReport } from './node-list.js';
 import { queryPage } from './query-rows.js';
 import { listRefusals } from './refusal-list.js';
@@ -68,6 +69,7 @@ export function createAdmin(deps: ReportDeps, queue: Queue, self: () => SelfRepo
     version: (_, done) => done({ version, node: mesh.nodeId }),
     'channels.get': reportChannel(mesh),
     'channels.list': listChannels(mesh),
+    'map.list': listMaps(mesh),
     'channels.traffic': listTraffic(mesh),
     'connections.list': listConnections(mesh, gateway),
     'connections.close': closeConnections(mesh, gateway),

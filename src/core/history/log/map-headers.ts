@@ -69,6 +69,8 @@ export type KeyCondition = 'always' | 'new' | 'exists';
 /** The parts of a write that need the feature `map-write-options`. */
 export interface WriteOptions {
   readonly ifUnchangedSince?: Position;
+  /** Identifies the user or the anonymous connection that sets a key. */
+  readonly writer?: string;
 }
 
 export interface DecodedWrite extends MapHeaders, WriteOptions {

@@ -4,7 +4,7 @@ import { Fifo } from '../../util/fifo.js';
 import type { LedLog } from '../leader/led-log.js';
 import { positionAt } from '../log/position.js';
 import type { AnyStream } from '../log/stream.js';
-import { MapIndex } from './map-index.js';
+import { type Charge, MapIndex } from './map-index.js';
 
 interface Cached {
   readonly index: MapIndex;
@@ -26,7 +26,10 @@ export class IndexCache {
   private loading = 0;
   private isStarting = false;
 
-  constructor(private readonly maxBytes: number) {}
+  constructor(
+    private readonly maxBytes: number,
+    private readonly charge: Charge,
+  ) {}
 
   /** Returns the index if the log still ends at its position and still has its snapshots. */
   find({ name, epochHistory, firstOffset, lastOffset }: AnyStream): MapIndex | undefined {
@@ -42,7 +45,7 @@ export class IndexCache {
   /** Records that the index has applied the whole log. The newest index stays even if it exceeds the limit. */
   update({ name, epochHistory, lastOffset }: AnyStream, index: MapIndex): void {
     const { heapBytes } = index;
-    this.delete(name);
+    this.delete(name, index);
     if (this.bytes + heapBytes > this.maxBytes)
       for (const oldest of this.cached.keys()) {
         this.delete(oldest);
@@ -52,8 +55,15 @@ export class IndexCache {
     this.bytes += heapBytes;
   }
 
-  delete(name: string): void {
-    this.bytes -= this.cached.get(name)?.heapBytes ?? 0;
+  retain(isKept: (name: string) => boolean): void {
+    for (const name of this.cached.keys()) if (!isKept(name)) this.delete(name);
+  }
+
+  private delete(name: string, successor?: MapIndex): void {
+    const cached = this.cached.get(name);
+    if (cached === undefined) return;
+    if (cached.index !== successor) cached.index.releaseAll();
+    this.bytes -= cached.heapBytes;
     this.cached.delete(name);
   }
 
@@ -67,7 +77,7 @@ export class IndexCache {
     if (this.queue.length >= MAX_QUEUED) return done(null);
     this.requested.add(stream);
     this.queue.push(() =>
-      build(log, (index) => {
+      build(log, new MapIndex(this.charge), (index) => {
         this.loading--;
         this.requested.delete(stream);
         if (index !== null) this.update(stream, index);
@@ -89,8 +99,7 @@ export class IndexCache {
   }
 }
 
-function build({ stream, state, leader }: LedLog, done: (index: MapIndex | null) => void): void {
-  const index = new MapIndex();
+function build({ stream, state, leader }: LedLog, index: MapIndex, done: (index: MapIndex | null) => void): void {
   const continueAt = (next: number): void => {
     if (stream.leaderState !== state) return done(null);
     if (next > stream.lastOffset) return done(index);

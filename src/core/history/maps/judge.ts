@@ -7,12 +7,12 @@ import type { MapIndex, Value } from './map-index.js';
 import type { LedMap } from './map-log.js';
 import { sizeOf } from './snapshot.js';
 
-/** Returns the headers of the entry to append, or why nothing is stored. `hasRoom` is false if maps must not grow. */
+/** Returns the headers of the entry to append, or why nothing is stored. `ifGrowing` is why the map must not grow. */
 export function judge(
   { index, rule, stream }: LedMap,
   { mark, headers, only, ifUnchangedSince: since }: DecodedWrite,
   { data, binary }: Pick<StoredEntry, 'data' | 'binary'>,
-  hasRoom: boolean,
+  ifGrowing: Unstored | null,
 ): MapHeaders | Unstored {
   if (mark[0] !== 'set' && mark[0] !== 'remove') return { mark: ['clear'], headers: '' };
   const old = index.get(mark[1]);
@@ -30,7 +30,7 @@ export function judge(
   if (old === undefined && index.size >= rule.maxKeys) return 'too_many_keys';
   const growth = sizeOf({ key, data, binary, headers, version, versionEpoch }) - (old === undefined ? 0 : sizeOf(old));
   if (growth > 0 && index.bytes + growth > rule.maxBytes) return 'map_too_large';
-  if (growth > 0 && !hasRoom) return 'maps_full';
+  if (growth > 0 && ifGrowing !== null) return ifGrowing;
   return { mark: version === '' ? ['set', key] : ['set', key, version, versionEpoch], headers };
 }
 

@@ -19,10 +19,14 @@ export interface Snapshot {
   readonly to: number;
   readonly at: number;
   readonly isClear: boolean;
-  /** The values of `MapIndex.changes` and `MapIndex.logBytes` after its last entry. */
+  /** The values of the index's properties with these names after its last entry. */
+  readonly bytes: number;
   readonly changes: number;
   readonly logBytes: number;
 }
+
+/** Adds to the memory that a client uses, or subtracts from it. */
+export type Charge = (writer: string, bytes: number) => void;
 
 type Applied = Pick<Entry, 'offset' | 'at' | 'data' | 'binary' | 'headers'>;
 
@@ -31,6 +35,7 @@ const INDEX_HEAP_BYTES = 1000;
 const KEY_HEAP_BYTES = 400;
 /** The approximate size of an entry's other fields in the log. */
 const ENTRY_BYTES = 32;
+const MIN_WASTED_BYTES = 256;
 
 export class MapIndex {
   /** Least recently written first, which is also the order of expiry. */
@@ -49,6 +54,10 @@ export class MapIndex {
   lastMessageOffset = 0;
   /** The parts so far of a snapshot that is being read. */
   private parts: Applied[] = [];
+  /** The client that wrote each key. The log does not record it, so a rebuilt index starts without any. */
+  private writers: Map<string, string> | null = null;
+
+  constructor(private readonly charge: Charge) {}
 
   get size(): number {
     return this.values.size;
@@ -102,6 +111,30 @@ export class MapIndex {
     this.set({ key, data, binary, headers, offset, at, version, versionEpoch });
   }
 
+  /** Counts the key's value toward a client's limit until the value is replaced or removed. */
+  attribute(key: string, writer: string): void {
+    this.writers ??= new Map();
+    this.writers.set(key, writer);
+    this.charge(writer, KEY_HEAP_BYTES + sizeOf(this.values.get(key)!));
+  }
+
+  /** Must be called before the index is discarded. */
+  releaseAll(): void {
+    for (const key of this.writers?.keys() ?? []) this.release(key);
+  }
+
+  private release(key: string): void {
+    const writer = this.writers?.get(key);
+    if (writer === undefined) return;
+    this.writers!.delete(key);
+    this.charge(writer, -KEY_HEAP_BYTES - sizeOf(this.values.get(key)!));
+  }
+
+  /** Returns true if the log from this snapshot on is more than 1.5 times as large as a new snapshot would be. */
+  isWastefulFrom({ bytes, logBytes }: Snapshot): boolean {
+    return bytes + this.logBytes - logBytes > 1.5 * this.bytes + MIN_WASTED_BYTES;
+  }
+
   /** Records a snapshot of the current values, which the leader has appended. */
   snapshotWritten(parts: readonly Applied[]): void {
     for (const part of parts) this.count(part);
@@ -135,7 +168,7 @@ export class MapIndex {
   }
 
   private addSnapshot(from: number, to: number, at: number, isClear: boolean): void {
-    this.snapshots.push({ from, to, at, isClear, changes: this.changes, logBytes: this.logBytes });
+    this.snapshots.push({ from, to, at, isClear, bytes: this.bytes, changes: this.changes, logBytes: this.logBytes });
   }
 
   /** The payload is copied, because a view would keep a whole network buffer or page in memory. */
@@ -149,11 +182,13 @@ export class MapIndex {
   private delete(key: string): void {
     const value = this.values.get(key);
     if (value === undefined) return;
+    this.release(key);
     this.values.delete(key);
     this.bytes -= sizeOf(value);
   }
 
   private clear(): void {
+    this.releaseAll();
     this.values.clear();
     this.bytes = 0;
   }

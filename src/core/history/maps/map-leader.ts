@@ -1,11 +1,12 @@
 /** Serves the writes and reads of the maps that this node leads, in memory and on disk. */
 import type { CoreContext } from '../../context.js';
 import type { StoredEntry } from '../../frames/history.js';
-import type { MapRule } from '../../map.js';
+import type { MapRule, MapVerdict } from '../../map.js';
 import type { LedLog, MapWriter, Unstored } from '../leader/led-log.js';
 import type { AppendCallback } from '../log/leader-state.js';
 import { decodeMapWrite } from '../log/map-headers.js';
 import { containsPosition, positionAt } from '../log/position.js';
+import { MapBudget } from './budget.js';
 import { IndexCache } from './index-cache.js';
 import { judge } from './judge.js';
 import { CLEAR, type LedMap, MapLog, OWN_ENTRY } from './map-log.js';
@@ -15,8 +16,6 @@ import { Upkeep } from './upkeep.js';
 
 /** The indexes may use this share of the heap memory that subscriptions may use. */
 const INDEX_SHARE = 1 / 2;
-/** The maps in memory are close to their limit above this share of it. */
-const LOW_MEMORY_SHARE = 0.75;
 /** A writer retries for at most this many times `publishTimeoutMs` (client/producer.ts). */
 const RETRY_FACTOR = 4;
 
@@ -24,13 +23,17 @@ export class MapLeader implements MapWriter {
   readonly log: MapLog;
   readonly upkeep: Upkeep;
   private readonly indexes: IndexCache;
+  private readonly budget: MapBudget;
+  /** The view in which the indexes of maps with another leader were last dropped. */
+  private checkedDigest = '';
 
   constructor(
     private readonly context: CoreContext,
     private readonly history: MapHost,
   ) {
-    const isMemoryLow = (): boolean => history.mapMemoryShare > LOW_MEMORY_SHARE;
-    this.indexes = new IndexCache(INDEX_SHARE * context.tuning.subscriptionBytes);
+    this.budget = new MapBudget(context.tuning, history);
+    const isMemoryLow = (rule?: MapRule): boolean => this.budget.isLow(rule);
+    this.indexes = new IndexCache(INDEX_SHARE * context.tuning.subscriptionBytes, this.budget.charge);
     this.log = new MapLog(context, this.indexes, {
       isMemoryLow,
       rulesDiffer: () => history.policies.differing.length > 0,
@@ -98,12 +101,22 @@ export class MapLeader implements MapWriter {
     const write = decodeMapWrite(entry.headers);
     if (index === undefined || rule === undefined || write === null) return 'refused';
     const map = { ...log, index, rule };
-    const change = judge(map, write, entry, isDurable || this.history.mapMemoryShare < 1);
+    const change = judge(map, write, entry, isDurable ? null : this.growthRefusal(write.writer));
     if (typeof change === 'string') return change;
     if (isOvertaken) return 'known';
-    this.log.append(map, change, entry, respond);
+    this.log.append(map, change, entry, respond, isDurable ? undefined : write.writer);
     this.upkeep.schedule(map);
     return null;
+  }
+
+  private growthRefusal(writer: string | undefined): MapVerdict | null {
+    const { history } = this;
+    const refusal = this.budget.refusal(writer);
+    if (refusal !== 'client_limit' || this.checkedDigest === history.host.peers.digest) return refusal;
+    // This node does not see the removals from the maps that it no longer leads.
+    this.checkedDigest = history.host.peers.digest;
+    this.indexes.retain((name) => history.groupFor(name).replicasOf(name)[0] === this.context.selfId);
+    return this.budget.refusal(writer);
   }
 
   /** Calls `done` once with the map, or with null unless this node is its ready leader and can read its log. */
@@ -115,6 +128,11 @@ export class MapLeader implements MapWriter {
     if (!this.load(log, retry, () => done(null))) return;
     const index = this.indexes.find(log.stream);
     done(index === undefined ? null : { ...log, index, rule });
+  }
+
+  /** Deletes the earlier values of a map from all replicas. Calls `done` with false if the sender must try again. */
+  compact(channel: string, done: (isCompacted: boolean) => void): void {
+    this.open(channel, (map) => (map === null ? done(false) : this.log.compact(map, done)));
   }
 
   /** Responds with null if the sender must try again. */

@@ -26,7 +26,7 @@ export const isCurrent = ({ index, stream, state }: LedMap): boolean =>
 
 export interface MapLogDeps {
   /** Returns true if the maps in memory are close to their limit. */
-  isMemoryLow(): boolean;
+  isMemoryLow(rule: MapRule): boolean;
   /** Returns true if the members' history settings differ. */
   rulesDiffer(): boolean;
   /** Called when a snapshot has been committed, so that earlier entries may be purged. */
@@ -55,8 +55,8 @@ export class MapLog {
     private readonly deps: MapLogDeps,
   ) {}
 
-  /** Appends a change or a clear. `entry` has the payload and the writer's deduplication key. */
-  append(map: LedMap, change: MapHeaders, entry: StoredEntry, respond?: AppendCallback): void {
+  /** Appends a change or a clear. `entry` has the payload and the writer's deduplication key. `writer` names a client. */
+  append(map: LedMap, change: MapHeaders, entry: StoredEntry, respond?: AppendCallback, writer?: string): void {
     const { index, stream } = map;
     const isClear = change.mark[0] === 'clear';
     const snapshot = !isClear && this.needsSnapshot(map) ? this.snapshotOf(map) : [];
@@ -64,6 +64,7 @@ export class MapLog {
     const { data, binary, headers } = stored;
     const offset = stream.lastOffset + snapshot.length + 1;
     index.apply({ offset, at: this.context.clock.now(), data, binary, headers }, change);
+    if (writer !== undefined && change.mark[0] === 'set') index.attribute(change.mark[1], writer);
     this.add(map, [...snapshot, stored], respond);
     if (isClear || snapshot.length > 0) this.purgeLater(map);
     else this.purge(map);
@@ -73,6 +74,20 @@ export class MapLog {
   appendSnapshot(map: LedMap): void {
     this.add(map, this.snapshotOf(map));
     this.purgeLater(map);
+  }
+
+  /** Replaces the log with a snapshot. Calls `done` with true once all replicas have purged the earlier entries. */
+  compact(map: LedMap, done: (isCompacted: boolean) => void): void {
+    const { index, leader, stream, state } = map;
+    if (stream.lastOffset === 0) return done(true);
+    if (leader.isFull(state) || !this.mayPurge(map)) return done(false);
+    if (index.snapshots.at(-1)!.to < stream.lastOffset) this.appendSnapshot(map);
+    const upTo = index.snapshots.at(-1)!.from - 1;
+    leader.whenCommitted(state, (isCommitted) => {
+      if (!isCommitted || stream.leaderState !== state) return done(false);
+      index.snapshots = index.snapshots.filter(({ from }) => from > upTo);
+      leader.remove(stream, state, upTo, done);
+    });
   }
 
   /** The commit comes last, because a subscriber's callback may write to the map. */
@@ -86,9 +101,15 @@ export class MapLog {
     const { index } = map;
     const last = index.snapshots.at(-1);
     if (last === undefined || this.isAboutToLoseEpoch(map, last)) return true;
-    // A former leader may have purged a snapshot that no change followed (`Upkeep.purgeIfUnused`).
-    if (!last.isClear && last.to === index.lastOffset) return true;
+    // A former leader may have purged an empty snapshot that no change followed (`Upkeep.purgeIfUnused`).
+    if (!last.isClear && last.to === index.lastOffset && index.size === 0) return true;
+    if (this.mustShrink(map)) return true;
     return index.logBytes - last.logBytes > Math.max(MIN_CHANGE_BYTES, index.bytes);
+  }
+
+  /** Returns true if memory is low, and a new snapshot would free enough of it. */
+  mustShrink({ index, rule, isDurable }: LedMap): boolean {
+    return !isDurable && this.deps.isMemoryLow(rule) && index.isWastefulFrom(index.snapshots.at(-1)!);
   }
 
   /** Rule M3: a log in memory keeps only the entries of its last eight epochs. */
@@ -115,7 +136,7 @@ export class MapLog {
   /** Purges the entries before the newest snapshot that no subscriber needs to recover across. */
   purge(map: LedMap): void {
     const { index, rule, isDurable } = map;
-    const keepsNothing = !isDurable && this.deps.isMemoryLow();
+    const keepsNothing = !isDurable && this.deps.isMemoryLow(rule);
     const at = index.snapshots.findLastIndex(
       (snapshot) =>
         this.isCommitted(map, snapshot) &&

@@ -1,6 +1,6 @@
 /** Maps on one node: reads and subscribes on behalf of its clients, and the leader's part. See docs/internals/maps.md. */
 import type { CoreContext } from '../../context.js';
-import { MAPS } from '../../features.js';
+import { MAP_ADMIN, MAPS } from '../../features.js';
 import { type MapFailure, type MapQuery, type MapRule, type MapState, notAMap } from '../../map.js';
 import { bytesOf, READ_ERRORS, type RecoveryFailure, type SubscribeOutcome } from '../../message.js';
 import { PeerRequest } from '../../peers/request.js';
@@ -16,6 +16,7 @@ import { EmptyMapFinder } from './empty-map-finder.js';
 import { KnownStates } from './known-states.js';
 import { MapLeader } from './map-leader.js';
 import type { MapHost } from './ports.js';
+import { ReadPacer } from './read-pacer.js';
 import { STATE_REQUEST, type StateRequest, type StateResponse } from './state-request.js';
 
 type Result = StateResponse | MapFailure;
@@ -33,9 +34,11 @@ export class Maps {
   readonly leader: MapLeader;
   private readonly client: LeaderClient<StateRequest, Result>;
   private readonly admission: Admission;
-  /** The reads that were started in this tick, by their query. */
-  private batch = new Map<string, { readonly request: Read; readonly done: ((result: Result) => void)[] }>();
+  /** The reads that have not been sent yet, by their query. */
+  private readonly batch = new Map<string, { readonly request: Read; readonly done: ((result: Result) => void)[] }>();
+  private isSendScheduled = false;
   private reads = 0;
+  private readonly pacer: ReadPacer;
   private readonly knownStates = new KnownStates();
 
   constructor(
@@ -44,6 +47,7 @@ export class Maps {
     service: LogService,
   ) {
     this.leader = new MapLeader(context, history);
+    this.pacer = new ReadPacer(context.clock, () => this.sendSoon());
     this.admission = new Admission(context.clock, history.recoveries.budget);
     const request = new PeerRequest(history.host.rpc, STATE_REQUEST, (body, respond) => this.serve(body, respond));
     const leaderOf = (channel: string): string | undefined => history.groupFor(channel).replicasOf(channel)[0];
@@ -59,8 +63,9 @@ export class Maps {
     const { channel } = request;
     const { history } = this;
     if (!history.ruleFor(channel)?.map) return respond(null);
+    const read = (isReady: boolean): void => (isReady ? this.leader.read(request, respond) : respond(null));
     history.serveRead(history.reader.requestFor(channel, null), ({ outcome }) =>
-      outcome === 'ok' ? this.leader.read(request, respond) : respond(null),
+      outcome === 'ok' && request.compacts ? this.leader.compact(channel, read) : read(outcome === 'ok'),
     );
   }
 
@@ -81,17 +86,46 @@ export class Maps {
     if (this.reads >= MAX_READS) return done(unavailable(`this node has ${MAX_READS} open reads of maps; retry later`));
     const request = { channel, key, countOnly, isForSubscriber };
     const name = JSON.stringify(request);
-    if (this.batch.size === 0) this.context.clock.defer(() => this.sendBatch());
     const shared = this.batch.get(name) ?? { request, done: [] };
     this.batch.set(name, shared);
     shared.done.push(done);
     this.reads++;
+    this.sendSoon();
+  }
+
+  /** Deletes the earlier values of a map from all replicas. Calls `done` once, with null if that has succeeded. */
+  compact(channel: string, done: (failure: MapFailure | null) => void): void {
+    if (this.client.size >= MAX_READS)
+      return done(unavailable(`this node has ${MAX_READS} open requests for maps; retry later`));
+    this.client.send({
+      channel,
+      timeoutMs: this.context.tuning.subscribeTimeoutMs,
+      requestFor: () => ({ channel, countOnly: true, compacts: true }),
+      refusal: () => this.refusal(channel) ?? this.olderNodes(MAP_ADMIN, 'map.compact'),
+      failure: () => unavailable(`the compaction of ${channel} was not confirmed; retry`),
+      done: (response) => done('problem' in response ? response : null),
+    });
+  }
+
+  /** Returns a failure if a member lacks a feature of release 0.7.0. */
+  olderNodes(feature: string, operation: string): MapFailure | null {
+    const older = this.history.host.peers.lacking(feature).map(({ nodeId }) => nodeId);
+    return older.length === 0
+      ? null
+      : unavailable(`${operation} requires lumesh 0.7.0 or later on all nodes; upgrade ${older.join(', ')}`);
+  }
+
+  private sendSoon(): void {
+    if (this.isSendScheduled || this.batch.size === 0) return;
+    this.isSendScheduled = true;
+    this.context.clock.defer(() => this.sendBatch());
   }
 
   private sendBatch(): void {
-    const { batch } = this;
-    this.batch = new Map();
-    for (const { request, done } of batch.values()) {
+    const batch = [...this.batch].filter(([name]) => !this.pacer.isDelivering(name));
+    for (const [name] of batch) this.batch.delete(name);
+    this.isSendScheduled = false;
+    for (const [name, { request, done }] of batch) {
       const { channel, key, countOnly, isForSubscriber } = request;
       const known = isForSubscriber ? this.knownStates.get(channel) : undefined;
       this.client.send({
@@ -103,9 +137,14 @@ export class Maps {
         failure: (why) =>
           unavailable(`cannot read ${channel}: ${READ_ERRORS[why === 'stopped' ? 'not_ready' : 'unavailable']}`),
         done: (response) => {
-          this.reads -= done.length;
           const result = isForSubscriber && 'state' in response ? this.complete(channel, known, response) : response;
-          for (const one of done) one(result);
+          const readers = done.map((one) => () => {
+            this.reads--;
+            one(result);
+          });
+          // Subscribers share their encodings, and `Admission` paces them.
+          if ('state' in result && !isForSubscriber) this.pacer.deliver(name, result.state, readers);
+          else for (const reader of readers) reader();
         },
       });
     }
@@ -170,5 +209,6 @@ export class Maps {
   stop(): void {
     this.leader.upkeep.stop();
     this.client.stop();
+    this.pacer.stop();
   }
 }

@@ -10,6 +10,8 @@ export interface StateRequest extends MapQuery {
   readonly channel: string;
   /** The position at which the sender has the whole map. */
   readonly known?: Position;
+  /** Makes the leader delete the map's earlier values first. It needs the feature `map-admin`. */
+  readonly compacts?: boolean;
 }
 
 export interface StateResponse {

@@ -1,14 +1,15 @@
 /**
- * Removes the expired keys of the maps that this node leads, and purges the logs of maps that have no keys. Rule M6: only
- * the leader expires keys, and it appends a removal for each one.
+ * Removes the expired keys of the maps that this node leads, purges the logs of maps that have no keys, and drops old
+ * changes when memory is low. Rule M6: only the leader expires keys, and it appends a removal for each one.
  */
 import type { CoreContext } from '../../context.js';
+import type { MapRule } from '../../map.js';
 import type { Cancel } from '../../ports.js';
 import { removalOf } from './judge.js';
 import { isCurrent, type LedMap, type MapLog, OWN_ENTRY } from './map-log.js';
 
 export interface UpkeepDeps {
-  isMemoryLow(): boolean;
+  isMemoryLow(rule?: MapRule): boolean;
   /** Calls `done` with null unless this node leads the map and its log has entries. */
   open(channel: string, done: (map: LedMap | null) => void): void;
 }
@@ -22,8 +23,8 @@ const PAUSE_MS = 10;
 export class Upkeep {
   /** The time of each map's next visit. */
   private readonly due = new Map<string, number>();
-  /** The maps in memory that have no keys. */
-  private readonly empty = new Set<string>();
+  /** The maps in memory that have no keys or many old changes, with their rules. */
+  private readonly shrinkable = new Map<string, MapRule>();
   private cancelTimer: Cancel | null = null;
   /** The number of visits that wait for an index. They are limited, so that they cannot fill the queue of the index cache. */
   private opening = 0;
@@ -41,8 +42,10 @@ export class Upkeep {
     const { index, rule, stream, isDurable } = map;
     const { name } = stream;
     const isEmpty = index.size === 0 && stream.firstOffset <= stream.lastOffset;
-    if (isEmpty && !isDurable) this.empty.add(name);
-    else this.empty.delete(name);
+    const isWasteful = index.snapshots.length > 0 && index.isWastefulFrom(index.snapshots[0]);
+    if ((isEmpty || isWasteful) && !isDurable) this.shrinkable.set(name, rule);
+    else this.shrinkable.delete(name);
+    if (this.shrinkable.size > 0 && this.cancelTimer === null) this.stepAfter(TICK_MS);
     if (isEmpty) this.visitAt(name, index.writtenAt + this.context.tuning.historyMetaTtlMs);
     else if (index.size > 0 && rule.keyTtlMs > 0) this.visitAt(name, index.oldest!.at + rule.keyTtlMs);
     else this.due.delete(name);
@@ -64,7 +67,9 @@ export class Upkeep {
 
   private dueNow(): string[] {
     const now = this.context.clock.now();
-    const channels = this.deps.isMemoryLow() ? [...this.empty] : [];
+    const channels: string[] = [];
+    if (this.deps.isMemoryLow())
+      for (const [channel, rule] of this.shrinkable) if (this.deps.isMemoryLow(rule)) channels.push(channel);
     for (const [channel, time] of this.due) if (time <= now) channels.push(channel);
     return channels;
   }
@@ -74,7 +79,7 @@ export class Upkeep {
     for (const channel of channels.splice(channels.length - count)) this.visit(channel);
     this.cancelTimer = null;
     if (channels.length > 0) this.stepAfter(PAUSE_MS, channels);
-    else if (this.due.size > 0) this.stepAfter(TICK_MS);
+    else if (this.due.size + this.shrinkable.size > 0) this.stepAfter(TICK_MS);
   }
 
   /** If another node leads the map now, that node visits it after the takeover. */
@@ -85,12 +90,14 @@ export class Upkeep {
       this.opening--;
       if (map === null) {
         this.due.delete(channel);
-        this.empty.delete(channel);
+        this.shrinkable.delete(channel);
         return;
       }
       this.log.purge(map);
       if (map.index.size === 0) this.purgeIfUnused(map);
       else if (map.rule.keyTtlMs > 0) this.expireKeys(map);
+      if (map.index.size > 0 && isCurrent(map) && !map.leader.isFull(map.state) && this.log.mustShrink(map))
+        this.log.appendSnapshot(map);
       this.schedule(map);
     });
   }
@@ -114,7 +121,7 @@ export class Upkeep {
     const { index, stream, state, leader, isDurable } = map;
     const isIdle = index.writtenAt <= this.context.clock.now() - this.context.tuning.historyMetaTtlMs;
     if (state.uncommitted.length > 0 || !this.log.mayPurge(map)) return;
-    if (!isIdle && (isDurable || !this.deps.isMemoryLow())) return;
+    if (!isIdle && (isDurable || !this.deps.isMemoryLow(map.rule))) return;
     const last = stream.lastOffset + 1;
     this.log.appendSnapshot(map);
     leader.whenCommitted(state, (isCommitted) => {

@@ -7,21 +7,41 @@ import type { Stream } from '../log/stream.js';
 /** The approximate heap memory of a map apart from its entries and its index. */
 const MAP_HEAP_BYTES = 500;
 
+/** The part of the limit up to which clients can grow the maps that they may write. */
+const CLIENT_SHARE = 0.5;
+
 export class MapMemory {
   bytes = 0;
   /** The size of each map that has entries. */
   private readonly sizes = new Map<string, number>();
 
-  constructor(private readonly limits: Pick<Tuning, 'historyBytes' | 'subscriptionBytes'>) {}
+  /** The maps whose rules let clients set keys, and their size. */
+  private readonly ofClients = new Set<string>();
+  private clientBytes = 0;
+
+  constructor(
+    private readonly limits: Pick<Tuning, 'historyBytes' | 'subscriptionBytes'>,
+    private readonly isOpenToClients: (name: string) => boolean,
+  ) {}
 
   /** The fraction of the memory limit in use. The limit is 50% of `historyBytes` or 25% of `subscriptionBytes`. */
   get share(): number {
+    return this.shareOf(this.bytes, this.sizes.size);
+  }
+  /** The fraction in use of the clients' part of that limit. */
+  get clientShare(): number {
+    return this.shareOf(this.clientBytes, this.ofClients.size) / CLIENT_SHARE;
+  }
+  private shareOf(bytes: number, maps: number): number {
     const { historyBytes, subscriptionBytes } = this.limits;
-    return Math.max((2 * this.bytes) / historyBytes, (4 * MAP_HEAP_BYTES * this.sizes.size) / subscriptionBytes);
+    return Math.max((2 * bytes) / historyBytes, (4 * MAP_HEAP_BYTES * maps) / subscriptionBytes);
   }
 
   has(name: string): boolean {
     return this.sizes.has(name);
+  }
+  entries(): Iterable<readonly [name: string, bytes: number]> {
+    return this.sizes;
   }
   names(): string[] {
     return [...this.sizes.keys()];
@@ -39,11 +59,24 @@ export class MapMemory {
     const size = isCurrent ? before + growth : MAP_HEAP_BYTES + log.size;
     this.bytes += size - before;
     this.sizes.set(name, size);
+    if (before === 0) this.classify(name);
+    else if (this.ofClients.has(name)) this.clientBytes += size - before;
+  }
+
+  /** Must be called when the rule of a map may have changed. */
+  classify(name: string): void {
+    const size = this.sizes.get(name)!;
+    if (this.ofClients.delete(name)) this.clientBytes -= size;
+    if (!this.isOpenToClients(name)) return;
+    this.ofClients.add(name);
+    this.clientBytes += size;
   }
 
   forget(name: string): void {
     if (this.sizes.size === 0) return;
-    this.bytes -= this.sizes.get(name) ?? 0;
+    const size = this.sizes.get(name) ?? 0;
+    this.bytes -= size;
+    if (this.ofClients.delete(name)) this.clientBytes -= size;
     this.sizes.delete(name);
   }
 }

@@ -7,7 +7,7 @@
 import { invariant } from '../../../errors.js';
 import { nameBytes } from '../../channel-name.js';
 import type { Epoch, StoredEntry } from '../../frames/history.js';
-import type { Tuning } from '../../mesh-options.js';
+import type { HistoryRule, Tuning } from '../../mesh-options.js';
 import type { Clock, Meter } from '../../ports.js';
 import { Fifo } from '../../util/fifo.js';
 import { BlockAllocator } from '../log/block-allocator.js';
@@ -95,11 +95,11 @@ export class StreamStore {
     private readonly clock: Clock,
     private readonly meter: Meter,
     private readonly limits: StreamLimits,
-    private readonly ruleOf: (channel: string) => RetentionRule | null,
+    private readonly ruleOf: (channel: string) => HistoryRule | null,
     private readonly deps: StreamDeps,
   ) {
     this.packer = new IdleStreamPacker(this.cursor, deps);
-    this.maps = new MapMemory(limits);
+    this.maps = new MapMemory(limits, (name) => ruleOf(name)?.map?.clients.includes('set') ?? false);
   }
 
   get size(): number {
